@@ -1,6 +1,8 @@
 package journalformat_test
 
 import (
+	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -9,8 +11,13 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-func TestTag_MarksOnlyWhatFormat1WouldMisread(t *testing.T) {
+type inventedEntry struct{}
+
+func (inventedEntry) Type() journal.Type { return "invented" }
+
+func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	parts := []model.Part{{Type: model.PartText, Text: "text"}}
+	compaction := journal.Compaction{Summarized: 1, Summary: "s", Old: journal.Truncation{Bytes: 1}, Recent: journal.Truncation{Bytes: 1}}
 	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
 	for tag, entries := range map[string][]journal.Entry{
 		"": {
@@ -24,8 +31,20 @@ func TestTag_MarksOnlyWhatFormat1WouldMisread(t *testing.T) {
 			journal.RunStarted{Attachments: parts}, journal.RunStarted{Retries: "run"}, journal.RunStarted{History: []model.Message{{Text: "hello"}}},
 			journal.ModelCallFinished{Parts: parts}, journal.ToolCallFinished{Parts: parts}, journal.RunFinished{Output: journal.JSON("{}")},
 			journal.ToolCallFinished{Raw: []byte("{}")},
-			journal.RetryScheduled{}, journal.ContextCompacted{}, journal.OutputRejected{},
+			journal.RetryScheduled{}, journal.ContextCompacted{}, journal.OutputRejected{}, journal.TaskStarted{}, journal.ModelCallDiscarded{},
 			journal.ToolCallFinished{Error: &journal.Error{Kind: failure.KindMcpToolError}},
+			journal.RunStarted{Conversation: "c", Metadata: map[string]string{"k": "v"}, TraceParent: "p", TraceState: "s", Webhooks: "w", Compaction: compaction},
+			journal.ModelCallFinished{Endpoint: "e", Cost: 1, UsageEstimated: true, OmittedTools: []model.OmittedTool{{}}},
+			journal.ToolCallFinished{Session: "s", RawError: []byte("{}")}, journal.Suspended{Webhooks: "w"}, journal.RunFinished{Webhooks: "w"},
+			journal.ContextCompacted{Compaction: compaction, Usage: model.Usage{Input: new(int64(1))}, Endpoint: "e", Model: "m", Cost: 1, UsageEstimated: true},
+			journal.RetryScheduled{Name: "n", Owner: "o", Unsent: []string{"a"}}, journal.TaskStarted{TaskID: "t"},
+			journal.ModelCallDiscarded{Endpoint: "e", Cost: 1, UsageEstimated: true},
+		},
+		"@3": {
+			withSpec(`{"invented":1}`), withSpec(`{"model":{"fallback":[{"invented":1}]}}`),
+			withSpec(`{"mcp_servers":[{"oauth":{"identity_provider":{"invented":1}}},{"timeout":"1s"}]}`),
+			journal.RunFinished{Error: &journal.Error{Kind: "RecoveryFailed"}}, journal.ToolCallFinished{Error: &journal.Error{Kind: "Invented"}},
+			inventedEntry{},
 		},
 	} {
 		for _, entry := range entries {
@@ -41,6 +60,58 @@ func TestTag_MarksOnlyWhatFormat1WouldMisread(t *testing.T) {
 			if err := journalformat.Untag("run", rows); err != nil || rows[0].Type != entry.Type() {
 				t.Errorf("Untag(%q) = %q, %v", got, rows[0].Type, err)
 			}
+		}
+	}
+}
+
+func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
+	for body, entry := range map[string]journal.Entry{
+		`{"owner":"a","takeover":1}`:          journal.RunContinued{},
+		`{"full":"digest","parts":[]}`:        journal.ToolCallFinished{},
+		`{"full_bytes":1,"raw":{}}`:           journal.ToolCallFinished{Raw: []byte("{}")},
+		`{"call_id":"a","raw":{},"full":"d"}`: journal.ToolCallFinished{Raw: []byte("{}")},
+		`{"full":"digest"}`:                   journal.ToolCallFinished{Raw: []byte(`{"stored":"in a document"}`)},
+		`{"invented":1}`:                      journal.RetryScheduled{},
+	} {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@3"; got != want {
+			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
+		}
+	}
+}
+
+func TestTag_DoesNotScanRawResult(t *testing.T) {
+	const unterminated = `{"text`
+	got := journalformat.Tag(journal.ToolCallFinished{Raw: []byte(unterminated)}, []byte(`{"call_id":"a","raw":`+unterminated+"}"))
+	if got != "tool_call_finished@2" {
+		t.Errorf("Tag = %q, want format 2", got)
+	}
+}
+
+// Tag reads only a record's top-level keys, because nested values may be large or in documents.
+// A new nested field therefore needs a rule in formatOf, unless older formats can ignore it.
+func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
+	for nested, want := range map[reflect.Type]string{
+		reflect.TypeFor[model.Message]():         "Role Text Parts ToolCalls CallID Failed",
+		reflect.TypeFor[model.Part]():            "Type Text Name MediaType Digest State Origin Endpoint",
+		reflect.TypeFor[model.ToolCall]():        "ID Name Arguments",
+		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite Reasoning",
+		reflect.TypeFor[model.OmittedTool]():     "Name Reason",
+		reflect.TypeFor[journal.Compaction]():    "Summarized Summary Old Recent",
+		reflect.TypeFor[journal.Truncation]():    "Messages Bytes",
+		reflect.TypeFor[journal.Error]():         "Kind Message",
+		reflect.TypeFor[journal.Input]():         "Requests State",
+		reflect.TypeFor[journal.OfferedServer](): "Name Reachable ToolCount Deferred Reason",
+		reflect.TypeFor[journal.OfferedTool]():   "Name Server Tool Class",
+		reflect.TypeFor[journal.RequestedCall](): "CallID Name Arguments",
+	} {
+		var names []string
+		for _, field := range reflect.VisibleFields(nested) {
+			if field.IsExported() && field.Tag.Get("json") != "-" {
+				names = append(names, field.Name)
+			}
+		}
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("%s stores the fields %q, want %q: decide how Tag treats the difference", nested, got, want)
 		}
 	}
 }
