@@ -49,7 +49,7 @@ test: ## run the tests that need only Go (PACKAGES=./spec, TESTFLAGS=-v)
 .PHONY: test-all
 test-all: peers ## run every test and check; as root on Debian, installs the programs they need
 	@$(MAKE) -j2 test-cluster static
-	@$(MAKE) test-race test-bench
+	@$(MAKE) test-race test-memory test-bench
 
 .PHONY: static
 static:
@@ -65,6 +65,11 @@ test-race: peers ## run all packages with the race detector, real peers, conform
 .PHONY: test-cluster
 test-cluster: peers ## inject faults into a three-node cluster; needs root (FORM=outages, SEED=n)
 	go test -count=1 -timeout 3h -v -run '^TestCluster$$' ./test/clustertest -cluster $(or $(FORM),short) -seed $(or $(SEED),0)
+
+# No race detector: it would slow the mock peers. The subtests partly wait for leases to expire.
+.PHONY: test-memory
+test-memory: ## measure runtime serve under memory caps; needs a writable memory cgroup
+	$(GOTEST) -count=1 -v -parallel 8 ./test/memory
 
 .PHONY: test-bench
 test-bench: peers ## check the benchmarks' responses and counts on small inputs

@@ -1,0 +1,69 @@
+package testenv
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/lockedfile"
+)
+
+// LastRelease is the commit of the newest release.
+const LastRelease = "193c643"
+
+// ReleasedBinary marks the test as [Heavy] and returns the path of a release's cmd/runtime.
+// It builds the commit from git history, unless .cache/compat has the binary or the variable
+// PSYCH_RELEASED_BINARY_<commit> names it. In a clone without that commit, it skips the test.
+func ReleasedBinary(tb testing.TB, commit string) string {
+	tb.Helper()
+	Heavy(tb, "builds release "+commit)
+	variable := "PSYCH_RELEASED_BINARY_" + commit
+	if binary := os.Getenv(variable); binary != "" {
+		return binary
+	}
+	binary := Path(".cache", "compat", "runtime-"+commit)
+	if err := os.MkdirAll(filepath.Dir(binary), 0o750); err != nil {
+		tb.Fatal(err)
+	}
+	unlock, err := lockedfile.MutexAt(binary + ".lock").Lock()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	defer unlock()
+	if _, err := os.Stat(binary); err == nil {
+		return binary
+	}
+	if execute(tb, root, "git", "cat-file", "-e", commit+"^{commit}") != nil {
+		tb.Skipf("NOT TESTED: commit %s is not in this clone: run git fetch --unshallow or set %s", commit, variable)
+	}
+	if err := buildRelease(tb, commit, binary); err != nil {
+		tb.Fatal(err)
+	}
+	return binary
+}
+
+func buildRelease(tb testing.TB, commit, binary string) error {
+	source := tb.TempDir()
+	archive, partial := filepath.Join(source, "source.tar"), binary+".partial"
+	if err := execute(tb, root, "git", "archive", "-o", archive, commit); err != nil {
+		return err
+	}
+	if err := execute(tb, source, "tar", "-xf", archive); err != nil {
+		return err
+	}
+	if err := execute(tb, source, "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", partial, "./cmd/runtime"); err != nil {
+		return err
+	}
+	return os.Rename(partial, binary)
+}
+
+func execute(tb testing.TB, dir, program string, args ...string) error {
+	command := exec.CommandContext(tb.Context(), program, args...) //nolint:gosec // the arguments come from tests
+	command.Dir = dir
+	if output, err := command.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", command, err, output)
+	}
+	return nil
+}
