@@ -89,6 +89,7 @@ var arrows = map[string][]string{
 	"internal/dpop":          {"oauth", "secret"},
 	"internal/envref":        {},
 	"internal/extrabody":     {},
+	"internal/fair":          {},
 	"internal/fileschema":    {"document"},
 	"internal/history":       {"journal", "model", "output"},
 	"internal/httppool":      {"internal/backoff"},

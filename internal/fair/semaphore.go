@@ -1,0 +1,267 @@
+package fair
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+)
+
+// Limits configures a [Semaphore].
+type Limits struct {
+	// Total limits all tenants together, and PerTenant each one. A PerTenant of 0 means Total.
+	Total, PerTenant int64
+	// Overdraft lets one hold per tenant exceed PerTenant, and one hold in all exceed Total. Holds
+	// that grow in steps then cannot deadlock, because one of them can always finish. Without it, a
+	// request that exceeds a limit waits until its context ends.
+	Overdraft bool
+}
+
+// Semaphore is a weighted semaphore that serves waiting tenants in turn, and each tenant's requests
+// in order. It is safe for concurrent use.
+type Semaphore struct {
+	limits Limits
+
+	mu   sync.Mutex
+	used int64
+	// overdrawn is the hold that may exceed Total. Others may use Total in addition to it.
+	overdrawn *Hold
+	// accounts has the tenants that hold or wait for something, and queue those that wait.
+	accounts map[string]*account
+	queue    []*account
+	// turns counts the requests that were granted.
+	turns uint64
+}
+
+// account is the state of one tenant.
+type account struct {
+	used int64
+	// overdrawn is the hold that may exceed PerTenant.
+	overdrawn *Hold
+	waiters   []*waiter
+	// lastTurn is the value of Semaphore.turns at the tenant's latest grant.
+	lastTurn uint64
+}
+
+type waiter struct {
+	hold    *Hold
+	amount  int64
+	granted chan struct{}
+}
+
+// New returns a semaphore with nothing in use.
+func New(limits Limits) *Semaphore {
+	limits.PerTenant = cmp.Or(limits.PerTenant, limits.Total)
+	return &Semaphore{limits: limits, accounts: map[string]*account{}}
+}
+
+// Acquire waits until the context's [Tenant] gets amount, or fails with the context's error.
+// Calling release more than once has no effect.
+func (s *Semaphore) Acquire(ctx context.Context, amount int64) (release func(), err error) {
+	hold := s.NewHold(Tenant(ctx))
+	if err := hold.Grow(ctx, amount); err != nil {
+		return nil, err
+	}
+	return hold.Release, nil
+}
+
+// Usage returns the amount in use and the number of waiting requests.
+func (s *Semaphore) Usage() (used int64, waiting int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.queue {
+		waiting += len(a.waiters)
+	}
+	return s.used, waiting
+}
+
+// Hold is the amount that one piece of work uses. It is safe for concurrent use. Work must not wait
+// for one hold while it has another of the same semaphore.
+type Hold struct {
+	semaphore *Semaphore
+	tenant    string
+	// amount and released are guarded by the semaphore's mutex.
+	amount   int64
+	released bool
+}
+
+// NewHold returns an empty hold.
+func (s *Semaphore) NewHold(tenant string) *Hold { return &Hold{semaphore: s, tenant: tenant} }
+
+// TryGrow adds amount to the hold if that needs no waiting.
+func (h *Hold) TryGrow(amount int64) bool {
+	w := h.enqueue(amount)
+	return w == nil || !h.semaphore.withdraw(w)
+}
+
+// Grow waits until it can add amount to the hold, or fails with the context's error. It does nothing
+// after Release.
+func (h *Hold) Grow(ctx context.Context, amount int64) error {
+	w := h.enqueue(amount)
+	if w == nil {
+		return nil
+	}
+	select {
+	case <-w.granted:
+	case <-ctx.Done():
+		if h.semaphore.withdraw(w) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// Amount returns what the hold has now.
+func (h *Hold) Amount() int64 {
+	h.semaphore.mu.Lock()
+	defer h.semaphore.mu.Unlock()
+	return h.amount
+}
+
+// Overdrawn reports whether other holds may be waiting for this one to finish.
+func (h *Hold) Overdrawn() bool {
+	s := h.semaphore
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.accounts[h.tenant]
+	return s.overdrawn == h || a != nil && a.overdrawn == h
+}
+
+// ShrinkTo returns everything beyond amount.
+func (h *Hold) ShrinkTo(amount int64) {
+	h.semaphore.mu.Lock()
+	defer h.semaphore.mu.Unlock()
+	h.semaphore.shrink(h, amount)
+}
+
+// Release returns everything and ends the hold.
+func (h *Hold) Release() {
+	h.semaphore.mu.Lock()
+	defer h.semaphore.mu.Unlock()
+	h.released = true
+	h.semaphore.shrink(h, 0)
+}
+
+// enqueue returns nil if the request needs no waiting.
+func (h *Hold) enqueue(amount int64) *waiter {
+	s := h.semaphore
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h.released || amount <= 0 {
+		return nil
+	}
+	a := s.accounts[h.tenant]
+	if a == nil {
+		a = &account{}
+		s.accounts[h.tenant] = a
+	}
+	if len(s.queue) == 0 && s.take(a, h, amount) {
+		return nil
+	}
+	w := &waiter{hold: h, amount: amount, granted: make(chan struct{})}
+	if len(a.waiters) == 0 {
+		s.queue = append(s.queue, a)
+	}
+	a.waiters = append(a.waiters, w)
+	s.dispatch()
+	return w
+}
+
+// withdraw removes a waiter. It returns false if the request was already granted.
+func (s *Semaphore) withdraw(w *waiter) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.accounts[w.hold.tenant]
+	if a == nil || !slices.Contains(a.waiters, w) {
+		return false
+	}
+	s.dequeue(a, w)
+	s.dispatch()
+	return true
+}
+
+func (s *Semaphore) dequeue(a *account, w *waiter) {
+	if a.waiters = slices.DeleteFunc(a.waiters, func(other *waiter) bool { return other == w }); len(a.waiters) == 0 {
+		s.queue = slices.DeleteFunc(s.queue, func(other *account) bool { return other == a })
+	}
+	s.forgetIfIdle(w.hold.tenant, a)
+}
+
+func (s *Semaphore) forgetIfIdle(tenant string, a *account) {
+	if a.used == 0 && len(a.waiters) == 0 {
+		delete(s.accounts, tenant)
+	}
+}
+
+func (s *Semaphore) shrink(h *Hold, amount int64) {
+	freed := h.amount - amount
+	if freed <= 0 {
+		return
+	}
+	a := s.accounts[h.tenant]
+	h.amount, a.used, s.used = amount, a.used-freed, s.used-freed
+	if h.amount == 0 && a.overdrawn == h || a.used <= s.limits.PerTenant {
+		a.overdrawn = nil
+	}
+	if h.amount == 0 && s.overdrawn == h || s.used <= s.limits.Total {
+		s.overdrawn = nil
+	}
+	s.forgetIfIdle(h.tenant, a)
+	s.dispatch()
+}
+
+// dispatch grants the requests that can proceed.
+func (s *Semaphore) dispatch() {
+	for s.grantNext() {
+	}
+}
+
+// grantNext grants one request, starting with the tenant that has gone longest without a turn.
+func (s *Semaphore) grantNext() bool {
+	slices.SortStableFunc(s.queue, func(a, b *account) int { return cmp.Compare(a.lastTurn, b.lastTurn) })
+	// Once a request waits for Total, later ones must not overtake it, or it could starve.
+	full := false
+	for _, a := range s.queue {
+		// The others wait for an overdrawn hold, so it goes first.
+		first := slices.IndexFunc(a.waiters, func(w *waiter) bool { return w.hold == s.overdrawn })
+		if first < 0 && full {
+			continue
+		}
+		if first < 0 {
+			first = slices.IndexFunc(a.waiters, func(w *waiter) bool { return w.hold == a.overdrawn })
+		}
+		w := a.waiters[max(first, 0)]
+		if w.hold.released || s.take(a, w.hold, w.amount) {
+			s.dequeue(a, w)
+			close(w.granted)
+			return true
+		}
+		// With an overdraft nothing starves, because that is passed on in turn.
+		full = !s.limits.Overdraft && a.used+w.amount <= s.limits.PerTenant
+	}
+	return false
+}
+
+// take adds amount to a hold if the limits allow it.
+func (s *Semaphore) take(a *account, h *Hold, amount int64) bool {
+	used := s.used
+	if s.overdrawn != nil {
+		used -= s.overdrawn.amount
+	}
+	beyondShare, beyondTotal := a.used+amount > s.limits.PerTenant, used+amount > s.limits.Total
+	switch {
+	case h == s.overdrawn:
+	case (beyondShare || beyondTotal) && !s.limits.Overdraft,
+		beyondShare && a.overdrawn != nil && a.overdrawn != h,
+		beyondTotal && s.overdrawn != nil:
+		return false
+	case beyondTotal:
+		s.overdrawn = h
+	}
+	if beyondShare && a.overdrawn == nil {
+		a.overdrawn = h
+	}
+	s.turns++
+	h.amount, a.used, s.used, a.lastTurn = h.amount+amount, a.used+amount, s.used+amount, s.turns
+	return true
+}
