@@ -180,7 +180,7 @@ func testRecovery(t *testing.T, binary, writer string, writerCap int) {
 	p.peak("recovery")
 	p.kill()
 
-	if output, err := d.command(p.group, binary, "runs", "cancel", id).CombinedOutput(); err != nil {
+	if output, err := d.command(p.group, binary, "runs", "cancel", id, "--by", "ann").CombinedOutput(); err != nil {
 		p.check(fmt.Errorf("runs cancel: %w: %s", err, output))
 	}
 	p = d.serve(binary, smallCap)
