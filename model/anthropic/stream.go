@@ -65,6 +65,7 @@ type blockKey struct{ index, kind string }
 // assembly decodes one response.
 type assembly struct {
 	client.Ending
+	client.Meter
 	// origin is the Origin of the response's thinking blocks.
 	origin string
 	text   strings.Builder
@@ -140,6 +141,8 @@ func (a *assembly) decode(data []byte, show func(string)) (over bool, failed *en
 }
 
 func (a *assembly) begin(index string, start block, show func(string)) *openBlock {
+	a.AddItem(len(index) + len(start.Type) + len(start.Text) + len(start.ID) + len(start.Name) + len(start.Input) +
+		len(start.Thinking) + len(start.Signature) + len(start.Data))
 	b := &openBlock{block: start}
 	a.blocks, a.closed = append(a.blocks, b), false
 	a.byKey[blockKey{index, start.Type}] = b
@@ -156,6 +159,7 @@ func (a *assembly) addText(b *openBlock, text string, show func(string)) {
 }
 
 func (a *assembly) grow(index string, d delta, show func(string)) {
+	a.Grow(len(d.Text) + len(d.PartialJSON) + len(d.Thinking) + len(d.Signature))
 	switch d.Type {
 	case "text_delta":
 		b := a.byKey[blockKey{index, "text"}]

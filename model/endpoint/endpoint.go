@@ -82,7 +82,8 @@ type Dialect struct {
 	Idle time.Duration
 }
 
-// Answer decodes one response incrementally.
+// Answer decodes one response incrementally. If it also has a method ContentBytes() int, the
+// response fails once that exceeds 32 MiB.
 type Answer interface {
 	// Take decodes one event, or a complete JSON response, and passes its text to show. It
 	// reports whether the event is the last.

@@ -21,9 +21,6 @@ import (
 const (
 	// refusalLimit bounds what is read of a refusal, in bytes.
 	refusalLimit = 64 << 10
-	// wholeLimit bounds an answer that comes as one JSON document, and an event of one
-	// that streams, in bytes.
-	wholeLimit = 32 << 20
 	// chunk is how much of a stream is read at once, in bytes.
 	chunk = 16 << 10
 	// lingering is how long a whole answer waits for what comes after it, its usage.
@@ -45,6 +42,9 @@ func (e *Endpoint) attempt(ctx context.Context, body []byte, answer Answer, show
 	key, failed := e.credential(ctx)
 	if failed != nil {
 		return failed
+	}
+	if metered, ok := answer.(meteredAnswer); ok {
+		answer = limitedAnswer{metered}
 	}
 	if observer := provider.ObserverFrom(ctx); observer != nil {
 		address, _, _ := strings.Cut(e.url, "?") // the query may hold a key
@@ -142,9 +142,12 @@ func (e *Endpoint) send(ctx context.Context, body []byte, key secret.Text) (*htt
 func read(answer Answer, response *http.Response, body *impatientBody, show func(string)) *Fault {
 	media, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
 	if media == "application/json" {
-		whole, err := io.ReadAll(io.LimitReader(body, wholeLimit))
+		whole, err := io.ReadAll(io.LimitReader(body, maxResponseBytes+1))
 		if err != nil {
 			return &Fault{Predicate: BrokeOff, Cause: err, Passing: true}
+		}
+		if len(whole) > maxResponseBytes {
+			return tooLarge("a response", maxResponseBytes)
 		}
 		if _, failed := answer.Take(whole, show); failed != nil {
 			return failed
@@ -152,11 +155,14 @@ func read(answer Answer, response *http.Response, body *impatientBody, show func
 		return complete(answer)
 	}
 	seen := false
-	events := eventstream.NewReader(body, chunk, eventstream.Limits{Event: wholeLimit})
+	events := eventstream.NewReader(body, chunk, eventstream.Limits{Event: maxResponseBytes})
 	for {
 		event, err := events.Next()
 		if errors.Is(err, io.EOF) {
 			break
+		}
+		if errors.Is(err, errStreamTooLong) {
+			return tooLarge("a stream", maxStreamBytes)
 		}
 		if err != nil {
 			return &Fault{Predicate: BrokeOff, Cause: err, Passing: true}
@@ -197,11 +203,17 @@ type impatientBody struct {
 	// firstByte runs instead of patience until data arrives: servers send their headers
 	// before they load the model or process the prompt.
 	firstByte *time.Timer
+	// received counts the bytes read so far.
+	received int
 }
 
-func (b *impatientBody) Read(p []byte) (int, error) {
+func (b *impatientBody) Read(p []byte) (n int, err error) {
+	if b.received > maxStreamBytes {
+		return 0, errStreamTooLong
+	}
+	defer func() { b.received += n }()
 	if b.firstByte != nil {
-		n, err := b.ReadCloser.Read(p)
+		n, err = b.ReadCloser.Read(p)
 		if n > 0 {
 			b.firstByte.Stop()
 			b.firstByte = nil

@@ -110,7 +110,7 @@ func (e *Endpoint) unanswered(ctx context.Context, err error) *Fault {
 
 // brokenOff is the fault of an answer that could not be read on.
 func (e *Endpoint) brokenOff(ctx context.Context, failed *Fault) *Fault {
-	if _, tooLarge := errors.AsType[*bounded.TooLargeError](failed.Cause); tooLarge {
+	if _, ok := errors.AsType[*bounded.TooLargeError](failed.Cause); ok {
 		return &Fault{Predicate: "sent an event that is too large", Cause: failed.Cause}
 	}
 	if known := e.known(ctx, failed.Cause); known != nil {

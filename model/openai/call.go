@@ -3,6 +3,8 @@ package openai
 import (
 	"encoding/json"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/provider/client"
 )
 
 // callDelta is a piece of a tool call as it streams in.
@@ -36,17 +38,18 @@ type calls struct {
 }
 
 // add finds the call that a piece belongs to, or begins one, and takes it in.
-func (c *calls) add(piece callDelta) {
+func (c *calls) add(piece callDelta, meter *client.Meter) {
 	name, arguments := string(piece.Function.Name), string(piece.Function.Arguments)
 	if name == "" && arguments == "" && piece.ID == "" {
 		if target := c.find(piece); target != nil {
-			target.extra = laterExtra(target.extra, piece.Extra)
+			updateExtra(&target.extra, piece.Extra, meter)
 		}
 		return
 	}
 	target := c.find(piece)
 	if target == nil || target.isOver(piece) {
 		target = &call{index: string(piece.Index)}
+		meter.AddItem(len(target.index))
 		c.begun = append(c.begun, target)
 		if target.index != "" {
 			remember(&c.byIndex, target.index, target)
@@ -54,15 +57,18 @@ func (c *calls) add(piece callDelta) {
 	}
 	if target.id == "" && piece.ID != "" {
 		target.id = string(piece.ID)
+		meter.Grow(len(target.id))
 		remember(&c.byID, target.id, target)
 	}
 	// A name comes once, again with each piece, or in pieces before the arguments.
 	if name != target.name && target.arguments.Len() == 0 {
 		target.name += name
+		meter.Grow(len(target.name)) // the whole name, which was just copied
 	}
+	meter.Grow(len(arguments))
 	target.arguments.WriteString(arguments)
 	target.ending.follow(arguments)
-	target.extra = laterExtra(target.extra, piece.Extra)
+	updateExtra(&target.extra, piece.Extra, meter)
 }
 
 func remember(calls *map[string]*call, key string, one *call) {

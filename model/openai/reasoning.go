@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/provider/client"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -40,32 +41,35 @@ type detail struct {
 
 var streamedFields = map[string]string{`"reasoning.text"`: "text", `"reasoning.summary"`: "summary"}
 
-func (r *reasoning) add(d *delta) {
+func (r *reasoning) add(d *delta, meter *client.Meter) {
+	meter.Grow(len(d.Reasoning) + len(d.Content.thinking))
 	if d.ReasoningContent != nil {
 		r.hasContent = true
+		meter.Grow(len(*d.ReasoningContent))
 		r.content.WriteString(string(*d.ReasoningContent))
 	}
 	r.plain.WriteString(string(d.Reasoning))
 	r.thinking.WriteString(d.Content.thinking)
-	r.extra = laterExtra(r.extra, d.Extra)
+	updateExtra(&r.extra, d.Extra, meter)
 	if present(d.Details) {
 		var entries []map[string]json.RawMessage
 		_ = json.Unmarshal(d.Details, &entries) // entries of another type stay nil
 		for _, entry := range entries {
 			if len(entry) > 0 {
-				r.addDetail(entry)
+				r.addDetail(entry, meter)
 			}
 		}
 	}
 }
 
-func (r *reasoning) addDetail(entry map[string]json.RawMessage) {
+func (r *reasoning) addDetail(entry map[string]json.RawMessage, meter *client.Meter) {
 	kind := string(entry["type"])
 	index, field := kind+string(entry["index"]), streamedFields[kind]
 	target := r.byIndex[index]
 	// A signature ends a block, even if the next one reuses its index.
 	if target == nil || field == "" || filled(target.members["signature"]) && filled(entry[field]) {
 		target = &detail{members: map[string]json.RawMessage{}, field: field}
+		meter.AddItem(len(index))
 		r.details = append(r.details, target)
 		if r.byIndex == nil {
 			r.byIndex = map[string]*detail{}
@@ -73,12 +77,18 @@ func (r *reasoning) addDetail(entry map[string]json.RawMessage) {
 		r.byIndex[index] = target
 	}
 	for name, value := range entry {
-		if filled(value) || target.members[name] == nil {
+		earlier := target.members[name]
+		if earlier == nil {
+			meter.AddItem(len(name))
+		}
+		if filled(value) || earlier == nil {
+			meter.Grow(len(value) - len(earlier))
 			target.members[name] = value
 		}
 	}
 	var text string
 	if json.Unmarshal(entry[field], &text) == nil {
+		meter.Grow(len(text))
 		target.text.WriteString(text)
 	}
 }
@@ -120,12 +130,12 @@ func toJSON(value any) json.RawMessage {
 	return data
 }
 
-// laterExtra selects between two extra_content values of one message or call. Gemini also
-// marks unsigned deltas with extra_content, which must not replace a signature.
-func laterExtra(earlier, later json.RawMessage) json.RawMessage {
+// updateExtra replaces the extra_content of a message or call. Gemini also marks unsigned
+// deltas with extra_content, which must not replace a signature.
+func updateExtra(extra *json.RawMessage, later json.RawMessage, meter *client.Meter) {
 	signed := func(raw json.RawMessage) bool { return bytes.Contains(raw, []byte("signature")) }
-	if !present(later) || signed(earlier) && !signed(later) {
-		return earlier
+	if present(later) && (signed(later) || !signed(*extra)) {
+		meter.Grow(len(later) - len(*extra))
+		*extra = later
 	}
-	return later
 }

@@ -16,6 +16,7 @@ import (
 // responseDecoder decodes one response of the Responses API.
 type responseDecoder struct {
 	client.Ending
+	client.Meter
 	items   []*outputItem
 	byIndex map[itemKey]*outputItem
 	text    strings.Builder
@@ -34,6 +35,8 @@ type outputItem struct {
 	done  bool
 	// streamed is the text of a message or the arguments of a call.
 	streamed strings.Builder
+	// size is what the item has added to the meter.
+	size int
 }
 
 // Take implements [endpoint.Answer].
@@ -64,13 +67,14 @@ func (d *responseDecoder) decode(data []byte, show func(string)) (over bool, fai
 	}
 	switch kind {
 	case "response.output_item.added", "response.output_item.done":
-		value := event.Get("item")
+		value := gjson.Parse(strings.Clone(event.Get("item").Raw)) // do not retain the rest of the event
 		item := d.item(index, value.Get("type").Str)
 		if item.done && item.value.Raw != value.Raw { // some servers give every item the same index
 			delete(d.byIndex, itemKey{index, item.kind})
 			item = d.item(index, item.kind)
 		}
 		item.value = value
+		d.measure(item)
 		if kind == "response.output_item.done" {
 			d.complete(item, value, show)
 		}
@@ -96,14 +100,28 @@ func (d *responseDecoder) addDelta(event responseDelta, show func(string)) {
 	case "response.output_text.delta", "response.refusal.delta":
 		d.addText(d.item(event.index, "message"), event.text, show)
 	case "response.function_call_arguments.delta":
-		d.item(event.index, "function_call").streamed.WriteString(event.text)
+		item := d.item(event.index, "function_call")
+		item.streamed.WriteString(event.text)
+		d.measure(item)
+	default: // such as reasoning, which arrives again with its item
+		d.Grow(len(event.text))
 	}
+}
+
+// measure updates the meter after a change to item. The final value repeats the streamed
+// text, which counts only once.
+func (d *responseDecoder) measure(item *outputItem) {
+	size := max(item.streamed.Len(), len(item.value.Raw))
+	d.Grow(size - item.size)
+	item.size = size
 }
 
 func (d *responseDecoder) item(index int64, kind string) *outputItem {
 	key := itemKey{index, kind}
 	if d.byIndex[key] == nil {
-		d.byIndex[key] = &outputItem{kind: kind}
+		key.kind = strings.Clone(kind)
+		d.AddItem(len(kind))
+		d.byIndex[key] = &outputItem{kind: key.kind}
 		d.items = append(d.items, d.byIndex[key])
 	}
 	return d.byIndex[key]
@@ -111,6 +129,7 @@ func (d *responseDecoder) item(index int64, kind string) *outputItem {
 
 func (d *responseDecoder) addText(item *outputItem, text string, show func(string)) {
 	item.streamed.WriteString(text)
+	d.measure(item)
 	d.text.WriteString(text)
 	show(text)
 }
@@ -118,6 +137,7 @@ func (d *responseDecoder) addText(item *outputItem, text string, show func(strin
 // complete stores the final version of an item and delivers any text that was not streamed.
 func (d *responseDecoder) complete(item *outputItem, value gjson.Result, show func(string)) {
 	item.value, item.done = value, true
+	d.measure(item)
 	if item.kind != "message" {
 		return
 	}

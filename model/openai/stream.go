@@ -112,6 +112,7 @@ func (c *content) UnmarshalJSON(data []byte) error {
 // assembly decodes one chat completion. Its zero value is ready for use.
 type assembly struct {
 	client.Ending
+	client.Meter
 	text      strings.Builder
 	calls     calls
 	reasoning reasoning
@@ -197,13 +198,14 @@ func (a *assembly) add(data []byte, show func(string)) *endpoint.Fault {
 
 func (a *assembly) addDelta(d *delta, show func(string)) {
 	for _, text := range []string{d.Content.text, string(d.Refusal)} {
+		a.Grow(len(text))
 		a.text.WriteString(text)
 		show(text)
 	}
 	for _, piece := range d.ToolCalls {
-		a.calls.add(piece)
+		a.calls.add(piece, &a.Meter)
 	}
-	a.reasoning.add(d)
+	a.reasoning.add(d, &a.Meter)
 }
 
 func present(raw json.RawMessage) bool { return len(raw) > 0 && string(raw) != "null" }

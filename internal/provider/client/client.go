@@ -41,6 +41,8 @@ type API struct {
 // Decoder assembles one response.
 type Decoder interface {
 	endpoint.Answer
+	// ContentBytes is provided by [Meter].
+	ContentBytes() int
 	// Response returns the finished response.
 	Response() model.Response
 }

@@ -1,0 +1,17 @@
+package client
+
+// itemBytes is the approximate memory of an empty tool call, content block or output item.
+const itemBytes = 256
+
+// Meter measures the content of a response as it is decoded, without the framing of its
+// events. The endpoint stops reading when the content exceeds its limit.
+type Meter struct{ size int }
+
+// Grow adds n bytes of content. It is negative when content is replaced by less.
+func (m *Meter) Grow(n int) { m.size += n }
+
+// AddItem adds a tool call, content block or similar item that has n bytes of content.
+func (m *Meter) AddItem(n int) { m.size += itemBytes + n }
+
+// ContentBytes returns the size of the content so far.
+func (m *Meter) ContentBytes() int { return m.size }
