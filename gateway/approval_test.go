@@ -35,11 +35,11 @@ func TestACallThatIsHeldIsDecidedByTheClientsUser(t *testing.T) {
 		says                  string
 		by                    string
 	}{
-		"an approver who agrees":              {"token-of-cho", "2026-07-28", "accept", 1, "dropped by key-of-acme", "cho"},
+		"an approver who agrees":              {"token-of-cho", "2026-07-28", "accept", 1, "dropped by acme", "cho"},
 		"an approver who declines":            {"token-of-cho", "2026-07-28", "decline", 1, "cho denied the call of shop__drop", "cho"},
 		"an approver who looks away":          {"token-of-cho", "2026-07-28", "cancel", 1, "cho denied the call of shop__drop", "cho"},
 		"an approver whose client cannot ask": {"token-of-cho", "2026-07-28", "", 0, "requires approval", ""},
-		"an approver with a session":          {"token-of-cho", "2025-11-25", "accept", 1, "dropped by key-of-acme", "cho"},
+		"an approver with a session":          {"token-of-cho", "2025-11-25", "accept", 1, "dropped by acme", "cho"},
 		"somebody else":                       {"token-of-ann", "2026-07-28", "accept", 0, "requires approval", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestAnAnswerMayComeMoreThanOnce(t *testing.T) {
 	var answering sync.WaitGroup
 	for range 8 {
 		answering.Go(func() {
-			if said, err := answer(); err != nil || said != "dropped by key-of-acme" {
+			if said, err := answer(); err != nil || said != "dropped by acme" {
 				t.Errorf("%q, %v", said, err)
 			}
 		})
@@ -174,7 +174,7 @@ func TestNobodyDecidesWhatOthersWereAsked(t *testing.T) {
 	}
 	for range 2 { // the second has lost the answer to the first
 		result, err := cho.CallTool(t.Context(), &mcp.CallToolParams{Name: "shop__drop", RequestState: held.RequestState, InputResponses: yes})
-		if err != nil || written(result).Get("content.0.text").String() != "dropped by key-of-acme" {
+		if err != nil || written(result).Get("content.0.text").String() != "dropped by acme" {
 			t.Errorf("%s, %v", written(result).Raw, err)
 		}
 	}

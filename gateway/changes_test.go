@@ -79,7 +79,7 @@ func TestALargeServerIsNotShownWhole(t *testing.T) {
 			says      string
 		}{
 			{"list_tools", map[string]any{"search": "drop"}, finds},
-			{"call_tool", map[string]any{"server": "shop", "tool": "find", "arguments": map[string]any{"what": "x"}}, "found by key-of-"},
+			{"call_tool", map[string]any{"server": "shop", "tool": "find", "arguments": map[string]any{"what": "x"}}, "found by "},
 			{"call_tool", map[string]any{"server": "shop", "tool": "droq"}, "there is no such tool"},
 		} {
 			result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: step.tool, Arguments: step.arguments})

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,7 +63,7 @@ func theShop() []mcptest.Tool {
 	tell := func(what string) func(context.Context, mcptest.Call) mcptest.Result {
 		return func(_ context.Context, call mcptest.Call) mcptest.Result {
 			told, _ := json.Marshal(map[string]any{
-				"content":           []any{map[string]any{"type": "text", "text": what + " by " + call.Token}},
+				"content":           []any{map[string]any{"type": "text", "text": what + " by " + strings.TrimPrefix(call.Token, "key-of-")}},
 				"structuredContent": map[string]any{"arguments": call.Arguments},
 			})
 			return mcptest.Raw(string(told))

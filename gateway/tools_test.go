@@ -22,7 +22,7 @@ func TestClientsOfTwoTenantsSeeTwoSetsOfTools(t *testing.T) {
 				}
 				key := map[string]string{"token-of-ann": "key-of-acme", "token-of-eve": "key-of-globex"}[who]
 				result, err := visitor.call("shop__find", map[string]any{"what": "teapot"})
-				if err != nil || result.Get("content.0.text").String() != "found by "+key || result.Get("structuredContent.arguments.what").String() != "teapot" {
+				if err != nil || result.Get("content.0.text").String() != "found by "+strings.TrimPrefix(key, "key-of-") || result.Get("structuredContent.arguments.what").String() != "teapot" {
 					t.Errorf("%s is answered %s, %v", who, result.Raw, err)
 				}
 				if result, err = visitor.call("shop__find", map[string]any{"other": "x"}); err != nil || !result.Get("isError").Bool() || !strings.Contains(result.Get("content.0.text").String(), "what") {
@@ -64,7 +64,7 @@ func TestACallOfAClientIsRecorded(t *testing.T) {
 	if started.Client != "go-sdk 1" || started.Scope != everybody["token-of-ann"].Scope || started.Input != "shop__find" {
 		t.Errorf("it began as %+v", started)
 	}
-	if call := records[4].Entry.(journal.ToolCallFinished); call.Outcome != journal.OutcomeOK || call.Result != "found by key-of-acme" {
+	if call := records[4].Entry.(journal.ToolCallFinished); call.Outcome != journal.OutcomeOK || call.Result != "found by acme" {
 		t.Errorf("its call ended %+v", call)
 	}
 	if end := records[5].Entry.(journal.RunFinished); end.State != journal.StateCompleted {

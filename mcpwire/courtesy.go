@@ -36,7 +36,7 @@ func (s *streamable) meet(x *span, m *inbound, agreed *agreement, credential str
 	respond := func(ctx context.Context, body []byte) *Fault {
 		return s.post(ctx, agreed, &Message{Credential: credential}, body)
 	}
-	if s.inbox.deliver(m, origin, respond, x.secrets) {
+	if s.inbox.deliver(m, origin, respond, x.redactor) {
 		return
 	}
 	if !m.request() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/redact"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -80,32 +81,38 @@ type sentCredentials struct {
 	headers *Headers
 }
 
-func (c sentCredentials) values() []string {
-	values := []string{c.token}
-	for _, extra := range cmp.Or(c.headers, bearer).Extra {
+// appendValues appends the token and the secret headers to values.
+func (c sentCredentials) appendValues(values []string) []string {
+	headers := cmp.Or(c.headers, bearer)
+	if c.token != "" {
+		values = append(values, c.token)
+		// The scheme identifies a short token, and Basic implies an encoding.
+		if headers.TokenScheme != "" && (len(c.token) < redact.MinLength || strings.EqualFold(headers.TokenScheme, "Basic")) {
+			values = append(values, headers.TokenScheme+" "+c.token)
+		}
+	}
+	for _, extra := range headers.Extra {
 		if !extra.Literal {
-			// A server may quote "Bearer abc" as "abc".
-			_, bare, _ := strings.Cut(extra.Value.Reveal(), " ")
-			values = append(values, extra.Value.Reveal(), bare)
+			values = append(values, extra.Value.Reveal())
 		}
 	}
 	return values
 }
 
-// secrets returns the values to redact from errors and progress. The longest comes first,
-// because one secret may contain another.
-func (x *span) secrets() []string {
-	values := sentCredentials{x.token, x.headers}.values()
-	if latest := x.wire.latest.Load(); latest != nil { // a stream outlives the token that opened it
-		values = append(values, latest.values()...)
+// redactor returns the redactor for what the server sends in this span.
+func (x *span) redactor() redactor {
+	sent := sentCredentials{x.token, x.headers}
+	credentials := sent.appendValues(make([]string, 0, 4))
+	if latest := x.wire.latest.Load(); latest != nil && *latest != sent { // a stream outlives the token that opened it
+		credentials = latest.appendValues(credentials)
 	}
 	x.cookieMu.Lock()
 	defer x.cookieMu.Unlock()
+	var cookies []string
 	for _, cookie := range x.cookies {
 		if len(cookie.Value) >= minSecretCookie {
-			values = append(values, cookie.Value)
+			cookies = append(cookies, cookie.Value)
 		}
 	}
-	slices.SortFunc(values, func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) })
-	return slices.DeleteFunc(slices.Compact(values), func(value string) bool { return value == "" })
+	return x.wire.redactors.covering(credentials, cookies)
 }

@@ -53,16 +53,6 @@ func isWebURL(link string) bool {
 	return err == nil && parsed.Host != "" && (parsed.Scheme == "https" || parsed.Scheme == "http")
 }
 
-// concealJSON redacts a token in a JSON text, however the server escaped it.
-func concealJSON(data []byte, token string) []byte {
-	if rawjson.Absent(data) {
-		return data
-	}
-	text := conceal(plainJSON(rawjson.Decode(data)), token)
-	quoted := plainJSON(token)
-	return []byte(conceal(conceal(text, quoted[1:len(quoted)-1]), url.QueryEscape(token)))
-}
-
 // plainJSON encodes a decoded value without optional escapes.
 func plainJSON(value any) string {
 	var out bytes.Buffer

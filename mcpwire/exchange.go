@@ -2,7 +2,6 @@ package mcpwire
 
 import (
 	"context"
-	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 )
@@ -80,10 +79,7 @@ func (x *span) find(text []byte, id int64, meet func(*inbound)) (found, error) {
 // refused is a JSON-RPC error as a fault, without our own credential in it, which
 // a server may repeat.
 func (x *span) refused(e *ServerError) *Fault {
-	for _, value := range x.secrets() {
-		e.Message = conceal(e.Message, value)
-		e.Data = concealJSON(e.Data, value)
-	}
+	x.redactor().serverError(e)
 	return x.wire.refused(e)
 }
 
@@ -94,30 +90,8 @@ func (x *span) own(fault *Fault) *Fault {
 		return nil
 	}
 	said := fault.Error()
-	clean := said
-	for _, value := range x.secrets() {
-		clean = conceal(clean, value)
-	}
-	if clean != said {
+	if clean := x.redactor().message(said); clean != said {
 		fault.failure = failure.New(fault.kind(), clean, fault.failure.Unwrap())
 	}
 	return fault
-}
-
-const concealed = "[redacted]"
-
-// conceal takes a token out of a text, also in letters of another case: media
-// types are read in lower case. Both are compared as ASCII.
-func conceal(text, token string) string {
-	var clean strings.Builder
-	rest := text
-	for i := 0; i+len(token) <= len(rest); {
-		if !strings.EqualFold(rest[i:i+len(token)], token) {
-			i++
-			continue
-		}
-		clean.WriteString(rest[:i] + concealed)
-		rest, i = rest[i+len(token):], 0
-	}
-	return clean.String() + rest
 }

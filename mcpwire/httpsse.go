@@ -130,8 +130,12 @@ func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 		return Reply{}, h.ended(errClosed, false)
 	}
 	reply, fault := h.await(x.ctx, post, waiting, posted)
-	if fault == nil && post.sent.Load() {
-		reply.Result = concealInResult(m.Method, reply.Result, post.secrets)
+	if fault == nil {
+		source := h.stream
+		if post.sent.Load() { // until then, the POST's goroutine owns its credentials
+			source = post
+		}
+		reply.Result = source.redactor().result(m.Method, reply.Result)
 	}
 	if fault != nil && (fault.Status == http.StatusNotFound || fault.Status == http.StatusGone) {
 		h.unknown(id, fault)

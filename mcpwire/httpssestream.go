@@ -48,7 +48,7 @@ func (h *httpSSE) meet(m *inbound, credential string) {
 		return h.post(ctx, &Message{Credential: credential}, body)
 	}
 	switch {
-	case h.inbox.deliver(m, nil, respond, h.stream.secrets):
+	case h.inbox.deliver(m, nil, respond, h.stream.redactor):
 	case m.request():
 		h.answer(m, credential)
 	case m.method != "":

@@ -82,20 +82,21 @@ func (b *inbox) subscribe(token string, report mcptask.Reporter, verbatim bool) 
 }
 
 // deliver reports whether it consumed m. origin is the call on whose response stream m
-// arrived, or nil. secrets returns the values to redact from progress.
-func (b *inbox) deliver(m *inbound, origin *heldCall, respond responder, secrets func() []string) bool {
+// arrived, or nil.
+func (b *inbox) deliver(m *inbound, origin *heldCall, respond responder, redaction func() redactor) bool {
 	switch {
 	case m.method == methodProgress && !m.request():
-		b.onProgress(gjson.ParseBytes(m.params), secrets)
+		b.onProgress(gjson.ParseBytes(m.params), redaction)
 		return true
 	case m.method == elicitation.Method && m.request() && len(m.id) <= longestID && json.Valid(m.id):
+		m.params = redaction().question(m.params)
 		return b.onQuestion(m, origin, respond)
 	default:
 		return false
 	}
 }
 
-func (b *inbox) onProgress(params gjson.Result, secrets func() []string) {
+func (b *inbox) onProgress(params gjson.Result, redaction func() redactor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	to, progress, total := b.progress[params.Get("progressToken").Str], params.Get("progress"), params.Get("total").Num
@@ -108,10 +109,7 @@ func (b *inbox) onProgress(params gjson.Result, secrets func() []string) {
 		to.limit = rate.NewLimiter(progressRate, progressBurst)
 	}
 	if to.limit.Allow() {
-		message := params.Get("message").Str
-		for _, value := range secrets() {
-			message = conceal(message, value)
-		}
+		message := redaction().message(params.Get("message").Str)
 		if !to.verbatim || len(message) > maxProgressMessage || !utf8.ValidString(message) {
 			message = excerpt(message)
 		}

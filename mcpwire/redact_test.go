@@ -2,6 +2,7 @@ package mcpwire_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -57,5 +58,34 @@ func TestSSE_RedactsCookieOfPOSTRedirectedAfterResponse(t *testing.T) {
 	p.status = http.StatusTemporaryRedirect
 	if _, err := call(t.Context(), s, "echo"); err == nil || !strings.Contains(err.Error(), "bad [redacted]") {
 		t.Errorf("error = %v", err)
+	}
+}
+
+func TestCallTool_RedactsCurrentAndFormerCredentials(t *testing.T) {
+	for _, version := range []string{modern, legacy} {
+		p := newPeer(t, version)
+		p.on["quote"] = func(w http.ResponseWriter, r *request) {
+			text := strings.Join([]string{r.Header.Get("Authorization"), r.Header.Get("X-Key"), r.Header.Get("X-Region"), "first-token"}, ", ")
+			answer(w, r, fmt.Sprintf(`{"content":[{"type":"text","text":%q}],"isError":true}`, text))
+		}
+		var token atomic.Value
+		token.Store("first-token")
+		s := connect(t, p, func(o *mcpwire.Options) {
+			o.Authorize = func(context.Context, string) (mcpwire.Token, error) {
+				return mcpwire.Token{Value: secret.NewText(token.Load().(string)), Headers: &mcpwire.Headers{
+					TokenHeader: "Authorization", TokenScheme: "Bearer", Extra: []mcpwire.Header{
+						{Name: "X-Key", Value: secret.NewText("header-key")}, {Name: "X-Region", Value: secret.NewText("eu-central"), Literal: true},
+					},
+				}}, nil
+			}
+		})
+		token.Store("second-token")
+		for _, verbatim := range []bool{false, true} {
+			result, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "quote", Verbatim: verbatim})
+			got := result.GetText() + string(result.GetRaw())
+			if err != nil || !strings.Contains(got, "Bearer [redacted], [redacted], eu-central, [redacted]") {
+				t.Errorf("%s, verbatim %t: result %q, error %v", version, verbatim, got, err)
+			}
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/redact"
 )
 
 var (
@@ -21,6 +22,7 @@ var (
 type stdio struct {
 	*wire
 	process Process
+	secrets *redact.Set
 	// outbox is unbuffered, so a message that the writer has not taken was not sent.
 	outbox chan *outgoing
 	// running ends when the process should stop; its cause is the reason.
@@ -44,7 +46,7 @@ type stdio struct {
 
 func newStdio(options Options, process Process) *stdio {
 	s := &stdio{
-		wire: newWire(options, nil), process: process, outbox: make(chan *outgoing),
+		wire: newWire(options, nil), process: process, secrets: redact.New(process.Secrets()...), outbox: make(chan *outgoing),
 		drained: make(chan struct{}), stopped: make(chan struct{}), pending: map[int64]chan found{},
 	}
 	s.running, s.stop = context.WithCancelCause(context.Background())
@@ -53,6 +55,8 @@ func newStdio(options Options, process Process) *stdio {
 	s.owned.Go(s.supervise)
 	return s
 }
+
+func (s *stdio) redactor() redactor { return redactor{s.secrets, s.secrets} }
 
 func (s *stdio) supervise() {
 	select {
@@ -94,7 +98,7 @@ func (s *stdio) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 		return Reply{}, s.unauthorized(err)
 	}
 	reply, fault := s.request(x.ctx, m)
-	reply.Result = concealInResult(m.Method, reply.Result, s.process.Secrets)
+	reply.Result = s.redactor().result(m.Method, reply.Result)
 	if fault != nil && fault.Class == ClassTimeout && s.connected.Load() && s.pinging.CompareAndSwap(false, true) {
 		s.spawn(s.ping)
 	}

@@ -12,7 +12,7 @@ import (
 type Process interface {
 	// ReadWriter is the server's standard output and input.
 	io.ReadWriter
-	// Secrets returns the non-empty texts to redact from the server's errors.
+	// Secrets returns the non-empty texts to redact from what the server sends.
 	Secrets() []string
 	// Retired is closed when the process should stop once it has no request in flight.
 	Retired() <-chan struct{}

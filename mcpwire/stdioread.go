@@ -82,7 +82,7 @@ func oversizedResponse(start, end []byte) *inbound {
 
 func (s *stdio) receive(m *inbound) {
 	switch {
-	case s.inbox.deliver(m, nil, s.post, s.process.Secrets):
+	case s.inbox.deliver(m, nil, s.post, s.redactor):
 	case m.request():
 		s.answer(m)
 	case m.method != "":
@@ -90,9 +90,7 @@ func (s *stdio) receive(m *inbound) {
 			(*notify)(m)
 		}
 	case m.fault != nil:
-		for _, value := range s.process.Secrets() {
-			m.fault.Message, m.fault.Data = conceal(m.fault.Message, value), concealJSON(m.fault.Data, value)
-		}
+		s.redactor().serverError(m.fault)
 		s.respond(m, found{fault: s.refused(m.fault)})
 	case m.result != nil:
 		s.respond(m, found{reply: &Reply{Result: m.result}})

@@ -85,7 +85,7 @@ func (s *streamable) once(ctx context.Context, m *Message, agreed *agreement) (R
 	x.by, x.sendBy = s.calls, m.Call.sendBy
 	reply, open, fault := s.ask(x, m, agreed, id)
 	fault = x.own(fault)
-	reply.Result = concealInResult(m.Method, reply.Result, x.secrets)
+	reply.Result = x.redactor().result(m.Method, reply.Result)
 	if open != nil {
 		x.drain(open.Body)
 	} else {

@@ -25,7 +25,8 @@ type wire struct {
 	ids   atomic.Int64
 	inbox inbox
 	// latest holds the credentials of the latest request, for redaction only.
-	latest atomic.Pointer[sentCredentials]
+	latest    atomic.Pointer[sentCredentials]
+	redactors redactorCache
 
 	// life ends with the wire, and every span with it.
 	life cancellable

@@ -37,7 +37,7 @@ func carriesItsToken(t *testing.T, h *house) {
 					t.Errorf("%s: a call ended %+v", scope.Tenant, outcome)
 				}
 			}
-			if h.peer.ours && outcomes[each].Result != "Bearer "+tokenOf(scope) {
+			if h.peer.ours && outcomes[each].Result != "Bearer [redacted]" {
 				t.Errorf("%s: the server knows it by %q", scope.Tenant, outcomes[each].Result)
 			}
 		}

@@ -122,7 +122,9 @@ func (r request) call(q string) {
 	env := strings.Join(slices.Sorted(slices.Values(os.Environ())), "\n")
 	switch r.Params.Name {
 	case "env":
-		if q != "" {
+		if name, ok := strings.CutPrefix(q, "hex:"); ok { // a plain secret would be redacted
+			env = fmt.Sprintf("%x", os.Getenv(name))
+		} else if q != "" {
 			env = os.Getenv(q)
 		}
 		r.text(env)

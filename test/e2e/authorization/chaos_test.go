@@ -135,7 +135,7 @@ func newStorm(t *testing.T) *storm {
 	w.as = mcptest.NewAuthorizationServer(t, mcptest.Authority{Clients: clients, Lifetime: time.Second})
 	w.as.On(mcptest.TokenEndpoint, mcptest.Do("weather", w.answer))
 	w.server = mcptest.NewServer(t, mcptest.Tools(harness.Tool("whoami", func(c mcptest.Call) mcptest.Result {
-		return mcptest.Text(c.Token)
+		return mcptest.Text(fmt.Sprintf("%x", c.Token))
 	})), mcptest.Protected(w.as, mcptest.Protection{}))
 	for tenant := range weatherTenants {
 		oauth := &spec.OAuth{Grant: spec.GrantAuthorizationCode}
@@ -220,7 +220,7 @@ func (w *storm) run(tenant int) (good int, why string) {
 	for id, outcome := range got.Finished {
 		if outcome.Outcome == journal.OutcomeOK {
 			good++
-			if owner, known := w.as.Owner(outcome.Result); !known || owner.Subject != name {
+			if owner, known := w.as.Owner(harness.FromHex(outcome.Result)); !known || owner.Subject != name {
 				w.tb.Errorf("the call %s of %s went with a token of %q", id, name, owner.Subject)
 			}
 			continue

@@ -63,7 +63,7 @@ func identityCalls(brief briefing, turn int) model.Response {
 	case turn == 0:
 		return harness.Ask(
 			harness.Call("dpop", "bound__whoami", fmt.Sprintf(`{"q":"%s/%s"}`, brief.Tenant, brief.Principal)),
-			harness.Call("env", "local__env", `{"q":"TOKEN"}`), harness.Call("id", "local__id", `{}`))
+			harness.Call("env", "local__env", `{"q":"hex:TOKEN"}`), harness.Call("id", "local__id", `{}`))
 	case turn == 1 && brief.Run%10 == 9:
 		return harness.Ask(harness.Call("crash", "local__crash", `{}`))
 	}
@@ -84,7 +84,7 @@ func (w *world) useIdentities(t *testing.T, scope messages.Scope, agent spec.Ver
 		calls := harness.Follow(t, run).Finished
 		if call := calls["env"]; call.Outcome == journal.OutcomeOK {
 			w.count("stdio calls")
-			if got, _, _ := ownerOf(call.Result); got.tenant != scope.Tenant || got.principal != scope.Principal {
+			if got, _, _ := ownerOf(harness.FromHex(call.Result)); got.tenant != scope.Tenant || got.principal != scope.Principal {
 				w.fault("the process of %s has the secret %q", scope, call.Result)
 			}
 		}
@@ -95,7 +95,7 @@ func (w *world) useIdentities(t *testing.T, scope messages.Scope, agent spec.Ver
 			w.count("DPoP calls")
 			w.claim("DPoP tokens", call.Result, scope)
 			if n%4 == 1 {
-				w.authority.RevokeTokens(call.Result)
+				w.authority.RevokeTokens(harness.FromHex(call.Result))
 			}
 		}
 		if n%7 == 6 {

@@ -50,7 +50,7 @@ func call(t *testing.T, runtime *psych.Runtime, tenant string, server spec.Serve
 		if finished.Error != nil {
 			t.Fatalf("call failed: %+v", finished.Error)
 		}
-		return finished.Result
+		return harness.FromHex(finished.Result)
 	}
 	t.Fatalf("no call was made: %+v", got.End.Error)
 	return ""

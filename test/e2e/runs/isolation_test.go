@@ -25,7 +25,7 @@ import (
 func TestNoTokenIsSentOnAnotherTenantsCall(t *testing.T) {
 	t.Parallel()
 	const tenants, principals, runs = 12, 2, 3
-	whoami := harness.Tool("whoami", func(c mcptest.Call) mcptest.Result { return mcptest.Text(c.Token) })
+	whoami := harness.WhoAmI()
 	server := mcptest.NewServer(t, mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) {
 		return []mcptest.Tool{whoami}, strings.HasPrefix(token, "token-of-")
 	}))
@@ -54,7 +54,7 @@ func TestNoTokenIsSentOnAnotherTenantsCall(t *testing.T) {
 					}
 					got := harness.Follow(t, run)
 					for id, outcome := range got.Finished {
-						if outcome.Outcome != journal.OutcomeOK || outcome.Result != "token-of-"+name {
+						if outcome.Outcome != journal.OutcomeOK || harness.FromHex(outcome.Result) != "token-of-"+name {
 							t.Errorf("%s: call %s ended %+v", name, id, outcome)
 						}
 					}
@@ -100,7 +100,7 @@ func (r *rotating) Resolve(context.Context, messages.Scope, string) (secret.Cred
 
 func TestARotatedSecretIsANewConnection(t *testing.T) {
 	t.Parallel()
-	whoami := harness.Tool("whoami", func(c mcptest.Call) mcptest.Result { return mcptest.Text(c.Token) })
+	whoami := harness.WhoAmI()
 	server := mcptest.NewServer(t, mcptest.Authenticate(func(string) ([]mcptest.Tool, bool) { return []mcptest.Tool{whoami}, true }))
 	credential := &rotating{value: "first"}
 	port := harness.Play(harness.Ask(harness.Call("a", "crm__whoami", `{}`)), harness.Ask(harness.Call("b", "crm__whoami", `{}`)), harness.Say("done"))
@@ -111,7 +111,7 @@ func TestARotatedSecretIsANewConnection(t *testing.T) {
 		}
 	}
 	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Credential: "key"}))
-	if got.Finished["a"].Result != "first" || got.Finished["b"].Result != "second" {
+	if harness.FromHex(got.Finished["a"].Result) != "first" || harness.FromHex(got.Finished["b"].Result) != "second" {
 		t.Errorf("the calls ended %+v", got.Finished)
 	}
 	// Count handshakes: the old connection may already have noticed the rotation and closed.

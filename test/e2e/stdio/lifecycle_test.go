@@ -22,7 +22,8 @@ var cleanEnvironment = regexp.MustCompile(`^HOME=.*\nLANG=.*\nPATH=.*\n(?:PWD=.*
 
 func (f *fixture) checkEnvironment(scope messages.Scope) {
 	f.t.Helper()
-	if match := cleanEnvironment.FindStringSubmatch(f.call(scope, "env {}")); match == nil || match[1] != f.token(scope) {
+	if match := cleanEnvironment.FindStringSubmatch(f.call(scope, "env {}")); match == nil || match[1] != "[redacted]" ||
+		harness.FromHex(f.call(scope, `env {"q":"hex:TOKEN"}`)) != f.token(scope) {
 		f.t.Errorf("%s has extra variables or the wrong secret: %q", scope, match)
 	}
 }

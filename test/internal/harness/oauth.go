@@ -2,6 +2,7 @@ package harness
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/url"
@@ -120,9 +121,18 @@ var (
 	UserGrant   = &spec.OAuth{Grant: spec.GrantAuthorizationCode}
 )
 
-// WhoAmI returns a tool that responds with the token of its call.
+// WhoAmI returns a tool that responds with the token of its call, in hexadecimal so that it
+// is not redacted.
 func WhoAmI() mcptest.Tool {
-	return Tool("whoami", func(c mcptest.Call) mcptest.Result { return mcptest.Text(c.Token) })
+	return Tool("whoami", func(c mcptest.Call) mcptest.Result { return mcptest.Text(hex.EncodeToString([]byte(c.Token))) })
+}
+
+// FromHex decodes a result such as that of [WhoAmI]. It returns any other text unchanged.
+func FromHex(result string) string {
+	if decoded, err := hex.DecodeString(result); err == nil {
+		return string(decoded)
+	}
+	return result
 }
 
 // Protected starts an authorization server and an MCP server that accepts its tokens.

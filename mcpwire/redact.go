@@ -1,0 +1,141 @@
+package mcpwire
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/redact"
+)
+
+// redactor removes a connection's credentials from what its server sends.
+type redactor struct {
+	credentials *redact.Set
+	// withCookies also has the cookies. It does not apply to a tool's output, because a cookie
+	// may hold ordinary data such as a user's name.
+	withCookies *redact.Set
+}
+
+// message redacts an error or status message.
+func (r redactor) message(text string) string { return r.withCookies.Message(text) }
+
+// serverError redacts a JSON-RPC error in place.
+func (r redactor) serverError(e *ServerError) {
+	e.Message = r.message(e.Message)
+	e.Data = redact.JSON(e.Data, func([]string, bool) redact.Filter { return r.message })
+}
+
+// question redacts the params of an elicitation request.
+func (r redactor) question(params []byte) []byte {
+	if !r.credentials.MayOccur(params) {
+		return params
+	}
+	return redact.JSON(params, r.questionFilter)
+}
+
+// questionFilter keeps the names of a form's fields, which the answer must repeat.
+func (r redactor) questionFilter(path []string, isName bool) redact.Filter {
+	if isName || slices.Contains(path, "required") || len(path) > 0 && (path[len(path)-1] == "method" || path[len(path)-1] == "taskId") {
+		return nil
+	}
+	return r.credentials.Text
+}
+
+// result redacts the result of a request. It returns a result without credentials as it is.
+func (r redactor) result(method string, result []byte) []byte {
+	if !r.withCookies.MayOccur(result) {
+		return result
+	}
+	if method != methodCallTool && method != methodTaskGet && method != methodTaskResult {
+		return redact.JSON(result, r.descriptionFilter)
+	}
+	toolResult := gjson.ParseBytes(result)
+	if method == methodTaskGet {
+		toolResult = toolResult.Get("result")
+	}
+	output := r.credentials.Text
+	if toolResult.Get("isError").Bool() {
+		output = r.message
+	}
+	needsInput := toolResult.Get("resultType").Str == "input_required"
+	return redact.JSON(result, func(path []string, isName bool) redact.Filter {
+		if len(path) > 0 && (path[0] == "task" || path[0] == "result" && method == methodTaskGet) {
+			path = path[1:]
+		}
+		switch {
+		case isProtocolSyntax(path, isName), needsInput && path[0] == "requestState":
+			return nil
+		case path[0] == "inputRequests":
+			return r.questionFilter(path, isName)
+		case isName && path[0] == "structuredContent":
+			return r.credentials.Text
+		case path[0] == "content", path[0] == "structuredContent":
+			return output
+		case path[0] == "statusMessage", path[0] == "error":
+			return r.message
+		default:
+			return r.withCookies.Text
+		}
+	})
+}
+
+// isProtocolSyntax reports whether the call depends on this part of a tool result or task. It
+// stays intact even if a secret happens to be a word such as "resource".
+func isProtocolSyntax(path []string, isName bool) bool {
+	switch {
+	case len(path) == 0:
+		return true
+	case isName:
+		return path[0] == "content" && len(path) <= 3 || path[0] == "error" && len(path) == 1
+	case len(path) == 1:
+		return path[0] == "taskId" || path[0] == "status" || path[0] == "resultType"
+	default:
+		return len(path) == 3 && path[0] == "content" && (path[2] == "type" || path[2] == "mimeType")
+	}
+}
+
+// descriptionFilter selects the prose in a tool list or handshake. Changing a tool's name or
+// the rules of its schema would make it unusable.
+func (r redactor) descriptionFilter(path []string, isName bool) redact.Filter {
+	if isName || len(path) == 0 {
+		return nil
+	}
+	switch path[len(path)-1] {
+	case "description", "title", "instructions", "default", "statusMessage":
+		return r.credentials.Text
+	default:
+		return nil
+	}
+}
+
+// maxFormerCredentials is how many replaced credentials a connection still redacts. A task or
+// a cached error may quote a token that has since been refreshed.
+const maxFormerCredentials = 4
+
+// redactorCache holds the redactor of an HTTP connection. The zero value is ready.
+type redactorCache struct {
+	mu sync.Mutex
+	// credentials has the most recently added first.
+	credentials, cookies []string
+	redactor             redactor
+}
+
+// covering returns a redactor for these credentials and cookies, and for former credentials.
+func (c *redactorCache) covering(credentials, cookies []string) redactor {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	added := slices.ContainsFunc(credentials, func(value string) bool { return !slices.Contains(c.credentials, value) })
+	if added {
+		former := slices.DeleteFunc(c.credentials, func(value string) bool { return slices.Contains(credentials, value) })
+		c.credentials = slices.Concat(credentials, former[:min(len(former), maxFormerCredentials)])
+		c.redactor.credentials = redact.New(c.credentials...)
+	}
+	if added || !slices.Equal(cookies, c.cookies) {
+		c.cookies, c.redactor.withCookies = cookies, c.redactor.credentials
+		if len(cookies) > 0 {
+			c.redactor.withCookies = redact.New(slices.Concat(c.credentials, cookies)...)
+		}
+	}
+	return c.redactor
+}

@@ -1,0 +1,76 @@
+package mcpwire
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/redact"
+)
+
+type secretProcess struct{ pipeProcess }
+
+func (secretProcess) Secrets() []string { return []string{"key/abc", "4711"} }
+
+func TestStdio_RedactsShortSecretsFromErrorsOnly(t *testing.T) {
+	ours, theirs := net.Pipe()
+	var options Options
+	options.fillDefaults()
+	peer := stdioPeer{theirs, newStdio(options, secretProcess{pipeProcess{ours}}), bufio.NewReader(theirs)}
+	defer peer.client.Close()
+	for _, c := range []struct{ method, sent, want string }{
+		{methodCallTool, `{"task":{"taskId":"4711","statusMessage":"using key/abc"}}`, `{"task":{"taskId":"4711","statusMessage":"using [redacted]"}}`},
+		{methodTaskGet, `{"statusMessage": "key\/abc","result":"4711"}`, `{"statusMessage": "[redacted]","result":"4711"}`},
+		{methodCallTool, `{"content":[{"text":"4711"}],"isError":true}`, `{"content":[{"text":"[redacted]"}],"isError":true}`},
+		{methodCallTool, `{"content":[{"text":"4711"}]}`, `{"content":[{"text":"4711"}]}`},
+		{methodTaskGet, `{"error":{"message":"bad key/abc","data":4711}}`, `{"error":{"message":"bad [redacted]","data":"[redacted]"}}`},
+	} {
+		go func() { fmt.Fprintf(peer, `{"id":%s,"result":%s}`+"\n", peer.next().Get("id").Raw, c.sent) }()
+		reply, fault := peer.client.Exchange(t.Context(), &Message{Method: c.method, Call: callParams{arguments: []byte("{}")}})
+		if fault != nil || string(reply.Result) != c.want {
+			t.Errorf("got %s (%v), want %s", reply.Result, fault, c.want)
+		}
+	}
+}
+
+func TestRedactor_KeepsWhatTheProtocolNeeds(t *testing.T) {
+	const secret, cookie = "resource", "user@example.com"
+	const result = `{"content":[{"type":"KEPT","KEPT":{"text":"HIDDEN ` + cookie + `"}}],"structuredContent":{"HIDDEN":{"taskId":"HIDDEN"}},` +
+		`"_meta":{"auth":"Bearer HIDDEN","cookie":"COOKIE","n":1.0},"requestState":"HIDDEN"}`
+	const question = `{"q":{"params":{"message":"HIDDEN","requestedSchema":{"properties":{"KEPT":{"default":"HIDDEN"}},"required":["KEPT"]}}}}`
+	r := redactor{redact.New(secret), redact.New(secret, cookie)}
+	for _, c := range []struct{ method, result string }{
+		{methodCallTool, result},
+		{methodTaskResult, result},
+		{methodTaskGet, `{"taskId":"KEPT","result":` + result + "}"},
+		{methodTaskGet, `{"taskId":"KEPT","inputRequests":` + question + "}"},
+		{methodCallTool, `{"resultType":"input_required","requestState":"KEPT","inputRequests":` + question + "}"},
+		{"tools/list", `{"tools":[{"name":"KEPT","description":"HIDDEN"}],"nextCursor":"KEPT"}`},
+		{methodInitialize, `{"instructions":"HIDDEN"}`},
+	} {
+		sent := strings.NewReplacer("KEPT", secret, "HIDDEN", secret, "COOKIE", cookie).Replace(c.result)
+		want := strings.NewReplacer("KEPT", secret, "HIDDEN", redact.Placeholder, "COOKIE", redact.Placeholder).Replace(c.result)
+		if got := r.result(c.method, []byte(sent)); string(got) != want {
+			t.Errorf("%s:\n got %s\nwant %s", c.method, got, want)
+		}
+	}
+	clean := []byte(`{ "content": [{"text": "a\/b"}] }`)
+	if got := r.result(methodCallTool, clean); &got[0] != &clean[0] || len(got) != len(clean) {
+		t.Errorf("a result without a secret was copied: %s", got)
+	}
+}
+
+func TestInbox_RedactsQuestion(t *testing.T) {
+	var b inbox
+	call, secrets := &heldCall{}, redact.New("secret-token")
+	m := &inbound{id: []byte("1"), method: "elicitation/create",
+		params: []byte(`{"message":"use secret-token?","requestedSchema":{"type":"object","properties":{}}}`)}
+	if !b.deliver(m, call, nil, func() redactor { return redactor{secrets, secrets} }) {
+		t.Fatal("the question was not delivered")
+	}
+	if got := string(call.questions[0].requests); !strings.Contains(got, `"use [redacted]?"`) {
+		t.Errorf("question = %s", got)
+	}
+}
