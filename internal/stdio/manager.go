@@ -24,12 +24,18 @@ type Manager struct {
 	active map[string][]*Process
 }
 
-// NewManager validates and copies launchers. It fails with [failure.SpecInvalid].
+// NewManager validates and copies launchers. It fails with [failure.SpecInvalid]. If there are any,
+// it also removes the temporary home directories that killed runtimes have left.
 func NewManager(launchers map[string]launcher.Config, logger *zap.Logger) (*Manager, error) {
 	launchers = Normalize(launchers, ".")
 	var found document.Problems
 	if Validate(launchers, &found); len(found) > 0 {
 		return nil, failure.New(failure.KindSpecInvalid, strings.TrimPrefix(found[0].Path, "$.")+": "+found[0].Sentence, nil)
+	}
+	if len(launchers) > 0 {
+		if err := removeAbandonedHomes(); err != nil {
+			logger.Warn("cannot remove the temporary home directory of a killed stdio server", zap.Error(err))
+		}
 	}
 	return &Manager{launchers: launchers, logger: logger, active: map[string][]*Process{}}, nil
 }

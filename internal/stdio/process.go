@@ -28,8 +28,10 @@ type Process struct {
 	group         *group
 	stdin, stdout *os.File
 	stderr        *tail
+	// sandboxInfo is bwrap's description of the sandbox; nil without one.
+	sandboxInfo *os.File
 	// tempHome, if set, is removed when the process stops.
-	tempHome        string
+	tempHome        *tempHome
 	retired, exited chan struct{}
 	stop            sync.Once
 }
@@ -64,14 +66,16 @@ func (p *Process) command(config launcher.Config, env Environment) (cmd *exec.Cm
 	if config.Home != "" {
 		home, err = scopeDir(config.Home, p.key.Scope())
 	} else if !config.Sandboxed() {
-		home, err = os.MkdirTemp("", "psych-stdio-")
-		p.tempHome = home
+		if p.tempHome, err = newTempHome(); err == nil {
+			home = p.tempHome.path()
+		}
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case config.Sandboxed():
-		return sandboxCommand(config, env, p.key.Scope(), home)
+		cmd, p.sandboxInfo, err = sandboxCommand(config, env, p.key.Scope(), home)
+		return cmd, err
 	default:
 		return directCommand(config, env, home)
 	}
@@ -112,7 +116,7 @@ func (p *Process) Stop(failed bool) string {
 	p.stop.Do(func() {
 		p.manager.release(p)
 		closeFiles(p.stdin)
-		for _, escalate := range []func(){p.group.terminate, func() { _ = p.cmd.Process.Kill() }} {
+		for _, escalate := range []func(){p.terminate, func() { _ = p.cmd.Process.Kill() }} {
 			select {
 			case <-p.exited:
 			case <-time.After(grace):
@@ -132,9 +136,21 @@ func (p *Process) Stop(failed bool) string {
 	return p.cmd.ProcessState.String()
 }
 
+// terminate sends SIGTERM to the server and its children.
+func (p *Process) terminate() {
+	if p.sandboxInfo != nil {
+		terminateSandbox(p.sandboxInfo)
+	} else {
+		p.group.terminate()
+	}
+}
+
 func (p *Process) cleanUp() {
-	closeFiles(p.stdin, p.stdout)
-	if err := os.RemoveAll(p.tempHome); err != nil {
+	closeFiles(p.stdin, p.stdout, p.sandboxInfo)
+	if p.tempHome == nil {
+		return
+	}
+	if err := p.tempHome.remove(); err != nil {
 		p.manager.logger.Warn("cannot remove a stdio server's temporary home directory", zap.Error(err))
 	}
 }
