@@ -40,8 +40,15 @@ preStopSeconds: 5
 # How long it then waits for calls in flight.
 drainSeconds: 30
 
+# A pod's memory request and limit, unless resources sets either. Allow at least 512Mi, plus what
+# stdio servers and sandboxed programs use. The runtime derives its memory budget and the Go memory
+# limit from the limit, so do not set GOMEMLIMIT.
+memory: 1Gi
 resources:
-  requests: {cpu: 250m, memory: 256Mi}
+  requests: {cpu: 250m}
+# false gives the pod its own user namespace, which securityContext.procMount: Unmasked requires.
+# docs/kubernetes.md lists the settings that the sandbox needs.
+hostUsers: true
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

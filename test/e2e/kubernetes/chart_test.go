@@ -18,9 +18,10 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{
 		`{}`: "set image",
-		`{image: psych, cluster: {enable: true}}`:      "enable",
-		`{image: psych, cluster: {replicas: 0}}`:       "replicas",
-		`{image: psych, config: {serve: {drain: 5m}}}`: "set drainSeconds",
+		`{image: psych, cluster: {enable: true}}`:                "enable",
+		`{image: psych, cluster: {replicas: 0}}`:                 "replicas",
+		`{image: psych, config: {serve: {drain: 5m}}}`:           "set drainSeconds",
+		`{image: psych, securityContext: {procMount: Unmasked}}`: "requires hostUsers",
 	} {
 		if out, err := helm(t, values, "template", "psych"); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: got %v, want an error with %q:\n%s", values, err, want, out)
@@ -35,12 +36,46 @@ func TestChart_DocumentedValuesWithOwnCertificates(t *testing.T) {
 	for _, want := range []struct{ object, path, value string }{
 		{"Secret/psych-ca", "kind", ""},
 		{"PodDisruptionBudget/psych", "spec.maxUnavailable", "1"},
+		{"StatefulSet/psych", "spec.template.spec.hostUsers", ""},
+		{"StatefulSet/psych", "spec.template.spec.containers.0.resources.limits.memory", "1Gi"},
+		{"StatefulSet/psych", "spec.template.spec.containers.0.resources.requests.memory", "1Gi"},
+		{"StatefulSet/psych", `spec.template.spec.containers.0.env.#(name=="GOMEMLIMIT")`, ""},
 		{"Service/psych-peers", "spec.publishNotReadyAddresses", "true"},
 		{"StatefulSet/psych", "spec.template.spec.terminationGracePeriodSeconds", "125"},
 		{"StatefulSet/psych", `spec.template.spec.volumes.#(name=="tls").secret.secretName`, "psych-nodes"},
 	} {
 		if got := objects[want.object].Get(want.path).String(); got != want.value {
 			t.Errorf("%+v: got %q", want, got)
+		}
+	}
+}
+
+func TestChart_KeepsOwnMemorySettings(t *testing.T) {
+	t.Parallel()
+	for resources, want := range map[string]string{
+		`{requests: {memory: 4Gi}}`: `["4Gi"]`,
+		`{limits: {memory: 512Mi}}`: `["512Mi"]`,
+		`null`:                      `["1Gi","1Gi"]`,
+	} {
+		set := render(t, "image: psych\nresources: "+resources)["StatefulSet/psych"]
+		if got := set.Get("spec.template.spec.containers.0.resources.[requests.memory,limits.memory]").Raw; got != want {
+			t.Errorf("%s: got %s, want %s", resources, got, want)
+		}
+	}
+}
+
+func TestChart_DocumentedSandboxValues(t *testing.T) {
+	t.Parallel()
+	values := harness.Fenced(harness.ReadFile(t, "docs/kubernetes.md"), "yaml sandbox")[0]
+	pod := render(t, values+"\nimage: psych")["StatefulSet/psych"].Get("spec.template.spec")
+	for path, want := range map[string]string{
+		"hostUsers":                              "false",
+		"securityContext.seccompProfile.type":    "Unconfined",
+		"securityContext.runAsNonRoot":           "true",
+		"containers.0.securityContext.procMount": "Unmasked",
+	} {
+		if got := pod.Get(path).String(); got != want {
+			t.Errorf("%s is %q, want %q", path, got, want)
 		}
 	}
 }

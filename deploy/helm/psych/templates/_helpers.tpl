@@ -54,3 +54,12 @@ token_store: sqlite:/var/lib/psych/tokens.db
 {{- define "psych.httpPort" -}}
 {{ (include "psych.config" . | fromYaml).http.listen | splitList ":" | last }}
 {{- end }}
+
+{{/* Mixing a default with the user's value could put the request above the limit. */}}
+{{- define "psych.resources" -}}
+{{- $resources := .Values.resources | default dict | deepCopy }}
+{{- if and .Values.memory (not ($resources.requests).memory) (not ($resources.limits).memory) }}
+{{- $_ := mergeOverwrite $resources (dict "requests" (dict "memory" .Values.memory) "limits" (dict "memory" .Values.memory)) }}
+{{- end }}
+{{- toJson $resources }}
+{{- end }}

@@ -28,6 +28,11 @@ spec:
       terminationGracePeriodSeconds: {{ add .Values.preStopSeconds .Values.drainSeconds 20 }}
       automountServiceAccountToken: false
       enableServiceLinks: false
+      {{- if eq (toString .Values.hostUsers) "false" }}
+      hostUsers: false
+      {{- else if eq (dig "procMount" "" (.Values.securityContext | default dict)) "Unmasked" }}
+      {{- fail "securityContext.procMount: Unmasked requires hostUsers: false" }}
+      {{- end }}
       securityContext: {{ toJson .Values.podSecurityContext }}
       {{- range $field, $value := pick .Values "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
       {{- with $value }}
@@ -81,7 +86,7 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [sleep, {{ quote .Values.preStopSeconds }}]}
-          resources: {{ toJson .Values.resources }}
+          resources: {{ include "psych.resources" . }}
           securityContext: {{ toJson .Values.securityContext }}
           volumeMounts:
             - {name: config, mountPath: /etc/psych/config, readOnly: true}
