@@ -92,18 +92,23 @@ func (s *Sandbox) lookAtAProgram(ctx context.Context) (string, error) {
 	result, err := s.run(ctx, sandbox.Program{Code: "6 * 7"}, func(call sandbox.Call) { call.Answer(sandbox.Answer{}) })
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("%w%s", err, namespacesHint(err))
+		return "", fmt.Errorf("%w%s", err, setupHint(err))
 	case !result.OK() || string(result.Value) != "42":
 		return "", fmt.Errorf("the test program failed: %s%s%s", result.Died, result.Limit, result.Traceback)
 	}
 	return "a test program ran in the sandbox", nil
 }
 
-// namespacesHint says what helps where namespaces are closed to users.
-func namespacesHint(err error) string {
-	if said := err.Error(); strings.Contains(said, "namespace") || strings.Contains(said, "uid map") || strings.Contains(said, "Operation not permitted") {
+// setupHint returns the remedy for an error of bwrap, or "".
+func setupHint(err error) string {
+	switch message := err.Error(); {
+	case strings.Contains(message, "mount proc"):
+		// Linux denies a new /proc if it would reveal paths that are covered in the current one.
+		return "; the sandbox needs an unmasked /proc: in Kubernetes set hostUsers: false and procMount: Unmasked, " +
+			"in Docker pass --security-opt systempaths=unconfined, and in systemd turn off ProtectKernelTunables, ProtectKernelLogs and ProtectHostname"
+	case strings.Contains(message, "namespace"), strings.Contains(message, "uid map"), strings.Contains(message, "Operation not permitted"):
 		return "; user namespaces must be enabled for this user (user.max_user_namespaces, kernel.unprivileged_userns_clone, " +
-			"kernel.apparmor_restrict_unprivileged_userns), including inside a container"
+			"kernel.apparmor_restrict_unprivileged_userns), and a container's seccomp and AppArmor profiles must allow them"
 	}
 	return ""
 }

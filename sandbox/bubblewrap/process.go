@@ -143,6 +143,8 @@ func waitFor(first int) {
 			break
 		}
 	}
+	// If this process is PID 1, it has inherited the sandbox's first process from bwrap.
+	_ = unix.Waitid(unix.P_PIDFD, first, nil, unix.WEXITED|unix.WNOHANG, nil)
 	_ = unix.Close(first)
 }
 
