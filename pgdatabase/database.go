@@ -139,7 +139,7 @@ func (d *Database) Patiently(ctx context.Context, attempt func(context.Context) 
 	pause := shortestPause
 	for began := time.Now(); ; pause = min(2*pause, longestPause) {
 		err := d.Once(ctx, attempt)
-		if err == nil || ctx.Err() != nil || !IsAway(err) || time.Since(began) > patience {
+		if err == nil || ctx.Err() != nil || !IsAway(err) || isFull(err) || time.Since(began) > patience {
 			return err
 		}
 		select {
@@ -212,6 +212,8 @@ func (d *Database) Told(ctx context.Context, verb string, err error) error {
 		return ctx.Err()
 	case d.ending.Err() != nil:
 		return ErrClosed
+	case isFull(err): // API clients see this message, so it does not name the database
+		return failure.New(failure.KindBusy, d.options.What+" cannot be "+verb+", because the disk is full", fmt.Errorf("%w: %w", ErrAway, err))
 	case IsAway(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+because(err), fmt.Errorf("%w: %w", ErrAway, err))
 	default:
@@ -258,6 +260,9 @@ func IsAway(err error) bool {
 	return pgconn.SafeToRetry(err) || pgconn.Timeout(err) || errors.Is(err, pgconn.ErrConnClosed) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
+
+// isFull reports that the server's disk is full. Unlike other outages, that lasts until an operator acts.
+func isFull(err error) bool { return sqlState(err) == "53100" }
 
 // IsRefusal reports that the server answered an attempt with no: nothing of it was or
 // will be written.
