@@ -35,6 +35,7 @@ const (
 // no writer.
 type File struct {
 	use              use
+	path             string
 	known            func(error) bool
 	writing, reading *sql.DB
 	closed           atomic.Bool
@@ -84,7 +85,7 @@ func Open(ctx context.Context, path string, options Options) (*File, error) {
 			return nil, named.unusable(path, "another process has locked it, possibly for a migration; try again later", err)
 		case codeOf(err) == codes.SQLITE_NOTADB:
 			return nil, named.unusable(path, "it contains other data", err)
-		case codeOf(err) == codes.SQLITE_FULL:
+		case isFull(err):
 			return nil, named.unusable(path, "the disk is full", err)
 		default:
 			return nil, named.unusable(path, "it cannot be read and written", err)
@@ -116,7 +117,7 @@ func connect(path string, options Options) (*File, error) {
 		pragmas.Add("_pragma", "secure_delete(1)")
 	}
 	source := (&url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: pragmas.Encode()}).String()
-	opened := &File{use: use(options.What), known: options.Known}
+	opened := &File{use: use(options.What), path: absolute, known: options.Known}
 	if opened.reading, err = sql.Open("sqlite", source); err != nil {
 		return nil, err
 	}
@@ -140,19 +141,27 @@ func (f *File) Read(ctx context.Context, query func(context.Context, *sql.DB) er
 }
 
 // Write runs a change as one transaction, again while another process has the
-// lock.
+// lock. It fails with [failure.Busy] if the disk is full.
 func (f *File) Write(ctx context.Context, change func(context.Context, *sql.Tx) error) error {
 	return f.told(ctx, "written", patiently(ctx, func() error {
-		tx, err := f.writing.BeginTx(ctx, nil)
-		if err != nil {
-			return err
+		err := transact(ctx, f.writing.BeginTx, change)
+		if isFull(err) {
+			return f.writeWithReserve(ctx, change, err)
 		}
-		defer func() { _ = tx.Rollback() }()
-		if err := change(ctx, tx); err != nil {
-			return err
-		}
-		return tx.Commit()
+		return err
 	}))
+}
+
+func transact(ctx context.Context, begin func(context.Context, *sql.TxOptions) (*sql.Tx, error), change func(context.Context, *sql.Tx) error) error {
+	tx, err := begin(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	if err := change(ctx, tx); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // Prepare prepares a statement for the transactions of [File.Write].
@@ -193,8 +202,8 @@ func (f *File) told(ctx context.Context, verb string, err error) error {
 		return ctx.Err()
 	case isBusy(err):
 		return failure.New(failure.KindBusy, string(f.use)+" is locked by another process", err)
-	case codeOf(err) == codes.SQLITE_FULL:
-		return failure.New(failure.KindInternal, string(f.use)+" cannot be "+verb+", because the disk is full", err)
+	case isFull(err):
+		return failure.New(failure.KindBusy, string(f.use)+" cannot be "+verb+", because the disk is full", err)
 	default:
 		return failure.New(failure.KindInternal, string(f.use)+" cannot be "+verb, err)
 	}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/psych-systems/psych-go/failure"
 )
 
 // That a commit lasts through a loss of power cannot be tried here; that SQLite is
@@ -47,7 +49,7 @@ func TestAFullDiskIsTold(t *testing.T) {
 		_, err := tx.ExecContext(ctx, "INSERT INTO filled VALUES (zeroblob(1000000))")
 		return err
 	})
-	if err == nil || !strings.HasSuffix(err.Error(), "because the disk is full") {
+	if failure.KindOf(err) != failure.KindBusy || !strings.HasSuffix(err.Error(), "because the disk is full") {
 		t.Error(err)
 	}
 }

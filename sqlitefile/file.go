@@ -6,9 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/sqliteconn"
 )
 
 // mode lets the user of the process alone read and write.
@@ -46,22 +46,10 @@ func (u use) create(path string) error {
 	if err := file.Close(); err != nil {
 		return u.unusable(path, "it cannot be created", err)
 	}
-	if err := syncDirectory(filepath.Dir(path)); err != nil {
+	if err := sqliteconn.SyncDirectory(filepath.Dir(path)); err != nil {
 		return u.unusable(path, "its directory cannot be written", err)
 	}
 	return nil
-}
-
-// syncDirectory makes a new file's name last. Windows has no such call.
-func syncDirectory(path string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	directory, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(directory.Sync(), directory.Close())
 }
 
 // private finds that a path is a regular file, and closes it to others. A file

@@ -40,10 +40,14 @@ without failing the check.`,
 	return cmd
 }
 
-func (p *program) printCheck(report preflight.Report) error {
-	for _, warning := range report.Warnings {
+func (p *program) warn(warnings []string) {
+	for _, warning := range warnings {
 		fmt.Fprintf(p.err, "runtime: warning: %s\n", terminal.Printable(warning))
 	}
+}
+
+func (p *program) printCheck(report preflight.Report) error {
+	p.warn(report.Warnings)
 	var problems, invalid []error
 	for _, result := range report.Results {
 		prefix := result.Path + ": "

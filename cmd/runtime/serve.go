@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/preflight"
 )
 
 func (p *program) serveCommand() *cobra.Command {
@@ -59,6 +60,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 	case flags.any():
 		return wrong(file+" has no cluster section, which --node, --listen, --advertise and --control require", nil)
 	}
+	p.warn(preflight.StorageWarnings(d.Config))
 	var joins deployment.Joining
 	if node := options.Node; node != nil && node.Control != "" {
 		endpoint, err := joins.Listen(ctx, *node, options.Logger)
@@ -75,6 +77,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 		return err
 	}
 	defer rt.Shutdown()
+	p.warn(d.ReserveSpace())
 	joins.Joined(rt.Runtime)
 	specs, err := deployment.LoadSpecs(d.Config.Specs, rt.Register)
 	if err != nil {

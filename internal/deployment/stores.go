@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/diskreserve"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -72,6 +73,16 @@ func (d *Deployment) KnownRecords(ctx context.Context) (journal.Store, error) {
 		}
 	}
 	return openRecords(ctx, kept)
+}
+
+// ReserveSpace sets disk space aside for deletions from the SQLite stores, and returns warnings.
+func (d *Deployment) ReserveSpace() (warnings []string) {
+	for _, path := range d.sqliteFiles() {
+		if err := diskreserve.Create(path); err != nil {
+			warnings = append(warnings, fmt.Sprintf("cannot reserve disk space for %s, so a full disk will also block deletions: %v", path, err))
+		}
+	}
+	return warnings
 }
 
 // openTokens opens a token store that outlives the process.

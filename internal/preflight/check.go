@@ -111,6 +111,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	if err := d.CheckSecrets(); err != nil || c.SingleSpec {
 		return d, err
 	}
+	c.Warnings = append(c.Warnings, StorageWarnings(d.Config)...)
 	c.warnAboutWebhooks(d.Options())
 	if _, _, err := d.Models(); err != nil {
 		c.warn("%v", err)

@@ -1,5 +1,6 @@
 // Package sqliteconn adds a cache of prepared statements to SQLite connections. It avoids what
 // database/sql allocates for each statement of a transaction: a handle and a copy of the arguments.
+// It also copies databases for backups.
 package sqliteconn
 
 import (

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 
+	"github.com/psych-systems/psych-go/internal/diskreserve"
 	"github.com/psych-systems/psych-go/internal/journalformat"
 	"github.com/psych-systems/psych-go/internal/runindex"
 	"github.com/psych-systems/psych-go/internal/sqljournal"
@@ -31,6 +32,9 @@ const (
 	// multi-row insert to a temporary table if the target has a trigger.
 	largeBody = 2 << 10
 )
+
+// appendContext keeps records out of the disk reserve, which they would soon exhaust.
+var appendContext = diskreserve.WithoutGrowth(context.Background())
 
 // known is where a Run's log stands at least, by all that this process has seen:
 // others may have written since.
@@ -82,7 +86,7 @@ func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
 func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 	// Nothing ends a commit: the driver would watch each statement for that. A file that
 	// another process has locked is waited for within bounds all the same.
-	ctx := context.Background()
+	ctx := appendContext
 	if len(w.runs) > mostKnown || len(w.documents) > mostKnown {
 		w.forget()
 	}

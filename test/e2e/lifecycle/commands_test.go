@@ -21,7 +21,6 @@ func documented(t *testing.T, language string) []string {
 func TestBackup_DocumentedCommands(t *testing.T) {
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) {
-		testenv.Program(t, "sqlite3")
 		s := newSite(t)
 		s.configure(journalFile, tokenFile, "")
 		backUpAndRestore(s, "sqlite", func() {})

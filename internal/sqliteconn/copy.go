@@ -1,0 +1,52 @@
+package sqliteconn
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"net/url"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	_ "modernc.org/sqlite" // the driver
+)
+
+// Copy writes a snapshot of a database to a new file that only its owner can read. It opens the
+// source read-only and does not block writers. On failure it removes the new file.
+func Copy(ctx context.Context, source, target string) (err error) {
+	if source, err = filepath.Abs(source); err != nil {
+		return err
+	}
+	if target, err = filepath.Abs(target); err != nil { // a relative name could look like a URI
+		return err
+	}
+	file, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err = errors.Join(err, file.Close()); err != nil {
+			_ = os.Remove(target)
+		}
+	}()
+	address := url.URL{Scheme: "file", Path: filepath.ToSlash(source), RawQuery: "mode=ro&_pragma=busy_timeout(10000)"}
+	db, err := sql.Open("sqlite", address.String())
+	if err != nil {
+		return err
+	}
+	_, err = db.ExecContext(ctx, `VACUUM INTO ?`, target)
+	return errors.Join(err, db.Close(), file.Sync())
+}
+
+// SyncDirectory makes the names in a directory durable. Windows has no such call.
+func SyncDirectory(path string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	directory, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(directory.Sync(), directory.Close())
+}
