@@ -121,6 +121,7 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	if r.admin.Registry, err = registry.Load(context.Background(), store, r.applyStored, r.options.Logger); err != nil {
 		return err
 	}
+	r.planes.CheckErasure = r.admin.CheckErasure
 	r.admin.Secrets, err = registry.NewSecrets(r.admin.Registry, r.planes, configured, r.options.SecretKeys)
 	return err
 }

@@ -65,7 +65,7 @@ func (r *Runtime) Offer(ctx context.Context, scope messages.Scope, version spec.
 		return nil, err
 	}
 	definition := version.Spec()
-	if err := r.planes.AdmitSpec(scope.Tenant, definition.Name); err != nil {
+	if err := cmp.Or(r.planes.AdmitSpec(scope.Tenant, definition.Name), r.admin.CheckErasure(scope)); err != nil {
 		return nil, err
 	}
 	definition.MCPServers = call.Needs(definition.MCPServers)

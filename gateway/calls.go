@@ -14,6 +14,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/accesswatch"
 	"github.com/psych-systems/psych-go/internal/mcpserver"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
@@ -46,7 +47,7 @@ func (v *visit) call(ctx context.Context, m *mcpserver.Message) ([]byte, error) 
 	if v.stateless {
 		c.client = mcpserver.ParseClient(m.ClientInfo, m.Capabilities)
 	} else {
-		ctx = context.WithoutCancel(ctx) // before 2026-07-28, a disconnection is not a cancellation
+		ctx = accesswatch.Detach(ctx) // before 2026-07-28, a disconnection is not a cancellation
 	}
 	if v.session.Nonce != "" {
 		var cancel context.CancelFunc

@@ -7,14 +7,18 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/accesswatch"
 	"github.com/psych-systems/psych-go/internal/mcpserver"
+	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
 // Door authenticates requests and writes error responses. The HTTP API implements it.
 type Door interface {
-	// Admit identifies the caller, or fails with [*access.Unknown].
+	// Admit identifies the caller, or fails with [*access.Unknown]. It is called again while the
+	// request lasts, possibly from another goroutine, and must not read the body. The request
+	// ends if Admit then rejects the caller or returns fewer roles.
 	Admit(r *http.Request) (access.Caller, error)
 	// Refuse writes an error response, keeping any challenge that is already set.
 	Refuse(w http.ResponseWriter, r *http.Request, err error)
@@ -43,6 +47,8 @@ type Gateway struct {
 
 	mux      *http.ServeMux
 	sessions *mcpserver.Sessions
+	// authority admits requests, and ends them when their caller loses access.
+	authority accesswatch.Authority
 	// listeners is the clients that listen for changes.
 	listeners listeners
 	// ending is closed when clients are to listen elsewhere.
@@ -59,10 +65,12 @@ const (
 // New returns a gateway for a runtime.
 func New(options Options) *Gateway {
 	g := &Gateway{Options: options, mux: http.NewServeMux(), ending: make(chan struct{}), listeners: listeners{count: map[messages.Scope]int{}}}
+	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.refuse}
 	if options.Runtime != nil { // the metadata needs no runtime
 		g.sessions = mcpserver.NewSessions(options.Runtime.Runs().Store())
+		g.authority.Erasures = options.Runtime.Authenticator(nil).(registry.Authenticator).Registry
 	}
-	g.mux.HandleFunc(Path, g.serve)
+	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
 	g.mux.HandleFunc("GET "+Metadata, g.describe)
 	return g
 }
@@ -73,14 +81,19 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.mux.Serv
 // EndListening closes all notification streams, so that their clients reconnect elsewhere.
 func (g *Gateway) EndListening() { g.endListen.Do(func() { close(g.ending) }) }
 
-// serve finds out who calls, and has the protocol spoken on their behalf.
+// refuse writes an error response, with the OAuth challenge if the token is not valid.
+func (g *Gateway) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	if _, unknown := errors.AsType[*access.Unknown](err); unknown {
+		w.Header().Set("WWW-Authenticate", g.challenge(r))
+	}
+	g.Door.Refuse(w, r, err)
+}
+
+// serve authenticates a request and handles its MCP messages.
 func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
-	caller, err := g.Door.Admit(r)
+	caller, err := g.authority.Admit(r)
 	if err != nil {
-		if _, unknown := errors.AsType[*access.Unknown](err); unknown {
-			w.Header().Set("WWW-Authenticate", g.challenge(r))
-		}
-		g.Door.Refuse(w, r, err)
+		g.refuse(w, r, err)
 		return
 	}
 	v := &visit{Gateway: g, caller: caller, name: r.PathValue("spec"), request: r, writer: w, stateless: mcpserver.IsStateless(r)}

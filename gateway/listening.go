@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// listenTime is for how long a client listens until it has to say again who it is, and
-	// listenEvery how often is looked for it.
+	// listenTime is the lifetime of a subscription, and listenEvery the interval at which it polls
+	// the tools.
 	listenTime  = 15 * time.Minute
 	listenEvery = 500 * time.Millisecond
 	// mostListening is how many clients of one caller are looked for at once.

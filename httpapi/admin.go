@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/accesswatch"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -32,7 +33,8 @@ func (a *API) admin(r request) admin.Client {
 func adminRoute(do func(admin.Client, request) (answer, error), parameters ...string) operation {
 	return func(a *API, r request) (answer, error) {
 		client := a.admin(r)
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		writes := r.Method != http.MethodGet && r.Method != http.MethodHead
+		if writes {
 			if err := client.CheckWrite(r.managedTenant()); err != nil {
 				return answer{}, err
 			}
@@ -41,6 +43,9 @@ func adminRoute(do func(admin.Client, request) (answer, error), parameters ...st
 			return answer{}, err
 		}
 		result, err := do(client, r)
+		if writes && err == nil {
+			accesswatch.Release(r.Context()) // the caller may have revoked its own token
+		}
 		if errors.Is(err, admin.ErrETagRequired) && r.Header.Get("If-None-Match") == "*" {
 			err = failure.New(failure.KindInvalidArguments, "the resource already exists", admin.ErrETagMismatch)
 		}

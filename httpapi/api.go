@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	_ "embed"
 	"net/http"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/grant/browser"
+	"github.com/psych-systems/psych-go/internal/accesswatch"
+	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -23,7 +24,8 @@ var Document []byte
 // Options configures an [API].
 type Options struct {
 	Runtime *psych.Runtime
-	// Access authenticates callers, in addition to the runtime's stored tokens.
+	// Access authenticates callers, in addition to the runtime's stored tokens. It is called again
+	// while a request lasts: every second, and before data is accepted or sent.
 	Access access.Authenticator
 	// Specs, if set, returns read-only Specs to publish besides the stored ones, by name. It is
 	// called per request and must not block.
@@ -49,6 +51,8 @@ type API struct {
 	mux    *http.ServeMux
 	routes []string
 	limits *limits
+	// authority admits requests, and ends them when their caller loses access.
+	authority accesswatch.Authority
 	// The two readiness checks are cached separately, so a slow model delays only one.
 	health, healthWithoutModel health
 	// ending is closed when streams are to end.
@@ -127,6 +131,10 @@ func New(options Options) *API {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}
 	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), ending: make(chan struct{})}
+	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.refuse}
+	if stored, ok := options.Access.(registry.Authenticator); ok {
+		a.authority.Erasures = stored.Registry
+	}
 	for pattern, do := range operations {
 		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
 	}
@@ -146,7 +154,7 @@ func New(options Options) *API {
 // the API's security headers; it authenticates requests itself, with [API.Admit]. Mount
 // must be called before the first request.
 func (a *API) Mount(pattern string, handler http.Handler) {
-	a.mux.Handle(pattern, handler)
+	a.mux.Handle(pattern, accesswatch.Handler(handler))
 	a.routes = append(a.routes, pattern)
 }
 
@@ -173,9 +181,17 @@ func (a *API) EndStreams() { a.endStream.Do(func() { close(a.ending) }) }
 
 // Admit authenticates a request and applies its tenant's rate limit. Pass an error to
 // [API.Refuse].
-func (a *API) Admit(r *http.Request) (access.Caller, error) {
+//
+// In a handler registered with [API.Mount], the request then lasts only as long as its caller's
+// access. When the token is revoked, expires or loses a role, or its principal is erased, the
+// request's context is cancelled, reads and writes fail, and a response that has not started is
+// replaced by the error.
+func (a *API) Admit(r *http.Request) (access.Caller, error) { return a.authority.Admit(r) }
+
+// identify authenticates a request, and counts it against the rate limit unless it is being rechecked.
+func (a *API) identify(r *http.Request) (access.Caller, error) {
 	caller, err := a.authenticate(r)
-	if err == nil {
+	if err == nil && !accesswatch.IsRecheck(r.Context()) {
 		err = a.limits.admit(caller.Scope.Tenant)
 	}
 	return caller, err
@@ -191,15 +207,11 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request, do operation) {
 		a.refuse(w, r, err)
 		return
 	}
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	r = r.WithContext(ctx)
 	told, err := do(a, request{r, caller})
 	switch {
 	case err != nil:
 		a.refuse(w, r, err)
 	case told.stream != nil:
-		defer a.watchRevocation(request{r, caller}, cancel)()
 		told.stream(w)
 	default:
 		if told.location != "" {

@@ -3,10 +3,8 @@ package httpapi
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -42,13 +40,7 @@ func (a *API) readEvents(r request) (answer, error) {
 }
 
 func (a *API) streamEvents(w http.ResponseWriter, r request, id string, after int64) {
-	// A Run can stay suspended for days, so the stream must not outlive its permission.
-	authorized := func() bool {
-		caller, err := a.authenticate(r.Request)
-		lost := func(role access.Role) bool { return !caller.Is(role) }
-		return err == nil && caller.Scope == r.caller.Scope && !slices.ContainsFunc(r.caller.Roles, lost)
-	}
-	a.serveSSE(r.Context(), w, authorized, func(ctx context.Context, stream *sseWriter) {
+	a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
 		for event, err := range a.Runtime.Events(ctx, id, after) {
 			if err != nil {
 				return // the client gets the error when it reconnects

@@ -157,7 +157,6 @@ func (r *revocable) Authenticate(ctx context.Context, token string) (access.Call
 }
 
 func TestEvents_StreamLimitAndRevocation(t *testing.T) {
-	httpapi.SetHeartbeat(t, 20*time.Millisecond)
 	httpapi.SetMostStreams(t, 1)
 	var tokens revocable
 	s := newStage(t, func(o *httpapi.Options) { o.Access = &tokens })
@@ -173,7 +172,6 @@ func TestEvents_StreamLimitAndRevocation(t *testing.T) {
 }
 
 func TestEvents_CloseAfterLossOfRoleOrDeletion(t *testing.T) {
-	httpapi.SetHeartbeat(t, 20*time.Millisecond)
 	var tokens revocable
 	s := newStage(t, func(o *httpapi.Options) { o.Access = &tokens })
 	id := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true}).Get("run_id").Str

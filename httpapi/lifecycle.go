@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/accesswatch"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -43,6 +44,7 @@ func (a *API) erase(r request) (answer, error) {
 	if err := a.admin(r).StartErasure(r.Context(), scope); err != nil {
 		return answer{}, err
 	}
+	accesswatch.Release(r.Context()) // the caller may be erasing itself
 	ctx, cancel := context.WithTimeout(r.Context(), erasureWait)
 	defer cancel()
 	if a.admin(r).FinishErasure(ctx, scope) == nil { // the background worker retries and logs errors

@@ -20,7 +20,7 @@ func (a *API) readRecords(r request) (answer, error) {
 	done, err := a.limits.open(r.caller.Scope.Tenant)
 	return answer{stream: func(w http.ResponseWriter) {
 		defer done()
-		a.serveSSE(r.Context(), w, func() bool { return true }, func(ctx context.Context, stream *sseWriter) {
+		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
 			for record, err := range a.Runtime.Follow(ctx, id, after) {
 				if err != nil || ctx.Err() != nil {
 					return // the client gets the error when it reconnects

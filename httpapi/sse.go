@@ -11,12 +11,11 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-var (
-	// heartbeat is the interval of the comments that keep an idle stream open.
-	heartbeat = 15 * time.Second
-	// slowest is how long a client may take to read one event.
-	slowest = 30 * time.Second
-)
+// heartbeat is the interval of the comments that keep an idle stream open.
+const heartbeat = 15 * time.Second
+
+// slowest is how long a client may take to read one event.
+var slowest = 30 * time.Second
 
 // sseWriter writes server-sent events. A failed write cancels the stream's context.
 type sseWriter struct {
@@ -38,9 +37,8 @@ func (a *API) untilShutdown(ctx context.Context) (context.Context, context.Cance
 	return ctx, cancel
 }
 
-// serveSSE responds with the events that produce writes. At each heartbeat, it closes the
-// stream unless keepOpen returns true.
-func (a *API) serveSSE(ctx context.Context, w http.ResponseWriter, keepOpen func() bool, produce func(context.Context, *sseWriter)) {
+// serveSSE responds with the events that produce writes.
+func (a *API) serveSSE(ctx context.Context, w http.ResponseWriter, produce func(context.Context, *sseWriter)) {
 	const comment = ": here\n\n"
 	var beating sync.WaitGroup
 	defer beating.Wait()
@@ -52,8 +50,7 @@ func (a *API) serveSSE(ctx context.Context, w http.ResponseWriter, keepOpen func
 	stream.printf(comment)
 	beats := time.Tick(heartbeat)
 	beating.Go(func() {
-		defer cancel()
-		for open := true; open; open = keepOpen() {
+		for {
 			select {
 			case <-beats:
 				stream.printf(comment)

@@ -14,6 +14,9 @@ import (
 
 // Planes checks requests against the current policy. It is safe for concurrent use.
 type Planes struct {
+	// CheckErasure, if set before the first use, fails while a Scope is being erased.
+	CheckErasure func(messages.Scope) error
+
 	describe func(scope messages.Scope, alias string) string
 	current  atomic.Pointer[policy.Policy]
 }
@@ -48,8 +51,14 @@ func (p *Planes) Describe(scope messages.Scope, alias string) string {
 // Admit checks a use of an MCP server against the current policy.
 func (p *Planes) Admit(use policy.Use) error { return p.current.Load().Check(use) }
 
-// AdmitTarget checks a message to a connection against the current policy.
+// AdmitTarget checks a message to a connection against the current policy. A Scope that is being
+// erased gets no connection, because that would recreate its grants and directories.
 func (p *Planes) AdmitTarget(key messages.PoolKey, target *messages.Target) error {
+	if p.CheckErasure != nil {
+		if err := p.CheckErasure(key.Scope()); err != nil {
+			return err
+		}
+	}
 	return p.Admit(policy.UseOfTarget(key, target))
 }
 

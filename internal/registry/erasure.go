@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -90,6 +91,30 @@ func (r *Registry) Erasure(scope messages.Scope) (Erasure, bool) {
 		return Erasure{}, false
 	}
 	return Erasure{scope, entry.At, entry.Revision}, true
+}
+
+// Revision returns the revision of the replica.
+func (r *Registry) Revision() int64 { return r.revision.Load() }
+
+// ErasedSince reports whether an erasure of a Scope or its tenant has started after a revision.
+// The erasure may have finished.
+func (r *Registry) ErasedSince(scope messages.Scope, revision int64) bool {
+	if r.Revision() == revision {
+		return false
+	}
+	return slices.ContainsFunc([]journal.Resource{Marker(KindPurge, scope.Tenant, scope.Principal), Marker(KindErased, scope.Tenant, "")},
+		func(marker journal.Resource) bool {
+			entry := r.Get(marker.ResourceKey)
+			return entry != nil && entry.Revision > revision
+		})
+}
+
+// CheckErasure fails with [failure.Busy] while a principal is being erased.
+func (r *Registry) CheckErasure(scope messages.Scope) error {
+	if _, erasing := r.Erasure(scope); erasing {
+		return failure.New(failure.KindBusy, "the principal's data is being erased; try again later", nil)
+	}
+	return nil
 }
 
 // Erasures returns the unfinished erasures, oldest first.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/planes"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -42,16 +41,6 @@ func (a Authenticator) Authenticate(ctx context.Context, token string) (access.C
 		return access.Caller{}, err
 	}
 	return caller, nil
-}
-
-// Revoked reports whether an authenticated caller's tenant or stored token is known to have become
-// invalid.
-func (a Authenticator) Revoked(ctx context.Context, caller access.Caller, token string) bool {
-	err := a.Planes.Policy().CheckTenant(caller.Scope.Tenant)
-	if err == nil && strings.HasPrefix(token, tokenPrefix) {
-		_, err = a.identify(ctx, token)
-	}
-	return failure.KindOf(err) == failure.KindAccessDenied
 }
 
 func (a Authenticator) identify(ctx context.Context, token string) (access.Caller, error) {

@@ -1,0 +1,122 @@
+package accesswatch
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"io"
+	"net"
+	"net/http"
+)
+
+// Handler prepares each request for [Authority.Admit], unless an outer Handler has.
+func Handler(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if watchOf(r.Context()) != nil {
+			next.ServeHTTP(rw, r)
+			return
+		}
+		w := &watch{}
+		ctx := context.WithValue(r.Context(), watchKey{}, w)
+		w.detached, w.cancelDetached = context.WithCancelCause(context.WithoutCancel(ctx))
+		ctx, w.cancelRequest = context.WithCancelCause(ctx)
+		defer w.end(nil)
+		defer w.release()
+		watched, out := r.WithContext(ctx), &response{ResponseWriter: rw, watch: w}
+		if r.Body != nil && r.Body != http.NoBody {
+			watched.Body = &body{r.Body, w}
+		}
+		next.ServeHTTP(out, watched)
+		out.finish()
+	})
+}
+
+// body checks access after each read, so that a slow upload cannot act with a token that was
+// revoked in the meantime.
+type body struct {
+	io.ReadCloser
+	watch *watch
+}
+
+func (b *body) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if denied := b.watch.check(); denied != nil {
+		return 0, denied
+	}
+	return n, err
+}
+
+// response checks access before each write.
+type response struct {
+	http.ResponseWriter
+	watch *watch
+	// status is sent with the first write, so that one check covers both.
+	status  int
+	started bool
+}
+
+// start checks access and sends the header, if that has not happened.
+func (r *response) start() error {
+	if err := r.watch.check(); err != nil {
+		return err
+	}
+	if !r.started && r.status != 0 {
+		r.ResponseWriter.WriteHeader(r.status)
+	}
+	r.started = true
+	return nil
+}
+
+// finish sends a response without a body, or the reason why the request has ended.
+func (r *response) finish() {
+	if r.started {
+		return
+	}
+	admitted := r.watch.admitted.Load()
+	if err := r.start(); err != nil {
+		for _, name := range []string{"Content-Disposition", "Content-Encoding", "Content-Length", "Content-Type", "ETag"} {
+			r.Header().Del(name)
+		}
+		admitted.Refuse(r.ResponseWriter, admitted.request, err)
+	}
+}
+
+// WriteHeader implements [http.ResponseWriter].
+func (r *response) WriteHeader(status int) {
+	if status < http.StatusOK {
+		r.ResponseWriter.WriteHeader(status)
+	} else {
+		r.status = cmp.Or(r.status, status)
+	}
+}
+
+func (r *response) Write(p []byte) (int, error) {
+	if err := r.start(); err != nil {
+		return 0, err
+	}
+	return r.ResponseWriter.Write(p)
+}
+
+// FlushError is used by [http.ResponseController].
+func (r *response) FlushError() error {
+	if !r.started {
+		if err := r.start(); err != nil {
+			return err
+		}
+	}
+	return http.NewResponseController(r.ResponseWriter).Flush()
+}
+
+// Flush implements [http.Flusher].
+func (r *response) Flush() { _ = r.FlushError() }
+
+// Hijack implements [http.Hijacker]. Afterwards, only the request's context reports a loss of access.
+func (r *response) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	if err := r.start(); err != nil {
+		return nil, nil, err
+	}
+	return http.NewResponseController(r.ResponseWriter).Hijack()
+}
+
+// Unwrap is used by [http.ResponseController].
+func (r *response) Unwrap() http.ResponseWriter { return r.ResponseWriter }

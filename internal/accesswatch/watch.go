@@ -1,0 +1,205 @@
+// Package accesswatch ends an HTTP request when its caller loses access.
+//
+// [Handler] attaches a watch to a request, and [Authority.Admit] starts it. The watch then repeats
+// the authentication every second, after each read of the body and before each write of the
+// response. Once the token is rejected, names another Scope or has lost a role, or the Scope is
+// erased, the request's context is cancelled with the reason as its cause, and nothing more is read
+// or written. A response that has not started is replaced by the error.
+package accesswatch
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+const (
+	// pollInterval is the time between the checks of an idle request.
+	pollInterval = time.Second
+	// A check stays valid for reuseFactor times its duration, and at most for maxReuse. That is
+	// microseconds for a local lookup, and spares a remote authenticator on short requests and
+	// fast streams.
+	reuseFactor = 8
+	maxReuse    = 100 * time.Millisecond
+	// outageLimit is how long a request waits, without reading or writing, for an authenticator
+	// that is unavailable.
+	outageLimit = 5 * time.Second
+	retryDelay  = 250 * time.Millisecond
+)
+
+var (
+	errChanged    = &access.Unknown{Why: "its tenant, principal or roles changed during the request"}
+	errErased     = &access.Unknown{Why: "its tenant or principal was erased during the request"}
+	errUnverified = failure.New(failure.KindBusy, "the request was ended because authentication is temporarily unavailable; try again later", nil)
+)
+
+// Erasures reports erasures from memory.
+type Erasures interface {
+	// Revision identifies the present moment for ErasedSince.
+	Revision() int64
+	ErasedSince(scope messages.Scope, revision int64) bool
+}
+
+// Authority decides who may make a request.
+type Authority struct {
+	// Authenticate is called repeatedly for one request; see [IsRecheck]. An error of kind
+	// [failure.KindAccessDenied] is final, and any other is retried.
+	Authenticate func(*http.Request) (access.Caller, error)
+	// Refuse writes an error response.
+	Refuse func(http.ResponseWriter, *http.Request, error)
+	// Erasures may be nil.
+	Erasures Erasures
+}
+
+type (
+	watchKey   struct{}
+	recheckKey struct{}
+)
+
+// watch is the state of one request.
+type watch struct {
+	// detached ends when access is lost or the handler returns, but not when the client disconnects.
+	detached                      context.Context
+	cancelDetached, cancelRequest context.CancelCauseFunc
+	// claimed is set by the outermost Admit, and admitted once that has succeeded.
+	claimed  atomic.Bool
+	admitted atomic.Pointer[admission]
+}
+
+// admission is a successful authentication.
+type admission struct {
+	*Authority
+	request  *http.Request
+	caller   access.Caller
+	revision int64
+	poll     *time.Timer
+
+	// mu serializes checks and guards the fields below.
+	mu        sync.Mutex
+	checkedAt time.Time
+	// fastest is the duration of the fastest check.
+	fastest time.Duration
+}
+
+func watchOf(ctx context.Context) *watch {
+	w, _ := ctx.Value(watchKey{}).(*watch)
+	return w
+}
+
+// Admit authenticates a request and, if it came through [Handler], watches it from now on. Nested
+// and repeated calls only authenticate.
+func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
+	w := watchOf(r.Context())
+	if w == nil || w.claimed.Swap(true) {
+		return a.Authenticate(r)
+	}
+	start := time.Now()
+	caller, err := a.Authenticate(r)
+	if err != nil {
+		w.claimed.Store(false)
+		return caller, err
+	}
+	admitted := &admission{Authority: a, request: r, caller: caller, checkedAt: time.Now()}
+	admitted.fastest = admitted.checkedAt.Sub(start)
+	if a.Erasures != nil {
+		admitted.revision = a.Erasures.Revision()
+	}
+	admitted.mu.Lock() // the timer's function reads admitted.poll after a check
+	defer admitted.mu.Unlock()
+	w.admitted.Store(admitted)
+	admitted.poll = time.AfterFunc(pollInterval, func() {
+		if w.verify(admitted) == nil && w.admitted.Load() != nil {
+			admitted.poll.Reset(pollInterval)
+		}
+	})
+	return caller, nil
+}
+
+// IsRecheck reports whether ctx belongs to a repeated authentication, which no rate limit should count.
+func IsRecheck(ctx context.Context) bool { return ctx.Value(recheckKey{}) != nil }
+
+// Detach returns a context that outlasts the client's connection, but not its access or the handler.
+// ctx must come from [Handler].
+func Detach(ctx context.Context) context.Context { return watchOf(ctx).detached }
+
+// Release stops watching a request, so that it can report a change that may have ended its own
+// access. The rest of the response must reveal nothing else.
+func Release(ctx context.Context) {
+	if w := watchOf(ctx); w != nil {
+		w.release()
+	}
+}
+
+func (w *watch) release() {
+	if admitted := w.admitted.Swap(nil); admitted != nil {
+		admitted.poll.Stop()
+	}
+}
+
+func (w *watch) end(cause error) {
+	w.cancelDetached(cause)
+	w.cancelRequest(cause)
+}
+
+// check returns why the request may not continue, or nil.
+func (w *watch) check() error {
+	if admitted := w.admitted.Load(); admitted != nil {
+		return w.verify(admitted)
+	}
+	return nil
+}
+
+// verify blocks until the caller's access is confirmed or the request has ended.
+func (w *watch) verify(a *admission) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if w.detached.Err() != nil || time.Since(a.checkedAt) < min(reuseFactor*a.fastest, maxReuse) {
+		return context.Cause(w.detached)
+	}
+	defer time.AfterFunc(outageLimit, func() { w.end(errUnverified) }).Stop()
+	r := a.request.WithContext(context.WithValue(w.detached, recheckKey{}, true))
+	for w.detached.Err() == nil {
+		start := time.Now()
+		switch err := a.recheck(r); {
+		case err == nil:
+			a.checkedAt = time.Now()
+			a.fastest = min(a.fastest, a.checkedAt.Sub(start))
+			return context.Cause(w.detached)
+		case failure.KindOf(err) == failure.KindAccessDenied:
+			w.end(err)
+		}
+		select {
+		case <-w.detached.Done():
+		case <-time.After(retryDelay):
+		}
+	}
+	return context.Cause(w.detached)
+}
+
+func (a *admission) recheck(r *http.Request) (err error) {
+	defer func() { // net/http does not protect the timer's goroutine
+		if recover() != nil {
+			err = errors.New("the authenticator panicked")
+		}
+	}()
+	caller, err := a.Authenticate(r)
+	lost := func(role access.Role) bool { return !caller.Is(role) }
+	switch {
+	case failure.KindOf(err) == failure.KindAccessDenied:
+		return err
+	case a.Erasures != nil && a.Erasures.ErasedSince(a.caller.Scope, a.revision):
+		return errErased
+	case err == nil && (caller.Scope != a.caller.Scope || slices.ContainsFunc(a.caller.Roles, lost)):
+		return errChanged
+	default:
+		return err
+	}
+}
