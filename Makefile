@@ -111,8 +111,8 @@ proto-check: ## check that the protobuf code is up to date
 	tools/proto/check
 
 .PHONY: api-check
-api-check: ## compare the exported Go API with the last release
-	go -C tools/apidiff run . a953923.api.gz ../..
+api-check: ## compare the exported Go API with each release
+	go -C tools/apidiff run . a953923.api.gz 193c643.api.gz ../..
 
 .PHONY: conformance
 conformance: peers ## run the official MCP conformance suite

@@ -68,38 +68,45 @@ func (d *database) exec(statement string, arguments ...any) {
 	check(d.t, err)
 }
 
-func (d *database) fixture() string {
+// fixture returns the path of a release's file for this kind of database.
+func (d *database) fixture(r release, suffix string) string {
 	if d.server != nil {
-		return filepath.Join("testdata", release, "postgres.sql.gz")
+		return r.fixture("postgres." + suffix)
 	}
-	return filepath.Join("testdata", release, "sqlite.db.gz")
+	return r.fixture("sqlite." + suffix)
 }
 
-func (d *database) save() {
-	var content string
+func (d *database) save(r release) {
 	if d.server != nil {
-		content = d.server.Dump(path.Base(d.url))
-	} else {
-		d.exec(`VACUUM INTO $1`, d.file+".copy")
-		content = readFile(d.t, d.file+".copy")
+		writeCompressed(d.t, d.fixture(r, "sql.gz"), d.server.Dump(path.Base(d.url)))
+		return
 	}
+	d.exec(`VACUUM INTO $1`, d.file+".copy")
+	writeCompressed(d.t, d.fixture(r, "db.gz"), readFile(d.t, d.file+".copy"))
+}
+
+func (d *database) restore(r release) {
+	if d.server != nil {
+		d.server.Do(path.Base(d.url), readCompressed(d.t, d.fixture(r, "sql.gz")))
+	} else {
+		writeFile(d.t, d.file, readCompressed(d.t, d.fixture(r, "db.gz")))
+	}
+}
+
+func writeCompressed(t *testing.T, path, content string) {
 	var compressed bytes.Buffer
 	writer := gzip.NewWriter(&compressed)
 	_, err := io.WriteString(writer, content)
-	check(d.t, errors.Join(err, writer.Close()))
-	writeFile(d.t, d.fixture(), compressed.String())
+	check(t, errors.Join(err, writer.Close()))
+	writeFile(t, path, compressed.String())
 }
 
-func (d *database) restore() {
-	reader, err := gzip.NewReader(strings.NewReader(readFile(d.t, d.fixture())))
-	check(d.t, err)
+func readCompressed(t *testing.T, path string) string {
+	reader, err := gzip.NewReader(strings.NewReader(readFile(t, path)))
+	check(t, err)
 	content, err := io.ReadAll(reader)
-	check(d.t, err)
-	if d.server != nil {
-		d.server.Do(path.Base(d.url), string(content))
-	} else {
-		writeFile(d.t, d.file, string(content))
-	}
+	check(t, err)
+	return string(content)
 }
 
 // appendNow appends entries with the current time.

@@ -11,11 +11,15 @@ import (
 
 func TestRollingUpgrade_SearchesAndDeletesReleasedRuns(t *testing.T) {
 	t.Parallel()
-	released := releasedBinary(t)
+	eachRelease(t, testSearchAndDelete)
+}
+
+func testSearchAndDelete(t *testing.T, r release) {
+	released := r.binary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		old := serve(t, released, db, startPeers(t, "127.0.0.1:0", "access-token"))
 		old.authorize()
-		// The release stores a text of this length in a document of its own.
+		// Format 1 stores a text of this length in a document of its own.
 		long := strings.Repeat("x", 5000)
 		converse := func() []string {
 			ids := []string{old.start("lookup")}

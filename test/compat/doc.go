@@ -1,10 +1,11 @@
-// Package compat tests this build against the last release: its stored data, its Spec
-// Versions, and its binary running on the same store.
+// Package compat tests this build against each release: its stored data, its Spec Versions,
+// and its binary running on the same store.
 //
-// The tests build the release from git history and cache it. Set PSYCH_RELEASED_BINARY to
-// use an existing binary. With neither, the tests that need it are skipped.
+// The tests build the releases from git history and cache them. To use an existing binary, set
+// PSYCH_RELEASED_BINARY_<commit> to its absolute path. With neither, the tests that need it are
+// skipped.
 //
-// The release itself writes the fixtures:
+// A release itself writes its fixtures:
 //
-//	go test ./test/compat -run 'TestFixtures|TestSpecs' -generate
+//	go test ./test/compat -run 'TestFixtures|TestSpecs' -generate 193c643
 package compat

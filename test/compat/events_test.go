@@ -50,7 +50,7 @@ func (p *process) watch(id string) func(until string) string {
 
 func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 	t.Parallel()
-	released, binary := releasedBinary(t), testenv.RuntimeBinary(t)
+	released, binary := testenv.ReleasedBinary(t, testenv.LastRelease), testenv.RuntimeBinary(t)
 	db, ca := &database{url: postgrestest.Start(t).Database()}, linktest.NewCA(t)
 	peers := startPeers(t, "127.0.0.1:0", "access-token")
 	join := func(binary, name, host string) *process {
@@ -70,6 +70,10 @@ func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 	owner.watch(id)("text_delta")
 
 	streams := []func(string) string{join(binary, "b", "127.0.0.23").watch(id), join(binary, "c", "127.0.0.24").watch(id)}
+	// The release receives live text too, but cannot read the Run after the takeover.
+	if text := old.watch(id)("text_delta"); !strings.HasPrefix(unfinished, text) {
+		t.Errorf("live text on the release: %q", text)
+	}
 	for _, read := range streams {
 		if text := read("text_delta"); !strings.HasPrefix(unfinished, text) {
 			t.Errorf("live text from another node: %q", text)
@@ -81,8 +85,5 @@ func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 		if text := read("run_finished"); text != final {
 			t.Errorf("text after the change of owner: %q", text)
 		}
-	}
-	if log := readFile(t, old.log); strings.Contains(log, "WatchRun") || strings.Contains(log, "RunUpdate") {
-		t.Errorf("the release received a message that it does not know:\n%s", log)
 	}
 }

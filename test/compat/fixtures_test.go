@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"bytes"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -17,26 +18,28 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// fixtureAddress is fixed because the stored Spec and the encrypted grant both cover it.
-// The port is below the ephemeral range.
-const fixtureAddress = "127.0.0.1:23923"
-
 // generateFixture has the release write a grant and a finished, a suspended and a killed Run.
-func generateFixture(t *testing.T, db *database) {
-	peers := startPeers(t, fixtureAddress, "first-token")
-	old := serve(t, releasedBinary(t), db, peers)
+func generateFixture(t *testing.T, db *database, r release) {
+	peers := startPeers(t, r.address, "first-token")
+	old := serve(t, r.binary(t), db, peers)
 	old.authorize()
+	if r.format >= 2 {
+		generateAdministered(old, db, r, peers)
+	}
 	old.await(old.start("lookup"), "completed")
 	old.await(old.start("refund"), "suspended")
 	old.start("slow")
 	eventually(t, "the slow call", func() bool { return peers.slow.Load() == 1 })
 	old.kill()
-	db.save()
+	if r.format >= 2 {
+		writeCompressed(t, db.fixture(r, "export.jsonl.gz"), export(t, old.directory, r.binary(t)))
+	}
+	db.save(r)
 }
 
 // moveToPresent shifts a fixture's times, so that its deadlines and its approval have not
 // expired, and ends the killed process's lease.
-func moveToPresent(t *testing.T, db *database) {
+func moveToPresent(t *testing.T, db *database, r release) {
 	var last int64
 	var body []byte
 	check(t, db.QueryRow(`SELECT (SELECT max(at) FROM records), body FROM records WHERE type = 'suspended'`).Scan(&last, &body))
@@ -46,26 +49,36 @@ func moveToPresent(t *testing.T, db *database) {
 	db.exec(`UPDATE records SET body = $1 WHERE type = 'suspended'`, body)
 	db.exec(`UPDATE records SET at = at + $1`, int64(age))
 	db.exec(`UPDATE runs SET expires_at = expires_at + $1 WHERE expires_at > 0`, int64(age))
-	db.exec(`DELETE FROM owners`)
+	if r.format >= 2 {
+		db.exec(`UPDATE runs SET suspended_until = suspended_until + $1 WHERE suspended_until > 0`, int64(age))
+	}
+	db.exec(`DELETE FROM owners WHERE owner <> 'newer-version'`)
 }
 
 func TestFixtures_ReleasedRunsContinue(t *testing.T) {
 	t.Parallel()
-	if *generate {
-		eachDatabase(t, generateFixture)
+	eachRelease(t, testFixture)
+}
+
+func testFixture(t *testing.T, r release) {
+	if *generate == r.commit {
+		eachDatabase(t, func(t *testing.T, db *database) { generateFixture(t, db, r) })
 	}
 	binary := testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
-		db.restore()
-		moveToPresent(t, db)
-		runs, err := db.open().Runs(t.Context(), journal.Query{})
+		db.restore(r)
+		// The server rejects the stored access token, so calls need the stored refresh token.
+		peers := startPeers(t, r.address, "second-token")
+		if r.format >= 2 {
+			checkExport(t, readCompressed(t, db.fixture(r, "export.jsonl.gz")), export(t, configure(t, db, peers), binary))
+		}
+		moveToPresent(t, db, r)
+		runs, err := db.open().Runs(t.Context(), journal.Query{Tenant: "acme"})
 		if err != nil || len(runs) != 3 || runs[0].Owner == "" || runs[1].ExpiresAt.IsZero() {
 			t.Fatalf("Runs = %+v, %v", runs, err)
 		}
 		killed, suspended, finished := runs[0].RunID, runs[1].RunID, runs[2].RunID
 
-		// The server rejects the stored access token, so calls need the stored refresh token.
-		peers := startPeers(t, fixtureAddress, "second-token")
 		current := serve(t, binary, db, peers)
 		current.post("runs/"+suspended+"/approve", "{}")
 		followUp := current.post("runs/"+finished+"/follow-up", `{"input": "lookup"}`)
@@ -82,19 +95,34 @@ func TestFixtures_ReleasedRunsContinue(t *testing.T) {
 		if refunds, slow := peers.refunds.Load(), peers.slow.Load(); refunds != 1 || slow != 0 {
 			t.Errorf("got %d approved and %d repeated calls, want 1 and 0", refunds, slow)
 		}
+		if r.format >= 2 {
+			checkAdministered(current, db, r, peers)
+		}
 	})
 }
 
 func TestSpecs_KeepTheirVersionAndFormat(t *testing.T) {
 	t.Parallel()
+	eachRelease(t, testSpecs)
+}
+
+func testSpecs(t *testing.T, r release) {
+	// A Spec whose name starts with "formatN" needs that format. The others need format 1.
 	files, _ := filepath.Glob("testdata/specs/*.yaml")
 	if len(files) == 0 {
 		t.Fatal("no Specs found")
 	}
 	for _, file := range files {
-		pinned := filepath.Join("testdata", release, filepath.Base(file)+".version")
-		if *generate {
-			output, err := exec.Command(releasedBinary(t), "check", file).CombinedOutput()
+		format, wantTag := 1, "run_started"
+		if _, err := fmt.Sscanf(filepath.Base(file), "format%d", &format); err == nil {
+			wantTag += fmt.Sprint("@", format)
+		}
+		if format > r.format {
+			continue
+		}
+		pinned := r.fixture(filepath.Base(file) + ".version")
+		if *generate == r.commit {
+			output, err := exec.Command(r.binary(t), "check", file).CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v: %s", err, output)
 			}
@@ -105,8 +133,8 @@ func TestSpecs_KeepTheirVersionAndFormat(t *testing.T) {
 		if want := strings.TrimSpace(readFile(t, pinned)); version.Hash() != want {
 			t.Errorf("%s: Version = %s, want %s", file, version.Hash(), want)
 		}
-		if tag := journalformat.Tag(journal.RunStarted{Definition: version.Canonical()}, nil); tag != "run_started" {
-			t.Errorf("%s is stored as %s, which the release cannot read", file, tag)
+		if tag := journalformat.Tag(journal.RunStarted{Definition: version.Canonical()}, nil); tag != wantTag {
+			t.Errorf("%s is stored as %s, want %s", file, tag, wantTag)
 		}
 	}
 }

@@ -1,16 +1,26 @@
 package compat_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/mcptest"
 )
+
+// apiKey is a credential that the MCP server accepts instead of an access token.
+const apiKey = "key of the fixtures"
+
+// largeResult is more than the model is shown.
+var largeResult = strings.Repeat("a line of a large result\n", 12_000) + "the last line"
 
 // peers are a model and an OAuth-protected MCP server. The model calls the tool that the
 // user's message names and then repeats the result. The authorization server is stateless,
@@ -37,13 +47,15 @@ func startPeers(t *testing.T, address, accessToken string) *peers {
 		if last.Role == "tool" {
 			return mcptest.Say(last.Content)
 		}
-		return mcptest.Ask(mcptest.ModelCall{ID: fmt.Sprint("call", len(request.Messages)), Name: "shop__" + last.Content, Arguments: "{}"})
+		tool := cmp.Or(gjson.Get(last.Content, "0.text").Str, last.Content) // a message with an attachment is a list
+		return mcptest.Ask(mcptest.ModelCall{ID: fmt.Sprint("call", len(request.Messages)), Name: "shop__" + tool, Arguments: "{}"})
 	})
 	tools := mcptest.NewServer(t, mcptest.Tools(
-		mcptest.Tool{Name: "lookup", Call: p.call}, mcptest.Tool{Name: "refund", Call: p.call}, mcptest.Tool{Name: "slow", Call: p.call}))
+		mcptest.Tool{Name: "lookup", Call: p.call}, mcptest.Tool{Name: "refund", Call: p.call}, mcptest.Tool{Name: "slow", Call: p.call},
+		mcptest.Tool{Name: "large", Call: p.call}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("/mcp", func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Authorization") == "Bearer "+accessToken {
+		if r.Header.Get("Authorization") == "Bearer "+accessToken || r.Header.Get("X-Api-Key") == apiKey {
 			tools.ServeHTTP(w, r)
 			return
 		}
@@ -74,6 +86,8 @@ func startPeers(t *testing.T, address, accessToken string) *peers {
 
 func (p *peers) call(ctx context.Context, call mcptest.Call) mcptest.Result {
 	switch call.Tool {
+	case "large":
+		return mcptest.Text(largeResult)
 	case "refund":
 		p.refunds.Add(1)
 	case "slow":

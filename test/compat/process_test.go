@@ -2,7 +2,6 @@ package compat_test
 
 import (
 	"crypto/sha256"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -22,71 +22,51 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-const (
-	release  = "a953923"
-	root     = "../.."
-	apiToken = "psych_compat_test"
-)
+const apiToken = "psych_compat_test"
+
+var generate = flag.String("generate", "", "rewrite the fixtures of this release with its binary")
+
+// release is a released commit.
+type release struct {
+	commit string
+	// format is the newest record format that it reads.
+	format int
+	// rejection is the HTTP status with which it rejects a request for a newer Run.
+	rejection int
+	// address is that of the peers in its fixtures. It is fixed because stored Specs and encrypted
+	// grants cover it. The port is below the ephemeral range.
+	address string
+}
 
 var (
-	generate     = flag.Bool("generate", false, "rewrite the fixtures with the released binary")
-	errNoHistory = errors.New("commit " + release + " is not in this clone: run git fetch --unshallow or set PSYCH_RELEASED_BINARY")
+	firstRelease  = release{"a953923", 1, http.StatusInternalServerError, "127.0.0.1:23923"}
+	secondRelease = release{"193c643", 2, http.StatusServiceUnavailable, "127.0.0.1:23643"}
 )
 
-func execute(directory, program string, arguments ...string) error {
-	command := exec.Command(program, arguments...)
-	command.Dir = directory
-	if output, err := command.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", command, err, output)
+func eachRelease(t *testing.T, test func(*testing.T, release)) {
+	for _, r := range []release{firstRelease, secondRelease} {
+		t.Run(r.commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
 	}
-	return nil
 }
 
-func cachePath(name string) string {
-	path, _ := filepath.Abs(filepath.Join(root, ".cache", "compat", name))
-	return path
-}
+func (r release) binary(t *testing.T) string { return testenv.ReleasedBinary(t, r.commit) }
 
-func build(source, binary string) (string, error) {
-	return binary, execute(source, "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", binary, "./cmd/runtime")
-}
+func (r release) fixture(name string) string { return filepath.Join("testdata", r.commit, name) }
 
-var buildRelease = sync.OnceValues(func() (string, error) {
-	if binary := os.Getenv("PSYCH_RELEASED_BINARY"); binary != "" {
-		return filepath.Abs(binary)
-	}
-	binary := cachePath("runtime-" + release)
-	if _, err := os.Stat(binary); err == nil {
-		return binary, nil
-	}
-	if execute(root, "git", "cat-file", "-e", release+"^{commit}") != nil {
-		return "", errNoHistory
-	}
-	source, err := os.MkdirTemp("", "psych-release")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(source)
-	archive := filepath.Join(source, "source.tar")
-	if err := errors.Join(execute(root, "git", "archive", "-o", archive, release), execute(source, "tar", "-xf", archive)); err != nil {
-		return "", err
-	}
-	partial, err := build(source, fmt.Sprint(binary, ".", os.Getpid()))
-	if err != nil {
-		return "", err
-	}
-	return binary, os.Rename(partial, binary)
-})
-
-func releasedBinary(t *testing.T) string {
+// execute runs a command of the binary on the configuration in directory, and returns its output.
+func execute(t *testing.T, directory, binary string, arguments ...string) string {
 	t.Helper()
-	testenv.Heavy(t, "builds the last release")
-	binary, err := buildRelease()
-	if errors.Is(err, errNoHistory) {
-		t.Skip("NOT TESTED: ", err)
+	var stderr strings.Builder
+	command := exec.CommandContext(t.Context(), binary, append(arguments, "--config", "runtime.yaml")...)
+	command.Dir, command.Stderr = directory, &stderr
+	output, err := command.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, &stderr)
 	}
-	check(t, err)
-	return binary
+	return string(output)
 }
 
 func check(t *testing.T, err error) {
@@ -122,6 +102,7 @@ func eventually(t *testing.T, what string, condition func() bool) {
 type process struct {
 	t                       *testing.T
 	address, directory, log string
+	token                   string
 	kill                    func()
 }
 
@@ -131,13 +112,14 @@ token_store: %q
 model: {api: openai, base_url: %q}
 secrets: {file: secrets.yaml, identity_key: identity, token_key: tokens}
 specs: specs
-approvals: {selectors: [], always: [shop__refund], never: [shop__lookup, shop__slow]}
+approvals: {selectors: [], always: [shop__refund], never: [shop__lookup, shop__slow, shop__large]}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
 http: {listen: "127.0.0.1:0", public_url: "https://agents.example.com", tokens: tokens.yaml}
 serve: {runs: 4, runs_per_tenant: 4}
 `
 
-func serve(t *testing.T, binary string, db *database, peers *peers, settings ...string) *process {
+// configure writes the files of a deployment and returns their directory.
+func configure(t *testing.T, db *database, peers *peers, settings ...string) string {
 	t.Helper()
 	directory := t.TempDir()
 	for name, content := range map[string]string{
@@ -148,13 +130,19 @@ func serve(t *testing.T, binary string, db *database, peers *peers, settings ...
 	} {
 		writeFile(t, filepath.Join(directory, name), content)
 	}
+	return directory
+}
+
+func serve(t *testing.T, binary string, db *database, peers *peers, settings ...string) *process {
+	t.Helper()
+	directory := configure(t, db, peers, settings...)
 	log, err := os.Create(filepath.Join(directory, "log"))
 	check(t, err)
 	defer log.Close()
 	command := exec.Command(binary, "serve", "--config", "runtime.yaml")
 	command.Dir, command.Stdout, command.Stderr = directory, log, log
 	check(t, command.Start())
-	p := &process{t: t, directory: directory, log: log.Name(), kill: sync.OnceFunc(func() {
+	p := &process{t: t, directory: directory, log: log.Name(), token: apiToken, kill: sync.OnceFunc(func() {
 		_ = command.Process.Kill()
 		_ = command.Wait()
 	})}
@@ -170,11 +158,15 @@ func serve(t *testing.T, binary string, db *database, peers *peers, settings ...
 	return p
 }
 
-func (p *process) request(method, path, body string) (gjson.Result, error) {
+// exchange sends a request with additional headers, given as names and values in turn.
+func (p *process) exchange(method, path, body string, headers ...string) (http.Header, string, error) {
 	p.t.Helper()
-	request, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.address+"/v1/"+path, strings.NewReader(body))
+	request, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.address+path, strings.NewReader(body))
 	check(p.t, err)
-	request.Header.Set("Authorization", "Bearer "+apiToken)
+	for pair := range slices.Chunk(headers, 2) {
+		request.Header.Set(pair[0], pair[1])
+	}
+	request.Header.Set("Authorization", "Bearer "+p.token)
 	request.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(request)
 	check(p.t, err)
@@ -183,7 +175,20 @@ func (p *process) request(method, path, body string) (gjson.Result, error) {
 	if response.StatusCode >= 300 {
 		err = fmt.Errorf("%s %s: %s: %s", method, path, response.Status, content)
 	}
-	return gjson.ParseBytes(content), err
+	return response.Header, string(content), err
+}
+
+func (p *process) request(method, path, body string) (gjson.Result, error) {
+	p.t.Helper()
+	_, content, err := p.exchange(method, "/v1/"+path, body)
+	return gjson.Parse(content), err
+}
+
+func (p *process) get(path string) gjson.Result {
+	p.t.Helper()
+	result, err := p.request("GET", path, "")
+	check(p.t, err)
+	return result
 }
 
 func (p *process) post(path, body string) gjson.Result {
@@ -203,8 +208,7 @@ func (p *process) start(tool string) string {
 func (p *process) await(id, status string) (text string) {
 	p.t.Helper()
 	eventually(p.t, id+" to be "+status, func() bool {
-		run, err := p.request("GET", "runs/"+id, "")
-		check(p.t, err)
+		run := p.get("runs/" + id)
 		if got := run.Get("status").Str; got != status && journal.Status(got).Ended() {
 			p.t.Fatalf("want status %s, got %s", status, run)
 		}

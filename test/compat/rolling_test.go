@@ -3,6 +3,7 @@ package compat_test
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -28,18 +29,21 @@ func runStarted(t *testing.T, definition string) journal.RunStarted {
 
 // newerRuns returns Runs in each state that invites a claim or a follow-up. Those named
 // tagged_* have content that the release does not know.
-func newerRuns(t *testing.T, peers *peers) map[string][]journal.Entry {
+func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry {
 	plain := runStarted(t, peers.spec())
 	tuned := runStarted(t, strings.Replace(peers.spec(), "model: m", "model: m, temperature: 0.5", 1))
 	turn, done := journal.TurnStarted{Turn: 1}, journal.RunFinished{State: journal.StateCompleted}
 	call := journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "a", Name: "shop__refund", Arguments: "{}"}}}
 	runs := map[string][]journal.Entry{
-		"dead_owner":           {plain, journal.RunContinued{Owner: "dead"}},
-		"expired":              {plain, turn, call, journal.Suspended{Reason: journal.ReasonApproval, CallID: "a", ExpiresAt: time.Now()}},
-		"tagged_type":          {plain, journal.RetryScheduled{Dependency: journal.DependencyModel, Attempt: 1, RetryAt: time.Now()}},
-		"tagged_field":         {plain, turn, journal.ModelCallFinished{Turn: 1, Text: "a picture", Parts: image}, done},
-		"tagged_spec":          {tuned},
-		"tagged_spec_finished": {tuned, turn, journal.ModelCallFinished{Turn: 1, Text: "hello"}, done},
+		"dead_owner":  {plain, journal.RunContinued{Owner: "dead"}},
+		"expired":     {plain, turn, call, journal.Suspended{Reason: journal.ReasonApproval, CallID: "a", ExpiresAt: time.Now()}},
+		"tagged_kind": {plain, journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: "RecoveryFailed"}}},
+	}
+	if r.format < 2 {
+		runs["tagged_type"] = []journal.Entry{plain, journal.RetryScheduled{Dependency: journal.DependencyModel, Attempt: 1, RetryAt: time.Now()}}
+		runs["tagged_field"] = []journal.Entry{plain, turn, journal.ModelCallFinished{Turn: 1, Text: "a picture", Parts: image}, done}
+		runs["tagged_spec"] = []journal.Entry{tuned}
+		runs["tagged_spec_finished"] = []journal.Entry{tuned, turn, journal.ModelCallFinished{Turn: 1, Text: "hello"}, done}
 	}
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
@@ -49,7 +53,11 @@ func newerRuns(t *testing.T, peers *peers) map[string][]journal.Entry {
 
 func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 	t.Parallel()
-	released, binary := releasedBinary(t), testenv.RuntimeBinary(t)
+	eachRelease(t, testRollingUpgrade)
+}
+
+func testRollingUpgrade(t *testing.T, r release) {
+	released, binary := r.binary(t), testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		old := serve(t, released, db, peers)
@@ -58,7 +66,7 @@ func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 		old.await(suspended, "suspended")
 		eventually(t, "the slow calls", func() bool { return peers.slow.Load() == 2 })
 
-		store, newer := db.open(), newerRuns(t, peers)
+		store, newer := db.open(), newerRuns(t, peers, r)
 		length := func(id string) int {
 			records, err := store.Read(t.Context(), id, 0)
 			check(t, err)
@@ -71,7 +79,7 @@ func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 		// The release continues its own Runs, also after this build has written decisions to them.
 		appendNow(t, store, cancelled, int64(length(cancelled)), journal.CancelRequested{By: "ann"})
 		old.await(cancelled, "aborted")
-		check(t, execute(old.directory, binary, "runs", "approve", suspended, "--by", "ann", "--config", "runtime.yaml"))
+		execute(t, old.directory, binary, "runs", "approve", suspended, "--by", "ann")
 		close(peers.release)
 		for id, want := range map[string]string{inFlight: "slow done", suspended: "refund done", old.start("lookup"): "lookup done"} {
 			if got := old.await(id, "completed"); got != want {
@@ -84,8 +92,8 @@ func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 		for id, entries := range newer {
 			if strings.HasPrefix(id, "tagged_") {
 				for action, body := range map[string]string{"cancel": "{}", "follow-up": `{"input": "lookup"}`} {
-					if _, err := old.request("POST", "runs/"+id+"/"+action, body); err == nil || !strings.Contains(err.Error(), "500 ") {
-						t.Errorf("%s of %s on the release = %v, want status 500", action, id, err)
+					if _, err := old.request("POST", "runs/"+id+"/"+action, body); !r.rejected(err) {
+						t.Errorf("%s of %s on the release = %v, want status %d", action, id, err, r.rejection)
 					}
 				}
 			}
@@ -96,7 +104,9 @@ func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 
 		current := serve(t, binary, db, peers)
 		current.await("expired", "abandoned")
+		current.await("tagged_kind", "failed")
 		delete(newer, "expired")
+		delete(newer, "tagged_kind")
 		for id := range newer {
 			current.await(id, "completed")
 		}
@@ -109,6 +119,10 @@ func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 			t.Errorf("got %d refunds, want 2", got)
 		}
 	})
+}
+
+func (r release) rejected(err error) bool {
+	return err != nil && strings.Contains(err.Error(), fmt.Sprintf(": %d %s:", r.rejection, http.StatusText(r.rejection)))
 }
 
 func TestStore_LeavesFutureFormatsAlone(t *testing.T) {

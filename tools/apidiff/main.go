@@ -2,7 +2,8 @@
 //
 // Usage:
 //
-//	apidiff [-write] BASELINE MODULE_DIRECTORY
+//	apidiff BASELINE... MODULE_DIRECTORY
+//	apidiff -write BASELINE MODULE_DIRECTORY
 //
 // It uses the rules of golang.org/x/exp/apidiff. The baseline is a gzipped txtar archive
 // of declarations. That project's own command stores export data, which takes megabytes,
@@ -10,6 +11,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"go/token"
@@ -24,15 +26,18 @@ import (
 func main() {
 	update := flag.Bool("write", false, "write the baseline instead of comparing with it")
 	flag.Parse()
-	if flag.NArg() != 2 {
-		fmt.Fprintln(os.Stderr, "usage: apidiff [-write] BASELINE MODULE_DIRECTORY")
+	if flag.NArg() < 2 || *update && flag.NArg() != 2 {
+		fmt.Fprintln(os.Stderr, "usage: apidiff BASELINE... MODULE_DIRECTORY\n       apidiff -write BASELINE MODULE_DIRECTORY")
 		os.Exit(2)
 	}
-	action := compare
+	baselines, directory := flag.Args()[:flag.NArg()-1], flag.Arg(flag.NArg()-1)
+	var err error
 	if *update {
-		action = write
+		err = write(baselines[0], directory)
+	} else {
+		err = compareAll(baselines, directory)
 	}
-	if err := action(flag.Arg(0), flag.Arg(1)); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
 		os.Exit(1)
 	}
@@ -54,11 +59,18 @@ func load(directory string, mode packages.LoadMode) ([]*packages.Package, error)
 	return slices.DeleteFunc(loaded, func(pkg *packages.Package) bool { return pkg.Name == "main" }), nil
 }
 
-func compare(baseline, directory string) error {
+func compareAll(baselines []string, directory string) error {
 	loaded, err := load(directory, packages.NeedTypes|packages.NeedImports|packages.NeedDeps)
 	if err != nil {
 		return err
 	}
+	for _, baseline := range baselines {
+		err = errors.Join(err, compare(baseline, loaded))
+	}
+	return err
+}
+
+func compare(baseline string, loaded []*packages.Package) error {
 	released, err := read(baseline, loaded)
 	if err != nil {
 		return err
