@@ -101,6 +101,7 @@ var strikes = []strike{
 		s.note("left " + one.name)
 		one.start()
 	}},
+	{"poisonous Run", (*struck).poisonousRun},
 	{"database restart", func(s *struck) {
 		s.note("database crash")
 		s.database.Crash()

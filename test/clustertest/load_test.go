@@ -171,22 +171,30 @@ func (l *load) authorize(id string) {
 	}
 }
 
-// settle waits until every Run rests, as long as patience lets it.
-func (l *load) settle(patience time.Duration) {
-	deadline := time.Now().Add(patience)
-	for id := range l.all() {
-		for time.Now().Before(deadline) {
-			standing := l.standing(id)
-			if standing.Status == journal.StatusSuspended && standing.Reason == journal.ReasonAuthorization {
-				l.authorize(id)
-				continue
-			}
-			if standing.Status.Rests() {
-				break
-			}
-			time.Sleep(200 * time.Millisecond)
-		}
+// settle waits until every Run has finished, for at most timeout. Tenants are handled
+// concurrently, because each new consent first waits for a dead node's claim on the grant.
+func (l *load) settle(timeout time.Duration) {
+	deadline := time.Now().Add(timeout)
+	runs := map[string][]string{}
+	for id, one := range l.all() {
+		runs[one.tenant] = append(runs[one.tenant], id)
 	}
+	var settling sync.WaitGroup
+	for _, ids := range runs {
+		settling.Go(func() {
+			for len(ids) > 0 && time.Now().Before(deadline) {
+				switch standing := l.standing(ids[0]); {
+				case standing.Status == journal.StatusSuspended && standing.Reason == journal.ReasonAuthorization:
+					l.authorize(ids[0])
+				case standing.Status.Rests():
+					ids = ids[1:]
+				default:
+					time.Sleep(500 * time.Millisecond)
+				}
+			}
+		})
+	}
+	settling.Wait()
 }
 
 func (l *load) all() map[string]admitted {

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,8 @@ type outside struct {
 	// gate delays the model's responses while it is locked; modelDown makes them 503.
 	gate      sync.RWMutex
 	modelDown atomic.Bool
+	// poison is set while the poisonous Run crashes its hosts.
+	poison atomic.Pointer[poison]
 	// gated counts the requests that wait at the gate.
 	gated atomic.Int64
 	// finished counts the model's final responses.
@@ -99,6 +102,9 @@ const steps = 3
 
 // answer is the model: it goes on where the conversation stands.
 func (o *outside) answer(request mcptest.ModelRequest) mcptest.ModelAnswer {
+	if request.Model == poisonModel {
+		return o.answerPoisoned(request)
+	}
 	o.gated.Add(1)
 	o.gate.RLock()
 	o.gated.Add(-1)
@@ -116,7 +122,9 @@ func (o *outside) answer(request mcptest.ModelRequest) mcptest.ModelAnswer {
 			results++
 		}
 	}
-	if results >= 2*steps {
+	// Repeated crashes can lose three calls in a row, after which the tool is withheld.
+	offered := slices.ContainsFunc(request.Tools, func(tool mcptest.ModelTool) bool { return tool.Name == "ledger__charge" })
+	if results >= 2*steps || results >= 3 && !offered {
 		o.finished.Add(1)
 		return mcptest.Say("done")
 	}

@@ -1,0 +1,99 @@
+//go:build linux
+
+package clustertest
+
+import (
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+const (
+	// poisonModel is the model of the Run that crashes its host.
+	poisonModel = "poison"
+	// maxCrashes counts the Run's first owner and three takeovers.
+	maxCrashes = 4
+)
+
+// poison makes each model request of one Run kill the node that sent it.
+type poison struct {
+	// senders receives a request's host. The request gets no response before killed receives.
+	senders chan string
+	killed  chan struct{}
+	over    chan struct{}
+}
+
+// answerPoisoned is the model of that Run. It responds normally while no poison is set.
+func (o *outside) answerPoisoned(request mcptest.ModelRequest) mcptest.ModelAnswer {
+	p := o.poison.Load()
+	if p == nil {
+		return mcptest.Say("done")
+	}
+	host, _, _ := net.SplitHostPort(request.From)
+	select {
+	case p.senders <- host:
+		<-p.killed
+	case <-p.over:
+	}
+	return mcptest.ModelFailure(http.StatusServiceUnavailable, "the sender is dead")
+}
+
+// poisonousRun admits a Run that crashes every node that executes it. The cluster must fail it
+// after a few crashes, and a retry must continue it. The Runs of the load share those nodes,
+// and the final report requires all of them to complete.
+func (s *struck) poisonousRun() {
+	version, err := spec.Parse("poison.yaml", []byte("{name: poison, model: {model: "+poisonModel+"}}"))
+	must(s.t, err)
+	p := &poison{make(chan string), make(chan struct{}, 1), make(chan struct{})}
+	defer close(p.over)
+	s.outside.poison.Store(p)
+	id, err := s.load.runtime.Admit(s.t.Context(), messages.Scope{Tenant: "poisoned", Principal: "agent"}, version, "go")
+	must(s.t, err)
+
+	crashes := 0
+	for deadline := time.Now().Add(patience); !s.load.standing(id).Status.Ended(); {
+		select {
+		case host := <-p.senders:
+			one := s.nodes[slices.IndexFunc(s.nodes, func(n *node) bool { return n.address == host })]
+			one.kill()
+			p.killed <- struct{}{}
+			s.note("the poisonous Run crashed " + one.name)
+			one.start()
+			crashes, deadline = crashes+1, time.Now().Add(patience)
+		case <-time.After(200 * time.Millisecond):
+		}
+		if crashes > maxCrashes || time.Now().After(deadline) {
+			s.outside.poison.Store(nil)
+			s.t.Errorf("the poisonous Run has not failed after %d crashes, want at most %d", crashes, maxCrashes)
+			return
+		}
+	}
+	s.outside.poison.Store(nil)
+	if finished := s.awaitFinished(id); finished.State != journal.StateFailed || finished.Error.Kind != "RecoveryFailed" || crashes < 2 {
+		s.t.Errorf("after %d crashes the poisonous Run ended %s with %+v, want RecoveryFailed after a takeover", crashes, finished.State, finished.Error)
+		return
+	}
+	s.note("the poisonous Run failed")
+
+	printed, err := s.nodes[0].command("runs retry " + id + " --detach")
+	must(s.t, err)
+	if finished := s.awaitFinished(strings.TrimSpace(printed)); finished.State != journal.StateCompleted {
+		s.t.Errorf("the retry of the poisonous Run ended %s with %+v", finished.State, finished.Error)
+	}
+	s.note("its retry finished")
+}
+
+// awaitFinished returns the last record of a Run once it has finished.
+func (s *struck) awaitFinished(id string) journal.RunFinished {
+	await(s.t, id+" has finished", func() bool { return s.load.standing(id).Status.Ended() })
+	records, err := s.load.store.Read(s.t.Context(), id, 0)
+	must(s.t, err)
+	return records[len(records)-1].Entry.(journal.RunFinished)
+}
