@@ -2,6 +2,7 @@ package journalformat_test
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,10 +89,11 @@ func TestTag_DoesNotScanRawResult(t *testing.T) {
 }
 
 // Tag reads only a record's top-level keys, because nested values may be large or in documents.
-// A new nested field therefore needs a rule in formatOf, unless older formats can ignore it.
+// A new nested field therefore needs a rule in formatOf or a new top-level key, unless older formats
+// can ignore it. For example, a history with Message.Full sets the key "excerpts".
 func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
-	for nested, want := range map[reflect.Type]string{
-		reflect.TypeFor[model.Message]():         "Role Text Parts ToolCalls CallID Failed",
+	for nested, reviewed := range map[reflect.Type]string{
+		reflect.TypeFor[model.Message]():         "Role Text Parts ToolCalls CallID Failed Full",
 		reflect.TypeFor[model.Part]():            "Type Text Name MediaType Digest State Origin Endpoint",
 		reflect.TypeFor[model.ToolCall]():        "ID Name Arguments",
 		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite Reasoning",
@@ -104,14 +106,10 @@ func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 		reflect.TypeFor[journal.OfferedTool]():   "Name Server Tool Class",
 		reflect.TypeFor[journal.RequestedCall](): "CallID Name Arguments",
 	} {
-		var names []string
 		for _, field := range reflect.VisibleFields(nested) {
-			if field.IsExported() && field.Tag.Get("json") != "-" {
-				names = append(names, field.Name)
+			if field.IsExported() && field.Tag.Get("json") != "-" && !slices.Contains(strings.Fields(reviewed), field.Name) {
+				t.Errorf("%s stores the new field %s: decide how Tag treats it", nested, field.Name)
 			}
-		}
-		if got := strings.Join(names, " "); got != want {
-			t.Errorf("%s stores the fields %q, want %q: decide how Tag treats the difference", nested, got, want)
 		}
 	}
 }

@@ -118,6 +118,13 @@ func testRollingUpgrade(t *testing.T, r release) {
 		if got := peers.refunds.Load(); got != 2 {
 			t.Errorf("got %d refunds, want 2", got)
 		}
+		// The release never takes an excerpt for the whole result.
+		large := current.start("large")
+		current.await(large, "completed")
+		records, err := old.request("GET", "runs/"+large+"/records", "")
+		if got := records.Get(`records.#(type=="tool_call_finished").result`).Str; !r.rejected(err) && got != largeResult {
+			t.Errorf("the release read %d bytes of a result of %d: %v", len(got), len(largeResult), err)
+		}
 	})
 }
 
