@@ -2,11 +2,11 @@ package config
 
 import (
 	"net"
-	"net/netip"
 	"net/url"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // HTTP configures the HTTP API.
@@ -89,12 +89,11 @@ func isSafe(raw string) bool {
 	if err != nil || parsed.Host == "" || parsed.User != nil || strings.ContainsAny(raw, "?#") {
 		return false
 	}
-	return parsed.Scheme == "https" || parsed.Scheme == "http" && isLoopback(net.JoinHostPort(parsed.Hostname(), "0"))
+	return parsed.Scheme == "https" || parsed.Scheme == "http" && hostname.IsLoopback(parsed.Hostname())
 }
 
 // isLoopback reports whether an address is on this machine only.
 func isLoopback(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
-	parsed, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && parsed.IsLoopback()
+	return hostname.IsLoopback(host)
 }

@@ -3,6 +3,8 @@ package egress
 import (
 	"net/netip"
 	"net/url"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // endpoint judges for the model: its own origin is open, whatever its addresses
@@ -45,7 +47,7 @@ func (e *endpoint) open(to origin) error {
 
 // closed implements [judge].
 func (e *endpoint) closed(address netip.Addr) string {
-	if e.denied.matches(host{address: plain(address)}) {
+	if e.denied.matches(hostname.FromAddr(address)) {
 		return deniedAddress
 	}
 	return ""

@@ -3,6 +3,8 @@ package egress
 import (
 	"net/netip"
 	"testing"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // A host is its own canonical form, and its pattern matches it.
@@ -13,19 +15,19 @@ func FuzzHost(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		at, err := hostOf(text)
+		at, err := hostname.Parse(text)
 		if err != nil {
 			return
 		}
-		again, err := hostOf(at.String())
+		again, err := hostname.Parse(at.String())
 		if err != nil || again != at {
 			t.Fatalf("%q is %q, which is %q (%v)", text, at, again, err)
 		}
-		if (at.name == "") != at.address.IsValid() || at.address.Is4In6() || at.address.Zone() != "" {
+		if (at.Name == "") != at.Addr.IsValid() || at.Addr.Is4In6() || at.Addr.Zone() != "" {
 			t.Fatalf("%q is %#v", text, at)
 		}
 		rule, err := patternOf(at.String())
-		if err == nil && (at.name == "" || isDomain(at.name)) && !setOf([]host{rule}).matches(at) {
+		if err == nil && (at.Name == "" || isDomain(at.Name)) && !setOf([]host{rule}).matches(at) {
 			t.Fatalf("the rule %q does not match the host that it names", at)
 		}
 	})
@@ -45,7 +47,7 @@ func FuzzNarrow(f *testing.F) {
 			}
 			patterns = append(patterns, pattern)
 		}
-		at, err := hostOf(asked)
+		at, err := hostname.Parse(asked)
 		if err != nil {
 			return
 		}

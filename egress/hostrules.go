@@ -2,8 +2,11 @@ package egress
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // hostRules is which hosts a policy opens.
@@ -59,11 +62,11 @@ func (s hostSet) matches(h host) bool {
 
 // beneath reports whether it lies beneath a wildcard of the set.
 func (s hostSet) beneath(h host) bool {
-	for i := 1; i < len(h.name); i++ {
-		if h.name[i] != '.' {
+	for i := 1; i < len(h.Name); i++ {
+		if h.Name[i] != '.' {
 			continue
 		}
-		if _, found := s[host{name: h.name[i:]}]; found {
+		if _, found := s[host{Name: h.Name[i:]}]; found {
 			return true
 		}
 	}
@@ -113,14 +116,17 @@ func patternOf(text string) (host, error) {
 	if strings.HasPrefix(domain, "[") && strings.HasSuffix(domain, "]") {
 		domain = domain[1 : len(domain)-1]
 	}
-	pattern, err := hostOf(domain)
+	pattern, err := hostname.Parse(domain)
+	if _, notAddr := netip.ParseAddr(domain); err == nil && wildcard && pattern.Name == "" && notAddr != nil {
+		pattern = host{Name: strings.ToLower(domain)} // as a suffix, "0.1" is not an address
+	}
 	switch {
 	case err != nil:
 		return host{}, err
-	case pattern.name == "" && wildcard, pattern.name != "" && !isDomain(pattern.name):
-		return host{}, errNotAHost
+	case pattern.Name == "" && wildcard, pattern.Name != "" && !isDomain(pattern.Name):
+		return host{}, hostname.ErrInvalid
 	case wildcard:
-		pattern.name = "." + pattern.name
+		pattern.Name = "." + pattern.Name
 	}
 	return pattern, nil
 }

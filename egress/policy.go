@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // Policy specifies the allowed destinations. The zero value allows every public host over
@@ -96,10 +97,10 @@ func (r *rules) open(to origin) error {
 	case to.scheme == "http" && !r.allowHTTP:
 		return denied(nil, "%s uses plain http; use https or set egress.allow_http", to)
 	}
-	if !to.host.address.IsValid() {
+	if !to.host.Addr.IsValid() {
 		return nil
 	}
-	if reason := r.closed(to.host.address); reason != "" {
+	if reason := r.closed(to.host.Addr); reason != "" {
 		return denied(nil, "%s is %s", to.host, reason)
 	}
 	return nil
@@ -107,7 +108,7 @@ func (r *rules) open(to origin) error {
 
 // closed implements [judge].
 func (r *rules) closed(address netip.Addr) string {
-	if r.hosts.denied.matches(host{address: plain(address)}) {
+	if r.hosts.denied.matches(hostname.FromAddr(address)) {
 		return deniedAddress
 	}
 	return r.addresses.closed(address)

@@ -97,8 +97,13 @@ func TestHostRules(t *testing.T) {
 		},
 		"a top level domain does not take addresses": {
 			egress.Policy{AllowCIDRs: everywhere, DenyHosts: []string{"*.1", "*.0.1"}},
-			[]string{"10.0.0.1"},
-			[]string{"0x7f.1"},
+			[]string{"10.0.0.1", "0xa.1"},
+			[]string{"a.1"},
+		},
+		"an address in any notation": {
+			egress.Policy{AllowCIDRs: everywhere, DenyHosts: []string{"10.0.0.1"}},
+			[]string{"10.2"},
+			[]string{"10.1", "0xa000001", "012.0.0.1"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

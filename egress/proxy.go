@@ -101,14 +101,14 @@ func parseBypassRule(entry string) (bypassRule, bool) {
 	}
 	pattern, err := patternOf(entry)
 	rule.hosts = hostSet{pattern: {}}
-	if pattern.name != "" && pattern.name[0] != '.' {
-		rule.hosts[host{name: "." + pattern.name}] = struct{}{}
+	if pattern.Name != "" && pattern.Name[0] != '.' {
+		rule.hosts[host{Name: "." + pattern.Name}] = struct{}{}
 	}
 	return rule, err == nil && validPort(rule.port)
 }
 
 func (p *proxySettings) bypasses(to host, port string) bool {
 	return slices.ContainsFunc(p.bypass, func(rule bypassRule) bool {
-		return rule.all || rule.network.Contains(to.address) || rule.hosts.matches(to) && cmp.Or(rule.port, port) == port
+		return rule.all || rule.network.Contains(to.Addr) || rule.hosts.matches(to) && cmp.Or(rule.port, port) == port
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/hostname"
 	"github.com/psych-systems/psych-go/internal/nettest"
 )
 
@@ -39,14 +40,15 @@ func TestProxy_KeepsPolicy(t *testing.T) {
 	for host, settings := range map[string]egress.Proxy{
 		"inside.example": {}, "direct.example": {NoProxy: []string{"*"}},
 		"127.0.0.1": {ResolvesNames: true}, "localhost": {ResolvesNames: true}, "a.localhost.": {ResolvesNames: true},
-		"2130706433": {ResolvesNames: true}, "0x7f.0x1": {ResolvesNames: true}, "denied.example": {ResolvesNames: true},
+		"2130706433": {ResolvesNames: true}, "0x7f.0x1": {ResolvesNames: true}, "127.0.0.256": {ResolvesNames: true}, "denied.example": {ResolvesNames: true},
 	} {
 		settings.URL = proxy.URL
 		out := open(t, egress.Options{
 			Policy: egress.Policy{AllowHTTP: true, DenyHosts: []string{"denied.example"}}, Proxy: &settings, Resolver: names.resolver(),
 		})
 		_, err := get(t, out.Client(""), strings.Replace(server.URL, "127.0.0.1", host, 1))
-		expectDenied(t, err, strings.TrimSuffix(host, "."))
+		normalized, _ := hostname.Parse(host)
+		expectDenied(t, err, normalized.String())
 	}
 	if got := proxy.Destinations(); len(got) > 0 {
 		t.Errorf("the proxy received %v", got)

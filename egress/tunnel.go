@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // ProxyError reports that the proxy did not open a tunnel, so the request was not sent.
@@ -57,7 +59,7 @@ func (d *proxyDialer) dial(ctx context.Context, network, address string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	to, err := hostOf(name)
+	to, err := hostname.Parse(name)
 	if err != nil {
 		return nil, err
 	}
@@ -66,11 +68,13 @@ func (d *proxyDialer) dial(ctx context.Context, network, address string) (net.Co
 	switch {
 	case d.bypasses(to, port):
 		return d.direct.DialContext(ctx, network, address)
-	case d.resolvesNames && to.name != "":
-		if err := d.checkName(to.name); err != nil {
+	case d.resolvesNames && to.Name != "":
+		if err := d.checkName(to.Name); err != nil {
 			return nil, err
 		}
-		return d.tunnel(ctx, net.JoinHostPort(to.name, port))
+		return d.tunnel(ctx, net.JoinHostPort(to.Name, port))
+	case to.Name == "":
+		name = to.String() // Go would look up a form such as 127.1 in DNS
 	}
 	allowed, err := d.resolve(ctx, name)
 	if err != nil {
@@ -79,7 +83,7 @@ func (d *proxyDialer) dial(ctx context.Context, network, address string) (net.Co
 	return d.dialFirst(ctx, allowed, port)
 }
 
-// numericName matches names such as 2130706433 and 0x7f.1, which C resolvers read as addresses.
+// numericName matches names such as 1.2.3.256, which some resolvers read as addresses.
 var numericName = regexp.MustCompile(`(^|\.)(\d+|0x[0-9a-f]*)$`)
 
 // checkName applies the address rules to a name as far as possible without a lookup.
@@ -104,7 +108,7 @@ func (d *proxyDialer) resolve(ctx context.Context, name string) ([]netip.Addr, e
 		}
 	}
 	if len(allowed) == 0 {
-		return nil, cmp.Or(err, errNotAHost)
+		return nil, cmp.Or(err, hostname.ErrInvalid)
 	}
 	slices.SortStableFunc(allowed, func(a, b netip.Addr) int { return a.BitLen() - b.BitLen() })
 	return allowed, nil
@@ -130,7 +134,7 @@ func (d *proxyDialer) dialFirst(ctx context.Context, addresses []netip.Addr, por
 
 func (d *proxyDialer) dialAddress(ctx context.Context, address netip.Addr, port string) (net.Conn, error) {
 	destination := net.JoinHostPort(address.String(), port)
-	if d.bypasses(host{address: address}, port) {
+	if d.bypasses(host{Addr: address}, port) {
 		return d.direct.DialContext(ctx, "tcp", destination)
 	}
 	return d.tunnel(ctx, destination)

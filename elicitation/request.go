@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // Limits on the input that one call may request.
@@ -152,15 +153,10 @@ func parseURL(text string) (*url.URL, string) {
 		return nil, "has an invalid URL"
 	case page.User != nil:
 		return nil, "has a URL with user information"
-	case page.Scheme != "https" && !(page.Scheme == "http" && isLoopback(page.Hostname())):
+	case page.Scheme != "https" && !(page.Scheme == "http" && hostname.IsLoopback(page.Hostname())):
 		return nil, "has a URL that does not use https"
 	}
 	return page, ""
-}
-
-func isLoopback(host string) bool {
-	address, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && address.IsLoopback()
 }
 
 // member is one of an object's.

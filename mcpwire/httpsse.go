@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // httpSSE is HTTP+SSE of 2024-11-05: one stream brings every reply, and requests
@@ -99,7 +100,7 @@ func (h *httpSSE) findEndpoint(events *eventstream.Reader) *Fault {
 	if err != nil {
 		return h.malformed("sent an endpoint that is not a URL", nil)
 	}
-	if endpoint.User != nil || !sameOrigin(endpoint, h.target) {
+	if endpoint.User != nil || !hostname.SameOrigin(endpoint, h.target) {
 		return h.malformed("sent an endpoint on another origin, which must not receive the credential", nil)
 	}
 	endpoint.Fragment = ""

@@ -3,8 +3,8 @@ package mcpwire
 import (
 	"io"
 	"net/http"
-	"net/url"
-	"strings"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // maxRedirects is how many redirects in a row are followed.
@@ -48,7 +48,7 @@ func (w *wire) redirected(request *http.Request, response *http.Response) *http.
 		return nil
 	}
 	to, err := request.URL.Parse(response.Header.Get("Location"))
-	if err != nil || response.Header.Get("Location") == "" || !sameOrigin(to, w.target) {
+	if err != nil || response.Header.Get("Location") == "" || !hostname.SameOrigin(to, w.target) {
 		return nil
 	}
 	next := request.Clone(request.Context())
@@ -60,18 +60,4 @@ func (w *wire) redirected(request *http.Request, response *http.Response) *http.
 	}
 	response.Request = request
 	return next
-}
-
-func sameOrigin(a, b *url.URL) bool {
-	return a.Scheme == b.Scheme && strings.EqualFold(a.Hostname(), b.Hostname()) && originPort(a) == originPort(b)
-}
-
-func originPort(u *url.URL) string {
-	if port := u.Port(); port != "" {
-		return port
-	}
-	if u.Scheme == "https" {
-		return "443"
-	}
-	return "80"
 }

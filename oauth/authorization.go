@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/oauth2"
+
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // methodS256 is the one code challenge method in use (RFC 7636 section 4.2).
@@ -49,7 +51,7 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 	if err != nil {
 		return "", err
 	}
-	if page.Scheme == "http" && !isLoopback(page.Hostname()) {
+	if page.Scheme == "http" && !hostname.MayBeLocal(page.Hostname()) {
 		return "", unusable("%s is %s; it must use https or a loopback address", what, bare(page))
 	}
 	if !server.offersS256() && !c.Override.AssumeS256 {

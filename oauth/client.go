@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 const (
@@ -101,8 +102,8 @@ func (c *Client) get(ctx context.Context, what, where string, header http.Header
 	return c.send(ctx, http.MethodGet, what, where, nil, header, func(next *http.Request, via []*http.Request) error {
 		first := via[0].URL
 		switch {
-		case !sameOrigin(first, next.URL):
-			return unusable("%s was redirected from %s to %s; only same-origin redirects are followed", what, bare(first), originOf(next.URL))
+		case !hostname.SameOrigin(first, next.URL):
+			return unusable("%s was redirected from %s to %s; only same-origin redirects are followed", what, bare(first), hostname.Origin(next.URL))
 		case len(via) > maxRedirects:
 			return unusable("%s at %s was redirected more than %d times", what, bare(first), maxRedirects)
 		}

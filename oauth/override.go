@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/hostname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -74,5 +75,5 @@ func (o Override) apply(server Server) Server {
 func sameOriginURL(a, b string) bool {
 	first, errA := url.Parse(a)
 	second, errB := url.Parse(b)
-	return errA == nil && errB == nil && sameOrigin(first, second)
+	return errA == nil && errB == nil && hostname.SameOrigin(first, second)
 }

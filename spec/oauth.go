@@ -1,12 +1,12 @@
 package spec
 
 import (
-	"net/netip"
 	"net/url"
 	"regexp"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // scopeToken is RFC 6749 section 3.3.
@@ -121,9 +121,7 @@ func secureURL(raw string) bool {
 	if err != nil || parsed.Hostname() == "" || parsed.User != nil || strings.Contains(raw, "#") {
 		return false
 	}
-	address, err := netip.ParseAddr(parsed.Hostname())
-	loopback := parsed.Hostname() == "localhost" || err == nil && address.IsLoopback()
-	return parsed.Scheme == "https" || parsed.Scheme == "http" && loopback
+	return parsed.Scheme == "https" || parsed.Scheme == "http" && hostname.IsLoopback(parsed.Hostname())
 }
 
 // clientIDURL reports whether a URL can be a client's id

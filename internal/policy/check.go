@@ -130,7 +130,7 @@ func (r *rules) opensURL(url string) bool {
 		if at == url && r.opensAlias(alias) {
 			return true
 		}
-		reserved = reserved || at == url
+		reserved = reserved || endpointOf(at) == endpointOf(url)
 	}
 	for alias := range r.tools {
 		if r.servers[alias] == "" {

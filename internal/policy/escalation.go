@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/hostname"
 )
 
 // narrowable lists the fields of [Tenant] whose widening [Policy.Escalations] detects, or that
@@ -89,15 +90,23 @@ func (r *rules) reservedEndpoints() map[string]string {
 }
 
 // endpointOf removes the differences between canonical URLs that servers commonly ignore: the
-// scheme, the query, letter case, and redundant slashes, dots and zeros.
+// spelling of the host, the scheme, the query, letter case, and redundant slashes and dots. All
+// names and addresses of the local machine count as one host.
 func endpointOf(address string) string {
 	parsed, err := url.Parse(address)
 	if err != nil || parsed.Host == "" {
 		return address // a launcher
 	}
-	port := strings.TrimLeft(parsed.Port(), "0")
-	if port == "80" || port == "443" {
-		port = ""
+	host, err := hostname.Parse(parsed.Hostname())
+	if err != nil {
+		return address // egress denies it
 	}
-	return strings.TrimSuffix(parsed.Hostname(), ".") + ":" + port + strings.ToLower(path.Clean(parsed.Path))
+	if hostname.MayBeLocal(parsed.Hostname()) {
+		host = hostname.Host{Name: "localhost"}
+	}
+	port := hostname.Port(parsed)
+	if port == "80" {
+		port = "443"
+	}
+	return host.Authority("https", port) + strings.ToLower(path.Clean(parsed.Path))
 }

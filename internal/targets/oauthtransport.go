@@ -1,15 +1,17 @@
 package targets
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/redact"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 )
@@ -80,31 +82,29 @@ func (t oauthTransport) send(request *http.Request, resolved httpSecrets) (*http
 	if err != nil {
 		return nil, err
 	}
-	text := string(body)
-	if response.StatusCode >= http.StatusBadRequest || gjson.Get(text, "error").Exists() {
-		text = resolved.redact(text)
+	if response.StatusCode >= http.StatusBadRequest || gjson.GetBytes(body, "error").Exists() {
+		body = resolved.redact(body)
 	}
-	response.Body, response.ContentLength = io.NopCloser(strings.NewReader(text)), int64(len(text))
+	response.Body, response.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	return response, nil
 }
 
-// redact replaces the secrets in a response body, in their plain and escaped forms.
-func (s httpSecrets) redact(text string) string {
-	var forms []string
+// redact removes the secrets from a response body.
+func (s httpSecrets) redact(body []byte) []byte {
+	var values []string
 	for _, value := range s.values {
-		_, bare, _ := strings.Cut(value.Reveal(), " ")
-		for _, plain := range []string{value.Reveal(), bare} {
-			quoted, _ := json.Marshal(plain) // a string always encodes
-			forms = append(forms, plain, string(quoted[1:len(quoted)-1]), strings.ReplaceAll(plain, "/", `\/`), url.QueryEscape(plain))
-		}
+		values = append(values, value.Reveal())
 	}
-	slices.SortFunc(forms, func(a, b string) int { return len(b) - len(a) })
-	for _, form := range forms {
-		if form != "" {
-			text = strings.ReplaceAll(text, form, "[redacted]")
-		}
+	message := redact.New(values...).Message
+	if !json.Valid(body) {
+		return []byte(message(string(body)))
 	}
-	return text
+	return redact.JSON(body, func(_ []string, isName bool) redact.Filter {
+		if isName {
+			return nil
+		}
+		return message
+	})
 }
 
 // rejectRequest closes the body of a request that is not sent, and returns err.
@@ -117,11 +117,9 @@ func rejectRequest(request *http.Request, err error) error {
 
 // originOf returns a URL's canonical scheme, host and port, or "" if it is invalid.
 func originOf(raw string) string {
-	canonical, err := messages.CanonicalURL(raw)
-	if err != nil {
+	parsed, err := url.Parse(raw)
+	if _, invalid := messages.CanonicalURL(raw); err != nil || invalid != nil {
 		return ""
 	}
-	scheme, rest, _ := strings.Cut(canonical, "://")
-	host, _, _ := strings.Cut(rest, "/")
-	return scheme + "://" + host
+	return hostname.Origin(parsed)
 }
