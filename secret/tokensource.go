@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/oauth2"
 
@@ -45,9 +47,10 @@ func (s *TokenSources) Delete(scope messages.Scope, name string) {
 	s.sources.Delete(tokenSourceKey{scope, name})
 }
 
-// Resolve implements [Resolver]. If the token endpoint rejects the request, it fails with
-// [failure.AccessDenied]. Any other error of the source wraps [ErrUnavailable]. The source's
-// error text is omitted, because it may quote secrets.
+// Resolve implements [Resolver]. It fails with [failure.AccessDenied] if the token endpoint
+// rejects the request, if the token has expired and cannot be refreshed, or if the source itself
+// returns that kind. Any other error of the source wraps [ErrUnavailable]. The source's error
+// text is omitted, because it may quote secrets.
 func (s *TokenSources) Resolve(ctx context.Context, scope messages.Scope, name string) (Credential, error) {
 	found, ok := s.sources.Load(tokenSourceKey{scope, name})
 	if !ok {
@@ -112,6 +115,8 @@ func (s *tokenSource) run(fetch *tokenFetch) {
 	switch token, err := s.source.Token(); {
 	case isRejection(err):
 		fetch.err = failure.New(failure.KindAccessDenied, fmt.Sprintf("the token endpoint rejected token source %q; authorize it again", s.name), nil)
+	case isExpired(token, err):
+		fetch.err = failure.New(failure.KindAccessDenied, fmt.Sprintf("the token of token source %q has expired and cannot be refreshed; authorize it again", s.name), nil)
 	case err != nil || token == nil || token.AccessToken == "":
 		fetch.err = fmt.Errorf("%w: token source %q returned no token", ErrUnavailable, s.name)
 	default:
@@ -119,10 +124,24 @@ func (s *tokenSource) run(fetch *tokenFetch) {
 	}
 }
 
+// isExpired reports whether a source has no way to replace its expired token.
+func isExpired(token *oauth2.Token, err error) bool {
+	if err != nil {
+		// Package oauth2 has no type or variable for this error.
+		return strings.Contains(err.Error(), "token expired and refresh token is not set")
+	}
+	return token != nil && !token.Expiry.IsZero() && time.Now().After(token.Expiry)
+}
+
 func isRejection(err error) bool {
 	retrieve, ok := errors.AsType[*oauth2.RetrieveError](err)
-	if !ok || retrieve.Response == nil {
-		return ok
+	switch {
+	case !ok:
+		return failure.KindOf(err) == failure.KindAccessDenied
+	case retrieve.ErrorCode == "temporarily_unavailable", retrieve.ErrorCode == "server_error":
+		return false
+	case retrieve.ErrorCode == "invalid_grant", retrieve.Response == nil:
+		return true
 	}
 	status := retrieve.Response.StatusCode
 	return status < http.StatusInternalServerError && status != http.StatusTooManyRequests && status != http.StatusRequestTimeout
