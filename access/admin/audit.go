@@ -3,8 +3,8 @@ package admin
 import (
 	"cmp"
 	"context"
-	"time"
 
+	"github.com/psych-systems/psych-go/internal/audit"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -31,6 +31,14 @@ func (c Client) Record(ctx context.Context, record journal.AuditRecord) error {
 	if err != nil {
 		return err
 	}
-	record.Actor, record.At = c.caller.Scope, time.Now()
-	return store.WriteResources(ctx, record)
+	record.Actor = c.caller.Scope
+	return audit.To(store)(ctx, record)
+}
+
+// recordUnlessErased is [Client.Record] for an operation during which its tenant may be erased.
+func (c Client) recordUnlessErased(ctx context.Context, record journal.AuditRecord) error {
+	if err := c.checkNotErased(record.Tenant); err != nil {
+		return err
+	}
+	return c.Record(ctx, record)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/audit"
 	"github.com/psych-systems/psych-go/internal/lifecycle"
 	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -13,7 +14,7 @@ import (
 )
 
 // Export writes a principal's data, or a whole tenant's if the principal is empty, as JSON Lines.
-// It omits the values of secrets and tokens. It needs the admin role and writes an audit record.
+// It omits the values of secrets and tokens. It needs the admin role and writes audit records.
 // A complete export ends with a line of type "end"; docs/data.md describes the format.
 func (c Client) Export(ctx context.Context, scope messages.Scope, out io.Writer) error {
 	if err := c.checkScope(scope); err != nil {
@@ -29,9 +30,10 @@ func (c Client) Export(ctx context.Context, scope messages.Scope, out io.Writer)
 	if scope.Principal != "" {
 		record.Action, record.Target = "principal.export", scope.Principal
 	}
-	if err := c.Record(ctx, record); err != nil {
-		return err
-	}
+	return audit.Writer(c.recordUnlessErased).Do(ctx, record, func() error { return c.export(ctx, scope, out) })
+}
+
+func (c Client) export(ctx context.Context, scope messages.Scope, out io.Writer) error {
 	// An export is handed to the tenant, so it omits what only operators may see.
 	c = c.As(access.Caller{Scope: scope, Roles: []access.Role{access.Admin}})
 	w := lifecycle.NewWriter(out, scope)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/audit"
 	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/internal/tenantdoc"
 	"github.com/psych-systems/psych-go/journal"
@@ -124,7 +125,13 @@ func (c Client) DeleteTenant(ctx context.Context, name, etag string) error {
 	if err != nil {
 		return err
 	}
-	return c.host.Purge(context.WithoutCancel(ctx), messages.Scope{Tenant: name}, entry.Revision, registry.PurgedKinds)
+	if err = c.host.Purge(context.WithoutCancel(ctx), messages.Scope{Tenant: name}, entry.Revision, registry.PurgedKinds); err != nil {
+		audit.Writer(c.recordUnlessErased).Outcome(ctx, journal.AuditRecord{
+			Action: "tenant.delete" + audit.Failed, Tenant: name, Target: name,
+			Detail: "the tenant is denied, but rows of its Specs, secrets or tokens remain",
+		})
+	}
+	return err
 }
 
 func (c Client) checkRemoval(tenant string) error {
