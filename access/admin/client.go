@@ -139,9 +139,17 @@ func (c Client) write(ctx context.Context, verb string, key journal.ResourceKey,
 // quotas limits what a tenant's admin may create, because every process holds it in memory.
 var quotas = map[string]int{registry.KindSpec: 200, registry.KindSecret: 10_000, registry.KindSecretUse: 10_000, registry.KindToken: 100_000}
 
+// maxRecentDeletions limits the rows that deleted resources of one kind leave in the store. It
+// blocks creation, never a deletion.
+const maxRecentDeletions = 100_000
+
 func (c Client) checkQuota(key journal.ResourceKey) error {
-	if quota, limited := quotas[key.Kind]; limited && !c.isOperator() && c.host.Count(key.Kind, key.Tenant) >= quota {
+	switch quota, limited := quotas[key.Kind]; {
+	case !limited || c.isOperator():
+	case c.host.Count(key.Kind, key.Tenant) >= quota:
 		return conflict("the tenant has reached its limit of %d %s entries; only a platform admin can add more", quota, key.Kind)
+	case c.host.RecentDeletions(key.Kind, key.Tenant) >= maxRecentDeletions:
+		return conflict("the tenant has deleted %d %s entries within a week; only a platform admin can add more for now", maxRecentDeletions, key.Kind)
 	}
 	return nil
 }

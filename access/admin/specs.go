@@ -108,7 +108,8 @@ func (c Client) Spec(ctx context.Context, tenant, name string) (Spec, error) {
 	return Spec{}, notFound("Spec", name)
 }
 
-// SpecVersions lists each publication of a Spec, newest first. A Spec from a file has only one.
+// SpecVersions lists the publications of a Spec, newest first. The built-in stores prune the oldest.
+// A Spec from a file has only one.
 func (c Client) SpecVersions(ctx context.Context, tenant, name string, page Page) (versions []Spec, next string, err error) {
 	store, err := c.beginRead(ctx, tenant)
 	if err = cmp.Or(err, checkName("spec", name)); err != nil {
@@ -157,7 +158,7 @@ func (c Client) RollbackSpec(ctx context.Context, tenant, name, hash, etag strin
 			return c.publish(ctx, "rollback", tenant, version, etag)
 		}
 		if page.After = next; next == "" {
-			return Spec{}, invalid("version %.80q is not in the history of Spec %q", hash, name)
+			return Spec{}, invalid("version %.80q is not in the history of Spec %q; if it was pruned, publish it again", hash, name)
 		}
 	}
 }

@@ -27,10 +27,12 @@ type index struct {
 	entries map[collection]map[member]*Entry
 	// tokens is keyed by SHA-256 digest.
 	tokens map[string]*Entry
+	// deleted has the Unix times of recent deletions, oldest first.
+	deleted map[collection][]int64
 }
 
 func newIndex() index {
-	return index{map[collection]map[member]*Entry{}, map[string]*Entry{}}
+	return index{map[collection]map[member]*Entry{}, map[string]*Entry{}, map[collection][]int64{}}
 }
 
 // apply takes changes in the order of their revisions.
@@ -38,6 +40,7 @@ func (x index) apply(entry *Entry) {
 	in, at := locate(entry.ResourceKey)
 	x.remove(in, at)
 	if len(entry.Data) == 0 {
+		x.deleted[in] = recent(append(x.deleted[in], entry.At.Unix()))
 		return
 	}
 	if x.entries[in] == nil {

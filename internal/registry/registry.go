@@ -160,7 +160,8 @@ func (r *Registry) load(ctx context.Context) error {
 // catchUp applies all changes together, so that a token or Spec never precedes its policy.
 func (r *Registry) catchUp(ctx context.Context, head int64) error {
 	after := r.revision.Load()
-	reset := head < after // the database was restored from a backup
+	// The counter goes back when the database is restored from a backup.
+	reset := head < after || r.lagging()
 	if reset {
 		after = 0
 	}

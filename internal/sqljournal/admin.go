@@ -68,6 +68,9 @@ func (s *Store) WriteResources(ctx context.Context, audit journal.AuditRecord, r
 				return err
 			}
 		}
+		if err := pruneSometimes(ctx, tx, audit); err != nil {
+			return err
+		}
 		_, err = tx.Exec(ctx, `UPDATE psych_journal.admin_head SET revision = $1 WHERE id = 1`, head)
 		return err
 	})
@@ -78,10 +81,13 @@ func writeResource(ctx context.Context, tx Tx, r journal.Resource) error {
 	args := []any{r.Revision, r.Tenant, r.Kind, r.Principal, r.Name, r.At.UnixMicro(), r.Data}
 	_, err := tx.Exec(ctx, `INSERT INTO psych_journal.admin_resources`+values+` ON CONFLICT (tenant, kind, principal, name)
 		DO UPDATE SET revision = excluded.revision, at = excluded.at, data = excluded.data`, args...)
-	if err == nil && r.Versioned {
-		_, err = tx.Exec(ctx, `INSERT INTO psych_journal.admin_history`+values, args...)
+	if err != nil || !r.Versioned {
+		return err
 	}
-	return err
+	if _, err := tx.Exec(ctx, `INSERT INTO psych_journal.admin_history`+values, args...); err != nil {
+		return err
+	}
+	return pruneHistory(ctx, tx, r.ResourceKey)
 }
 
 // PurgeResources implements [journal.AdminStore].

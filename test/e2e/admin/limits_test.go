@@ -1,14 +1,18 @@
 package admin_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -77,4 +81,88 @@ func TestTenantAdmin_HasSizeQuotas(t *testing.T) {
 	write(root.As(tenantAdmin), "", "short", admin.ErrConflict)
 	write(root, "", strings.Repeat("long", 20), nil)
 	write(root.As(tenantAdmin), admin.AnyETag, "short", nil) // nothing grows
+}
+
+func TestTenantAdmin_CannotRespellReservedHost(t *testing.T) {
+	t.Parallel()
+	const reserved = "servers:\n  a: http://127.0.0.1:8/mcp\n  b: http://192.0.2.1:8/mcp\n  c: http://[2001:db8::1]:8/mcp\n  d: http://bücher.example:8/mcp\n"
+	root := harness.Start(t, psych.Options{AdminStore: harness.NewStore(t), MCP: &psych.MCP{}}).Admin()
+	_, err := root.PutTenant(t.Context(), "acme", []byte(reserved), "")
+	check(t, err)
+	client := root.As(tenantAdmin)
+	for _, host := range []string{
+		"[::ffff:127.0.0.1]", "localhost", "[::1]", "0.0.0.0", "127.1", "[::ffff:c000:201]", "0xc0000201", "0300.0.2.1", "１９２.0.2.1",
+		"[2001:DB8:0::01]", "[2001:db8::1%25eth0]", "xn--bcher-kva.example..", "bu\u0308cher。example",
+	} {
+		url := "http://" + host + ":8/mcp"
+		_, specErr := client.PutSpec(t.Context(), "acme", harness.Agent(t, nil, spec.Server{Name: "other", URL: url}), "")
+		_, policyErr := client.PutTenant(t.Context(), "acme", fmt.Appendf(nil, "%s  other: %q", reserved, url), admin.AnyETag)
+		if failure.KindOf(specErr) != failure.KindAccessDenied || failure.KindOf(policyErr) != failure.KindAccessDenied {
+			t.Errorf("%s: got %v and %v, want AccessDenied", url, specErr, policyErr)
+		}
+	}
+}
+
+func TestTenantAdmin_CannotCreateAfterManyDeletions(t *testing.T) {
+	t.Parallel()
+	store := &churnedStore{watchedStore: watch(harness.NewStore(t)), deleted: map[string]time.Time{
+		"acme": time.Now(), "globex": time.Now().Add(-registry.DeletionWindow),
+	}}
+	root := harness.Start(t, psych.Options{AdminStore: store}).Admin()
+	_, _, err := root.CreateToken(t.Context(), "acme", admin.Token{Name: "leaked", Principal: "ann"})
+	check(t, err)
+	for tenant, want := range map[string]error{"acme": admin.ErrConflict, "globex": nil} {
+		client := root.As(access.Caller{Scope: psych.Scope{Tenant: tenant, Principal: "ann"}, Roles: tenantAdmin.Roles})
+		if _, _, err := client.CreateToken(t.Context(), tenant, admin.Token{Principal: "ann"}); !errors.Is(err, want) {
+			t.Errorf("%s: CreateToken = %v, want %v", tenant, err, want)
+		}
+	}
+	check(t, root.As(tenantAdmin).RevokeToken(t.Context(), "acme", "leaked", ""))
+}
+
+// churnedStore adds 100,000 deleted tokens per tenant to the first changes that it returns.
+type churnedStore struct {
+	*watchedStore
+	deleted map[string]time.Time
+}
+
+func (s *churnedStore) ResourceChanges(ctx context.Context, after int64, limit int) (changes []journal.Resource, err error) {
+	for tenant, at := range s.deleted {
+		if after == 0 {
+			tombstone := journal.Resource{ResourceKey: journal.ResourceKey{Kind: registry.KindToken, Tenant: tenant, Name: "old"}, At: at}
+			changes = append(changes, slices.Repeat([]journal.Resource{tombstone}, 100_000)...)
+		}
+	}
+	stored, err := s.watchedStore.ResourceChanges(ctx, after, limit)
+	return append(changes, stored...), err
+}
+
+func TestPutSpec_PrunesHistoryWithoutAffectingRuns(t *testing.T) {
+	t.Parallel()
+	p := newPlatform(t, "sqlite:psych.db")
+	n := p.start()
+	check(t, n.runtime.Reload(nil, approval.Rules{Always: []string{"crm__whoami"}}, harness.Loopback))
+	first := n.want(201, "admin", "PUT /v1/specs/own", n.spec("own", "")).Get("version").Str
+	id := n.want(202, "owner", "POST /v1/runs", `{"spec":"own","input":"crm__whoami"}`).Get("run_id").Str
+	records := func(part string) func() bool {
+		return func() bool {
+			return strings.Contains(n.want(200, "owner", "GET /v1/runs/"+id+"/records", "").text, part)
+		}
+	}
+	harness.Eventually(t, "the Run is suspended", records(`"suspended"`))
+
+	for i := range 10 {
+		large := fmt.Sprintf(`{"name":"own","model":{"model":"m"},"instructions":"%d%s"}`, i, strings.Repeat("x", 1_000_000))
+		n.want(200, "admin", "PUT /v1/specs/own", large, anyETag...)
+	}
+	if kept := n.want(200, "admin", "GET /v1/specs/own/versions", "").Get("versions.#").Int(); kept != 8 {
+		t.Errorf("the history has %d Versions, want 8", kept)
+	}
+	n.want(400, "admin", "POST /v1/specs/own/rollback", fmt.Sprintf(`{"version":%q}`, first), anyETag...)
+
+	other := p.start() // it has never seen the pruned Version
+	check(t, n.runtime.Close(t.Context()))
+	n = other
+	n.want(200, "approver", "POST /v1/runs/"+id+"/approve", "")
+	harness.Eventually(t, "the call succeeds", records(`"outcome":"ok"`))
 }

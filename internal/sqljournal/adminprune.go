@@ -1,0 +1,72 @@
+package sqljournal
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// The limits of a tenant's history of one kind. Current states are never pruned.
+const (
+	// historyBytes includes the current states, but earlier ones may always use half of it.
+	historyBytes = 8 << 20
+	// maxEarlierStates limits each resource, and maxEarlierRows all of them.
+	maxEarlierStates = 100
+	maxEarlierRows   = 5000
+)
+
+const (
+	// maxOwnAudit is how many records of each action by a tenant's own members are kept. Counting
+	// by action keeps a flood of one action from displacing the others.
+	maxOwnAudit = 100_000
+	// tombstoneAge is how long the row of a deleted resource is kept. A replica must reload
+	// everything well before it lags this much.
+	tombstoneAge = 7 * 24 * time.Hour
+	// One write in pruneOneIn, chosen at random, scans its tenant's audit log and tombstones, and
+	// removes up to pruneBatch rows of each.
+	pruneOneIn = 256
+	pruneBatch = 5000
+)
+
+// pruneHistory removes the oldest states that exceed the limits after a write to key.
+func pruneHistory(ctx context.Context, tx Tx, key journal.ResourceKey) error {
+	const earlier = ` FROM psych_journal.admin_history h WHERE tenant = $1 AND kind = $2
+		AND NOT EXISTS (SELECT 1 FROM psych_journal.admin_resources r WHERE r.revision = h.revision)`
+	var current int64
+	err := tx.Query(ctx, func(row Row) error { return row.Scan(&current) },
+		`SELECT COALESCE(SUM(length(data)), 0) FROM psych_journal.admin_resources WHERE tenant = $1 AND kind = $2`, key.Tenant, key.Kind)
+	if err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, `DELETE FROM psych_journal.admin_history WHERE revision IN (SELECT revision FROM
+		(SELECT revision, ROW_NUMBER() OVER (ORDER BY revision DESC) AS n`+earlier+` AND principal = $3 AND name = $4) e WHERE n > $5)`,
+		key.Tenant, key.Kind, key.Principal, key.Name, maxEarlierStates)
+	if err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, `DELETE FROM psych_journal.admin_history WHERE revision IN (SELECT revision FROM
+		(SELECT revision, ROW_NUMBER() OVER (ORDER BY revision DESC) AS n, SUM(length(data)) OVER (ORDER BY revision DESC) AS bytes`+earlier+`) e
+		WHERE n > $3 OR bytes > $4)`, key.Tenant, key.Kind, maxEarlierRows, max(historyBytes-current, historyBytes/2))
+	return err
+}
+
+// pruneSometimes limits the audit log and the tombstones of the tenant that a record concerns.
+func pruneSometimes(ctx context.Context, tx Tx, latest journal.AuditRecord) error {
+	if rand.N(pruneOneIn) != 0 { //nolint:gosec // sampling
+		return nil
+	}
+	// The tombstone of a policy, which has no name, denies its tenant and must stay.
+	_, err := tx.Exec(ctx, `DELETE FROM psych_journal.admin_resources WHERE revision IN (SELECT revision FROM psych_journal.admin_resources
+		WHERE (tenant = $1 OR tenant = '*') AND name <> '' AND COALESCE(length(data), 0) = 0 AND at < $2 LIMIT $3)`,
+		latest.Tenant, latest.At.Add(-tombstoneAge).UnixMicro(), pruneBatch)
+	if err != nil || latest.Actor.Tenant != latest.Tenant || latest.Tenant == "*" {
+		return err
+	}
+	_, err = tx.Exec(ctx, `DELETE FROM psych_journal.audit WHERE id IN (SELECT id FROM psych_journal.audit
+		WHERE tenant = $1 AND actor_tenant = $1 AND action = $2 AND id <= (SELECT id FROM psych_journal.audit
+			WHERE tenant = $1 AND actor_tenant = $1 AND action = $2 ORDER BY id DESC LIMIT 1 OFFSET $3)
+		ORDER BY id LIMIT $4)`, latest.Tenant, latest.Action, maxOwnAudit, pruneBatch)
+	return err
+}
