@@ -126,11 +126,20 @@ func (h Host) Authority(scheme, port string) string {
 }
 
 // Origin returns a URL's normalized scheme, host and port. An invalid host is left as it is.
+//
+// Origins decide who receives credentials, so unlike [Parse] it keeps what can select another
+// machine: a zone, and a trailing dot, which turns off the resolver's search domains.
 func Origin(u *url.URL) string {
 	scheme := strings.ToLower(u.Scheme)
 	h, err := Parse(u.Hostname())
 	if err != nil {
 		return scheme + "://" + u.Host
+	}
+	if _, zone, ok := strings.Cut(u.Hostname(), "%"); ok {
+		h.Addr = h.Addr.WithZone(zone)
+	}
+	if h.Name != "" && strings.HasSuffix(u.Hostname(), ".") {
+		h.Name += "."
 	}
 	return scheme + "://" + h.Authority(scheme, Port(u))
 }
