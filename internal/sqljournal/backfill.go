@@ -87,10 +87,11 @@ func (s *Store) backfillOnce(ctx context.Context) (more bool, err error) {
 	if pending, err := Select(ctx, s.db, Value[int64], selectUnindexed, 1); len(pending) == 0 {
 		return false, err
 	}
-	if err := s.backfilling.acquire(ctx); err != nil {
+	release, err := s.backfilling.Acquire(ctx, 1)
+	if err != nil {
 		return false, err
 	}
-	defer s.backfilling.release()
+	defer release()
 	acquired := time.Now()
 	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
 		ids, err := Collect(ctx, tx, Value[int64], selectUnindexed, backfillBatch)

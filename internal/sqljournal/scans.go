@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -21,36 +21,6 @@ const (
 	// postgresScanTimeout expires before pgdatabase would assume an outage and repeat the query.
 	postgresScanTimeout = 9 * time.Second
 )
-
-// semaphore admits as many holders as its capacity, in order of arrival.
-type semaphore chan struct{}
-
-func (s semaphore) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (s semaphore) release() { <-s }
-
-// scanSlots limits the queries whose cost grows with the store. A tenant holds at most one slot.
-type scanSlots struct {
-	all semaphore
-	// tenants is indexed by a hash of the name, so that it needs no cleanup.
-	tenants [256]semaphore
-	seed    maphash.Seed
-}
-
-func newScanSlots() *scanSlots {
-	slots := &scanSlots{all: make(semaphore, maxScans), seed: maphash.MakeSeed()}
-	for i := range slots.tenants {
-		slots.tenants[i] = make(semaphore, 1)
-	}
-	return slots
-}
 
 // mayScan reports whether a search has a condition that its index does not cover.
 func mayScan(f journal.Filter) bool {
@@ -77,13 +47,11 @@ func selectPage[T any](ctx context.Context, s *Store, filter journal.Filter, q *
 func selectLimited[T any](ctx context.Context, s *Store, tenant string, scan func(Row) (T, error), query string, args ...any) ([]T, error) {
 	waiting, stopWaiting := context.WithTimeout(ctx, maxWait)
 	defer stopWaiting()
-	own := s.scans.tenants[maphash.String(s.scans.seed, tenant)%uint64(len(s.scans.tenants))]
-	for _, slot := range []semaphore{own, s.scans.all} {
-		if err := slot.acquire(waiting); err != nil {
-			return nil, explainTimeout(ctx, err, failure.KindBusy, "too many searches are running; try again later")
-		}
-		defer slot.release()
+	release, err := s.scans.Acquire(fair.WithTenant(waiting, tenant), 1)
+	if err != nil {
+		return nil, explainTimeout(ctx, err, failure.KindBusy, "too many searches are running; try again later")
 	}
+	defer release()
 	timeout := sqliteScanTimeout
 	if s.db.Dialect() == Postgres {
 		timeout = postgresScanTimeout

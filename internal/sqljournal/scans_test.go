@@ -88,6 +88,30 @@ func TestSearch_LimitsConnectionsAndTime(t *testing.T) {
 	}
 }
 
+func TestSearch_BacklogOfOneTenantDelaysNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(&slowDB{read: time.Millisecond})
+		search := func(tenant string) {
+			if _, err := s.Search(t.Context(), journal.Filter{Query: journal.Query{Tenant: tenant}, Text: "x"}); err != nil {
+				t.Error(err)
+			}
+		}
+		var backlog sync.WaitGroup
+		defer backlog.Wait()
+		for range 2000 {
+			backlog.Go(func() { search("acme") })
+		}
+		synctest.Wait()
+		started := time.Now()
+		for i := range 1000 {
+			search(fmt.Sprint(i))
+		}
+		if took := time.Since(started); took != time.Second {
+			t.Errorf("1,000 searches of 1 ms took %v", took)
+		}
+	})
+}
+
 func TestBackfill_FailureIsRetriedAndSparesListings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &slowDB{backlog: true, writeErr: errors.New("the disk is full")}

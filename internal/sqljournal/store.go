@@ -1,18 +1,24 @@
 package sqljournal
 
-import "github.com/psych-systems/psych-go/journal/group"
+import (
+	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/journal/group"
+)
 
 // Store implements the optional interfaces. Both SQL stores embed it, so its exported methods are
 // public API.
 type Store struct {
-	db    DB
-	scans *scanSlots
+	db DB
+	// scans limits the queries whose cost grows with the store.
+	scans *fair.Semaphore
 	// backfilling is held for each batch and its pause, so that waiting requests add no load.
-	backfilling semaphore
+	backfilling *fair.Semaphore
 }
 
 // New returns the Store of a migrated database.
-func New(db DB) *Store { return &Store{db: db, scans: newScanSlots(), backfilling: make(semaphore, 1)} }
+func New(db DB) *Store {
+	return &Store{db: db, scans: fair.New(fair.Limits{Total: maxScans, PerTenant: 1}), backfilling: fair.New(fair.Limits{Total: 1})}
+}
 
 // Statement is a SQL statement with its arguments.
 type Statement struct {

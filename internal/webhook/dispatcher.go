@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -49,7 +50,7 @@ type Dispatcher struct {
 	Secrets  secret.Resolver
 	Logger   *zap.Logger
 
-	slots   chan struct{}
+	slots   *fair.Semaphore
 	running sync.WaitGroup
 	mu      sync.Mutex
 	workers map[journal.WebhookQueue]int
@@ -57,7 +58,7 @@ type Dispatcher struct {
 
 // Run delivers events until ctx is done, and then returns its claims to the outbox. Call it once.
 func (d *Dispatcher) Run(ctx context.Context) {
-	d.slots, d.workers = make(chan struct{}, storeSlots), map[journal.WebhookQueue]int{}
+	d.slots, d.workers = fair.New(fair.Limits{Total: storeSlots}), map[journal.WebhookQueue]int{}
 	writes, stopWrites := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWrites()
 	for healthy := true; ctx.Err() == nil; {
@@ -116,10 +117,11 @@ func (d *Dispatcher) addWorker(ctx, writes context.Context, queue journal.Webhoo
 
 // work delivers until nothing in the queue is due.
 func (d *Dispatcher) work(ctx, writes context.Context, queue journal.WebhookQueue) error {
+	tenantWrites := fair.WithTenant(writes, queue.Tenant)
 	for ctx.Err() == nil {
 		var delivery journal.Delivery
 		var found bool
-		err := d.write(writes, func(ctx context.Context) (err error) {
+		err := d.write(tenantWrites, func(ctx context.Context) (err error) {
 			delivery, found, err = d.Outbox.ClaimDelivery(ctx, queue, d.horizon(queue), time.Now().Add(claimTime))
 			return err
 		})
@@ -128,7 +130,7 @@ func (d *Dispatcher) work(ctx, writes context.Context, queue journal.WebhookQueu
 		}
 		d.addWorker(ctx, writes, queue)
 		delay, again := d.attempt(ctx, &delivery)
-		err = d.write(writes, func(ctx context.Context) error {
+		err = d.write(tenantWrites, func(ctx context.Context) error {
 			if again {
 				return d.Outbox.RescheduleDelivery(ctx, delivery, time.Now().Add(delay))
 			}
@@ -142,8 +144,11 @@ func (d *Dispatcher) work(ctx, writes context.Context, queue journal.WebhookQueu
 }
 
 func (d *Dispatcher) write(ctx context.Context, operation func(context.Context) error) error {
-	d.slots <- struct{}{}
-	defer func() { <-d.slots }()
+	release, err := d.slots.Acquire(ctx, 1)
+	if err != nil {
+		return err
+	}
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	return operation(ctx)

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
@@ -115,6 +116,30 @@ func TestDispatcher_SlowReceiverDelaysNoOther(t *testing.T) {
 		time.Sleep(unknownGrace)
 		if left := run(); left != events {
 			t.Errorf("%d deliveries are left, want only those of the slow receiver", left)
+		}
+	})
+}
+
+// slowOutbox takes a millisecond to find that a queue is empty.
+type slowOutbox struct{ journal.Outbox }
+
+func (slowOutbox) ClaimDelivery(context.Context, journal.WebhookQueue, time.Time, time.Time) (journal.Delivery, bool, error) {
+	time.Sleep(time.Millisecond)
+	return journal.Delivery{}, false, nil
+}
+
+func TestDispatcher_TenantsTakeTurnsAtTheOutbox(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDispatcher(nil)
+		d.Outbox, d.slots, d.workers = slowOutbox{}, fair.New(fair.Limits{Total: storeSlots}), map[journal.WebhookQueue]int{}
+		defer d.running.Wait()
+		for i := range 100 {
+			d.addWorker(t.Context(), t.Context(), journal.WebhookQueue{Tenant: "acme", Webhook: strconv.Itoa(i)})
+		}
+		synctest.Wait()
+		started := time.Now()
+		if err := d.work(t.Context(), t.Context(), journal.WebhookQueue{Tenant: "globex"}); err != nil || time.Since(started) != 2*time.Millisecond {
+			t.Errorf("got %v after %v, want the next free slot", err, time.Since(started))
 		}
 	})
 }

@@ -26,6 +26,9 @@ type Append struct {
 
 	// done takes the one answer, and never blocks.
 	done chan error
+	// tenant selects the append's turn when one commit cannot hold all that wait.
+	tenant string
+	turn   int
 	// abandoned returns an error once the caller has stopped waiting.
 	abandoned func() error
 }

@@ -1,11 +1,13 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"slices"
 	"sync"
 
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -59,7 +61,7 @@ func (q *Queue) Append(ctx context.Context, runID string, expected int64, record
 	if err != nil {
 		return err
 	}
-	one.abandoned, one.done = ctx.Err, q.replies.Get().(chan error)
+	one.tenant, one.abandoned, one.done = fair.Tenant(ctx), ctx.Err, q.replies.Get().(chan error)
 	if err := q.enqueue(ctx, one); err != nil {
 		return err
 	}
@@ -101,16 +103,23 @@ func (q *Queue) Close() (first bool) {
 
 func (q *Queue) work() {
 	defer close(q.ended)
-	group := make([]*Append, 0, Most)
-	for first := range q.waiting {
-		group = q.gather(append(group[:0], first))
+	backlog := make([]*Append, 0, Most)
+	for {
+		if len(backlog) == 0 {
+			first, open := <-q.waiting
+			if !open {
+				return
+			}
+			backlog = append(backlog, first)
+		}
 		// Retries pile up during an outage. Only those with a waiting caller are written.
-		group = slices.DeleteFunc(group, func(one *Append) bool { return one.abandoned() != nil })
-		if len(group) == 0 {
+		backlog = slices.DeleteFunc(q.gather(backlog), func(one *Append) bool { return one.abandoned() != nil })
+		if len(backlog) == 0 {
 			continue
 		}
+		group := nextGroup(backlog)
 		refused, err := q.commit(group)
-		q.likely = len(group) + len(q.waiting)
+		q.likely = min(len(backlog)+len(q.waiting), Most)
 		for i, one := range group {
 			if err != nil {
 				one.done <- err
@@ -118,13 +127,29 @@ func (q *Queue) work() {
 				one.done <- refused[i]
 			}
 		}
+		backlog = slices.Delete(backlog, 0, len(group))
 	}
+}
+
+// nextGroup returns the start of the backlog. If not all of it fits, it first reorders it so that
+// tenants take turns. One sort per commit costs far less than a semaphore for each append.
+func nextGroup(backlog []*Append) []*Append {
+	if len(backlog) <= Most {
+		return backlog
+	}
+	turns := map[string]int{}
+	for _, one := range backlog {
+		one.turn = turns[one.tenant]
+		turns[one.tenant]++
+	}
+	slices.SortStableFunc(backlog, func(a, b *Append) int { return cmp.Compare(a.turn, b.turn) })
+	return backlog[:Most:Most]
 }
 
 // gather adds what waits to a group. Those who were answered together come back
 // together, a moment after each other, and are let come.
 func (q *Queue) gather(group []*Append) []*Append {
-	for yields := 0; len(group) < Most; {
+	for yields := 0; ; {
 		select {
 		case next, open := <-q.waiting:
 			if !open {
@@ -140,5 +165,4 @@ func (q *Queue) gather(group []*Append) []*Append {
 			runtime.Gosched()
 		}
 	}
-	return group
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/group"
 )
@@ -132,6 +134,34 @@ func TestAnAppendEndsWithItsContext(t *testing.T) {
 		}
 		if err := queue.Append(ctx, "run", 0, begins("run")); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("one that is over before it begins got %v", err)
+		}
+	})
+}
+
+func TestAppend_TenantsTakeTurnsWhenTheQueueIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		commits, globexCommit := 0, 0
+		queue := group.NewQueue((&disk{answer: func(appends []*group.Append) ([]error, error) {
+			if commits++; slices.ContainsFunc(appends, func(one *group.Append) bool { return one.RunID == "globex" }) {
+				globexCommit = commits
+			}
+			return make([]error, len(appends)), nil
+		}}).commit)
+		var callers sync.WaitGroup
+		add := func(tenant string) {
+			if err := queue.Append(fair.WithTenant(t.Context(), tenant), tenant, 0, begins(tenant)); err != nil {
+				t.Error(err)
+			}
+		}
+		for range 6 * group.Most {
+			callers.Go(func() { add("acme") })
+		}
+		synctest.Wait()
+		add("globex")
+		callers.Wait()
+		queue.Close()
+		if globexCommit != 2 { // the first commit was in progress
+			t.Errorf("the other tenant's append was in commit %d of %d", globexCommit, commits)
 		}
 	})
 }

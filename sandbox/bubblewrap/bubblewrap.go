@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
@@ -22,15 +23,16 @@ type Options struct {
 	Cgroup string
 	// Limits applies to each program.
 	Limits sandbox.Limits
-	// Programs limits concurrent programs; further ones wait. The default is 4 per CPU.
+	// Programs limits concurrent programs; further ones wait, and tenants take turns. The default
+	// is 4 per CPU.
 	Programs int
 }
 
 // Sandbox implements [sandbox.Sandbox] with bubblewrap.
 type Sandbox struct {
 	options Options
-	// free has a place for each program that may run.
-	free chan struct{}
+	// slots limits concurrent programs.
+	slots *fair.Semaphore
 	// usable is set once a program has run; what is missing is looked for again, by one at
 	// a time, who has the place in looking.
 	usable  atomic.Bool
@@ -43,7 +45,7 @@ func New(options Options) *Sandbox {
 	options.Python = cmp.Or(options.Python, "/usr/bin/python3")
 	options.Programs = cmp.Or(options.Programs, 4*runtime.NumCPU())
 	options.Limits = options.Limits.WithDefaults()
-	return &Sandbox{options: options, free: make(chan struct{}, options.Programs), looking: make(chan struct{}, 1)}
+	return &Sandbox{options: options, slots: fair.New(fair.Limits{Total: int64(options.Programs)}), looking: make(chan struct{}, 1)}
 }
 
 // usableTime bounds the search for what is missing.
@@ -74,12 +76,11 @@ func (s *Sandbox) Usable(ctx context.Context) error {
 // Run implements [sandbox.Sandbox]. It returns [failure.Busy] if ctx is done before a slot is
 // free, and [failure.Internal] if the sandbox cannot be created.
 func (s *Sandbox) Run(ctx context.Context, program sandbox.Program, ask func(sandbox.Call)) (sandbox.Result, error) {
-	select {
-	case s.free <- struct{}{}:
-	case <-ctx.Done():
-		return sandbox.Result{}, failure.New(failure.KindBusy, "timed out waiting for a free sandbox slot", ctx.Err())
+	release, err := s.slots.Acquire(ctx, 1)
+	if err != nil {
+		return sandbox.Result{}, failure.New(failure.KindBusy, "timed out waiting for a free sandbox slot", err)
 	}
-	defer func() { <-s.free }()
+	defer release()
 	ctx, cancel := context.WithTimeout(ctx, s.options.Limits.Wall)
 	defer cancel()
 	return s.run(ctx, program, ask)
