@@ -72,13 +72,13 @@ func (c *Consents) forget(key tokenstore.Key) {
 }
 
 // renew makes an id the latest, whatever was before.
-func (c *Consents) renew(ctx context.Context, key tokenstore.Key, id string) error {
+func (c *Consents) renew(ctx context.Context, store tokenstore.Store, key tokenstore.Key, id string) error {
 	for {
-		stored, err := c.store.Load(ctx, key)
+		stored, err := store.Load(ctx, key)
 		if err != nil {
 			return err
 		}
-		_, err = c.store.Swap(ctx, key, stored.Version, []byte(id))
+		_, err = store.Swap(ctx, key, stored.Version, []byte(id))
 		if conflict, lost := errors.AsType[*tokenstore.Conflict](err); lost && conflict != nil {
 			continue
 		}

@@ -238,7 +238,7 @@ func (k *Keeper) save(ctx context.Context, next, before *record) (Token, error) 
 		have = before.version
 	}
 	k.unsaved = nil
-	version, err := k.persist(ctx, key, have, value, k.guard())
+	version, err := k.persist(ctx, k.Store, key, have, value, k.guard())
 	if met(err) != nil {
 		return k.yield(ctx, key, have, next, err)
 	}
@@ -264,10 +264,10 @@ const storePause = 100 * time.Millisecond
 
 // persist stores a value, again and again until ctx ends: a refresh token that was
 // rotated and is not stored is lost.
-func (k *Keeper) persist(ctx context.Context, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
+func (k *Keeper) persist(ctx context.Context, store tokenstore.Store, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
 	for {
-		version, err := k.Store.Swap(ctx, key, have, value, guards...)
-		if err == nil || met(err) != nil {
+		version, err := store.Swap(ctx, key, have, value, guards...)
+		if err == nil || met(err) != nil || errors.Is(err, errDisconnected) {
 			return version, err
 		}
 		k.Logger.Error("cannot store a token", zap.String("server", k.Server), zap.Error(err))

@@ -187,7 +187,7 @@ func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs
 	case k.Config.GetType() == jwtBearer:
 		return oauth.Identity{Method: methodNone}, false, nil // the assertion identifies the workload
 	case k.Config.GetAllowRegistration() && !k.usesAssertion() && server.RegistrationEndpoint != "":
-		client, err := k.Registrations.client(ctx, k.steps, k.Key.Scope().Tenant, server, k.registration(redirectURIs))
+		client, err := k.Registrations.client(ctx, k.whileOwned(ctx, k.Registrations.store), k.steps, k.Key.Scope().Tenant, server, k.registration(redirectURIs))
 		if errors.Is(err, tokenstore.ErrAway) {
 			err = k.unstored(err)
 		}
@@ -342,10 +342,13 @@ func (k *Keeper) moveOn(ctx context.Context, next *record) error {
 	if err != nil {
 		return k.unstored(err)
 	}
-	if _, err := k.persist(ctx, keyOf(key, next.server.Issuer), 0, value); err != nil {
+	if _, err := k.persist(ctx, k.whileOwned(ctx, k.Store), keyOf(key, next.server.Issuer), 0, value); err != nil {
+		if errors.Is(err, errDisconnected) {
+			k.revoke(ctx, next)
+		}
 		return k.unstored(err)
 	}
-	if err := k.Consents.renew(ctx, consentKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), k.Config), moved.Consent); err != nil {
+	if err := k.Consents.renew(ctx, k.whileOwned(ctx, k.Consents.store), consentKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), k.Config), moved.Consent); err != nil {
 		return k.unstored(err)
 	}
 	if former := k.present.Swap(nil); former != nil {

@@ -72,6 +72,9 @@ func (k *Keeper) newest(ctx context.Context) (ownership, error) {
 // follow writes this keeper's ownership in the place of one that was read, with the
 // next epoch where that was another's. Caller has the exchange.
 func (k *Keeper) follow(ctx context.Context, before ownership, claimed *claim, guards ...tokenstore.Guard) error {
+	if before.version == 0 && askerOf(ctx).Err() != nil { // the record may have been erased
+		return errDisconnected
+	}
 	next := ownership{Epoch: before.Epoch, ID: k.id, Node: k.Node, Claim: claimed}
 	if before.ID != k.id {
 		next.Epoch++

@@ -41,9 +41,9 @@ type registered struct {
 // expiresEarly is how long before its secret's end a client is registered anew.
 const expiresEarly = time.Minute
 
-// client is the tenant's client at an authorization server, registered where there
-// is none or its secret has run out.
-func (r *Registrations) client(ctx context.Context, steps *oauth.Client, tenant string, server oauth.Server, asked oauth.Registration) (oauth.Identity, error) {
+// client returns the tenant's client at an authorization server. If there is none or its secret
+// has expired, it registers one and writes it to store.
+func (r *Registrations) client(ctx context.Context, store tokenstore.Store, steps *oauth.Client, tenant string, server oauth.Server, asked oauth.Registration) (oauth.Identity, error) {
 	key := registrationKey(tenant, server.Issuer, asked)
 	known, err := r.load(ctx, key)
 	if err != nil || known != nil {
@@ -51,7 +51,7 @@ func (r *Registrations) client(ctx context.Context, steps *oauth.Client, tenant 
 	}
 	// The flight is everybody's: it does not end with the one who began it.
 	flight := r.flights.DoChan(key.Owner.Tenant+"\n"+key.Name, func() (any, error) {
-		return r.register(context.WithoutCancel(ctx), steps, key, server, asked)
+		return r.register(context.WithoutCancel(ctx), store, steps, key, server, asked)
 	})
 	select {
 	case landed := <-flight:
@@ -87,7 +87,7 @@ func identityOf(known *registered) oauth.Identity {
 	return oauth.Identity{ID: known.ID, Secret: secret.NewText(known.Secret), Method: known.Method, SecretExpires: known.Expires}
 }
 
-func (r *Registrations) register(ctx context.Context, steps *oauth.Client, key tokenstore.Key, server oauth.Server, asked oauth.Registration) (oauth.Identity, error) {
+func (r *Registrations) register(ctx context.Context, store tokenstore.Store, steps *oauth.Client, key tokenstore.Key, server oauth.Server, asked oauth.Registration) (oauth.Identity, error) {
 	if known, err := r.load(ctx, key); err != nil || known != nil {
 		return identityOf(known), err
 	}
@@ -99,7 +99,8 @@ func (r *Registrations) register(ctx context.Context, steps *oauth.Client, key t
 	if err != nil {
 		return oauth.Identity{}, err
 	}
-	if _, err := r.store.Swap(ctx, key, 0, value); err != nil {
+	// Other callers may be waiting for this flight, and can use a client that was not stored.
+	if _, err := store.Swap(ctx, key, 0, value); err != nil && !errors.Is(err, errDisconnected) {
 		if _, lost := errors.AsType[*tokenstore.Conflict](err); !lost {
 			return oauth.Identity{}, err
 		}
