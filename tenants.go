@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/planes"
 	"github.com/psych-systems/psych-go/internal/policy"
 	"github.com/psych-systems/psych-go/internal/registry"
+	"github.com/psych-systems/psych-go/internal/sessionkey"
 	"github.com/psych-systems/psych-go/internal/stdio"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -106,7 +107,7 @@ func (r *Runtime) Authenticator(others access.Authenticator) access.Authenticato
 	if others == nil {
 		others = access.Chain{}
 	}
-	return registry.Authenticator{Registry: r.admin.Registry, Planes: r.planes, Others: others}
+	return registry.Authenticator{Registry: r.admin.Registry, Planes: r.planes, Others: others, SessionKey: r.data.SessionKey}
 }
 
 // loadAdmin loads the stored policies, before anything can act on the configured ones alone.
@@ -128,8 +129,14 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 
 // manageData sets up retention, export and erasure.
 func (r *Runtime) manageData(mcp MCP) error {
+	r.owner += sessionkey.OwnerSuffix // before the lease is acquired
+	r.budgets.Owner = r.owner
+	sessionKey, err := sessionkey.New(r.store, r.options.SecretKeys)
+	if err != nil {
+		return err
+	}
 	r.data = &lifecycle.Manager{
-		Store: r.store, Tokens: mcp.TokenStore, Registry: r.admin.Registry, Planes: r.planes,
+		Store: r.store, Tokens: mcp.TokenStore, Registry: r.admin.Registry, Planes: r.planes, SessionKey: sessionKey,
 		Launchers: stdio.Normalize(r.options.Launchers, "."), Logger: r.options.Logger,
 		Disconnect: func(ctx context.Context, scope messages.Scope) (err error) {
 			if r.pool != nil {

@@ -67,8 +67,9 @@ func New(options Options) *Gateway {
 	g := &Gateway{Options: options, mux: http.NewServeMux(), ending: make(chan struct{}), listeners: listeners{count: map[messages.Scope]int{}}}
 	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.refuse}
 	if options.Runtime != nil { // the metadata needs no runtime
-		g.sessions = mcpserver.NewSessions(options.Runtime.Runs().Store())
-		g.authority.Erasures = options.Runtime.Authenticator(nil).(registry.Authenticator).Registry
+		stored := options.Runtime.Authenticator(nil).(registry.Authenticator)
+		g.sessions = mcpserver.NewSessions(options.Runtime.Runs().Store(), stored.SessionKey)
+		g.authority.Erasures = stored.Registry
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
 	g.mux.HandleFunc("GET "+Metadata, g.describe)

@@ -105,7 +105,9 @@ func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.T
 		p := pass{m, erasure, time.Since(seen) >= gracePeriod}
 		empty, err := p.run(ctx)
 		if err == nil && empty && p.afterGrace {
-			err = m.Registry.FinishErasure(ctx, erasure)
+			if err = m.scrub(ctx); err == nil {
+				err = m.Registry.FinishErasure(ctx, erasure)
+			}
 		}
 		if err != nil && !errors.Is(err, errSuperseded) {
 			return false, err
@@ -113,6 +115,30 @@ func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.T
 	}
 	_, pending := m.Registry.Erasure(scope)
 	return !pending, nil
+}
+
+// scrubber is implemented by the SQL stores.
+type scrubber interface {
+	Rebuild(ctx context.Context) error
+	ClearLog(ctx context.Context) error
+}
+
+// scrub removes the copies of deleted data from SQLite's files. It fails while the write-ahead log
+// has some. A failed rebuild is only logged, so that a full disk does not block an erasure.
+func (m *Manager) scrub(ctx context.Context) error {
+	store, unsupported := storeext.As[scrubber](m.Store, "")
+	if unsupported != nil {
+		return nil //nolint:nilerr // the store has no files to scrub
+	}
+	if err := store.ClearLog(ctx); err != nil { // so that retries do not fill the log with rebuilds
+		return err
+	}
+	m.rebuilding.Lock()
+	start := time.Now()
+	m.warn(ctx, "cannot rebuild the journal, which may keep fragments of deleted data; run VACUUM", store.Rebuild(ctx))
+	erasurePace.pause(ctx, start)
+	m.rebuilding.Unlock()
+	return store.ClearLog(ctx)
 }
 
 // deleteLeftovers deletes expired notes, and the data that the erasure of a tenant could not reach

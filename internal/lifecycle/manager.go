@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/planes"
 	"github.com/psych-systems/psych-go/internal/registry"
+	"github.com/psych-systems/psych-go/internal/sessionkey"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
@@ -28,6 +29,8 @@ type Manager struct {
 	Tokens   tokenstore.Store
 	Registry *registry.Registry
 	Planes   *planes.Planes
+	// SessionKey is sealed in the background.
+	SessionKey *sessionkey.Key
 	// Launchers have been normalized.
 	Launchers map[string]launcher.Config
 	// Disconnect closes a Scope's connections, and deletes and revokes its grants.
@@ -37,9 +40,11 @@ type Manager struct {
 	defaults atomic.Pointer[journal.Retention]
 	// erasing holds the Scopes for which this process is running an erasure pass.
 	erasing sync.Map
+	// rebuilding keeps concurrent erasures from blocking the store's writers continuously.
+	rebuilding sync.Mutex
 }
 
-// Run applies retention and finishes erasures until ctx ends.
+// Run applies retention, finishes erasures and seals the session key until ctx ends.
 func (m *Manager) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { m.sweepLoop(ctx) })
@@ -49,7 +54,23 @@ func (m *Manager) Run(ctx context.Context) {
 			m.warn(ctx, "cannot delete leftover data; retrying in an hour", m.deleteLeftovers(ctx))
 		}
 	})
+	loops.Go(func() { m.sealSessionKey(ctx) })
 	loops.Wait()
+}
+
+// sealSessionKey returns once the store has no unsealed key and no process that could create one.
+func (m *Manager) sealSessionKey(ctx context.Context) {
+	for {
+		done, err := m.SessionKey.Seal(ctx, m.scrub)
+		wait := pollInterval
+		if err != nil {
+			wait = time.Minute
+			m.warn(ctx, "cannot seal the gateway's session key; retrying in a minute", err)
+		}
+		if done || !sleep(ctx, wait) {
+			return
+		}
+	}
 }
 
 func (m *Manager) warn(ctx context.Context, message string, err error, fields ...zap.Field) {

@@ -61,7 +61,6 @@ func (p pass) run(ctx context.Context) (empty bool, failed error) {
 		p.deleteUsage,
 		p.deleteNotes,
 		func(ctx context.Context) error { return p.Registry.PurgeErased(ctx, p.Erasure) },
-		p.deleteRuns, // again, because its last call clears SQLite's write-ahead log
 	} {
 		if err := p.check(ctx); err != nil {
 			return false, err

@@ -12,16 +12,15 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/sessionkey"
 	"github.com/psych-systems/psych-go/internal/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
-	keyNote = "gateway/key"
 	// endedFor is how long an ended session's ID is rejected.
 	endedFor = 24 * time.Hour
 	// recheckAfter is how long a process may miss that another one has ended a session.
@@ -53,7 +52,7 @@ type Owner struct {
 type Sessions struct {
 	// notes is nil if processes share a store that cannot hold notes.
 	notes journal.NoteStore
-	key   atomic.Pointer[[]byte]
+	key   *sessionkey.Key
 
 	mu       sync.Mutex
 	verified map[string]verifiedSession
@@ -67,12 +66,12 @@ type verifiedSession struct {
 }
 
 // NewSessions returns the sessions of all processes that use store.
-func NewSessions(store journal.Store) *Sessions {
+func NewSessions(store journal.Store, key *sessionkey.Key) *Sessions {
 	notes, err := storeext.As[journal.NoteStore](store, "gateway sessions")
 	if err != nil && !store.Durable() {
 		notes = &memoryNotes{notes: map[noteKey]note{}}
 	}
-	return &Sessions{notes: notes, verified: map[string]verifiedSession{}, waiting: map[Address]*subscription{}}
+	return &Sessions{notes: notes, key: key, verified: map[string]verifiedSession{}, waiting: map[Address]*subscription{}}
 }
 
 // Open returns a new session and its ID. Both are zero if the store does not support sessions.
@@ -127,16 +126,13 @@ func (s *Sessions) End(ctx context.Context, scope messages.Scope, session Sessio
 func endedNote(session Session) string { return "gateway/ended/" + session.Nonce }
 
 func (s *Sessions) sign(ctx context.Context, owner Owner, payload string) (string, error) {
-	if s.key.Load() == nil {
-		// The first process to store a key wins, and the read reports any failure.
-		_ = s.put(ctx, messages.Scope{}, keyNote, []byte(rand.Text()), 0)
-		key := s.read(ctx, messages.Scope{}, keyNote)
-		if key == nil {
-			return "", errStoreDown
-		}
-		s.key.Store(&key)
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
+	defer cancel()
+	key, err := s.key.Get(ctx)
+	if err != nil {
+		return "", errStoreDown
 	}
-	mac := hmac.New(sha256.New, *s.key.Load())
+	mac := hmac.New(sha256.New, key)
 	fmt.Fprintf(mac, "%q %q %q %s", owner.Scope.Tenant, owner.Scope.Principal, owner.Spec, payload)
 	return payload + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil)), nil
 }

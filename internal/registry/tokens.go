@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/planes"
+	"github.com/psych-systems/psych-go/internal/sessionkey"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -29,6 +30,8 @@ type Authenticator struct {
 	Registry *Registry
 	Planes   *planes.Planes
 	Others   access.Authenticator
+	// SessionKey authenticates the gateway's session IDs.
+	SessionKey *sessionkey.Key
 }
 
 // Authenticate implements [access.Authenticator].

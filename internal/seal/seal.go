@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 
 	"golang.org/x/crypto/chacha20poly1305"
 
@@ -22,7 +23,10 @@ const (
 )
 
 // Key encrypts and decrypts values. It is safe for concurrent use.
-type Key struct{ aead cipher.AEAD }
+type Key struct {
+	aead cipher.AEAD
+	id   string
+}
 
 // Derive returns the key for one purpose. Keys for different purposes are independent.
 func Derive(from secret.Text, purpose string) (Key, error) {
@@ -37,8 +41,12 @@ func Derive(from secret.Text, purpose string) (Key, error) {
 	if err != nil {
 		return Key{}, failure.New(failure.KindInternal, "the token key cannot be used", err)
 	}
-	return Key{aead}, nil
+	sum := sha256.Sum256(derived)
+	return Key{aead, hex.EncodeToString(sum[:8])}, nil
 }
+
+// ID identifies the key without revealing it.
+func (k Key) ID() string { return k.id }
 
 // Seal encrypts a value and binds it to its location, so that it cannot be moved.
 func (k Key) Seal(plain []byte, location ...string) []byte {

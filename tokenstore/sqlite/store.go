@@ -10,7 +10,10 @@ import (
 )
 
 // Store is a [tokenstore.Store] in a file.
-type Store struct{ file *sqlitefile.File }
+type Store struct {
+	file     *sqlitefile.File
+	scrubber *scrubber
+}
 
 var _ tokenstore.Store = (*Store)(nil)
 
@@ -24,7 +27,7 @@ func Open(ctx context.Context, path string) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Store{file}, nil
+	return &Store{file, startScrubber(ctx, file)}, nil
 }
 
 func isConflict(err error) bool {
@@ -129,13 +132,16 @@ func hold(ctx context.Context, tx *sql.Tx, guards []tokenstore.Guard) error {
 	return nil
 }
 
-// Delete implements [tokenstore.Store]. It returns once the deletion is durable.
+// Delete implements [tokenstore.Store]. It returns once the deletion is durable. It also removes
+// the value from the write-ahead log, as soon as no reader is using the log. A database of up to
+// 32 MiB is then rebuilt in the background, because its pages may hold stale copies.
 func (s *Store) Delete(ctx context.Context, key tokenstore.Key, have uint64, guards ...tokenstore.Guard) error {
 	if err := tokenstore.Check(key, guards); err != nil {
 		return err
 	}
-	return told(s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		if actual, err := present(ctx, tx, key); err != nil {
+	var actual uint64
+	err := s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
+		if actual, err = present(ctx, tx, key); err != nil {
 			return err
 		} else if have != 0 && actual != 0 && actual != have {
 			return &tokenstore.Conflict{Key: key, Have: have, Actual: actual}
@@ -143,9 +149,13 @@ func (s *Store) Delete(ctx context.Context, key tokenstore.Key, have uint64, gua
 		if err := hold(ctx, tx, guards); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, `DELETE FROM token_record WHERE `+isKey, parts(key)...)
+		_, err = tx.ExecContext(ctx, `DELETE FROM token_record WHERE `+isKey, parts(key)...)
 		return err
-	}))
+	})
+	if actual != 0 && !isConflict(err) { // after another error, the deletion may have been committed
+		s.scrubber.deleted(ctx, key)
+	}
+	return told(err)
 }
 
 // List implements [tokenstore.Store].
@@ -205,4 +215,7 @@ func (s *Store) Tenants(ctx context.Context) (tenants []string, err error) {
 }
 
 // Close implements [tokenstore.Store]. Calls in flight complete or fail.
-func (s *Store) Close() error { return s.file.Close() }
+func (s *Store) Close() error {
+	s.scrubber.close()
+	return s.file.Close()
+}
