@@ -7,6 +7,10 @@ info:
     Every route under /v1 except this document needs a bearer token, which identifies one principal of one tenant.
     A resource that the caller may not see returns 404. An error has a kind, as in records, and a message that can
     be shown to the user.
+
+    A request ends when its token is revoked, expires or loses a role, or its principal is erased. A stream closes, and
+    a request that has no response yet gets 401, or 403 if its tenant is denied. A Run that it started continues.
+    503 means that a dependency is unavailable or the store's disk is full; repeat the request later.
 security:
   - bearer: []
 paths:
@@ -241,7 +245,7 @@ paths:
       summary: List a Run's records, or stream them if the request accepts text/event-stream
       description: |
         Each event's id is the record's sequence number and its name is the record's type. The stream closes when the
-        Run finishes. After a disconnect, reconnect with Last-Event-ID to receive the remaining records.
+        Run finishes or the caller loses access. After a disconnect, reconnect with Last-Event-ID to receive the remaining records.
       parameters:
         - {name: after, in: query, schema: {type: integer, minimum: 0}, description: Only records after this sequence number}
         - {name: Last-Event-ID, in: header, schema: {type: string, pattern: "^[0-9]+$"}, description: Overrides the after parameter}
@@ -315,7 +319,8 @@ paths:
       description: |
         Starts a linked Run in the same scope that continues from the last good turn and repeats no tool call. It uses
         the published version of the Spec. If the Spec is not published, only an operator may retry, with the original
-        version. A Run has at most one retry, so repeating the request returns the same Run.
+        version. A Run has at most one retry, so repeating the request returns the same Run. This also continues a Run
+        that failed with the error kind RecoveryFailed, after three takeovers without progress.
       requestBody:
         required: false
         content:
