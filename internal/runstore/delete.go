@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/audit"
 	"github.com/psych-systems/psych-go/internal/scheduler"
 	"github.com/psych-systems/psych-go/internal/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Delete deletes a finished Run. If audit is not nil, the audit record is written first, so that a
-// crash cannot leave a deletion unrecorded.
-func Delete(ctx context.Context, store journal.Store, audit journal.AdminStore, actor messages.Scope, id string) error {
+// Delete deletes a finished Run. If log is not nil, it records the attempt and its outcome.
+func Delete(ctx context.Context, store journal.Store, log journal.AdminStore, actor messages.Scope, id string) error {
 	deleter, err := storeext.As[journal.Deleter](store, "deletion")
 	if err != nil {
 		return err
@@ -26,14 +26,15 @@ func Delete(ctx context.Context, store journal.Store, audit journal.AdminStore, 
 		return scheduler.UnknownRun(id)
 	case !found[0].Status.Ended():
 		err = journal.ErrUnfinished
-	case audit != nil:
-		err = audit.WriteResources(ctx, journal.AuditRecord{At: time.Now(), Actor: actor, Action: "run.delete", Tenant: found[0].Scope.Tenant, Target: id})
-	}
-	if err == nil {
-		// The audit record must hold even if the client disconnects now.
-		deleting, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		defer cancel()
-		_, err = deleter.DeleteRun(deleting, id)
+	default:
+		record := journal.AuditRecord{Actor: actor, Action: "run.delete", Tenant: found[0].Scope.Tenant, Target: id}
+		err = audit.To(log).Do(ctx, record, func() error {
+			// Cancelling the deletion would leave its outcome unknown.
+			deleting, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+			defer cancel()
+			_, err := deleter.DeleteRun(deleting, id)
+			return err
+		})
 	}
 	if errors.Is(err, journal.ErrUnfinished) {
 		return failure.New(failure.KindInvalidArguments, "cannot delete "+id+": "+err.Error(), err)

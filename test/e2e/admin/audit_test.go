@@ -9,6 +9,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -62,4 +64,31 @@ func TestAudit_RecordsFailedPurgeOfTenant(t *testing.T) {
 		t.Fatalf("DeleteTenant = %v", err)
 	}
 	wantActions(t, root, "tenant.put", "tenant.delete", "tenant.delete.failed")
+}
+
+// undeletableStore fails to delete the Run "stuck".
+type undeletableStore struct {
+	*watchedStore
+	journal.Deleter
+}
+
+func (s undeletableStore) DeleteRun(ctx context.Context, id string) (bool, error) {
+	if id == "stuck" {
+		return false, errInjected
+	}
+	return s.Deleter.DeleteRun(ctx, id)
+}
+
+func TestAudit_RecordsOutcomeOfRunDeletion(t *testing.T) {
+	t.Parallel()
+	store := harness.NewStore(t)
+	for _, id := range []string{"stuck", "other"} {
+		check(t, store.Append(t.Context(), id, 0, storetest.Numbered(id, 0, journal.RunStarted{Scope: ann}, journal.RunFinished{State: journal.StateCompleted})))
+	}
+	rt := harness.Start(t, psych.Options{Store: undeletableStore{watch(store), store.(journal.Deleter)}})
+	if rt.Admin().DeleteRun(t.Context(), "stuck") == nil {
+		t.Fatal("the deletion succeeded")
+	}
+	check(t, rt.Runs().Delete(t.Context(), "other", "ann"))
+	wantActions(t, rt.Admin(), "run.delete.started", "run.delete.failed", "run.delete.started", "run.delete")
 }
