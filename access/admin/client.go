@@ -137,7 +137,9 @@ func (c Client) write(ctx context.Context, verb string, key journal.ResourceKey,
 }
 
 // quotas limits what a tenant's admin may create, because every process holds it in memory.
-var quotas = map[string]int{registry.KindSpec: 200, registry.KindSecret: 10_000, registry.KindSecretUse: 10_000, registry.KindToken: 100_000}
+var quotas = map[string]int{
+	registry.KindSpec: 200, registry.KindSecret: 10_000, registry.KindSecretUse: 10_000, registry.KindToken: 100_000, registry.KindPurge: 100_000,
+}
 
 // maxRecentDeletions limits the rows that deleted resources of one kind leave in the store. It
 // blocks creation, never a deletion.

@@ -37,6 +37,9 @@ func (c Client) StartErasure(ctx context.Context, scope messages.Scope) error {
 				return err
 			}
 		}
+		if marker := registry.Marker(registry.KindPurge, scope.Tenant, scope.Principal); c.host.Get(marker.ResourceKey) == nil {
+			return cmp.Or(c.checkNotErased(scope.Tenant), c.checkQuota(marker.ResourceKey))
+		}
 		return c.checkNotErased(scope.Tenant)
 	})
 }

@@ -105,9 +105,11 @@ func TestTenantAdmin_CannotRespellReservedHost(t *testing.T) {
 
 func TestTenantAdmin_CannotCreateAfterManyDeletions(t *testing.T) {
 	t.Parallel()
-	store := &churnedStore{watchedStore: watch(harness.NewStore(t)), deleted: map[string]time.Time{
-		"acme": time.Now(), "globex": time.Now().Add(-registry.DeletionWindow),
-	}}
+	store := &churnedStore{watchedStore: watch(harness.NewStore(t))}
+	for tenant, at := range map[string]time.Time{"acme": time.Now(), "globex": time.Now().Add(-registry.DeletionWindow)} {
+		tombstone := journal.Resource{ResourceKey: journal.ResourceKey{Kind: registry.KindToken, Tenant: tenant, Name: "old"}, At: at}
+		store.extra = append(store.extra, slices.Repeat([]journal.Resource{tombstone}, 100_000)...)
+	}
 	root := harness.Start(t, psych.Options{AdminStore: store}).Admin()
 	_, _, err := root.CreateToken(t.Context(), "acme", admin.Token{Name: "leaked", Principal: "ann"})
 	check(t, err)
@@ -120,18 +122,15 @@ func TestTenantAdmin_CannotCreateAfterManyDeletions(t *testing.T) {
 	check(t, root.As(tenantAdmin).RevokeToken(t.Context(), "acme", "leaked", ""))
 }
 
-// churnedStore adds 100,000 deleted tokens per tenant to the first changes that it returns.
+// churnedStore adds extra resources to the first changes that it returns.
 type churnedStore struct {
 	*watchedStore
-	deleted map[string]time.Time
+	extra []journal.Resource
 }
 
 func (s *churnedStore) ResourceChanges(ctx context.Context, after int64, limit int) (changes []journal.Resource, err error) {
-	for tenant, at := range s.deleted {
-		if after == 0 {
-			tombstone := journal.Resource{ResourceKey: journal.ResourceKey{Kind: registry.KindToken, Tenant: tenant, Name: "old"}, At: at}
-			changes = append(changes, slices.Repeat([]journal.Resource{tombstone}, 100_000)...)
-		}
+	if after == 0 {
+		changes = slices.Clone(s.extra)
 	}
 	stored, err := s.watchedStore.ResourceChanges(ctx, after, limit)
 	return append(changes, stored...), err
@@ -165,4 +164,19 @@ func TestPutSpec_PrunesHistoryWithoutAffectingRuns(t *testing.T) {
 	n = other
 	n.want(200, "approver", "POST /v1/runs/"+id+"/approve", "")
 	harness.Eventually(t, "the call succeeds", records(`"outcome":"ok"`))
+}
+
+func TestTenantAdmin_HasErasureQuota(t *testing.T) {
+	t.Parallel()
+	store := &churnedStore{watchedStore: watch(harness.NewStore(t))}
+	for i := range 100_000 {
+		store.extra = append(store.extra, registry.Marker(registry.KindPurge, "acme", fmt.Sprint(i)))
+	}
+	store.seed(t, storedTenant("acme", "{}"))
+	root := harness.Start(t, psych.Options{Store: harness.NewStore(t), AdminStore: store}).Admin()
+	if err := root.As(tenantAdmin).StartErasure(t.Context(), ann); !errors.Is(err, admin.ErrConflict) {
+		t.Errorf("StartErasure = %v, want a conflict", err)
+	}
+	check(t, root.As(tenantAdmin).StartErasure(t.Context(), psych.Scope{Tenant: "acme", Principal: "7"}))
+	check(t, root.StartErasure(t.Context(), ann))
 }
