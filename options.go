@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/testhook"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
@@ -23,7 +24,7 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
-	"github.com/psych-systems/psych-go/tokenstore/memory"
+	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
 // Options configures a [Runtime]. All fields are optional, but starting a Run needs a
@@ -40,7 +41,7 @@ type Options struct {
 	// MCP configures connections to MCP servers. If it is nil, Specs that name servers are
 	// rejected.
 	MCP *MCP
-	// Tools lists the servers and tools that a Run would currently be offered.
+	// Tools are the host tools, which run in this process. A Spec selects them by name.
 	Tools []HostTool
 	// Sandbox runs the programs of Specs with code_execution; see package sandbox/bubblewrap.
 	// If it is nil, run_code calls are rejected.
@@ -83,6 +84,10 @@ type Options struct {
 	// MaxRuns and MaxRunsPerTenant limit the Runs that [Runtime.Serve] executes concurrently.
 	// They default to 4,000 and half of MaxRuns. Further Runs wait in the store.
 	MaxRuns, MaxRunsPerTenant int
+	// MemoryBytes limits the results, model requests and histories that the process holds for all
+	// tenants; each may use half. Work beyond it waits. 0 means a quarter of GOMEMLIMIT, or else of the
+	// cgroup's limit, or else 1 GiB. Histories are limited only if Store is a [journal.Pager].
+	MemoryBytes int64
 	// Lease is how long this process may be unresponsive before another one claims its durable
 	// Runs. The minimum is one second; 0 means 10 seconds.
 	Lease time.Duration
@@ -177,6 +182,9 @@ func (o Options) withDefaults() Options {
 	if o.Sandbox == nil {
 		o.Sandbox = noSandbox{}
 	}
+	if o.MemoryBytes <= 0 {
+		o.MemoryBytes = memory.DefaultBudget()
+	}
 	o.Patience = cmp.Or(o.Patience, defaultPatience)
 	o.MaxRuns = cmp.Or(o.MaxRuns, defaultMaxRuns)
 	o.MaxRunsPerTenant = cmp.Or(o.MaxRunsPerTenant, max(1, o.MaxRuns/2))
@@ -196,7 +204,7 @@ func (m MCP) withDefaults() MCP {
 		m.Secrets = noSecrets{}
 	}
 	if m.TokenStore == nil {
-		m.TokenStore = memory.New()
+		m.TokenStore = tokenmemory.New()
 	}
 	if m.Describe == nil {
 		m.Describe = func(messages.Scope, string) string { return "" }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/live"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/internal/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -22,9 +24,13 @@ type Run struct {
 	id     string
 	cancel func()
 	onText func(piece string)
+	// store has the content that abridged records omit.
+	store journal.Store
 
 	mu sync.Mutex
-	// records is all that was recorded so far; record n stands at index n-1.
+	// reading is the caller's context if it has a memory account, and otherwise nil.
+	reading context.Context
+	// records holds the records so far, abridged; record n is at index n-1.
 	records []journal.Record
 	// ended says that no more records follow; err is why, nil when the last record
 	// tells it.
@@ -38,9 +44,9 @@ type Run struct {
 	unbind func() bool
 }
 
-func newRun(id string, onText func(string), cancel func()) *Run {
+func newRun(id string, store journal.Store, onText func(string), cancel func()) *Run {
 	const recordsOfOneCall = 6
-	return &Run{id: id, cancel: cancel, onText: onText, done: make(chan struct{}), records: make([]journal.Record, 0, recordsOfOneCall)}
+	return &Run{id: id, store: store, cancel: cancel, onText: onText, done: make(chan struct{}), records: make([]journal.Record, 0, recordsOfOneCall)}
 }
 
 // ID returns the Run's ID, the run_id of its records.
@@ -51,15 +57,37 @@ func (r *Run) Cancel() { r.cancel() }
 
 // Records yields the Run's records from the first, each as soon as it is in the
 // journal, and ends after the last. It may be called any number of times.
+//
+// Large results and binary data are read back from the store. If that fails, for example because the
+// store is closed, the record is yielded abridged; see [journal.Record.Abridge].
 func (r *Run) Records() iter.Seq[journal.Record] {
 	return func(yield func(journal.Record) bool) {
 		for next := 0; ; next++ {
 			record, ok := r.await(context.Background(), next)
-			if !ok || !yield(record) {
+			if !ok || !yield(r.whole(record)) {
 				return
 			}
 		}
 	}
+}
+
+func (r *Run) whole(record journal.Record) journal.Record {
+	if !runlog.Lacks(record, journal.DetailWhole) {
+		return record
+	}
+	r.mu.Lock()
+	ctx := r.reading
+	r.mu.Unlock()
+	if ctx == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.Background(), scheduler.StoreTimeout)
+		defer cancel()
+	}
+	// An idempotency key can reuse the ID of a deleted Run.
+	if stored, _ := runlog.One(ctx, r.store, r.id, record.Seq, journal.DetailWhole); stored.At.Equal(record.At) {
+		return stored
+	}
+	return record
 }
 
 // await waits for record index; false says that there will be none, or that ctx has ended.
@@ -262,7 +290,7 @@ type follower struct {
 
 func (r *Runtime) newFollower(id string, chosen startOptions) *follower {
 	return &follower{
-		Run:    newRun(id, chosen.onText, func() { r.scheduler.Cancel(id) }),
+		Run:    newRun(id, r.store, chosen.onText, func() { r.scheduler.Cancel(id) }),
 		events: r.events.Publisher(id), onReset: chosen.onReset, onProgress: chosen.onProgress,
 	}
 }
@@ -280,6 +308,9 @@ func (f *follower) Progressed(progress Progress) {
 func (f *follower) bind(ctx context.Context, chosen scheduler.Handle) *Run {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if memory.From(ctx) != nil {
+		f.reading = ctx
+	}
 	if chosen == f && !f.ended {
 		f.unbind = context.AfterFunc(ctx, f.cancel)
 	}

@@ -66,7 +66,8 @@ func (r Runs) Stats(ctx context.Context, filter journal.Filter, step time.Durati
 }
 
 // Records returns a Run's records after a sequence number; 0 is all. It fails with
-// [failure.InvalidArguments] for a Run that is not in the store.
+// [failure.InvalidArguments] for a Run that is not in the store. It loads every result whole, whereas
+// [Runs.Follow] holds one page at a time.
 func (r Runs) Records(ctx context.Context, id string, after int64) ([]journal.Record, error) {
 	return runstore.Records(ctx, r.store, id, after)
 }
@@ -74,7 +75,7 @@ func (r Runs) Records(ctx context.Context, id string, after int64) ([]journal.Re
 // Follow yields a Run's records after a sequence number as they are written. It stops when
 // the Run finishes, when ctx is done, or after yielding an error.
 func (r Runs) Follow(ctx context.Context, id string, after int64) iter.Seq2[journal.Record, error] {
-	return runstore.Follow(ctx, r.store, id, after)
+	return runstore.Follow(ctx, r.store, id, after, journal.DetailWhole)
 }
 
 // Usage returns totals of model usage, including that of deleted Runs. It requires a
@@ -161,7 +162,7 @@ func (r *Runtime) Follow(ctx context.Context, id string, after int64) iter.Seq2[
 				if !more {
 					break
 				}
-				if after = record.Seq; !yield(record, nil) || record.Entry.Type() == journal.TypeRunFinished {
+				if after = record.Seq; !yield(here.whole(record), nil) || record.Entry.Type() == journal.TypeRunFinished {
 					return
 				}
 			}
@@ -206,8 +207,17 @@ type Event struct {
 // never delays the Run. If the Run executes neither in this process nor in its cluster, each
 // response arrives as one delta and there is no progress.
 func (r *Runtime) Events(ctx context.Context, id string, after int64) iter.Seq2[Event, error] {
+	return r.Watch(ctx, id, after, journal.DetailWhole)
+}
+
+// Watch is like [Runtime.Events], but reads no more of each record than detail requires. A caller that
+// only waits for the Run should pass [journal.DetailOutline].
+func (r *Runtime) Watch(ctx context.Context, id string, after int64, detail journal.Detail) iter.Seq2[Event, error] {
+	read := func(ctx context.Context, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+		return runstore.Page(ctx, r.store, id, after, detail)
+	}
 	return func(yield func(Event, error) bool) {
-		for event, err := range r.events.Events(ctx, r.Runs().Records, id, after) {
+		for event, err := range r.events.Events(ctx, read, id, after, detail) {
 			if !yield(Event(event), err) {
 				return
 			}

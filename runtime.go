@@ -23,9 +23,11 @@ import (
 	"github.com/psych-systems/psych-go/internal/clusternode"
 	"github.com/psych-systems/psych-go/internal/lifecycle"
 	"github.com/psych-systems/psych-go/internal/live"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/planes"
 	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/internal/scheduler"
+	"github.com/psych-systems/psych-go/internal/sessionkey"
 	"github.com/psych-systems/psych-go/internal/storeext"
 	"github.com/psych-systems/psych-go/internal/targets"
 	"github.com/psych-systems/psych-go/internal/testhook"
@@ -53,6 +55,7 @@ type Runtime struct {
 	store      journal.Store
 	model      model.Port
 	budgets    *budget.Enforcer
+	memory     *memory.Budget
 	// reloading serializes reloads and guards egressPolicy.
 	reloading    sync.Mutex
 	egressPolicy egress.Policy
@@ -92,6 +95,7 @@ func New(options Options) (*Runtime, error) {
 		return nil, err
 	}
 	r := &Runtime{options: options, hosts: hosts, store: options.Store, owner: newOwner(), ended: make(chan struct{})}
+	r.memory = memory.New(options.MemoryBytes)
 	const cachedVersions = 4096
 	r.registered = cache.New[string, struct{}](cachedVersions)
 	r.middleware = testhook.Combine(options.hooks, options.Faults)
@@ -136,7 +140,8 @@ func New(options Options) (*Runtime, error) {
 	}
 	r.model = options.Faults.Model(port)
 	r.targets, err = targets.New(targets.Options{
-		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Elicitation: mcp.Elicitation, Fenced: r.fenced,
+		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory,
+		Elicitation: mcp.Elicitation, Fenced: r.fenced,
 		TokenStore: mcp.TokenStore, Redirect: mcp.Redirect, Overrides: mcp.AuthorizationOverrides, Launchers: options.Launchers,
 	})
 	if err != nil {
@@ -185,14 +190,14 @@ func (r *Runtime) spawn(mcp MCP) {
 		r.front = r.pool
 	}
 	if r.cluster != nil {
-		r.front = r.cluster.Spawn(r.pool, r.options.OnSupervision, r.options.Faults)
+		r.front = r.cluster.Spawn(r.pool, r.memory, r.options.OnSupervision, r.options.Faults)
 	}
 	var leaseUntil func() time.Time
 	if r.lease != nil {
 		leaseUntil = r.lease.Until
 	}
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
-		Budgets: r.budgets, Webhooks: r.planes.Webhooks,
+		Memory: r.memory, Budgets: r.budgets, Webhooks: r.planes.Webhooks,
 		Model: r.model, Store: r.store, Pool: r.front, Targets: r.targets, Hosts: r.hosts, Sandbox: r.options.Sandbox, Planes: r.planes,
 		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Approvals: func() approval.Rules { return *r.approvals.Load() }, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
 		TrustAnnotations: r.options.TrustAnnotations, CallTimeout: mcp.CallTimeout, ConnectTimeout: mcp.ConnectTimeout, TraceParent: r.options.TraceParent, Clock: r.options.Faults.Now(nil), Logger: r.options.Logger,
@@ -226,6 +231,13 @@ func (r *Runtime) Register(version spec.Version) error {
 	}
 	r.registered.Put(version.Hash(), struct{}{}, 1)
 	return nil
+}
+
+// Meter returns a context under which reading Runs counts against a tenant's share of
+// [Options.MemoryBytes], and waits for room. What a read returns stays counted until done is called,
+// except that iterators refund each page. Use it for one request of a client at a time.
+func (r *Runtime) Meter(ctx context.Context, tenant string) (metered context.Context, done func()) {
+	return r.memory.Ensure(ctx, tenant)
 }
 
 // SetMaxResponseBytes changes the size limit for subsequent server responses. The limit
@@ -349,7 +361,7 @@ func (r *Runtime) admitStore(tenant string) (err error) {
 
 func (r *Runtime) newScheduler() *scheduler.Scheduler {
 	deps := scheduler.Deps{
-		Root: r.system.Root, Runs: r.runs, Store: r.store, Owner: r.owner, Lease: r.lease,
+		Root: r.system.Root, Runs: r.runs, Store: r.store, Owner: r.owner, Lease: r.lease, Memory: r.memory,
 		MaxRuns: r.options.MaxRuns, MaxRunsPerTenant: r.options.MaxRunsPerTenant, Refusal: r.refusal, Register: r.Register, Refresh: r.admin.Sync,
 		NewHandle: func(id string) scheduler.Handle { return r.newFollower(id, startOptions{}) },
 		Logger:    r.options.Logger, Observe: r.options.OnSupervision, Middleware: r.middleware.Scheduler,
@@ -374,7 +386,7 @@ func (r *Runtime) refusal() error {
 
 func (r *Runtime) isClosed() bool { return r.closed.Load() }
 
-func newOwner() string { return "owner_" + strings.ToLower(rand.Text()) }
+func newOwner() string { return "owner_" + strings.ToLower(rand.Text()) + sessionkey.OwnerSuffix }
 
 var (
 	errNoModel  = failure.New(failure.KindModelError, "the runtime has no model; set Options.Model", nil)

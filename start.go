@@ -18,7 +18,9 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/content"
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/internal/retry"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/internal/runstore"
 	"github.com/psych-systems/psych-go/internal/scheduler"
 	"github.com/psych-systems/psych-go/internal/tracecontext"
@@ -43,15 +45,17 @@ func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.
 	if err := r.Register(version); err != nil {
 		return nil, err
 	}
-	records, err := r.firstRecords(ctx, asked, r.owner)
+	loading, loaded := r.memory.Ensure(ctx, scope.Tenant)
+	defer loaded()
+	records, err := r.firstRecords(loading, asked, r.owner)
 	if err != nil {
 		return nil, err
 	}
 	offered := r.newFollower(asked.id, asked.startOptions)
-	drive := run.Drive{RunID: asked.id, Version: version, Scope: scope, Log: records, Client: asked.call}
+	drive := run.Drive{RunID: asked.id, Version: version, Scope: scope, Log: runlog.Abridge(r.store, records), Client: asked.call}
 	var handle scheduler.Handle
 	// Launch delays the first append, so nothing else may know the Run's ID or be due to cancel it.
-	if asked.call != nil && asked.key == "" && r.options.Policy == nil && ctx.Err() == nil && r.store.Durable() {
+	if asked.call != nil && asked.key == "" && len(asked.attachments) == 0 && r.options.Policy == nil && ctx.Err() == nil && r.store.Durable() {
 		handle, err = r.scheduler.Launch(drive, offered, func(log []journal.Record) error { return r.create(ctx, asked, log) })
 	} else {
 		handle, err = r.scheduler.Start(drive, offered, asked.key != "", func() error { return r.create(ctx, asked, records) })
@@ -76,6 +80,8 @@ func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.
 	if err != nil {
 		return "", err
 	}
+	ctx, done := r.memory.Ensure(ctx, scope.Tenant)
+	defer done()
 	records, err := r.firstRecords(ctx, asked, "")
 	if err != nil {
 		return asked.id, err
@@ -156,7 +162,7 @@ type retryPlan struct {
 }
 
 func (r *Runtime) planRetry(ctx context.Context, id string, version spec.Version) (retryPlan, error) {
-	state, err := runstore.State(ctx, r.store, id)
+	state, err := runstore.State(ctx, r.store, id, r.memory.HistoryLimit())
 	if err != nil {
 		return retryPlan{}, err
 	}
@@ -167,14 +173,14 @@ func (r *Runtime) planRetry(ctx context.Context, id string, version spec.Version
 	// The idempotency key allows one retry per Run. A second one would start from the same
 	// turn and repeat the calls of the first.
 	key, pinned := "psych.retry:"+id, *state.Started
-	earlier, err := r.store.Read(ctx, keyedRunID(pinned.Scope, key), 0)
+	earlier, err := runstore.Start(ctx, r.store, keyedRunID(pinned.Scope, key))
 	if err != nil {
-		return retryPlan{}, scheduler.StoreFailure(err)
+		return retryPlan{}, err
 	}
-	if len(earlier) > 0 {
-		pinned, _ = earlier[0].Entry.(journal.RunStarted)
+	if earlier != nil {
+		pinned = *earlier
 	}
-	if len(earlier) > 0 || version.Hash() == "" {
+	if earlier != nil || version.Hash() == "" {
 		if version, err = spec.Parse("the Spec of run "+id, pinned.Definition); err != nil {
 			return retryPlan{}, err
 		}
@@ -334,12 +340,12 @@ func (r *Runtime) historyOf(ctx context.Context, asked admission) (*journal.Stat
 	if asked.follows == "" {
 		return cmp.Or(asked.retried, &noHistory), nil
 	}
-	state, err := runstore.State(ctx, r.store, asked.follows)
+	state, err := runstore.State(ctx, r.store, asked.follows, r.memory.HistoryLimit())
 	switch {
 	case err != nil:
 		return nil, err
 	case state.Started.Scope != asked.scope:
-		return nil, scheduler.UnknownRun(asked.follows)
+		return nil, runlog.UnknownRun(asked.follows)
 	case state.Finished == nil:
 		return nil, failure.New(failure.KindInvalidArguments,
 			fmt.Sprintf("cannot continue the conversation of run %s: it has not finished", asked.follows), nil)
@@ -350,12 +356,11 @@ func (r *Runtime) historyOf(ctx context.Context, asked admission) (*journal.Stat
 
 // same checks that a key comes with what it came with first.
 func (r *Runtime) same(ctx context.Context, asked admission) error {
-	records, err := r.store.Read(ctx, asked.id, 0)
+	first, err := runstore.Start(ctx, r.store, asked.id)
 	if err != nil {
-		return scheduler.StoreFailure(err)
+		return err
 	}
-	if len(records) > 0 {
-		first, _ := records[0].Entry.(journal.RunStarted)
+	if first != nil {
 		if first.Version == asked.version.Hash() && first.Input == asked.input && first.Scope == asked.scope && first.Follows == asked.follows && first.Retries == asked.retries &&
 			maps.Equal(first.Metadata, asked.metadata) &&
 			slices.EqualFunc(first.Attachments, asked.attachments, func(a, b model.Part) bool { return a.Digest == b.Digest && a.Text == b.Text }) {
@@ -374,8 +379,8 @@ func (r *Runtime) firstRecords(ctx context.Context, asked admission, owner strin
 	if err := r.planes.AdmitSpec(asked.scope.Tenant, asked.version.Name()); err != nil {
 		return nil, err
 	}
-	if _, erasing := r.admin.Erasure(asked.scope); erasing {
-		return nil, failure.New(failure.KindBusy, "the principal's data is being erased; try again later", nil)
+	if err := r.admin.CheckErasure(asked.scope); err != nil {
+		return nil, err
 	}
 	if err := r.admitStore(asked.scope.Tenant); err != nil {
 		return nil, err
@@ -419,7 +424,7 @@ func (r *Runtime) create(ctx context.Context, asked admission, records []journal
 	// A cancelled append could store a Run that the caller never learns about.
 	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), scheduler.StoreTimeout)
 	defer cancel()
-	err := r.store.Append(writing, asked.id, 0, records)
+	err := r.store.Append(fair.WithTenant(writing, asked.scope.Tenant), asked.id, 0, records)
 	if _, taken := errors.AsType[*journal.Conflict](err); taken && asked.key != "" {
 		return cmp.Or(r.same(ctx, asked), errRunExists)
 	}

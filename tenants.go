@@ -129,8 +129,6 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 
 // manageData sets up retention, export and erasure.
 func (r *Runtime) manageData(mcp MCP) error {
-	r.owner += sessionkey.OwnerSuffix // before the lease is acquired
-	r.budgets.Owner = r.owner
 	sessionKey, err := sessionkey.New(r.store, r.options.SecretKeys)
 	if err != nil {
 		return err

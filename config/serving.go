@@ -14,13 +14,17 @@ type Serving struct {
 	// Connections and ConnectionsPerTenant limit open MCP connections.
 	Connections          int `yaml:"connections"`
 	ConnectionsPerTenant int `yaml:"connections_per_tenant"`
+	// MemoryBytes limits the results, model requests, uploads and histories that the process holds.
+	// Each tenant may use half. The default is a quarter of the process's memory limit.
+	MemoryBytes int64 `yaml:"memory_bytes"`
 	// Drain is how long shutdown waits for work in flight.
 	Drain time.Duration `yaml:"drain"`
 }
 
 const (
-	defaultDrain = 30 * time.Second
-	maxDrain     = time.Hour
+	defaultDrain   = 30 * time.Second
+	minMemoryBytes = 1 << 20
+	maxDrain       = time.Hour
 )
 
 func (s Serving) validate(found *document.Problems) {
@@ -31,6 +35,9 @@ func (s Serving) validate(found *document.Problems) {
 		if value < 0 || value > maxCount {
 			found.Add("$.serve."+field, "serve.%s must be from 1 to %d", field, maxCount)
 		}
+	}
+	if s.MemoryBytes != 0 && s.MemoryBytes < minMemoryBytes {
+		found.Add("$.serve.memory_bytes", "serve.memory_bytes must be at least 1MiB; write a unit, as in 256MiB")
 	}
 	if s.Drain < time.Second || s.Drain > maxDrain {
 		found.Add("$.serve.drain", "serve.drain must be from 1s to 1h")

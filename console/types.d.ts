@@ -64,6 +64,7 @@ interface Entries {
   resumed: { reason: string; call_id: string; approved: boolean; by: string; why?: string };
   retry_scheduled: { dependency: string; name?: string; because: string; attempt: number; retry_at: string };
   run_continued: { owner: string };
+  takeover_started: { owner: string; attempt: number };
   context_compacted: { usage?: Usage; cost?: number; old?: number; recent?: number; summarized?: number; summary?: string };
   output_rejected: { feedback: string };
   cancel_requested: { by: string };

@@ -36,6 +36,7 @@ const (
 	KindInsufficientScope               Kind = "InsufficientScope"
 	KindOutcomeUnknown                  Kind = "OutcomeUnknown"
 	KindCancelled                       Kind = "Cancelled"
+	KindRecoveryFailed                  Kind = "RecoveryFailed"
 	KindInternal                        Kind = "Internal"
 )
 

@@ -172,11 +172,18 @@ type TurnLimit struct{ detail }
 // Kind returns [KindTurnLimit].
 func (*TurnLimit) Kind() Kind { return KindTurnLimit }
 
-// BudgetExceeded means that a Run's token or cost limit, or its tenant's budget, stopped the Run.
+// BudgetExceeded means that a Run's token, cost or memory limit, or its tenant's budget, stopped the Run.
 type BudgetExceeded struct{ detail }
 
 // Kind returns [KindBudgetExceeded].
 func (*BudgetExceeded) Kind() Kind { return KindBudgetExceeded }
+
+// RecoveryFailed means that the processes that took over a Run died repeatedly before it made
+// progress. The Run may be the cause. It can be retried.
+type RecoveryFailed struct{ detail }
+
+// Kind returns [KindRecoveryFailed].
+func (*RecoveryFailed) Kind() Kind { return KindRecoveryFailed }
 
 // InsufficientScope means that the token's scopes do not cover the call (RFC 6750 section
 // 3.1).
@@ -259,6 +266,8 @@ func New(kind Kind, message string, cause error) Failure {
 		return &TurnLimit{d}
 	case KindBudgetExceeded:
 		return &BudgetExceeded{d}
+	case KindRecoveryFailed:
+		return &RecoveryFailed{d}
 	case KindInsufficientScope:
 		return &InsufficientScope{d}
 	case KindOutcomeUnknown:

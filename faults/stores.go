@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
@@ -75,6 +76,15 @@ func (s *faultyJournal) Read(ctx context.Context, runID string, after int64) ([]
 		return nil, err
 	}
 	return s.Store.Read(ctx, runID, after)
+}
+
+// ReadPage is subject to the faults of Read. It is called only if the wrapped store is a
+// [journal.Pager].
+func (s *faultyJournal) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	if err := s.plan.inject(ctx, Journal, "Read"); err != nil {
+		return nil, false, err
+	}
+	return runlog.Page(ctx, s.Store, runID, after, detail)
 }
 
 // Runs implements [journal.Store].

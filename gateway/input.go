@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/rawjson"
-	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/internal/runstore"
 )
 
 const (
@@ -36,24 +35,19 @@ func (c *toolCall) continueRun(ctx context.Context) (*psych.Run, error) {
 	if err != nil || seen <= 0 {
 		return nil, errForeignState
 	}
-	records, err := c.Runtime.Runs().Records(ctx, id, 0)
+	state, err := runstore.Summarize(ctx, c.Runtime.Runs().Store(), id)
 	if failure.KindOf(err) == failure.KindInvalidArguments {
 		return nil, errForeignState
 	} else if err != nil {
 		return nil, err
 	}
-	state, err := journal.Fold(slices.Values(records))
-	if err != nil || state.Started == nil || seen > state.Seq {
+	if seen > state.Seq {
 		return nil, errForeignState
 	}
 	if first := state.Started; first.Scope != c.caller.Scope || first.Client == "" || first.Spec != c.version.Spec().Name || first.Input != c.message.Name {
 		return nil, errForeignState
 	}
-	var waits []journal.Suspended
-	for _, call := range state.Waiting() {
-		waits = append(waits, *call.Wait)
-	}
-	if pending := newPrompt(id, seen, waits); pending.answeredBy(c.message.InputResponses) {
+	if pending := newPrompt(id, seen, state.Waits()); pending.answeredBy(c.message.InputResponses) {
 		if err := c.decide(ctx, pending, c.message.InputResponses); err != nil {
 			return nil, err
 		}

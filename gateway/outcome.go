@@ -35,6 +35,8 @@ func (c *toolCall) outcome(run *psych.Run, failed error) ([]byte, error) {
 
 func resultOf(name string, turn journal.TurnStarted, finished journal.ToolCallFinished) ([]byte, error) {
 	switch refused := finished.Outcome == journal.OutcomeRefused && finished.Error != nil; {
+	case finished.Abridged:
+		return errorResult("the call finished with the outcome " + string(finished.Outcome) + ", but its result cannot be read from the journal"), nil
 	case finished.Raw != nil:
 		return finished.Raw, nil
 	case finished.RawError != nil:

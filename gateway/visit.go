@@ -50,7 +50,9 @@ func (v *visit) serveHTTP(ctx context.Context) error {
 	default:
 		return v.methodNotAllowed()
 	}
-	received, batch, err := mcpserver.Read(v.writer, v.request)
+	reading, done := v.Runtime.Meter(ctx, v.caller.Scope.Tenant)
+	received, batch, err := mcpserver.Read(reading, v.writer, v.request)
+	done() // a call's arguments count as its Run's history
 	if err != nil {
 		return err
 	}
@@ -102,6 +104,8 @@ func (v *visit) handle(ctx context.Context, m *mcpserver.Message) {
 		}
 		return
 	}
+	ctx, done := v.Runtime.Meter(ctx, v.caller.Scope.Tenant) // for a large result, until it is sent
+	defer done()
 	switch result, err := v.dispatch(ctx, m); {
 	case errors.Is(err, errCancelled):
 	case err != nil:

@@ -58,6 +58,9 @@ func (a *API) refuse(w http.ResponseWriter, r *http.Request, err error) {
 			a.Logger.Error("request failed", zap.String("path", r.URL.Path), zap.Error(err))
 		}
 	}
+	if cause := errors.Unwrap(err); kind == failure.KindBusy && cause != nil && r.Context().Err() == nil { // such as a full disk
+		a.Logger.Warn("request rejected", zap.String("path", r.URL.Path), zap.Error(err), zap.NamedError("cause", cause))
+	}
 	write(w, status, refusal{journal.Error{Kind: kind, Message: message}})
 }
 

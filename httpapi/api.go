@@ -207,6 +207,11 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request, do operation) {
 		a.refuse(w, r, err)
 		return
 	}
+	if a.Runtime != nil {
+		ctx, done := a.Runtime.Meter(r.Context(), caller.Scope.Tenant)
+		defer done()
+		r = r.WithContext(ctx)
+	}
 	told, err := do(a, request{r, caller})
 	switch {
 	case err != nil:

@@ -41,7 +41,7 @@ func (a *API) readEvents(r request) (answer, error) {
 
 func (a *API) streamEvents(w http.ResponseWriter, r request, id string, after int64) {
 	a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
-		for event, err := range a.Runtime.Events(ctx, id, after) {
+		for event, err := range a.Runtime.Watch(ctx, id, after, journal.DetailJSON) {
 			if err != nil {
 				return // the client gets the error when it reconnects
 			}

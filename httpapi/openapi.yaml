@@ -1014,7 +1014,7 @@ components:
         cache_read: {type: integer}
         cache_write: {type: integer}
         reasoning: {type: integer}
-    Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task]}
+    Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task, memory]}
     Retry:
       type: object
       description: The current wait for an unavailable dependency
@@ -1123,7 +1123,7 @@ components:
         seq: {type: integer, minimum: 1}
         at: {type: string, format: date-time}
         type:
-          enum: [run_started, turn_started, model_call_finished, tool_call_started, tool_call_finished, suspended, resumed, cancel_requested, run_continued, run_finished, context_compacted, output_rejected, retry_scheduled, task_started, model_call_discarded]
+          enum: [run_started, turn_started, model_call_finished, tool_call_started, tool_call_finished, suspended, resumed, cancel_requested, run_continued, run_finished, context_compacted, output_rejected, retry_scheduled, task_started, model_call_discarded, takeover_started]
         parts: {type: array, items: {$ref: "#/components/schemas/Part"}, description: The ordered content of a response or tool result}
         endpoint: {type: string, description: The model endpoint that responded; absent for the default one}
         model: {type: string, description: The model that responded}

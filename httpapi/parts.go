@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/runlog"
+	"github.com/psych-systems/psych-go/internal/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -20,31 +22,23 @@ func (a *API) readPart(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	records, err := a.Runtime.Runs().Records(r.Context(), found.RunID, 0)
-	if err != nil {
-		return answer{}, err
-	}
-	digest := r.PathValue("digest")
-	for _, record := range records {
-		for _, part := range partsOf(record.Entry) {
-			if part.Digest == digest {
-				return answer{stream: func(w http.ResponseWriter) { writePart(w, part) }}, nil
-			}
+	ctx, store, digest := r.Context(), a.Runtime.Runs().Store(), r.PathValue("digest")
+	var part model.Part
+	for record, err := range runlog.Each(ctx, store, found.RunID, 0, journal.DetailAbridged) {
+		if err != nil {
+			return answer{}, scheduler.StoreFailure(err)
+		}
+		parts := runlog.Parts(record)
+		if i := slices.IndexFunc(parts, func(part model.Part) bool { return part.Digest == digest }); i >= 0 {
+			part = parts[i]
+			break
 		}
 	}
-	return answer{}, absent("run " + found.RunID + " has no part " + digest)
-}
-
-func partsOf(entry journal.Entry) []model.Part {
-	switch entry := entry.(type) {
-	case journal.RunStarted:
-		return entry.Attachments
-	case journal.ModelCallFinished:
-		return entry.Parts
-	case journal.ToolCallFinished:
-		return entry.Parts
+	if part.Digest != "" {
+		part.Data, err = runlog.Data(ctx, store, part)
+		return answer{stream: func(w http.ResponseWriter) { writePart(w, part) }}, scheduler.StoreFailure(err)
 	}
-	return nil
+	return answer{}, absent("run " + found.RunID + " has no part " + digest)
 }
 
 func writePart(w http.ResponseWriter, part model.Part) {

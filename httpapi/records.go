@@ -2,9 +2,15 @@ package httpapi
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/runlog"
+	"github.com/psych-systems/psych-go/internal/scheduler"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 // readRecords lists a Run's records, or streams them if the client accepts server-sent events.
@@ -14,21 +20,49 @@ func (a *API) readRecords(r request) (answer, error) {
 		return answer{}, err
 	}
 	if !strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
-		records, err := a.Runtime.Runs().Records(r.Context(), id, after)
-		return listOf("records", records), err
+		return answer{stream: func(w http.ResponseWriter) { a.listRecords(w, r, id, after) }}, nil
 	}
 	done, err := a.limits.open(r.caller.Scope.Tenant)
 	return answer{stream: func(w http.ResponseWriter) {
 		defer done()
 		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
-			for record, err := range a.Runtime.Follow(ctx, id, after) {
+			for event, err := range a.Runtime.Watch(ctx, id, after, journal.DetailJSON) {
 				if err != nil || ctx.Err() != nil {
 					return // the client gets the error when it reconnects
 				}
-				stream.record(record)
+				if event.Record.Entry != nil {
+					stream.record(event.Record)
+				}
 			}
 		})
 	}}, err
+}
+
+// listRecords writes the records as one JSON object, a page at a time.
+func (a *API) listRecords(w http.ResponseWriter, r request, id string, after int64) {
+	w.Header().Set("Content-Type", "application/json")
+	const start = `{"records":[`
+	prefix := start
+	for record, err := range runlog.Each(r.Context(), a.Runtime.Runs().Store(), id, after, journal.DetailJSON) {
+		var data []byte
+		if err == nil {
+			data, err = record.MarshalJSON()
+		}
+		if err != nil && prefix == start {
+			a.refuse(w, r.Request, scheduler.StoreFailure(err))
+			return
+		}
+		if err == nil {
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowest)) // not every writer supports it
+			_, _ = io.WriteString(w, prefix)
+			_, err = w.Write(data)
+		}
+		if err != nil {
+			panic(http.ErrAbortHandler) // so that the client sees a failed transfer
+		}
+		prefix = ","
+	}
+	_, _ = io.WriteString(w, strings.TrimSuffix(prefix, ",")+"]}\n")
 }
 
 // streamPosition returns the visible Run that a request names, and the last record that the

@@ -16,6 +16,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -77,7 +78,10 @@ func (r request) readUpTo(into any, limit int64) error {
 			why: "the body must be JSON; send Content-Type: application/json",
 		}
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, limit))
+	if limit <= maxBody { // a larger body stays charged until its attachments are stored
+		defer memory.From(r.Context()).Reset()
+	}
+	body, err := io.ReadAll(memory.Reader(r.Context(), http.MaxBytesReader(nil, r.Body, limit)))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return tooLarge("the body", limit)
 	}

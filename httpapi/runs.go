@@ -3,11 +3,12 @@ package httpapi
 import (
 	"context"
 	"net/http"
-	"slices"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -126,8 +127,10 @@ func (a *API) admit(r request, version spec.Version, message userInput, options 
 	if key := r.Header.Get("Idempotency-Key"); key != "" {
 		options = append(options, psych.Key(key))
 	}
+	input := message.Input
 	return a.launch(r, message.responseMode, func(ctx context.Context) (string, error) {
-		return a.Runtime.Admit(ctx, r.caller.Scope, version, message.Input, options...)
+		defer func() { options, input = nil, "" }() // the request may wait for a long time
+		return a.Runtime.Admit(ctx, r.caller.Scope, version, input, options...)
 	})
 }
 
@@ -145,30 +148,19 @@ func (a *API) tell(r request, id string) (run, error) {
 	return a.describeRun(r.Context(), summary)
 }
 
-// describeRun completes a summary from the Run's records.
+// describeRun completes a summary from the outline of the Run's records.
 func (a *API) describeRun(ctx context.Context, summary journal.Summary) (run, error) {
-	records, err := a.Runtime.Runs().Records(ctx, summary.RunID, 0)
+	state, err := runstore.Summarize(ctx, a.Runtime.Runs().Store(), summary.RunID)
 	if err != nil {
 		return run{}, err
 	}
-	state, err := journal.Fold(slices.Values(records))
-	if err != nil {
-		return run{}, err
-	}
-	// The Run may have advanced since the summary was read.
-	summary.Standing, _ = journal.Standing{}.After(records)
+	summary.Standing = state.Standing // the Run may have advanced since the summary was read
 	told := run{
 		Summary: summary, Seq: state.Seq, Input: state.Started.Input, Attachments: state.Started.Attachments, Metadata: state.Started.Metadata,
-		Follows: state.Started.Follows, Retries: state.Started.Retries, Waits: []journal.Suspended{}, Retry: state.Retry, Usage: state.Usage,
-	}
-	if state.Wait != nil {
-		told.Waits = append(told.Waits, *state.Wait)
-	}
-	for _, call := range state.Waiting() {
-		told.Waits = append(told.Waits, *call.Wait)
+		Follows: state.Started.Follows, Retries: state.Started.Retries, Waits: state.Waits(), Retry: state.Retry, Usage: state.Usage,
 	}
 	if state.Finished != nil {
 		told.Text, told.Output, told.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error
 	}
-	return told, nil
+	return told, memory.Charge(ctx, int64(len(told.Input)+len(told.Text)+len(told.Output))*memory.Copies)
 }

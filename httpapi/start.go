@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/tracecontext"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -64,6 +65,7 @@ func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMod
 		defer done()
 	}
 	id, err := admit(r.tracedContext())
+	memory.From(r.Context()).Reset() // the Run needs the memory that the upload used
 	if err != nil {
 		return err
 	}
@@ -94,7 +96,7 @@ func (a *API) await(r request, id string) {
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
-	for event, err := range a.Runtime.Events(ctx, id, 0) {
+	for event, err := range a.Runtime.Watch(ctx, id, 0, journal.DetailOutline) {
 		if err != nil {
 			return // the caller reads the Run's current status
 		}

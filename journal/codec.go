@@ -74,6 +74,8 @@ func decodeEntry(kind Type, data []byte) (Entry, error) {
 		return decode[CancelRequested](data)
 	case TypeRunContinued:
 		return decode[RunContinued](data)
+	case TypeTakeoverStarted:
+		return decode[TakeoverStarted](data)
 	case TypeRunFinished:
 		return decode[RunFinished](data)
 	case TypeContextCompacted:

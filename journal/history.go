@@ -16,25 +16,65 @@ type linkedMessage struct {
 	model.Message
 }
 
-// storeHistory adds the messages to documents and returns the digest of the last one.
-func storeHistory(history []model.Message, documents *[]Document) (last string, err error) {
-	for _, message := range history {
-		first := len(*documents)
+// storeHistory adds the messages of the history to documents, and links s to the last one.
+func (s *storedStart) storeHistory(documents *[]Document) error {
+	for _, message := range s.RunStarted.History {
+		var references []string
+		if short := abridgeMessage(message); short.Full != nil {
+			if message.Full == nil {
+				*documents = append(*documents, fullText(*short.Full, message.Text))
+			}
+			message.Text, message.Full, message.Parts = short.Text, short.Full, binaryParts(message.Parts)
+			references, s.Excerpts = append(references, short.Full.Digest), true
+		}
 		message.Parts = storeParts(message.Parts, documents)
-		body, err := json.Marshal(linkedMessage{last, message})
+		for _, part := range message.Parts {
+			if part.Digest != "" {
+				references = append(references, part.Digest)
+			}
+		}
+		if s.LastMessage != "" {
+			references = append(references, s.LastMessage)
+		}
+		body, err := json.Marshal(linkedMessage{s.LastMessage, message})
 		if err != nil {
-			return "", err
+			return err
 		}
 		document := documentOf(body)
-		for _, part := range (*documents)[first:] {
-			document.References = append(document.References, part.Digest)
-		}
-		if last != "" {
-			document.References = append(document.References, last)
-		}
-		*documents, last = append(*documents, document), document.Digest
+		document.References = references
+		*documents, s.LastMessage = append(*documents, document), document.Digest
 	}
-	return last, nil
+	return nil
+}
+
+// loadMessage gives a stored message the decoder's detail.
+//
+// An abridged history refers to content of the Run that it continues. If that Run was deleted at the
+// moment when the follow-up started, the content is missing, and its excerpt or placeholder remains.
+func (d *Decoder) loadMessage(message *model.Message) error {
+	for i := range message.Parts {
+		if err := d.loadPart(&message.Parts[i]); err != nil && !isMissing(err) {
+			return err
+		}
+	}
+	switch {
+	case d.Detail == DetailAbridged && message.Full == nil:
+		whole := message.Text
+		if *message = abridgeMessage(*message); message.Full != nil {
+			return d.note(d.Keep(fullText(*message.Full, whole)))
+		}
+	case d.Detail == DetailWhole && message.Full != nil:
+		text, err := d.read(message.Full.Digest)
+		if err == nil {
+			message.Text = string(text)
+		} else if !isMissing(err) {
+			return err
+		}
+		if message.Full = nil; len(message.Parts) > 0 {
+			message.Parts = slices.Insert(message.Parts, 0, model.Part{Type: model.PartText, Text: message.Text})
+		}
+	}
+	return nil
 }
 
 // linkedHistory reads the chain that ends with the given digest.
@@ -53,7 +93,7 @@ func (d *Decoder) linkedHistory(digest string) ([]model.Message, error) {
 		if err := json.Unmarshal(body, &linked); err != nil {
 			return nil, err
 		}
-		if err := d.loadParts(linked.Parts); err != nil {
+		if err := d.loadMessage(&linked.Message); err != nil {
 			return nil, err
 		}
 		history, digest = append(history, linked.Message), linked.Previous
@@ -83,17 +123,16 @@ func (d *Decoder) history(digest string) ([]model.Message, error) {
 	history := make([]model.Message, len(kept))
 	for i, one := range kept {
 		history[i] = one.Message
-		if err := d.loadParts(one.Parts); err != nil {
+		if one.Long != "" {
+			text, err := d.read(one.Long)
+			if err != nil {
+				return nil, err
+			}
+			history[i].Text = string(text)
+		}
+		if err := d.loadMessage(&history[i]); err != nil {
 			return nil, err
 		}
-		if one.Long == "" {
-			continue
-		}
-		text, err := d.read(one.Long)
-		if err != nil {
-			return nil, err
-		}
-		history[i].Text = string(text)
 	}
 	return history, nil
 }

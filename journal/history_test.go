@@ -28,7 +28,7 @@ func TestALongTextOfAConversationIsKeptOnce(t *testing.T) {
 	for _, size := range kept {
 		total += size
 	}
-	if total > runs*length*11/10 {
+	if total > runs*length*12/10 { // each text and its excerpt
 		t.Errorf("%d bytes are kept of %d", total, runs*length)
 	}
 }

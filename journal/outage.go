@@ -18,6 +18,8 @@ const (
 	DependencyLease Dependency = "lease"
 	// DependencyTask is an MCP task that has not finished.
 	DependencyTask Dependency = "task"
+	// DependencyMemory is the tenant's share of a process's memory.
+	DependencyMemory Dependency = "memory"
 )
 
 // RetryScheduled records that a Run waits for an unavailable dependency. The Run's status

@@ -23,35 +23,71 @@ func (e RunStarted) message() model.Message {
 func storeParts(parts []model.Part, documents *[]Document) []model.Part {
 	parts = slices.Clone(parts)
 	for i, part := range parts {
-		if len(part.Data) == 0 {
+		switch {
+		case len(part.Data) > 0:
+			if part.Digest == "" {
+				parts[i].Digest = documentOf(part.Data).Digest
+			}
+			*documents = append(*documents, Document{Digest: parts[i].Digest, Body: part.Data})
+		case part.StoredBytes == 0:
 			parts[i].Digest = ""
-			continue
 		}
-		if part.Digest == "" {
-			parts[i].Digest = documentOf(part.Data).Digest
-		}
-		*documents = append(*documents, Document{Digest: parts[i].Digest, Body: part.Data})
 	}
 	return parts
 }
 
-// loadParts fills in the binary data of parts. Equal parts share one copy.
-func (d *Decoder) loadParts(parts []model.Part) error {
-	for i, part := range parts {
-		if part.Digest == "" {
-			continue
-		}
-		if d.binaries[part.Digest] == nil {
-			data, err := d.read(part.Digest)
-			if err != nil {
-				return err
-			}
-			if d.binaries == nil {
-				d.binaries = map[string][]byte{}
-			}
-			d.binaries[part.Digest] = data
-		}
-		parts[i].Data = d.binaries[part.Digest]
+// abridgeParts returns parts without their binary data.
+func abridgeParts(parts []model.Part) []model.Part {
+	if !slices.ContainsFunc(parts, func(part model.Part) bool { return len(part.Data) > 0 }) {
+		return parts
 	}
+	parts = storeParts(parts, new([]Document))
+	for i, part := range parts {
+		if len(part.Data) > 0 {
+			parts[i].Data, parts[i].StoredBytes = nil, len(part.Data)
+		}
+	}
+	return parts
+}
+
+// binaryParts returns the parts that accompany the excerpt of a result.
+func binaryParts(parts []model.Part) (binaries []model.Part) {
+	for _, part := range parts {
+		if part.Type != model.PartText {
+			binaries = append(binaries, part)
+		}
+	}
+	return binaries
+}
+
+// loadParts fills in the binary data of parts, or its size, as the decoder's detail requires.
+func (d *Decoder) loadParts(parts []model.Part) error {
+	for i := range parts {
+		if err := d.loadPart(&parts[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadPart lets equal parts share one copy of their data.
+func (d *Decoder) loadPart(part *model.Part) (err error) {
+	if part.Digest == "" || !d.Detail.hasContext() {
+		return nil
+	}
+	if d.Detail == DetailAbridged {
+		part.StoredBytes, err = d.Size(part.Digest)
+		return d.note(err)
+	}
+	if part.Data = d.binaries[part.Digest]; part.Data != nil {
+		return nil
+	}
+	if part.Data, err = d.read(part.Digest); err != nil {
+		return err
+	}
+	if d.binaries == nil {
+		d.binaries = map[string][]byte{}
+	}
+	d.binaries[part.Digest] = part.Data
 	return nil
 }

@@ -29,6 +29,7 @@ const (
 	TypeRetryScheduled     Type = "retry_scheduled"
 	TypeTaskStarted        Type = "task_started"
 	TypeModelCallDiscarded Type = "model_call_discarded"
+	TypeTakeoverStarted    Type = "takeover_started"
 )
 
 // Record is one event in a Run.
@@ -188,6 +189,10 @@ type ToolCallFinished struct {
 	DurationMS int64           `json:"duration_ms"`
 	// Session is a random label of the Run's own MCP session. It is not the session ID.
 	Session string `json:"session,omitempty"`
+	// Abridged reports that content is omitted; see [Record.Abridge]. Full is set if Result is an
+	// excerpt. Neither is set in a record from [Store.Read].
+	Abridged bool            `json:"abridged,omitempty"`
+	Full     *model.FullText `json:"full,omitempty"`
 }
 
 // Reason is what a Run waits for.

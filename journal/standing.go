@@ -47,6 +47,8 @@ func (s Standing) After(records []Record) (after Standing, changed bool) {
 			s = Standing{Status: StatusRunning, Owner: entry.Owner}
 		case RunContinued:
 			s = Standing{Status: StatusRunning, Owner: entry.Owner}
+		case TakeoverStarted:
+			s = Standing{Status: StatusRunning, Owner: entry.Owner}
 		case RetryScheduled:
 			s = Standing{Status: StatusRunning, Owner: entry.Owner, WaitsFor: entry.Dependency, RetryAt: entry.RetryAt}
 		case Suspended:
@@ -76,7 +78,7 @@ func (s Standing) After(records []Record) (after Standing, changed bool) {
 func KeepsOwner(records []Record) bool {
 	return !slices.ContainsFunc(records, func(record Record) bool {
 		switch record.Entry.(type) {
-		case RunStarted, RunContinued, Suspended, RetryScheduled, RunFinished:
+		case RunStarted, RunContinued, TakeoverStarted, Suspended, RetryScheduled, RunFinished:
 			return true
 		}
 		return false

@@ -43,6 +43,8 @@ type State struct {
 	Owner string
 	// Continued counts the RunContinued records.
 	Continued int
+	// Takeovers counts the TakeoverStarted records since the Run last made progress.
+	Takeovers int
 	// Cancelled is the cancellation request, or nil.
 	Cancelled *CancelRequested
 	Finished  *RunFinished
@@ -124,7 +126,9 @@ func (s *State) Apply(record Record) error {
 	if why := s.apply(record); why != "" {
 		return &Contradiction{RunID: record.RunID, Seq: record.Seq, Why: why}
 	}
-	s.Seq = record.Seq
+	if s.Seq = record.Seq; s.Takeovers > 0 && IsProgress(record.Entry) {
+		s.Takeovers = 0
+	}
 	return nil
 }
 
@@ -153,6 +157,9 @@ func (s *State) apply(record Record) string {
 		return s.cancel(entry)
 	case RunContinued:
 		return s.goOn(record.At, entry)
+	case TakeoverStarted:
+		s.Owner, s.Takeovers = entry.Owner, s.Takeovers+1
+		return ""
 	case RetryScheduled:
 		return s.scheduleRetry(record.At, entry)
 	case ToolCallFinished:
@@ -286,7 +293,7 @@ func (s *State) tellResults() {
 		dispatched = dispatched || call.Started != nil
 		s.Conversation = append(s.Conversation, model.Message{
 			Role: model.RoleTool, CallID: call.CallID, Text: call.Finished.Result, Parts: call.Finished.Parts,
-			Failed: call.Finished.Outcome != OutcomeOK,
+			Failed: call.Finished.Outcome != OutcomeOK, Full: call.Finished.Full,
 		})
 	}
 	s.UndispatchableTurns++

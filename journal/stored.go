@@ -4,13 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"slices"
 	"sync"
-	"time"
-
-	"github.com/psych-systems/psych-go/internal/rawjson"
 )
 
 // Stored is the storage form of a record. Content that many records share is in separate
@@ -47,6 +42,8 @@ type storedStart struct {
 	History string `json:"history,omitempty"`
 	// LastMessage is the digest of the history's last [linkedMessage].
 	LastMessage string `json:"last_message,omitempty"`
+	// Excerpts marks a history that has excerpts, which format 2 would take for whole results.
+	Excerpts bool `json:"excerpts,omitempty"`
 }
 
 // storedTurn is a [TurnStarted] as it is kept.
@@ -99,11 +96,11 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 			kept = entry
 		}
 		if len(entry.History) > 0 {
-			last, err := storeHistory(entry.History, &stored.Documents)
-			if err != nil {
+			start := storedStart{RunStarted: entry}
+			if err := start.storeHistory(&stored.Documents); err != nil {
 				return Stored{}, err
 			}
-			kept = storedStart{RunStarted: entry, LastMessage: last}
+			kept = start
 		}
 	case ModelCallFinished:
 		if len(entry.Parts) > 0 {
@@ -111,15 +108,9 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 			kept = entry
 		}
 	case ToolCallFinished:
-		if len(entry.Parts) > 0 {
-			entry.Parts = storeParts(entry.Parts, &stored.Documents)
-			kept = entry
-		}
-		if len(entry.Raw) > 0 {
-			var err error
-			stored.Body, err = encodeRawResult(entry)
-			return stored, err
-		}
+		var err error
+		stored.Body, err = storeResult(entry, &stored.Documents)
+		return stored, err
 	case TurnStarted:
 		document, err := e.offer(entry)
 		if err != nil {
@@ -131,21 +122,6 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 	var err error
 	stored.Body, err = json.Marshal(kept)
 	return stored, err
-}
-
-// encodeRawResult copies Raw into the body verbatim, and omits the fields that derive from it.
-// json.Marshal would reformat it, which dominates the cost of a large result.
-func encodeRawResult(entry ToolCallFinished) ([]byte, error) {
-	raw := entry.Raw
-	if !rawjson.Valid(raw) {
-		return nil, fmt.Errorf("the raw result of call %s is not valid JSON", entry.CallID)
-	}
-	entry.Raw, entry.Result, entry.Structured = nil, "", nil
-	body, err := json.Marshal(entry)
-	if err != nil {
-		return nil, err
-	}
-	return slices.Concat(body[:len(body)-1], []byte(`,"raw":`), raw, []byte("}")), nil
 }
 
 func (e *Encoder) offer(entry TurnStarted) (Document, error) {
@@ -174,124 +150,4 @@ func (e *Encoder) offer(entry TurnStarted) (Document, error) {
 		e.offers[key] = document
 	}
 	return document, nil
-}
-
-// Decoder decodes the output of an [Encoder] and caches documents. It is not safe for concurrent
-// use.
-type Decoder struct {
-	// Document returns a document by its digest.
-	Document func(digest string) ([]byte, error)
-
-	offers   map[string]offered
-	binaries map[string][]byte
-	// unread is why a document could not be asked for, which says nothing of the log.
-	unread error
-}
-
-// StoredAt is a stored record with its sequence number.
-type StoredAt struct {
-	Stored
-
-	Seq int64
-}
-
-// Log decodes the consecutive records that follow a sequence number. It returns [*Contradiction]
-// for a gap or a corrupt record.
-func (d *Decoder) Log(runID string, after int64, stored []StoredAt) ([]Record, error) {
-	var records []Record
-	for i, one := range stored {
-		if one.Seq != max(after, 0)+int64(i)+1 {
-			return nil, &Contradiction{RunID: runID, Seq: one.Seq, Why: "a record before it is missing"}
-		}
-		record, err := d.Decode(runID, one.Seq, one.Stored)
-		if err != nil {
-			return nil, err
-		}
-		records = append(records, record)
-	}
-	return records, nil
-}
-
-// Decode decodes one record. It returns [*Contradiction] if the record is corrupt.
-func (d *Decoder) Decode(runID string, seq int64, stored Stored) (Record, error) {
-	record := Record{RunID: runID, Seq: seq, At: time.Unix(0, stored.At).UTC()}
-	if err := d.decode(&record, stored); d.unread != nil {
-		return Record{}, d.unread
-	} else if err != nil {
-		return Record{}, &Contradiction{RunID: runID, Seq: seq, Why: "it cannot be read: " + err.Error()}
-	}
-	return record, nil
-}
-
-func (d *Decoder) decode(record *Record, stored Stored) (err error) {
-	switch stored.Type {
-	case TypeTurnStarted:
-		record.Entry, err = d.turn(stored.Body)
-		return err
-	case TypeRunStarted:
-		record.Entry, err = d.start(stored.Body)
-		return err
-	}
-	if record.Entry, err = decodeEntry(stored.Type, stored.Body); err != nil {
-		return err
-	}
-	switch entry := record.Entry.(type) {
-	case ModelCallFinished:
-		return d.loadParts(entry.Parts)
-	case ToolCallFinished:
-		return d.loadParts(entry.Parts)
-	default:
-		return nil
-	}
-}
-
-func (d *Decoder) read(digest string) ([]byte, error) {
-	document, err := d.Document(digest)
-	if _, unknown := errors.AsType[*UnknownDocument](err); err != nil && !unknown {
-		d.unread = err
-	}
-	return document, err
-}
-
-func (d *Decoder) start(body []byte) (Entry, error) {
-	var start storedStart
-	err := json.Unmarshal(body, &start)
-	if err != nil {
-		return nil, err
-	}
-	entry := start.RunStarted
-	if err := d.loadParts(entry.Attachments); err != nil {
-		return nil, err
-	}
-	if entry.Definition, err = d.read(entry.Version); err != nil {
-		return entry, err
-	}
-	if start.History != "" {
-		entry.History, err = d.history(start.History)
-	} else {
-		entry.History, err = d.linkedHistory(start.LastMessage)
-	}
-	return entry, err
-}
-
-func (d *Decoder) turn(body []byte) (Entry, error) {
-	var turn storedTurn
-	if err := json.Unmarshal(body, &turn); err != nil {
-		return nil, err
-	}
-	known, found := d.offers[turn.Offer]
-	if !found {
-		document, err := d.read(turn.Offer)
-		if err != nil {
-			return nil, err
-		}
-		if err := json.Unmarshal(document, &known); err != nil {
-			return nil, err
-		}
-		if d.offers == nil {
-			d.offers = map[string]offered{}
-		}
-		d.offers[turn.Offer] = known
-	}
-	return TurnStarted{Turn: turn.Turn, Tools: known.Tools, Servers: known.Servers}, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/mcptask"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -20,7 +21,16 @@ import (
 //
 // The error is [*messages.NeedsInput] if the call must be repeated with user input, and otherwise
 // usually a [Fault]. [Fault.Sent] reports whether the tool may have run.
-func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
+func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (result *messages.ToolResult, err error) {
+	account := s.options.tenant.Sibling(call.GetRunId())
+	ctx = memory.With(ctx, account)
+	defer func() {
+		if result != nil {
+			account.HandOff(result) // its memory is in use until the result is recorded
+		} else {
+			account.Close()
+		}
+	}()
 	if ends := time.UnixMilli(call.GetDeadlineUnixMs()); call.GetDeadlineUnixMs() != 0 && !endsBy(ctx, ends) {
 		bounded, cancel := context.WithDeadline(ctx, ends)
 		defer cancel()
@@ -36,7 +46,7 @@ func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (*messa
 		defer s.wire.inbox.subscribe(call.GetIdempotencyKey(), report, call.GetVerbatim())()
 	}
 	s.saveRunSession(ctx, call.GetTarget().GetSession()) // the process may die during the call
-	result, err := s.call(ctx, call)
+	result, err = s.call(ctx, call)
 	if result != nil {
 		result.SessionLabel = s.saveRunSession(ctx, call.GetTarget().GetSession())
 	}

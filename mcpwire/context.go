@@ -2,8 +2,12 @@ package mcpwire
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/mcptask"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // cancellable is a context together with its cancel function.
@@ -39,17 +43,39 @@ type spanContext struct {
 	timer *time.Timer
 	// timeout is the cause with which timer cancels the context.
 	timeout error
+	// waits measures the time spent waiting for memory, and extended is how much of it was added to
+	// the caller's deadline.
+	waits    waitClock
+	extended time.Duration
 }
 
-func newSpanContext(caller, wire context.Context) *spanContext {
-	c := &spanContext{caller: caller}
+func newSpanContext(caller, wire context.Context, waits waitClock) *spanContext {
+	c := &spanContext{caller: caller, waits: waits}
 	c.Context, c.cancel = context.WithCancelCause(wire)
-	follow := func() { c.cancel(context.Cause(caller)) }
 	if caller.Err() != nil {
-		follow() // AfterFunc would be too late to keep the request from being sent
+		c.cancel(context.Cause(caller)) // AfterFunc would be too late to keep the request from being sent
 	}
-	c.Outlive = context.AfterFunc(caller, follow)
+	c.Outlive = context.AfterFunc(caller, c.follow)
 	return c
+}
+
+// minExtension keeps a span that waits for memory from polling too often.
+const minExtension = 100 * time.Millisecond
+
+// follow cancels the context because the caller's has ended. Time spent waiting for memory does not
+// count toward the caller's deadline, so that a result which has arrived is not lost.
+func (c *spanContext) follow() {
+	owed := c.waits.elapsed() - c.extended
+	if owed <= 0 || c.Err() != nil || !errors.Is(c.caller.Err(), context.DeadlineExceeded) {
+		c.cancel(context.Cause(c.caller))
+		return
+	}
+	if report := mcptask.ReporterOf(c.caller); report != nil && c.extended == 0 {
+		report(&messages.CallProgress{ResultWaits: true})
+	}
+	owed = max(owed, minExtension)
+	c.extended += owed
+	time.AfterFunc(owed, c.follow)
 }
 
 // Deadline implements [context.Context].

@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -28,6 +29,8 @@ const (
 type heldCall struct {
 	key, taskID string
 	ctx         cancellable
+	// account holds the memory of the reply until a caller takes it.
+	account *memory.Account
 	// questions is guarded by inbox.mu. asked signals a new one.
 	questions []*question
 	asked     chan struct{}
@@ -57,12 +60,14 @@ func (s *Session) request(ctx context.Context, call *messages.CallTool, m *Messa
 	}
 	held := &heldCall{
 		key: call.GetIdempotencyKey(), taskID: call.GetTask().GetId(), ctx: cancellableFor(s.wire.life, holdTimeout),
-		asked: make(chan struct{}, 1), done: make(chan struct{}),
+		account: s.options.tenant.Sibling(call.GetRunId()), asked: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	m.Call.held = held
+	memory.From(ctx).Reset()
 	inbox := &s.wire.inbox
 	started := inbox.hold(held) && s.wire.spawn(func(context.Context) {
-		held.reply, held.fault = s.exchanger.Exchange(held.ctx, m)
+		held.reply, held.fault = s.exchanger.Exchange(memory.With(held.ctx, held.account), m)
+		held.account.HandOff(held)
 		close(held.done)
 		<-held.ctx.Done()
 		inbox.drop(held)
@@ -76,6 +81,8 @@ func (s *Session) request(ctx context.Context, call *messages.CallTool, m *Messa
 
 // awaitHeld waits for the reply or the next question.
 func (s *Session) awaitHeld(ctx context.Context, held *heldCall) (Reply, *messages.Task, *Fault) {
+	waiting := newSpanContext(ctx, context.Background(), s.wire.waitClock(held.account))
+	defer waiting.Cancel()
 	var working <-chan time.Time
 	if held.taskID != "" {
 		working = time.After(resultWait)
@@ -89,12 +96,13 @@ func (s *Session) awaitHeld(ctx context.Context, held *heldCall) (Reply, *messag
 		case <-held.done:
 		case <-working:
 			return Reply{}, &messages.Task{Id: held.taskID}, nil
-		case <-ctx.Done():
-			held.ctx.End(context.Cause(ctx))
+		case <-waiting.Done():
+			held.ctx.End(context.Cause(waiting))
 			<-held.done
 		}
 	}
 	s.wire.inbox.drop(held)
+	memory.From(ctx).Adopt(held)
 	return held.reply, nil, held.fault
 }
 

@@ -47,6 +47,9 @@ func openHTTPSSE(ctx context.Context, options Options, target *url.URL, credenti
 		fault = h.ended(context.Cause(ctx), false)
 	}
 	if fault != nil {
+		if h.shared != nil {
+			h.shared.next(nil)
+		}
 		h.stream.finish()
 		h.close()
 		return nil, fault
@@ -68,7 +71,7 @@ func (h *httpSSE) open(credential string) (*eventstream.Reader, io.Closer, *Faul
 		_ = response.Body.Close()
 		return nil, nil, h.stream.own(h.malformed(fmt.Sprintf("responded with %q, which is not an event stream", excerpt(media)), nil))
 	}
-	events := eventstream.NewReader(response.Body, chunk, eventstream.Limits{Event: h.ceiling(), Changing: h.ceiling, SkipOversize: true})
+	events := eventstream.NewReader(h.share(h.stream.ctx, response.Body), chunk, eventstream.Limits{Event: h.ceiling(), Changing: h.ceiling, SkipOversize: true})
 	if fault := h.findEndpoint(events); fault != nil {
 		_ = response.Body.Close()
 		return nil, nil, fault
@@ -164,7 +167,7 @@ func (h *httpSSE) await(ctx context.Context, post *span, waiting <-chan found, p
 			}
 			switch {
 			case f.fault == nil:
-				return *f.reply, nil
+				return h.adopt(ctx, f.reply), nil
 			case f.fault.Server != nil && post.sent.Load():
 				// The request's token may be a newer one than the stream's.
 				return Reply{}, post.refused(f.fault.Server)

@@ -14,7 +14,8 @@ import (
 func (h *httpSSE) serve(events *eventstream.Reader, body io.Closer, credential string) {
 	defer h.stream.finish()
 	defer body.Close() //nolint:errcheck // nothing was written to it
-	for {
+	defer h.shared.next(nil)
+	for ; ; h.shared.next(nil) {
 		event, err := events.Next()
 		if err != nil {
 			h.settleAll(h.lossOf(err))
@@ -76,6 +77,7 @@ func (h *httpSSE) deliver(m *inbound, f found) {
 	for id, waiting := range h.pending {
 		if m.answers(id) {
 			delete(h.pending, id)
+			h.shared.next(f.reply)
 			waiting <- f
 			return
 		}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/jsondigest"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -35,6 +36,9 @@ const mostPages = 1000
 // It fails with failure.McpProtocolError, failure.McpResponseTooLarge,
 // failure.McpServerUnreachable or as Options.Authorize does.
 func (s *Session) ListTools(ctx context.Context, credential, previousEtag string) (*messages.Listing, error) {
+	account := s.options.tenant.Sibling("")
+	defer account.Close()
+	ctx = memory.With(ctx, account)
 	for attempt := 1; ; attempt++ {
 		listing, moved, fault := s.list(ctx, credential, previousEtag)
 		if fault != nil {

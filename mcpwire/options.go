@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -74,6 +75,10 @@ type Options struct {
 	// CourtesyTimeout bounds what is sent for the server's sake alone: cancellation
 	// notices, answers to its own requests, the end of a session. 0 is 3 s.
 	CourtesyTimeout time.Duration
+
+	// tenant is the memory account of the context that opened the session; nil if it had none. It is
+	// used only to open others.
+	tenant *memory.Account
 }
 
 const defaultMaxResponseBytes = 16 << 20

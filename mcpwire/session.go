@@ -10,6 +10,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -81,6 +82,7 @@ func Connect(ctx context.Context, options Options, credential string) (*Session,
 	if err != nil {
 		return nil, err
 	}
+	o.tenant = memory.From(ctx)
 	ctx, cancel := context.WithTimeout(ctx, o.ConnectTimeout)
 	defer cancel()
 	if o.Transport == messages.TransportSSE {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/bounded"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 )
@@ -46,12 +47,14 @@ type span struct {
 
 // beginLasting returns a span that is bounded by its caller alone.
 func (w *wire) beginLasting(ctx context.Context) *span {
-	return &span{wire: w, by: w.streams, jar: w.Jar, ctx: newSpanContext(ctx, w.life)}
+	return &span{wire: w, by: w.streams, jar: w.Jar, ctx: newSpanContext(ctx, w.life, waitClock{})}
 }
 
 // begin returns a span that is bounded where its caller is not.
 func (w *wire) begin(ctx context.Context) *span {
-	x := w.beginLasting(ctx)
+	account := memory.From(ctx)
+	account.Reset() // the previous response is no longer used
+	x := &span{wire: w, by: w.streams, jar: w.Jar, ctx: newSpanContext(ctx, w.life, w.waitClock(account))}
 	if _, bounded := ctx.Deadline(); !bounded {
 		x.until = time.Now().Add(w.RequestTimeout)
 		x.ctx.EndAfter(w.RequestTimeout, errOvertime)
@@ -80,9 +83,9 @@ func (x *span) answering(body io.ReadCloser) *answer {
 func (x *span) listening(body io.ReadCloser) io.Reader {
 	if x.until.IsZero() {
 		x.ctx.Stay()
-		return body
+		return memory.Reader(x.ctx, body)
 	}
-	return x.answering(body)
+	return x.answering(body).charged()
 }
 
 func (a *answer) Read(p []byte) (int, error) {
@@ -97,9 +100,34 @@ func (a *answer) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// charged returns a reader that waits for memory. The idle timeout runs only while it waits for the
+// server.
+func (a *answer) charged() io.Reader {
+	if memory.From(a.span.ctx) == nil {
+		return a
+	}
+	return memory.Reader(a.span.ctx, readerFunc(func(p []byte) (int, error) {
+		a.span.ctx.EndAfter(a.span.wire.IdleTimeout, a.span.wire.stalled)
+		defer a.span.ctx.Stay()
+		return a.Read(p)
+	}))
+}
+
+type readerFunc func(p []byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
 // readAll reads the whole answer under the ceiling.
 func (a *answer) readAll(hint int64) ([]byte, *Fault) {
-	body, err := bounded.ReadAll(a, hint, a.span.wire.ceiling())
+	x, source := a.span, a.charged()
+	if hint > 0 && hint <= x.wire.ceiling() { // ReadAll allocates all of it first
+		x.ctx.Stay()
+		if err := memory.Charge(x.ctx, hint*memory.Copies); err != nil {
+			return nil, x.outage(err)
+		}
+		source = x.answering(a.body)
+	}
+	body, err := bounded.ReadAll(source, hint, x.wire.ceiling())
 	if err != nil {
 		return nil, a.span.outage(err)
 	}

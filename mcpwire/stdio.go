@@ -50,7 +50,8 @@ func newStdio(options Options, process Process) *stdio {
 		drained: make(chan struct{}), stopped: make(chan struct{}), pending: map[int64]chan found{},
 	}
 	s.running, s.stop = context.WithCancelCause(context.Background())
-	s.owned.Go(s.readLoop)
+	output := s.share(s.running, process)
+	s.owned.Go(func() { s.readLoop(output) })
 	s.owned.Go(s.writeLoop)
 	s.owned.Go(s.supervise)
 	return s
@@ -126,7 +127,7 @@ func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
 	if fault == nil {
 		select {
 		case f := <-response:
-			return f.unpack()
+			return s.unpack(ctx, f)
 		case <-ctx.Done():
 			fault = s.interrupted(ctx, true)
 		case <-s.stopped:
@@ -135,7 +136,7 @@ func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
 	}
 	if len(response) > 0 { // the server responded just before it exited
 		f := <-response
-		return f.unpack()
+		return s.unpack(ctx, f)
 	}
 	if fault.sent && ctx.Err() != nil && s.connected.Load() {
 		s.courtesy("cancellation", func(ctx context.Context) *Fault { return s.Notify(ctx, cancellation(id, "")) })
@@ -143,11 +144,11 @@ func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
 	return Reply{}, fault
 }
 
-func (f *found) unpack() (Reply, *Fault) {
+func (s *stdio) unpack(ctx context.Context, f found) (Reply, *Fault) {
 	if f.fault != nil {
 		return Reply{}, f.fault
 	}
-	return *f.reply, nil
+	return s.adopt(ctx, f.reply), nil
 }
 
 // take removes a pending request and returns its channel, or nil.

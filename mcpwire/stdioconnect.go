@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 )
 
 // Process is a running stdio server. Read, Write and Stop are called concurrently.
@@ -28,6 +29,7 @@ type Process interface {
 // reject it; its token is not used. ConnectTimeout applies only if ctx has no deadline.
 func ConnectStdio(ctx context.Context, options Options, start func(context.Context) (Process, error)) (*Session, error) {
 	options.fillDefaults()
+	options.tenant = memory.From(ctx)
 	if _, limited := ctx.Deadline(); !limited {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, options.ConnectTimeout)

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"slices"
 
 	"go.uber.org/zap"
@@ -34,11 +35,11 @@ func readLine(r *bufio.Reader, limit func() int64) (line, end []byte, err error)
 	}
 }
 
-func (s *stdio) readLoop() {
+func (s *stdio) readLoop(output io.Reader) {
 	defer close(s.drained)
 	defer s.stop(errPipeClosed)
 	warned := false
-	for reader := bufio.NewReaderSize(s.process, chunk); ; {
+	for reader := bufio.NewReaderSize(output, chunk); ; {
 		line, end, err := readLine(reader, s.ceiling)
 		if end != nil {
 			s.respond(oversizedResponse(line, end), found{fault: s.tooLarge(s.ceiling(), nil)})
@@ -46,6 +47,7 @@ func (s *stdio) readLoop() {
 			warned = true
 			s.Logger.Info("skipping output of a stdio server that is not JSON-RPC", zap.String("server", s.Server))
 		}
+		s.shared.next(nil)
 		if err != nil {
 			return
 		}
@@ -103,6 +105,7 @@ func (s *stdio) receive(m *inbound) {
 func (s *stdio) respond(m *inbound, f found) {
 	if id, ok := m.number(); ok {
 		if response := s.take(id); response != nil {
+			s.shared.next(f.reply)
 			response <- f
 		}
 	}

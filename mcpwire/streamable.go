@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/rawjson"
 )
 
@@ -209,6 +210,7 @@ func (s *streamable) await(x *span, stream *eventstream.Reader, agreed *agreemen
 		if f.done() {
 			return f, nil
 		}
+		memory.From(x.ctx).RefundTo(chunk * memory.Copies) // only the read buffer remains
 		all.foreign = all.foreign || f.foreign
 		if err != nil {
 			s.Logger.Debug("skipped an event that is not a JSON-RPC message", zap.String("server", s.Server), zap.Error(err))

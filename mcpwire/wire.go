@@ -24,6 +24,8 @@ type wire struct {
 	// Requests). They have room in 32 bits, which some servers read.
 	ids   atomic.Int64
 	inbox inbox
+	// shared is set if one stream carries all responses.
+	shared *sharedStream
 	// latest holds the credentials of the latest request, for redaction only.
 	latest    atomic.Pointer[sentCredentials]
 	redactors redactorCache

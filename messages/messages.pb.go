@@ -1480,11 +1480,14 @@ func (x *Task) GetLost() string {
 
 // CallProgress is a best-effort notification about a call in flight.
 type CallProgress struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	CallId        string                 `protobuf:"bytes,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
-	Progress      float64                `protobuf:"fixed64,2,opt,name=progress,proto3" json:"progress,omitempty"`
-	Total         float64                `protobuf:"fixed64,3,opt,name=total,proto3" json:"total,omitempty"`
-	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	CallId   string                 `protobuf:"bytes,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
+	Progress float64                `protobuf:"fixed64,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	Total    float64                `protobuf:"fixed64,3,opt,name=total,proto3" json:"total,omitempty"`
+	Message  string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// The result has had to wait for memory, so it may arrive after the call's deadline.
+	// The other fields are unset.
+	ResultWaits   bool `protobuf:"varint,5,opt,name=result_waits,json=resultWaits,proto3" json:"result_waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1545,6 +1548,13 @@ func (x *CallProgress) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *CallProgress) GetResultWaits() bool {
+	if x != nil {
+		return x.ResultWaits
+	}
+	return false
 }
 
 // CallDone answers CallTool, exactly once: a result or a failure, never both.
@@ -3226,12 +3236,13 @@ const file_messages_proto_rawDesc = "" +
 	"\x10poll_interval_ms\x18\x02 \x01(\x03R\x0epollIntervalMs\x12%\n" +
 	"\x0estatus_message\x18\x03 \x01(\tR\rstatusMessage\x12%\n" +
 	"\x0einput_requests\x18\x04 \x01(\fR\rinputRequests\x12\x12\n" +
-	"\x04lost\x18\x05 \x01(\tR\x04lost\"s\n" +
+	"\x04lost\x18\x05 \x01(\tR\x04lost\"\x96\x01\n" +
 	"\fCallProgress\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x12\x1a\n" +
 	"\bprogress\x18\x02 \x01(\x01R\bprogress\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x01R\x05total\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"\xa7\x02\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12!\n" +
+	"\fresult_waits\x18\x05 \x01(\bR\vresultWaits\"\xa7\x02\n" +
 	"\bCallDone\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x125\n" +
 	"\x06result\x18\x02 \x01(\v2\x1d.psych.messages.v1.ToolResultR\x06result\x124\n" +

@@ -35,6 +35,9 @@ type Part struct {
 	Data []byte `json:"-"`
 	// Digest identifies Data within one tenant. The runtime sets it.
 	Digest string `json:"digest,omitempty"`
+	// StoredBytes is the size of data that stays in the journal's store; Data is then nil. It is
+	// never set in a [Request].
+	StoredBytes int `json:"-"`
 
 	// State is a JSON value that goes back to its provider unchanged.
 	State json.RawMessage `json:"state,omitempty"`

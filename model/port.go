@@ -84,6 +84,21 @@ type Message struct {
 	// Failed marks the result of a failed call. Text also reports the failure, for APIs without
 	// such a flag.
 	Failed bool `json:"failed,omitempty"`
+	// Full is set if Text is the excerpt of a tool result that stays in the journal's store. It is
+	// never set in a [Request].
+	Full *FullText `json:"full,omitempty"`
+}
+
+// FullText describes the text that an excerpt stands for.
+type FullText struct {
+	// Digest names the text in the journal's store.
+	Digest string `json:"digest"`
+	Bytes  int    `json:"bytes"`
+	// Head and Tail are how many bytes at each end of the excerpt are from the text.
+	Head int `json:"head"`
+	Tail int `json:"tail"`
+	// Lines is the number of lines between them.
+	Lines int `json:"lines"`
 }
 
 // Tool is a tool as the model sees it.

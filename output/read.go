@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/internal/excerpt"
 )
 
 // Read answers a request with a line that says what follows and how to go on,
@@ -14,11 +16,11 @@ func Read(whole string, request Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	whole = valid(whole)
+	whole = excerpt.Valid(whole)
 	if request.Offset > len(whole) {
 		return "", invalid(fmt.Sprintf("the offset %d is past the end of the result, which has %d bytes", request.Offset, len(whole)), nil)
 	}
-	start := runeStart(whole, request.Offset)
+	start := excerpt.RuneStart(whole, request.Offset)
 	if pattern != nil {
 		return search(whole, start, request.limit(), pattern), nil
 	}
@@ -28,7 +30,7 @@ func Read(whole string, request Request) (string, error) {
 // piece answers a request without a pattern. It has one character at least, so
 // that whoever goes on comes to the end.
 func piece(whole string, start, limit int) string {
-	end := pieceEnd(whole, start, limit)
+	end := excerpt.PieceEnd(whole, start, limit)
 	if end == start && start < len(whole) {
 		_, size := utf8.DecodeRuneInString(whole[start:])
 		end = start + size

@@ -6,6 +6,7 @@ import (
 	"regexp/syntax"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/excerpt"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -13,7 +14,7 @@ const (
 	// defaultLimit and highestLimit are how many bytes of a result one answer has.
 	// With its first line an answer is never too large to be shown whole itself.
 	defaultLimit = 16 << 10
-	highestLimit = shownWhole - 256
+	highestLimit = excerpt.MaxWhole - 256
 	// longestPattern is how many bytes a pattern has at most, and largestProgram
 	// how many instructions it may become: (.{99}){9} is short and is much work.
 	longestPattern = 512

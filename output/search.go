@@ -3,6 +3,8 @@ package output
 import (
 	"fmt"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/excerpt"
 )
 
 const (
@@ -43,7 +45,7 @@ func (f *found) add(number, offset int, text string) bool {
 func search(whole string, start, limit int, pattern *pattern) string {
 	lines := found{limit: limit}
 	number := 1 + strings.Count(whole[:start], "\n")
-	next, last := start, runeStart(whole, min(len(whole), start+work/pattern.instructions))
+	next, last := start, excerpt.RuneStart(whole, min(len(whole), start+work/pattern.instructions))
 	for spent := 0; next < last && spent < work; {
 		end, behind := lineEnd(whole, next)
 		if behind > last {
@@ -100,8 +102,8 @@ func match(whole string, start, end int, pattern *pattern) (from, to, read int) 
 	if place == nil {
 		return -1, -1, read
 	}
-	from = max(start, runeStart(whole, start+max(0, place[0]-before)))
-	to = min(end, runeStart(whole, from+longestLine))
+	from = max(start, excerpt.RuneStart(whole, start+max(0, place[0]-before)))
+	to = min(end, excerpt.RuneStart(whole, from+longestLine))
 	return from, to, read
 }
 

@@ -39,7 +39,7 @@ var (
 
 	dependencies = []string{
 		string(journal.DependencyModel), string(journal.DependencyMCPServer), string(journal.DependencySecrets),
-		string(journal.DependencyTokenStore), string(journal.DependencyLease), string(journal.DependencyTask),
+		string(journal.DependencyTokenStore), string(journal.DependencyLease), string(journal.DependencyTask), string(journal.DependencyMemory),
 	}
 )
 

@@ -82,7 +82,7 @@ func (b *spanBuilder) read(record journal.Record) *trace.Span {
 	case journal.ContextCompacted:
 		b.usage = b.usage.Add(entry.Usage)
 		b.event(record)
-	case journal.RunContinued, journal.OutputRejected:
+	case journal.RunContinued, journal.TakeoverStarted, journal.OutputRejected:
 		b.event(record)
 	case journal.ModelCallFinished:
 		b.usage = b.usage.Add(entry.Usage)

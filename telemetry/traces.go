@@ -3,6 +3,7 @@ package telemetry
 import (
 	"cmp"
 	"context"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/internal/tracecontext"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -184,7 +186,7 @@ func (t *traces) spans(ctx context.Context, one part) []*trace.Span {
 	if one.span != nil {
 		return []*trace.Span{one.span}
 	}
-	records, err := t.store.Read(ctx, one.runID, 0)
+	records, err := runlog.Load(ctx, t.store, one.runID, 0, journal.DetailAbridged, math.MaxInt64)
 	if err != nil || int64(len(records)) < one.last {
 		t.lost.Inc()
 		t.Logger.Warn("cannot read a Run's records for tracing", zap.String("run", one.runID), zap.Error(err))
@@ -216,11 +218,11 @@ func (t *traces) link(ctx context.Context, runID string) []*trace.Span_Link {
 	if runID == "" {
 		return nil
 	}
-	records, err := t.store.Read(ctx, runID, 0)
-	if err != nil || len(records) == 0 {
+	first, _ := runlog.One(ctx, t.store, runID, 1, journal.DetailOutline)
+	if first.Seq == 0 {
 		return nil
 	}
-	run := runOf(records[0])
+	run := runOf(first)
 	traceID, spanID := run.TraceID(), run.SpanID()
 	return []*trace.Span_Link{{TraceId: traceID[:], SpanId: spanID[:]}}
 }

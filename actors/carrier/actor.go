@@ -35,6 +35,8 @@ type carrier struct {
 	// and from.
 	outboxes map[router]*pieces.Outbox
 	inboxes  map[router]*pieces.Inbox
+	// charges has the memory of the results that are not settled yet, by request ID.
+	charges map[string]charge
 }
 
 func routerOf(pid *actor.PID) router { return router{pid.GetAddress(), pid.GetId()} }
@@ -61,6 +63,7 @@ func (c *carrier) Receive(ctx actor.Context) {
 		c.inquire(ctx, message)
 	case *messages.Settled:
 		c.machine.onSettled(message.GetIds(), c.deps.Clock())
+		c.refund(c.deps.Clock())
 	case *messages.Piece:
 		c.onPiece(ctx, message)
 	case *messages.PieceTaken:
@@ -72,6 +75,9 @@ func (c *carrier) Receive(ctx actor.Context) {
 			ctx.Request(call.asker.pid(), message)
 		}
 	case *messages.CallDone:
+		if release := c.deps.Memory.Receive(message.GetResult()); release != nil {
+			c.charges[message.GetCallId()] = charge{release, c.deps.Clock().Add(maxChargeTime)}
+		}
 		c.onAnswer(ctx, message.GetCallId(), &messages.Answered{Content: &messages.Answered_CallDone{CallDone: message}})
 	case *messages.Connections:
 		c.onAnswer(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Connections{Connections: message}})
@@ -89,7 +95,7 @@ func (c *carrier) Receive(ctx actor.Context) {
 }
 
 func (c *carrier) start(ctx actor.Context) {
-	c.work = async.NewGroup(ctx, 1)
+	c.work, c.charges = async.NewGroup(ctx, 1), map[string]charge{}
 	c.outboxes, c.inboxes = map[router]*pieces.Outbox{}, map[router]*pieces.Inbox{}
 	c.work.After(sweepInterval, sweepDue{})
 	c.do(ctx, c.machine.onRestart(c.deps.Clock()))
@@ -99,11 +105,31 @@ func (c *carrier) end() {
 	if c.work != nil {
 		c.work.Close()
 	}
+	c.refund(c.deps.Clock().Add(maxChargeTime))
+}
+
+// maxChargeTime limits how long a result counts against memory, because its router may have died.
+const maxChargeTime = 30 * time.Second
+
+type charge struct {
+	release func()
+	until   time.Time
+}
+
+// refund releases the memory of the results that are settled or overdue.
+func (c *carrier) refund(now time.Time) {
+	for id, one := range c.charges {
+		if !c.machine.keeps(id) || !now.Before(one.until) {
+			one.release()
+			delete(c.charges, id)
+		}
+	}
 }
 
 func (c *carrier) sweep(ctx actor.Context) {
 	now := c.deps.Clock()
 	c.machine.onSweep(now)
+	c.refund(now)
 	for from, inbox := range c.inboxes {
 		if inbox.Sweep(now); inbox.Empty() {
 			delete(c.inboxes, from)

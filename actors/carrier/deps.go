@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/memory"
 )
 
 // Name is by which a node's carrier is addressed.
@@ -37,6 +38,8 @@ type Deps struct {
 	// Observe is told what is decided of the actor where it fails; see
 	// [supervision.Watch].
 	Observe func(supervision.Event)
+	// Memory is charged for a result until its Run has recorded it. It may be nil.
+	Memory *memory.Budget
 }
 
 // MembersChanged lists the member IDs. The carrier ignores it: a node that has lost its

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -87,7 +88,7 @@ func (r *router) Receive(ctx actor.Context) {
 	case *messages.Refused:
 		r.do(ctx, r.machine.onRefused(message, r.deps.Clock()))
 	case *messages.Answered:
-		r.do(ctx, r.machine.onAnswered(message, r.deps.Clock()))
+		r.onAnswered(ctx, message)
 	case *messages.Heard:
 		r.do(ctx, r.machine.onHeard(message.GetBy(), r.deps.Clock()))
 	case *messages.Piece:
@@ -278,10 +279,30 @@ func (r *router) send(ctx actor.Context, e parcel) {
 
 func (r *router) forwardProgress(ctx actor.Context, progress *messages.CallProgress) {
 	if call, open := r.machine.open[progress.GetCallId()]; open {
+		if progress.GetResultWaits() {
+			call.deadline = time.Time{} // the Run cancels the call at its own deadline
+		}
 		progress = proto.CloneOf(progress)
 		progress.CallId = call.asked.ID
 		ctx.Send(actor.NewPID(call.asked.Address, call.asked.Asker), progress)
 	}
+}
+
+// onAnswered delivers a response. A large result is acknowledged only once its Run has recorded it.
+// Until then it counts against its sender's memory, which slows a sender that is faster than the journal.
+func (r *router) onAnswered(ctx actor.Context, answered *messages.Answered) {
+	const large = 64 << 10
+	result := answered.GetCallDone().GetResult()
+	delayed := r.deps.Memory != nil && r.machine.isOpen(answered.GetId()) && proto.Size(result) > large
+	effects := slices.DeleteFunc(r.machine.onAnswered(answered, r.deps.Clock()), func(one effect) bool {
+		settled, ok := one.(carry)
+		if ok && delayed {
+			root, to := ctx.ActorSystem().Root, r.carrier(settled.to.Address)
+			r.deps.Memory.HandOff(result, func() { root.Send(to, settled.message) })
+		}
+		return ok && delayed
+	})
+	r.do(ctx, effects)
 }
 
 func (r *router) onPiece(ctx actor.Context, piece *messages.Piece) {
@@ -306,7 +327,7 @@ func (r *router) onPiece(ctx actor.Context, piece *messages.Piece) {
 		r.deps.Logger.Warn("cannot decode chunked message", zap.Error(err))
 		return
 	}
-	r.do(ctx, r.machine.onAnswered(parcel.GetAnswered(), r.deps.Clock()))
+	r.onAnswered(ctx, parcel.GetAnswered())
 }
 
 func (r *router) onPieceTaken(ctx actor.Context, taken *messages.PieceTaken) {

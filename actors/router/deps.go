@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/memory"
 )
 
 // Name is by which a node's router is addressed.
@@ -62,6 +63,8 @@ type Deps struct {
 	// Observe is told what is decided of the actor where it fails; see
 	// [supervision.Watch].
 	Observe func(supervision.Event)
+	// Memory lets a Run delay the acknowledgement of a large result. It may be nil.
+	Memory *memory.Budget
 }
 
 const (

@@ -5,23 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/backoff"
 	"github.com/psych-systems/psych-go/internal/callinfo"
 	"github.com/psych-systems/psych-go/internal/mcptask"
-	"github.com/psych-systems/psych-go/internal/modelcall"
-	"github.com/psych-systems/psych-go/internal/tracecontext"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/output"
 )
 
 const (
@@ -65,6 +60,9 @@ type run struct {
 	optional silentServers
 	// cancelling counts the task cancellations in flight.
 	cancelling int
+	// answers delivers results to programs, in order; nil without programs.
+	answers *async.Group
+	charges charges
 }
 
 func newRunActor(deps *Deps, drive *Drive, own *sessions, store *runJournal, shared caches) *run {
@@ -84,6 +82,7 @@ func (r *run) Receive(ctx actor.Context) {
 		r.optional.onResponse(message.GetRequestId(), message.GetSnapshot() != nil)
 		r.onCatalogue(ctx, message.GetRequestId(), message.GetSnapshot(), message.GetFailure().Err())
 	case *messages.CallDone:
+		r.charges.add(r.deps.Memory.Receive(message.GetResult()))
 		r.onCallDone(ctx, message)
 	case Cancel:
 		r.do(ctx, r.machine.onCancel())
@@ -92,7 +91,7 @@ func (r *run) Receive(ctx actor.Context) {
 	case HandOverAll:
 		r.do(ctx, r.machine.onHandOver())
 	case *async.Done:
-		for _, group := range []*async.Group{r.work, r.journal, r.programs} {
+		for _, group := range []*async.Group{r.work, r.journal, r.programs, r.answers} {
 			if group == nil {
 				continue
 			}
@@ -123,12 +122,14 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 			r.do(ctx, r.machine.onAppendFailed(message.err, r.deps.Clock()))
 			return
 		}
+		r.charges.onAppended()
 		r.do(ctx, r.machine.onAppended(message.records))
 	case targetDone:
 		r.onTarget(ctx, message)
 	case findAgain:
 		r.do(ctx, r.machine.onFindAgain(message.turn, message.index))
 	case modelDone:
+		r.charges.add(r.deps.Memory.Receive(message.account))
 		r.do(ctx, r.machine.onModelDone(message, r.deps.Clock()))
 	case retryDue:
 		r.do(ctx, r.machine.onRetryDue(r.deps.Clock()))
@@ -172,7 +173,7 @@ func (r *run) start(ctx actor.Context) {
 	r.work = async.NewGroup(ctx, workers)
 	r.journal = async.NewGroup(ctx, 1)
 	if definition.CodeExecution != nil {
-		r.programs, r.running = async.NewGroup(ctx, programs), map[string]*running{}
+		r.programs, r.answers, r.running = async.NewGroup(ctx, programs), async.NewGroup(ctx, 1), map[string]*running{}
 	}
 	r.loadOffer()
 	r.overdue = map[any]func(){}
@@ -197,11 +198,13 @@ func (r *run) storeLimit() time.Duration {
 
 // end lets go of all work; there is none where the start did not come that far.
 func (r *run) end() {
-	for _, group := range []*async.Group{r.work, r.journal, r.programs} {
+	for _, group := range []*async.Group{r.work, r.journal, r.programs, r.answers} {
 		if group != nil {
 			group.Close()
 		}
 	}
+	r.charges.releaseAll()
+	r.countHistory(0)
 }
 
 func (r *run) onTarget(ctx actor.Context, done targetDone) {
@@ -241,9 +244,14 @@ func (r *run) stopTimer(message any) {
 
 func (r *run) do(ctx actor.Context, effects []effect) {
 	r.storeOffer()
+	r.countHistory(r.machine.bytes)
+	if len(r.machine.writing)+len(r.machine.queued) == 0 {
+		r.charges.releaseAll() // no record needs them
+	}
 	for _, one := range effects {
 		switch e := one.(type) {
 		case appendEntries:
+			r.charges.onAppend()
 			r.append(e)
 		case readOn:
 			r.read(e.after, func(records []journal.Record, err error) any { return othersDone{records, err} })
@@ -375,118 +383,10 @@ func (r *run) append(e appendEntries) {
 	}
 	async.Go(r.journal, r.storeLimit(),
 		func(ctx context.Context) ([]journal.Record, error) {
-			return records, store.append(ctx, e.expected, records)
+			if err := store.append(ctx, e.expected, records); err != nil {
+				return nil, err
+			}
+			return runlog.Abridge(store.shared, records), nil
 		},
 		func(records []journal.Record, err error) any { return appendDone{records, err} })
-}
-
-// acts notes work that ends with the Run's end.
-func (r *run) acts(cancel func()) { r.stopActing = append(r.stopActing, cancel) }
-
-func (r *run) findTarget(e findTarget) {
-	targets, scope, id, store := r.deps.Targets, r.drive.Scope, r.sessionName(), r.store
-	resend, limit := e.purpose.callID != "", prepareTimeout
-	if resend {
-		limit = r.storeLimit()
-	}
-	r.acts(async.Go(r.work, limit,
-		func(ctx context.Context) (*messages.Target, error) {
-			if resend {
-				if err := cmp.Or(backoff.Sleep(ctx, e.after), store.confirm(ctx)); err != nil {
-					return nil, err
-				}
-			}
-			return targets.Target(ctx, scope, *e.server, id)
-		},
-		func(target *messages.Target, err error) any {
-			return targetDone{purpose: e.purpose, target: target, err: err}
-		}))
-}
-
-func (r *run) getCatalogue(ctx actor.Context, e getCatalogue) {
-	limit := max(catalogueTimeout, 2*r.deps.ConnectTimeout) // one connection attempt and one listing
-	deadline, wait := r.deps.Clock().Add(limit), limit+grace
-	if e.optional {
-		wait = r.optional.wait(e.requestID, e.target.GetServer(), r.machine.log.Servers)
-	}
-	r.setTimer(wait, catalogueOverdue{e.requestID})
-	r.sessions.note(e.target)
-	ctx.Request(r.deps.Pool, &messages.GetCatalogue{
-		RequestId: e.requestID, Target: e.target, DeadlineUnixMs: deadline.UnixMilli(), View: e.view,
-	})
-}
-
-func (r *run) traced() tracecontext.Run {
-	return tracecontext.Run{ID: r.drive.RunID, Started: r.machine.log.Started}
-}
-
-func (r *run) askModel(e askModel) {
-	traced := r.traced()
-	follower := r.drive.Follower
-	caller := modelcall.Caller{Port: r.meteredModel(), OnText: follower.Said, OnReset: func() { resetText(follower) }, Now: r.deps.Clock}
-	r.acts(async.Go(r.work, 0,
-		func(ctx context.Context) ([]journal.Entry, error) {
-			return caller.Do(tracecontext.WithRun(ctx, traced), e.step)
-		},
-		func(entries []journal.Entry, err error) any { return modelDone{e.asked, entries, err} }))
-}
-
-func (r *run) prepareCall(e prepareCall) {
-	type prepared struct {
-		target  *messages.Target
-		verdict approval.Verdict
-	}
-	targets, shared, scope, id, policy := r.deps.Targets, r.caches, r.drive.Scope, r.drive.RunID, r.deps.Policy
-	key := r.cacheKey(e.tool.Public)
-	session := r.sessionName()
-	r.acts(async.Go(r.work, prepareTimeout,
-		func(ctx context.Context) (done prepared, err error) {
-			if err := shared.check(key, e.tool, e.arguments); err != nil {
-				return prepared{}, err
-			}
-			if policy != nil {
-				done.verdict = approval.Judge(ctx, policy, e.forPolicy(scope, id))
-			}
-			if e.server != nil && done.verdict.Action != approval.Deny {
-				done.target, err = targets.Target(ctx, scope, *e.server, session)
-			}
-			return done, err
-		},
-		func(done prepared, err error) any { return targetDone{e.purpose, done.target, done.verdict, err} }))
-}
-
-func (e prepareCall) forPolicy(scope messages.Scope, runID string) approval.Call {
-	call := approval.Call{
-		Scope: scope, RunID: runID, CallID: e.purpose.callID, Name: e.tool.Public, Server: e.tool.Server,
-		Class: e.tool.Class, Arguments: slices.Clone(e.arguments),
-	}
-	if call.Server != "" {
-		call.Tool = e.tool.Name
-	}
-	return call
-}
-
-func (r *run) readOutput(e readOutput) {
-	r.acts(async.Go(r.work, 0,
-		func(context.Context) (HostResult, error) {
-			text, err := output.Read(e.whole, e.request)
-			return HostResult{Text: text}, err
-		},
-		func(result HostResult, err error) any { return hostToolDone{e.callID, result, err} }))
-}
-
-func (r *run) runHostTool(e runHostTool) {
-	hosts, scope, store := r.deps.Hosts, r.drive.Scope, r.store
-	info := callinfo.Info{RunID: r.drive.RunID, CallID: e.callID}
-	cancel := async.Go(r.work, 0,
-		func(ctx context.Context) (HostResult, error) {
-			if err := store.confirm(ctx); err != nil {
-				return HostResult{}, err
-			}
-			return hosts.Call(callinfo.With(ctx, info), scope, e.name, e.arguments)
-		},
-		func(result HostResult, err error) any { return hostToolDone{e.callID, result, err} })
-	if !e.uninterruptible {
-		r.acts(cancel)
-	}
 }

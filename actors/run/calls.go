@@ -124,7 +124,7 @@ func (m *machine) again(call journal.Call) []effect {
 
 // readOutput sets out the reading of a large result of this Run.
 func (m *machine) readOutput(callID string, route offer.Route) []effect {
-	if _, err := m.whole(route.Output.Handle); err != nil {
+	if _, err := m.result(route.Output.Handle); err != nil {
 		return m.refuse(callID, route.Tool.Public, err)
 	}
 	m.calls[callID] = &plan{id: callID, route: route}
@@ -245,8 +245,8 @@ func (m *machine) send(call *plan) effect {
 		return m.runProgram(call)
 	}
 	if request := call.route.Output; request != nil {
-		whole, _ := m.whole(request.Handle) // which was there when the call was written
-		return readOutput{callID: call.id, whole: whole, request: *request}
+		result, _ := m.result(request.Handle) // it existed when the call was recorded
+		return readOutput{callID: call.id, text: result.Text, full: result.Full, request: *request}
 	}
 	if call.target == nil {
 		return runHostTool{callID: call.id, name: tool.Name, arguments: call.route.Arguments, uninterruptible: tool.Uninterruptible}

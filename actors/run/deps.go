@@ -12,6 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/budget"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -37,6 +39,8 @@ type Deps struct {
 	// block. Both may be nil.
 	Budgets  *budget.Enforcer
 	Webhooks func(tenant string) map[string]journal.Webhook
+	// Memory is the process's memory budget; nil has no limit.
+	Memory *memory.Budget
 	// Owner names this process in the journal.
 	Owner string
 	// Lease is for how long this process counts as living without a sign of life; 0 for
@@ -124,13 +128,22 @@ type rules struct {
 	hosts            []offer.HostTool
 	budget           int
 	trustAnnotations bool
+	// hasRoom reports whether the Run, which holds that many bytes, may stay in memory. maxBytes is
+	// the most that it may hold. A nil hasRoom disables both.
+	hasRoom  func(bytes int64) bool
+	maxBytes int64
 	// jitter returns a random number from 0 to 1.
 	jitter func() float64
 }
 
 func (d Deps) rules(scope messages.Scope, definition spec.Spec) rules {
-	planes := d.Planes // so that the closures do not copy d
+	planes, budget := d.Planes, d.Memory // so that the closures do not copy d
+	var hasRoom func(int64) bool
+	if runlog.Abridges(d.Store) {
+		hasRoom = func(bytes int64) bool { return budget.HasRoom(scope.Tenant, bytes) }
+	}
 	return rules{
+		hasRoom: hasRoom, maxBytes: budget.HistoryLimit(),
 		tenant:    func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
 		describe:  func(alias string) string { return planes.Describe(scope, alias) },
 		approvals: d.Approvals, owner: d.Owner, patience: d.Patience, durable: d.Store.Durable(), hosts: d.Hosts.Offered(definition.Tools),

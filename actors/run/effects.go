@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/output"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -90,8 +91,11 @@ type (
 	}
 	// readOutput reads a part of a large result.
 	readOutput struct {
-		callID, whole string
-		request       output.Request
+		callID string
+		// text is the result, or its excerpt if full is set.
+		text    string
+		full    *model.FullText
+		request output.Request
 	}
 	// checkSandbox asks whether programs can be run.
 	checkSandbox struct{ callID string }
@@ -105,7 +109,9 @@ type (
 	answerProgram struct {
 		callID string
 		n      int
-		answer sandbox.Answer
+		// result is the call's outcome, and seq the number of its record.
+		result *journal.ToolCallFinished
+		seq    int64
 	}
 	// armProgram sets the alarm of the calls that a program has left behind.
 	armProgram struct {

@@ -15,7 +15,8 @@ import (
 // not block.
 type Follower interface {
 	// Recorded is told of each record once it is in the journal, in order. After
-	// a restart it is told of earlier ones again.
+	// a restart it is told of earlier ones again. If the store is a [journal.Pager],
+	// the records are abridged.
 	Recorded(record journal.Record)
 	// Said is told each piece of the model's text as it arrives, on the goroutine
 	// of the model call.
@@ -69,6 +70,12 @@ type ProgressFollower interface {
 }
 
 func (r *run) onProgress(report *messages.CallProgress) {
+	if report.GetResultWaits() {
+		if _, pending := r.overdue[callOverdue{report.GetCallId()}]; pending && r.machine.ending == nil {
+			r.setTimer(r.deadline.Sub(r.deps.Clock())+grace, callOverdue{report.GetCallId()})
+		}
+		return
+	}
 	follower, follows := unwrap(r.drive.Follower).(ProgressFollower)
 	if call, open := r.machine.calls[report.GetCallId()]; open && follows {
 		follower.Progressed(Progress{call.id, call.route.Tool.Public, report.GetProgress(), report.GetTotal(), report.GetMessage()})

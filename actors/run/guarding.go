@@ -32,7 +32,7 @@ func (m *machine) judge() {
 	if m.log.Seq == 1 { // what was shown in part before, in the conversation that goes on
 		g.large = slices.ContainsFunc(m.log.Started.History, func(said model.Message) bool {
 			_, cut := output.Show(said.Text, said.CallID, output.Limits{})
-			return said.Role == model.RoleTool && cut
+			return said.Role == model.RoleTool && (cut || said.Full != nil)
 		})
 	}
 	if m.client != nil {
@@ -51,7 +51,9 @@ func (m *machine) judge() {
 		if ended.Error != nil {
 			calls[i].Kind, calls[i].Error = ended.Error.Kind, ended.Error.Message
 		}
-		if _, cut := output.Show(ended.Result, call.CallID, output.Limits{}); cut {
+		if ended.Full != nil { // an excerpt names its call, so equal results have different ones
+			calls[i].Result, g.large = ended.Full.Digest, true
+		} else if _, cut := output.Show(ended.Result, call.CallID, output.Limits{}); cut {
 			g.large = true
 		}
 	}
@@ -77,13 +79,13 @@ func (m *machine) withheld(tool offer.Tool) error {
 	return failure.New(failure.KindAccessDenied, why, nil)
 }
 
-// whole is the whole of a result of this Run, by its handle.
-func (m *machine) whole(handle string) (string, error) {
+// result returns the result with the given handle, which may be an excerpt.
+func (m *machine) result(handle string) (model.Message, error) {
 	for _, message := range m.log.Conversation {
 		if message.Role == model.RoleTool && message.CallID == handle {
-			return message.Text, nil
+			return message, nil
 		}
 	}
-	return "", failure.New(failure.KindInvalidArguments,
+	return model.Message{}, failure.New(failure.KindInvalidArguments,
 		fmt.Sprintf("this run has no result with handle %q; use the handle shown in the truncated result", handle), nil)
 }

@@ -2,6 +2,7 @@ package run
 
 import (
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -13,8 +14,8 @@ type Drive struct {
 	RunID   string
 	Version spec.Version
 	Scope   messages.Scope
-	// Log is the Run's records. Who drives it by them, if not this process, is known to
-	// be gone.
+	// Log is the Run's records, abridged if the store is a [journal.Pager]. The owner that they
+	// name is this process or is known to be dead.
 	Log []journal.Record
 	// Begun says that this process has just written them; else the Run is taken up.
 	Begun bool
@@ -63,6 +64,8 @@ type (
 		asked   int
 		entries []journal.Entry
 		err     error
+		// account holds the memory of the response until it is recorded.
+		account *memory.Account
 	}
 	hostToolDone struct {
 		callID string

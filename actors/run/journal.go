@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -11,6 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -21,12 +25,13 @@ const storePause = 500 * time.Millisecond
 // run one at a time, so a new incarnation never mistakes an append of the previous one for
 // another owner's. On a durable store they are retried until their context ends.
 type runJournal struct {
-	store      journal.Store
-	runID      string
-	lease      time.Duration
-	leaseUntil func() time.Time
-	logger     *zap.Logger
-	turn       chan struct{}
+	// store receives the Run's appends. shared is the process's store, which store may wrap.
+	store, shared journal.Store
+	tenant, runID string
+	lease         time.Duration
+	leaseUntil    func() time.Time
+	logger        *zap.Logger
+	turn          chan struct{}
 	// timesOut means that store applies its own timeout to each attempt.
 	timesOut bool
 
@@ -38,9 +43,9 @@ type runJournal struct {
 	ownedUntil atomic.Int64
 }
 
-func newRunJournal(deps Deps, runID string) *runJournal {
+func newRunJournal(deps Deps, tenant, runID string) *runJournal {
 	return &runJournal{
-		store: deps.Store, runID: runID, lease: deps.Lease, leaseUntil: deps.LeaseUntil, logger: deps.Logger, turn: make(chan struct{}, 1),
+		store: deps.Store, shared: deps.Store, tenant: tenant, runID: runID, lease: deps.Lease, leaseUntil: deps.LeaseUntil, logger: deps.Logger, turn: make(chan struct{}, 1),
 	}
 }
 
@@ -59,7 +64,7 @@ func (j *runJournal) append(ctx context.Context, expected int64, records []journ
 	return j.do(ctx, func(ctx context.Context) error {
 		attempts++
 		started, until := time.Now(), j.currentLease()
-		err := j.store.Append(ctx, j.runID, expected, records)
+		err := j.store.Append(fair.WithTenant(ctx, j.tenant), j.runID, expected, records)
 		_, conflict := errors.AsType[*journal.Conflict](err)
 		if conflict && attempts > 1 {
 			err = j.findWritten(ctx, expected, records, err)
@@ -78,7 +83,7 @@ func (j *runJournal) append(ctx context.Context, expected int64, records []journ
 
 // findWritten returns nil if an attempt that reported an error did write the records.
 func (j *runJournal) findWritten(ctx context.Context, expected int64, records []journal.Record, conflict error) error {
-	stored, err := j.store.Read(ctx, j.runID, expected)
+	stored, err := runlog.Load(ctx, j.store, j.runID, expected, journal.DetailOutline, math.MaxInt64)
 	if err != nil {
 		return err
 	}
@@ -92,13 +97,34 @@ func (j *runJournal) findWritten(ctx context.Context, expected int64, records []
 	return nil
 }
 
-// read returns the records after a sequence number.
+// read returns the abridged records after a sequence number. It does not wait for memory: the Run's
+// own results may hold it until the next append.
 func (j *runJournal) read(ctx context.Context, after int64) (records []journal.Record, err error) {
 	err = j.do(ctx, func(ctx context.Context) error {
-		records, err = j.store.Read(ctx, j.runID, after)
+		records, err = runlog.Load(ctx, j.store, j.runID, after, journal.DetailAbridged, math.MaxInt64)
 		return err
 	})
 	return records, err
+}
+
+// document returns content that an abridged record refers to.
+func (j *runJournal) document(ctx context.Context, digest string) (body []byte, err error) {
+	err = j.retry(ctx, func(ctx context.Context) error {
+		body, err = runlog.Document(ctx, j.shared, digest)
+		return err
+	})
+	return body, err
+}
+
+// result returns the whole tool result in a record.
+func (j *runJournal) result(ctx context.Context, seq int64) (finished journal.ToolCallFinished, err error) {
+	err = j.retry(ctx, func(ctx context.Context) error {
+		memory.From(ctx).Reset()
+		record, err := runlog.One(ctx, j.shared, j.runID, seq, journal.DetailJSON)
+		finished, _ = record.Entry.(journal.ToolCallFinished)
+		return err
+	})
+	return finished, err
 }
 
 // confirm returns once this process is certain to own the Run. It fails with
@@ -127,7 +153,7 @@ func (j *runJournal) currentLease() int64 {
 // checkOwner fails with [*journal.Conflict] if another owner has written since this one.
 func (j *runJournal) checkOwner(ctx context.Context) error {
 	until := j.currentLease()
-	later, err := j.store.Read(ctx, j.runID, j.last)
+	later, err := runlog.Load(ctx, j.store, j.runID, j.last, journal.DetailOutline, math.MaxInt64)
 	if err != nil {
 		return err
 	}
@@ -157,6 +183,11 @@ func (j *runJournal) do(ctx context.Context, operation func(context.Context) err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	return j.retry(ctx, operation)
+}
+
+// retry repeats an operation while a durable store is unavailable.
+func (j *runJournal) retry(ctx context.Context, operation func(context.Context) error) error {
 	if !j.store.Durable() {
 		return operation(ctx)
 	}
@@ -187,5 +218,6 @@ func isPermanent(err error) bool {
 	_, conflict := errors.AsType[*journal.Conflict](err)
 	_, corrupt := errors.AsType[*journal.Contradiction](err)
 	_, newer := errors.AsType[*journal.NewerFormat](err)
-	return conflict || newer || corrupt || errors.Is(err, journal.ErrClosed)
+	_, missing := errors.AsType[*journal.UnknownDocument](err)
+	return conflict || newer || corrupt || missing || errors.Is(err, journal.ErrClosed)
 }

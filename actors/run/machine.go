@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/budget"
 	"github.com/psych-systems/psych-go/internal/history"
 	"github.com/psych-systems/psych-go/internal/modelcall"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -100,6 +101,9 @@ type machine struct {
 	outages  waits
 	sessions sessionHistory
 	cleanup  cleanup
+	// bytes estimates the memory of the applied records, and recordedAt is the time of the last one.
+	bytes      int64
+	recordedAt time.Time
 }
 
 // resolution is how far the turn's resolution of one server has come.
@@ -194,6 +198,7 @@ func (m *machine) apply(record journal.Record) error {
 	if err := m.log.Apply(record); err != nil {
 		return err
 	}
+	m.bytes, m.recordedAt = m.bytes+runlog.Size(record), record.At
 	m.judge()
 	m.meter.Observe(record.Entry, m.log)
 	m.outages.observe(record.Entry)
@@ -273,6 +278,8 @@ func (m *machine) proceed() []effect {
 		return m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
 	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected:
 		return m.end(journal.StateCompleted, nil)
+	case m.rules.hasRoom != nil && m.bytes > m.rules.maxBytes:
+		return m.fail(runlog.TooLarge(m.rules.maxBytes))
 	case m.log.Turn == 0 || answered && settled:
 		return m.nextTurn()
 	case m.offerTurn != m.log.Turn:
@@ -296,6 +303,8 @@ func (m *machine) nextTurn() []effect {
 		return m.fail(m.guards.err)
 	case m.log.UndispatchableTurns >= undispatchableTurns:
 		return m.fail(failure.New(failure.KindModelError, undispatchableSentence, nil))
+	case m.mustYield():
+		return m.yield()
 	default:
 		return m.becomeResolving()
 	}

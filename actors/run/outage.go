@@ -110,6 +110,22 @@ func (m *machine) scheduleWait(wait journal.RetryScheduled, delay time.Duration,
 	}
 }
 
+// mustYield reports whether the Run leaves memory before its next turn, because other Runs fill its
+// tenant's share. It first completes one turn, so that yielding cannot stop all progress.
+func (m *machine) mustYield() bool {
+	return m.state == Acting && m.survivesOutages() && m.rules.hasRoom != nil && !m.rules.hasRoom(m.bytes)
+}
+
+// yield releases the Run. A process claims it again once it has room.
+func (m *machine) yield() []effect {
+	if len(m.writing)+len(m.queued) > 0 {
+		return nil // proceed is called again after the append
+	}
+	return m.write(journal.RetryScheduled{
+		Dependency: journal.DependencyMemory, Because: "other runs use the tenant's share of memory", Attempt: 1, RetryAt: m.recordedAt,
+	})
+}
+
 // becomeWaiting starts the wait that has just been recorded.
 func (m *machine) becomeWaiting() []effect {
 	clear(m.held)

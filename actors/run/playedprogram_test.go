@@ -72,10 +72,11 @@ func (w *world) answerPlayed(e answerProgram) {
 		w.t.Fatalf("the call %d of %s is answered, of %d; before: %v", e.n, e.callID, played.asked, played.answered)
 	}
 	id := fmt.Sprint(w.state().Turn, " ", e.callID, " ", e.n)
-	if before, again := w.told[id]; again && !reflect.DeepEqual(before, e.answer) && played.code != "by chance" {
-		w.t.Fatalf("the call %s was told %+v, and now %+v", id, before, e.answer)
+	answer := answerFor(*e.result)
+	if before, again := w.told[id]; again && !reflect.DeepEqual(before, answer) && played.code != "by chance" {
+		w.t.Fatalf("the call %s was told %+v, and now %+v", id, before, answer)
 	}
-	w.told[id] = e.answer
+	w.told[id] = answer
 	waited := !played.ready()
 	played.answered[e.n], played.order = true, append(played.order, e.n)
 	if waited && played.ready() {

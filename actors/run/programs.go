@@ -162,7 +162,7 @@ func (m *machine) replayed(call *plan) (effects []effect) {
 				return effects
 			}
 		}
-		effects = append(effects, answerProgram{call.id, p.replay[0], answerFor(*next.Finished)})
+		effects = append(effects, answerProgram{call.id, p.replay[0], next.Finished, next.FinishedSeq})
 		p.replay = p.replay[1:]
 	}
 	return effects
@@ -257,7 +257,7 @@ func (m *machine) onOutcomeRecorded(entry journal.ToolCallFinished, at time.Time
 		p.replay = append(p.replay, n)
 		return m.replayed(call)
 	}
-	return []effect{answerProgram{call.id, n, answerFor(entry)}}
+	return []effect{answerProgram{call.id, n, &entry, m.log.Seq}}
 }
 
 // answerFor is what a program learns of its call.

@@ -86,6 +86,8 @@ func (m *machine) restAnew() []effect {
 		return m.end(journal.StateAborted, errCancelled)
 	case m.leaving:
 		return m.leave()
+	case m.log.Settled() && m.outages.next == nil && len(m.held) == 0: // the Run was yielding
+		return m.proceed()
 	default:
 		return m.rest()
 	}
@@ -206,6 +208,11 @@ func (m *machine) leave() []effect {
 	}
 	if entries := append(m.handBack(), m.outages.entry(m.continuedAt)...); len(entries) > 0 {
 		return m.write(entries...)
+	}
+	if m.log.Takeovers > 0 { // without a record, the handover would count as another crash
+		return m.write(journal.RetryScheduled{
+			Dependency: journal.DependencyLease, Because: "the run was handed over", Attempt: 1, RetryAt: m.recordedAt,
+		})
 	}
 	m.state = Resting
 	return []effect{stopWork{}, handedOver{}}

@@ -7,6 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
@@ -21,18 +22,20 @@ type running struct {
 }
 
 func (r *run) checkSandbox(e checkSandbox) {
-	box := r.deps.Sandbox
+	box, tenant := r.deps.Sandbox, r.drive.Scope.Tenant
 	r.acts(async.Go(r.work, checkTimeout,
-		func(ctx context.Context) (struct{}, error) { return struct{}{}, box.Usable(ctx) },
+		func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, box.Usable(fair.WithTenant(ctx, tenant))
+		},
 		func(_ struct{}, err error) any { return sandboxChecked{e.callID, err} }))
 }
 
 // runProgram runs a program, whose calls come as messages before its end does.
 func (r *run) runProgram(e runProgram) {
-	box, group := r.deps.Sandbox, r.programs
+	box, group, tenant := r.deps.Sandbox, r.programs, r.drive.Scope.Tenant
 	end := async.Go(group, 0,
 		func(ctx context.Context) (sandbox.Result, error) {
-			return box.Run(ctx, e.program, func(call sandbox.Call) { group.Tell(programAsked{e.callID, call}) })
+			return box.Run(fair.WithTenant(ctx, tenant), e.program, func(call sandbox.Call) { group.Tell(programAsked{e.callID, call}) })
 		},
 		func(result sandbox.Result, err error) any { return programDone{e.callID, result, err} })
 	r.running[e.callID] = &running{end: end, answers: map[int]func(sandbox.Answer){}}
@@ -53,7 +56,7 @@ func (r *run) answerProgram(e answerProgram) {
 	}
 	if answer, waits := program.answers[e.n]; waits {
 		delete(program.answers, e.n)
-		answer(e.answer)
+		r.deliver(e, answer)
 	}
 }
 

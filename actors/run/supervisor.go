@@ -133,7 +133,7 @@ func (r *runs) drive(ctx actor.Context, drive Drive) {
 		return
 	}
 	last := drive.Follower.(*lastWord) // as takingUp has it
-	store := newRunJournal(r.deps, drive.RunID)
+	store := newRunJournal(r.deps, drive.Scope.Tenant, drive.RunID)
 	if drive.Store != nil {
 		store.store, store.timesOut = drive.Store, true
 	}

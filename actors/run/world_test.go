@@ -343,7 +343,7 @@ func (w *world) bringBack(one effect) []effect {
 		}
 		return w.machine.onTasksCancelled()
 	case readOutput:
-		text, err := output.Read(e.whole, e.request)
+		text, err := output.Read(e.text, e.request)
 		return w.machine.onHostToolDone(e.callID, HostResult{Text: text}, err, w.now)
 	case runHostTool:
 		var err error

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/chat"
 	"github.com/psych-systems/psych-go/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/runstore"
 	"github.com/psych-systems/psych-go/internal/terminal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
@@ -76,7 +77,7 @@ func (p *program) chat(ctx context.Context, file string, session *chat.Session) 
 		return err
 	}
 	if session.LastRun != "" {
-		if _, err := rt.Runs().Records(ctx, session.LastRun, 0); err != nil {
+		if _, err := runstore.Summarize(ctx, rt.Runs().Store(), session.LastRun); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,12 @@
 package main
 
-import "os"
+import (
+	"os"
+
+	"github.com/psych-systems/psych-go/internal/memory"
+)
 
 func main() {
+	memory.LimitGoRuntime()
 	os.Exit(withReaper(func() int { return execute(os.Args[1:], os.Stdin, os.Stdout, os.Stderr) }))
 }

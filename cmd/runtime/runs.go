@@ -10,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/runstore"
 	"github.com/psych-systems/psych-go/internal/terminal"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -61,18 +62,19 @@ func (p *program) showCommand() *cobra.Command {
 		Args:  one("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withRuns(cmd.Context(), place.config, func(runs psych.Runs) error {
-				records, err := runs.Records(cmd.Context(), args[0], 0)
-				if err != nil {
-					return err
-				}
 				told := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
 				told.Whole = true
-				for _, record := range records {
+				var last journal.Record
+				for record, err := range runstore.Each(cmd.Context(), runs.Store(), args[0], 0) {
+					if err != nil {
+						return err
+					}
+					last = record
 					for _, line := range told.Lines(record) {
 						fmt.Fprintln(p.out, line)
 					}
 				}
-				if last := records[len(records)-1]; last.Entry.Type() == journal.TypeSuspended {
+				if last.Entry.Type() == journal.TypeSuspended {
 					fmt.Fprintln(p.out, told.DecisionHint(last.Seq))
 				}
 				return nil
@@ -96,13 +98,15 @@ func (p *program) recordsCommand() *cobra.Command {
 				if follow {
 					return p.followRecords(cmd.Context(), runs, args[0], after)
 				}
-				records, err := runs.Records(cmd.Context(), args[0], after)
-				for _, record := range records {
-					if err := p.printJSON(record); err != nil {
+				for record, err := range runstore.Each(cmd.Context(), runs.Store(), args[0], after) {
+					if err == nil {
+						err = p.printJSON(record)
+					}
+					if err != nil {
 						return err
 					}
 				}
-				return err
+				return nil
 			})
 		},
 	}

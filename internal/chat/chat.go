@@ -148,7 +148,7 @@ func (s *Session) abort(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
 	_ = s.Runtime.Runs().Cancel(ctx, s.LastRun, s.By) // the Run may have finished already
-	for _, err := range s.Runtime.Events(ctx, s.LastRun, 0) {
+	for _, err := range s.Runtime.Watch(ctx, s.LastRun, 0, journal.DetailOutline) {
 		if err != nil {
 			s.Screen.note("cannot confirm the cancellation: " + err.Error())
 		}

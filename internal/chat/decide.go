@@ -13,18 +13,15 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/runstore"
 	"github.com/psych-systems/psych-go/internal/terminal"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 // decideAll prompts for each wait and resumes the Run, once seq is its last record.
 func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
-	records, err := s.Runtime.Runs().Records(ctx, s.LastRun, 0)
-	if err != nil || int64(len(records)) > seq {
-		return err
-	}
-	state, err := journal.Fold(slices.Values(records))
-	if err != nil {
+	state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
+	if err != nil || state.Seq > seq {
 		return err
 	}
 	if state.Wait != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/live"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -102,11 +103,11 @@ func (c *Node) moved(kind, identity string) {
 }
 
 // Spawn starts the router and the carrier in front of pool, and returns the router.
-func (c *Node) Spawn(pool *actor.PID, observe func(supervision.Event), plan *faults.Plan) *actor.PID {
+func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), plan *faults.Plan) *actor.PID {
 	root, self, logger := c.system.Root, c.node.Self(), c.logger
 	carrying, err := root.SpawnNamed(carrier.Props(carrier.Deps{
 		Pool: pool, Self: self.ID, Clock: time.Now, Logger: logger, Valid: c.node.Valid,
-		Observe: observe, Delivery: plan.Delivery(supervision.Carrier),
+		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Carrier),
 		Epoch: func() int64 { return c.node.Self().Epoch },
 		Owns:  func(digest string) bool { return c.node.IsOwn(cluster.KindConnection, digest) },
 	}), carrier.Name)
@@ -116,7 +117,7 @@ func (c *Node) Spawn(pool *actor.PID, observe func(supervision.Event), plan *fau
 	routing, err := root.SpawnNamed(router.Props(router.Deps{
 		Locator: located{c.node}, Pool: pool, Self: router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
 		Carrier: carrier.Name, Valid: c.node.Valid, Reached: c.node.Reached, Budget: c.budget, Clock: time.Now, Logger: logger,
-		Observe: observe, Delivery: plan.Delivery(supervision.Router),
+		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Router),
 	}), router.Name)
 	if err != nil {
 		panic(fmt.Errorf("cannot start the router: %w", err))

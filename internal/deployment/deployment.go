@@ -83,7 +83,7 @@ func (d *Deployment) Options() psych.Options {
 		Patience:         c.Approvals.ExpireAfter,
 		TrustAnnotations: c.TrustAnnotations,
 		Sandbox:          d.Sandbox(),
-		MaxRuns:          c.Serve.Runs, MaxRunsPerTenant: c.Serve.RunsPerTenant,
+		MaxRuns:          c.Serve.Runs, MaxRunsPerTenant: c.Serve.RunsPerTenant, MemoryBytes: c.Serve.MemoryBytes,
 	}
 }
 

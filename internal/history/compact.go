@@ -56,7 +56,7 @@ func (h *History) shrink(truncation *journal.Truncation, target int) int {
 	whole := h.Messages
 	h.Messages = slices.Clone(whole)
 	for i := h.Compaction.Summarized; i < len(whole); i++ {
-		if whole[i].Role == model.RoleTool {
+		if whole[i].Role == model.RoleTool && whole[i].Full == nil {
 			h.Messages[i].Text, _ = output.Show(whole[i].Text, whole[i].CallID, output.Limits{})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/excerpt"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/output"
@@ -66,20 +67,19 @@ func (h History) render(i int) model.Message {
 	if message.Role != model.RoleTool {
 		return message
 	}
-	if text, cut := output.Show(message.Text, message.CallID, output.Limits{}); cut && len(message.Parts) > 0 {
+	text, cut := output.Show(message.Text, message.CallID, output.Limits{})
+	if (cut || message.Full != nil) && len(message.Parts) > 0 {
 		binaries := slices.DeleteFunc(slices.Clone(message.Parts), func(part model.Part) bool { return part.Type == model.PartText })
-		message.Text, message.Parts = text, append([]model.Part{{Type: model.PartText, Text: text}}, binaries...)
-	} else {
-		message.Text = text
+		message.Parts = append([]model.Part{{Type: model.PartText, Text: text}}, binaries...)
 	}
+	message.Text, message.Full = text, nil
 	truncation := h.Compaction.Old
 	if i >= truncation.Messages {
 		truncation = h.Compaction.Recent
 	}
 	if limit := truncation.Bytes; i < truncation.Messages && Size(message) > limit {
 		message.Parts = nil
-		text, _ := output.Show(h.Messages[i].Text, message.CallID, output.Limits{Above: 1, Head: max(limit*2/3, 1), Tail: max(limit/3, 1)})
-		if len(text) < len(message.Text) {
+		if text := shorten(h.Messages[i], limit); len(text) < len(message.Text) {
 			message.Text = text
 		}
 	}
@@ -90,6 +90,16 @@ func (h History) render(i int) model.Message {
 		}
 	}
 	return message
+}
+
+// shorten cuts a tool result to about limit bytes.
+func shorten(result model.Message, limit int) string {
+	limits := excerpt.Limits{Above: 1, Head: max(limit*2/3, 1), Tail: max(limit/3, 1)}
+	if result.Full != nil {
+		return excerpt.Shorten(result.Text, *result.Full, result.CallID, limits)
+	}
+	text, _ := excerpt.Of(result.Text, result.CallID, limits)
+	return text
 }
 
 // imageWeight is the amount of text that costs about as many tokens as a large image.
@@ -105,13 +115,13 @@ func Size(messages ...model.Message) (size int) {
 		}
 		for _, part := range message.Parts {
 			size += len(part.State)
-			switch {
+			switch data := len(part.Data) + part.StoredBytes; {
 			case part.Type == model.PartImage:
-				size += min(len(part.Data), imageWeight)
+				size += min(data, imageWeight)
 			case strings.HasPrefix(part.MediaType, "text/"), part.MediaType == "application/json":
-				size += len(part.Data) // it is sent as text
+				size += data // it is sent as text
 			default:
-				size += len(part.Data) / 10
+				size += data / 10
 			}
 		}
 	}

@@ -1,14 +1,18 @@
 package lifecycle
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/internal/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -19,6 +23,7 @@ const exportPage = 100
 
 // Writer writes the lines of an export. After an error it writes nothing and returns that error.
 type Writer struct {
+	out     io.Writer
 	encoder *json.Encoder
 	lines   int
 	err     error
@@ -26,7 +31,7 @@ type Writer struct {
 
 // NewWriter writes the first line of an export.
 func NewWriter(out io.Writer, scope messages.Scope) *Writer {
-	w := &Writer{encoder: json.NewEncoder(out)}
+	w := &Writer{out: out, encoder: json.NewEncoder(out)}
 	w.encoder.SetEscapeHTML(false)
 	w.Line("export", object{"format": 1, "scope": scope, "at": time.Now().UTC()})
 	return w
@@ -41,6 +46,31 @@ func (w *Writer) Line(kind string, data any) {
 			Type string `json:"type"`
 			Data any    `json:"data"`
 		}{kind, data})
+	}
+}
+
+// list writes one line with a Run's messages, which it requests one at a time.
+func (w *Writer) list(kind, runID string, count int, message func(i int) (any, error)) {
+	w.lines++
+	id, _ := json.Marshal(runID) // a string always encodes
+	var buffer bytes.Buffer
+	fmt.Fprintf(&buffer, `{"type":%q,"data":{"messages":[`, kind)
+	encoder := json.NewEncoder(&buffer)
+	encoder.SetEscapeHTML(false)
+	for i := 0; i < count && w.err == nil; i++ {
+		var value any
+		if value, w.err = message(i); w.err == nil {
+			w.err = encoder.Encode(value)
+		}
+		if w.err != nil {
+			return
+		}
+		if buffer.Truncate(buffer.Len() - len("\n")); i < count-1 {
+			buffer.WriteByte(',')
+		} else {
+			fmt.Fprintf(&buffer, `],"run_id":%s}}`+"\n", id)
+		}
+		_, w.err = buffer.WriteTo(w.out)
 	}
 }
 
@@ -119,42 +149,88 @@ func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Write
 	}
 }
 
+// exportRun holds one page of records, one message or one part at a time.
 func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer) error {
-	records, err := m.Store.Read(ctx, run.RunID, 0)
-	if err != nil || len(records) == 0 {
-		if m.deleted(ctx, run.RunID, w) {
-			return w.err
-		}
-		return err
-	}
-	w.Line("run", run)
+	account := memory.From(ctx)
+	defer account.RefundTo(account.Used())
 	var parts []model.Part
-	for _, record := range records {
-		w.Line("record", record)
-		switch entry := record.Entry.(type) {
-		case journal.RunStarted:
-			parts = append(parts, entry.Attachments...)
-			// The history repeats the previous Run, unless that was deleted.
-			if len(entry.History) > 0 && m.deleted(ctx, cmp.Or(entry.Retries, entry.Follows), w) {
-				w.Line("history", object{"run_id": run.RunID, "messages": entry.History})
-				for _, message := range entry.History {
-					parts = append(parts, message.Parts...)
-				}
+	for record, err := range runlog.Each(ctx, m.Store, run.RunID, 0, journal.DetailJSON) {
+		if err == nil {
+			if record.Seq == 1 {
+				w.Line("run", run)
 			}
-		case journal.ModelCallFinished:
-			parts = append(parts, entry.Parts...)
-		case journal.ToolCallFinished:
-			parts = append(parts, entry.Parts...)
+			w.Line("record", record)
+			parts, err = m.exportContext(ctx, record, parts, w)
+		}
+		if err != nil || w.err != nil {
+			return m.unlessDeleted(ctx, run.RunID, err, w)
 		}
 	}
-	written := map[string]bool{}
+	written, used := map[string]bool{"": true}, account.Used()
 	for _, part := range parts {
-		if len(part.Data) > 0 && !written[part.Digest] {
-			written[part.Digest] = true
-			w.Line("content", object{"run_id": run.RunID, "digest": part.Digest, "media_type": part.MediaType, "base64": part.Data})
+		if written[part.Digest] {
+			continue
 		}
+		data, err := runlog.Data(ctx, m.Store, part)
+		if err != nil {
+			return m.unlessDeleted(ctx, run.RunID, err, w)
+		}
+		if written[part.Digest] = true; len(data) > 0 {
+			w.Line("content", object{"run_id": run.RunID, "digest": part.Digest, "media_type": part.MediaType, "base64": data})
+		}
+		account.RefundTo(used)
 	}
 	return w.err
+}
+
+// exportContext writes a record's history if no other Run has it, and adds its binary parts to parts.
+func (m *Manager) exportContext(ctx context.Context, record journal.Record, parts []model.Part, w *Writer) ([]model.Part, error) {
+	started, _ := record.Entry.(journal.RunStarted)
+	parent := cmp.Or(started.Retries, started.Follows)
+	orphaned := parent != "" && m.deleted(ctx, parent, w)
+	if !orphaned && len(runlog.Parts(record)) == 0 {
+		return parts, nil
+	}
+	account := memory.From(ctx)
+	defer account.RefundTo(account.Used())
+	record, err := runlog.One(ctx, m.Store, record.RunID, record.Seq, journal.DetailAbridged)
+	if err != nil {
+		return nil, err
+	}
+	parts = appendBinaries(parts, runlog.Parts(record))
+	if started, _ = record.Entry.(journal.RunStarted); !orphaned || len(started.History) == 0 {
+		return parts, nil
+	}
+	used := account.Used()
+	w.list("history", record.RunID, len(started.History), func(i int) (any, error) {
+		account.RefundTo(used)
+		message := started.History[i]
+		parts = appendBinaries(parts, message.Parts)
+		text, err := runlog.Text(ctx, m.Store, message)
+		if message.Full != nil && len(message.Parts) > 0 {
+			message.Parts = append([]model.Part{{Type: model.PartText, Text: text}}, message.Parts...)
+		}
+		message.Text, message.Full = text, nil
+		return message, err
+	})
+	return parts, nil
+}
+
+func appendBinaries(binaries, parts []model.Part) []model.Part {
+	for _, part := range parts {
+		if part.Digest != "" {
+			binaries = append(binaries, part)
+		}
+	}
+	return binaries
+}
+
+// unlessDeleted returns the error that fails the export. A Run that was deleted meanwhile does not.
+func (m *Manager) unlessDeleted(ctx context.Context, id string, err error, w *Writer) error {
+	if w.err != nil || m.deleted(ctx, id, w) {
+		return w.err
+	}
+	return err
 }
 
 // deleted reports whether a Run is missing. A store error fails the export.

@@ -54,7 +54,9 @@ func (m *Manager) Run(ctx context.Context) {
 			m.warn(ctx, "cannot delete leftover data; retrying in an hour", m.deleteLeftovers(ctx))
 		}
 	})
-	loops.Go(func() { m.sealSessionKey(ctx) })
+	if m.SessionKey != nil {
+		loops.Go(func() { m.sealSessionKey(ctx) })
+	}
 	loops.Wait()
 }
 

@@ -37,11 +37,11 @@ func (r *localRun) record(entry journal.Entry) {
 
 // watch returns a function that reads one event and checks its type and text.
 func (r *localRun) watch(t *testing.T, hub *Hub) func(journal.Type, string) Event {
-	read := func(_ context.Context, _ string, after int64) ([]journal.Record, error) {
+	read := func(_ context.Context, after int64, _ journal.Detail) ([]journal.Record, bool, error) {
 		r.reads++
-		return r.log[after:], r.readErr
+		return r.log[after:], false, r.readErr
 	}
-	next, stop := iter.Pull2(hub.Events(t.Context(), read, runID, 0))
+	next, stop := iter.Pull2(hub.Events(t.Context(), read, runID, 0, journal.DetailWhole))
 	t.Cleanup(stop)
 	expect := func(kind journal.Type, text string) Event {
 		t.Helper()

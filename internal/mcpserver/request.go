@@ -1,6 +1,7 @@
 package mcpserver
 
 import (
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/psych-systems/psych-go/bounded"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/rawjson"
 )
 
@@ -57,7 +59,7 @@ func IsRebound(r *http.Request) bool {
 }
 
 // Read checks a POST request and parses its body.
-func Read(w http.ResponseWriter, r *http.Request) (parsed []Message, batch bool, err error) {
+func Read(ctx context.Context, w http.ResponseWriter, r *http.Request) (parsed []Message, batch bool, err error) {
 	version := r.Header.Get(versionHeader)
 	switch accept := r.Header["Accept"]; {
 	case !hasMediaType(r.Header["Content-Type"], "application/json"):
@@ -66,7 +68,7 @@ func Read(w http.ResponseWriter, r *http.Request) (parsed []Message, batch bool,
 		return nil, false, rejection(http.StatusBadRequest, "Accept must include application/json and text/event-stream")
 	}
 	const maxPreallocated = 64 << 10 // a client may announce more than it sends
-	body, err := bounded.ReadAll(http.MaxBytesReader(w, r.Body, maxBody), min(r.ContentLength, maxPreallocated), 0)
+	body, err := bounded.ReadAll(memory.Reader(ctx, http.MaxBytesReader(w, r.Body, maxBody)), min(r.ContentLength, maxPreallocated), 0)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return nil, false, rejection(http.StatusRequestEntityTooLarge, fmt.Sprintf("the request body exceeds %d bytes", maxBody))
 	} else if err != nil {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/fair"
 	"github.com/psych-systems/psych-go/internal/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -41,7 +42,8 @@ type Registry struct {
 	stop         func()
 
 	// syncing and writing are locks that a context can interrupt.
-	syncing, writing chan struct{}
+	syncing chan struct{}
+	writing *fair.Semaphore
 	// started counts syncs. succeeded is the number of the last successful one; syncing guards it.
 	started   atomic.Int64
 	succeeded int64
@@ -57,7 +59,7 @@ type Registry struct {
 func Load(ctx context.Context, store journal.Store, apply ApplyTenants, logger *zap.Logger) (*Registry, error) {
 	r := &Registry{
 		applyTenants: apply, logger: logger, stop: func() {}, index: newIndex(),
-		syncing: make(chan struct{}, 1), writing: make(chan struct{}, 1),
+		syncing: make(chan struct{}, 1), writing: fair.New(fair.Limits{Total: 1}),
 	}
 	if r.store, r.unsupported = storeext.As[journal.AdminStore](store, "administration"); r.unsupported == nil {
 		if err := r.load(ctx); err != nil {
@@ -206,12 +208,11 @@ func (r *Registry) Write(ctx context.Context, audit *journal.AuditRecord, plan f
 	if r.unsupported != nil {
 		return nil, r.unsupported
 	}
-	select {
-	case r.writing <- struct{}{}:
-		defer func() { <-r.writing }()
-	case <-ctx.Done():
-		return nil, unavailable(ctx.Err())
+	release, err := r.writing.Acquire(fair.WithTenant(ctx, audit.Actor.Tenant), 1)
+	if err != nil {
+		return nil, unavailable(err)
 	}
+	defer release()
 	for {
 		if err := r.Sync(ctx); err != nil {
 			return nil, err

@@ -30,10 +30,20 @@ func History(state *journal.State) ([]model.Message, error) {
 	}
 	for i, call := range state.Calls {
 		if call.Finished.Outcome != journal.OutcomeOK {
-			history[response+1+i].Text += programCalls(call)
+			appendText(&history[response+1+i], programCalls(call))
 		}
 	}
 	return history, nil
+}
+
+// appendText extends a result. In an excerpt, the text becomes part of the tail.
+func appendText(result *model.Message, text string) {
+	result.Text += text
+	if result.Full != nil {
+		full := *result.Full
+		full.Bytes, full.Tail = full.Bytes+len(text), full.Tail+len(text)
+		result.Full = &full
+	}
 }
 
 func obstacle(state *journal.State) string {

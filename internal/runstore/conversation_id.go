@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -21,12 +20,11 @@ func ConversationID(ctx context.Context, store journal.Store, state *journal.Sta
 		if started.Conversation != "" || parent == "" {
 			break
 		}
-		records, err := store.Read(ctx, parent, 0)
-		if len(records) == 0 {
-			return parent, scheduler.StoreFailure(err)
+		earlier, err := Start(ctx, store, parent)
+		if earlier == nil {
+			return parent, err
 		}
-		seen[id], id = true, parent
-		started, _ = records[0].Entry.(journal.RunStarted)
+		seen[id], id, started = true, parent, *earlier
 	}
 	return cmp.Or(started.Conversation, id), nil
 }

@@ -82,10 +82,11 @@ const mostAttempts = 20
 // it looks again. The error comes back although entries are written.
 func write(ctx context.Context, store journal.Store, id string, decide func(*journal.State, time.Time) ([]journal.Entry, error)) error {
 	for attempt := 1; ; attempt++ {
-		state, err := State(ctx, store, id)
+		summary, err := Summarize(ctx, store, id)
 		if err != nil {
 			return err
 		}
+		state := &summary.State
 		now := time.Now().UTC()
 		entries, verdict := decide(state, now)
 		if len(entries) == 0 || verdict != nil && entries[0].Type() == journal.TypeResumed {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/audit"
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/internal/scheduler"
 	"github.com/psych-systems/psych-go/internal/storeext"
 	"github.com/psych-systems/psych-go/journal"
@@ -23,7 +24,7 @@ func Delete(ctx context.Context, store journal.Store, log journal.AdminStore, ac
 	switch {
 	case err != nil:
 	case id == "" || len(found) == 0:
-		return scheduler.UnknownRun(id)
+		return runlog.UnknownRun(id)
 	case !found[0].Status.Ended():
 		err = journal.ErrUnfinished
 	default:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -99,11 +102,19 @@ func (s *Scheduler) perform(effect any) {
 		time.AfterFunc(e.delay, s.tick)
 	case inspect:
 		s.workers.Go(func() {
-			s.inspections <- struct{}{}
-			defer func() { <-s.inspections }()
 			result := inspected{id: e.id, attempt: e.attempt, permanent: true}
+			release, err := s.inspections.Acquire(fair.WithTenant(s.life, e.tenant), 1)
+			if err != nil {
+				return
+			}
+			defer release()
+			account := s.deps.Memory.Open(e.tenant, "")
+			defer account.Close()
+			if account != nil {
+				account.OnWait = release // other tenants must not wait for this one's memory
+			}
 			result.err = s.work("cannot load a run", func(ctx context.Context) error {
-				result = s.inspect(ctx, e)
+				result = s.inspect(memory.With(ctx, account), e)
 				return result.err
 			}, zap.String("run", e.id))
 			s.post(result)
@@ -152,8 +163,11 @@ func (s *Scheduler) work(failed string, do func(context.Context) error, fields .
 }
 
 func (s *Scheduler) execute(e execute) {
-	id := e.drive.RunID
-	e.drive.Follower = &execution{Handle: e.handle, scheduler: s, id: id, claimed: e.claimed}
+	id, suspectAfter := e.drive.RunID, int64(math.MaxInt64)
+	if e.suspect {
+		suspectAfter = int64(len(e.drive.Log))
+	}
+	e.drive.Follower = &execution{Handle: e.handle, scheduler: s, id: id, claimed: e.claimed, suspectAfter: suspectAfter}
 	// Deferred, so that the Run starts even if the bookkeeping panics.
 	defer s.deps.Root.Send(s.deps.Runs, e.drive)
 	if e.claimed {
@@ -169,6 +183,17 @@ type execution struct {
 	scheduler *Scheduler
 	id        string
 	claimed   bool
+	// suspectAfter is the record after which progress ends the Run's probation.
+	suspectAfter int64
+}
+
+// Recorded implements [run.Follower].
+func (e *execution) Recorded(record journal.Record) {
+	e.Handle.Recorded(record)
+	if record.Seq > e.suspectAfter && journal.IsProgress(record.Entry) {
+		e.suspectAfter = math.MaxInt64
+		e.scheduler.post(progressed{e.id})
+	}
 }
 
 // Progressed implements [run.ProgressFollower].

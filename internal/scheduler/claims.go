@@ -39,7 +39,7 @@ func (m *machine) execute(r *entry, drive run.Drive) {
 		r.handle = m.newHandle(r.id)
 	}
 	drive.Client = r.client
-	m.emit(execute{drive: drive, handle: r.handle, claimed: !r.held})
+	m.emit(execute{drive: drive, handle: r.handle, claimed: !r.held, suspect: m.onProbation == r})
 	if r.cancel {
 		m.emit(forward{run.Cancel{RunID: r.id}})
 	}
@@ -47,9 +47,11 @@ func (m *machine) execute(r *entry, drive run.Drive) {
 
 // inspect reads a Run. A fenced process also releases it: the process still renews its
 // lease, so no other could claim the Run.
-func (m *machine) inspect(r *entry) {
+func (m *machine) inspect(r *entry) { m.inspectAndTake(r, takeover{}) }
+
+func (m *machine) inspectAndTake(r *entry, t takeover) {
 	m.enter(r, inspecting)
-	m.emit(inspect{id: r.id, attempt: r.attempt, handle: r.handle, cancel: r.cancel, release: m.refusal != nil})
+	m.emit(inspect{id: r.id, tenant: r.tenant, attempt: r.attempt, handle: r.handle, cancel: r.cancel, release: m.refusal != nil, takeover: t})
 }
 
 // park makes a Run wait without a slot. A draining process keeps no waiting Runs.
@@ -149,6 +151,7 @@ func (m *machine) wants(r *entry, s snapshot) bool {
 
 // claim executes a Run, or parks it until that may be possible.
 func (m *machine) claim(r *entry, s snapshot) {
+	r.suspect = false
 	switch {
 	case s.ownership == ownedElsewhere:
 		m.park(r, m.nextCheck())
@@ -160,6 +163,16 @@ func (m *machine) claim(r *entry, s snapshot) {
 		m.park(r, s.clientUntil)
 	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaim(), !r.hasSlot && !m.hasRoom(r.tenant):
 		m.park(r, r.claimAt)
+	case s.ownership == ownerExpired && s.ends:
+		m.inspectAndTake(r, s.takeover)
+	case s.ownership != ownerExpired && s.drive.Log == nil, !m.hasMemory(r.tenant):
+		m.park(r, r.claimAt)
+	case s.takeovers > 0 && s.ownership == ownerExpired && !m.startProbation(r):
+		m.park(r, m.now.Add(reconcileInterval))
+		r.suspect = true
+	case s.ownership == ownerExpired:
+		m.takeSlot(r)
+		m.inspectAndTake(r, s.takeover)
 	default:
 		m.execute(r, s.drive)
 	}

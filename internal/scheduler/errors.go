@@ -11,7 +11,7 @@ import (
 var ErrClosed error = failure.New(failure.KindCancelled, "this runtime is closed", nil)
 
 var (
-	errTenantFull error = failure.New(failure.KindBusy, "the tenant has reached its limit of concurrent Runs and calls; try again later", nil)
+	errTenantFull error = failure.New(failure.KindBusy, "the tenant has reached its limit of concurrent Runs and calls, or its share of memory; try again later", nil)
 	errHandedOver error = failure.New(failure.KindCancelled, "the runtime stopped before the run finished; the run continues when another process claims it", nil)
 	errStopped    error = failure.New(failure.KindCancelled, "the runtime stopped before the run finished", nil)
 	errPanicked   error = failure.New(failure.KindInternal, "the scheduler failed while handling the request", nil)
@@ -23,11 +23,6 @@ func StoreFailure(err error) error {
 		return err
 	}
 	return failure.New(failure.KindInternal, fmt.Sprintf("the journal cannot be used: %v", err), err)
-}
-
-// UnknownRun is the error for a Run that is not in the store.
-func UnknownRun(id string) error {
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no run %s in the store", id), nil)
 }
 
 // busyError reports a Run whose owner is, or may be, alive.

@@ -15,7 +15,8 @@ type Handle interface {
 	TextReset()
 	// Observed delivers a record that was read from the store, whose text was not streamed.
 	Observed(record journal.Record)
-	// Log returns the records delivered so far. The caller must not modify them.
+	// Log returns the records delivered so far, abridged if the store is a [journal.Pager].
+	// The caller must not modify them.
 	Log() []journal.Record
 }
 
@@ -32,7 +33,9 @@ func (r request) respond(with response) {
 type response struct {
 	handle Handle
 	ids    []string
-	err    error
+	// takeOver tells the caller of resume to record a takeover first.
+	takeOver bool
+	err      error
 }
 
 // Events. Fault plans refer to them by name.
@@ -67,6 +70,8 @@ type (
 		hold bool
 	}
 	cancel struct{ id string }
+	// progressed reports the first progress of a Run that was taken over.
+	progressed struct{ id string }
 	// stopped reports the end of an execution.
 	stopped struct {
 		id       string
@@ -110,6 +115,8 @@ type (
 		drive   run.Drive
 		handle  Handle
 		claimed bool
+		// suspect requests a progressed event.
+		suspect bool
 	}
 	// forward sends a message to the supervisor of the Run actors.
 	forward struct{ message any }
@@ -120,10 +127,16 @@ type (
 	// inspect reads a Run, updates its handle if it has one, and yields inspected.
 	inspect struct {
 		id      string
+		tenant  string
 		attempt uint64
 		handle  Handle
 		// cancel records a cancellation. release gives up this process's ownership.
 		cancel, release bool
+		// takeover, if set, is recorded. fail, if set, finishes the Run.
+		takeover takeover
+		fail     error
+		// forCaller loads the log even if the Run has finished or its tenant has no room.
+		forCaller bool
 	}
 	listOrphans struct {
 		limit  int
@@ -153,5 +166,11 @@ type snapshot struct {
 	cancelled bool
 	// clientUntil is how long a decided gateway call is left to its client.
 	clientUntil time.Time
-	drive       run.Drive
+	// takeovers counts those without progress. If the owner has expired, takeover describes the next
+	// one, and ends means that it would finish the Run instead of executing it.
+	takeovers int
+	takeover  takeover
+	ends      bool
+	// drive has no Log unless the Run can execute now.
+	drive run.Drive
 }

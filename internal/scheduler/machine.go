@@ -17,6 +17,8 @@ type settings struct {
 	// preferred reports whether a Run's ID hashes to this process.
 	preferred func(id string) bool
 	newHandle func(id string) Handle
+	// hasMemory reports whether a tenant's histories leave room for another Run.
+	hasMemory func(tenant string) bool
 }
 
 // conditions are the inputs that the shell samples for each event.
@@ -53,6 +55,8 @@ type entry struct {
 	tracked bool
 	// cancel means that a cancellation has yet to be recorded.
 	cancel bool
+	// suspect means that the Run waits for its probation.
+	suspect bool
 	// claimAt is the earliest time for a claim. checkAt is when a tracked Run is next
 	// read even if it cannot be claimed.
 	claimAt, checkAt time.Time
@@ -64,6 +68,7 @@ type machine struct {
 	settings
 	conditions
 	polling
+	probation
 
 	runs map[string]*entry
 	// parked is the subset of runs that is not executing.
@@ -110,6 +115,8 @@ func (m *machine) step(event any, current conditions) {
 		m.reply(e.request, response{handle: m.handleOf(e.id, e.hold)})
 	case cancel:
 		m.onCancel(e.id)
+	case progressed:
+		m.endProbation(m.runs[e.id])
 	case stopped:
 		m.onStopped(e)
 	case inspected:
@@ -146,7 +153,7 @@ func (m *machine) onReserve(e reserve) error {
 	switch {
 	case m.refusal != nil:
 		return m.refusal
-	case e.limited && m.byTenant[e.tenant] >= m.maxPerTenant:
+	case e.limited && (m.byTenant[e.tenant] >= m.maxPerTenant || !m.hasMemory(e.tenant)):
 		return errTenantFull
 	}
 	m.starting[e.id]++
@@ -199,6 +206,10 @@ func (m *machine) onResume(e resume) response {
 	case s.ownership == ownedElsewhere,
 		s.ownership == ownerExpired && m.durable && !m.term.trustsExpiry(s.at, m.now),
 		s.drive.Client == nil && m.now.Before(s.clientUntil):
+		return response{err: &busyError{id}}
+	case s.ownership == ownerExpired:
+		return response{takeOver: true}
+	case s.drive.Log == nil: // it changed while it was loaded
 		return response{err: &busyError{id}}
 	}
 	r := m.attach(s.drive, e.handle)
@@ -301,6 +312,7 @@ func (m *machine) takeSlot(r *entry) {
 }
 
 func (m *machine) freeSlot(r *entry) {
+	m.endProbation(r)
 	if !r.hasSlot {
 		return
 	}
@@ -312,5 +324,5 @@ func (m *machine) freeSlot(r *entry) {
 }
 
 func (m *machine) hasRoom(tenant string) bool {
-	return m.slots < m.maxRuns && m.byTenant[tenant] < m.maxPerTenant
+	return m.slots < m.maxRuns && m.byTenant[tenant] < m.maxPerTenant && m.hasMemory(tenant)
 }

@@ -70,6 +70,7 @@ func (m *machine) onTick(e tick) {
 	if m.draining {
 		return
 	}
+	m.nextSuspect()
 	m.wake()
 	m.poll()
 	if !m.reconciling && !m.now.Before(m.reconcileAt) {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -28,6 +30,8 @@ type Deps struct {
 	// Lease is nil if the store is not durable.
 	Lease                     *Lease
 	MaxRuns, MaxRunsPerTenant int
+	// Memory may be nil.
+	Memory *memory.Budget
 	// Refusal returns why the process may not start or claim Runs now, or nil.
 	Refusal func() error
 	// Register checks that the process can execute a Spec.
@@ -64,7 +68,7 @@ type Scheduler struct {
 	life        context.Context
 	stop        context.CancelFunc
 	workers     sync.WaitGroup
-	inspections chan struct{}
+	inspections *fair.Semaphore
 	ticking     atomic.Bool
 	executing   atomic.Int64
 }
@@ -75,11 +79,12 @@ func New(deps Deps) *Scheduler {
 		deps.Placement = Placement{Prefers: func(string) bool { return true }, Mark: func(string) {}, Unmark: func(string) {}}
 	}
 	fixed := settings{maxRuns: deps.MaxRuns, maxPerTenant: deps.MaxRunsPerTenant, preferred: deps.Placement.Prefers, newHandle: deps.NewHandle}
+	fixed.hasMemory = func(tenant string) bool { return deps.Memory.HasRoom(tenant, 0) }
 	if deps.Lease != nil {
 		fixed.durable, fixed.lease = true, deps.Lease.length
 	}
 	life, stop := context.WithCancel(context.Background())
-	s := &Scheduler{deps: deps, machine: newMachine(fixed), life: life, stop: stop, inspections: make(chan struct{}, maxInspections)}
+	s := &Scheduler{deps: deps, machine: newMachine(fixed), life: life, stop: stop, inspections: fair.New(fair.Limits{Total: maxInspections})}
 	s.pid = deps.Root.Spawn(s.props())
 	if fixed.durable {
 		s.workers.Go(func() { every(life, tickInterval, s.tick) })
@@ -123,8 +128,9 @@ func (s *Scheduler) Start(drive run.Drive, handle Handle, keyed bool, write func
 // is one. If another process owns the Run, Resume waits for that lease to expire and fails
 // with a Busy failure if it does not.
 func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client *run.Client) (Handle, error) {
+	next := inspect{id: id, forCaller: true}
 	for deadline := time.Now().Add(s.machine.lease * 5 / 4); ; {
-		found := s.inspect(ctx, inspect{id: id})
+		found := s.inspect(ctx, next)
 		if found.err != nil {
 			return nil, found.err
 		}
@@ -138,6 +144,10 @@ func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client
 		found.snapshot.drive.Client = client
 		to := make(request, 1)
 		got := s.call(context.WithoutCancel(ctx), to, resume{to, found.snapshot, handle})
+		if next.takeover = (takeover{}); got.takeOver {
+			next.takeover = found.snapshot.takeover
+			continue
+		}
 		limit := deadline
 		if found.snapshot.ownership == ownerExpired {
 			limit = limit.Add(2 * s.machine.lease) // the grace period after an outage

@@ -33,6 +33,8 @@ type simulation struct {
 	handles []*countingHandle
 	// down is an outage of the store. flaky makes executions wait, crash and suspend.
 	down, flaky bool
+	// workTime is how long an execution takes, in addition to its appends.
+	workTime time.Duration
 	// unanswered counts requests without a reply.
 	unanswered int
 }
@@ -51,6 +53,10 @@ type storedRun struct {
 	journal.Standing
 	seq       int
 	cancelled bool
+	// takeovers counts those since the Run last made progress.
+	takeovers int
+	// poison kills each node that executes the Run.
+	poison bool
 	// withdrawnBy is the node that reported the Run's start as failed.
 	withdrawnBy *node
 }
@@ -77,6 +83,7 @@ func newSimulation(fatalf func(string, ...any), seed uint64, nodes, slots int) *
 		n.machine = newMachine(settings{
 			durable: true, maxRuns: slots, maxPerTenant: max(1, slots/2), lease: simulatedLease,
 			preferred: func(id string) bool { return int(id[len(id)-1])%nodes == i },
+			hasMemory: func(string) bool { return !s.flaky || s.random.IntN(10) > 0 },
 			newHandle: func(string) Handle { return s.keep(&countingHandle{node: n}) },
 		})
 		s.nodes = append(s.nodes, n)
@@ -226,12 +233,23 @@ func (s *simulation) inspect(n *node, e inspect) snapshot {
 	r := s.find(e.id)
 	switch r.cancelled = r.cancelled || e.cancel; {
 	case r.Status.Ended():
+	case e.takeover.from != "" && e.takeover.from == r.Owner && !s.alive(r.Owner):
+		if slices.ContainsFunc(s.nodes, func(o *node) bool { return o.name == r.Owner && !o.dead }) {
+			s.fatalf("%s took %s from its live owner %s", n.name, r.RunID, r.Owner)
+		}
+		if r.takeovers++; r.takeovers > maxTakeovers {
+			r.write(journal.Standing{Status: "failed"})
+		} else if r.cancelled {
+			r.write(journal.Standing{Status: "aborted"})
+		} else {
+			r.write(journal.Standing{Status: journal.StatusRunning, Owner: n.name})
+		}
 	case e.cancel && (r.Owner == "" || r.Owner == n.name):
 		r.write(journal.Standing{Status: "aborted"})
 	case e.release && r.Owner == n.name:
 		r.write(journal.Standing{Status: journal.StatusRunning, RetryAt: s.now})
 	}
-	found := snapshot{at: s.now, standing: r.Standing, cancelled: r.cancelled, drive: r.drive(), ownership: ownerExpired}
+	found := snapshot{at: s.now, standing: r.Standing, cancelled: r.cancelled, drive: r.drive(), takeovers: r.takeovers}
 	switch {
 	case r.Owner == "":
 		found.ownership = unowned
@@ -239,6 +257,9 @@ func (s *simulation) inspect(n *node, e inspect) snapshot {
 		found.ownership = ownedHere
 	case s.alive(r.Owner):
 		found.ownership = ownedElsewhere
+	default:
+		found.ownership, found.drive.Log = ownerExpired, nil
+		found.takeover, found.ends = takeover{from: r.Owner}, r.cancelled || r.takeovers >= maxTakeovers
 	}
 	return found
 }
@@ -259,16 +280,24 @@ func (s *simulation) execute(n *node, r *storedRun, seq int) {
 			stop(journal.Standing{Status: journal.StatusRunning}, &busyError{r.RunID})
 			return
 		}
-		if slices.ContainsFunc(s.nodes, func(o *node) bool { return o != n && o.name == r.Owner && !o.dead }) {
-			s.fatalf("%s took %s from its live owner %s", n.name, r.RunID, r.Owner)
+		if r.Owner != "" && r.Owner != n.name {
+			s.fatalf("%s executes %s without taking it over from %s", n.name, r.RunID, r.Owner)
 		}
 		if s.now.Before(r.RetryAt) {
 			s.fatalf("%s executes %s before its retry time", n.name, r.RunID)
 		}
 		r.write(journal.Standing{Status: journal.StatusRunning, Owner: n.name})
-		s.whenUp(n, func() {
-			err := s.conclude(r)
-			stop(r.Standing, err)
+		if r.poison {
+			s.later(n, func() { n.dead = true })
+			return
+		}
+		at := s.now.Add(s.workTime + simulatedStep)
+		s.pending[at] = append(s.pending[at], func() {
+			s.whenUp(n, func() {
+				r.takeovers = 0
+				err := s.conclude(r)
+				stop(r.Standing, err)
+			})
 		})
 	})
 }

@@ -44,7 +44,7 @@ func TestUpdate_ReleasesOnlyOwnRuns(t *testing.T) {
 		if err := s.deps.Store.Append(t.Context(), owner, 0, firstRecord(owner, owner)); err != nil {
 			t.Fatal(err)
 		}
-		_, state, err := s.update(t.Context(), inspect{id: owner, release: true})
+		state, _, err := s.update(t.Context(), inspect{id: owner, release: true})
 		if err != nil || state.Owner != want || state.Finished != nil {
 			t.Errorf("run of %s: %+v, %v", owner, state, err)
 		}

@@ -8,20 +8,25 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// As returns the first store in a chain of wrappers that implements T. A wrapper exposes the
-// next store with an Unwrap method. If none implements T, the error names the feature and
-// matches [errors.ErrUnsupported].
-func As[T any](store journal.Store, feature string) (T, error) {
+// Find returns the first store in a chain of wrappers that implements T. A wrapper exposes the next
+// store with an Unwrap method.
+func Find[T any](store journal.Store) (T, bool) {
 	for {
 		found, ok := store.(T)
-		if ok {
-			return found, nil
-		}
-		wrapper, ok := store.(interface{ Unwrap() journal.Store })
-		if !ok {
-			return found, failure.New(failure.KindInvalidArguments,
-				"the journal store does not support "+feature+"; use the SQLite or PostgreSQL store", errors.ErrUnsupported)
+		wrapper, wraps := store.(interface{ Unwrap() journal.Store })
+		if ok || !wraps {
+			return found, ok
 		}
 		store = wrapper.Unwrap()
 	}
+}
+
+// As is like [Find], but returns an error that names the feature and matches [errors.ErrUnsupported].
+func As[T any](store journal.Store, feature string) (T, error) {
+	found, ok := Find[T](store)
+	if !ok {
+		return found, failure.New(failure.KindInvalidArguments,
+			"the journal store does not support "+feature+"; use the SQLite or PostgreSQL store", errors.ErrUnsupported)
+	}
+	return found, nil
 }

@@ -20,6 +20,8 @@ func (t *Targets) open(ctx context.Context, target *messages.Target, tokens *key
 		clients.close()
 		return nil, err
 	}
+	ctx, done := t.memory.Ensure(ctx, tokens.key.Scope().Tenant)
+	defer done()
 	session, err := t.dial(ctx, target, tokens, clients)
 	if err != nil {
 		clients.close()

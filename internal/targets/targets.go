@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/planes"
 	"github.com/psych-systems/psych-go/internal/policy"
 	"github.com/psych-systems/psych-go/internal/stdio"
@@ -52,6 +53,7 @@ type Targets struct {
 	crowd limiter.Crowd
 	// processes starts stdio servers.
 	processes *stdio.Manager
+	memory    *memory.Budget
 }
 
 // Secrets resolves credentials for a server at a canonical URL.
@@ -67,6 +69,8 @@ type Options struct {
 	Planes  *planes.Planes
 	Egress  *egress.Egress
 	Logger  *zap.Logger
+	// Memory is charged for responses. It may be nil.
+	Memory *memory.Budget
 	// Elicitation declares to servers that their input requests are answered.
 	Elicitation bool
 	// Fenced returns an error while this process must not call tools.
@@ -92,7 +96,7 @@ func New(options Options) (*Targets, error) {
 	}
 	return &Targets{
 		secrets: options.Secrets, planes: options.Planes, egress: options.Egress, logger: options.Logger,
-		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes,
+		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes, memory: options.Memory,
 		dials: limiter.New(limiter.Dials, limiter.DialsPerServer), listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
 	}, nil
 }

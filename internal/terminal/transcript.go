@@ -186,6 +186,8 @@ func (s *Transcript) wait(record journal.Record) []string {
 			entry.RetryAt.Local().Format(time.DateTime), Shorten(entry.Because, longestReason)))
 	case journal.CancelRequested:
 		return s.tell(s.paint.bad, "cancel", "requested by "+orOwner(entry.By))
+	case journal.TakeoverStarted:
+		return s.tell(s.paint.Head, "claimed", fmt.Sprintf("by process %s after its owner was lost (attempt %d)", entry.Owner, entry.Attempt))
 	case journal.RunContinued:
 		return s.tell(s.paint.Head, "resumed", "by process "+entry.Owner)
 	default:

@@ -13,16 +13,23 @@ import (
 // queueReferences records which documents the new records and documents need.
 func (r *rows) queueReferences(batch *pgx.Batch) {
 	var runs, roots, sources, targets []string
+	supplied := map[string]bool{}
 	for _, one := range r.records {
 		for _, record := range one.Records {
+			for _, document := range record.Documents {
+				supplied[document.Digest] = true
+			}
 			for _, digest := range sqljournal.Roots(record) {
 				runs, roots = append(runs, one.RunID), append(roots, digest)
 			}
 		}
 	}
+	// An abridged history refers to documents that it does not supply. If one was just deleted, its
+	// link is omitted, so that the other appends of the group do not fail.
+	var required []bool
 	for _, document := range r.documents {
 		for _, digest := range document.References {
-			sources, targets = append(sources, document.Digest), append(targets, digest)
+			sources, targets, required = append(sources, document.Digest), append(targets, digest), append(required, supplied[digest])
 		}
 	}
 	if len(runs) > 0 {
@@ -31,7 +38,10 @@ func (r *rows) queueReferences(batch *pgx.Batch) {
 			FROM unnest($1::text[], $2::text[]) AS added (run_id, digest) ON CONFLICT DO NOTHING`, runs, roots)
 	}
 	if len(sources) > 0 {
-		batch.Queue(`INSERT INTO psych_journal.document_links SELECT * FROM unnest($1::text[], $2::text[]) ON CONFLICT DO NOTHING`, sources, targets)
+		batch.Queue(`INSERT INTO psych_journal.document_links SELECT source, target
+			FROM unnest($1::text[], $2::text[], $3::boolean[]) AS added (source, target, required)
+			WHERE required OR (SELECT true FROM psych_journal.documents WHERE digest = target COLLATE "C") ON CONFLICT DO NOTHING`,
+			sources, targets, required)
 	}
 }
 

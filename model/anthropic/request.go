@@ -150,7 +150,7 @@ func contentBlocks(items []client.Item) (content []client.Object) {
 }
 
 func mediaBlock(kind string, part model.Part) client.Object {
-	return client.Typed(kind).With("source", client.Typed("base64").With("media_type", part.MediaType).With("data", part.Data))
+	return client.Typed(kind).With("source", client.Typed("base64").With("media_type", part.MediaType).With("data", client.Base64{Data: part.Data}))
 }
 
 func (b block) thinkingBlock() client.Object {

@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"io"
 
 	"go.uber.org/zap"
 
@@ -11,6 +12,9 @@ import (
 // Call is a request for [Endpoint.Send].
 type Call struct {
 	Body []byte
+	// Open, if set, replaces Body. Each call returns the same Length bytes.
+	Open   func() io.Reader
+	Length int64
 	// Begin returns the decoder for an attempt. After success, the last one holds the response.
 	Begin func() Answer
 	// OnText receives text as it arrives. It may be nil.
@@ -42,7 +46,7 @@ func (c *Call) Reset() bool {
 // Send sends a call and retries transient errors. It fails as model.Port.Generate does.
 func (e *Endpoint) Send(ctx context.Context, call *Call) error {
 	for attempt := 1; ; attempt++ {
-		fault := e.attempt(ctx, call.Body, call.Begin(), call.deliver)
+		fault := e.attempt(ctx, call)
 		switch {
 		case fault == nil:
 			return nil

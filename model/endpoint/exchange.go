@@ -14,6 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/eventstream"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/provider"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -38,21 +39,22 @@ type timeoutError time.Duration
 func (t timeoutError) Error() string { return "sent nothing for " + time.Duration(t).String() }
 
 // attempt sends the request once and reads the answer to its end.
-func (e *Endpoint) attempt(ctx context.Context, body []byte, answer Answer, show func(string)) *Fault {
+func (e *Endpoint) attempt(ctx context.Context, call *Call) *Fault {
+	answer, account := call.Begin(), memory.From(ctx)
 	key, failed := e.credential(ctx)
 	if failed != nil {
 		return failed
 	}
-	if metered, ok := answer.(meteredAnswer); ok {
-		answer = limitedAnswer{metered}
-	}
+	used := account.Used()
+	answer = limitedAnswer{answer, account, used}
 	if observer := provider.ObserverFrom(ctx); observer != nil {
 		address, _, _ := strings.Cut(e.url, "?") // the query may hold a key
 		observer.Sending(address)
 		answer = observedAnswer{answer, observer}
 	}
-	failed = e.exchange(ctx, body, key, answer, show)
+	failed = e.exchange(ctx, call, key, answer)
 	if failed != nil {
+		account.RefundTo(used)
 		e.redact(failed, key.Reveal())
 	}
 	return failed
@@ -94,7 +96,7 @@ func (e *Endpoint) credential(ctx context.Context) (secret.Text, *Fault) {
 	return secret.Text{}, failed
 }
 
-func (e *Endpoint) exchange(ctx context.Context, body []byte, key secret.Text, answer Answer, show func(string)) *Fault {
+func (e *Endpoint) exchange(ctx context.Context, call *Call, key secret.Text, answer Answer) *Fault {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	firstByte := time.AfterFunc(e.firstByte, func() { cancel(timeoutError(e.firstByte)) })
@@ -102,7 +104,7 @@ func (e *Endpoint) exchange(ctx context.Context, body []byte, key secret.Text, a
 	patience := time.AfterFunc(math.MaxInt64, func() { cancel(timeoutError(e.idle)) })
 	defer patience.Stop()
 
-	response, err := e.send(ctx, body, key)
+	response, err := e.send(ctx, call, key)
 	if err != nil {
 		return e.unanswered(ctx, err)
 	}
@@ -114,7 +116,7 @@ func (e *Endpoint) exchange(ctx context.Context, body []byte, key secret.Text, a
 	}
 	arriving.firstByte = firstByte
 
-	failed := read(answer, response, arriving, show)
+	failed := read(ctx, answer, response, arriving, call.deliver)
 	if failed != nil && failed.Cause != nil {
 		failed = e.brokenOff(ctx, failed)
 	}
@@ -125,10 +127,14 @@ func (e *Endpoint) exchange(ctx context.Context, body []byte, key secret.Text, a
 	return failed
 }
 
-func (e *Endpoint) send(ctx context.Context, body []byte, key secret.Text) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(body))
+func (e *Endpoint) send(ctx context.Context, call *Call, key secret.Text) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(call.Body))
 	if err != nil {
 		return nil, err
+	}
+	if call.Open != nil {
+		request.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(call.Open()), nil }
+		request.Body, request.ContentLength = io.NopCloser(call.Open()), call.Length
 	}
 	request.Header = e.header.Clone()
 	if !key.IsZero() {
@@ -139,10 +145,10 @@ func (e *Endpoint) send(ctx context.Context, body []byte, key secret.Text) (*htt
 
 // read takes an answer in to its end: a stream of events or, from an endpoint
 // that does not stream, one JSON document.
-func read(answer Answer, response *http.Response, body *impatientBody, show func(string)) *Fault {
+func read(ctx context.Context, answer Answer, response *http.Response, body *impatientBody, show func(string)) *Fault {
 	media, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
 	if media == "application/json" {
-		whole, err := io.ReadAll(io.LimitReader(body, maxResponseBytes+1))
+		whole, err := io.ReadAll(io.LimitReader(memory.Reader(ctx, body), maxResponseBytes+1))
 		if err != nil {
 			return &Fault{Predicate: BrokeOff, Cause: err, Passing: true}
 		}
@@ -155,7 +161,7 @@ func read(answer Answer, response *http.Response, body *impatientBody, show func
 		return complete(answer)
 	}
 	seen := false
-	events := eventstream.NewReader(body, chunk, eventstream.Limits{Event: maxResponseBytes})
+	events := eventstream.NewReader(memory.Reader(ctx, body), chunk, eventstream.Limits{Event: maxResponseBytes})
 	for {
 		event, err := events.Next()
 		if errors.Is(err, io.EOF) {

@@ -3,6 +3,8 @@ package endpoint
 import (
 	"errors"
 	"fmt"
+
+	"github.com/psych-systems/psych-go/internal/memory"
 )
 
 const (
@@ -21,20 +23,25 @@ func tooLarge(what string, limit int) *Fault {
 	return &Fault{Predicate: fmt.Sprintf("sent %s that is too large (over %d MiB)", what, limit>>20)}
 }
 
-// meteredAnswer is an [Answer] that measures its content.
-type meteredAnswer interface {
+// limitedAnswer fails once its content exceeds maxResponseBytes. After each event it refunds the
+// memory of the stream's framing, so that only the content stays charged.
+type limitedAnswer struct {
 	Answer
-	ContentBytes() int
+	account *memory.Account
+	// used is what account had used before the response.
+	used int64
 }
-
-// limitedAnswer fails once its content exceeds maxResponseBytes.
-type limitedAnswer struct{ meteredAnswer }
 
 // Take implements [Answer].
 func (a limitedAnswer) Take(data []byte, show func(string)) (over bool, failed *Fault) {
-	over, failed = a.meteredAnswer.Take(data, show)
-	if failed == nil && a.ContentBytes() > maxResponseBytes {
+	over, failed = a.Answer.Take(data, show)
+	content := 0
+	if metered, ok := a.Answer.(interface{ ContentBytes() int }); ok {
+		content = metered.ContentBytes()
+	}
+	if failed == nil && content > maxResponseBytes {
 		return false, tooLarge("a response", maxResponseBytes)
 	}
+	a.account.RefundTo(a.used + int64(content+chunk)*memory.Copies) // one chunk may be read but not decoded
 	return over, failed
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/base32"
-	"encoding/base64"
 	"encoding/json"
 	"regexp"
 	"slices"
@@ -163,8 +162,8 @@ func chatContent(message model.Message) any {
 	return parts
 }
 
-func dataURL(part model.Part) string {
-	return "data:" + part.MediaType + ";base64," + base64.StdEncoding.EncodeToString(part.Data)
+func dataURL(part model.Part) client.Base64 {
+	return client.Base64{Prefix: "data:" + part.MediaType + ";base64,", Data: part.Data}
 }
 
 func withFile(object client.Object, part model.Part) client.Object {

@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func testSearchAndDelete(t *testing.T, r release) {
 				t.Fatalf("Conversations = %+v, %v; want one with the Runs %v", found, err, ids)
 			}
 			for i, id := range ids {
-				state, err := runstore.State(t.Context(), store, ids[2])
+				state, err := runstore.State(t.Context(), store, ids[2], math.MaxInt64)
 				check(t, err)
 				if first, err := runstore.ConversationID(t.Context(), store, state); err != nil || i < 2 && first != ids[0] {
 					t.Errorf("ConversationID = %s, %v; want %s", first, err, ids[0])

@@ -94,7 +94,9 @@ func (c *Client) Generate(ctx context.Context, request model.Request, onText fun
 		OnText: onText, OnReset: request.OnReset, Attempts: request.Attempts,
 	}
 	for remaining := maxAdaptations + len(request.Tools); ; remaining-- {
-		call.Body = current.body
+		if call.Body, call.Open = current.body.text, nil; len(current.body.splices) > 0 {
+			call.Open, call.Length = current.body.open, current.body.length()
+		}
 		err := current.api.Endpoint.Send(ctx, call)
 		if err == nil {
 			s.remember(current.plan)
@@ -115,7 +117,7 @@ func (c *Client) Generate(ctx context.Context, request model.Request, onText fun
 // adapt returns the request of the first remedy that changes the body, or nil.
 func (s *session) adapt(rejected *encoded, rejection *provider.Rejection) *encoded {
 	for _, remedy := range s.remedies(rejected, rejection) {
-		if next, err := s.encode(remedy); err == nil && !bytes.Equal(next.body, rejected.body) {
+		if next, err := s.encode(remedy); err == nil && !bytes.Equal(next.body.text, rejected.body.text) {
 			return next
 		}
 	}

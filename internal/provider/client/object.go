@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"reflect"
 	"slices"
 	"sync"
@@ -56,29 +57,43 @@ type toolMembers struct {
 	tool model.Tool
 }
 
+// MarshalJSON implements [json.Marshaler].
+func (o Object) MarshalJSON() ([]byte, error) {
+	encoded, err := o.encode()
+	if err != nil || len(encoded.splices) == 0 {
+		return encoded.text, err
+	}
+	return io.ReadAll(encoded.open())
+}
+
 // buffers avoids growing a new buffer to the size of each request.
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 const maxPooledBuffer = 1 << 20
 
-// MarshalJSON implements [json.Marshaler].
-func (o Object) MarshalJSON() ([]byte, error) {
-	out := buffers.Get().(*bytes.Buffer)
+func (o Object) encode() (body, error) {
+	out := &writer{Buffer: buffers.Get().(*bytes.Buffer)}
 	out.Reset()
 	if err := write(out, o); err != nil || out.Cap() > maxPooledBuffer {
-		return out.Bytes(), err
+		return body{out.Bytes(), out.splices}, err
 	}
-	defer buffers.Put(out)
-	return bytes.Clone(out.Bytes()), nil
+	defer buffers.Put(out.Buffer)
+	return body{bytes.Clone(out.Bytes()), out.splices}, nil
 }
 
-func write(out *bytes.Buffer, value any) error {
+// writer collects a [body].
+type writer struct {
+	*bytes.Buffer
+	splices []splice
+}
+
+func write(out *writer, value any) error {
 	switch value := value.(type) {
 	case json.RawMessage:
 		out.Write(value)
 		return nil
 	case string:
-		return writeString(out, value)
+		return writeString(out.Buffer, value)
 	case Object:
 		return writeList(out, '{', value, '}')
 	case []Object:
@@ -92,15 +107,19 @@ func write(out *bytes.Buffer, value any) error {
 		return writeList(out, '[', value, ']')
 	case member:
 		if members, ok := value.value.(toolMembers); ok {
-			return members.form.WriteTool(out, members.tool)
+			return members.form.WriteTool(out.Buffer, members.tool)
 		}
-		if err := writeString(out, value.name); err != nil {
+		if err := writeString(out.Buffer, value.name); err != nil {
 			return err
 		}
 		out.WriteByte(':')
 		return write(out, value.value)
+	case Base64:
+		err := writeString(out.Buffer, value.Prefix)
+		out.splices = append(out.splices, splice{at: out.Len() - len(`"`), data: value.Data})
+		return err
 	default:
-		return endpoint.Write(out, value)
+		return endpoint.Write(out.Buffer, value)
 	}
 }
 
@@ -116,7 +135,7 @@ func writeString(out *bytes.Buffer, text string) error {
 	return out.WriteByte('"')
 }
 
-func writeList[T any](out *bytes.Buffer, start byte, items []T, end byte) error {
+func writeList[T any](out *writer, start byte, items []T, end byte) error {
 	out.WriteByte(start)
 	for i, item := range items {
 		if i > 0 {

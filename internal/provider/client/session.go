@@ -40,7 +40,7 @@ type encoded struct {
 	plan       plan
 	api        *API
 	request    Request
-	body       []byte
+	body       body
 	newDecoder func() Decoder
 	omitted    []model.OmittedTool
 	// state identifies the state parts in the body.
@@ -142,7 +142,7 @@ func (s *session) encode(p plan) (*encoded, error) {
 		body = slices.DeleteFunc(body, func(m member) bool { return m.name == "thinking" })
 	}
 	e.newDecoder = newDecoder
-	e.body, err = body.MarshalJSON()
+	e.body, err = body.encode()
 	return e, err
 }
 
@@ -206,7 +206,7 @@ func (e *encoded) selectSettings() {
 
 // finish completes a decoded response.
 func (e *encoded) finish(response model.Response) model.Response {
-	response.RequestBytes, response.OmittedTools = int64(len(e.body)), e.omitted
+	response.RequestBytes, response.OmittedTools = e.body.length(), e.omitted
 	endpoint.GiveIDs(response.ToolCalls, endpoint.TakenIDs(e.request.Request))
 	hasState := false
 	for i, part := range response.Parts {

@@ -29,7 +29,7 @@ func TestToolCache_EncodesOncePerScopeAndDefinition(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := `{"tools":[{"t` + step.description + `":` + step.schema + `}]}`; string(got.body) != want || encodings != step.encodings {
+		if want := `{"tools":[{"t` + step.description + `":` + step.schema + `}]}`; string(got.body.text) != want || encodings != step.encodings {
 			t.Errorf("%+v: got %s after %d encodings", step, got.body, encodings)
 		}
 	}

@@ -1,0 +1,87 @@
+package run
+
+import (
+	"context"
+
+	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/output"
+	"github.com/psych-systems/psych-go/sandbox"
+)
+
+// charges is the part of the memory budget that a Run's actor holds.
+type charges struct {
+	// queued and writing release the memory of responses whose records are queued or being appended.
+	queued, writing []func()
+	// history is the number of bytes that are counted for the Run's records.
+	history int64
+}
+
+func (c *charges) add(release func()) {
+	if release != nil {
+		c.queued = append(c.queued, release)
+	}
+}
+
+// onAppend relies on each append taking all queued entries.
+func (c *charges) onAppend() { c.writing, c.queued = append(c.writing, c.queued...), nil }
+
+func (c *charges) onAppended() {
+	for _, release := range c.writing {
+		release()
+	}
+	c.writing = nil
+}
+
+func (c *charges) releaseAll() {
+	c.onAppend()
+	c.onAppended()
+}
+
+func (r *run) countHistory(bytes int64) {
+	r.deps.Memory.AddHistory(r.drive.Scope.Tenant, bytes-r.charges.history)
+	r.charges.history = bytes
+}
+
+// readOutput answers read_tool_output, from the store if the Run has only an excerpt.
+func (r *run) readOutput(e readOutput) {
+	store, account := r.store, r.deps.Memory.Open(r.drive.Scope.Tenant, r.drive.RunID)
+	r.acts(async.Go(r.work, 0,
+		func(ctx context.Context) (HostResult, error) {
+			defer account.Close()
+			if e.full != nil {
+				if err := account.Charge(ctx, int64(e.full.Bytes)*memory.Copies); err != nil {
+					return HostResult{}, err
+				}
+				whole, err := store.document(ctx, e.full.Digest)
+				if err != nil {
+					return HostResult{}, err
+				}
+				e.text = string(whole)
+			}
+			text, err := output.Read(e.text, e.request)
+			return HostResult{Text: text}, err
+		},
+		func(result HostResult, err error) any { return hostToolDone{e.callID, result, err} }))
+}
+
+// deliver gives a program the whole result of its call. Results are delivered in the order of their
+// records, because a replayed program must see the same order.
+func (r *run) deliver(e answerProgram, answer func(sandbox.Answer)) {
+	store, account := r.store, r.deps.Memory.Open(r.drive.Scope.Tenant, r.drive.RunID)
+	async.Go(r.answers, 0,
+		func(ctx context.Context) (_ struct{}, err error) {
+			defer account.Close()
+			result := *e.result
+			if result.Abridged {
+				result, err = store.result(memory.With(ctx, account), e.seq)
+			}
+			if err != nil {
+				result = journal.ToolCallFinished{Result: "the call's result is recorded, but cannot be read: " + err.Error()}
+			}
+			answer(answerFor(result))
+			return struct{}{}, nil
+		},
+		func(struct{}, error) any { return nil })
+}

@@ -1,0 +1,126 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/callinfo"
+	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/modelcall"
+	"github.com/psych-systems/psych-go/internal/tracecontext"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// acts notes work that ends with the Run's end.
+func (r *run) acts(cancel func()) { r.stopActing = append(r.stopActing, cancel) }
+
+func (r *run) findTarget(e findTarget) {
+	targets, scope, id, store := r.deps.Targets, r.drive.Scope, r.sessionName(), r.store
+	resend, limit := e.purpose.callID != "", prepareTimeout
+	if resend {
+		limit = r.storeLimit()
+	}
+	r.acts(async.Go(r.work, limit,
+		func(ctx context.Context) (*messages.Target, error) {
+			if resend {
+				if err := cmp.Or(backoff.Sleep(ctx, e.after), store.confirm(ctx)); err != nil {
+					return nil, err
+				}
+			}
+			return targets.Target(ctx, scope, *e.server, id)
+		},
+		func(target *messages.Target, err error) any {
+			return targetDone{purpose: e.purpose, target: target, err: err}
+		}))
+}
+
+func (r *run) getCatalogue(ctx actor.Context, e getCatalogue) {
+	limit := max(catalogueTimeout, 2*r.deps.ConnectTimeout) // one connection attempt and one listing
+	deadline, wait := r.deps.Clock().Add(limit), limit+grace
+	if e.optional {
+		wait = r.optional.wait(e.requestID, e.target.GetServer(), r.machine.log.Servers)
+	}
+	r.setTimer(wait, catalogueOverdue{e.requestID})
+	r.sessions.note(e.target)
+	ctx.Request(r.deps.Pool, &messages.GetCatalogue{
+		RequestId: e.requestID, Target: e.target, DeadlineUnixMs: deadline.UnixMilli(), View: e.view,
+	})
+}
+
+func (r *run) traced() tracecontext.Run {
+	return tracecontext.Run{ID: r.drive.RunID, Started: r.machine.log.Started}
+}
+
+func (r *run) askModel(e askModel) {
+	traced := r.traced()
+	follower := r.drive.Follower
+	account := r.deps.Memory.Open(r.drive.Scope.Tenant, "")
+	port := modelcall.Loading{Port: r.meteredModel(), Load: r.store.document}
+	caller := modelcall.Caller{Port: port, OnText: follower.Said, OnReset: func() { resetText(follower) }, Now: r.deps.Clock}
+	r.acts(async.Go(r.work, 0,
+		func(ctx context.Context) ([]journal.Entry, error) {
+			return caller.Do(memory.With(tracecontext.WithRun(ctx, traced), account), e.step)
+		},
+		func(entries []journal.Entry, err error) any {
+			account.HandOff(account)
+			return modelDone{asked: e.asked, entries: entries, err: err, account: account}
+		}))
+}
+
+func (r *run) prepareCall(e prepareCall) {
+	type prepared struct {
+		target  *messages.Target
+		verdict approval.Verdict
+	}
+	targets, shared, scope, id, policy := r.deps.Targets, r.caches, r.drive.Scope, r.drive.RunID, r.deps.Policy
+	key := r.cacheKey(e.tool.Public)
+	session := r.sessionName()
+	r.acts(async.Go(r.work, prepareTimeout,
+		func(ctx context.Context) (done prepared, err error) {
+			if err := shared.check(key, e.tool, e.arguments); err != nil {
+				return prepared{}, err
+			}
+			if policy != nil {
+				done.verdict = approval.Judge(ctx, policy, e.forPolicy(scope, id))
+			}
+			if e.server != nil && done.verdict.Action != approval.Deny {
+				done.target, err = targets.Target(ctx, scope, *e.server, session)
+			}
+			return done, err
+		},
+		func(done prepared, err error) any { return targetDone{e.purpose, done.target, done.verdict, err} }))
+}
+
+func (e prepareCall) forPolicy(scope messages.Scope, runID string) approval.Call {
+	call := approval.Call{
+		Scope: scope, RunID: runID, CallID: e.purpose.callID, Name: e.tool.Public, Server: e.tool.Server,
+		Class: e.tool.Class, Arguments: slices.Clone(e.arguments),
+	}
+	if call.Server != "" {
+		call.Tool = e.tool.Name
+	}
+	return call
+}
+
+func (r *run) runHostTool(e runHostTool) {
+	hosts, scope, store := r.deps.Hosts, r.drive.Scope, r.store
+	info := callinfo.Info{RunID: r.drive.RunID, CallID: e.callID}
+	cancel := async.Go(r.work, 0,
+		func(ctx context.Context) (HostResult, error) {
+			if err := store.confirm(ctx); err != nil {
+				return HostResult{}, err
+			}
+			return hosts.Call(callinfo.With(ctx, info), scope, e.name, e.arguments)
+		},
+		func(result HostResult, err error) any { return hostToolDone{e.callID, result, err} })
+	if !e.uninterruptible {
+		r.acts(cancel)
+	}
+}

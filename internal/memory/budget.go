@@ -1,0 +1,58 @@
+// Package memory limits the bytes that tenants' work holds in one process.
+//
+// Half of a [Budget] is for data in flight: responses, requests, uploads and records that are being
+// read. Work charges it to an [Account] before it allocates, and waits if there is no room. The other
+// half is for the histories of executing Runs. They cannot wait, because a history shrinks only when
+// its Run stops. A tenant whose share is full therefore starts no further Run, and its Runs leave
+// memory between turns. Each tenant may use half of each half.
+package memory
+
+import (
+	"math"
+
+	"github.com/psych-systems/psych-go/internal/fair"
+)
+
+const (
+	// Copies is how many copies of a response or record exist at once while it is decoded and stored.
+	Copies = 4
+	// maxInFlightPerRun keeps a Run's parallel calls from using its tenant's whole share.
+	maxInFlightPerRun = 32 << 20
+	// minHistoryLimit leaves every Run room for a model response of the largest permitted size.
+	minHistoryLimit = 40 << 20
+)
+
+// Budget is the memory budget of one process. A nil Budget has no limits.
+type Budget struct {
+	total int64
+	// inFlight is shared by tenants. perRun uses a Run's ID as the tenant.
+	inFlight, perRun *fair.Semaphore
+	histories        histories
+	handoffs         handoffs
+}
+
+// New returns a budget of the given number of bytes. One item in flight may exceed it.
+func New(total int64) *Budget {
+	return &Budget{
+		total:    total,
+		inFlight: fair.New(fair.Limits{Total: total / 2, PerTenant: total / 4, Overdraft: true}),
+		perRun:   fair.New(fair.Limits{Total: math.MaxInt64, PerTenant: maxInFlightPerRun, Overdraft: true}),
+	}
+}
+
+// Usage is the state of a budget.
+type Usage struct {
+	// Limit, InFlight and Histories are in bytes.
+	Limit, InFlight, Histories int64
+	// Waiting counts the work that waits for room.
+	Waiting int
+}
+
+// Usage returns the current state.
+func (b *Budget) Usage() Usage {
+	inFlight, waiting := b.inFlight.Usage()
+	_, waitingInRuns := b.perRun.Usage()
+	b.histories.mu.Lock()
+	defer b.histories.mu.Unlock()
+	return Usage{Limit: b.total, InFlight: inFlight, Histories: b.histories.total, Waiting: waiting + waitingInRuns}
+}

@@ -1,0 +1,94 @@
+package runlog
+
+import (
+	"slices"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// overhead approximates the structs of a record, message, call or part.
+const overhead = 256
+
+// Size estimates the memory that a record uses. It omits what Runs share, such as offered tools.
+func Size(record journal.Record) int64 {
+	size := overhead
+	switch entry := record.Entry.(type) {
+	case journal.RunStarted:
+		size += len(entry.Input) + len(entry.Definition) + len(entry.Compaction.Summary) + partsSize(entry.Attachments) + MessagesSize(entry.History)
+	case journal.ModelCallFinished:
+		size += len(entry.Text) + partsSize(entry.Parts)
+		for _, call := range entry.ToolCalls {
+			size += overhead + len(call.CallID) + len(call.Name) + len(call.Arguments)
+		}
+	case journal.ToolCallStarted:
+		size += len(entry.Arguments)
+	case journal.ToolCallFinished:
+		size += len(entry.Result) + len(entry.Structured) + len(entry.Raw) + len(entry.RawError) + partsSize(entry.Parts)
+	case journal.Suspended:
+		if size += len(entry.Arguments); entry.Input != nil {
+			size += len(entry.Input.Requests)
+			if entry.Input.State != nil {
+				size += len(*entry.Input.State)
+			}
+		}
+	case journal.Resumed:
+		size += len(entry.Answer) + len(entry.Why)
+	case journal.ContextCompacted:
+		size += len(entry.Summary)
+	case journal.OutputRejected:
+		size += len(entry.Feedback)
+	}
+	return int64(size)
+}
+
+// MessagesSize estimates the memory that messages use.
+func MessagesSize(messages []model.Message) (size int) {
+	for _, message := range messages {
+		size += overhead + len(message.Text) + partsSize(message.Parts)
+		for _, call := range message.ToolCalls {
+			size += len(call.ID) + len(call.Name) + len(call.Arguments)
+		}
+	}
+	return size
+}
+
+func partsSize(parts []model.Part) (size int) {
+	for _, part := range parts {
+		size += overhead + len(part.Text) + len(part.Data) + len(part.State)
+	}
+	return size
+}
+
+// Lacks reports whether an abridged record omits content that detail includes.
+func Lacks(record journal.Record, detail journal.Detail) bool {
+	if detail != journal.DetailWhole && detail != journal.DetailJSON {
+		return false
+	}
+	lacksData := func(parts []model.Part) bool {
+		return detail == journal.DetailWhole && slices.ContainsFunc(parts, func(part model.Part) bool { return part.StoredBytes > 0 })
+	}
+	switch entry := record.Entry.(type) {
+	case journal.RunStarted:
+		return lacksData(entry.Attachments) || detail == journal.DetailWhole &&
+			slices.ContainsFunc(entry.History, func(message model.Message) bool { return message.Full != nil || lacksData(message.Parts) })
+	case journal.ModelCallFinished:
+		return lacksData(entry.Parts)
+	case journal.ToolCallFinished:
+		return entry.Abridged || lacksData(entry.Parts)
+	default:
+		return false
+	}
+}
+
+// Abridge returns the records as a Run holds them if it uses store.
+func Abridge(store journal.Store, records []journal.Record) []journal.Record {
+	if !Abridges(store) {
+		return records
+	}
+	abridged := make([]journal.Record, len(records))
+	for i, record := range records {
+		abridged[i] = record.Abridge()
+	}
+	return abridged
+}

@@ -1,0 +1,113 @@
+package journal
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/excerpt"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxInlineRaw is the size of the largest verbatim result that is not abridged. It is higher than
+	// the limit for text, because a client needs all of the result and would have to read it back.
+	maxInlineRaw = 256 << 10
+	// maxAbridgedError limits the message of an abridged error, in bytes.
+	maxAbridgedError = 1 << 10
+)
+
+// Abridge returns the record without the content that a model is not shown, or is shown only for the
+// duration of a request. A large tool result becomes its excerpt, and binary data is replaced by its
+// size. Read the record again to get the omitted content.
+func (r Record) Abridge() Record {
+	switch entry := r.Entry.(type) {
+	case RunStarted:
+		entry.Attachments, entry.History = abridgeParts(entry.Attachments), slices.Clone(entry.History)
+		for i, message := range entry.History {
+			entry.History[i] = abridgeMessage(message)
+		}
+		r.Entry = entry
+	case ModelCallFinished:
+		if len(entry.Parts) > 0 {
+			entry.Parts = abridgeParts(entry.Parts)
+			r.Entry = entry
+		}
+	case ToolCallFinished:
+		if short, _ := abridgeResult(entry); short.Abridged || len(short.Parts) > 0 {
+			short.Parts = abridgeParts(short.Parts)
+			r.Entry = short
+		}
+	}
+	return r
+}
+
+// abridgeResult keeps binary data. hasRest reports that it omitted more than the text of Result.
+func abridgeResult(f ToolCallFinished) (short ToolCallFinished, hasRest bool) {
+	switch {
+	case f.Abridged:
+		return f, false
+	case len(f.Raw) > maxInlineRaw:
+		f.Result, hasRest = fmt.Sprintf("[a result of %d bytes is in the journal]", len(f.Raw)), true
+	case len(f.Raw) == 0:
+		f.Result, f.Full = excerptOf(f.Result, f.CallID)
+		rest := len(f.Structured) + len(f.RawError)
+		if f.Error != nil {
+			rest += len(f.Error.Message)
+		}
+		hasRest = rest > excerpt.MaxWhole || f.Full != nil && len(f.Parts) > 0
+	}
+	if hasRest {
+		f.Structured, f.Raw, f.RawError = nil, nil, nil
+		if f.Error != nil && len(f.Error.Message) > maxAbridgedError {
+			f.Error = &Error{f.Error.Kind, strings.Clone(f.Error.Message[:excerpt.RuneStart(f.Error.Message, maxAbridgedError)])}
+		}
+	}
+	if f.Full != nil {
+		f.Parts = binaryParts(f.Parts)
+	}
+	f.Abridged = hasRest || f.Full != nil
+	return f, hasRest
+}
+
+func abridgeMessage(message model.Message) model.Message {
+	if message.Role == model.RoleTool && message.Full == nil {
+		if message.Text, message.Full = excerptOf(message.Text, message.CallID); message.Full != nil {
+			message.Parts = binaryParts(message.Parts)
+		}
+	}
+	message.Parts = abridgeParts(message.Parts)
+	return message
+}
+
+// excerptOf returns a short result unchanged.
+func excerptOf(text, callID string) (string, *model.FullText) {
+	if len(text) <= excerpt.MaxWhole {
+		return text, nil
+	}
+	text = excerpt.Valid(text)
+	shown, full := excerpt.Of(text, callID, excerpt.Limits{})
+	if full != nil {
+		full.Digest = resultDigest(text)
+	}
+	return shown, full
+}
+
+// resultDigest names the content of a result. The prefix keeps it apart from the documents that
+// have references.
+func resultDigest[T string | []byte](content T) string {
+	hash, buffer := sha256.New(), make([]byte, 32<<10) // converting content would copy all of it
+	for len(content) > 0 {
+		n := copy(buffer, content)
+		hash.Write(buffer[:n])
+		content = content[n:]
+	}
+	return "result-" + hex.EncodeToString(hash.Sum(nil))
+}
+
+// fullText returns the document of the text that an excerpt stands for.
+func fullText(full model.FullText, text string) Document {
+	return Document{Digest: full.Digest, Body: []byte(excerpt.Valid(text))}
+}

@@ -1,0 +1,142 @@
+package journal
+
+import (
+	"encoding/json"
+	"errors"
+	"time"
+)
+
+// Decoder decodes the output of an [Encoder] and caches documents. It is not safe for concurrent
+// use.
+type Decoder struct {
+	// Document returns a document by its digest.
+	Document func(digest string) ([]byte, error)
+	// Detail selects what is decoded.
+	Detail Detail
+	// Size returns the length of a document. Keep stores a document for the Run, so that an excerpt
+	// can refer to content that an older format stored inline. Only [DetailAbridged] needs them.
+	Size func(digest string) (int, error)
+	Keep func(Document) error
+
+	offers   map[string]offered
+	binaries map[string][]byte
+	// unread is the store's error for a document. It does not mean that the log is corrupt.
+	unread error
+}
+
+// StoredAt is a stored record with its sequence number.
+type StoredAt struct {
+	Stored
+
+	Seq int64
+}
+
+// Log decodes the consecutive records that follow a sequence number. It returns [*Contradiction]
+// for a gap or a corrupt record.
+func (d *Decoder) Log(runID string, after int64, stored []StoredAt) ([]Record, error) {
+	var records []Record
+	for i, one := range stored {
+		if one.Seq != max(after, 0)+int64(i)+1 {
+			return nil, &Contradiction{RunID: runID, Seq: one.Seq, Why: "a record before it is missing"}
+		}
+		record, err := d.Decode(runID, one.Seq, one.Stored)
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, record)
+	}
+	return records, nil
+}
+
+// Decode decodes one record. It returns [*Contradiction] if the record is corrupt.
+func (d *Decoder) Decode(runID string, seq int64, stored Stored) (Record, error) {
+	record := Record{RunID: runID, Seq: seq, At: time.Unix(0, stored.At).UTC()}
+	if err := d.decode(&record, stored); d.unread != nil {
+		return Record{}, d.unread
+	} else if err != nil {
+		return Record{}, &Contradiction{RunID: runID, Seq: seq, Why: "it cannot be read: " + err.Error()}
+	}
+	return record, nil
+}
+
+func (d *Decoder) decode(record *Record, stored Stored) (err error) {
+	switch stored.Type {
+	case TypeTurnStarted:
+		record.Entry, err = d.turn(stored.Body)
+		return err
+	case TypeRunStarted:
+		record.Entry, err = d.start(stored.Body)
+		return err
+	case TypeToolCallFinished:
+		record.Entry, err = d.result(stored.Body)
+		return err
+	}
+	if record.Entry, err = decodeEntry(stored.Type, stored.Body); err != nil {
+		return err
+	}
+	if response, ok := record.Entry.(ModelCallFinished); ok {
+		return d.loadParts(response.Parts)
+	}
+	return nil
+}
+
+func (d *Decoder) read(digest string) ([]byte, error) {
+	document, err := d.Document(digest)
+	return document, d.note(err)
+}
+
+// note remembers an error of the store, as opposed to a missing document.
+func (d *Decoder) note(err error) error {
+	if err != nil && !isMissing(err) {
+		d.unread = err
+	}
+	return err
+}
+
+func isMissing(err error) bool {
+	_, unknown := errors.AsType[*UnknownDocument](err)
+	return unknown
+}
+
+func (d *Decoder) start(body []byte) (Entry, error) {
+	var start storedStart
+	err := json.Unmarshal(body, &start)
+	if err != nil {
+		return nil, err
+	}
+	entry := start.RunStarted
+	if err := d.loadParts(entry.Attachments); err != nil {
+		return nil, err
+	}
+	if entry.Definition, err = d.read(entry.Version); err != nil || !d.Detail.hasContext() {
+		return entry, err
+	}
+	if start.History != "" {
+		entry.History, err = d.history(start.History)
+	} else {
+		entry.History, err = d.linkedHistory(start.LastMessage)
+	}
+	return entry, err
+}
+
+func (d *Decoder) turn(body []byte) (Entry, error) {
+	var turn storedTurn
+	if err := json.Unmarshal(body, &turn); err != nil {
+		return nil, err
+	}
+	known, found := d.offers[turn.Offer]
+	if !found && d.Detail != DetailOutline {
+		document, err := d.read(turn.Offer)
+		if err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(document, &known); err != nil {
+			return nil, err
+		}
+		if d.offers == nil {
+			d.offers = map[string]offered{}
+		}
+		d.offers[turn.Offer] = known
+	}
+	return TurnStarted{Turn: turn.Turn, Tools: known.Tools, Servers: known.Servers}, nil
+}

@@ -1,0 +1,34 @@
+package journal
+
+import "context"
+
+// Pager is an optional interface of a [Store] that reads a log in parts. With it, a Run holds only
+// abridged records in memory, and reads the rest on demand. Without it, logs are read and held whole.
+//
+// The Append method of a Pager must accept a [RunStarted] with an abridged history. [Encoder] does.
+type Pager interface {
+	// ReadPage is like [Store.Read], but stops after about a megabyte. It returns at least one record
+	// if there is one, and reports whether more may follow.
+	ReadPage(ctx context.Context, runID string, after int64, detail Detail) (records []Record, more bool, err error)
+	// ReadDocument returns the content that an abridged record names by digest, or fails with
+	// [*UnknownDocument].
+	ReadDocument(ctx context.Context, digest string) ([]byte, error)
+}
+
+// Detail selects how much of each record is read. A store may return more than was requested.
+type Detail int
+
+const (
+	// DetailWhole omits nothing.
+	DetailWhole Detail = iota
+	// DetailJSON omits what a record's JSON form omits: histories and binary data.
+	DetailJSON
+	// DetailAbridged is the result of [Record.Abridge]. It is enough to execute or continue a Run.
+	DetailAbridged
+	// DetailOutline is enough for a Run's status, waits and usage. It omits histories, binary data
+	// and offered tools, and keeps only the IDs, name and outcome of a tool result.
+	DetailOutline
+)
+
+// hasContext reports whether d has what a model request needs: the history and binary parts.
+func (d Detail) hasContext() bool { return d == DetailWhole || d == DetailAbridged }

@@ -1,0 +1,126 @@
+package journal
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/rawjson"
+)
+
+// storedResult is the stored form of a [ToolCallFinished]. A large result is stored abridged, and
+// the omitted content is in up to two documents: the text that Full names, and Rest.
+type storedResult struct {
+	ToolCallFinished
+
+	// Rest is the digest of the whole entry without its Result.
+	Rest string `json:"rest,omitempty"`
+}
+
+// storeResult returns the body of a record, and adds the content that it refers to to documents.
+func storeResult(entry ToolCallFinished, documents *[]Document) ([]byte, error) {
+	if entry.Abridged {
+		return nil, fmt.Errorf("the result of call %s is abridged and cannot be stored", entry.CallID)
+	}
+	entry.Parts = storeParts(entry.Parts, documents)
+	short, hasRest := abridgeResult(entry)
+	if !short.Abridged {
+		return encodeResult(entry)
+	}
+	stored := storedResult{ToolCallFinished: short}
+	if short.Full != nil {
+		*documents = append(*documents, fullText(*short.Full, entry.Result))
+	}
+	if hasRest {
+		entry.Result = ""
+		rest, err := encodeResult(entry)
+		if err != nil {
+			return nil, err
+		}
+		stored.Rest = resultDigest(rest)
+		*documents = append(*documents, Document{Digest: stored.Rest, Body: rest})
+	}
+	return json.Marshal(stored)
+}
+
+// encodeResult copies Raw into the body verbatim, and omits the fields that derive from it.
+// json.Marshal would reformat it, which dominates the cost of a large result.
+func encodeResult(entry ToolCallFinished) ([]byte, error) {
+	raw := entry.Raw
+	if len(raw) == 0 {
+		return json.Marshal(entry)
+	}
+	if !rawjson.Valid(raw) {
+		return nil, fmt.Errorf("the raw result of call %s is not valid JSON", entry.CallID)
+	}
+	entry.Raw, entry.Result, entry.Structured = nil, "", nil
+	body, err := json.Marshal(entry)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(body[:len(body)-1], []byte(`,"raw":`), raw, []byte("}")), nil
+}
+
+// result decodes a tool result with the decoder's detail.
+func (d *Decoder) result(body []byte) (Entry, error) {
+	if d.Detail == DetailOutline {
+		return outlineOf(body)
+	}
+	var stored storedResult
+	if err := json.Unmarshal(body, &stored); err != nil {
+		return nil, err
+	}
+	entry, err := stored.ToolCallFinished, error(nil)
+	switch {
+	case d.Detail != DetailAbridged:
+		entry, err = d.wholeResult(stored)
+	case !entry.Abridged:
+		whole := entry.Result
+		if entry, _ = abridgeResult(entry); entry.Full != nil {
+			err = d.note(d.Keep(fullText(*entry.Full, whole)))
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return entry.Rendered(), d.loadParts(entry.Parts)
+}
+
+func (d *Decoder) wholeResult(stored storedResult) (ToolCallFinished, error) {
+	entry := stored.ToolCallFinished
+	if stored.Rest != "" {
+		rest, err := d.read(stored.Rest)
+		if err != nil {
+			return entry, err
+		}
+		entry = ToolCallFinished{}
+		if err := json.Unmarshal(rest, &entry); err != nil || len(entry.Raw) > 0 {
+			return entry, err
+		}
+	}
+	entry.Result, entry.Abridged, entry.Full = stored.Result, false, nil
+	if stored.Full == nil {
+		return entry, nil
+	}
+	text, err := d.read(stored.Full.Digest)
+	entry.Result = string(text)
+	return entry, err
+}
+
+// outlineOf decodes the fields that precede the result in every format, so body may be a prefix.
+func outlineOf(body []byte) (Entry, error) {
+	outline := ToolCallFinished{Abridged: true}
+	fields := map[string]*string{
+		"call_id": &outline.CallID, "parent_call_id": &outline.ParentCallID, "name": &outline.Name, "outcome": (*string)(&outline.Outcome),
+	}
+	err := rawjson.EachMember(body, func(name, value []byte) {
+		if field := fields[string(name)]; field != nil {
+			*field, _ = rawjson.String(value)
+		}
+	})
+	if outline.Outcome == "" {
+		return nil, errors.Join(errors.New("it has no outcome"), err)
+	}
+	return outline, nil
+}
