@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -113,18 +112,18 @@ func (o *outside) answer(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.ModelFailure(http.StatusServiceUnavailable, "unavailable")
 	}
 	var told charge
-	results := 0
+	results, withheld := 0, false
 	for _, message := range request.Messages {
 		switch message.Role {
 		case "user":
 			_, _ = fmt.Sscanf(message.Content, "%s %d", &told.Tenant, &told.Run)
 		case "tool":
 			results++
+			// Repeated crashes can lose three calls in a row. The runtime then adds this note.
+			withheld = withheld || strings.Contains(message.Content, "is withheld for the rest of this run")
 		}
 	}
-	// Repeated crashes can lose three calls in a row, after which the tool is withheld.
-	offered := slices.ContainsFunc(request.Tools, func(tool mcptest.ModelTool) bool { return tool.Name == "ledger__charge" })
-	if results >= 2*steps || results >= 3 && !offered {
+	if results >= 2*steps || withheld {
 		o.finished.Add(1)
 		return mcptest.Say("done")
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -76,7 +77,7 @@ func (s *struck) poisonousRun() {
 		}
 	}
 	s.outside.poison.Store(nil)
-	if finished := s.awaitFinished(id); finished.State != journal.StateFailed || finished.Error.Kind != "RecoveryFailed" || crashes < 2 {
+	if finished := s.awaitFinished(id); finished.State != journal.StateFailed || finished.Error.Kind != failure.KindRecoveryFailed || crashes < 2 {
 		s.t.Errorf("after %d crashes the poisonous Run ended %s with %+v, want RecoveryFailed after a takeover", crashes, finished.State, finished.Error)
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/journalformat"
 	"github.com/psych-systems/psych-go/internal/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -35,9 +36,10 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 	turn, done := journal.TurnStarted{Turn: 1}, journal.RunFinished{State: journal.StateCompleted}
 	call := journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "a", Name: "shop__refund", Arguments: "{}"}}}
 	runs := map[string][]journal.Entry{
-		"dead_owner":  {plain, journal.RunContinued{Owner: "dead"}},
-		"expired":     {plain, turn, call, journal.Suspended{Reason: journal.ReasonApproval, CallID: "a", ExpiresAt: time.Now()}},
-		"tagged_kind": {plain, journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: "RecoveryFailed"}}},
+		"dead_owner":      {plain, journal.RunContinued{Owner: "dead"}},
+		"expired":         {plain, turn, call, journal.Suspended{Reason: journal.ReasonApproval, CallID: "a", ExpiresAt: time.Now()}},
+		"tagged_kind":     {plain, journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: failure.KindRecoveryFailed}}},
+		"tagged_takeover": {plain, journal.RunContinued{Owner: "dead"}, journal.TakeoverStarted{Owner: "also dead", Attempt: 1}},
 	}
 	if r.format < 2 {
 		runs["tagged_type"] = []journal.Entry{plain, journal.RetryScheduled{Dependency: journal.DependencyModel, Attempt: 1, RetryAt: time.Now()}}
