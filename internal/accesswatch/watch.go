@@ -77,6 +77,8 @@ type watch struct {
 // admission is a successful authentication.
 type admission struct {
 	*Authority
+	// request is a private copy, because the handler may change its own while a check runs. Its
+	// context is detached, and has the values of any middleware.
 	request  *http.Request
 	caller   access.Caller
 	revision int64
@@ -101,13 +103,14 @@ func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
 	if w == nil || w.claimed.Swap(true) {
 		return a.Authenticate(r)
 	}
-	start := time.Now()
+	original, start := r.Clone(r.Context()), time.Now()
 	caller, err := a.Authenticate(r)
 	if err != nil {
 		w.claimed.Store(false)
 		return caller, err
 	}
-	admitted := &admission{Authority: a, request: r, caller: caller, checkedAt: time.Now()}
+	original = original.WithContext(context.WithValue(Detach(r.Context()), recheckKey{}, true))
+	admitted := &admission{Authority: a, request: original, caller: caller, checkedAt: time.Now()}
 	admitted.fastest = admitted.checkedAt.Sub(start)
 	if a.Erasures != nil {
 		admitted.revision = a.Erasures.Revision()
@@ -127,8 +130,13 @@ func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
 func IsRecheck(ctx context.Context) bool { return ctx.Value(recheckKey{}) != nil }
 
 // Detach returns a context that outlasts the client's connection, but not its access or the handler.
-// ctx must come from [Handler].
-func Detach(ctx context.Context) context.Context { return watchOf(ctx).detached }
+// It has the values of ctx, which must come from [Handler].
+func Detach(ctx context.Context) context.Context {
+	lifetime := watchOf(ctx).detached
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	context.AfterFunc(lifetime, func() { cancel(context.Cause(lifetime)) })
+	return ctx
+}
 
 // Release stops watching a request, so that it can report a change that may have ended its own
 // access. The rest of the response must reveal nothing else.
@@ -165,10 +173,9 @@ func (w *watch) verify(a *admission) error {
 		return context.Cause(w.detached)
 	}
 	defer time.AfterFunc(outageLimit, func() { w.end(errUnverified) }).Stop()
-	r := a.request.WithContext(context.WithValue(w.detached, recheckKey{}, true))
 	for w.detached.Err() == nil {
 		start := time.Now()
-		switch err := a.recheck(r); {
+		switch err := a.recheck(a.request.Clone(a.request.Context())); {
 		case err == nil:
 			a.checkedAt = time.Now()
 			a.fastest = min(a.fastest, a.checkedAt.Sub(start))

@@ -177,3 +177,37 @@ func TestDetach_OutlastsClientButNotAccess(t *testing.T) {
 		})
 	})
 }
+
+type valueKey struct{}
+
+func TestDetach_KeepsValues(t *testing.T) {
+	new(fixture).serve(t.Context(), func(_ http.ResponseWriter, r *http.Request) {
+		if accesswatch.Detach(context.WithValue(r.Context(), valueKey{}, true)).Value(valueKey{}) == nil {
+			t.Error("a value that the handler added is lost")
+		}
+	})
+}
+
+func TestWatch_RechecksRequestAsItWasAdmitted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authority := accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) {
+			defer r.Header.Del("Authorization")
+			if r.Header.Get("Authorization") == "" || r.Context().Value(valueKey{}) == nil {
+				return access.Caller{}, &access.Unknown{Why: "no token"}
+			}
+			return ann, nil
+		}, Refuse: func(_ http.ResponseWriter, _ *http.Request, err error) { t.Error(err) }}
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
+		request.Header.Set("Authorization", "Bearer token")
+		accesswatch.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			r = r.WithContext(context.WithValue(r.Context(), valueKey{}, true)) // as middleware does
+			if _, err := authority.Admit(r); err != nil {
+				t.Fatal(err)
+			}
+			clear(r.Header) // as a proxy might
+			if time.Sleep(time.Minute); r.Context().Err() != nil {
+				t.Errorf("the request was ended: %v", context.Cause(r.Context()))
+			}
+		})).ServeHTTP(httptest.NewRecorder(), request)
+	})
+}
