@@ -26,6 +26,9 @@ const (
 	minWord = 4
 )
 
+// publicSchemes are the first words that are not part of a secret.
+var publicSchemes = []string{"basic", "bearer", "dpop", "token"}
+
 // Set is an immutable set of secrets. The nil Set is empty.
 type Set struct {
 	patterns []pattern
@@ -51,7 +54,9 @@ func New(secrets ...string) *Set {
 			s.add(secret)
 			continue
 		}
-		s.add(value)
+		if s.add(value); !slices.Contains(publicSchemes, strings.ToLower(scheme)) {
+			s.add(secret) // it may be a password with a space
+		}
 		if len(value) < MinLength {
 			s.addPattern(pattern{text: []byte(secret), word: true, messagesOnly: len(secret) < MinLength})
 		}
