@@ -14,6 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/envref"
+	"github.com/psych-systems/psych-go/internal/hostname"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -131,9 +132,10 @@ func (s *server) convertRemote(from clientServer) {
 
 // permit opens egress for plain HTTP and for one loopback or private address.
 func (s *server) permit(address *url.URL) {
-	if ip, _ := netip.ParseAddr(address.Hostname()); ip.IsLoopback() || ip.IsPrivate() {
-		s.networks = []string{netip.PrefixFrom(ip.Unmap(), ip.Unmap().BitLen()).String()}
-	} else if address.Hostname() == "localhost" {
+	host, _ := hostname.Parse(address.Hostname()) // an invalid host opens nothing
+	if ip := host.Addr; ip.IsLoopback() || ip.IsPrivate() {
+		s.networks = []string{netip.PrefixFrom(ip, ip.BitLen()).String()}
+	} else if host.Name == "localhost" {
 		s.networks = []string{"127.0.0.1/32", "::1/128"}
 	}
 	opened := slices.Clone(s.networks)

@@ -145,7 +145,7 @@ var arrows = map[string][]string{
 		"approval", "elicitation", "failure", "internal/scheduler", "internal/storeext", "journal", "messages",
 		"internal/audit", "internal/runlog",
 	},
-	"internal/scaffold":        {"config", "document", "internal/envref", "internal/yamlinput", "messages", "spec"},
+	"internal/scaffold":        {"config", "document", "internal/envref", "internal/hostname", "internal/yamlinput", "messages", "spec"},
 	"internal/scheduler":       {"actors/async", "actors/run", "actors/supervision", "failure", "journal", "spec", "internal/fair", "internal/memory", "internal/runlog"},
 	"internal/schemacheck":     {"internal/rawjson"},
 	"internal/seal":            {"failure", "secret"},
