@@ -123,6 +123,9 @@ func (c Client) CheckWrite(tenant string) error {
 // write commits a change of a tenant that has not been erased. plan may set the audit record's
 // detail. The caller has called CheckWrite.
 func (c Client) write(ctx context.Context, verb string, key journal.ResourceKey, plan func(detail *string) ([]journal.Resource, error)) (*registry.Entry, error) {
+	if err := c.checkRate(verb); err != nil {
+		return nil, err
+	}
 	audit := journal.AuditRecord{Actor: c.caller.Scope, Action: key.Kind + "." + verb, Tenant: key.Tenant, Target: cmp.Or(key.Name, key.Tenant)}
 	return c.host.Write(ctx, &audit, func() ([]journal.Resource, error) {
 		current := c.host.Planes.Policy()
@@ -134,6 +137,16 @@ func (c Client) write(ctx context.Context, verb string, key journal.ResourceKey,
 		}
 		return plan(&audit.Detail)
 	})
+}
+
+// checkRate limits how fast a tenant's admins grow the audit log, which is never pruned. It never
+// blocks a deletion or revocation, each of which follows a creation.
+func (c Client) checkRate(verb string) error {
+	if verb == "delete" || verb == "revoke" || c.isOperator() || c.host.AllowAction(c.caller.Scope.Tenant) {
+		return nil
+	}
+	return failure.New(failure.KindBusy, fmt.Sprintf(
+		"the tenant has reached its limit of %d administrative changes and exports a day; try again later", registry.DailyActions), nil)
 }
 
 // quotas limits what a tenant's admin may create, because every process holds it in memory.

@@ -1,6 +1,11 @@
 package registry
 
 import (
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/planes"
 	"github.com/psych-systems/psych-go/spec"
@@ -15,4 +20,17 @@ type Host struct {
 	Config config.Config
 	// Register checks that the runtime can execute a Spec.
 	Register func(spec.Version) error
+
+	// actions maps a tenant to its *rate.Limiter.
+	actions sync.Map
+}
+
+// DailyActions is the rate and the burst of [Host.AllowAction].
+const DailyActions = 100_000
+
+// AllowAction counts an audited action of a tenant, and reports whether it is within the limit of
+// this process.
+func (h *Host) AllowAction(tenant string) bool {
+	limiter, _ := h.actions.LoadOrStore(tenant, rate.NewLimiter(rate.Every(24*time.Hour/DailyActions), DailyActions))
+	return limiter.(*rate.Limiter).Allow()
 }

@@ -18,14 +18,10 @@ const (
 )
 
 const (
-	// maxOwnAudit is how many records of each action by a tenant's own members are kept. Counting
-	// by action keeps a flood of one action from displacing the others.
-	maxOwnAudit = 100_000
 	// tombstoneAge is how long the row of a deleted resource is kept. A replica must reload
 	// everything well before it lags this much.
 	tombstoneAge = 7 * 24 * time.Hour
-	// One write in pruneOneIn, chosen at random, scans its tenant's audit log and tombstones, and
-	// removes up to pruneBatch rows of each.
+	// One write in pruneOneIn, chosen at random, removes up to pruneBatch of its tenant's tombstones.
 	pruneOneIn = 256
 	pruneBatch = 5000
 )
@@ -52,21 +48,17 @@ func pruneHistory(ctx context.Context, tx Tx, key journal.ResourceKey) error {
 	return err
 }
 
-// pruneSometimes limits the audit log and the tombstones of the tenant that a record concerns.
+// pruneSometimes limits the tombstones of the tenant that a record concerns.
 func pruneSometimes(ctx context.Context, tx Tx, latest journal.AuditRecord) error {
 	if rand.N(pruneOneIn) != 0 { //nolint:gosec // sampling
 		return nil
 	}
-	// The tombstone of a policy, which has no name, denies its tenant and must stay.
-	_, err := tx.Exec(ctx, `DELETE FROM psych_journal.admin_resources WHERE revision IN (SELECT revision FROM psych_journal.admin_resources
-		WHERE (tenant = $1 OR tenant = '*') AND name <> '' AND COALESCE(length(data), 0) = 0 AND at < $2 LIMIT $3)`,
+	// The tombstone of a policy, which has no name, denies its tenant and must stay. An export finds
+	// the history of a deleted Spec by its tombstone.
+	_, err := tx.Exec(ctx, `DELETE FROM psych_journal.admin_resources WHERE revision IN (SELECT revision FROM psych_journal.admin_resources r
+		WHERE (tenant = $1 OR tenant = '*') AND name <> '' AND COALESCE(length(data), 0) = 0 AND at < $2
+		AND NOT EXISTS (SELECT 1 FROM psych_journal.admin_history h
+			WHERE h.tenant = r.tenant AND h.kind = r.kind AND h.principal = r.principal AND h.name = r.name) LIMIT $3)`,
 		latest.Tenant, latest.At.Add(-tombstoneAge).UnixMicro(), pruneBatch)
-	if err != nil || latest.Actor.Tenant != latest.Tenant || latest.Tenant == "*" {
-		return err
-	}
-	_, err = tx.Exec(ctx, `DELETE FROM psych_journal.audit WHERE id IN (SELECT id FROM psych_journal.audit
-		WHERE tenant = $1 AND actor_tenant = $1 AND action = $2 AND id <= (SELECT id FROM psych_journal.audit
-			WHERE tenant = $1 AND actor_tenant = $1 AND action = $2 ORDER BY id DESC LIMIT 1 OFFSET $3)
-		ORDER BY id LIMIT $4)`, latest.Tenant, latest.Action, maxOwnAudit, pruneBatch)
 	return err
 }

@@ -1,14 +1,12 @@
 package storage_test
 
 import (
-	"fmt"
 	"math"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/registry"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 func (d *database) admin() journal.AdminStore { return d.a.(journal.AdminStore) }
@@ -53,41 +51,26 @@ func TestWriteResources_PrunesHistory(t *testing.T) {
 	})
 }
 
-func TestWriteResources_PrunesOwnAuditRecordsAndOldTombstones(t *testing.T) {
+func TestWriteResources_PrunesOldTombstones(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, db *database) {
 		if testing.Short() {
-			t.Skip("inserts 100,000 rows")
+			t.Skip("commits hundreds of writes")
 		}
 		old := time.Now().Add(-registry.DeletionWindow - time.Minute)
 		resource := func(kind, name string, at time.Time, data string) journal.Resource {
 			return journal.Resource{ResourceKey: journal.ResourceKey{Kind: kind, Tenant: "acme", Name: name}, At: at, Data: []byte(data)}
 		}
-		db.put(t, resource(registry.KindToken, "pruned", old, ""), resource(registry.KindToken, "recent", old.Add(time.Hour), ""),
+		published := resource(registry.KindSpec, "with-history", old, "{}")
+		published.Versioned = true
+		db.put(t, published, resource(registry.KindSpec, "with-history", old, ""),
+			resource(registry.KindToken, "pruned", old, ""), resource(registry.KindToken, "recent", old.Add(time.Hour), ""),
 			resource(registry.KindToken, "live", old, "{}"), resource(registry.KindTenant, "", old, ""))
-		record := func(actor, action, target string) {
-			check(db.admin().WriteResources(t.Context(), journal.AuditRecord{
-				At: time.Now(), Actor: messages.Scope{Tenant: actor}, Action: action, Tenant: "acme", Target: target,
-			}))
-		}
-		record("platform", "secret.put", "kept")
-		record("acme", "token.create", "kept")
-		record("acme", "secret.put", "pruned")
-		must(db.Exec(`WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 100000)
-			INSERT INTO audit (write_id, at, actor_tenant, actor_principal, action, tenant, target, detail)
-			SELECT CAST(n AS TEXT), 0, 'acme', '', 'secret.put', 'acme', '', '' FROM numbers`))
-		pruned := fmt.Sprint("SELECT count(*) FROM audit WHERE id = ", db.number(`SELECT id FROM audit WHERE target = 'pruned'`))
+		const pruned = `SELECT count(*) FROM admin_resources WHERE name = 'pruned'`
 		for i := 0; i < 10_000 && db.number(pruned) > 0; i++ { // one write in 256 prunes
-			record("acme", "secret.put", "")
+			check(db.admin().WriteResources(t.Context(), journal.AuditRecord{At: time.Now(), Tenant: "acme"}))
 		}
-		for query, want := range map[string]int{
-			`audit WHERE actor_tenant = 'acme' AND action = 'secret.put'`: 100_000,
-			`audit WHERE target = 'kept'`:                                 2,
-			`admin_resources WHERE name = 'pruned'`:                       0,
-			`admin_resources`:                                             3,
-		} {
-			if got := db.number(`SELECT count(*) FROM ` + query); got != want {
-				t.Errorf("%s: %d rows, want %d", query, got, want)
-			}
+		if left, all := db.number(pruned), db.number(`SELECT count(*) FROM admin_resources`); left != 0 || all != 4 {
+			t.Errorf("%d old tombstones remain among %d rows, want 0 among 4", left, all)
 		}
 	})
 }
