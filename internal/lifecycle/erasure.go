@@ -141,8 +141,8 @@ func (m *Manager) scrub(ctx context.Context) error {
 	return store.ClearLog(ctx)
 }
 
-// deleteLeftovers deletes expired notes, and the data that the erasure of a tenant could not reach
-// because a process was stopped or paused.
+// deleteLeftovers deletes expired notes, the data that the erasure of a tenant could not reach
+// because a process was stopped or paused, and the write-ahead log that a deletion could not empty.
 func (m *Manager) deleteLeftovers(ctx context.Context) error {
 	failed := pass{Manager: m}.deleteNotes(ctx)
 	for _, tenant := range m.Planes.Policy().ErasedNames() {
@@ -157,6 +157,9 @@ func (m *Manager) deleteLeftovers(ctx context.Context) error {
 			failed = cmp.Or(failed, m.Registry.StartErasure(ctx, registry.Process, scope, func() error { return nil }))
 		}
 		pace(0).pause(ctx, start)
+	}
+	if store, err := storeext.As[scrubber](m.Store, ""); err == nil {
+		failed = cmp.Or(failed, store.ClearLog(ctx))
 	}
 	return failed
 }

@@ -157,3 +157,28 @@ func TestErase_WaitsUntilJournalFilesAreClean(t *testing.T) {
 		t.Error("the files contain erased data, or lack another principal's")
 	}
 }
+
+func TestServe_EmptiesLogThatBlockedDeletionLeft(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "psych.db")
+	store, err := sqlite.Open(t.Context(), path)
+	check(t, err)
+	t.Cleanup(func() { _ = store.Close() })
+	rt := harness.Start(t, psych.Options{Store: store, Model: harness.ByInput()})
+	seed(t, store, "run", time.Now(), journal.RunStarted{Scope: ann, Input: "[private]"}, finished)
+	release := holdLog(t, path)
+	check(t, rt.Admin().DeleteRun(t.Context(), "run"))
+	release()
+	inLog := func() bool {
+		log, err := os.ReadFile(path + "-wal")
+		check(t, err)
+		return bytes.Contains(log, []byte("[private]"))
+	}
+	if !inLog() {
+		t.Fatal("the read did not keep the log")
+	}
+	var serving sync.WaitGroup
+	t.Cleanup(serving.Wait)
+	serving.Go(func() { _ = rt.Serve(t.Context()) })
+	harness.Eventually(t, "the log is emptied", func() bool { return !inLog() })
+}
