@@ -89,3 +89,15 @@ func (r *Runtime) Load(ctx context.Context) (Load, error) {
 	load.Waiting = len(waiting)
 	return load, scheduler.StoreFailure(err)
 }
+
+// MemoryUsage is the state of the budget that [Options.MemoryBytes] sets.
+type MemoryUsage struct {
+	// Limit is the budget, InFlight the part that responses, requests and reads use, and Histories the
+	// part that executing Runs use. All are estimates in bytes.
+	Limit, InFlight, Histories int64
+	// Waiting counts the responses, requests and reads that wait for room.
+	Waiting int
+}
+
+// Memory returns the current use of the memory budget.
+func (r *Runtime) Memory() MemoryUsage { return MemoryUsage(r.memory.Usage()) }

@@ -40,12 +40,10 @@ func New(total int64) *Budget {
 	}
 }
 
-// Usage is the state of a budget.
+// Usage is documented as psych.MemoryUsage, which has the same fields.
 type Usage struct {
-	// Limit, InFlight and Histories are in bytes.
 	Limit, InFlight, Histories int64
-	// Waiting counts the work that waits for room.
-	Waiting int
+	Waiting                    int
 }
 
 // Usage returns the current state.
