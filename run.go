@@ -3,13 +3,16 @@ package psych
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/backoff"
 	"github.com/psych-systems/psych-go/internal/live"
 	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/runlog"
@@ -83,11 +86,16 @@ func (r *Run) whole(record journal.Record) journal.Record {
 		ctx, cancel = context.WithTimeout(context.Background(), scheduler.StoreTimeout)
 		defer cancel()
 	}
-	// An idempotency key can reuse the ID of a deleted Run.
-	if stored, _ := runlog.One(ctx, r.store, r.id, record.Seq, journal.DetailWhole); stored.At.Equal(record.At) {
-		return stored
+	const attempts, pause = 10, 500 * time.Millisecond
+	for attempt := 1; ; attempt++ {
+		stored, err := runlog.One(ctx, r.store, r.id, record.Seq, journal.DetailWhole)
+		if stored.At.Equal(record.At) { // an idempotency key can reuse the ID of a deleted Run
+			return stored
+		}
+		if err == nil || errors.Is(err, journal.ErrClosed) || attempt == attempts || backoff.Sleep(ctx, pause) != nil {
+			return record
+		}
 	}
-	return record
 }
 
 // await waits for record index; false says that there will be none, or that ctx has ended.

@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/content"
 	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/retry"
 	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/internal/runstore"
@@ -47,6 +48,7 @@ func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.
 	}
 	loading, loaded := r.memory.Ensure(ctx, scope.Tenant)
 	defer loaded()
+	defer refundLoads(ctx)()
 	records, err := r.firstRecords(loading, asked, r.owner)
 	if err != nil {
 		return nil, err
@@ -111,12 +113,21 @@ func (r *Runtime) Resume(ctx context.Context, id string, options ...StartOption)
 	if here, ok := r.scheduler.Lookup(ctx, id, true).(*follower); ok && !here.rested(ctx) {
 		return here.Run, nil
 	}
+	defer refundLoads(ctx)()
 	offered := r.newFollower(id, chosen)
 	handle, err := r.scheduler.Resume(ctx, id, offered, chosen.call)
 	if err != nil {
 		return nil, err
 	}
 	return offered.bind(ctx, handle), nil
+}
+
+// refundLoads returns a function that refunds what was charged to the caller's account in between. A
+// caller that waits for a Run must not hold memory that the Run needs.
+func refundLoads(ctx context.Context) func() {
+	account := memory.From(ctx)
+	used := account.Used()
+	return func() { account.RefundTo(used) }
 }
 
 // Retry starts a Run that continues a failed, aborted or abandoned Run from its last good
@@ -162,6 +173,7 @@ type retryPlan struct {
 }
 
 func (r *Runtime) planRetry(ctx context.Context, id string, version spec.Version) (retryPlan, error) {
+	defer refundLoads(ctx)()
 	state, err := runstore.State(ctx, r.store, id, r.memory.HistoryLimit())
 	if err != nil {
 		return retryPlan{}, err

@@ -212,7 +212,7 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request, do operation) {
 		defer done()
 		r = r.WithContext(ctx)
 	}
-	told, err := do(a, request{r, caller})
+	told, err := do(a, request{r, caller, http.NewResponseController(w)})
 	switch {
 	case err != nil:
 		a.refuse(w, r, err)

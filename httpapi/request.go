@@ -12,6 +12,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/access"
@@ -28,6 +29,8 @@ type request struct {
 	*http.Request
 
 	caller access.Caller
+	// controller changes the connection's deadlines.
+	controller *http.ResponseController
 }
 
 // authenticate finds out who calls. A caller without a name is nobody: what is selected by
@@ -81,7 +84,7 @@ func (r request) readUpTo(into any, limit int64) error {
 	if limit <= maxBody { // a larger body stays charged until its attachments are stored
 		defer memory.From(r.Context()).Reset()
 	}
-	body, err := io.ReadAll(memory.Reader(r.Context(), http.MaxBytesReader(nil, r.Body, limit)))
+	body, err := r.readBody(limit)
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return tooLarge("the body", limit)
 	}
@@ -103,6 +106,23 @@ func (r request) readUpTo(into any, limit int64) error {
 		return invalid("the body has trailing data after its JSON object")
 	}
 	return nil
+}
+
+// readBody charges the body to the tenant's memory. Waiting for that does not count toward the
+// connection's timeouts. Not every writer supports deadlines.
+func (r request) readBody(limit int64) ([]byte, error) {
+	if account := memory.From(r.Context()); account != nil {
+		account.OnWait = func() {
+			_ = r.controller.SetReadDeadline(time.Now().Add(maxWait))
+			_ = r.controller.SetWriteDeadline(time.Now().Add(maxWait + departure))
+		}
+		defer func() {
+			if account.OnWait = nil; account.Waited() > 0 {
+				_ = r.controller.SetReadDeadline(time.Time{}) // it would cancel a response that streams
+			}
+		}()
+	}
+	return io.ReadAll(memory.Reader(r.Context(), http.MaxBytesReader(nil, r.Body, limit)))
 }
 
 // number reads a number of the query, 0 where it is left out.

@@ -7,7 +7,6 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -162,5 +161,5 @@ func (a *API) describeRun(ctx context.Context, summary journal.Summary) (run, er
 	if state.Finished != nil {
 		told.Text, told.Output, told.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error
 	}
-	return told, memory.Charge(ctx, int64(len(told.Input)+len(told.Text)+len(told.Output))*memory.Copies)
+	return told, nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/internal/runquery"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -129,6 +130,9 @@ func (a *API) readConversation(r request) (answer, error) {
 	result := conversation{found, []run{}}
 	for _, info := range slices.Backward(page) {
 		described, err := a.describeRun(r.Context(), info.Summary)
+		if err == nil {
+			err = memory.Charge(r.Context(), int64(len(described.Input)+len(described.Text)+len(described.Output))*memory.Copies)
+		}
 		if err != nil {
 			return answer{}, err
 		}

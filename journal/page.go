@@ -5,6 +5,9 @@ import "context"
 // Pager is an optional interface of a [Store] that reads a log in parts. With it, a Run holds only
 // abridged records in memory, and reads the rest on demand. Without it, logs are read and held whole.
 //
+// A store that wraps a Pager must itself have a ReadPage method, as well as Unwrap, and must not embed
+// the Pager.
+//
 // The Append method of a Pager must accept a [RunStarted] with an abridged history. [Encoder] does.
 type Pager interface {
 	// ReadPage is like [Store.Read], but stops after about a megabyte. It returns at least one record

@@ -20,6 +20,8 @@ const (
 	largestName = 1 << 10
 	// largestCall bounds the frame of one call: its arguments, its name and its braces.
 	largestCall = largestArguments + 64<<10
+	// maxUnwritten is how many bytes of answers may be queued before AwaitRoom blocks.
+	maxUnwritten = 16 << 20
 	// escaped is how much longer a text may be in JSON.
 	escaped = 6
 )
@@ -49,6 +51,7 @@ func Converse(conn io.ReadWriteCloser, program Program, limits Limits, ask func(
 		lines: bufio.NewReaderSize(conn, 64<<10), answers: make(chan []byte, MostOpen),
 		open: map[int]bool{},
 	}
+	c.written.L = &c.mu
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer func() { _ = conn.Close() }()
@@ -84,6 +87,9 @@ type conversation struct {
 	over   bool
 	// results is how many bytes of answers there were.
 	results int64
+	// unwritten counts the bytes of queued answers. written is signalled when it falls or over is set.
+	unwritten int
+	written   sync.Cond
 }
 
 // listen takes what the interpreter says, to its end.
@@ -131,7 +137,7 @@ func (c *conversation) onCall(call calling) *Result {
 	case !c.opens(call.N):
 		ended = broken(fmt.Errorf("more than %d calls are in flight", MostOpen))
 	default:
-		c.ask(Call{N: call.N, Name: call.Name, Arguments: call.Arguments, Answer: func(answer Answer) { c.answer(call.N, answer) }})
+		c.ask(Call{N: call.N, Name: call.Name, Arguments: call.Arguments, AwaitRoom: c.awaitRoom, Answer: func(answer Answer) { c.answer(call.N, answer) }})
 		return nil
 	}
 	return &ended
@@ -177,8 +183,16 @@ func (c *conversation) answer(n int, answer Answer) {
 		_ = c.conn.Close() // which listen sees
 		return
 	}
-	c.queued++
+	c.queued, c.unwritten = c.queued+1, c.unwritten+len(line)+1
 	c.answers <- append(line, '\n')
+}
+
+func (c *conversation) awaitRoom() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.unwritten > maxUnwritten && !c.over {
+		c.written.Wait()
+	}
 }
 
 func (c *conversation) answeredTooMuch() bool {
@@ -191,11 +205,13 @@ func (c *conversation) finish() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.over = true
+	c.written.Broadcast()
 }
 
 // write sends the program, and then the answers as they come. A write that fails means
 // that the interpreter is gone, which listen sees too.
 func (c *conversation) write(ctx context.Context, program Program) {
+	defer c.finish()
 	line, err := json.Marshal(struct {
 		Code      string         `json:"code"`
 		Bindings  []string       `json:"bindings"`
@@ -218,7 +234,8 @@ func (c *conversation) write(ctx context.Context, program Program) {
 			return
 		case answer := <-c.answers:
 			c.mu.Lock()
-			c.queued--
+			c.queued, c.unwritten = c.queued-1, c.unwritten-len(answer)
+			c.written.Broadcast()
 			c.mu.Unlock()
 			if _, err := c.conn.Write(answer); err != nil {
 				return

@@ -34,6 +34,9 @@ type Call struct {
 	Arguments json.RawMessage
 	// Answer delivers the call's result. It never blocks, and ignores late or repeated results.
 	Answer func(Answer)
+	// AwaitRoom, if not nil, blocks while many bytes of earlier results are still unread and the
+	// program is running. Calling it before Answer limits the memory that they use.
+	AwaitRoom func()
 }
 
 // Answer is the result of a [Call].

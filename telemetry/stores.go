@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
@@ -37,6 +38,11 @@ func (o *observedJournal) Append(ctx context.Context, runID string, expected int
 		o.telemetry.traces.recorded(runID, records)
 	}
 	return nil
+}
+
+// ReadPage forwards to the wrapped store.
+func (o *observedJournal) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return runlog.Page(ctx, o.Store, runID, after, detail)
 }
 
 // Owned lists an owner's unfinished Runs. It fails with [errors.ErrUnsupported] if the

@@ -244,7 +244,7 @@ func (r *run) stopTimer(message any) {
 
 func (r *run) do(ctx actor.Context, effects []effect) {
 	r.storeOffer()
-	r.countHistory(r.machine.bytes)
+	r.countHistory(r.machine.footprint())
 	if len(r.machine.writing)+len(r.machine.queued) == 0 {
 		r.charges.releaseAll() // no record needs them
 	}

@@ -104,6 +104,8 @@ type machine struct {
 	// bytes estimates the memory of the applied records, and recordedAt is the time of the last one.
 	bytes      int64
 	recordedAt time.Time
+	// counted is how much of the memory budget the actor has taken for the Run's footprint.
+	counted int64
 }
 
 // resolution is how far the turn's resolution of one server has come.
@@ -288,6 +290,8 @@ func (m *machine) proceed() []effect {
 		return m.rest()
 	case !answered:
 		return m.becomeThinking()
+	case m.mustYield(Thinking):
+		return m.yield()
 	default:
 		return append(m.becomeActing(), m.rest()...)
 	}
@@ -303,7 +307,7 @@ func (m *machine) nextTurn() []effect {
 		return m.fail(m.guards.err)
 	case m.log.UndispatchableTurns >= undispatchableTurns:
 		return m.fail(failure.New(failure.KindModelError, undispatchableSentence, nil))
-	case m.mustYield():
+	case m.mustYield(Acting):
 		return m.yield()
 	default:
 		return m.becomeResolving()

@@ -14,8 +14,6 @@ import (
 type charges struct {
 	// queued and writing release the memory of responses whose records are queued or being appended.
 	queued, writing []func()
-	// history is the number of bytes that are counted for the Run's records.
-	history int64
 }
 
 func (c *charges) add(release func()) {
@@ -40,8 +38,10 @@ func (c *charges) releaseAll() {
 }
 
 func (r *run) countHistory(bytes int64) {
-	r.deps.Memory.AddHistory(r.drive.Scope.Tenant, bytes-r.charges.history)
-	r.charges.history = bytes
+	if m := r.machine; m != nil {
+		r.deps.Memory.AddHistory(r.drive.Scope.Tenant, bytes-m.counted)
+		m.counted = bytes
+	}
 }
 
 // readOutput answers read_tool_output, from the store if the Run has only an excerpt.
@@ -68,11 +68,14 @@ func (r *run) readOutput(e readOutput) {
 
 // deliver gives a program the whole result of its call. Results are delivered in the order of their
 // records, because a replayed program must see the same order.
-func (r *run) deliver(e answerProgram, answer func(sandbox.Answer)) {
+func (r *run) deliver(e answerProgram, call sandbox.Call) {
 	store, account := r.store, r.deps.Memory.Open(r.drive.Scope.Tenant, r.drive.RunID)
 	async.Go(r.answers, 0,
 		func(ctx context.Context) (_ struct{}, err error) {
 			defer account.Close()
+			if call.AwaitRoom != nil {
+				call.AwaitRoom()
+			}
 			result := *e.result
 			if result.Abridged {
 				result, err = store.result(memory.With(ctx, account), e.seq)
@@ -80,7 +83,7 @@ func (r *run) deliver(e answerProgram, answer func(sandbox.Answer)) {
 			if err != nil {
 				result = journal.ToolCallFinished{Result: "the call's result is recorded, but cannot be read: " + err.Error()}
 			}
-			answer(answerFor(result))
+			call.Answer(answerFor(result))
 			return struct{}{}, nil
 		},
 		func(struct{}, error) any { return nil })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/excerpt"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -110,10 +111,21 @@ func (m *machine) scheduleWait(wait journal.RetryScheduled, delay time.Duration,
 	}
 }
 
-// mustYield reports whether the Run leaves memory before its next turn, because other Runs fill its
-// tenant's share. It first completes one turn, so that yielding cannot stop all progress.
-func (m *machine) mustYield() bool {
-	return m.state == Acting && m.survivesOutages() && m.rules.hasRoom != nil && !m.rules.hasRoom(m.bytes)
+// footprint returns the bytes that the Run holds, with room for the results of its unfinished calls.
+func (m *machine) footprint() int64 {
+	bytes := m.bytes
+	for i := range m.log.Calls {
+		if m.log.Calls[i].Finished == nil && m.client == nil {
+			bytes += excerpt.MaxWhole
+		}
+	}
+	return bytes
+}
+
+// mustYield reports whether the Run leaves memory because other Runs fill its tenant's share. It does
+// so only after it has completed the step in the given state, so that yielding cannot stop all progress.
+func (m *machine) mustYield(after State) bool {
+	return m.state == after && m.survivesOutages() && m.rules.hasRoom != nil && !m.rules.hasRoom(m.counted)
 }
 
 // yield releases the Run. A process claims it again once it has room.

@@ -86,7 +86,7 @@ func (m *machine) restAnew() []effect {
 		return m.end(journal.StateAborted, errCancelled)
 	case m.leaving:
 		return m.leave()
-	case m.log.Settled() && m.outages.next == nil && len(m.held) == 0: // the Run was yielding
+	case m.outages.next == nil && len(m.held) == 0 && (m.state == Thinking || m.log.Settled()): // the Run was yielding
 		return m.proceed()
 	default:
 		return m.rest()

@@ -17,8 +17,8 @@ const checkTimeout = 30 * time.Second
 // running is a program that runs.
 type running struct {
 	end func()
-	// answers takes the answer of each call that has none, by number.
-	answers map[int]func(sandbox.Answer)
+	// answers holds the unanswered calls, by number.
+	answers map[int]sandbox.Call
 }
 
 func (r *run) checkSandbox(e checkSandbox) {
@@ -38,13 +38,13 @@ func (r *run) runProgram(e runProgram) {
 			return box.Run(fair.WithTenant(ctx, tenant), e.program, func(call sandbox.Call) { group.Tell(programAsked{e.callID, call}) })
 		},
 		func(result sandbox.Result, err error) any { return programDone{e.callID, result, err} })
-	r.running[e.callID] = &running{end: end, answers: map[int]func(sandbox.Answer){}}
+	r.running[e.callID] = &running{end: end, answers: map[int]sandbox.Call{}}
 	r.acts(end)
 }
 
 func (r *run) onProgramAsked(ctx actor.Context, asked programAsked) {
 	if program, runs := r.running[asked.callID]; runs {
-		program.answers[asked.call.N] = asked.call.Answer
+		program.answers[asked.call.N] = asked.call
 	}
 	r.do(ctx, r.machine.onProgramAsked(asked.callID, asked.call.N, asked.call.Name, asked.call.Arguments))
 }
@@ -54,9 +54,9 @@ func (r *run) answerProgram(e answerProgram) {
 	if !runs {
 		return
 	}
-	if answer, waits := program.answers[e.n]; waits {
+	if call, waits := program.answers[e.n]; waits {
 		delete(program.answers, e.n)
-		r.deliver(e, answer)
+		r.deliver(e, call)
 	}
 }
 

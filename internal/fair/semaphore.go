@@ -230,6 +230,9 @@ func (s *Semaphore) grantNext() bool {
 		if first < 0 {
 			first = slices.IndexFunc(a.waiters, func(w *waiter) bool { return w.hold == a.overdrawn })
 		}
+		if first < 0 { // work that has started finishes before more starts
+			first = slices.IndexFunc(a.waiters, func(w *waiter) bool { return w.hold.amount > 0 })
+		}
 		w := a.waiters[max(first, 0)]
 		if w.hold.released || s.take(a, w.hold, w.amount) {
 			s.dequeue(a, w)

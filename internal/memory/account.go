@@ -21,15 +21,18 @@ const (
 // work must use the same account, because waiting for a second one could deadlock. All methods accept
 // a nil Account, which has no limits.
 type Account struct {
-	// OnWait, if set, is called before a charge waits. It must be set before the first charge.
+	// OnWait, if set, is called before a charge waits. It must not be changed during a charge.
 	OnWait func()
 
 	budget        *Budget
+	pool          *fair.Semaphore
 	tenant, runID string
 
 	mu sync.Mutex
 	// used is what was charged, and held the part of the budget that covers it.
 	used, held int64
+	// allowance is how much may be used outside the budget.
+	allowance int64
 	// share and ofRun are nil until used exceeds free.
 	share, ofRun *fair.Hold
 	adopted      []func()
@@ -44,7 +47,7 @@ func (b *Budget) Open(tenant, runID string) *Account {
 	if b == nil {
 		return nil
 	}
-	return &Account{budget: b, tenant: tenant, runID: runID}
+	return &Account{budget: b, pool: b.inFlight, tenant: tenant, runID: runID, allowance: free}
 }
 
 // Sibling returns a new account of the same tenant.
@@ -53,6 +56,16 @@ func (a *Account) Sibling(runID string) *Account {
 		return nil
 	}
 	return a.budget.Open(a.tenant, runID)
+}
+
+// ForOutline returns a new account of the same tenant, with a small budget of its own. Reading a Run's
+// status, or cancelling it, must not wait for the memory that Runs use.
+func (a *Account) ForOutline() *Account {
+	outline := a.Sibling("")
+	if outline != nil {
+		outline.pool, outline.OnWait = a.budget.outlines, a.OnWait
+	}
+	return outline
 }
 
 type accountKey struct{}
@@ -105,16 +118,16 @@ func (a *Account) Charge(ctx context.Context, bytes int64) error {
 func (a *Account) add(bytes int64) (need int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.used += bytes; a.closed || a.used <= free+a.held {
+	if a.used += bytes; a.closed || a.used <= a.allowance+a.held {
 		return 0
 	}
 	if a.share == nil {
-		a.share = a.budget.inFlight.NewHold(a.tenant)
+		a.share = a.pool.NewHold(a.tenant)
 		if a.runID != "" {
 			a.ofRun = a.budget.perRun.NewHold(a.runID)
 		}
 	}
-	need = max(a.used-free-a.held, minStep)
+	need = max(a.used-a.allowance-a.held, minStep)
 	a.held += need
 	return need
 }
@@ -161,6 +174,17 @@ func (a *Account) undo(bytes, need int64, err error) error {
 	return err
 }
 
+// AllowResponse gives the response to a charged request its own allowance, until Reset. An ordinary
+// response then never waits behind the requests that are queued.
+func (a *Account) AllowResponse() {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.allowance = min(a.used, free) + free
+}
+
 // Used returns the bytes that were charged and not refunded.
 func (a *Account) Used() int64 {
 	if a == nil {
@@ -192,6 +216,7 @@ func (a *Account) Reset() {
 }
 
 func (a *Account) reset() {
+	a.allowance = free
 	a.shrink(0)
 	for _, release := range a.adopted {
 		release()
@@ -201,7 +226,7 @@ func (a *Account) reset() {
 
 func (a *Account) shrink(used int64) {
 	a.used = min(a.used, used)
-	a.held = min(a.held, max(a.used-free, 0))
+	a.held = min(a.held, max(a.used-a.allowance, 0))
 	for _, hold := range [...]*fair.Hold{a.share, a.ofRun} {
 		if hold != nil {
 			hold.ShrinkTo(a.held)

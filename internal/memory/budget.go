@@ -4,7 +4,7 @@
 // read. Work charges it to an [Account] before it allocates, and waits if there is no room. The other
 // half is for the histories of executing Runs. They cannot wait, because a history shrinks only when
 // its Run stops. A tenant whose share is full therefore starts no further Run, and its Runs leave
-// memory between turns. Each tenant may use half of each half.
+// memory between steps. Each tenant may use half of each half.
 package memory
 
 import (
@@ -25,10 +25,10 @@ const (
 // Budget is the memory budget of one process. A nil Budget has no limits.
 type Budget struct {
 	total int64
-	// inFlight is shared by tenants. perRun uses a Run's ID as the tenant.
-	inFlight, perRun *fair.Semaphore
-	histories        histories
-	handoffs         handoffs
+	// inFlight and outlines are shared by tenants. perRun uses a Run's ID as the tenant.
+	inFlight, outlines, perRun *fair.Semaphore
+	histories                  histories
+	handoffs                   handoffs
 }
 
 // New returns a budget of the given number of bytes. One item in flight may exceed it.
@@ -36,6 +36,7 @@ func New(total int64) *Budget {
 	return &Budget{
 		total:    total,
 		inFlight: fair.New(fair.Limits{Total: total / 2, PerTenant: total / 4, Overdraft: true}),
+		outlines: fair.New(fair.Limits{Total: total / 16, PerTenant: total / 32, Overdraft: true}),
 		perRun:   fair.New(fair.Limits{Total: math.MaxInt64, PerTenant: maxInFlightPerRun, Overdraft: true}),
 	}
 }
@@ -49,8 +50,9 @@ type Usage struct {
 // Usage returns the current state.
 func (b *Budget) Usage() Usage {
 	inFlight, waiting := b.inFlight.Usage()
+	outlines, waitingOutlines := b.outlines.Usage()
 	_, waitingInRuns := b.perRun.Usage()
 	b.histories.mu.Lock()
 	defer b.histories.mu.Unlock()
-	return Usage{Limit: b.total, InFlight: inFlight, Histories: b.histories.total, Waiting: waiting + waitingInRuns}
+	return Usage{Limit: b.total, InFlight: inFlight + outlines, Histories: b.histories.total, Waiting: waiting + waitingOutlines + waitingInRuns}
 }

@@ -7,9 +7,11 @@ import (
 
 // histories counts the bytes that executing Runs hold.
 type histories struct {
-	mu       sync.Mutex
-	total    int64
-	byTenant map[string]int64
+	mu sync.Mutex
+	// total counts all bytes, and shared only those within each tenant's share. A tenant that exceeds its
+	// share must not use up the room of the others.
+	total, shared int64
+	byTenant      map[string]int64
 }
 
 // AddHistory changes the bytes that a tenant's executing Runs hold. It never waits.
@@ -23,7 +25,8 @@ func (b *Budget) AddHistory(tenant string, bytes int64) {
 	if h.byTenant == nil {
 		h.byTenant = map[string]int64{}
 	}
-	h.total += bytes
+	before, share := h.byTenant[tenant], b.total/4
+	h.total, h.shared = h.total+bytes, h.shared+min(before+bytes, share)-min(before, share)
 	if h.byTenant[tenant] += bytes; h.byTenant[tenant] == 0 {
 		delete(h.byTenant, tenant)
 	}
@@ -38,7 +41,7 @@ func (b *Budget) HasRoom(tenant string, own int64) bool {
 	h := &b.histories
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.byTenant[tenant]-own <= b.total/4 && h.total-own <= b.total/2
+	return h.byTenant[tenant]-own <= b.total/4 && h.shared-own <= b.total/2
 }
 
 // HistoryLimit returns the bytes that one Run may hold.

@@ -34,6 +34,7 @@ func (l Loading) Generate(ctx context.Context, request model.Request, onText fun
 	if err := account.Charge(ctx, text*textCopies+media*mediaCopies); err != nil {
 		return model.Response{}, err
 	}
+	account.AllowResponse()
 	loaded := map[string][]byte{}
 	for _, part := range stored {
 		if loaded[part.Digest] == nil {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/memory"
@@ -15,21 +16,50 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// pageReader is the part of [journal.Pager] that a wrapper implements to observe reads.
+// pageReader is the part of [journal.Pager] that a wrapper must implement.
 type pageReader interface {
 	ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error)
 }
 
-// Abridges reports whether a Run may hold abridged records of store.
+// Abridges reports whether a Run may hold abridged records of store. A wrapper may change records in
+// Append and Read, so pages are used only if every wrapper has its own ReadPage method.
 func Abridges(store journal.Store) bool {
-	_, found := storeext.Find[journal.Pager](store)
-	return found
+	for {
+		if _, isPager := store.(journal.Pager); isPager {
+			return !embedsPager(store)
+		}
+		wrapper, forwards := store.(interface {
+			pageReader
+			Unwrap() journal.Store
+		})
+		if !forwards {
+			return false
+		}
+		store = wrapper.Unwrap()
+	}
+}
+
+// embedsPager detects a wrapper that is a Pager only because it embeds a built-in store.
+func embedsPager(store journal.Store) bool {
+	t := reflect.TypeOf(store)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+	for field := range t.Fields() {
+		if field.Anonymous && field.IsExported() && field.Type.Implements(reflect.TypeFor[journal.Pager]()) {
+			return true
+		}
+	}
+	return false
 }
 
 // Page returns the next records after a sequence number, and whether more may follow.
 func Page(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
-	if pager, found := storeext.Find[pageReader](store); found && Abridges(store) {
-		return pager.ReadPage(ctx, id, max(after, 0), detail)
+	if Abridges(store) {
+		return store.(pageReader).ReadPage(ctx, id, max(after, 0), detail)
 	}
 	records, err := store.Read(ctx, id, max(after, 0))
 	return records, false, err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/memory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -24,8 +25,10 @@ type Summary struct {
 // Summarize returns the summary of a Run, or [UnknownRun]. It holds one page at a time, and reads no
 // tool results.
 func Summarize(ctx context.Context, store journal.Store, id string) (*Summary, error) {
+	account := memory.From(ctx).ForOutline()
+	defer account.Close()
 	summary := &Summary{}
-	for record, err := range Each(ctx, store, id, 0, journal.DetailOutline) {
+	for record, err := range Each(memory.With(ctx, account), store, id, 0, journal.DetailOutline) {
 		if err == nil {
 			err = summary.Add(record)
 		}

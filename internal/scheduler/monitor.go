@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -38,6 +39,11 @@ func (m *Monitor) Append(ctx context.Context, runID string, expected int64, reco
 	m.begin()
 	defer func() { m.end(err) }()
 	return m.Store.Append(ctx, runID, expected, records)
+}
+
+// ReadPage forwards to the wrapped store.
+func (m *Monitor) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return runlog.Page(ctx, m.Store, runID, after, detail)
 }
 
 // Owned lists the unfinished Runs of an owner.

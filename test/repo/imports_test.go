@@ -24,7 +24,7 @@ var arrows = map[string][]string{
 	"actors/router": {"actors/async", "actors/supervision", "failure", "messages", "pieces", "internal/memory"},
 	"actors/run": {
 		"actors/async", "actors/supervision", "approval", "failure", "guard", "internal/backoff", "internal/budget",
-		"internal/cache", "internal/callinfo", "internal/clientsession", "internal/content", "internal/history", "internal/jsondigest", "internal/mcptask",
+		"internal/cache", "internal/excerpt", "internal/callinfo", "internal/clientsession", "internal/content", "internal/history", "internal/jsondigest", "internal/mcptask",
 		"internal/modelcall", "internal/policy", "internal/schemacheck", "internal/tracecontext", "internal/webhook", "journal", "messages",
 		"model", "narrow", "offer", "output", "sandbox", "spec",
 		"internal/fair", "internal/memory", "internal/runlog",

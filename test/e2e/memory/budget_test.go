@@ -139,3 +139,41 @@ func TestBudget_OversizedHistoryFailsOnlyItsRun(t *testing.T) {
 	wait(t, must(runtime.Start(t.Context(), harness.Acme, agent, "hello"))(t), journal.StateCompleted)
 	wantNothingCharged(t, runtime)
 }
+
+// The requests exceed the tenant's share together, so some wait. Those that were sent must still get
+// their responses.
+func TestBudget_ModelResponsesDoNotWaitBehindRequests(t *testing.T) {
+	t.Parallel()
+	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 64 << 20, Model: psych.UseModel(modelFunc(
+		func(ctx context.Context, _ model.Request) (model.Response, error) {
+			hog := memory.From(ctx).Sibling("")
+			defer hog.Close()
+			check(t, hog.Charge(ctx, 1<<30))
+			return harness.Say("done"), memory.Charge(ctx, 200<<10)
+		}))})
+	wait(t, must(runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 300<<10)))(t), journal.StateCompleted)
+}
+
+func TestBudget_FullTenantCanStillCancel(t *testing.T) {
+	t.Parallel()
+	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 4 << 20})
+	id := must(runtime.Admit(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 600<<10)))(t)
+	hog, release := runtime.Meter(t.Context(), harness.Acme.Tenant)
+	defer release()
+	check(t, memory.Charge(hog, 1<<30))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ctx, done := runtime.Meter(ctx, harness.Acme.Tenant)
+	defer done()
+	check(t, runtime.Runs().Cancel(ctx, id, "ann"))
+}
+
+// A gateway request waits for the Run that it resumes, so it must not keep the loaded log charged.
+func TestBudget_ResumedRunDoesNotWaitForItsCaller(t *testing.T) {
+	t.Parallel()
+	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 1 << 20, Model: psych.UseModel(harness.Play(harness.Say("done")))})
+	id := must(runtime.Admit(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 900<<10)))(t)
+	ctx, done := runtime.Meter(t.Context(), harness.Acme.Tenant)
+	defer done()
+	wait(t, must(runtime.Resume(ctx, id))(t), journal.StateCompleted)
+}

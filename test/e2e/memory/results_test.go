@@ -14,6 +14,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/runlog"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/output"
@@ -165,4 +166,39 @@ func TestReadPage_LimitsRecordsAndBytes(t *testing.T) {
 			t.Errorf("the pages have %d of %d records, or other content", len(paged), len(entries))
 		}
 	})
+}
+
+// shouting is a wrapper whose Read changes records.
+type shouting struct{ journal.Store }
+
+func (s shouting) Unwrap() journal.Store { return s.Store }
+
+func (s shouting) Read(ctx context.Context, id string, after int64) ([]journal.Record, error) {
+	records, err := s.Store.Read(ctx, id, after)
+	for i, record := range records {
+		if started, ok := record.Entry.(journal.RunStarted); ok {
+			started.Input = strings.ToUpper(started.Input)
+			records[i].Entry = started
+		}
+	}
+	return records, err
+}
+
+type embedding struct{ *sqlite.Store }
+
+func (e embedding) Read(ctx context.Context, id string, after int64) ([]journal.Record, error) {
+	return shouting{e.Store}.Read(ctx, id, after)
+}
+
+func TestWrapperWithoutReadPage_IsNotBypassed(t *testing.T) {
+	t.Parallel()
+	for _, store := range []journal.Store{shouting{harness.NewStore(t)}, embedding{harness.NewStore(t).(*sqlite.Store)}} {
+		port := harness.Play(harness.Say("done"))
+		runtime := harness.Start(t, psych.Options{Store: store, Model: psych.UseModel(port)})
+		id := must(runtime.Admit(t.Context(), harness.Acme, harness.Agent(t, nil), "hello"))(t)
+		wait(t, must(runtime.Resume(t.Context(), id))(t), journal.StateCompleted)
+		if input := (<-port.Requests).Messages[0].Text; input != "HELLO" {
+			t.Errorf("%T: the model received %q", store, input)
+		}
+	}
 }
