@@ -11,9 +11,10 @@ import (
 type Limits struct {
 	// Total limits all tenants together, and PerTenant each one. A PerTenant of 0 means Total.
 	Total, PerTenant int64
-	// Overdraft lets one hold per tenant exceed PerTenant, and one hold in all exceed Total. Holds
-	// that grow in steps then cannot deadlock, because one of them can always finish. Without it, a
-	// request that exceeds a limit waits until its context ends.
+	// Overdraft lets one hold per tenant exceed PerTenant, and one hold each of two tenants exceed
+	// Total. Holds that grow in steps then cannot deadlock, because one of them can always finish, and
+	// one tenant's stalled holds cannot block another tenant. Without it, a request that exceeds a
+	// limit waits until its context ends.
 	Overdraft bool
 }
 
@@ -24,14 +25,16 @@ type Semaphore struct {
 
 	mu   sync.Mutex
 	used int64
-	// overdrawn is the hold that may exceed Total. Others may use Total in addition to it.
-	overdrawn *Hold
+	// overdrawn has the holds that may exceed Total. Others may use Total in addition to them.
+	overdrawn []*Hold
 	// accounts has the tenants that hold or wait for something, and queue those that wait.
 	accounts map[string]*account
 	queue    []*account
 	// turns counts the requests that were granted.
 	turns uint64
 }
+
+const maxOverdrawn = 2
 
 // account is the state of one tenant.
 type account struct {
@@ -124,7 +127,7 @@ func (h *Hold) Overdrawn() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.accounts[h.tenant]
-	return s.overdrawn == h || a != nil && a.overdrawn == h
+	return slices.Contains(s.overdrawn, h) || a != nil && a.overdrawn == h
 }
 
 // ShrinkTo returns everything beyond amount.
@@ -203,9 +206,7 @@ func (s *Semaphore) shrink(h *Hold, amount int64) {
 	if h.amount == 0 && a.overdrawn == h || a.used <= s.limits.PerTenant {
 		a.overdrawn = nil
 	}
-	if h.amount == 0 && s.overdrawn == h || s.used <= s.limits.Total {
-		s.overdrawn = nil
-	}
+	s.overdrawn = slices.DeleteFunc(s.overdrawn, func(one *Hold) bool { return one.amount == 0 || s.used <= s.limits.Total })
 	s.forgetIfIdle(h.tenant, a)
 	s.dispatch()
 }
@@ -223,7 +224,7 @@ func (s *Semaphore) grantNext() bool {
 	full := false
 	for _, a := range s.queue {
 		// The others wait for an overdrawn hold, so it goes first.
-		first := slices.IndexFunc(a.waiters, func(w *waiter) bool { return w.hold == s.overdrawn })
+		first := slices.IndexFunc(a.waiters, func(w *waiter) bool { return slices.Contains(s.overdrawn, w.hold) })
 		if first < 0 && full {
 			continue
 		}
@@ -247,19 +248,19 @@ func (s *Semaphore) grantNext() bool {
 
 // take adds amount to a hold if the limits allow it.
 func (s *Semaphore) take(a *account, h *Hold, amount int64) bool {
-	used := s.used
-	if s.overdrawn != nil {
-		used -= s.overdrawn.amount
+	used, mayOverdraw := s.used, len(s.overdrawn) < maxOverdrawn
+	for _, one := range s.overdrawn {
+		used, mayOverdraw = used-one.amount, mayOverdraw && one.tenant != h.tenant
 	}
 	beyondShare, beyondTotal := a.used+amount > s.limits.PerTenant, used+amount > s.limits.Total
 	switch {
-	case h == s.overdrawn:
+	case slices.Contains(s.overdrawn, h):
 	case (beyondShare || beyondTotal) && !s.limits.Overdraft,
 		beyondShare && a.overdrawn != nil && a.overdrawn != h,
-		beyondTotal && s.overdrawn != nil:
+		beyondTotal && !mayOverdraw:
 		return false
 	case beyondTotal:
-		s.overdrawn = h
+		s.overdrawn = append(s.overdrawn, h)
 	}
 	if beyondShare && a.overdrawn == nil {
 		a.overdrawn = h

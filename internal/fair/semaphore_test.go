@@ -46,14 +46,14 @@ func TestSemaphore_FullTenantDoesNotDelayAnother(t *testing.T) {
 		result := make(chan error)
 		go func() { result <- s.NewHold("a").Grow(ctx, 1) }()
 		synctest.Wait()
-		if !s.NewHold("b").TryGrow(50) {
-			t.Error("the other tenant did not get its share")
+		if !s.NewHold("b").TryGrow(500) {
+			t.Error("the other tenant did not get an item of the same size")
 		}
 		cancel()
 		if err := <-result; !errors.Is(err, context.Canceled) {
 			t.Errorf("the request beyond the share returned %v", err)
 		}
-		if used, waiting := s.Usage(); used != 600 || waiting != 0 {
+		if used, waiting := s.Usage(); used != 1050 || waiting != 0 {
 			t.Errorf("usage = %d, %d waiting", used, waiting)
 		}
 	})
@@ -91,7 +91,7 @@ func TestSemaphore_GrowingHoldsFinishWithinTheLimit(t *testing.T) {
 					defer hold.Release()
 					for _, step := range steps {
 						_ = hold.Grow(context.Background(), step)
-						if used, _ := s.Usage(); used > total+maxSteps*maxStep {
+						if used, _ := s.Usage(); used > total+2*maxSteps*maxStep {
 							t.Errorf("%d are in use", used)
 						}
 						time.Sleep(time.Duration(step))

@@ -31,7 +31,7 @@ type Budget struct {
 	handoffs                   handoffs
 }
 
-// New returns a budget of the given number of bytes. One item in flight may exceed it.
+// New returns a budget of the given number of bytes. Two items in flight may exceed it.
 func New(total int64) *Budget {
 	return &Budget{
 		total:    total,

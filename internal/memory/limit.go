@@ -12,7 +12,7 @@ import (
 const unlimitedBudget = 1 << 30
 
 // DefaultBudget returns a quarter of the Go runtime's memory limit, or else of the cgroup's. The rest
-// is for the garbage collector, connections, tool lists and the one item that may exceed the budget.
+// is for the garbage collector, connections, tool lists and the items that may exceed the budget.
 func DefaultBudget() int64 {
 	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 {
 		return limit / 4
