@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/clusternode"
+	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/cluster/control"
-	"github.com/psych-systems/psych-go/internal/scheduler"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/callinfo"
-	"github.com/psych-systems/psych-go/internal/content"
+	"github.com/psych-systems/psych-go/internal/core/callinfo"
+	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"

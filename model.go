@@ -13,7 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/modelrouter"
+	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/anthropic"

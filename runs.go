@@ -8,10 +8,10 @@ import (
 
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/live"
-	"github.com/psych-systems/psych-go/internal/runstore"
-	"github.com/psych-systems/psych-go/internal/scheduler"
-	"github.com/psych-systems/psych-go/internal/storeext"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

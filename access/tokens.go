@@ -16,8 +16,8 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/livefile"
-	"github.com/psych-systems/psych-go/internal/yamlinput"
+	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 var _ = registerGroup("network", measureNetwork)

@@ -2,7 +2,7 @@ package config
 
 import (
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/policy"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/model"
 )
 

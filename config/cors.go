@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/origin"
+	"github.com/psych-systems/psych-go/internal/base/origin"
 )
 
 // CORS configures cross-origin requests to the HTTP API.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"regexp"
 
-	"github.com/psych-systems/psych-go/internal/envref"
+	"github.com/psych-systems/psych-go/internal/base/envref"
 )
 
 // secretNamePath matches the fields that hold the name of a secret. Names appear in errors

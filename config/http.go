@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // HTTP configures the HTTP API.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/stdio"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/launcher"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/psych-systems/psych-go/internal/yamlinput"
+	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
 // expanded applies the caller's expansion to a string. The result is one scalar, which is

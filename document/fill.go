@@ -10,8 +10,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/units"
-	"github.com/psych-systems/psych-go/internal/yamlinput"
+	"github.com/psych-systems/psych-go/internal/base/units"
+	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
 // Explainer is implemented by a struct that gives advice about unknown fields.

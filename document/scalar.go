@@ -13,7 +13,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/psych-systems/psych-go/internal/units"
+	"github.com/psych-systems/psych-go/internal/base/units"
 )
 
 // kind is what a node is written as, in the words of a sentence.

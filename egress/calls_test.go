@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/egress"
-	"github.com/psych-systems/psych-go/internal/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 func TestCallClient_SharesOneHTTP2Connection(t *testing.T) {

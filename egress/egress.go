@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/cache"
+	"github.com/psych-systems/psych-go/internal/base/cache"
 )
 
 // The range and default of the maximum response size, in bytes.

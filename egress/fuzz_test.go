@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // A host is its own canonical form, and its pattern matches it.

@@ -3,7 +3,7 @@ package egress
 import (
 	"net/netip"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // host is the host of a URL or a host rule. The name of a wildcard rule starts with a dot.

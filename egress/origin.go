@@ -3,7 +3,7 @@ package egress
 import (
 	"net/url"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // origin is where a request goes (RFC 6454 section 4), in canonical form; two

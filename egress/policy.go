@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // Policy specifies the allowed destinations. The zero value allows every public host over

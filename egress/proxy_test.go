@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/egress"
-	"github.com/psych-systems/psych-go/internal/hostname"
-	"github.com/psych-systems/psych-go/internal/nettest"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 func TestProxy_ConnectsToCheckedAddress(t *testing.T) {

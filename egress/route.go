@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/httppool"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // ProxyError reports that the proxy did not open a tunnel, so the request was not sent.

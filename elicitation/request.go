@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // Limits on the input that one call may request.

@@ -14,8 +14,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/accesswatch"
-	"github.com/psych-systems/psych-go/internal/mcpserver"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/accesswatch"
-	"github.com/psych-systems/psych-go/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/registry"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )

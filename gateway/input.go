@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/rawjson"
-	"github.com/psych-systems/psych-go/internal/runstore"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
 const (

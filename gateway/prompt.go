@@ -7,8 +7,8 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/elicitation"
-	"github.com/psych-systems/psych-go/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 )
 

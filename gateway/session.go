@@ -5,8 +5,8 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/psych-systems/psych-go/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 )
 
 func (v *visit) owner() mcpserver.Owner { return mcpserver.Owner{Scope: v.caller.Scope, Spec: v.name} }

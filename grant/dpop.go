@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"sync/atomic"
 
-	"github.com/psych-systems/psych-go/internal/dpop"
+	"github.com/psych-systems/psych-go/internal/mcp/dpop"
 	"github.com/psych-systems/psych-go/oauth"
 )
 

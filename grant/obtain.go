@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/dpop"
+	"github.com/psych-systems/psych-go/internal/mcp/dpop"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/tokenstore"

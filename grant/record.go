@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/dpop"
+	"github.com/psych-systems/psych-go/internal/mcp/dpop"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/secret"

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/accesswatch"
+	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/journal"
 )
 

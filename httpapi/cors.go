@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/origin"
+	"github.com/psych-systems/psych-go/internal/base/origin"
 )
 
 // handleCORS adds the CORS headers of the /v1 routes, and reports whether the request was a

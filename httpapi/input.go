@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/content"
+	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/model"
 )
 

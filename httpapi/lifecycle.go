@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/access/admin"
-	"github.com/psych-systems/psych-go/internal/accesswatch"
+	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/internal/runlog"
-	"github.com/psych-systems/psych-go/internal/scheduler"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )

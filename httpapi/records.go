@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/runlog"
-	"github.com/psych-systems/psych-go/internal/scheduler"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/memory"
-	"github.com/psych-systems/psych-go/internal/runquery"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/runquery"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/psych-systems/psych-go/internal/memory"
-	"github.com/psych-systems/psych-go/internal/tracecontext"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/journal"
 )
 

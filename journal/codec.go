@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // header is what every record has besides its entry.

@@ -1,6 +1,6 @@
 package journal
 
-import "github.com/psych-systems/psych-go/internal/mcpresult"
+import "github.com/psych-systems/psych-go/internal/core/mcpresult"
 
 // Rendered returns f with Result and Structured derived from Raw, if it has one. Records that
 // are read from a store are already rendered; those of a live Run's handle may not be.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/units"
+	"github.com/psych-systems/psych-go/internal/base/units"
 )
 
 // Retention is how long finished Runs are kept. A tenant's zero field selects the runtime's

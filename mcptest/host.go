@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // Host is an origin that records every request. Use it as the target of a redirect that

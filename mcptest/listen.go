@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // loopback is where peers listen that are told nothing else.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/mcptask"
-	"github.com/psych-systems/psych-go/internal/memory"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/mcptask"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -1,8 +1,8 @@
 package mcpwire
 
 import (
-	"github.com/psych-systems/psych-go/internal/mcpresult"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/mcpresult"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/mcptask"
 	"github.com/psych-systems/psych-go/messages"
 )
 

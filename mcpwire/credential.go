@@ -8,7 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/redact"
+	"github.com/psych-systems/psych-go/internal/base/redact"
 	"github.com/psych-systems/psych-go/secret"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/redact"
+	"github.com/psych-systems/psych-go/internal/base/redact"
 )
 
 func TestRefused_ShowsDataAndConsentURLWithoutToken(t *testing.T) {

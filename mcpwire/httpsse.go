@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // httpSSE is HTTP+SSE of 2024-11-05: one stream brings every reply, and requests

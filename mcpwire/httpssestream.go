@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // serve reads the stream to its end and then settles what is under way.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // inbound is one message of a server, split but not decoded.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )
 

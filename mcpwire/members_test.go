@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 func TestNestingHasALimit(t *testing.T) {

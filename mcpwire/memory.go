@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
 // sharedStream charges a stream that carries all of a session's responses to the tenant's memory.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/egress/http1"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )
 

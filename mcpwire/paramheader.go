@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/psych-systems/psych-go/egress/http1"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // paramTable is which arguments of which tool go into headers too (MCP

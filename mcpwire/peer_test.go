@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/psych-systems/psych-go/internal/httppool"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )

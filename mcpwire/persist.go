@@ -10,8 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/clientsession"
-	"github.com/psych-systems/psych-go/internal/cookies"
+	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/net/cookies"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/redact"
+	"github.com/psych-systems/psych-go/internal/base/redact"
 )
 
 // redactor removes a connection's credentials from what its server sends.

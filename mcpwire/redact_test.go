@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/cookies"
-	"github.com/psych-systems/psych-go/internal/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/net/cookies"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/redact"
+	"github.com/psych-systems/psych-go/internal/base/redact"
 )
 
 type secretProcess struct{ pipeProcess }

@@ -4,7 +4,7 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // maxRedirects is how many redirects in a row are followed.

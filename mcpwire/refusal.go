@@ -13,9 +13,9 @@ import (
 
 	"github.com/psych-systems/psych-go/bounded"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/backoff"
-	"github.com/psych-systems/psych-go/internal/rawjson"
-	"github.com/psych-systems/psych-go/internal/servertext"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/servertext"
 	"github.com/psych-systems/psych-go/oauth"
 )
 

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // CheckParamHeaders verifies that a request's Mcp-Param headers match its valid JSON arguments

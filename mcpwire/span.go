@@ -14,7 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/bounded"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 )

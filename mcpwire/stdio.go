@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/redact"
+	"github.com/psych-systems/psych-go/internal/base/redact"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
 // Process is a running stdio server. Read, Write and Stop are called concurrently.

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // lineEdge is how many bytes at each end of an oversized line are searched for its ID.

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
-	"github.com/psych-systems/psych-go/internal/memory"
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // streamable is Streamable HTTP: each message is a POST of its own, answered with

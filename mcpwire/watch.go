@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // Watch listens for changes of the server's tools, on one stream, until it ends.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // FailureOf converts an error for use in a message, and returns nil for nil. It keeps the

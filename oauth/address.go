@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // address parses a URL that a document, a challenge or a caller names, and refuses

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 	"github.com/psych-systems/psych-go/messages"
 )
 

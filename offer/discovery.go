@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/toolsearch"
+	"github.com/psych-systems/psych-go/internal/turn/toolsearch"
 	"github.com/psych-systems/psych-go/narrow"
 )
 

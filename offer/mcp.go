@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/narrow"
 )
 

@@ -3,7 +3,7 @@ package offer
 import (
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // shape is the type that MCP specifies for an optional member of a tool definition. Strict clients

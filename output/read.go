@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/psych-systems/psych-go/internal/excerpt"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
 )
 
 // Read answers a request with a line that says what follows and how to go on,

@@ -6,7 +6,7 @@ import (
 	"regexp/syntax"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/excerpt"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/narrow"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/excerpt"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
 )
 
 const (

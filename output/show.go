@@ -1,6 +1,6 @@
 package output
 
-import "github.com/psych-systems/psych-go/internal/excerpt"
+import "github.com/psych-systems/psych-go/internal/core/excerpt"
 
 // Limits is how much of a result is shown, in bytes. A zero field selects the default.
 type Limits struct {

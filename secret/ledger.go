@@ -12,7 +12,7 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/yamlinput"
+	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/envref"
-	"github.com/psych-systems/psych-go/internal/yamlinput"
+	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
 // reference loads a secret that is stored outside the secrets file.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/extrabody"
+	"github.com/psych-systems/psych-go/internal/core/extrabody"
 )
 
 // Model selects a model and its settings. Endpoints are defined by the deployment.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/hostname"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // scopeToken is RFC 6749 section 3.3.

@@ -14,7 +14,7 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
 const (

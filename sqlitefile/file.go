@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
 // mode lets the user of the process alone read and write.

@@ -9,7 +9,7 @@ import (
 	driver "modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
 
-	"github.com/psych-systems/psych-go/internal/diskreserve"
+	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 )
 
 // maxPages is SQLite's default and largest max_page_count.

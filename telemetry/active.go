@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/tracecontext"
+	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -11,7 +11,7 @@ import (
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/tracecontext"
+	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/telemetry"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/tokenstore"
 )

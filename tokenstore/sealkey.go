@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/seal"
+	"github.com/psych-systems/psych-go/internal/core/seal"
 	"github.com/psych-systems/psych-go/secret"
 )
 

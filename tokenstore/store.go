@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // Owner identifies who a record belongs to. Different owners share no records.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/audit"
+	"github.com/psych-systems/psych-go/internal/storage/audit"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -6,9 +6,9 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/audit"
-	"github.com/psych-systems/psych-go/internal/lifecycle"
-	"github.com/psych-systems/psych-go/internal/registry"
+	"github.com/psych-systems/psych-go/internal/storage/audit"
+	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/runstore"
-	"github.com/psych-systems/psych-go/internal/scheduler"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/registry"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )

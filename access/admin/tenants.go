@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/audit"
-	"github.com/psych-systems/psych-go/internal/registry"
-	"github.com/psych-systems/psych-go/internal/tenantdoc"
+	"github.com/psych-systems/psych-go/internal/storage/audit"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

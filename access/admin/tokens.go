@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/registry"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/mcptask"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/backoff"
-	"github.com/psych-systems/psych-go/internal/mcptask"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/mcptask"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
 // Name is by which a node's router is addressed.

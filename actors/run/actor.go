@@ -12,9 +12,9 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/callinfo"
-	"github.com/psych-systems/psych-go/internal/mcptask"
-	"github.com/psych-systems/psych-go/internal/runlog"
+	"github.com/psych-systems/psych-go/internal/core/callinfo"
+	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

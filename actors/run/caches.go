@@ -3,7 +3,7 @@ package run
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/internal/cache"
+	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"

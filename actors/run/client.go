@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/clientsession"
-	"github.com/psych-systems/psych-go/internal/history"
-	"github.com/psych-systems/psych-go/internal/modelcall"
+	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/modelcall"
+	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"

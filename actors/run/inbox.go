@@ -2,7 +2,7 @@ package run
 
 import (
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/sandbox"

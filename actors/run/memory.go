@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/output"
 	"github.com/psych-systems/psych-go/sandbox"

@@ -7,7 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 

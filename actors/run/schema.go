@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/schemacheck"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/offer"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/internal/clientsession"
+	"github.com/psych-systems/psych-go/internal/core/clientsession"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -1,7 +1,7 @@
 package run
 
 import (
-	"github.com/psych-systems/psych-go/internal/webhook"
+	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )

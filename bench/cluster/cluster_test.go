@@ -17,8 +17,8 @@ import (
 	"github.com/psych-systems/psych-go/bench/internal/page"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
-	"github.com/psych-systems/psych-go/internal/testenv"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )

@@ -15,8 +15,8 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
-	"github.com/psych-systems/psych-go/internal/testenv"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // process is a node in a process of its own.

@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/node"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // calledOff is leases under which the join is called off as soon as it was made.

@@ -19,8 +19,8 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/placement"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/peerprotocol"
-	"github.com/psych-systems/psych-go/internal/rejoin"
+	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
+	"github.com/psych-systems/psych-go/internal/cluster/rejoin"
 )
 
 // Node is a member of a Proto.Actor cluster.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/psych-systems/psych-go/internal/content"
+	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/model"
 )
 

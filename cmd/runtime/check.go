@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/internal/preflight"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/preflight"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 func (p *program) checkCommand() *cobra.Command {

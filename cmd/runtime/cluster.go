@@ -13,8 +13,8 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/config"
-	"github.com/psych-systems/psych-go/internal/deployment"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 // nodeFlags is what differs between the nodes of one configuration.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // A node whose name another holds waits for the end of a lease, which may last an hour.

@@ -8,7 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/grant/loopback"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 // consentTime is how long a person has to authorize a server where the command line

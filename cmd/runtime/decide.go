@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 )
 
 // decision is what the commands that decide have in common.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/internal/scaffold"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/scaffold"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 const defaultInput = "What can you do?"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/internal/demo"
+	"github.com/psych-systems/psych-go/internal/app/demo"
 	"github.com/psych-systems/psych-go/secret"
 )
 

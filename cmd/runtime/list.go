@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/runquery"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/storage/runquery"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

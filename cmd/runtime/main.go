@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
 func main() {

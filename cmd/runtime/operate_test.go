@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // TestANewcomerOperatesIt does what docs/operate.md has a newcomer do, in a copy of the

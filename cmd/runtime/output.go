@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 // output is standard output, which may be full or gone: a command that could not

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 

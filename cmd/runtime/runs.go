@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/deployment"
-	"github.com/psych-systems/psych-go/internal/runstore"
-	"github.com/psych-systems/psych-go/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 )

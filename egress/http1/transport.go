@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/psych-systems/psych-go/internal/httppool"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 )
 
 // maxBody is the size of the largest body that [Takes] accepts.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"

@@ -3,7 +3,7 @@ package group
 import (
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/journal"
 )
 

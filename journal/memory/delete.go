@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
 

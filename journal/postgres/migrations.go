@@ -3,7 +3,7 @@ package postgres
 import (
 	"embed"
 
-	"github.com/psych-systems/psych-go/internal/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 )
 
 //go:embed migrations/*.sql

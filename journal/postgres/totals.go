@@ -3,7 +3,7 @@ package postgres
 import (
 	"github.com/jackc/pgx/v5"
 
-	"github.com/psych-systems/psych-go/internal/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
 )
 
 // addTotals changes no indexed column, so PostgreSQL can update the row without index writes.

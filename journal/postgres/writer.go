@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/psych-systems/psych-go/internal/journalformat"
-	"github.com/psych-systems/psych-go/internal/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/group"
 	"github.com/psych-systems/psych-go/pgdatabase"

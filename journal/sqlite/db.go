@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 

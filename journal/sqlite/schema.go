@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/psych-systems/psych-go/internal/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
@@ -53,7 +53,7 @@ CREATE INDEX runs_that_work ON runs (tenant, id) WHERE status IN ('running', 'ca
 CREATE INDEX runs_called_off ON runs (owner) WHERE status = 'cancelling';
 `, `
 -- Processes that use schema 2 may still be running, so their statements must keep working.
--- Package internal/journalformat explains format, executor, suspended_until and 'newer-version'.
+-- Package internal/storage/journalformat explains format, executor, suspended_until and 'newer-version'.
 ALTER TABLE runs ADD COLUMN format INTEGER NOT NULL DEFAULT 1;
 ALTER TABLE runs ADD COLUMN executor TEXT NOT NULL DEFAULT '';
 ALTER TABLE runs ADD COLUMN suspended_until INTEGER NOT NULL DEFAULT 0;

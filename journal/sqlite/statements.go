@@ -4,7 +4,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/psych-systems/psych-go/internal/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
 // cachedTx runs a transaction's statements through its connection's cache.

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/journalformat"
-	"github.com/psych-systems/psych-go/internal/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/group"
 	"github.com/psych-systems/psych-go/sqlitefile"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // Node runs a script that starts a server, waits until it listens, and returns

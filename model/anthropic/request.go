@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/provider/client"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )

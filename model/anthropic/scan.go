@@ -1,6 +1,6 @@
 package anthropic
 
-import "github.com/psych-systems/psych-go/internal/provider/jsonscan"
+import "github.com/psych-systems/psych-go/internal/base/jsonscan"
 
 // scanDelta decodes a content_block_delta event. It returns false for any other input.
 func scanDelta(data []byte) (index string, d delta, ok bool) {

@@ -3,7 +3,7 @@ package anthropic
 import (
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/provider/streamtest"
+	"github.com/psych-systems/psych-go/internal/testutil/streamtest"
 )
 
 var messagesPaths = streamtest.Paths[*assembly]{

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"regexp"
 
-	"github.com/psych-systems/psych-go/internal/provider/client"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // Call is a request for [Endpoint.Send].

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/psych-systems/psych-go/internal/memory"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/psych-systems/psych-go/internal/provider"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/backoff"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 func TestPauses(t *testing.T) {

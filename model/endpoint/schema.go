@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/provider"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
 // noProperties is the schema of a tool that came without one.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/provider/client"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
 // callDelta is a piece of a tool call as it streams in.

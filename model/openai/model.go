@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/provider/client"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )

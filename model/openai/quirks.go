@@ -3,7 +3,7 @@ package openai
 import (
 	"regexp"
 
-	"github.com/psych-systems/psych-go/internal/provider/client"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
 const (

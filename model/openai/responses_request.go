@@ -3,7 +3,7 @@ package openai
 import (
 	"encoding/json"
 
-	"github.com/psych-systems/psych-go/internal/provider/client"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )

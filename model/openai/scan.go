@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/internal/provider/jsonscan"
+	"github.com/psych-systems/psych-go/internal/base/jsonscan"
 )
 
 // scanChunk decodes a chat chunk that contains nothing but a delta. It returns false for any

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/fair"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/syscallfilter"
+	"github.com/psych-systems/psych-go/internal/base/syscallfilter"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 )

@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/psych-systems/psych-go/internal/syscallfilter"
+	"github.com/psych-systems/psych-go/internal/base/syscallfilter"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 

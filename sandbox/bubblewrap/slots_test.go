@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/fair"
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
-	"github.com/psych-systems/psych-go/internal/testenv"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )

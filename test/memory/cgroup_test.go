@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // cgroup is a memory cgroup with a hard limit and no swap.

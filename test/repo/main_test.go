@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // TestMain runs the tests in the repository root.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/membership"
 	members "github.com/psych-systems/psych-go/cluster/membership/postgres"
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/sqlitefile"
 	"github.com/psych-systems/psych-go/tokenstore"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 

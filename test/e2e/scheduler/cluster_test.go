@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/cluster/node"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/stdio/stdiotest"
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )

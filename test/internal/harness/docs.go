@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // ReadFile returns a file, given its path from the repository root.

@@ -16,8 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/testenv"
-	"github.com/psych-systems/psych-go/internal/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 const (

@@ -1,0 +1,95 @@
+package chat
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Screen is where a session writes.
+type Screen struct {
+	// Text receives the model's text, and Notes everything else.
+	Text, Notes io.Writer
+	// Status is the status line; nil without a terminal.
+	Status *terminal.Live
+	Color  terminal.Color
+	Width  func() int
+}
+
+func (s Screen) note(text string) { fmt.Fprintf(s.Notes, "(%s)\n", terminal.Printable(text)) }
+
+// view displays one Run.
+type view struct {
+	Screen
+
+	transcript *terminal.Transcript
+	activity   terminal.Activity
+	// midLine means that the model's text has left the cursor inside a line.
+	midLine bool
+}
+
+func (s Screen) newView() *view {
+	return &view{Screen: s, transcript: terminal.NewTranscript(s.Color, s.Width())}
+}
+
+func (v *view) show(event psych.Event) {
+	switch report := event.Progress; event.Type {
+	case psych.EventTextDelta:
+		v.write(event.Text)
+	case psych.EventTextReset:
+		v.pause()
+		v.note("the response above was interrupted and is discarded")
+	case psych.EventToolProgress:
+		v.activity.Progress(report.CallID, report.Progress, report.Total, report.Message)
+	case journal.TypeModelCallDiscarded: // may arrive inside a line of text
+	default:
+		v.showRecord(event.Record)
+	}
+}
+
+func (v *view) write(text string) {
+	v.hideStatus()
+	if terminal.IsTerminal(v.Text) {
+		text = terminal.PrintableLines(text)
+	}
+	fmt.Fprint(v.Text, text)
+	v.midLine = !strings.HasSuffix(text, "\n")
+}
+
+func (v *view) showRecord(record journal.Record) {
+	v.pause()
+	v.activity.Record(record, time.Now())
+	lines := v.transcript.Lines(record) // the transcript must see every record
+	switch record.Entry.(type) {
+	case journal.ToolCallStarted, journal.ToolCallFinished, journal.RetryScheduled, journal.ContextCompacted, journal.OutputRejected:
+		v.print(lines)
+	}
+	if v.Status != nil {
+		v.Status.Follow(v.activity.Describe)
+	}
+}
+
+func (v *view) print(lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(v.Notes, line)
+	}
+}
+
+// pause leaves the cursor at the start of an empty line.
+func (v *view) pause() {
+	v.hideStatus()
+	if v.midLine {
+		v.write("\n")
+	}
+}
+
+func (v *view) hideStatus() {
+	if v.Status != nil {
+		v.Status.Leave()
+	}
+}

@@ -1,0 +1,115 @@
+package demo
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/console"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// ConsoleOptions configures [Console].
+type ConsoleOptions struct {
+	// Port is the console's port on 127.0.0.1; 0 picks a free one.
+	Port uint16
+	// Ready receives the console's URL and a token that has every role.
+	Ready  func(url string, token secret.Text)
+	Logger *zap.Logger
+}
+
+// Console serves the console of a temporary deployment and starts Runs in it until ctx is done.
+func Console(ctx context.Context, options ConsoleOptions) error {
+	desk, err := OpenDesk(ctx, "127.0.0.1:0")
+	if err != nil {
+		return failed(err)
+	}
+	defer desk.Close()
+	desk.shops["acme"].addSalesChart()
+	directory, remove, err := demoDirectory("")
+	if err != nil {
+		return err
+	}
+	defer remove()
+	token, digest := access.New()
+	if err := writeConsoleFiles(directory, desk.address, digest); err != nil {
+		return failed(err)
+	}
+	err = serveConsole(ctx, directory, token, options)
+	if ctx.Err() != nil {
+		return nil // an interrupt is the normal way to stop the demo
+	}
+	return err
+}
+
+func writeConsoleFiles(directory, address, tokenDigest string) error {
+	specs := filepath.Join(directory, "specs")
+	if err := os.Mkdir(specs, 0o700); err != nil {
+		return err
+	}
+	secrets, err := demoFiles.ReadFile("files/secrets.yaml")
+	if err != nil {
+		return err
+	}
+	for name, text := range map[string][]byte{
+		"secrets.yaml": fmt.Appendf(secrets, `"*": {"*": {token-key: %q}}`, rand.Text()+rand.Text()),
+		"tokens.yaml":  fmt.Appendf(nil, "- {sha256: %q, tenant: acme, principal: demo, roles: [approver, operator, admin]}", tokenDigest),
+	} {
+		if err := os.WriteFile(filepath.Join(directory, name), text, 0o600); err != nil {
+			return err
+		}
+	}
+	if err := writeDemoFiles("console", directory, address); err != nil {
+		return err
+	}
+	return writeDemoFiles("console/specs", specs, address)
+}
+
+func serveConsole(ctx context.Context, directory string, token secret.Text, options ConsoleOptions) error {
+	deployed, err := deployment.Load(filepath.Join(directory, "runtime.yaml"))
+	if err != nil {
+		return err
+	}
+	deployed.Config.HTTP.Listen = fmt.Sprintf("127.0.0.1:%d", options.Port)
+	start := deployment.StartOptions{Model: psych.UseModel(keywordModel{}), Logger: options.Logger}
+	if start.Telemetry, err = deployed.Telemetry(options.Logger); err != nil {
+		return err
+	}
+	if start.Records, err = deployed.DurableRecords(ctx); err != nil {
+		return err
+	}
+	rt, err := deployed.Start(ctx, start)
+	if err != nil {
+		return err
+	}
+	defer rt.Shutdown()
+	specs, err := deployment.LoadSpecs(deployed.Config.Specs, rt.Register)
+	if err != nil {
+		return err
+	}
+	server, err := deployed.Listen(ctx, rt, specs)
+	if err != nil {
+		return err
+	}
+	defer server.Close(ctx)
+	group, running := errgroup.WithContext(ctx)
+	group.Go(func() error { return rt.Serve(running) })
+	group.Go(func() error {
+		users := traffic{runtime: rt.Runtime, store: start.Records, specs: deployed.Config.Specs, logger: options.Logger}
+		if err := users.seed(running); err != nil {
+			return err
+		}
+		options.Ready("http://"+server.Address()+console.Path, token)
+		users.run(running)
+		return nil
+	})
+	return group.Wait()
+}

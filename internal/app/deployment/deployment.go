@@ -1,0 +1,110 @@
+// Package deployment builds what a configuration file describes: secrets, stores, model
+// endpoints, the runtime, its HTTP server and its cluster membership.
+package deployment
+
+import (
+	"crypto/x509"
+	"fmt"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
+	"github.com/psych-systems/psych-go/sandbox"
+	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// Deployment is a configuration with the sources of its secrets.
+type Deployment struct {
+	// file is the configuration's path; "" where there is none.
+	file   string
+	Config config.Config
+	// secrets is what resolves credentials; nil resolves none.
+	secrets secret.Resolver
+	// secretsFile is the file behind secrets; nil for none.
+	secretsFile *secret.File
+	// own is where the process's own secrets are kept, in order.
+	own []processSecrets
+	// roots is nil unless egress.ca_file is set.
+	roots *x509.CertPool
+}
+
+// Load reads a configuration file and opens its secrets. An empty path selects the
+// defaults.
+func Load(file string) (*Deployment, error) {
+	d := &Deployment{file: file, Config: config.Default()}
+	if file != "" {
+		read, err := config.Load(file)
+		if err != nil {
+			return nil, err
+		}
+		d.Config = read
+	}
+	if err := d.loadRoots(); err != nil {
+		return nil, err
+	}
+	return d, d.openSecrets()
+}
+
+// Options returns the runtime's options, without models and stores.
+func (d *Deployment) Options() psych.Options {
+	c := d.Config
+	budget := c.Catalogue.BudgetChars
+	if budget == 0 {
+		budget = -1
+	}
+	tenants := make(map[string]psych.Tenant, len(c.Tenants))
+	for name, tenant := range c.Tenants {
+		tenants[name] = psych.Tenant(tenantdoc.Settings(tenant))
+	}
+	overrides := make(map[string]psych.AuthorizationOverride, len(c.Authorization))
+	for server, override := range c.Authorization {
+		overrides[server] = psych.AuthorizationOverride(override)
+	}
+	return psych.Options{
+		MCP: &psych.MCP{
+			Secrets: d.secrets, CatalogueTTL: c.Catalogue.TTL,
+			BudgetChars: budget, MaxResponseBytes: c.Catalogue.MaxResponseBytes,
+			MaxConnections: c.Serve.Connections, MaxConnectionsPerTenant: c.Serve.ConnectionsPerTenant,
+			AuthorizationOverrides: overrides,
+			ConnectTimeout:         c.Timeouts.Connect, CallTimeout: c.Timeouts.Call, IdleClose: c.Timeouts.Idle,
+		},
+		Tenants:          tenants,
+		Prices:           c.Prices(),
+		Retention:        c.Retention,
+		Launchers:        c.Launchers,
+		Egress:           egress.Policy(c.Egress),
+		Proxy:            c.Proxy,
+		RootCAs:          d.roots,
+		Approvals:        approval.Rules{Selectors: c.Approvals.Selectors, Always: c.Approvals.Always, Never: c.Approvals.Never},
+		Patience:         c.Approvals.ExpireAfter,
+		TrustAnnotations: c.TrustAnnotations,
+		Sandbox:          d.Sandbox(),
+		MaxRuns:          c.Serve.Runs, MaxRunsPerTenant: c.Serve.RunsPerTenant, MemoryBytes: c.Serve.MemoryBytes,
+	}
+}
+
+// Sandbox returns the configured sandbox, which is checked on first use.
+func (d *Deployment) Sandbox() *bubblewrap.Sandbox {
+	c := d.Config.Sandbox
+	return bubblewrap.New(bubblewrap.Options{
+		Bwrap: c.Bwrap, Python: c.Python, Cgroup: c.Cgroup, Programs: c.Programs,
+		Limits: sandbox.Limits{
+			Wall: c.Wall, CPU: c.CPU, Memory: c.MemoryBytes, Disk: c.DiskBytes, Output: c.OutputBytes,
+			Processes: c.Processes, Files: c.Files, Calls: c.Calls,
+		},
+	})
+}
+
+// Errorf returns an error about the configuration file.
+func (d *Deployment) Errorf(format string, args ...any) error {
+	return invalid(d.file+": "+fmt.Sprintf(format, args...), nil)
+}
+
+// invalid returns an error in a file or flag that the user supplied.
+func invalid(message string, cause error) error {
+	return failure.New(failure.KindSpecInvalid, message, cause)
+}

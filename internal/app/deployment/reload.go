@@ -1,0 +1,63 @@
+package deployment
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Reload waits until the configuration and the published Specs are completely written, then
+// applies the settings that may change while the process serves: all of them, or none.
+func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs) error {
+	files := func() []string {
+		paths, _ := specFiles(specs.directory) // specs.read reports the error
+		return append(paths, d.file)
+	}
+	changed := &Deployment{file: d.file, secrets: d.secrets}
+	var found map[string]spec.Version
+	err := livefile.LoadStable(ctx, files, func() (err error) {
+		if changed.Config, err = config.Load(d.file); err == nil {
+			found, err = specs.read(runtime.Register)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if changed.Config.Model == nil && len(changed.Config.Models) == 0 {
+		// The process could not start with this file, so it is probably truncated.
+		return d.Errorf("the model is missing; the file may be incomplete")
+	}
+	options := changed.Options()
+	// The old default must never apply to a tenant whose override the new file removes.
+	retention := runtime.Retention()
+	if err := runtime.SetRetention(journal.Retention{}); err != nil {
+		return err
+	}
+	if err := runtime.Reload(options.Tenants, options.Approvals, options.Egress); err != nil {
+		return cmp.Or(err, runtime.SetRetention(retention))
+	}
+	if err := cmp.Or(runtime.SetRetention(options.Retention), runtime.SetPrices(options.Prices)); err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(changed.Config.Proxy, d.Config.Proxy) || changed.Config.CAFile != d.Config.CAFile {
+		runtime.logger.Warn("changes to the egress proxy and ca_file take effect only after a restart")
+	}
+	if !reflect.DeepEqual(d.Config.Launchers, changed.Config.Launchers) {
+		runtime.logger.Warn("changes to launchers take effect only after a restart")
+	}
+	before := *specs.current.Swap(&found)
+	for name, version := range found {
+		if old, known := before[name]; !known || old.Hash() != version.Hash() {
+			runtime.logger.Warn("reload publishes a new or changed Spec", zap.String("spec", name), zap.String("version", version.Hash()))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+package deployment
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// processSecrets keeps the secrets that lie outside all tenants.
+type processSecrets interface {
+	Process(name string) (secret.Text, error)
+}
+
+// openSecrets makes the resolvers. The key of identities is one of the process's
+// own secrets, so these are found first.
+func (d *Deployment) openSecrets() error {
+	named := d.Config.Secrets
+	open := func(identities secret.Identities) (file *secret.File, chain secret.Chain) {
+		if named.File != "" {
+			file = secret.NewFile(named.File, identities)
+			chain = append(chain, file)
+		}
+		if named.Environment {
+			chain = append(chain, secret.NewEnvironment(identities))
+		}
+		d.secretsFile, d.own = file, nil
+		for _, source := range chain {
+			d.own = append(d.own, source.(processSecrets))
+		}
+		return file, chain
+	}
+	identities := secret.NewIdentities(secret.Text{})
+	file, chain := open(identities)
+	if file != nil {
+		if err := file.Check(); errors.Is(err, secret.ErrUnavailable) {
+			return err
+		}
+	}
+	if named.IdentityKey != "" {
+		key, err := d.ownSecret(named.IdentityKey)
+		if err != nil {
+			return d.Errorf("secrets.identity_key cannot be used: %v", err)
+		}
+		_, chain = open(secret.NewIdentities(key))
+	}
+	if len(chain) > 0 {
+		d.secrets = chain
+	}
+	return nil
+}
+
+// ownSecret finds one of the process's own secrets.
+func (d *Deployment) ownSecret(name string) (secret.Text, error) {
+	for _, source := range d.own {
+		value, err := source.Process(name)
+		if failure.KindOf(err) != failure.KindCredentialNotFound {
+			return value, err
+		}
+	}
+	var alternative string
+	if d.Config.Secrets.Environment && envref.IsName(name) {
+		alternative = "set the environment variable " + name + ", or "
+	}
+	return secret.Text{}, failure.New(failure.KindCredentialNotFound,
+		fmt.Sprintf(`process credential %q not found; %sadd it to the secrets file under tenant "*" and principal "*"`, name, alternative), nil)
+}
+
+// CheckSecrets reports any problem in the secrets file, if there is one.
+func (d *Deployment) CheckSecrets() error {
+	if d.secretsFile == nil {
+		return nil
+	}
+	return d.secretsFile.Check()
+}
+
+// SecretWarnings describes the entries of the secrets file that are probably mistakes.
+func (d *Deployment) SecretWarnings() []string {
+	if d.secretsFile == nil {
+		return nil
+	}
+	return d.secretsFile.Warnings()
+}

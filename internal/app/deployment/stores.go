@@ -1,0 +1,115 @@
+package deployment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
+	"github.com/psych-systems/psych-go/journal"
+	journalmemory "github.com/psych-systems/psych-go/journal/memory"
+	"github.com/psych-systems/psych-go/journal/postgres"
+	journalsqlite "github.com/psych-systems/psych-go/journal/sqlite"
+	"github.com/psych-systems/psych-go/tokenstore"
+	"github.com/psych-systems/psych-go/tokenstore/memory"
+	tokenpostgres "github.com/psych-systems/psych-go/tokenstore/postgres"
+	"github.com/psych-systems/psych-go/tokenstore/sqlite"
+)
+
+// defaultStore is where durable Runs are kept when the configuration names no store,
+// beside it.
+const defaultStore = "psych.db"
+
+// Records opens the configured journal, which may be in memory.
+func (d *Deployment) Records(ctx context.Context) (journal.Store, error) {
+	if d.Config.Store.Kind == config.Memory {
+		return journalmemory.New(0), nil
+	}
+	return openRecords(ctx, d.Config.Store)
+}
+
+// openRecords opens a store that outlives the process.
+func openRecords(ctx context.Context, kept config.Store) (journal.Store, error) {
+	if kept.Kind == config.Postgres {
+		return postgres.Open(ctx, kept.URL)
+	}
+	return journalsqlite.Open(ctx, kept.Path)
+}
+
+// durable is where records are kept that outlive the process.
+func (d *Deployment) durable() (config.Store, error) {
+	switch {
+	case d.Config.StoreUnnamed:
+		return config.Store{Kind: config.SQLite, Path: filepath.Join(filepath.Dir(d.file), defaultStore)}, nil
+	case d.Config.Store.Kind == config.Memory:
+		return config.Store{}, d.Errorf("this command needs a durable store, but store is memory:; use sqlite:psych.db or postgres://USER@HOST/DATABASE")
+	default:
+		return d.Config.Store, nil
+	}
+}
+
+// DurableRecords opens a durable journal, creating it if necessary.
+func (d *Deployment) DurableRecords(ctx context.Context) (journal.Store, error) {
+	kept, err := d.durable()
+	if err != nil {
+		return nil, err
+	}
+	return openRecords(ctx, kept)
+}
+
+// KnownRecords opens a durable journal, but does not create a SQLite file.
+func (d *Deployment) KnownRecords(ctx context.Context) (journal.Store, error) {
+	kept, err := d.durable()
+	if err != nil {
+		return nil, err
+	}
+	if kept.Kind == config.SQLite {
+		if _, err := os.Stat(kept.Path); errors.Is(err, fs.ErrNotExist) {
+			return nil, invalid(fmt.Sprintf("there are no runs yet: %s does not exist", kept.Path), err)
+		}
+	}
+	return openRecords(ctx, kept)
+}
+
+// ReserveSpace sets disk space aside for deletions from the SQLite stores, and returns warnings.
+func (d *Deployment) ReserveSpace() (warnings []string) {
+	for _, path := range d.sqliteFiles() {
+		if err := diskreserve.Create(path); err != nil {
+			warnings = append(warnings, fmt.Sprintf("cannot reserve disk space for %s, so a full disk will also block deletions: %v", path, err))
+		}
+	}
+	return warnings
+}
+
+// openTokens opens a token store that outlives the process.
+func openTokens(ctx context.Context, kept config.Store) (tokenstore.Store, error) {
+	if kept.Kind == config.Postgres {
+		return tokenpostgres.Open(ctx, kept.URL)
+	}
+	return sqlite.Open(ctx, kept.Path)
+}
+
+// tokens opens the token store, which is encrypted where it outlives the process.
+func (d *Deployment) tokens(ctx context.Context) (tokenstore.Store, error) {
+	if d.Config.TokenStore.Kind == config.Memory {
+		return memory.New(), nil
+	}
+	keys, err := d.tokenKeys()
+	if err != nil {
+		return nil, err
+	}
+	kept, err := openTokens(ctx, d.Config.TokenStore)
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := tokenstore.Seal(kept, keys[0], keys[1:]...)
+	if err != nil {
+		_ = kept.Close()
+		return nil, d.Errorf("the token key %q cannot be used: %v", d.Config.Secrets.TokenKey, err)
+	}
+	return sealed, nil
+}

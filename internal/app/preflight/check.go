@@ -1,0 +1,177 @@
+package preflight
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Result is the outcome for one file.
+type Result struct {
+	Path string
+	// Version is the hash of a valid Spec, and "" for a configuration.
+	Version string
+	// Err is set if the file is invalid.
+	Err error
+	// Conflicts lists why a valid Spec cannot work with the configuration.
+	Conflicts []string
+	// Notes lists what individual tenants do not permit.
+	Notes []string
+}
+
+// Report is the outcome of [Check].
+type Report struct {
+	Results  []Result
+	Warnings []string
+	// SingleSpec is set if the only path was a Spec.
+	SingleSpec bool
+}
+
+type checker struct {
+	Report
+	// seen holds the absolute paths of the files that need no further check.
+	seen  map[string]bool
+	specs []spec.Version
+}
+
+func (c *checker) warn(format string, args ...any) {
+	c.Warnings = append(c.Warnings, fmt.Sprintf(format, args...))
+}
+
+// visit reports whether a path is new.
+func (c *checker) visit(path string) bool {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	seen := c.seen[path]
+	c.seen[path] = true
+	return !seen
+}
+
+// Check validates files and directories. Specs are checked against configFile or, if that
+// is "", against the only configuration among the paths.
+func Check(paths []string, configFile string) Report {
+	inputs := collect(paths...)
+	c := checker{seen: map[string]bool{}}
+	c.SingleSpec = len(inputs) == 1 && !inputs[0].listed && inputs[0].kind != configKind
+	deployed := c.checkConfigs(inputs, configFile)
+	if deployed != nil && deployed.Config.Specs != "" {
+		c.checkPublished(deployed)
+	}
+	for _, in := range inputs {
+		if c.visit(in.path) || c.SingleSpec {
+			c.checkSpec(in, deployed)
+		}
+	}
+	if len(c.Results) == 0 {
+		c.Results = []Result{{Err: errors.New("found no Spec or configuration; create them with: runtime init")}}
+	}
+	if deployed != nil && !slices.ContainsFunc(c.Results, func(r Result) bool { return r.Err != nil }) {
+		c.warnAboutRules(deployed.Config)
+	}
+	return c.Report
+}
+
+// checkConfigs returns the deployment that Specs are checked against, or nil.
+func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.Deployment {
+	var all []*deployment.Deployment
+	if configFile != "" {
+		inputs = append([]input{{path: configFile, kind: configKind}}, inputs...)
+	}
+	for _, in := range inputs {
+		if in.kind == configKind && c.visit(in.path) {
+			deployed, err := c.checkConfig(in.path)
+			c.Results, all = append(c.Results, Result{Path: in.path, Err: err}), append(all, deployed)
+		}
+	}
+	if configFile != "" || len(all) == 1 {
+		return all[0]
+	}
+	if len(all) > 1 {
+		c.warn("found %d configurations; select one with --config to check Specs against it", len(all))
+	}
+	return nil
+}
+
+func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
+	d, err := deployment.Load(path)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range supportFiles(d.Config) {
+		c.visit(file)
+	}
+	c.Warnings = append(c.Warnings, d.SecretWarnings()...)
+	// The author of a Spec need not have the deployment's tokens file or model keys.
+	if err := d.CheckSecrets(); err != nil || c.SingleSpec {
+		return d, err
+	}
+	c.Warnings = append(c.Warnings, StorageWarnings(d.Config)...)
+	c.warnAboutWebhooks(d.Options())
+	if _, _, err := d.Models(); err != nil {
+		c.warn("%v", err)
+	}
+	if http := d.Config.HTTP; http != nil && http.Tokens != "" {
+		return d, access.NewTokens(http.Tokens).Check()
+	}
+	return d, nil
+}
+
+// checkPublished checks the Specs that "runtime serve" would load. For a single Spec, they
+// only contribute to what rules may match.
+func (c *checker) checkPublished(d *deployment.Deployment) {
+	_, err := deployment.LoadSpecs(d.Config.Specs, func(version spec.Version) error {
+		c.specs = append(c.specs, version)
+		return nil
+	})
+	if c.SingleSpec {
+		return
+	}
+	for _, in := range collect(d.Config.Specs) {
+		if in.listed && c.visit(in.path) {
+			c.checkSpec(in, d)
+		}
+	}
+	if err != nil && !slices.ContainsFunc(c.Results, func(r Result) bool { return r.Err != nil }) {
+		c.Results = append(c.Results, Result{Path: d.Config.Specs, Err: err})
+	}
+}
+
+func (c *checker) checkSpec(in input, d *deployment.Deployment) {
+	result := Result{Path: in.path, Err: in.err}
+	switch {
+	case in.listed && (in.kind == clientKind || in.kind == otherKind):
+		c.warn("skipped %s, which is neither a Spec nor a configuration", in.path)
+		return
+	case in.kind == clientKind:
+		result.Err = fmt.Errorf("%s is an MCP client's server list, not a Spec; import it with: runtime init --from %[1]s", in.path)
+	case in.err == nil:
+		result.Err = c.parseSpec(in, d, &result)
+	}
+	c.Results = append(c.Results, result)
+}
+
+func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) error {
+	version, err := spec.Parse(in.path, in.data)
+	if err != nil {
+		return err
+	}
+	result.Version, c.specs = version.Hash(), append(c.specs, version)
+	c.warnAboutSpec(in.path, version.Spec())
+	if d == nil {
+		return nil
+	}
+	found, err := judge(version.Spec(), d)
+	for _, model := range version.Spec().Model.Candidates() {
+		if _, known := d.Config.Models[model.Endpoint]; model.Endpoint != "" && !known {
+			found.contradict("model endpoint %q is not defined under models", model.Endpoint)
+		}
+	}
+	result.Conflicts, result.Notes = slices.Compact(found.contradictions), found.notes
+	return err
+}

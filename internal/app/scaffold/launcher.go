@@ -1,0 +1,118 @@
+package scaffold
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/yamlinput"
+)
+
+// inherited lists the variables that npx, uvx and docker need. A launcher receives those
+// that are set during the import.
+var inherited = []string{
+	"HOME", "USERPROFILE", "APPDATA", "LOCALAPPDATA", "DOCKER_HOST", "HTTPS_PROXY", "NO_PROXY", "NODE_EXTRA_CA_CERTS",
+	"SSL_CERT_FILE", "npm_config_registry", "NPM_CONFIG_REGISTRY", "UV_INDEX_URL", "UV_DEFAULT_INDEX",
+}
+
+// convertLocal defines a launcher. It has no sandbox, because a client's file does not
+// specify which files and hosts the command needs.
+func (s *server) convertLocal(from clientServer) {
+	dir := within(s.workspace, s.resolved("cwd", from.Cwd))
+	s.spec.add("transport", "stdio")
+	s.spec.add("launcher", s.alias)
+	s.launcher = mapping{
+		{"command", s.command(from, dir)}, {"sandbox", false}, {"dir", envref.Escape(dir)}, {"env", s.environment(from)},
+	}
+	s.note("its launcher has sandbox: false, so it can access your files and is outside the egress policy; review it in %s", ConfigFile)
+}
+
+// within resolves path against dir, or against the home directory if it starts with "~/".
+func within(dir, path string) string {
+	if home, err := os.UserHomeDir(); err == nil && (path == "~" || strings.HasPrefix(filepath.ToSlash(path), "~/")) {
+		return filepath.Join(home, path[1:])
+	}
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}
+
+// commandLine matches a program on PATH followed by unquoted arguments, which Cursor accepts.
+var commandLine = regexp.MustCompile(`^[\w.-]+ [^"']+$`)
+
+func (s *server) command(from clientServer, dir string) []string {
+	command := []string{from.Command}
+	if commandLine.MatchString(from.Command) {
+		command = strings.Fields(from.Command)
+	}
+	for _, arg := range from.Args {
+		command = append(command, string(arg))
+	}
+	for i, word := range command {
+		command[i] = s.template(word)
+		if i > 0 && !filepath.IsAbs(word) && (secretName.MatchString(word) || opaqueWord.MatchString(word)) {
+			s.sensitiveFile = ConfigFile
+			s.note("its arguments are stored in %s and are not redacted; if one is a secret, move it to env", ConfigFile)
+		}
+	}
+	if program := command[0]; filepath.Base(program) != program && !strings.HasPrefix(program, "${") {
+		command[0] = within(envref.Escape(dir), program)
+	}
+	return command
+}
+
+func (s *server) environment(from clientServer) (env mapping) {
+	templates := map[string]string{}
+	if from.EnvFile != "" {
+		path := within(s.workspace, s.resolved("envFile", from.EnvFile))
+		copied, err := document.NewFile(path, "the envFile", parseEnvFile).Read()
+		if err != nil {
+			s.err = err
+		}
+		maps.Copy(templates, copied)
+		s.note("the current values of its envFile were copied")
+	}
+	for name, value := range from.Env {
+		templates[name] = s.template(string(value))
+	}
+	for _, name := range inherited {
+		if _, own := templates[name]; !own && os.Getenv(name) != "" {
+			env.add(name, "${"+name+":-}")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(templates)) {
+		// A secret cannot be empty, so an optional variable stays in the configuration.
+		if value := templates[name]; name == "PATH" || envref.IsReference(value) && strings.HasSuffix(value, ":-}") {
+			env.add(name, value)
+		} else {
+			env.add(name, s.literalOrSecret(name, value))
+		}
+	}
+	return env
+}
+
+var assignment = regexp.MustCompile(`^(?:export +)?(\w+) *=(?: *"([^"\\]*)"| *'([^']*)'| *([^"'# ].*?)?)(?:\s+#.*)?$`)
+
+// parseEnvFile returns the templates of one-line assignments. It rejects escapes and
+// multi-line values, on which dotenv dialects disagree.
+func parseEnvFile(path string, data []byte) (map[string]string, error) {
+	values := map[string]string{}
+	for i, line := range strings.Split(string(yamlinput.Text(data)), "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		parts := assignment.FindStringSubmatch(line)
+		if parts == nil {
+			return nil, fmt.Errorf("%s:%d: expected NAME=VALUE on one line, without escapes", path, i+1)
+		}
+		values[parts[1]] = parts[2] + envref.Escape(parts[3]) + strings.TrimSpace(parts[4])
+	}
+	return values, nil
+}

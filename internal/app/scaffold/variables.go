@@ -1,0 +1,89 @@
+package scaffold
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/envref"
+)
+
+// workspaceOf returns the project directory of a project's file, and the current directory
+// for any other file.
+func workspaceOf(path, current string) string {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(current, path)
+	}
+	dir := filepath.Dir(path)
+	home, _ := os.UserHomeDir()
+	switch folder := filepath.Base(dir); {
+	case (folder == ".vscode" || folder == ".cursor") && filepath.Dir(dir) != home:
+		return filepath.Dir(dir)
+	case filepath.Base(path) == ".mcp.json":
+		return dir
+	default:
+		return current
+	}
+}
+
+var clientVariable = regexp.MustCompile(`\$\{[^{}]*\}`)
+
+// template translates a client's variables into the syntax of package envref. It records
+// an error in s.err.
+func (s *server) template(value string) string {
+	return clientVariable.ReplaceAllStringFunc(value, func(match string) string {
+		name := match[2 : len(match)-1]
+		if fixed := s.predefined(name); fixed != "" {
+			return envref.Escape(fixed)
+		}
+		if id, ok := strings.CutPrefix(name, "input:"); ok {
+			name = s.inputVariable(id)
+		}
+		reference := "${" + strings.TrimPrefix(name, "env:") + "}"
+		if !envref.IsReference(reference) {
+			s.err = fmt.Errorf("the variable %.40q is not supported", match)
+		} else if _, err := envref.Expand(reference, os.LookupEnv); err != nil {
+			s.note("%v; set it before you run the agent", err)
+		}
+		return reference
+	})
+}
+
+// resolved replaces the variables in a value that cannot be expanded later.
+func (s *server) resolved(field, value string) string {
+	value, err := envref.Expand(s.template(value), os.LookupEnv)
+	if err != nil {
+		s.err = fmt.Errorf("%s: %w; set it when you run init", field, err)
+	}
+	return value
+}
+
+func (s *server) predefined(name string) string {
+	switch name {
+	case "workspaceFolder", "workspaceRoot", "cwd":
+		return s.workspace
+	case "workspaceFolderBasename":
+		return filepath.Base(s.workspace)
+	case "pathSeparator", "/":
+		return string(filepath.Separator)
+	case "userHome":
+		home, _ := os.UserHomeDir()
+		return home
+	default:
+		return ""
+	}
+}
+
+// inputVariable returns the variable that replaces a prompt, followed by any default. The
+// prefix keeps an input such as "token" from picking up an unrelated secret.
+func (s *server) inputVariable(id string) string {
+	name := "MCP_" + strings.ToUpper(strings.ReplaceAll(aliasOf(id), "-", "_"))
+	s.note("input %q is read from the environment variable %s", id, name)
+	if i := slices.IndexFunc(s.inputs, func(in input) bool { return in.ID == id }); i >= 0 && s.inputs[i].Default != "" {
+		return name + ":-" + s.inputs[i].Default
+	}
+	return name
+}

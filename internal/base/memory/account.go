@@ -1,0 +1,274 @@
+package memory
+
+import (
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/fair"
+)
+
+const (
+	// free is how much each account may use outside the budget, so that small work never waits. The
+	// limits on Runs, calls and requests bound the number of accounts.
+	free = 256 << 10
+	// minStep is the least that an account takes from the budget at once.
+	minStep = 128 << 10
+)
+
+// Account is the memory in flight of one piece of work, such as a call or an HTTP request. Nested
+// work must use the same account, because waiting for a second one could deadlock. All methods accept
+// a nil Account, which has no limits.
+type Account struct {
+	// OnWait, if set, is called before a charge waits. It must not be changed during a charge.
+	OnWait func()
+
+	budget        *Budget
+	pool          *fair.Semaphore
+	tenant, runID string
+
+	mu sync.Mutex
+	// used is what was charged, and held the part of the budget that covers it.
+	used, held int64
+	// allowance is how much may be used outside the budget.
+	allowance int64
+	// share and ofRun are nil until used exceeds free.
+	share, ofRun *fair.Hold
+	adopted      []func()
+	// waited is the length of the past waits, and waitingSince the start of the current one.
+	waited       time.Duration
+	waitingSince time.Time
+	closed       bool
+}
+
+// Open returns an empty account. runID is "" unless the work is one of a Run's parallel calls.
+func (b *Budget) Open(tenant, runID string) *Account {
+	if b == nil {
+		return nil
+	}
+	return &Account{budget: b, pool: b.inFlight, tenant: tenant, runID: runID, allowance: free}
+}
+
+// Sibling returns a new account of the same tenant.
+func (a *Account) Sibling(runID string) *Account {
+	if a == nil {
+		return nil
+	}
+	return a.budget.Open(a.tenant, runID)
+}
+
+// ForOutline returns a new account of the same tenant, with a small budget of its own. Reading a Run's
+// status, or cancelling it, must not wait for the memory that Runs use.
+func (a *Account) ForOutline() *Account {
+	outline := a.Sibling("")
+	if outline != nil {
+		outline.pool, outline.OnWait = a.budget.outlines, a.OnWait
+	}
+	return outline
+}
+
+type accountKey struct{}
+
+// With returns a context whose work is charged to a.
+func With(ctx context.Context, a *Account) context.Context {
+	if a == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, accountKey{}, a)
+}
+
+// From returns the context's account, or nil.
+func From(ctx context.Context) *Account {
+	a, _ := ctx.Value(accountKey{}).(*Account)
+	return a
+}
+
+// Ensure returns a context with an account: its own, or a new one that done closes.
+func (b *Budget) Ensure(ctx context.Context, tenant string) (_ context.Context, done func()) {
+	if From(ctx) != nil {
+		return ctx, func() {}
+	}
+	a := b.Open(tenant, "")
+	return With(ctx, a), a.Close
+}
+
+// Charge waits until the context's account, if it has one, may use more bytes.
+func Charge(ctx context.Context, bytes int64) error { return From(ctx).Charge(ctx, bytes) }
+
+// Charge waits until the account may use more bytes, or fails with the context's error.
+func (a *Account) Charge(ctx context.Context, bytes int64) error {
+	if a == nil {
+		return nil
+	}
+	need := a.add(bytes)
+	if need == 0 {
+		return nil
+	}
+	// Other accounts wait for an overdrawn one, so it must not wait for them in turn.
+	if a.ofRun != nil && !a.share.Overdrawn() {
+		if err := a.grow(ctx, a.ofRun, need); err != nil {
+			return a.undo(bytes, need, err)
+		}
+	}
+	return a.undo(bytes, need, a.grow(ctx, a.share, need))
+}
+
+// add records a charge, and returns how much more of the budget it needs.
+func (a *Account) add(bytes int64) (need int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.used += bytes; a.closed || a.used <= a.allowance+a.held {
+		return 0
+	}
+	if a.share == nil {
+		a.share = a.pool.NewHold(a.tenant)
+		if a.runID != "" {
+			a.ofRun = a.budget.perRun.NewHold(a.runID)
+		}
+	}
+	need = max(a.used-a.allowance-a.held, minStep)
+	a.held += need
+	return need
+}
+
+func (a *Account) grow(ctx context.Context, hold *fair.Hold, need int64) error {
+	if hold.TryGrow(need) {
+		return nil
+	}
+	if a.OnWait != nil {
+		a.OnWait()
+	}
+	a.mu.Lock()
+	a.waitingSince = time.Now()
+	a.mu.Unlock()
+	err := hold.Grow(ctx, need)
+	waited := a.Waited()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.waited, a.waitingSince = waited, time.Time{}
+	return err
+}
+
+// Waited returns how long the account has waited for memory, including a wait in progress.
+func (a *Account) Waited() time.Duration {
+	if a == nil {
+		return 0
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.waitingSince.IsZero() {
+		return a.waited
+	}
+	return a.waited + time.Since(a.waitingSince)
+}
+
+// undo reverts a charge if err is not nil, and returns err.
+func (a *Account) undo(bytes, need int64, err error) error {
+	if err != nil {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.held -= need
+		a.shrink(a.used - bytes)
+	}
+	return err
+}
+
+// AllowResponse gives the response to a charged request its own allowance, until Reset. An ordinary
+// response then never waits behind the requests that are queued.
+func (a *Account) AllowResponse() {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.allowance = min(a.used, free) + free
+}
+
+// Used returns the bytes that were charged and not refunded.
+func (a *Account) Used() int64 {
+	if a == nil {
+		return 0
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.used
+}
+
+// RefundTo refunds the charges since Used returned used.
+func (a *Account) RefundTo(used int64) {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.shrink(used)
+}
+
+// Reset refunds all charges, including adopted ones.
+func (a *Account) Reset() {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.reset()
+}
+
+func (a *Account) reset() {
+	a.allowance = free
+	a.shrink(0)
+	for _, release := range a.adopted {
+		release()
+	}
+	a.adopted = nil
+}
+
+func (a *Account) shrink(used int64) {
+	a.used = min(a.used, used)
+	a.held = min(a.held, max(a.used-a.allowance, 0))
+	for _, hold := range [...]*fair.Hold{a.share, a.ofRun} {
+		if hold != nil {
+			hold.ShrinkTo(a.held)
+		}
+	}
+}
+
+// Close refunds everything. Later charges have no effect.
+func (a *Account) Close() {
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, hold := range [...]*fair.Hold{a.share, a.ofRun} {
+		if hold != nil {
+			hold.Release()
+		}
+	}
+	a.reset()
+	a.closed = true
+}
+
+// Reader charges [Copies] bytes to the context's account for each byte that is read from r. While it
+// waits, flow control slows the sender.
+func Reader(ctx context.Context, r io.Reader) io.Reader {
+	if a := From(ctx); a != nil {
+		return &reader{ctx, a, r}
+	}
+	return r
+}
+
+type reader struct {
+	ctx     context.Context
+	account *Account
+	source  io.Reader
+}
+
+func (r *reader) Read(p []byte) (int, error) {
+	n, err := r.source.Read(p[:min(len(p), free/Copies)])
+	if waited := r.account.Charge(r.ctx, int64(n)*Copies); waited != nil {
+		return 0, waited
+	}
+	return n, err
+}

@@ -1,0 +1,127 @@
+// Package schemacheck validates JSON against untrusted JSON Schemas at a bounded cost.
+package schemacheck
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/google/jsonschema-go/jsonschema"
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+// MaxReason limits the length of a validation error, in runes.
+const MaxReason = 400
+
+// ErrTooCostly means that a value was not validated, because that could take too long.
+var ErrTooCostly = errors.New("the value is too complex to validate against this schema")
+
+// Schema is a compiled schema. It is safe for concurrent use.
+type Schema struct {
+	resolved *jsonschema.Resolved
+	simple   *simple
+	steps    int
+	strict   bool
+	// divisors holds the values of multipleOf.
+	divisors map[float64]bool
+}
+
+// Compile compiles a schema for callers that can skip validation on [ErrTooCostly]. The
+// schema rejects only values that are certainly invalid.
+func Compile(source []byte) (*Schema, error) {
+	if len(source) > largestSchema || bytes.Count(source, []byte{'{'}) > mostSchemas {
+		return nil, fmt.Errorf("it has more than %d bytes or %d objects", largestSchema, mostSchemas)
+	}
+	var schema jsonschema.Schema
+	if err := json.Unmarshal(source, &schema); err != nil {
+		return nil, err
+	}
+	if err := translate(&schema); err != nil {
+		return nil, err
+	}
+	divisors := map[float64]bool{}
+	for _, sub := range subschemas(&schema) {
+		if sub.MultipleOf == nil {
+			continue
+		}
+		if *sub.MultipleOf <= 0 {
+			return nil, errors.New("multipleOf must be greater than 0")
+		}
+		divisors[*sub.MultipleOf] = true
+	}
+	resolved, err := schema.Resolve(nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: mostSteps, divisors: divisors}, nil
+}
+
+// CompileStrict compiles a schema for callers that must validate every value. It allows a
+// higher cost, and rejects schemas that no value could be validated against.
+func CompileStrict(source []byte) (*Schema, error) {
+	if dialect := gjson.GetBytes(source, "$schema").Str; dialect != "" && !strings.Contains(dialect, "/draft-07/") && !strings.Contains(dialect, "/2020-12/") {
+		return nil, errors.New("$schema must be draft-07 or draft 2020-12, or be left out")
+	}
+	schema, err := Compile(source)
+	if err != nil {
+		return nil, err
+	}
+	schema.steps *= 32
+	schema.strict = true
+	root := schema.resolved.Schema()
+	if err := checkSupported(root); err != nil {
+		return nil, err
+	}
+	if !(&budget{root: root, steps: mostSteps}).visit(root, nil, 0) {
+		return nil, errors.New("its references form a loop")
+	}
+	return schema, nil
+}
+
+// Validate checks one JSON value. The error is a single line of limited length.
+func (s *Schema) Validate(data []byte) error {
+	if !s.strict && rawjson.Valid(data) && s.simple.accepts(data) {
+		return nil
+	}
+	var value any
+	if err := json.Unmarshal(data, &value); err != nil {
+		if s.strict || !json.Valid(data) {
+			return errors.New(oneLine(err.Error()))
+		}
+		return nil // a number is beyond the range of float64
+	}
+	resolved, err := s.withExactMultiples(value)
+	if err != nil {
+		return err
+	}
+	walk := budget{root: resolved.Schema(), steps: s.steps}
+	if !walk.visit(walk.root, value, 0) {
+		return ErrTooCostly
+	}
+	if walk.ambiguous && !s.strict {
+		return nil
+	}
+	if err := resolved.Validate(value); err != nil {
+		return errors.New(oneLine(err.Error()))
+	}
+	return nil
+}
+
+// oneLine shortens a reason, in which the validator repeats the value and the schema.
+func oneLine(text string) string {
+	const most = MaxReason * utf8.UTFMax
+	cut := len(text) > most
+	if cut {
+		text = text[:most]
+	}
+	text = strings.ToValidUTF8(strings.Join(strings.Fields(withDecimals(text)), " "), "")
+	if runes := []rune(text); cut || len(runes) > MaxReason {
+		return string(runes[:min(MaxReason, len(runes))]) + "…"
+	}
+	return text
+}

@@ -1,0 +1,89 @@
+// Package mcpresult reads the result of an MCP tool call and renders it as text and parts.
+package mcpresult
+
+import (
+	"bytes"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/servertext"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// Fields holds the raw members of a result.
+type Fields struct {
+	// Type, InputRequests and RequestState belong to multi-round-trip requests.
+	Type, InputRequests, RequestState []byte
+	Content, Structured               []byte
+
+	raw, isError []byte
+	// unknown means that the result has nonstandard members, and hasError that one is "error".
+	unknown, hasError bool
+}
+
+// Split finds the members of a result without decoding them.
+func Split(raw []byte) (Fields, error) {
+	f := Fields{raw: raw}
+	err := rawjson.EachMember(raw, func(name, value []byte) {
+		switch string(name) {
+		case "content":
+			f.Content = value
+		case "structuredContent":
+			f.Structured = value
+		case "isError", "is_error":
+			if !rawjson.IsSet(f.isError) {
+				f.isError = value
+			}
+		case "resultType":
+			f.Type = value
+		case "inputRequests":
+			f.InputRequests = value
+		case "requestState":
+			f.RequestState = value
+		case "_meta":
+		default:
+			f.unknown = f.unknown || !rawjson.Absent(value)
+			f.hasError = f.hasError || string(name) == "error" && rawjson.IsSet(value)
+		}
+	})
+	return f, err
+}
+
+// Render returns the result as a model reads it.
+func (f *Fields) Render() *messages.ToolResult {
+	result := &messages.ToolResult{IsError: rawjson.IsSet(f.isError), Structured: bytes.Clone(f.Structured)}
+	render(f.Content, result)
+	if result.Text == "" && (f.hasError || f.unknown && rawjson.Absent(f.Content)) { // the payload is in nonstandard fields
+		result.Text, result.IsError = rawjson.ValidText(f.raw), result.IsError || f.hasError
+	}
+	if rawjson.IsSet(f.isError) && !strings.EqualFold(strings.Trim(string(f.isError), `"`), "true") {
+		markMistyped(result, "isError", f.isError)
+	}
+	if !rawjson.Absent(f.Content) && strings.IndexByte(`[{"`, rawjson.FirstByte(f.Content)) < 0 {
+		markMistyped(result, "content", f.Content)
+	}
+	if result.IsError && result.Text == "" {
+		result.Text = silentError
+	}
+	return result
+}
+
+// Verbatim returns the result's own bytes. Only an error has a Text, which is an excerpt.
+func (f *Fields) Verbatim() *messages.ToolResult {
+	result := &messages.ToolResult{Raw: f.raw}
+	if !utf8.Valid(f.raw) {
+		result.Raw = []byte(rawjson.ValidText(f.raw))
+	}
+	if rawjson.IsSet(f.isError) || f.hasError || rawjson.FirstByte(f.Content) != '[' {
+		if rendered := f.Render(); rendered.GetIsError() {
+			result.IsError, result.Text = true, excerpt(rendered.GetText())
+		}
+	}
+	return result
+}
+
+// maxExcerpt limits a server's text in a placeholder or message, in runes.
+const maxExcerpt = 300
+
+func excerpt(text string) string { return servertext.Excerpt(text, maxExcerpt) }

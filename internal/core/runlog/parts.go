@@ -1,0 +1,51 @@
+package runlog
+
+import (
+	"context"
+	"errors"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Parts returns the content parts of a record, without those of a history.
+func Parts(record journal.Record) []model.Part {
+	switch entry := record.Entry.(type) {
+	case journal.RunStarted:
+		return entry.Attachments
+	case journal.ModelCallFinished:
+		return entry.Parts
+	case journal.ToolCallFinished:
+		return entry.Parts
+	default:
+		return nil
+	}
+}
+
+// Data returns the binary data of a part of an abridged record, which stays charged.
+func Data(ctx context.Context, store journal.Store, part model.Part) ([]byte, error) {
+	if part.StoredBytes == 0 {
+		return part.Data, nil
+	}
+	return chargedDocument(ctx, store, part.Digest, part.StoredBytes)
+}
+
+// Text returns the whole text of a message of an abridged history, which stays charged.
+func Text(ctx context.Context, store journal.Store, message model.Message) (string, error) {
+	if message.Full == nil {
+		return message.Text, nil
+	}
+	text, err := chargedDocument(ctx, store, message.Full.Digest, message.Full.Bytes)
+	if _, missing := errors.AsType[*journal.UnknownDocument](err); missing { // as when a history is read whole
+		return message.Text, nil
+	}
+	return string(text), err
+}
+
+func chargedDocument(ctx context.Context, store journal.Store, digest string, size int) ([]byte, error) {
+	if err := memory.Charge(ctx, int64(size)*memory.Copies); err != nil {
+		return nil, err
+	}
+	return Document(ctx, store, digest)
+}

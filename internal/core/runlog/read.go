@@ -1,0 +1,166 @@
+// Package runlog reads a Run's log in pages, with no more detail than the caller needs. Reads are
+// charged to the context's memory account. With a store that is not a [journal.Pager], a page is the
+// whole log.
+package runlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"reflect"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// pageReader is the part of [journal.Pager] that a wrapper must implement.
+type pageReader interface {
+	ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error)
+}
+
+// Abridges reports whether a Run may hold abridged records of store. A wrapper may change records in
+// Append and Read, so pages are used only if every wrapper has its own ReadPage method.
+func Abridges(store journal.Store) bool {
+	for {
+		if _, isPager := store.(journal.Pager); isPager {
+			return !embedsPager(store)
+		}
+		wrapper, forwards := store.(interface {
+			pageReader
+			Unwrap() journal.Store
+		})
+		if !forwards {
+			return false
+		}
+		store = wrapper.Unwrap()
+	}
+}
+
+// embedsPager detects a wrapper that is a Pager only because it embeds a built-in store.
+func embedsPager(store journal.Store) bool {
+	t := reflect.TypeOf(store)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+	for field := range t.Fields() {
+		if field.Anonymous && field.IsExported() && field.Type.Implements(reflect.TypeFor[journal.Pager]()) {
+			return true
+		}
+	}
+	return false
+}
+
+// Page returns the next records after a sequence number, and whether more may follow.
+func Page(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	if Abridges(store) {
+		return store.(pageReader).ReadPage(ctx, id, max(after, 0), detail)
+	}
+	records, err := store.Read(ctx, id, max(after, 0))
+	return records, false, err
+}
+
+// Each yields the records after a sequence number, or an error. It refunds each page once the
+// caller has consumed it.
+func Each(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) iter.Seq2[journal.Record, error] {
+	return func(yield func(journal.Record, error) bool) {
+		account := memory.From(ctx)
+		used := account.Used()
+		defer account.RefundTo(used)
+		err := eachPage(ctx, store, id, after, detail, func(page []journal.Record) bool {
+			for _, record := range page {
+				if !yield(record, nil) {
+					return false
+				}
+			}
+			account.RefundTo(used)
+			return true
+		})
+		if err != nil {
+			yield(journal.Record{}, err)
+		}
+	}
+}
+
+// eachPage calls visit for each page until it returns false.
+func eachPage(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail, visit func([]journal.Record) bool) error {
+	for first := true; ; first = false {
+		page, more, err := Page(ctx, store, id, after, detail)
+		switch {
+		case err == nil && len(page) == 0 && !first:
+			return checkExists(ctx, store, id)
+		case len(page) == 0, !visit(page), !more:
+			return err
+		}
+		after = page[len(page)-1].Seq
+	}
+}
+
+// checkExists distinguishes the end of a log from its deletion between two pages.
+func checkExists(ctx context.Context, store journal.Store, id string) error {
+	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+	if err == nil && len(found) == 0 {
+		return UnknownRun(id)
+	}
+	return err
+}
+
+// UnknownRun is the error for a Run that is not in the store.
+func UnknownRun(id string) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no run %s in the store", id), nil)
+}
+
+// ErrTooLarge is the cause of [TooLarge].
+var ErrTooLarge = errors.New("the history is too large")
+
+// TooLarge is the error for a history that exceeds what one Run may hold in memory.
+func TooLarge(limit int64) error {
+	return failure.New(failure.KindBudgetExceeded, fmt.Sprintf("the conversation exceeds the %d MiB that one run may hold in memory; "+
+		"start a new conversation, or raise serve.memory_bytes", limit>>20), ErrTooLarge)
+}
+
+// Load returns the records after a sequence number, which stay charged. If the store abridges, Load
+// fails with [TooLarge] once their [Size] exceeds limit.
+func Load(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail, limit int64) (log []journal.Record, err error) {
+	account := memory.From(ctx)
+	used, size := account.Used(), int64(0)
+	err = eachPage(ctx, store, id, after, detail, func(page []journal.Record) bool {
+		for _, record := range page {
+			size += Size(record)
+		}
+		log = append(log, page...)
+		account.RefundTo(used + size)
+		return size <= limit
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case size > limit && Abridges(store):
+		return nil, TooLarge(limit)
+	default:
+		return log, nil
+	}
+}
+
+// One returns the record with a sequence number, which stays charged. Seq is 0 if there is none.
+func One(ctx context.Context, store journal.Store, id string, seq int64, detail journal.Detail) (journal.Record, error) {
+	records, _, err := Page(ctx, store, id, seq-1, detail)
+	if len(records) == 0 {
+		return journal.Record{}, err
+	}
+	return records[0], nil
+}
+
+// Document returns content that an abridged record refers to. The caller charges its size first.
+func Document(ctx context.Context, store journal.Store, digest string) ([]byte, error) {
+	pager, found := storeext.Find[journal.Pager](store)
+	if !found {
+		return nil, &journal.UnknownDocument{Digest: digest}
+	}
+	return pager.ReadDocument(ctx, digest)
+}

@@ -1,0 +1,176 @@
+// Package clusternode connects a runtime to its cluster: it joins, starts the router and
+// carrier actors, tracks what the node owns, and drains.
+package clusternode
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/psych-systems/psych-go/actors/carrier"
+	"github.com/psych-systems/psych-go/actors/router"
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/cluster"
+	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// Node is a runtime's membership in a cluster.
+type Node struct {
+	system *actor.ActorSystem
+	logger *zap.Logger
+	// budget limits a request's wait for a node: one lease for a partitioned owner to expire,
+	// and one for its successor to take over.
+	budget time.Duration
+	node   cluster.Node
+	// router and carrier are set once they are there: members are told of before.
+	router, carrier atomic.Pointer[actor.PID]
+	relay           atomic.Pointer[actor.PID]
+}
+
+// Join makes an actor system a cluster node. It sets the system's address, so it must be
+// called before any actor is spawned. It overwrites the callbacks and filters of options.
+func Join(system *actor.ActorSystem, join cluster.Join, options cluster.Options) (*Node, error) {
+	c := &Node{system: system, logger: options.Logger, budget: 2 * options.Lease}
+	options.Targets = func(id string) bool { return id == router.Name || id == carrier.Name || id == live.RelayName }
+	options.Types, options.MembersChanged, options.Moved = carried(), c.tell, c.moved
+	options.Unreachable = func(address string) { c.send(&c.router, router.Unreachable{Address: address}) }
+	node, err := join(context.Background(), system, options)
+	if err != nil {
+		return nil, err
+	}
+	c.node = node
+	return c, nil
+}
+
+// Name returns the node's name.
+func (c *Node) Name() string { return c.node.Self().Node }
+
+// Valid reports whether the node holds a valid lease and may act.
+func (c *Node) Valid() bool { return c.node.Valid() }
+
+// Lost is closed when the node cannot rejoin its cluster.
+func (c *Node) Lost() <-chan struct{} { return c.node.Lost() }
+
+// carried are the messages that routers, carriers and relays send.
+func carried() []protoreflect.FullName {
+	var names []protoreflect.FullName
+	for _, one := range []proto.Message{
+		&messages.Carry{}, &messages.Taken{}, &messages.Refused{}, &messages.Answered{}, &messages.Settled{},
+		&messages.Inquire{}, &messages.Heard{}, &messages.Piece{}, &messages.PieceTaken{}, &messages.CallProgress{},
+		&messages.WatchRun{}, &messages.RunUpdate{},
+	} {
+		names = append(names, one.ProtoReflect().Descriptor().FullName())
+	}
+	return names
+}
+
+// Err returns the cause once [Node.Lost] is closed.
+func (c *Node) Err() error {
+	return failure.New(failure.KindInternal, fmt.Sprintf("this node cannot rejoin its cluster: %v", c.node.Why()), c.node.Why())
+}
+
+func (c *Node) send(to *atomic.Pointer[actor.PID], message any) {
+	if pid := to.Load(); pid != nil {
+		c.system.Root.Send(pid, message)
+	}
+}
+
+// tell sends the member list to the router.
+func (c *Node) tell(members []membership.Member) {
+	peers := make([]router.Peer, len(members))
+	for i, one := range members {
+		peers[i] = router.Peer{ID: one.ID, Node: one.Node, Address: one.Address, Epoch: one.Epoch}
+	}
+	c.send(&c.router, router.MembersChanged{Peers: peers})
+}
+
+func (c *Node) moved(kind, identity string) {
+	if kind == cluster.KindConnection {
+		c.send(&c.carrier, carrier.Disowned{Digest: identity})
+		c.send(&c.router, router.Moved{Digest: identity})
+	}
+}
+
+// Spawn starts the router and the carrier in front of pool, and returns the router.
+func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), plan *faults.Plan) *actor.PID {
+	root, self, logger := c.system.Root, c.node.Self(), c.logger
+	carrying, err := root.SpawnNamed(carrier.Props(carrier.Deps{
+		Pool: pool, Self: self.ID, Clock: time.Now, Logger: logger, Valid: c.node.Valid,
+		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Carrier),
+		Epoch: func() int64 { return c.node.Self().Epoch },
+		Owns:  func(digest string) bool { return c.node.IsOwn(cluster.KindConnection, digest) },
+	}), carrier.Name)
+	if err != nil {
+		panic(fmt.Errorf("cannot start the carrier: %w", err))
+	}
+	routing, err := root.SpawnNamed(router.Props(router.Deps{
+		Locator: located{c.node}, Pool: pool, Self: router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
+		Carrier: carrier.Name, Valid: c.node.Valid, Reached: c.node.Reached, Budget: c.budget, Clock: time.Now, Logger: logger,
+		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Router),
+	}), router.Name)
+	if err != nil {
+		panic(fmt.Errorf("cannot start the router: %w", err))
+	}
+	c.carrier.Store(carrying)
+	c.router.Store(routing)
+	c.tell(c.node.Members())
+	return routing
+}
+
+// located finds the nodes of connections.
+type located struct{ node cluster.Node }
+
+// Locate implements [router.Locator].
+func (l located) Locate(_ context.Context, digest string) (string, error) {
+	return l.node.Locate(cluster.KindConnection, digest), nil
+}
+
+// Drain moves this node's ownership to the other members.
+func (c *Node) Drain(ctx context.Context) error {
+	if err := c.node.Drain(ctx); err != nil {
+		return failure.New(failure.KindInternal, "cannot notify the cluster that this node is draining", err)
+	}
+	return nil
+}
+
+// WaitIdle waits until no request from another node is in flight.
+func (c *Node) WaitIdle(ctx context.Context) error {
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		carrying := c.carrier.Load()
+		if carrying == nil {
+			return nil // the node has left meanwhile
+		}
+		open, err := supervision.Ask(ctx, c.system.Root, carrying, carrier.Load{})
+		if err != nil || open == 0 {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+	}
+}
+
+// Leave stops the node's actors and releases its lease.
+func (c *Node) Leave(ctx context.Context) {
+	for _, one := range []*atomic.Pointer[actor.PID]{&c.relay, &c.router, &c.carrier} {
+		if pid := one.Swap(nil); pid != nil {
+			_ = c.system.Root.StopFuture(pid).Wait()
+		}
+	}
+	c.node.Leave(ctx)
+}

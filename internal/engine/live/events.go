@@ -1,0 +1,148 @@
+package live
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// A watcher that receives no update polls the store, because the Run may advance in a process
+// that cannot notify this one. The interval grows while the Run is idle.
+const (
+	minPoll = 200 * time.Millisecond
+	maxPoll = time.Second
+	// backupPoll applies while the Run's owner publishes to this process. It only has to notice
+	// that the owner has died.
+	backupPoll = 3 * time.Second
+)
+
+// Reader returns a page of a Run's records after a sequence number, and whether more may follow. It
+// fails for an unknown Run.
+type Reader func(ctx context.Context, after int64, detail journal.Detail) (records []journal.Record, more bool, err error)
+
+// Events yields a Run's events after a record. It stops when the Run finishes, when ctx is
+// done, or after yielding an error. Each page is refunded to the context's memory account once it has
+// been delivered.
+func (h *Hub) Events(ctx context.Context, read Reader, id string, after int64, detail journal.Detail) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		account := memory.From(ctx)
+		w := &watcher{cursor: newCursor(after), read: read, detail: detail, account: account, used: account.Used(), yield: yield}
+		defer account.RefundTo(w.used)
+		if err := h.watch(ctx, id, w); err != nil && ctx.Err() == nil {
+			yield(Event{}, err)
+		}
+	}
+}
+
+// watcher is one event stream.
+type watcher struct {
+	*cursor
+	read   Reader
+	detail journal.Detail
+	// used is what account had used before the stream.
+	account *memory.Account
+	used    int64
+	yield   func(Event, error) bool
+}
+
+// page reads the next records. Those that the watcher has already received need only their outline.
+func (w *watcher) page(ctx context.Context) ([]journal.Record, bool, error) {
+	if w.seq >= w.after {
+		return w.read(ctx, w.seq, w.detail)
+	}
+	records, more, err := w.read(ctx, w.seq, journal.DetailOutline)
+	received := min(int64(len(records)), w.after-w.seq)
+	return records[:received], more || received < int64(len(records)), err
+}
+
+// fromMemory returns the next records of an executing Run's log, up to one that must be read from the
+// store because it is abridged.
+func (w *watcher) fromMemory(log []journal.Record) []journal.Record {
+	records := log[min(w.seq, int64(len(log))):]
+	if end := slices.IndexFunc(records, func(record journal.Record) bool { return record.Seq > w.after && runlog.Lacks(record, w.detail) }); end >= 0 {
+		return records[:end]
+	}
+	return records
+}
+
+// deliver yields the events that result from records. It reports whether there were any, and whether
+// the stream continues.
+func (w *watcher) deliver(ctx context.Context, records []journal.Record, now snapshot) (active, open bool) {
+	events := w.advance(records, now)
+	defer w.account.RefundTo(w.used)
+	defer clear(events)
+	for _, event := range events {
+		if ctx.Err() != nil || !w.yield(event, nil) {
+			return true, false
+		}
+	}
+	return len(events) > 0, !w.finished
+}
+
+func (h *Hub) watch(ctx context.Context, id string, w *watcher) error {
+	changed := make(chan struct{}, 1)
+	run := h.subscribe(id, func() {
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	defer h.unsubscribe(run)
+	now := run.snapshot()
+	records, more, err := w.page(ctx)
+	for ; more && err == nil; records, more, err = w.page(ctx) {
+		if _, open := w.deliver(ctx, records, snapshot{}); !open {
+			return nil
+		}
+	}
+	if err != nil {
+		return err
+	}
+	current := run.snapshot
+	if now.seq > w.seq+int64(len(records)) {
+		// The state is that of a deleted Run, whose ID an idempotency key has reused.
+		now, current = snapshot{}, func() snapshot { return snapshot{} }
+	}
+	if announce := h.onWatch.Load(); run.watchers.Add(1) == 1 && announce != nil {
+		(*announce)(id)
+	}
+	defer run.watchers.Add(-1)
+	interval := minPoll
+	poll := time.NewTimer(interval)
+	defer poll.Stop()
+	for err == nil {
+		active, open := w.deliver(ctx, records, now)
+		if !open {
+			return nil
+		}
+		if active {
+			interval = minPoll
+		}
+		if now.seq == w.seq && !w.suspended {
+			interval = backupPoll
+		}
+		poll.Reset(interval)
+		idle := false
+		if !more {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-changed:
+			case <-poll.C:
+				idle, interval = true, min(interval*5/4, maxPoll)
+			}
+		}
+		now = current()
+		if records = w.fromMemory(now.log); len(records) > 0 {
+			more = now.seq > w.seq+int64(len(records))
+		} else if idle || more || now.seq > w.seq {
+			records, more, err = w.page(ctx)
+		}
+	}
+	return err
+}

@@ -1,0 +1,233 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// inspect performs the effect of that name.
+func (s *Scheduler) inspect(ctx context.Context, e inspect) inspected {
+	result := inspected{id: e.id, attempt: e.attempt, snapshot: snapshot{at: time.Now()}}
+	result.err = s.fill(ctx, e, &result.snapshot)
+	if errors.Is(result.err, runlog.ErrTooLarge) {
+		e.fail = result.err
+		result.err = s.fill(ctx, e, &result.snapshot)
+	}
+	if _, unsupported := errors.AsType[*unsupportedError](result.err); unsupported {
+		result.err, result.permanent = errors.Unwrap(result.err), true
+	} else if result.err != nil {
+		result.err, result.permanent = StoreFailure(result.err), isPermanent(result.err)
+	}
+	return result
+}
+
+// unsupportedError reports a Spec that this process cannot execute.
+type unsupportedError struct{ error }
+
+func (u *unsupportedError) Unwrap() error { return u.error }
+
+// fill updates a Run and describes it. It loads the log only if the Run could execute now, so
+// nothing that depends on the size of its results precedes a takeover, a cancellation or a failure.
+func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error {
+	summary, log, err := s.update(ctx, e)
+	if err != nil {
+		return err
+	}
+	found.standing, found.cancelled, found.takeovers = summary.Standing, summary.Cancelled != nil, summary.Takeovers
+	found.drive = run.Drive{RunID: e.id, Scope: summary.Started.Scope, Log: log}
+	if summary.Finished != nil {
+		if e.forCaller {
+			found.drive.Log, err = runlog.Load(ctx, s.deps.Store, e.id, 0, journal.DetailAbridged, math.MaxInt64)
+		}
+		return err
+	}
+	if found.ownership, err = s.ownership(ctx, summary.Owner); err != nil {
+		return err
+	}
+	if s.deps.Refresh != nil {
+		if err := s.deps.Refresh(ctx); err != nil {
+			return err
+		}
+	}
+	if summary.Started.Client != "" && summary.Owner == "" && !summary.Resting {
+		found.clientUntil = summary.ChangedAt.Add(s.machine.lease)
+	}
+	if found.ownership == ownedElsewhere {
+		return nil
+	}
+	if found.drive.Version, err = spec.Parse("the Spec of the run "+e.id, summary.Started.Definition); err == nil {
+		err = s.deps.Register(found.drive.Version)
+	}
+	if err != nil {
+		return &unsupportedError{err}
+	}
+	if found.ownership == ownerExpired {
+		found.takeover = takeover{from: summary.Owner, deadline: found.drive.Version.Spec().Limits.Deadline}
+		found.ends = found.takeover.end(&summary.State, time.Now()) != nil
+		return nil
+	}
+	if log == nil && (e.forCaller || s.deps.Memory.HasRoom(summary.Started.Scope.Tenant, 0)) {
+		log, err = runlog.Load(ctx, s.deps.Store, e.id, 0, journal.DetailAbridged, s.deps.Memory.HistoryLimit())
+		if int64(len(log)) == summary.Seq { // otherwise the rest of the snapshot is out of date
+			found.drive.Log = log
+		}
+	}
+	return err
+}
+
+// isPermanent reports whether reading a Run will keep failing in this process.
+func isPermanent(err error) bool {
+	_, corrupt := errors.AsType[*journal.Contradiction](err)
+	_, incomplete := errors.AsType[*journal.UnknownDocument](err)
+	_, newer := errors.AsType[*journal.NewerFormat](err)
+	return corrupt || incomplete || newer || errors.Is(err, journal.ErrClosed) || failure.KindOf(err) == failure.KindInvalidArguments
+}
+
+// update appends what the inspection requires, and returns the Run's summary. It also returns the log
+// if that was at hand.
+func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []journal.Record, error) {
+	if e.takeover.from != "" { // the inspection may have waited
+		if current, err := s.ownership(ctx, e.takeover.from); err != nil {
+			return nil, nil, err
+		} else if current != ownerExpired {
+			e.takeover = takeover{}
+		}
+	}
+	for {
+		summary, log, err := s.summarize(ctx, e)
+		if err != nil {
+			return nil, nil, err
+		}
+		now := time.Now().UTC()
+		var records []journal.Record
+		for i, entry := range e.entries(&summary.State, s.deps.Owner, now) {
+			records = append(records, journal.Record{RunID: e.id, Seq: summary.Seq + int64(i) + 1, At: now, Entry: entry})
+		}
+		if len(records) == 0 {
+			return summary, log, nil
+		}
+		err = s.deps.Store.Append(ctx, e.id, summary.Seq, records)
+		if _, conflict := errors.AsType[*journal.Conflict](err); err != nil && !conflict {
+			return nil, nil, err
+		}
+	}
+}
+
+// summarize reads a Run's outline. If the Run has a handle, it extends the handle's log instead.
+func (s *Scheduler) summarize(ctx context.Context, e inspect) (summary *runlog.Summary, log []journal.Record, err error) {
+	if e.handle == nil && runlog.Abridges(s.deps.Store) {
+		summary, err = runlog.Summarize(ctx, s.deps.Store, e.id)
+		return summary, nil, err
+	}
+	if e.handle != nil {
+		log = e.handle.Log()
+	}
+	more, err := runlog.Load(ctx, s.deps.Store, e.id, int64(len(log)), journal.DetailAbridged, math.MaxInt64)
+	if err != nil {
+		return nil, nil, err
+	}
+	if log = append(slices.Clip(log), more...); len(log) == 0 {
+		return nil, nil, runlog.UnknownRun(e.id)
+	}
+	summary = &runlog.Summary{}
+	for _, record := range log {
+		if err := summary.Add(record); err != nil {
+			return nil, nil, err
+		}
+	}
+	if e.handle != nil {
+		for _, record := range more {
+			e.handle.Observed(record)
+		}
+	}
+	return summary, log, nil
+}
+
+var cancelled = journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled, Message: "the run was cancelled"}}
+
+func failed(kind failure.Kind, message string) journal.RunFinished {
+	return journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: kind, Message: message}}
+}
+
+// entries returns what owner, which is not executing the Run, has to append to it.
+func (e inspect) entries(state *journal.State, owner string, now time.Time) (entries []journal.Entry) {
+	release, available := e.release && state.Owner == owner, state.Owner == "" || state.Owner == owner
+	switch {
+	case state.Finished != nil:
+	case e.takeover.from != "" && e.takeover.from == state.Owner:
+		if end := e.takeover.end(state, now); end != nil {
+			return journal.Settle(state, *end)
+		}
+		entries = append(entries, journal.TakeoverStarted{Owner: owner, Attempt: state.Takeovers + 1})
+	case e.cancel, release && state.Cancelled != nil:
+		if state.Cancelled == nil {
+			entries = append(entries, journal.CancelRequested{})
+		}
+		if release || available && !state.HasTasks() {
+			entries = append(entries, journal.Settle(state, cancelled)...)
+		}
+	case e.fail != nil && available:
+		entries = journal.Settle(state, failed(failure.KindOf(e.fail), e.fail.Error()))
+	case release && state.Retry != nil:
+		wait := *state.Retry
+		wait.Owner = ""
+		entries = append(entries, wait)
+	case release:
+		entries = append(entries, journal.RetryScheduled{
+			Dependency: journal.DependencyLease, Because: "the process that owned the run can no longer execute it", Attempt: 1, RetryAt: now,
+		})
+	}
+	return entries
+}
+
+// maxTakeovers is how many takeovers in a row may end without progress.
+const maxTakeovers = 3
+
+// takeover describes the claim of a Run from an owner whose lease has expired.
+type takeover struct {
+	from string
+	// deadline is the Spec's limit.
+	deadline time.Duration
+}
+
+// end returns how the Run finishes instead of being taken over, or nil. A Run with tasks has to
+// execute once more to cancel them.
+func (t takeover) end(state *journal.State, now time.Time) *journal.RunFinished {
+	exhausted := state.Takeovers >= maxTakeovers
+	switch {
+	case state.HasTasks() && !exhausted:
+		return nil
+	case state.Cancelled != nil:
+		return &cancelled
+	case exhausted:
+		return new(failed(failure.KindRecoveryFailed, fmt.Sprintf("the run was taken over %d times, and each time its process died before it "+
+			"made progress; the run may be the cause, so check the nodes' logs and memory before you retry it", state.Takeovers)))
+	case !now.Before(state.Deadline(t.deadline)):
+		return new(failed(failure.KindDeadlineExceeded, fmt.Sprintf("the run exceeded its deadline of %s", t.deadline)))
+	default:
+		return nil
+	}
+}
+
+func (s *Scheduler) ownership(ctx context.Context, owner string) (ownership, error) {
+	switch owner {
+	case "":
+		return unowned, nil
+	case s.deps.Owner:
+		return ownedHere, nil
+	}
+	if alive, err := s.deps.Store.Living(ctx, owner); alive || err != nil {
+		return ownedElsewhere, err
+	}
+	return ownerExpired, nil
+}

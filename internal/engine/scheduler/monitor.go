@@ -1,0 +1,86 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	// stallAfter is how long appends must hang or fail before they count as stalled.
+	stallAfter = 3 * time.Second
+	// failureMemory is how long a failed append counts if no other follows. An unready
+	// process gets no traffic, so it has to recover without a successful append.
+	failureMemory = 10 * time.Second
+)
+
+// Monitor is a store that detects stalled appends. Lease renewals cannot detect them,
+// because they use another table.
+type Monitor struct {
+	journal.Store
+
+	mu       sync.Mutex
+	inFlight int
+	// since is the start of the current period without a successful append, and failedAt
+	// is the last failure in it.
+	since, failedAt time.Time
+}
+
+// Unwrap returns the wrapped store, which may implement optional interfaces.
+func (m *Monitor) Unwrap() journal.Store { return m.Store }
+
+// Append implements [journal.Store].
+func (m *Monitor) Append(ctx context.Context, runID string, expected int64, records []journal.Record) (err error) {
+	m.begin()
+	defer func() { m.end(err) }()
+	return m.Store.Append(ctx, runID, expected, records)
+}
+
+// ReadPage forwards to the wrapped store.
+func (m *Monitor) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return runlog.Page(ctx, m.Store, runID, after, detail)
+}
+
+// Owned lists the unfinished Runs of an owner.
+func (m *Monitor) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
+	return owned(ctx, m.Store, owner)
+}
+
+func (m *Monitor) begin() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.inFlight == 0 && time.Since(m.failedAt) > failureMemory {
+		m.since = time.Now()
+	}
+	m.inFlight++
+}
+
+func (m *Monitor) end(err error) {
+	_, conflict := errors.AsType[*journal.Conflict](err)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.inFlight--
+	switch {
+	case err == nil, conflict:
+		m.since, m.failedAt = time.Now(), time.Time{}
+	case !errors.Is(err, context.Canceled):
+		m.failedAt = time.Now()
+	}
+}
+
+// Err returns an error while appends are stalled.
+func (m *Monitor) Err() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	hanging := m.inFlight > 0 && time.Since(m.since) > stallAfter
+	failing := m.failedAt.Sub(m.since) > stallAfter && time.Since(m.failedAt) <= failureMemory
+	if hanging || failing {
+		return fmt.Errorf("journal appends are stalled: none has succeeded for %s", time.Since(m.since).Round(time.Second))
+	}
+	return nil
+}

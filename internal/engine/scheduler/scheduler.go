@@ -1,0 +1,243 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Deps are the dependencies of a [Scheduler]. Only Refresh may block.
+type Deps struct {
+	Root *actor.RootContext
+	// Runs is the supervisor of the Run actors.
+	Runs  *actor.PID
+	Store journal.Store
+	// Owner identifies this process in the store.
+	Owner string
+	// Lease is nil if the store is not durable.
+	Lease                     *Lease
+	MaxRuns, MaxRunsPerTenant int
+	// Memory may be nil.
+	Memory *memory.Budget
+	// Refusal returns why the process may not start or claim Runs now, or nil.
+	Refusal func() error
+	// Register checks that the process can execute a Spec.
+	Register func(spec.Version) error
+	// Refresh, if set, loads the current tenant policies before a Run is claimed.
+	Refresh func(context.Context) error
+	// NewHandle returns the handle for a Run that no caller requested.
+	NewHandle func(id string) Handle
+	// Placement is zero outside a cluster.
+	Placement  Placement
+	Logger     *zap.Logger
+	Observe    func(supervision.Event)
+	Middleware []actor.ReceiverMiddleware
+}
+
+// Placement connects the scheduler to a cluster.
+type Placement struct {
+	// Prefers reports whether a Run's ID hashes to this node.
+	Prefers func(id string) bool
+	// Mark and Unmark are called before and after the execution of a claimed Run.
+	Mark, Unmark func(id string)
+}
+
+// Scheduler is the interface to the scheduler actor. It is safe for concurrent use.
+type Scheduler struct {
+	deps Deps
+	pid  *actor.PID
+
+	// Only the actor changes machine and events.
+	machine *machine
+	events  []any
+
+	// life ends the workers and the unanswered requests.
+	life        context.Context
+	stop        context.CancelFunc
+	workers     sync.WaitGroup
+	inspections *fair.Semaphore
+	ticking     atomic.Bool
+	executing   atomic.Int64
+}
+
+// New starts a scheduler. [Scheduler.Close] stops it.
+func New(deps Deps) *Scheduler {
+	if deps.Placement.Prefers == nil {
+		deps.Placement = Placement{Prefers: func(string) bool { return true }, Mark: func(string) {}, Unmark: func(string) {}}
+	}
+	fixed := settings{maxRuns: deps.MaxRuns, maxPerTenant: deps.MaxRunsPerTenant, preferred: deps.Placement.Prefers, newHandle: deps.NewHandle}
+	fixed.hasMemory = func(tenant string) bool { return deps.Memory.HasRoom(tenant, 0) }
+	if deps.Lease != nil {
+		fixed.durable, fixed.lease = true, deps.Lease.length
+	}
+	life, stop := context.WithCancel(context.Background())
+	s := &Scheduler{deps: deps, machine: newMachine(fixed), life: life, stop: stop, inspections: fair.New(fair.Limits{Total: maxInspections})}
+	s.pid = deps.Root.Spawn(s.props())
+	if fixed.durable {
+		s.workers.Go(func() { every(life, tickInterval, s.tick) })
+	}
+	return s
+}
+
+// call posts an event that carries the request to, and waits for the response.
+func (s *Scheduler) call(ctx context.Context, to request, event any) response {
+	s.post(event)
+	select {
+	case got := <-to:
+		return got
+	case <-ctx.Done():
+		return response{err: ctx.Err()}
+	case <-s.life.Done():
+		return response{err: ErrClosed}
+	}
+}
+
+// Start reserves a slot, calls write to append drive.Log, and executes the Run. If keyed,
+// other callers may start the same ID: the result may then be their handle, and a Run that
+// is stored although write failed continues instead of being aborted.
+func (s *Scheduler) Start(drive run.Drive, handle Handle, keyed bool, write func() error) (Handle, error) {
+	// The requests cannot be abandoned, because that would leak the slot.
+	ctx, to := context.Background(), make(request, 1)
+	id, tenant := drive.RunID, drive.Scope.Tenant
+	if got := s.call(ctx, to, reserve{to, id, tenant, drive.Client != nil}); got.err != nil {
+		return nil, got.err
+	}
+	if err := write(); err != nil {
+		s.post(startFailed{id: id, tenant: tenant, withdraw: !keyed})
+		return nil, err
+	}
+	drive.Begun = true
+	got := s.call(ctx, to, started{to, drive, handle})
+	return got.handle, got.err
+}
+
+// Resume continues a Run from its journal. It returns the Run's existing handle if there
+// is one. If another process owns the Run, Resume waits for that lease to expire and fails
+// with a Busy failure if it does not.
+func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client *run.Client) (Handle, error) {
+	next := inspect{id: id, forCaller: true}
+	for deadline := time.Now().Add(s.machine.lease * 5 / 4); ; {
+		found := s.inspect(ctx, next)
+		if found.err != nil {
+			return nil, found.err
+		}
+		for _, record := range found.snapshot.drive.Log {
+			handle.Recorded(record)
+		}
+		if found.snapshot.standing.Status.Ended() {
+			handle.Ended(nil)
+			return handle, nil
+		}
+		found.snapshot.drive.Client = client
+		to := make(request, 1)
+		got := s.call(context.WithoutCancel(ctx), to, resume{to, found.snapshot, handle})
+		if next.takeover = (takeover{}); got.takeOver {
+			next.takeover = found.snapshot.takeover
+			continue
+		}
+		limit := deadline
+		if found.snapshot.ownership == ownerExpired {
+			limit = limit.Add(2 * s.machine.lease) // the grace period after an outage
+		}
+		if _, busy := errors.AsType[*busyError](got.err); !busy || time.Now().After(limit) {
+			return got.handle, got.err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(tickInterval):
+		}
+	}
+}
+
+// Lookup returns the live handle of a Run, or nil. With hold, the handle stays live across
+// waits even if no caller started the Run.
+func (s *Scheduler) Lookup(ctx context.Context, id string, hold bool) Handle {
+	to := make(request, 1)
+	return s.call(ctx, to, lookup{to, id, hold}).handle
+}
+
+// Cancel aborts a Run that executes or waits in this process. It does not block.
+func (s *Scheduler) Cancel(id string) { s.post(cancel{id}) }
+
+// Admitted signals that the store has a new unowned Run.
+func (s *Scheduler) Admitted() { s.post(admitted{}) }
+
+// Serve makes the scheduler claim unowned Runs until stop is called.
+func (s *Scheduler) Serve() (stop func()) {
+	s.post(serve{1})
+	return func() { s.post(serve{-1}) }
+}
+
+// Executing returns the number of Runs that have an actor.
+func (s *Scheduler) Executing() int { return int(s.executing.Load()) }
+
+// Drain hands over the executing Runs, or cancels them if the store is not durable, and
+// waits until they have stopped. It ends the handles of waiting Runs immediately.
+// Deps.Refusal must return an error from before this call on.
+func (s *Scheduler) Drain(ctx context.Context) error {
+	to := make(request, 1)
+	if err := s.call(ctx, to, drain{to}).err; !errors.Is(err, ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// Leave releases the lease. It first aborts the stored Runs whose start was reported as
+// failed, which another process would otherwise execute.
+func (s *Scheduler) Leave(ctx context.Context) {
+	if s.deps.Lease == nil {
+		return
+	}
+	defer s.deps.Lease.Release(ctx)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer stop()
+	to := make(request, 1)
+	withdrawn := s.call(ctx, to, listWithdrawn{to}).ids
+	if len(withdrawn) == 0 {
+		return
+	}
+	runs, err := owned(ctx, s.deps.Store, s.deps.Owner)
+	for _, one := range runs {
+		if _, found := slices.BinarySearch(withdrawn, one.RunID); found {
+			err = errors.Join(err, s.inspect(ctx, inspect{id: one.RunID, cancel: true}).err)
+		}
+	}
+	if err != nil {
+		s.deps.Logger.Warn("cannot abort the runs whose start failed", zap.Error(err))
+	}
+}
+
+// Close releases the lease, stops the actor and its workers, and ends the remaining
+// handles. The Run actors must have been stopped.
+func (s *Scheduler) Close(ctx context.Context) {
+	s.Leave(ctx)
+	err := s.deps.Root.StopFuture(s.pid).Wait()
+	s.stop()
+	if err != nil {
+		s.deps.Logger.Error("the scheduler did not stop", zap.Error(err))
+		return
+	}
+	for _, r := range s.machine.runs {
+		s.machine.forget(r, errStopped)
+	}
+	for _, effect := range s.machine.effects {
+		if e, ok := effect.(finish); ok {
+			s.perform(e)
+		}
+	}
+	s.workers.Wait()
+}

@@ -1,0 +1,56 @@
+package targets
+
+import (
+	"context"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/psych-systems/psych-go/actors/catalog"
+	"github.com/psych-systems/psych-go/actors/connection"
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/mcp/sessionstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// ConnectionOptions configures the actors of a connection.
+type ConnectionOptions struct {
+	CatalogueTTL, ConnectTimeout, IdleClose time.Duration
+	// Journal shows which Runs still need their sessions.
+	Journal journal.Store
+
+	OnSupervision func(supervision.Event)
+	Middleware    testhook.Middleware
+	Faults        *faults.Plan
+}
+
+// Connection returns the props of a key's connection actor and its children.
+func (t *Targets) Connection(key messages.PoolKey, options ConnectionOptions) *actor.Props {
+	tokens := &keyed{Targets: t, key: key, connectTimeout: options.ConnectTimeout, saved: sessionstore.Store{
+		Key: key, Tokens: t.grants.store, Journal: options.Journal, Idle: options.IdleClose,
+	}}
+	return connection.Props(key, connection.Deps{
+		Dialer: tokens, Grant: tokens.owner(options.Middleware.TokenRefresh, options.Faults.Delivery("tokenrefresh")),
+		Catalog: func(source connection.Source) *actor.Props {
+			return catalog.Props(catalog.Deps{
+				Source: source, TTL: options.CatalogueTTL, Spread: t.crowd.Spread, Logger: t.logger,
+				Middleware: options.Middleware.Catalog, Delivery: options.Faults.Delivery("catalog"),
+			})
+		},
+		Dials: t.dials, Listings: t.listings, ConnectTimeout: options.ConnectTimeout, IdleClose: options.IdleClose,
+		Logger: t.logger, Observe: options.OnSupervision, Middleware: options.Middleware.Connection,
+		Delivery: options.Faults.Delivery("connection"), RunEnded: tokens.saved.RunEnded,
+	})
+}
+
+// ForgetSession deletes the saved ID of a target's session, so that no process continues it.
+func (t *Targets) ForgetSession(ctx context.Context, target *messages.Target) error {
+	key, err := messages.PoolKeyOf(target.GetKey())
+	if err != nil {
+		return err
+	}
+	return sessionstore.Store{Key: key, Tokens: t.grants.store}.Delete(ctx, target.GetSession())
+}

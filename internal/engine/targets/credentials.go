@@ -1,0 +1,85 @@
+package targets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/mcpwire"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// serverAccess provides the secrets and the OAuth transport for one use of an MCP server.
+// Every method checks the current policy, which also stops background work after a reload.
+type serverAccess struct {
+	targets *Targets
+	use     policy.Use
+}
+
+// Resolve implements [secret.Resolver]. It reports an outage of the resolver as
+// [messages.ErrOwnFault], on which a durable Run waits.
+func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name string) (secret.Credential, error) {
+	use := a.use
+	use.Credential = name
+	if err := a.targets.planes.Admit(use); err != nil {
+		return secret.Credential{}, err
+	}
+	credential, err := a.targets.secrets.ResolveFor(ctx, scope, name, use.URL)
+	if errors.Is(err, secret.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+		err = failure.New(failure.KindMcpServerUnreachable,
+			fmt.Sprintf("cannot read credential %q for server %q: %v", name, use.Server, secret.ErrUnavailable),
+			messages.OwnFault(errors.Join(err, backoff.Hint{SecretsUnavailable: true})))
+	}
+	return credential, err
+}
+
+// checkRestricted resolves the restricted secrets early. OAuth resolves its secrets on the node
+// that owns the connection, which may not know of a new restriction yet.
+func (a serverAccess) checkRestricted(ctx context.Context, scope messages.Scope) error {
+	for _, name := range append([]string{a.use.Credential}, a.use.Secrets...) {
+		if a.targets.secrets.Restricted(scope.Tenant, name, a.use.URL) {
+			if _, err := a.Resolve(ctx, scope, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// oauthClient returns the client for discovery and for the authorization server.
+func (a serverAccess) oauthClient() *http.Client { return &http.Client{Transport: a} }
+
+// RoundTrip implements [http.RoundTripper].
+func (a serverAccess) RoundTrip(request *http.Request) (*http.Response, error) {
+	if err := a.targets.planes.Admit(a.use); err != nil {
+		return nil, rejectRequest(request, err)
+	}
+	return a.targets.egress.Client(a.use.Tenant).Transport.RoundTrip(request)
+}
+
+// authorize returns what reads a connection's credential at each request. The
+// value is handed out only while it is still the one that the key was made
+// from: a token can therefore not leave under another key.
+func (t *Targets) authorize(key messages.PoolKey, use policy.Use) func(context.Context, string) (mcpwire.Token, error) {
+	return func(ctx context.Context, credential string) (mcpwire.Token, error) {
+		if credential == "" {
+			if key.CredentialIdentity() != "" {
+				return mcpwire.Token{}, messages.ErrStaleKey
+			}
+			return mcpwire.Token{}, t.planes.Admit(use)
+		}
+		resolved, err := serverAccess{t, use}.Resolve(ctx, key.Scope(), credential)
+		if err != nil {
+			return mcpwire.Token{}, err
+		}
+		if resolved.Identity != key.CredentialIdentity() {
+			return mcpwire.Token{}, messages.ErrStaleKey
+		}
+		return mcpwire.Token{Value: resolved.Value}, nil
+	}
+}

@@ -1,0 +1,109 @@
+package targets
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/mcpwire"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// httpSettingsOf returns a server's headers and client certificate. It returns nil if they
+// have their defaults, which leaves the pool key and stored grants unchanged.
+func httpSettingsOf(server spec.Server) *messages.HTTPSettings {
+	header, scheme := server.CredentialPlacement()
+	if header == "Authorization" && scheme == "Bearer" && len(server.Headers) == 0 && server.ClientCertificate == "" {
+		return nil
+	}
+	settings := &messages.HTTPSettings{
+		CredentialHeader: header, CredentialScheme: scheme, ClientCertificate: server.ClientCertificate, ClientKey: server.ClientKey,
+	}
+	for name, value := range server.Headers {
+		settings.Headers = append(settings.Headers, &messages.HTTPHeader{Name: http.CanonicalHeaderKey(name), Value: value.Value, Credential: value.Credential})
+	}
+	slices.SortFunc(settings.GetHeaders(), func(a, b *messages.HTTPHeader) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return settings
+}
+
+// httpSecrets is a server's HTTP settings with their secrets resolved. The zero value
+// stands for no settings.
+type httpSecrets struct {
+	settings *messages.HTTPSettings
+	values   map[string]secret.Text
+	// identity is the suffix that the settings add to the credential identity.
+	identity string
+}
+
+// resolveHTTP reads the current value of every secret that the settings name.
+func (a serverAccess) resolveHTTP(ctx context.Context, scope messages.Scope, settings *messages.HTTPSettings) (httpSecrets, error) {
+	if settings == nil {
+		return httpSecrets{}, nil
+	}
+	values, hash := map[string]secret.Text{}, sha256.New()
+	for _, name := range settings.Credentials() {
+		credential, err := a.Resolve(ctx, scope, name)
+		if err != nil {
+			return httpSecrets{}, err
+		}
+		values[name] = credential.Value
+		fmt.Fprintf(hash, "%q", credential.Identity)
+	}
+	return httpSecrets{settings, values, fmt.Sprintf("%s%x", settings.IdentityTag(), hash.Sum(nil)[:16])}, nil
+}
+
+func (s httpSecrets) headers() *mcpwire.Headers {
+	headers := &mcpwire.Headers{TokenHeader: s.settings.GetCredentialHeader(), TokenScheme: s.settings.GetCredentialScheme()}
+	for _, header := range s.settings.GetHeaders() {
+		value, isSecret := s.values[header.GetCredential()]
+		if !isSecret {
+			value = secret.NewText(header.GetValue())
+		}
+		headers.Extra = append(headers.Extra, mcpwire.Header{Name: header.GetName(), Value: value, Literal: !isSecret})
+	}
+	return headers
+}
+
+// baseKey returns the pool key without the suffix of the HTTP settings. Grants are stored
+// under it, so rotating a header's secret or a certificate needs no new consent.
+func (k *keyed) baseKey(settings *messages.HTTPSettings) messages.PoolKey {
+	if settings == nil {
+		return k.key
+	}
+	identity, _, _ := strings.Cut(k.key.CredentialIdentity(), settings.IdentityTag())
+	key, _ := messages.NewPoolKey(k.key.Scope(), k.key.URL(), k.key.Transport(), identity) // the parts come from a valid key
+	return key
+}
+
+// currentHTTP resolves a target's HTTP settings. It fails with [messages.ErrStaleKey] if a
+// secret has changed since the key was derived.
+func (k *keyed) currentHTTP(ctx context.Context, target *messages.Target) (httpSecrets, error) {
+	resolved, err := serverAccess{k.Targets, policy.UseOfTarget(k.key, target)}.resolveHTTP(ctx, k.key.Scope(), target.GetHttp())
+	if err == nil && !strings.HasSuffix(k.key.CredentialIdentity(), resolved.identity) {
+		return httpSecrets{}, messages.ErrStaleKey
+	}
+	return resolved, err
+}
+
+// credentials returns the function that supplies each request's token and headers.
+func (k *keyed) credentials(target *messages.Target) func(context.Context, string) (mcpwire.Token, error) {
+	tokenOf := k.token(target)
+	if target.GetHttp() == nil {
+		return tokenOf
+	}
+	return func(ctx context.Context, credential string) (mcpwire.Token, error) {
+		resolved, err := k.currentHTTP(ctx, target)
+		if err != nil {
+			return mcpwire.Token{}, err
+		}
+		token, err := tokenOf(ctx, credential)
+		token.Headers = resolved.headers()
+		return token, err
+	}
+}

@@ -1,0 +1,125 @@
+package targets
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/base/redact"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/oauth"
+)
+
+// oauthTransport applies a server's HTTP settings to discovery and token requests. The
+// server chooses those URLs, so headers go only to its own origin. The certificate is also
+// presented to an authorization server that the Spec or the operator names.
+type oauthTransport struct {
+	access   serverAccess
+	scope    messages.Scope
+	settings *messages.HTTPSettings
+	// trusted lists the URLs whose origins receive the certificate.
+	trusted []string
+}
+
+// grantClient returns the client for a grant's OAuth requests.
+func (k *keyed) grantClient(access serverAccess, config *messages.Grant, override oauth.Override) *http.Client {
+	if config.GetHttp() == nil {
+		return access.oauthClient()
+	}
+	return &http.Client{Transport: oauthTransport{
+		access: access, scope: k.key.Scope(), settings: config.GetHttp(),
+		trusted: []string{k.key.URL(), config.GetIssuer(), override.Issuer, override.TokenEndpoint},
+	}}
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (t oauthTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	origin := originOf(request.URL.String())
+	if origin == "" || !slices.ContainsFunc(t.trusted, func(raw string) bool { return originOf(raw) == origin }) {
+		return t.access.RoundTrip(request)
+	}
+	resolved, err := t.access.resolveHTTP(request.Context(), t.scope, t.settings)
+	if err != nil {
+		return nil, rejectRequest(request, err)
+	}
+	if origin == originOf(t.access.use.URL) {
+		request = request.Clone(request.Context())
+		for _, header := range resolved.headers().Extra {
+			if request.Header.Get(header.Name) == "" {
+				request.Header.Set(header.Name, header.Value.Reveal())
+			}
+		}
+	}
+	return t.send(request, resolved)
+}
+
+// send returns a response that has been read completely, with secret headers redacted if
+// it reports an error. Egress limits its size.
+func (t oauthTransport) send(request *http.Request, resolved httpSecrets) (*http.Response, error) {
+	var transport http.RoundTripper = t.access
+	if t.settings.GetClientCertificate() != "" {
+		// Resolving the certificate has just checked the tenant's policy.
+		out := t.access.targets.egress
+		identity, err := resolved.tlsIdentity(out)
+		if err != nil {
+			return nil, rejectRequest(request, err)
+		}
+		defer identity.Close()
+		transport = identity.Client(out.Client(t.scope.Tenant)).Transport
+	}
+	response, err := transport.RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(io.LimitReader(response.Body, t.access.targets.egress.MaxResponseBytes()+1))
+	_ = response.Body.Close()
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode >= http.StatusBadRequest || gjson.GetBytes(body, "error").Exists() {
+		body = resolved.redact(body)
+	}
+	response.Body, response.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
+	return response, nil
+}
+
+// redact removes the secrets from a response body.
+func (s httpSecrets) redact(body []byte) []byte {
+	var values []string
+	for _, value := range s.values {
+		values = append(values, value.Reveal())
+	}
+	message := redact.New(values...).Message
+	if !json.Valid(body) {
+		return []byte(message(string(body)))
+	}
+	return redact.JSON(body, func(_ []string, isName bool) redact.Filter {
+		if isName {
+			return nil
+		}
+		return message
+	})
+}
+
+// rejectRequest closes the body of a request that is not sent, and returns err.
+func rejectRequest(request *http.Request, err error) error {
+	if request.Body != nil {
+		_ = request.Body.Close()
+	}
+	return err
+}
+
+// originOf returns a URL's canonical scheme, host and port, or "" if it is invalid.
+func originOf(raw string) string {
+	parsed, err := url.Parse(raw)
+	if _, invalid := messages.CanonicalURL(raw); err != nil || invalid != nil {
+		return ""
+	}
+	return hostname.Origin(parsed)
+}

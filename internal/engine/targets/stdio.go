@@ -1,0 +1,84 @@
+package targets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/mcpwire"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// initializeRevision is the newest protocol revision that starts with initialize.
+const initializeRevision = "2025-11-25"
+
+// AdmitLauncher checks a use of a stdio server, and of each secret in its environment,
+// against the current policy. It reads no secret.
+func (t *Targets) AdmitLauncher(use policy.Use) error {
+	config, err := t.processes.Launcher(use.URL)
+	for _, value := range config.Env {
+		use.Secrets = append(use.Secrets, value.Credential)
+	}
+	return cmp.Or(t.planes.Admit(use), err)
+}
+
+// environment checks the policy and resolves a launcher's environment for a scope.
+func (t *Targets) environment(ctx context.Context, scope messages.Scope, use policy.Use) (stdio.Environment, error) {
+	if err := t.planes.Admit(use); err != nil {
+		return stdio.Environment{}, err
+	}
+	config, err := t.processes.Launcher(use.URL)
+	if err != nil {
+		return stdio.Environment{}, err
+	}
+	return stdio.Resolve(ctx, config, scope, serverAccess{targets: t, use: use})
+}
+
+func (t *Targets) stdioTarget(ctx context.Context, scope messages.Scope, use policy.Use, server spec.Server, runID string) (*messages.Target, error) {
+	env, err := t.environment(ctx, scope, use)
+	if err != nil {
+		return nil, err
+	}
+	key, err := messages.NewPoolKey(scope, use.URL, messages.TransportStdio, env.Identity())
+	if err != nil {
+		return nil, err
+	}
+	target := &messages.Target{Key: key.Message(), Server: server.Name}
+	if server.Session == spec.SessionRun {
+		target.Session = runID
+	}
+	return target, nil
+}
+
+// launch starts a key's process and opens a session with it. Every request rechecks the
+// policy and the secrets, so a revocation or rotation applies to a running process.
+func (t *Targets) launch(ctx context.Context, key messages.PoolKey, target *messages.Target) (*mcpwire.Session, error) {
+	use := policy.UseOfTarget(key, target)
+	recheck := func(ctx context.Context, _ string) (mcpwire.Token, error) {
+		env, err := t.environment(ctx, key.Scope(), use)
+		if err == nil && env.Identity() != key.CredentialIdentity() {
+			err = messages.ErrStaleKey
+		}
+		return mcpwire.Token{}, err
+	}
+	start := func(ctx context.Context) (mcpwire.Process, error) {
+		env, err := t.environment(ctx, key.Scope(), use)
+		if err != nil {
+			return nil, err
+		}
+		return t.processes.Start(key, env, t.planes.MaxProcesses(use.Tenant))
+	}
+	session, err := mcpwire.ConnectStdio(ctx, mcpwire.Options{
+		Server: target.GetServer(), Authorize: recheck, MaxResponseBytes: t.egress.MaxResponseBytes,
+		Logger: t.logger, Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.of(key),
+	}, start)
+	if err == nil {
+		t.revisions.note(key, session.ProtocolVersion())
+	} else if errors.Is(err, context.DeadlineExceeded) {
+		t.revisions.note(key, initializeRevision) // an older server may hang on server/discover
+	}
+	return session, err
+}

@@ -1,0 +1,114 @@
+package targets
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/tokenstore"
+)
+
+// Grants lists the stored grants of a scope, in which empty fields match everything.
+func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]grant.Stored, error) {
+	store, tenants := t.grants.store, []string{scope.Tenant}
+	if scope.Tenant == "" {
+		var err error
+		if tenants, err = tokenstore.Tenants(ctx, store); err != nil {
+			return nil, listGrantsError(err)
+		}
+		slices.Sort(tenants)
+	}
+	var all []grant.Stored
+	for _, tenant := range tenants {
+		found, err := grant.List(ctx, store, tokenstore.Owner{Tenant: tenant, Principal: scope.Principal})
+		if err != nil {
+			return nil, listGrantsError(err)
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
+// Revoke deletes the grants that a request names, calls disconnect, and revokes the tokens.
+// An empty principal matches all principals, unless exact is set.
+func (t *Targets) Revoke(ctx context.Context, request *messages.Disconnect, exact bool, disconnect func(context.Context, *messages.Disconnect) (int, error)) (int, error) {
+	store := t.grants.store
+	if exact {
+		store = exactPrincipal{store}
+	}
+	// Before, so that no connection which is made meanwhile takes them up; and after,
+	// for what the connections stored while they ended.
+	before, err := t.forget(ctx, store, request)
+	if err != nil {
+		return 0, err
+	}
+	closed, failed := disconnect(ctx, request)
+	after, err := t.forget(ctx, store, request)
+	for _, forgotten := range append(before, after...) {
+		access := serverAccess{t, policy.Use{Tenant: forgotten.Tenant(), URL: forgotten.URL()}}
+		forgotten.Revoke(ctx, access.oauthClient(), access, t.logger)
+	}
+	return closed, errors.Join(err, failed)
+}
+
+// forget deletes what is stored of the grants that a request names.
+func (t *Targets) forget(ctx context.Context, store tokenstore.Store, request *messages.Disconnect) ([]grant.Forgotten, error) {
+	forgotten, err := grant.Forget(ctx, store, t.grants.consents, tokenstore.Owner{
+		Tenant: request.GetTenant(), Principal: request.GetPrincipal(), URL: request.GetUrl(),
+	})
+	if err != nil {
+		return nil, failure.New(failure.KindInternal, "cannot delete the grants from the token store", err)
+	}
+	return forgotten, nil
+}
+
+func listGrantsError(err error) error {
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return failure.New(failure.KindInvalidArguments, "the token store cannot list its tenants; specify a tenant", err)
+	case errors.Is(err, tokenstore.ErrAway):
+		return failure.New(failure.KindBusy, "cannot list grants: the token store is unavailable", err)
+	default:
+		return failure.New(failure.KindInternal, "cannot list the grants in the token store", err)
+	}
+}
+
+// exactPrincipal is a store whose List does not treat an empty principal as a wildcard.
+type exactPrincipal struct{ tokenstore.Store }
+
+func (s exactPrincipal) List(ctx context.Context, of tokenstore.Owner) ([]tokenstore.Key, error) {
+	keys, err := s.Store.List(ctx, of)
+	return slices.DeleteFunc(keys, func(key tokenstore.Key) bool { return key.Principal != of.Principal }), err
+}
+
+// loggedTokens is a store that logs records which cannot be decrypted. Package grant treats
+// them as missing, so a wrong token key would otherwise go unnoticed.
+type loggedTokens struct {
+	tokenstore.Store
+	logger *zap.Logger
+	limit  *rate.Sometimes
+}
+
+func (s loggedTokens) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record, error) {
+	record, err := s.Store.Load(ctx, key)
+	if _, unreadable := errors.AsType[*tokenstore.Unreadable](err); unreadable {
+		s.limit.Do(func() {
+			s.logger.Warn("cannot decrypt a record in the token store; restore the token key or authorize again",
+				zap.String("tenant", key.Tenant), zap.String("principal", key.Principal), zap.String("record", key.Name))
+		})
+	}
+	return record, err
+}
+
+// logUnreadable returns store with at most one warning a minute about unreadable records.
+func logUnreadable(store tokenstore.Store, logger *zap.Logger) tokenstore.Store {
+	return loggedTokens{store, logger, &rate.Sometimes{Interval: time.Minute}}
+}

@@ -1,0 +1,173 @@
+// Package targets connects the actors to MCP servers. It derives the pool key of a server,
+// and opens sessions with the credential or OAuth grant of that key and no other.
+package targets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/launcher"
+	"github.com/psych-systems/psych-go/limiter"
+	"github.com/psych-systems/psych-go/mcpwire"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/oauth"
+	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/tokenstore"
+)
+
+// Targets derives pool keys and opens their sessions. No other code combines a key with
+// the value of a credential.
+type Targets struct {
+	secrets Secrets
+	planes  *planes.Planes
+	egress  *egress.Egress
+	// elicits says that somebody answers what servers ask for.
+	elicits bool
+	// fenced returns an error while this process must not call tools.
+	fenced func() error
+	logger *zap.Logger
+	// revisions is what servers negotiated before, so that an old one is not asked
+	// for the newest again at each connect.
+	revisions revisions
+	// grants is what all OAuth grants share.
+	grants *grants
+	// lists is the tool lists that servers call public, once each.
+	lists mcpwire.ToolLists
+	// dials and listings bound what connections do at once.
+	dials, listings *limiter.Limiter
+	// sessions counts those that are being opened or stand open, or whose end the
+	// server is being told, and the exchanges for their tokens.
+	sessions gate
+	// crowd is the open sessions, whose servers may tell all of them of a change at once.
+	crowd limiter.Crowd
+	// processes starts stdio servers.
+	processes *stdio.Manager
+	memory    *memory.Budget
+}
+
+// Secrets resolves credentials for a server at a canonical URL.
+type Secrets interface {
+	ResolveFor(ctx context.Context, scope messages.Scope, name, url string) (secret.Credential, error)
+	// Restricted reports whether ResolveFor withholds the operator's secrets from this use.
+	Restricted(tenant, name, url string) bool
+}
+
+// Options configures [New]. Elicitation, Redirect and Overrides are optional.
+type Options struct {
+	Secrets Secrets
+	Planes  *planes.Planes
+	Egress  *egress.Egress
+	Logger  *zap.Logger
+	// Memory is charged for responses. It may be nil.
+	Memory *memory.Budget
+	// Elicitation declares to servers that their input requests are answered.
+	Elicitation bool
+	// Fenced returns an error while this process must not call tools.
+	Fenced func() error
+	// Launchers defines the stdio servers, if any.
+	Launchers map[string]launcher.Config
+
+	TokenStore tokenstore.Store
+	Redirect   grant.AuthorizationRedirect
+	// Overrides is keyed by server URL.
+	Overrides map[string]oauth.Override
+}
+
+// New returns the Targets of one runtime. It fails if an override or a launcher is invalid.
+func New(options Options) (*Targets, error) {
+	grants, err := newGrants(options)
+	if err != nil {
+		return nil, err
+	}
+	processes, err := stdio.NewManager(options.Launchers, options.Logger)
+	if err != nil {
+		return nil, err
+	}
+	return &Targets{
+		secrets: options.Secrets, planes: options.Planes, egress: options.Egress, logger: options.Logger,
+		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes, memory: options.Memory,
+		dials: limiter.New(limiter.Dials, limiter.DialsPerServer), listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
+	}, nil
+}
+
+// Close rejects new sessions and token requests, and waits until the open ones have
+// finished or ctx is done.
+func (t *Targets) Close(ctx context.Context) error { return t.sessions.close(ctx) }
+
+// Target implements [run.Targets]. It checks the tenant's policy before it reads a secret.
+func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
+	use, err := policy.UseOfServer(scope.Tenant, server)
+	if err != nil {
+		return nil, err
+	}
+	if server.Transport == messages.TransportStdio {
+		return t.stdioTarget(ctx, scope, use, server, runID)
+	}
+	if err := t.planes.Admit(use); err != nil {
+		return nil, err
+	}
+	if err := t.egress.Judge(scope.Tenant, server.URL); err != nil {
+		return nil, err
+	}
+	target := &messages.Target{Server: server.Name, Credential: server.Credential, Http: httpSettingsOf(server)}
+	identity := ""
+	switch {
+	case server.OAuth != nil:
+		if err := (serverAccess{t, use}).checkRestricted(ctx, scope); err != nil {
+			return nil, err
+		}
+		if target.Grant, err = t.grant(ctx, scope, use.URL, server); err != nil {
+			return nil, err
+		}
+		identity = target.GetGrant().Identity()
+	case server.Credential != "":
+		resolved, err := serverAccess{t, use}.Resolve(ctx, scope, server.Credential)
+		if err != nil {
+			return nil, err
+		}
+		identity = resolved.Identity
+	}
+	extra, err := serverAccess{t, use}.resolveHTTP(ctx, scope, target.GetHttp())
+	if err != nil {
+		return nil, err
+	}
+	key, err := messages.NewPoolKey(scope, server.URL, server.Transport, identity+extra.identity)
+	if err != nil {
+		return nil, err
+	}
+	target.Key = key.Message()
+	if server.Session == spec.SessionRun {
+		target.Session = runID
+	}
+	return target, nil
+}
+
+// grant is the configuration of a server's grant and the consent that it stands on.
+func (t *Targets) grant(ctx context.Context, scope messages.Scope, canonical string, server spec.Server) (*messages.Grant, error) {
+	config := configurationOf(server.OAuth)
+	config.Http = httpSettingsOf(server)
+	if config.GetType() != spec.GrantAuthorizationCode {
+		return config, nil
+	}
+	consent, err := t.grants.consents.Latest(ctx, scope, canonical, server.Transport, config)
+	if errors.Is(err, tokenstore.ErrAway) {
+		err = messages.OwnFault(err)
+	}
+	if err != nil {
+		return nil, failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
+			"cannot read the grant for server %q from the token store", server.Name), err)
+	}
+	config.Consent = consent
+	return config, nil
+}

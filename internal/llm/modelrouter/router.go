@@ -1,0 +1,97 @@
+// Package modelrouter sends each model request to the endpoint that it names, subject to
+// its tenant's policy and with its tenant's key.
+package modelrouter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// Default is how users refer to the default endpoint, whose internal name is "".
+const Default = "default"
+
+// Canonical returns the internal name of an endpoint.
+func Canonical(name string) string {
+	if name == Default {
+		return ""
+	}
+	return name
+}
+
+// Policy fails if a tenant may not use an endpoint. Otherwise it returns the name of the
+// tenant's own credential for the endpoint, or "" if the tenant uses the operator's key.
+type Policy func(tenant, endpoint string) (credential string, err error)
+
+// New returns a port that routes among ports, which are keyed by canonical name. It is a
+// [model.Reacher] if the default endpoint is one. Named endpoints are not probed, so that
+// one tenant's endpoint cannot make the whole process unready.
+func New(ports map[string]model.Port, policy Policy, secrets secret.Resolver) model.Port {
+	r := &router{ports: ports, policy: policy, secrets: secrets}
+	if reacher, ok := ports[""].(model.Reacher); ok {
+		return struct {
+			model.Port
+			model.Reacher
+		}{r, reacher}
+	}
+	return r
+}
+
+type router struct {
+	ports   map[string]model.Port
+	policy  Policy
+	secrets secret.Resolver
+}
+
+// Generate implements [model.Port]. It checks the policy first, so that a restricted tenant
+// cannot learn which other endpoints exist.
+func (r *router) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	name := Canonical(request.Endpoint)
+	credential, err := r.policy(request.Tenant, name)
+	if err != nil {
+		return model.Response{}, err
+	}
+	port := r.ports[name]
+	if port == nil {
+		return model.Response{}, Unknown(failure.KindModelError, name)
+	}
+	if credential != "" {
+		key, err := r.secrets.Resolve(ctx, messages.Scope{Tenant: request.Tenant, Principal: request.Principal}, credential)
+		if err != nil {
+			return model.Response{}, keyError(ctx, credential, err)
+		}
+		ctx = provider.WithKey(ctx, func(context.Context) (secret.Text, error) { return key.Value, nil })
+	}
+	return port.Generate(ctx, request, onText)
+}
+
+// keyError classifies a resolver's error. It omits the resolver's text, which a tenant
+// would see and which may describe the secret backend.
+func keyError(ctx context.Context, credential string, err error) error {
+	kind, reason := failure.KindModelError, "the secret resolver failed"
+	switch {
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		kind, reason = failure.KindDeadlineExceeded, "the deadline passed"
+	case ctx.Err() != nil:
+		kind, reason = failure.KindCancelled, "the request was cancelled"
+	case errors.Is(err, secret.ErrUnavailable):
+		reason, err = "the secret store is unavailable", &model.Unavailable{Err: err}
+	case failure.KindOf(err) == failure.KindCredentialNotFound:
+		kind, reason = failure.KindCredentialNotFound, "this tenant and principal have no such secret"
+	}
+	return failure.New(kind, fmt.Sprintf("cannot read the tenant's model key %q: %s", credential, reason), err)
+}
+
+// Unknown returns the error for a canonical name that has no endpoint.
+func Unknown(kind failure.Kind, name string) error {
+	if name == "" {
+		return failure.New(kind, "no default model endpoint is configured; set model.endpoint in the Spec", nil)
+	}
+	return failure.New(kind, fmt.Sprintf("model endpoint %q is not configured; add it under models in the configuration", name), nil)
+}

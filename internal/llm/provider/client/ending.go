@@ -1,0 +1,73 @@
+package client
+
+import (
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/model/endpoint"
+)
+
+// StreamError returns the fault for an error document within a response.
+func StreamError(document []byte) *endpoint.Fault {
+	return fault("reported an error in its response", provider.ParseRejection(0, document))
+}
+
+// Unreadable returns the fault for an event that cannot be decoded.
+func Unreadable() *endpoint.Fault {
+	return &endpoint.Fault{Predicate: "sent a response event that cannot be read", Passing: true}
+}
+
+func fault(predicate string, rejection *provider.Rejection) *endpoint.Fault {
+	return &endpoint.Fault{
+		Predicate: predicate, Said: rejection.Message, Cause: rejection, Passing: rejection.Retryable(), After: rejection.RetryAfter,
+	}
+}
+
+// Ending is how a response ended.
+type Ending struct {
+	// Resettable specifies that the caller can discard the text that it has received.
+	Resettable bool
+	// Done specifies that the provider has ended the response.
+	Done bool
+	// Cut is as in model.Response.
+	Cut string
+}
+
+// Finished implements [endpoint.Answer].
+func (e *Ending) Finished() bool { return e.Done }
+
+// End records a finish reason of any API; gateways pass them on untranslated. It returns a
+// fault if the response must be discarded. An unknown reason counts as success, because
+// servers have many names for that.
+func (e *Ending) End(reason string) *endpoint.Fault {
+	discard := func(class provider.Class) *endpoint.Fault {
+		e.Done = false
+		return fault(endpoint.BrokeOff, &provider.Rejection{Class: class, Message: "finish reason " + reason})
+	}
+	// Gemini appends details, as in "content_filter: RECITATION".
+	name, _, _ := strings.Cut(strings.ToLower(reason), ":")
+	switch name {
+	case "":
+		return nil
+	case "error", "network_error", "server_error", "insufficient_system_resource", "abort", "aborted", "cancelled", "timeout", "overloaded":
+		return discard(provider.Transient)
+	case "malformed_function_call", "function_call_filter", "unexpected_tool_call", "malformed_tool_use", "malformed_model_output", "repetition":
+		return discard(provider.Malformed)
+	case "model_context_window_exceeded", "model_length", "error_limit":
+		if e.Resettable {
+			return discard(provider.Overflow)
+		}
+		e.Cut = "the response was cut off because the model's context window is full"
+	case "length", "max_tokens", "max_output_tokens", "token_limit":
+		e.Cut = "the response was cut off because it reached the model's length limit"
+	case "content_filter", "content_filtered", "safety", "recitation", "blocklist", "prohibited_content", "spii", "sensitive",
+		"guardrail_intervened", "error_toxic":
+		e.Cut = "the response was cut off by the endpoint's content filter"
+	case "refusal":
+		e.Cut = "the response was cut off because the model refuses to continue"
+	case "pause_turn":
+		e.Cut = "the response was cut off because the endpoint paused it"
+	}
+	e.Done = true
+	return nil
+}

@@ -1,0 +1,155 @@
+package client
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Quirk is a set of deviations from an API's usual request.
+type Quirk uint32
+
+// The quirks that all APIs share.
+const (
+	// AlternateAPI selects the client's alternate API.
+	AlternateAPI Quirk = 1 << iota
+	// NoState omits all provider state.
+	NoState
+	// NoThinking omits provider state and the "thinking" setting. It is never remembered.
+	NoThinking
+	// NoEffort omits the reasoning effort.
+	NoEffort
+	noTemperature
+	noTopP
+	noOutputSchema
+	noImages
+	noFiles
+	// FirstAPIQuirk is the lowest bit that an API may define.
+	FirstAPIQuirk
+)
+
+// Has reports whether q contains any of other.
+func (q Quirk) Has(other Quirk) bool { return q&other != 0 }
+
+// Rule adds a quirk when a rejection matches.
+type Rule struct {
+	quirk    Quirk
+	change   string
+	patterns []*regexp.Regexp
+	shared   bool
+}
+
+// NewRule returns a rule for rejections whose lower-case text matches all patterns. The
+// change is a description for the log.
+func NewRule(quirk Quirk, change string, patterns ...string) Rule {
+	rule := Rule{quirk: quirk, change: change}
+	for _, pattern := range patterns {
+		rule.patterns = append(rule.patterns, regexp.MustCompile(pattern))
+	}
+	return rule
+}
+
+// Shared returns a rule whose quirk is remembered for all tenants. Providers quote requests
+// in their errors, so its pattern must be anchored at the start of the message.
+func (r Rule) Shared() Rule { r.shared = true; return r }
+
+// Unsupported matches the rejection of a field, as opposed to a value that is out of range.
+const Unsupported = `unsupported|not support|n't support|unrecognized|unknown (name|field|param)|not permitted|not allowed|deprecated`
+
+var commonRules = []Rule{
+	NewRule(noTopP, "omit top_p", `top_p`, Unsupported+`|cannot both|thinking`),
+	NewRule(noTemperature, "omit temperature", `temperature`, Unsupported+`|thinking|only 1 is allowed`),
+	NewRule(noOutputSchema, "omit the native output schema", `response_format|json_schema|(output_config|output|text).format`),
+	NewRule(noImages, "replace images with placeholders",
+		`image_url.? is only supported|unknown variant .image|(not|n't|that) support (image(s|_url| input| content)|vision|multi-?modal)|`+
+			`not a (multi-?modal|vision|vlm)|(image inputs?|^images|vision) (is|are) not (supported|enabled)|required for image input|content.{0,3} must be a string`),
+	NewRule(noFiles, "replace files with placeholders",
+		`(unknown variant|invalid value:|part type:) .?(file|document)|(not|n't|that) support (file|pdf|document)|content.{0,3} must be a string`),
+}
+
+var (
+	stateWording = regexp.MustCompile(`signature|thinking|reasoning|encrypted|extra_content|\brs_|phase`)
+	outputField  = regexp.MustCompile(`max_(completion_|output_)?tokens`)
+	outputLimit  = regexp.MustCompile("(?:\\d > |at most |less than or equal to `?|\\[1, |<= )(\\d+)")
+	toolWording  = regexp.MustCompile(`schema|parameters`)
+	toolName     = regexp.MustCompile("(?i)(?:function|tool) ['\"`]([\\w-]+)")
+	toolIndexes  = []*regexp.Regexp{regexp.MustCompile(`function_declarations\[(\d+)`), regexp.MustCompile(`tools[.\[](\d+)`)}
+)
+
+// maxReason limits the provider's text in the reason for omitting a tool, in bytes.
+const maxReason = 300
+
+// remedies returns the plans that may overcome a rejection, the most specific first.
+func (s *session) remedies(rejected *encoded, rejection *provider.Rejection) (plans []plan) {
+	base := rejected.plan
+	// Schema errors come first: they quote property names, which can match any other rule.
+	if tool, ok := rejectedTool(rejected.request.Tools, rejection); ok {
+		reason := strings.ToValidUTF8(rejection.Message[:min(len(rejection.Message), maxReason)], "")
+		return []plan{base.exclude("omit the tool "+tool.Name, "the model endpoint rejected its schema: "+reason, s.toolKey(tool))}
+	}
+	if match := outputLimit.FindStringSubmatch(rejection.Message); match != nil && rejection.Matches(outputField) {
+		if limit, err := strconv.Atoi(match[1]); err == nil {
+			next := base
+			next.outputLimit, next.change = limit, "lower the output limit to "+match[1]
+			plans = append(plans, next)
+		}
+	}
+	for _, rule := range slices.Concat(rejected.api.Rules, commonRules) {
+		if !slices.ContainsFunc(rule.patterns, func(pattern *regexp.Regexp) bool { return !rejection.Matches(pattern) }) {
+			plans = append(plans, base.apply(rule))
+		}
+	}
+	if rejection.Matches(stateWording) {
+		plans = append(plans, base.exclude("omit earlier reasoning", "rejected state", rejected.state...))
+	}
+	// Some gateways do not name the cause, so the optional content is tried last in any case.
+	withoutSchema := base.apply(Rule{quirk: noOutputSchema, change: "omit the native output schema"})
+	if rejection.Matches(mediaWording) {
+		return append(plans, mediaRemedy(rejected, rejection), withoutSchema)
+	}
+	return append(plans, withoutSchema, mediaRemedy(rejected, rejection))
+}
+
+func (p plan) apply(rule Rule) plan {
+	p.quirks |= rule.quirk
+	p.change = rule.change
+	if rule.shared {
+		p.shared |= rule.quirk
+	}
+	return p
+}
+
+func (p plan) exclude(change, reason string, keys ...key) plan {
+	excluded := map[key]string{}
+	maps.Copy(excluded, p.excluded)
+	for _, k := range keys {
+		excluded[k] = reason
+	}
+	p.excluded, p.change = excluded, change
+	return p
+}
+
+// rejectedTool returns the tool whose schema a rejection blames, by name or by position.
+func rejectedTool(tools []model.Tool, rejection *provider.Rejection) (model.Tool, bool) {
+	if !rejection.Matches(toolWording) {
+		return model.Tool{}, false
+	}
+	if match := toolName.FindStringSubmatch(rejection.Message); match != nil {
+		if i := slices.IndexFunc(tools, func(tool model.Tool) bool { return tool.Name == match[1] }); i >= 0 {
+			return tools[i], true
+		}
+	}
+	for _, pattern := range toolIndexes {
+		if match := pattern.FindStringSubmatch(rejection.Param + " " + rejection.Message); match != nil {
+			if i, err := strconv.Atoi(match[1]); err == nil && i < len(tools) {
+				return tools[i], true
+			}
+		}
+	}
+	return model.Tool{}, false
+}

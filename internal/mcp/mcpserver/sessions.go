@@ -1,0 +1,155 @@
+package mcpserver
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+const (
+	// endedFor is how long an ended session's ID is rejected.
+	endedFor = 24 * time.Hour
+	// recheckAfter is how long a process may miss that another one has ended a session.
+	recheckAfter = time.Second
+	maxVerified  = 4096
+	noteTimeout  = 15 * time.Second
+)
+
+var (
+	errUnknownSession = rejection(http.StatusNotFound, "the session does not exist; send initialize to start a new one")
+	errStoreDown      = &Error{Code: CodeInternal, Message: "the session store is unavailable; retry later", Status: http.StatusServiceUnavailable}
+)
+
+// Session is the content of a session ID. The zero value means that the client has no session.
+type Session struct {
+	Client
+	// Nonce distinguishes the session from all others.
+	Nonce string `json:"n"`
+}
+
+// Owner is the caller and Spec for which a session ID is valid.
+type Owner struct {
+	Scope messages.Scope
+	Spec  string
+}
+
+// Sessions issues and verifies signed session IDs, and delivers a session's messages to the
+// process that waits for them. Opening a session stores nothing. It is safe for concurrent use.
+type Sessions struct {
+	// notes is nil if processes share a store that cannot hold notes.
+	notes journal.NoteStore
+	key   *sessionkey.Key
+
+	mu       sync.Mutex
+	verified map[string]verifiedSession
+	waiting  map[Address]*subscription
+}
+
+type verifiedSession struct {
+	Session
+	owner Owner
+	at    time.Time
+}
+
+// NewSessions returns the sessions of all processes that use store.
+func NewSessions(store journal.Store, key *sessionkey.Key) *Sessions {
+	notes, err := storeext.As[journal.NoteStore](store, "gateway sessions")
+	if err != nil && !store.Durable() {
+		notes = &memoryNotes{notes: map[noteKey]note{}}
+	}
+	return &Sessions{notes: notes, key: key, verified: map[string]verifiedSession{}, waiting: map[Address]*subscription{}}
+}
+
+// Open returns a new session and its ID. Both are zero if the store does not support sessions.
+func (s *Sessions) Open(ctx context.Context, owner Owner, client Client) (Session, string, error) {
+	if s.notes == nil {
+		return Session{}, "", nil
+	}
+	session := Session{client, rand.Text()}
+	content, _ := json.Marshal(session) // strings and booleans
+	id, err := s.sign(ctx, owner, base64.RawURLEncoding.EncodeToString(content))
+	return session, id, err
+}
+
+// Verify returns the session of an ID. It fails if the ID is not the owner's or was ended.
+func (s *Sessions) Verify(ctx context.Context, owner Owner, id string) (session Session, err error) {
+	if id == "" || s.notes == nil {
+		return Session{}, nil
+	}
+	s.mu.Lock()
+	known := s.verified[id]
+	s.mu.Unlock()
+	if known.owner == owner && time.Since(known.at) < recheckAfter {
+		return known.Session, nil
+	}
+	payload, _, _ := strings.Cut(id, ".")
+	signed, err := s.sign(ctx, owner, payload)
+	if err != nil {
+		return Session{}, err
+	}
+	content, _ := base64.RawURLEncoding.DecodeString(payload)
+	if !hmac.Equal([]byte(signed), []byte(id)) || json.Unmarshal(content, &session) != nil || s.read(ctx, owner.Scope, endedNote(session)) != nil {
+		return Session{}, errUnknownSession
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.verified) >= maxVerified {
+		clear(s.verified)
+	}
+	s.verified[id] = verifiedSession{session, owner, time.Now()}
+	return session, nil
+}
+
+// End makes every process reject a session's ID.
+func (s *Sessions) End(ctx context.Context, scope messages.Scope, session Session) error {
+	err := s.put(ctx, scope, endedNote(session), []byte{1}, endedFor)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.verified, func(_ string, known verifiedSession) bool { return known.Session == session })
+	return err
+}
+
+func endedNote(session Session) string { return "gateway/ended/" + session.Nonce }
+
+func (s *Sessions) sign(ctx context.Context, owner Owner, payload string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
+	defer cancel()
+	key, err := s.key.Get(ctx)
+	if err != nil {
+		return "", errStoreDown
+	}
+	mac := hmac.New(sha256.New, key)
+	fmt.Fprintf(mac, "%q %q %q %s", owner.Scope.Tenant, owner.Scope.Principal, owner.Spec, payload)
+	return payload + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil)), nil
+}
+
+// read returns a note, or nil if there is none or the store is unavailable.
+func (s *Sessions) read(ctx context.Context, scope messages.Scope, name string) []byte {
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
+	defer cancel()
+	value, _ := s.notes.Note(ctx, scope, name)
+	return value
+}
+
+func (s *Sessions) put(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteTimeout)
+	defer cancel()
+	if s.notes.PutNote(ctx, scope, name, value, ttl) != nil {
+		return errStoreDown
+	}
+	return nil
+}

@@ -1,0 +1,175 @@
+// Package sessionkey stores the key that signs the gateway's session IDs.
+//
+// The key is a note in the journal store. With a token key, the note is sealed and its name
+// identifies that token key. Release 193c643 reads only the unsealed note, so that one is kept
+// until no such process has a lease.
+package sessionkey
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/psych-systems/psych-go/internal/core/seal"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// OwnerSuffix ends the owner name of each process that can read the sealed key.
+const OwnerSuffix = "_s"
+
+const (
+	unsealedNote = "gateway/key"
+	purpose      = "psych-go gateway session key 1"
+)
+
+// migrator is implemented by the SQL stores. In other stores the key stays unsealed.
+type migrator interface {
+	LiveOwners(ctx context.Context) ([]string, error)
+	DeleteNote(ctx context.Context, scope messages.Scope, name string) error
+}
+
+// Key is a deployment's session key. It is safe for concurrent use.
+type Key struct {
+	notes journal.NoteStore
+	store migrator
+	// tokenKeys is empty if the key is not to be sealed. The first one seals, and all of them open.
+	tokenKeys []seal.Key
+	cached    atomic.Pointer[[]byte]
+	// deleted means that Seal has deleted the unsealed note.
+	deleted atomic.Bool
+}
+
+// New returns the key of all processes that use store. It performs no I/O. If the store cannot hold
+// notes, the key is private to this process.
+func New(store journal.Store, tokenKeys []secret.Text) (*Key, error) {
+	k := &Key{}
+	var err error
+	if k.notes, err = storeext.As[journal.NoteStore](store, ""); err != nil {
+		k.cached.Store(new([]byte(rand.Text())))
+		tokenKeys = nil
+	} else if k.store, err = storeext.As[migrator](store, ""); err != nil {
+		tokenKeys = nil
+	}
+	for _, tokenKey := range tokenKeys {
+		derived, err := seal.Derive(tokenKey, purpose)
+		if err != nil {
+			return nil, err
+		}
+		k.tokenKeys = append(k.tokenKeys, derived)
+	}
+	return k, nil
+}
+
+// Get returns the key, which it creates on first use.
+func (k *Key) Get(ctx context.Context) (key []byte, err error) {
+	if cached := k.cached.Load(); cached != nil {
+		return *cached, nil
+	}
+	if key, err = k.find(ctx); key == nil && err == nil {
+		key, err = k.create(ctx)
+	}
+	if err == nil && len(k.tokenKeys) > 0 {
+		key, err = k.putSealed(ctx, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	k.cached.Store(&key)
+	return key, nil
+}
+
+// Seal seals a stored key with the current token key, deletes its unsealed form, and then calls
+// scrub. It reports false while an older process needs that form.
+func (k *Key) Seal(ctx context.Context, scrub func(context.Context) error) (done bool, err error) {
+	if len(k.tokenKeys) == 0 {
+		return true, nil
+	}
+	if older, err := k.olderProcess(ctx); older || err != nil {
+		return false, err
+	}
+	key, err := k.find(ctx)
+	if key == nil || err != nil {
+		return err == nil, err
+	}
+	if _, err := k.putSealed(ctx, key); err != nil {
+		return false, err
+	}
+	unsealed, err := k.notes.Note(ctx, messages.Scope{}, unsealedNote)
+	if unsealed != nil {
+		k.deleted.Store(true)
+		err = k.store.DeleteNote(ctx, messages.Scope{}, unsealedNote)
+	}
+	if err == nil && k.deleted.Load() {
+		err = scrub(ctx)
+	}
+	return err == nil, err
+}
+
+func (k *Key) olderProcess(ctx context.Context) (bool, error) {
+	owners, err := k.store.LiveOwners(ctx)
+	return slices.ContainsFunc(owners, func(owner string) bool { return !strings.HasSuffix(owner, OwnerSuffix) }), err
+}
+
+// find returns the stored key, or nil.
+func (k *Key) find(ctx context.Context) ([]byte, error) {
+	// The unsealed note is read first, because it is deleted only after the sealed one is stored.
+	unsealed, err := k.notes.Note(ctx, messages.Scope{}, unsealedNote)
+	if err != nil {
+		return nil, err
+	}
+	for _, tokenKey := range k.tokenKeys {
+		switch sealed, err := k.notes.Note(ctx, messages.Scope{}, sealedNote(tokenKey)); {
+		case err != nil:
+			return nil, err
+		case sealed != nil:
+			return open(tokenKey, sealed)
+		}
+	}
+	return unsealed, nil
+}
+
+// create returns a new key, and stores it unsealed if any process needs that.
+func (k *Key) create(ctx context.Context) ([]byte, error) {
+	key := []byte(rand.Text())
+	if len(k.tokenKeys) > 0 {
+		if older, err := k.olderProcess(ctx); !older || err != nil {
+			return key, err
+		}
+	}
+	return k.put(ctx, unsealedNote, key)
+}
+
+// putSealed stores key unless the current token key already seals one, and returns the stored key.
+func (k *Key) putSealed(ctx context.Context, key []byte) ([]byte, error) {
+	current := k.tokenKeys[0]
+	sealed, err := k.put(ctx, sealedNote(current), current.Seal(key))
+	if err != nil {
+		return nil, err
+	}
+	return open(current, sealed)
+}
+
+// put returns the value of the first process that stores the note.
+func (k *Key) put(ctx context.Context, name string, value []byte) ([]byte, error) {
+	putErr := k.notes.PutNote(ctx, messages.Scope{}, name, value, 0)
+	stored, err := k.notes.Note(ctx, messages.Scope{}, name)
+	if stored == nil {
+		return nil, errors.Join(errors.New("cannot store the gateway's session key"), putErr, err)
+	}
+	return stored, nil
+}
+
+func sealedNote(tokenKey seal.Key) string { return "gateway/sealed-key/" + tokenKey.ID() }
+
+func open(tokenKey seal.Key, sealed []byte) ([]byte, error) {
+	if key, ok := tokenKey.Open(sealed); ok {
+		return key, nil
+	}
+	return nil, errors.New("the gateway's session key is corrupt; delete the note " + sealedNote(tokenKey) + " from the journal store")
+}

@@ -1,0 +1,115 @@
+package journalformat_test
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+type inventedEntry struct{}
+
+func (inventedEntry) Type() journal.Type { return "invented" }
+
+func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
+	parts := []model.Part{{Type: model.PartText, Text: "text"}}
+	compaction := journal.Compaction{Summarized: 1, Summary: "s", Old: journal.Truncation{Bytes: 1}, Recent: journal.Truncation{Bytes: 1}}
+	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
+	for tag, entries := range map[string][]journal.Entry{
+		"": {
+			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
+			journal.RunStarted{Input: `"parts"`},
+			journal.TurnStarted{}, journal.ModelCallFinished{Model: "m"}, journal.ToolCallStarted{Arguments: []byte(`{"parts":1}`)},
+			journal.ToolCallFinished{}, journal.Suspended{}, journal.Resumed{}, journal.CancelRequested{}, journal.RunContinued{}, journal.RunFinished{},
+		},
+		"@2": {
+			withSpec(`{"output_schema":{}}`), withSpec(`{"model":{"temperature":0}}`), withSpec(`{"mcp_servers":[{},{"timeout":"1s"}]}`),
+			journal.RunStarted{Attachments: parts}, journal.RunStarted{Retries: "run"}, journal.RunStarted{History: []model.Message{{Text: "hello"}}},
+			journal.ModelCallFinished{Parts: parts}, journal.ToolCallFinished{Parts: parts}, journal.RunFinished{Output: journal.JSON("{}")},
+			journal.ToolCallFinished{Raw: []byte("{}")},
+			journal.RetryScheduled{}, journal.ContextCompacted{}, journal.OutputRejected{}, journal.TaskStarted{}, journal.ModelCallDiscarded{},
+			journal.ToolCallFinished{Error: &journal.Error{Kind: failure.KindMcpToolError}},
+			journal.RunStarted{Conversation: "c", Metadata: map[string]string{"k": "v"}, TraceParent: "p", TraceState: "s", Webhooks: "w", Compaction: compaction},
+			journal.ModelCallFinished{Endpoint: "e", Cost: 1, UsageEstimated: true, OmittedTools: []model.OmittedTool{{}}},
+			journal.ToolCallFinished{Session: "s", RawError: []byte("{}")}, journal.Suspended{Webhooks: "w"}, journal.RunFinished{Webhooks: "w"},
+			journal.ContextCompacted{Compaction: compaction, Usage: model.Usage{Input: new(int64(1))}, Endpoint: "e", Model: "m", Cost: 1, UsageEstimated: true},
+			journal.RetryScheduled{Name: "n", Owner: "o", Unsent: []string{"a"}}, journal.TaskStarted{TaskID: "t"},
+			journal.ModelCallDiscarded{Endpoint: "e", Cost: 1, UsageEstimated: true},
+		},
+		"@3": {
+			withSpec(`{"invented":1}`), withSpec(`{"model":{"fallback":[{"invented":1}]}}`),
+			withSpec(`{"mcp_servers":[{"oauth":{"identity_provider":{"invented":1}}},{"timeout":"1s"}]}`),
+			journal.RunFinished{Error: &journal.Error{Kind: "RecoveryFailed"}}, journal.ToolCallFinished{Error: &journal.Error{Kind: "Invented"}},
+			inventedEntry{},
+		},
+	} {
+		for _, entry := range entries {
+			stored, err := new(journal.Encoder).Encode(journal.Record{Entry: entry})
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := journalformat.Tag(entry, stored.Body)
+			if want := string(entry.Type()) + tag; got != want {
+				t.Errorf("Tag(%+v) = %q, want %q", entry, got, want)
+			}
+			rows := []journal.StoredAt{{Stored: journal.Stored{Type: journal.Type(got)}}}
+			if err := journalformat.Untag("run", rows); err != nil || rows[0].Type != entry.Type() {
+				t.Errorf("Untag(%q) = %q, %v", got, rows[0].Type, err)
+			}
+		}
+	}
+}
+
+func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
+	for body, entry := range map[string]journal.Entry{
+		`{"owner":"a","takeover":1}`:          journal.RunContinued{},
+		`{"full":"digest","parts":[]}`:        journal.ToolCallFinished{},
+		`{"full_bytes":1,"raw":{}}`:           journal.ToolCallFinished{Raw: []byte("{}")},
+		`{"call_id":"a","raw":{},"full":"d"}`: journal.ToolCallFinished{Raw: []byte("{}")},
+		`{"full":"digest"}`:                   journal.ToolCallFinished{Raw: []byte(`{"stored":"in a document"}`)},
+		`{"invented":1}`:                      journal.RetryScheduled{},
+	} {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@3"; got != want {
+			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
+		}
+	}
+}
+
+func TestTag_DoesNotScanRawResult(t *testing.T) {
+	const unterminated = `{"text`
+	got := journalformat.Tag(journal.ToolCallFinished{Raw: []byte(unterminated)}, []byte(`{"call_id":"a","raw":`+unterminated+"}"))
+	if got != "tool_call_finished@2" {
+		t.Errorf("Tag = %q, want format 2", got)
+	}
+}
+
+// Tag reads only a record's top-level keys, because nested values may be large or in documents.
+// A new nested field therefore needs a rule in formatOf or a new top-level key, unless older formats
+// can ignore it. For example, a history with Message.Full sets the key "excerpts".
+func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
+	for nested, reviewed := range map[reflect.Type]string{
+		reflect.TypeFor[model.Message]():         "Role Text Parts ToolCalls CallID Failed Full",
+		reflect.TypeFor[model.Part]():            "Type Text Name MediaType Digest State Origin Endpoint",
+		reflect.TypeFor[model.ToolCall]():        "ID Name Arguments",
+		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite Reasoning",
+		reflect.TypeFor[model.OmittedTool]():     "Name Reason",
+		reflect.TypeFor[journal.Compaction]():    "Summarized Summary Old Recent",
+		reflect.TypeFor[journal.Truncation]():    "Messages Bytes",
+		reflect.TypeFor[journal.Error]():         "Kind Message",
+		reflect.TypeFor[journal.Input]():         "Requests State",
+		reflect.TypeFor[journal.OfferedServer](): "Name Reachable ToolCount Deferred Reason",
+		reflect.TypeFor[journal.OfferedTool]():   "Name Server Tool Class",
+		reflect.TypeFor[journal.RequestedCall](): "CallID Name Arguments",
+	} {
+		for _, field := range reflect.VisibleFields(nested) {
+			if field.IsExported() && field.Tag.Get("json") != "-" && !slices.Contains(strings.Fields(reviewed), field.Name) {
+				t.Errorf("%s stores the new field %s: decide how Tag treats it", nested, field.Name)
+			}
+		}
+	}
+}

@@ -1,0 +1,132 @@
+// Package runquery parses the Run filters that the HTTP API and the command line share.
+package runquery
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Statuses lists the values of the status filter.
+var Statuses = []string{
+	string(journal.StatusRunning), string(journal.StatusSuspended), string(journal.StatusCancelling),
+	string(journal.StateCompleted), string(journal.StateFailed), string(journal.StateAborted), string(journal.StateAbandoned),
+}
+
+var errUnknown = errors.New("is unknown; use spec, tenant, principal, status, kind, since, until, metadata.KEY, conversation, q, before or limit")
+
+// IsFilter reports whether [Parse] knows a parameter.
+func IsFilter(name string) bool {
+	return !errors.Is(set(&journal.Filter{}, name, []string{""}, time.Time{}), errUnknown)
+}
+
+// Parse returns the filter that query parameters describe. Durations count back from now. An
+// unknown, repeated or malformed parameter is a [failure.InvalidArguments] that names it.
+func Parse(query url.Values, now time.Time) (journal.Filter, error) {
+	var filter journal.Filter
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if err := set(&filter, name, query[name], now); err != nil {
+			return filter, failure.New(failure.KindInvalidArguments, fmt.Sprintf("the filter %.80q %v", name, err), nil)
+		}
+	}
+	if !filter.Until.IsZero() && filter.Until.Before(filter.Since) {
+		return filter, failure.New(failure.KindInvalidArguments, `the filter "since" is later than "until"`, nil)
+	}
+	return filter, runstore.CheckMetadata(filter.Metadata)
+}
+
+func set(filter *journal.Filter, name string, values []string, now time.Time) (err error) {
+	if len(values) != 1 {
+		return errors.New("may be given only once")
+	}
+	value := values[0]
+	if !utf8.ValidString(value) || strings.ContainsRune(value, 0) {
+		return errors.New("must be UTF-8 without NUL characters")
+	}
+	if key, found := strings.CutPrefix(name, "metadata."); found {
+		if filter.Metadata == nil {
+			filter.Metadata = map[string]string{}
+		}
+		filter.Metadata[key] = value
+		return nil
+	}
+	switch name {
+	case "tenant":
+		filter.Tenant = value
+	case "principal":
+		filter.Principal = value
+	case "spec":
+		filter.Spec = value
+	case "conversation":
+		filter.Conversation = value
+	case "q":
+		filter.Text = value
+	case "before":
+		filter.Before = value
+	case "status":
+		filter.Status, err = journal.Status(value), checkChoice(value, Statuses...)
+	case "kind":
+		filter.Kind, err = journal.Kind(value), checkChoice(value, string(journal.KindAgent), string(journal.KindGateway))
+	case "since":
+		filter.Since, err = parseTime(value, now)
+	case "until":
+		filter.Until, err = parseTime(value, now)
+	case "limit":
+		filter.Limit, err = parseLimit(value)
+	default:
+		err = errUnknown
+	}
+	return err
+}
+
+func checkChoice(value string, choices ...string) error {
+	if value == "" || slices.Contains(choices, value) {
+		return nil
+	}
+	return errors.New("must be one of " + strings.Join(choices, ", "))
+}
+
+func parseLimit(value string) (int, error) {
+	limit, err := strconv.Atoi(value)
+	if value != "" && (err != nil || limit < 0) {
+		return 0, errors.New("must be a non-negative integer")
+	}
+	return limit, nil
+}
+
+func parseTime(value string, now time.Time) (time.Time, error) {
+	if value == "" {
+		return time.Time{}, nil
+	}
+	if age, err := time.ParseDuration(value); err == nil && age > 0 {
+		return clamp(now.Add(-age)), nil
+	}
+	if days, found := strings.CutSuffix(value, "d"); found {
+		if count, err := strconv.ParseUint(days, 10, 16); err == nil {
+			return clamp(now.AddDate(0, 0, -int(count))), nil
+		}
+	}
+	value = strings.ReplaceAll(value, " ", "+") // an unescaped + in a query decodes to a space
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if parsed, err := time.Parse(layout, value); err == nil {
+			return clamp(parsed), nil
+		}
+	}
+	return time.Time{}, errors.New("must be an RFC 3339 time such as 2026-01-31T09:00:00Z, a date, or an age such as 30m, 24h or 7d")
+}
+
+// clamp keeps a time non-zero and within the range of Unix nanoseconds.
+func clamp(t time.Time) time.Time {
+	const lastSecond = 9e9
+	return time.Unix(min(max(t.Unix(), 0), lastSecond), int64(t.Nanosecond())).UTC()
+}

@@ -1,0 +1,108 @@
+package runstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Decide records an approval, a denial or an answer.
+func Decide(ctx context.Context, store journal.Store, id string, decision approval.Decision) error {
+	if decision.By == "" {
+		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
+	}
+	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
+		// What comes to wait while others write was not decided by anybody.
+		decision.Seen = cmp.Or(decision.Seen, state.Seq)
+		resumed, err := approval.Decide(state, decision, now)
+		if expired, late := errors.AsType[*approval.Expired](err); late {
+			if state.Owner != "" || state.HasTasks() {
+				return nil, err // calls are in flight; the Run's actor abandons it
+			}
+			return approval.Abandon(state, expired.Wait), err
+		}
+		if err == nil && resumed.Reason == journal.ReasonInput {
+			err = fit(&resumed, state.Call(resumed.CallID).Wait, state.Started.Client == "")
+		}
+		return []journal.Entry{resumed}, err
+	})
+}
+
+// fit holds an answer against what a server asked for; what is declined is declined as a
+// whole. A gateway client applies defaults itself, so its answer is not completed.
+func fit(resumed *journal.Resumed, wait *journal.Suspended, addDefaults bool) error {
+	requests, err := elicitation.Parse(wait.Input.Requests)
+	if err != nil {
+		return failure.New(failure.KindInternal, fmt.Sprintf("cannot parse the input request of call %s: %v", wait.CallID, err), err)
+	}
+	if !resumed.Approved {
+		resumed.Answer = elicitation.Refusal(requests)
+	}
+	if err := elicitation.Check(requests, resumed.Answer); err != nil {
+		return err
+	}
+	if addDefaults {
+		resumed.Answer = elicitation.WithDefaults(requests, resumed.Answer)
+	}
+	return nil
+}
+
+// Cancel requests cancellation, and finishes the Run if it has neither an owner nor tasks.
+func Cancel(ctx context.Context, store journal.Store, id, by string) error {
+	return write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+		switch {
+		case state.Finished != nil:
+			return nil, failure.New(failure.KindInvalidArguments,
+				fmt.Sprintf("run %s has already finished (%s)", id, state.Finished.State), nil)
+		case state.Cancelled != nil:
+			return nil, nil
+		}
+		entries := []journal.Entry{journal.CancelRequested{By: by}}
+		if state.Owner != "" || state.HasTasks() {
+			return entries, nil
+		}
+		return append(entries, journal.Settle(state, journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{
+			Kind: failure.KindCancelled, Message: "the run was cancelled",
+		}})...), nil
+	})
+}
+
+// mostAttempts bounds how often a decision is made again because others wrote.
+const mostAttempts = 20
+
+// write appends what the state of a Run calls for; where others have written meanwhile,
+// it looks again. The error comes back although entries are written.
+func write(ctx context.Context, store journal.Store, id string, decide func(*journal.State, time.Time) ([]journal.Entry, error)) error {
+	for attempt := 1; ; attempt++ {
+		summary, err := Summarize(ctx, store, id)
+		if err != nil {
+			return err
+		}
+		state := &summary.State
+		now := time.Now().UTC()
+		entries, verdict := decide(state, now)
+		if len(entries) == 0 || verdict != nil && entries[0].Type() == journal.TypeResumed {
+			return verdict
+		}
+		records := make([]journal.Record, len(entries))
+		for i, entry := range entries {
+			records[i] = journal.Record{RunID: id, Seq: state.Seq + int64(i) + 1, At: now, Entry: entry}
+		}
+		err = store.Append(ctx, id, state.Seq, records)
+		if _, moved := errors.AsType[*journal.Conflict](err); moved && attempt < mostAttempts {
+			continue
+		}
+		if err != nil {
+			return scheduler.StoreFailure(err)
+		}
+		return verdict
+	}
+}

@@ -1,0 +1,60 @@
+package runstore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/audit"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// Delete deletes a finished Run. If log is not nil, it records the attempt and its outcome.
+func Delete(ctx context.Context, store journal.Store, log journal.AdminStore, actor messages.Scope, id string) error {
+	deleter, err := storeext.As[journal.Deleter](store, "deletion")
+	if err != nil {
+		return err
+	}
+	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+	switch {
+	case err != nil:
+	case id == "" || len(found) == 0:
+		return runlog.UnknownRun(id)
+	case !found[0].Status.Ended():
+		err = journal.ErrUnfinished
+	default:
+		record := journal.AuditRecord{Actor: actor, Action: "run.delete", Tenant: found[0].Scope.Tenant, Target: id}
+		err = audit.To(log).Do(ctx, record, func() error {
+			// Cancelling the deletion would leave its outcome unknown.
+			deleting, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+			defer cancel()
+			_, err := deleter.DeleteRun(deleting, id)
+			return err
+		})
+	}
+	if errors.Is(err, journal.ErrUnfinished) {
+		return failure.New(failure.KindInvalidArguments, "cannot delete "+id+": "+err.Error(), err)
+	}
+	return scheduler.StoreFailure(err)
+}
+
+// AbortOrphan finishes a cancelled Run that no live process owns, without cancelling its tasks on
+// their servers.
+func AbortOrphan(ctx context.Context, store journal.Store, id string) error {
+	return write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+		if state.Finished != nil || state.Cancelled == nil {
+			return nil, nil
+		}
+		if alive, err := store.Living(ctx, state.Owner); alive || err != nil {
+			return nil, err
+		}
+		return journal.Settle(state, journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{
+			Kind: failure.KindCancelled, Message: "the run was cancelled",
+		}}), nil
+	})
+}

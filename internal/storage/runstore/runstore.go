@@ -1,0 +1,136 @@
+// Package runstore reads and updates Runs directly in a journal store, without owning them.
+package runstore
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Records returns a Run's whole records after a sequence number. It fails for an unknown Run.
+func Records(ctx context.Context, store journal.Store, id string, after int64) ([]journal.Record, error) {
+	records, err := store.Read(ctx, id, max(after, 0))
+	if err != nil {
+		return nil, scheduler.StoreFailure(err)
+	}
+	if len(records) == 0 {
+		_, err = standing(ctx, store, id)
+	}
+	return records, err
+}
+
+// Each yields a Run's whole records after a sequence number, a page at a time. It yields an error for
+// an unknown Run.
+func Each(ctx context.Context, store journal.Store, id string, after int64) iter.Seq2[journal.Record, error] {
+	return func(yield func(journal.Record, error) bool) {
+		if _, err := standing(ctx, store, id); err != nil {
+			yield(journal.Record{}, err)
+			return
+		}
+		for record, err := range runlog.Each(ctx, store, id, after, journal.DetailWhole) {
+			if !yield(record, scheduler.StoreFailure(err)) {
+				return
+			}
+		}
+	}
+}
+
+// Page returns a Run's next records, and whether more may follow. It fails for an unknown Run.
+func Page(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	records, more, err := runlog.Page(ctx, store, id, after, detail)
+	if err == nil && len(records) == 0 {
+		_, err = standing(ctx, store, id)
+	}
+	return records, more, scheduler.StoreFailure(err)
+}
+
+// Summarize returns a Run's state without its conversation.
+func Summarize(ctx context.Context, store journal.Store, id string) (*runlog.Summary, error) {
+	summary, err := runlog.Summarize(ctx, store, id)
+	return summary, scheduler.StoreFailure(err)
+}
+
+// State returns a Run's state with its abridged conversation, which may use at most limit bytes.
+func State(ctx context.Context, store journal.Store, id string, limit int64) (*journal.State, error) {
+	records, err := runlog.Load(ctx, store, id, 0, journal.DetailAbridged, limit)
+	if err == nil && len(records) == 0 {
+		err = runlog.UnknownRun(id)
+	}
+	if err != nil {
+		return nil, scheduler.StoreFailure(err)
+	}
+	state, err := journal.Fold(slices.Values(records))
+	if err != nil {
+		return nil, failure.New(failure.KindInternal, err.Error(), err)
+	}
+	return state, nil
+}
+
+// Start returns the first entry of a Run without its history and binary data, or nil if there is no
+// such Run.
+func Start(ctx context.Context, store journal.Store, id string) (*journal.RunStarted, error) {
+	for record, err := range runlog.Each(ctx, store, id, 0, journal.DetailOutline) {
+		if err != nil {
+			return nil, scheduler.StoreFailure(err)
+		}
+		if started, ok := record.Entry.(journal.RunStarted); ok {
+			return &started, nil
+		}
+	}
+	return nil, nil
+}
+
+// standing tells where a Run stands, without its records.
+func standing(ctx context.Context, store journal.Store, id string) (journal.Status, error) {
+	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+	switch {
+	case err != nil:
+		return "", scheduler.StoreFailure(err)
+	case id == "" || len(found) == 0:
+		return "", runlog.UnknownRun(id)
+	default:
+		return found[0].Status, nil
+	}
+}
+
+// followPoll is how often a Run is looked at that is followed.
+const followPoll = 200 * time.Millisecond
+
+// Follow polls for records after a sequence number until the Run finishes or ctx is done.
+func Follow(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) iter.Seq2[journal.Record, error] {
+	return func(yield func(journal.Record, error) bool) {
+		// Of a Run that has ended there may be nothing behind what was seen, not even its end.
+		status, err := standing(ctx, store, id)
+		for polls := 1; ; polls++ {
+			if err != nil && ctx.Err() == nil {
+				yield(journal.Record{}, err)
+				return
+			}
+			for record, err := range runlog.Each(ctx, store, id, max(after, 0), detail) {
+				if ctx.Err() != nil {
+					return
+				}
+				if after = record.Seq; !yield(record, scheduler.StoreFailure(err)) || err != nil || record.Entry.Type() == journal.TypeRunFinished {
+					return
+				}
+			}
+			if status.Ended() {
+				return
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(followPoll):
+			}
+			if polls%10 == 0 { // the Run may have finished and been deleted between two polls
+				status, err = standing(ctx, store, id)
+			}
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package sqljournal
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	// backfillBatch and backfillTime limit one transaction, which blocks SQLite's other writers.
+	backfillBatch = 64
+	backfillTime  = 50 * time.Millisecond
+	// backfillRetry is the delay after the background backfill has failed.
+	backfillRetry = 10 * time.Second
+
+	selectUnindexed = `SELECT run FROM psych_journal.unindexed_runs ORDER BY run LIMIT $1`
+)
+
+// Backfill is the work started by [StartBackfill].
+type Backfill struct {
+	// Stop cancels the work and waits for it to finish.
+	Stop func()
+}
+
+// StartBackfill indexes the Runs of older versions in the background, if there are any. Queries
+// that need the index finish this work themselves, and report its errors.
+func StartBackfill(ctx context.Context, s *Store) *Backfill {
+	if pending, _ := Select(ctx, s.db, Value[int64], selectUnindexed, 1); len(pending) == 0 {
+		return &Backfill{Stop: func() {}}
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for s.backfill(ctx) != nil {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(backfillRetry):
+			}
+		}
+	}()
+	return &Backfill{Stop: func() {
+		cancel()
+		<-done
+	}}
+}
+
+// backfill indexes every Run that was unindexed when it was called.
+func (s *Store) backfill(ctx context.Context) error {
+	for {
+		if more, err := s.backfillOnce(ctx); err != nil || !more {
+			return err
+		}
+	}
+}
+
+// awaitBackfill is backfill with the time limit of an interactive request.
+func (s *Store) awaitBackfill(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	return explainTimeout(ctx, s.backfill(limited), failure.KindBusy, "the runs of an older version are still being indexed; try again later")
+}
+
+// backfillSmallBacklog serves plain listings. They select the right Runs without the index, and only
+// lack the details of unindexed ones. They therefore work after the migration of a large store, and
+// while the store cannot be written.
+func (s *Store) backfillSmallBacklog(ctx context.Context) {
+	const large = 1000
+	ctx, cancel := context.WithTimeout(ctx, maxWait/3)
+	defer cancel()
+	if pending, _ := Select(ctx, s.db, Value[int64], selectUnindexed, large); len(pending) > 0 && len(pending) < large {
+		_ = s.backfill(ctx)
+	}
+}
+
+// backfillOnce indexes the oldest batch, so a Run is indexed before its follow-ups.
+func (s *Store) backfillOnce(ctx context.Context) (more bool, err error) {
+	if pending, err := Select(ctx, s.db, Value[int64], selectUnindexed, 1); len(pending) == 0 {
+		return false, err
+	}
+	release, err := s.backfilling.Acquire(ctx, 1)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	acquired := time.Now()
+	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
+		ids, err := Collect(ctx, tx, Value[int64], selectUnindexed, backfillBatch)
+		if err != nil {
+			return err
+		}
+		if err := s.lockRuns(ctx, tx, ids); err != nil {
+			return err
+		}
+		more = len(ids) == backfillBatch
+		start := time.Now()
+		for i, id := range ids {
+			if i > 0 && time.Since(start) > backfillTime {
+				more = true
+				break
+			}
+			if err := s.reindex(ctx, tx, id); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if more {
+		// SQLite's lock is not fair: without a pause, writers in other processes would starve.
+		time.Sleep(min(time.Since(acquired), backfillTime) / 2)
+	}
+	return more, err
+}
+
+// reindex recomputes a Run's derived columns, labels and document references from its records.
+func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
+	var (
+		runID, history string
+		started        journal.RunStarted
+		totals         runindex.Totals
+		digests        []string
+	)
+	err := tx.Query(ctx, func(row Row) error {
+		var tagged string
+		var body []byte
+		if err := row.Scan(&runID, &tagged, &body); err != nil {
+			return err
+		}
+		name, _, _ := strings.Cut(tagged, "@")
+		totals.Add(journal.Stored{Type: journal.Type(name), Body: body})
+		digests = append(digests, stringsAt(body, referencePaths[journal.Type(name)])...)
+		if journal.Type(name) == journal.TypeRunStarted {
+			_ = json.Unmarshal(body, &started) // one corrupt Run must not stop every search and deletion
+			history = gjson.GetBytes(body, "history").Str
+		}
+		return nil
+	}, `SELECT run_id, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run WHERE run = $1 ORDER BY seq`, id)
+	if err != nil {
+		return err
+	}
+	if history != "" {
+		bodies, err := Collect(ctx, tx, Value[[]byte], selectDocument, history)
+		if err != nil {
+			return err
+		}
+		for _, body := range bodies {
+			digests = append(digests, stringsAt(body, "[#.long,#.parts.#.digest]")...)
+		}
+	}
+	if parent := runindex.Parent(&started); parent != "" && started.Conversation == "" {
+		// An earlier result takes precedence, because the parent may have been deleted since.
+		known, err := Collect(ctx, tx, Value[string], `SELECT conversation FROM psych_journal.runs WHERE run_id IN ($1, $2) ORDER BY id DESC`, runID, parent)
+		if err != nil {
+			return err
+		}
+		started.Conversation = cmp.Or(append(known, parent)...)
+	}
+	values := []any{id, totals.Tokens, totals.Cost, totals.Outcome, totals.CallError, totals.RunError}
+	for _, value := range StartValues(&started) {
+		values = append(values, value)
+	}
+	d := s.db.Dialect()
+	return ExecAll(ctx, tx, append(labelStatements(runID, started.Metadata),
+		Statement{`UPDATE psych_journal.runs SET (tokens, cost, outcome, call_error, run_error, ` + StartColumns + `)
+			= ($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) WHERE id = $1`, values},
+		Statement{`INSERT INTO psych_journal.run_documents SELECT $1, digest FROM psych_journal.documents
+			WHERE digest` + d.inList("$2") + ` ON CONFLICT DO NOTHING`, []any{id, listArg(d, digests)}},
+		Statement{`DELETE FROM psych_journal.unindexed_runs WHERE run = $1`, []any{id}},
+	))
+}
+
+// referencePaths locates the digests in records that predate schema 4.
+var referencePaths = map[journal.Type]string{
+	journal.TypeRunStarted:        "[version,history,attachments.#.digest]",
+	journal.TypeTurnStarted:       "[offer]",
+	journal.TypeModelCallFinished: "parts.#.digest",
+	journal.TypeToolCallFinished:  "parts.#.digest",
+}
+
+func stringsAt(body []byte, path string) []string {
+	if path == "" {
+		return nil
+	}
+	var found []string
+	for _, value := range gjson.GetBytes(body, path+`|@flatten:{"deep":true}`).Array() {
+		found = append(found, value.Str)
+	}
+	return found
+}
+
+// maintain runs a transaction that excludes other backfills and deletions. Two concurrent deletions
+// would each see the other's references, and both keep a shared document.
+func (s *Store) maintain(ctx context.Context, write func(context.Context, Tx) error) error {
+	return s.db.Write(ctx, func(ctx context.Context, tx Tx) error {
+		if s.db.Dialect() == Postgres {
+			if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended('psych_journal maintenance', 0))`); err != nil {
+				return err
+			}
+		}
+		return write(ctx, tx)
+	})
+}
+
+// lockRuns excludes appends to Runs. It locks them in the same order as writers do.
+func (s *Store) lockRuns(ctx context.Context, tx Tx, ids []int64) (err error) {
+	if s.db.Dialect() == Postgres {
+		_, err = tx.Exec(ctx, `SELECT FROM psych_journal.runs WHERE id = ANY($1) ORDER BY run_id FOR UPDATE`, ids)
+	}
+	return err
+}

@@ -1,0 +1,134 @@
+package sqljournal
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+var _ journal.Deleter = (*Store)(nil)
+
+// DeleteRun implements [journal.Deleter].
+func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err error) {
+	if err := s.awaitBackfill(ctx); err != nil || !Storable(runID) {
+		return false, err
+	}
+	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
+		ids, err := Collect(ctx, tx, func(row Row) (id int64, err error) {
+			var status journal.Status
+			var format int
+			switch err := row.Scan(&id, (*string)(&status), &format); {
+			case err != nil:
+				return 0, err
+			case !status.Ended():
+				return 0, journal.ErrUnfinished
+			case format > journalformat.Current:
+				return 0, &journal.NewerFormat{RunID: runID, Format: format, Supported: journalformat.Current}
+			}
+			return id, nil
+		}, `SELECT id, status, format FROM psych_journal.runs WHERE run_id = $1`, runID)
+		if len(ids) == 0 {
+			return err
+		}
+		found = true
+		return s.removeRuns(ctx, tx, ids)
+	})
+	if err != nil {
+		return false, err
+	}
+	return found, s.finishDeletion(ctx, true)
+}
+
+// DeleteRuns implements [journal.Deleter].
+func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int, error) {
+	filter, err := runindex.DeletionFilter(deletion)
+	if err != nil {
+		return 0, err
+	}
+	// References are complete only when every Run is indexed.
+	if err := s.backfill(ctx); err != nil {
+		return 0, err
+	}
+	q, err := s.newRunQuery(ctx, filter)
+	if err != nil {
+		return 0, err
+	}
+	q.where(deletable(q, deletion))
+	for {
+		// The search may skip many kept Runs, so it runs outside the write transaction.
+		ids, err := Select(ctx, s.db, Value[int64], q.page("id", "ASC"), q.args...)
+		if err != nil {
+			return 0, err
+		}
+		if len(ids) == 0 {
+			return 0, s.finishDeletion(ctx, deletion.FinishedBefore.IsZero())
+		}
+		deleted, err := s.deleteBatch(ctx, deletion, ids)
+		if err != nil {
+			return 0, err
+		}
+		if deleted > 0 {
+			return deleted, s.finishDeletion(ctx, false)
+		}
+	}
+}
+
+// deletable returns the condition under which deletion may remove a Run in its scope.
+func deletable(q *runQuery, deletion journal.Deletion) string {
+	condition := `runs.status NOT IN ` + unfinishedStatuses + ` AND runs.format <= ` + strconv.Itoa(journalformat.Current)
+	if deletion.FinishedBefore.IsZero() {
+		return condition
+	}
+	cutoff := q.bind(clampedNanos(deletion.FinishedBefore))
+	kept := `(other.changed_at >= ` + cutoff + ` OR other.status IN ` + unfinishedStatuses + `)`
+	return condition + ` AND runs.changed_at < ` + cutoff + `
+		AND (` + followUpsOfRun + ` AND ` + kept + ` ORDER BY other.id DESC LIMIT 1) IS NULL
+		AND (runs.conversation = '' OR (SELECT 1 FROM psych_journal.runs AS other
+			WHERE other.run_id = runs.conversation AND other.conversation = '' AND ` + kept + `) IS NULL)`
+}
+
+// deleteBatch deletes the candidates that are still deletable.
+func (s *Store) deleteBatch(ctx context.Context, deletion journal.Deletion, candidates []int64) (deleted int, err error) {
+	d, q := s.db.Dialect(), &runQuery{}
+	query := `SELECT id FROM psych_journal.runs WHERE id` + d.inList(q.bind(listArg(d, candidates))) + ` AND ` + deletable(q, deletion)
+	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
+		ids, err := Collect(ctx, tx, Value[int64], query, q.args...)
+		if deleted = len(ids); deleted == 0 {
+			return err
+		}
+		return s.removeRuns(ctx, tx, ids)
+	})
+	return deleted, err
+}
+
+func (s *Store) removeRuns(ctx context.Context, tx Tx, ids []int64) error {
+	d := s.db.Dialect()
+	listed, args := d.inList("$1"), []any{listArg(d, ids)}
+	// Deleting from runs first waits for appends in flight, and rejects later ones.
+	err := ExecAll(ctx, tx, []Statement{
+		{`DELETE FROM psych_journal.runs WHERE id` + listed, args},
+		{`DELETE FROM psych_journal.records WHERE run` + listed, args},
+		{`DELETE FROM psych_journal.run_labels WHERE run` + listed, args},
+		{`DELETE FROM psych_journal.unindexed_runs WHERE run` + listed, args},
+	})
+	if err != nil {
+		return err
+	}
+	released, err := Collect(ctx, tx, Value[string], `DELETE FROM psych_journal.run_documents WHERE run`+listed+` RETURNING digest`, args...)
+	if err != nil {
+		return err
+	}
+	return s.collectDocuments(ctx, tx, released)
+}
+
+// RunTenants implements [journal.Deleter].
+func (s *Store) RunTenants(ctx context.Context, after string, limit int) ([]string, error) {
+	return Select(ctx, s.db, Value[string], `WITH RECURSIVE names (name) AS (
+			SELECT min(tenant) FROM psych_journal.runs WHERE tenant > $1
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM psych_journal.runs WHERE tenant > name) FROM names WHERE name IS NOT NULL
+		) SELECT name FROM names WHERE name IS NOT NULL LIMIT $2`, after, max(limit, 0))
+}

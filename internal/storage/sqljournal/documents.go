@@ -1,0 +1,119 @@
+package sqljournal
+
+import (
+	"context"
+	"math"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const selectDocument = `SELECT body FROM psych_journal.documents WHERE digest = $1`
+
+// ReadDocument implements [journal.Pager]. The caller accounts for the memory.
+func (s *Store) ReadDocument(ctx context.Context, digest string) ([]byte, error) {
+	return documentValue(ctx, s, Value[[]byte], selectDocument, digest)
+}
+
+// documentValue runs a query for one row of documents.
+func documentValue[T any](ctx context.Context, s *Store, scan func(Row) (T, error), query, digest string, args ...any) (value T, err error) {
+	found, err := Select(ctx, s.db, scan, query, append([]any{digest}, args...)...)
+	if len(found) > 0 {
+		return found[0], nil
+	}
+	if err == nil {
+		err = &journal.UnknownDocument{Digest: digest}
+	}
+	return value, err
+}
+
+func (r *reader) documentSize(ctx context.Context, digest string) (int, error) {
+	return documentValue(ctx, r.Store, Value[int], `SELECT length(body) FROM psych_journal.documents WHERE digest = $1`, digest)
+}
+
+// sized is a document whose body is nil if it is too large to read without a charge.
+type sized struct {
+	size int64
+	body []byte
+}
+
+func (r *reader) document(ctx context.Context, digest string) ([]byte, error) {
+	if body, ok := r.history[digest]; ok {
+		r.beforeLarge = r.account.Used()
+		return body, nil
+	}
+	found, err := documentValue(ctx, r.Store, func(row Row) (one sized, err error) {
+		err = row.Scan(&one.size, &one.body)
+		return one, err
+	}, `SELECT length(body), CASE WHEN length(body) <= $2 THEN body END FROM psych_journal.documents WHERE digest = $1`, digest, maxInline)
+	if err == nil {
+		err = r.charge(ctx, found.size)
+	}
+	if err != nil || found.size <= maxInline {
+		return found.body, err
+	}
+	return r.ReadDocument(ctx, digest)
+}
+
+// loadHistory caches the small messages of a start record's history, usually with one query.
+func (r *reader) loadHistory(ctx context.Context, start []byte) error {
+	last := gjson.GetBytes(start, "last_message").Str
+	if last == "" {
+		return nil
+	}
+	total, err := r.queryHistory(ctx, last, pageBytes)
+	if err == nil {
+		err = r.charge(ctx, total)
+	}
+	if err == nil && total > pageBytes {
+		_, err = r.queryHistory(ctx, last, math.MaxInt64)
+	}
+	return err
+}
+
+// queryHistory caches messages up to limit bytes, and returns the size of all small ones. It cannot
+// wait for memory itself, because it holds a database connection.
+func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (total int64, err error) {
+	// OFFSET 0 keeps PostgreSQL from planning a hash join for each step.
+	step := r.db.Dialect().Pick(`psych_journal.document_links AS links ON source = chain.digest`,
+		`LATERAL (SELECT digest FROM psych_journal.document_links WHERE source = chain.digest OFFSET 0) AS links`)
+	err = r.db.Read(ctx, func(ctx context.Context, q Querier) error {
+		r.history, total = map[string][]byte{}, 0
+		return q.Query(ctx, func(row Row) error {
+			var document journal.Document
+			err := row.Scan(&document.Digest, &document.Body)
+			if total += int64(len(document.Body)); len(document.Body) > 0 && total <= limit {
+				r.history[document.Digest] = document.Body
+			}
+			return err
+		}, `WITH RECURSIVE chain (digest) AS (
+				SELECT digest FROM psych_journal.documents WHERE digest = $1 UNION SELECT links.digest FROM chain CROSS JOIN `+step+`)
+			SELECT digest, (SELECT body FROM psych_journal.documents WHERE digest = chain.digest AND length(body) <= $2)
+			FROM chain WHERE digest NOT LIKE '%-%'`, last, maxInline) // only parts and results have a prefix
+	})
+	return total, err
+}
+
+// keep stores the whole text of a result that an older format has inline, and that the decoder has
+// just abridged. The record is not changed, so older versions can still read it.
+func (r *reader) keep(ctx context.Context, document journal.Document) error {
+	const isKept = `SELECT 1 FROM psych_journal.run_documents WHERE ` + ofRun + ` AND digest = $2`
+	kept, err := Select(ctx, r.db, Value[int], isKept, r.runID, document.Digest)
+	if err == nil && len(kept) == 0 {
+		err = r.maintain(ctx, func(ctx context.Context, tx Tx) error {
+			ids, err := Collect(ctx, tx, Value[int64], `SELECT id FROM psych_journal.runs WHERE run_id = $1`, r.runID)
+			if len(ids) == 0 {
+				return err
+			}
+			return ExecAll(ctx, tx, []Statement{
+				{`INSERT INTO psych_journal.documents (digest, body) VALUES ($1, $2) ON CONFLICT DO NOTHING`, []any{document.Digest, document.Body}},
+				{`INSERT INTO psych_journal.run_documents VALUES ($1, $2) ON CONFLICT DO NOTHING`, []any{ids[0], document.Digest}},
+			})
+		})
+	}
+	r.account.RefundTo(r.beforeLarge + excerpt.MaxWhole*memory.Copies)
+	return err
+}

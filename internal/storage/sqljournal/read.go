@@ -1,0 +1,166 @@
+package sqljournal
+
+import (
+	"context"
+	"errors"
+	"math"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	// pageRecords and pageBytes limit a page. The record that reaches pageBytes is included.
+	pageRecords = 256
+	pageBytes   = 1 << 20
+	// maxInline is the size of the largest body that a query returns without being charged for it
+	// first. Larger ones are read one at a time.
+	maxInline = 64 << 10
+
+	ofRun = `run = (SELECT id FROM psych_journal.runs WHERE run_id = $1)`
+)
+
+var _ journal.Pager = (*Store)(nil)
+
+// Read implements [journal.Store.Read].
+func Read(ctx context.Context, s *Store, runID string, after int64) ([]journal.Record, error) {
+	records, _, err := s.read(ctx, runID, after, journal.DetailWhole, math.MaxInt32, math.MaxInt64)
+	return records, err
+}
+
+// ReadPage implements [journal.Pager]. It charges what it reads to the context's memory account.
+func (s *Store) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return s.read(ctx, runID, after, detail, pageRecords, pageBytes)
+}
+
+func (s *Store) read(ctx context.Context, runID string, after int64, detail journal.Detail, maxRecords int, maxBytes int64) ([]journal.Record, bool, error) {
+	if !Storable(runID) {
+		return nil, false, ctx.Err()
+	}
+	for attempt := 1; ; attempt++ {
+		r := &reader{Store: s, runID: runID, account: memory.From(ctx), maxBytes: maxBytes}
+		records, more, err := r.page(ctx, after, detail, maxRecords)
+		// The Run may have been deleted between the queries for its records and its documents.
+		if _, corrupt := errors.AsType[*journal.Contradiction](err); !corrupt || attempt > 1 {
+			return records, more, err
+		}
+	}
+}
+
+// reader reads one page.
+type reader struct {
+	*Store
+	runID   string
+	account *memory.Account
+	// loaded counts the bytes that were read.
+	loaded, maxBytes int64
+	// history caches the small documents of a history.
+	history map[string][]byte
+	// beforeLarge is what the account had used before the latest large body was charged.
+	beforeLarge int64
+}
+
+// row is a record whose body is nil if it is larger than maxInline.
+type row struct {
+	journal.StoredAt
+	size int64
+}
+
+func (r *reader) page(ctx context.Context, after int64, detail journal.Detail, maxRecords int) (records []journal.Record, more bool, err error) {
+	rows, more, err := r.rows(ctx, after, maxRecords)
+	if err != nil {
+		return nil, false, err
+	}
+	decoder := journal.Decoder{
+		Detail:   detail,
+		Document: func(digest string) ([]byte, error) { return r.document(ctx, digest) },
+		Size:     func(digest string) (int, error) { return r.documentSize(ctx, digest) },
+		Keep:     func(document journal.Document) error { return r.keep(ctx, document) },
+	}
+	for _, one := range rows {
+		if r.loaded >= r.maxBytes {
+			return records, true, nil
+		}
+		stored, err := r.complete(ctx, one, detail)
+		if err != nil {
+			return nil, false, err
+		}
+		decoded, err := decoder.Log(r.runID, max(after, 0)+int64(len(records)), stored)
+		if err != nil {
+			return nil, false, err
+		}
+		records = append(records, decoded...)
+	}
+	return records, more, nil
+}
+
+var errPageFull = errors.New("the page is full")
+
+func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, more bool, err error) {
+	err = r.db.Read(ctx, func(ctx context.Context, q Querier) error {
+		rows = nil
+		var total int64
+		err := q.Query(ctx, func(result Row) error {
+			if total >= r.maxBytes {
+				return errPageFull
+			}
+			var one row
+			err := result.Scan(&one.Seq, &one.At, (*string)(&one.Type), &one.size, &one.Body)
+			rows, total = append(rows, one), total+int64(len(one.Body))
+			return err
+		}, `SELECT seq, at, type, length(body), CASE WHEN length(body) <= $4 THEN body END FROM psych_journal.records
+			WHERE `+ofRun+` AND seq > $2 ORDER BY seq LIMIT $3`, r.runID, after, limit, maxInline)
+		if more = errors.Is(err, errPageFull); more {
+			return nil
+		}
+		return err
+	})
+	return rows, more || len(rows) == limit, err
+}
+
+// complete returns a row, alone in a slice, with everything that its decoder needs.
+func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (_ []journal.StoredAt, err error) {
+	stored := []journal.StoredAt{one.StoredAt}
+	if err := journalformat.Untag(r.runID, stored); err != nil {
+		return nil, err
+	}
+	record := &stored[0]
+	if one.size <= maxInline {
+		err = r.charge(ctx, one.size)
+	} else {
+		record.Body, err = r.largeBody(ctx, one, detail == journal.DetailOutline && record.Type == journal.TypeToolCallFinished)
+	}
+	if err == nil && record.Type == journal.TypeRunStarted && (detail == journal.DetailWhole || detail == journal.DetailAbridged) {
+		err = r.loadHistory(ctx, record.Body)
+	}
+	return stored, err
+}
+
+// largeBody reads one body, or only enough of a tool result for its outline.
+func (r *reader) largeBody(ctx context.Context, one row, outline bool) ([]byte, error) {
+	if err := r.charge(ctx, one.size); err != nil { // even for a prefix, SQLite loads the whole value
+		return nil, err
+	}
+	read := func(column string) ([]byte, error) {
+		bodies, err := Select(ctx, r.db, Value[[]byte], `SELECT `+column+` FROM psych_journal.records WHERE `+ofRun+` AND seq = $2`, r.runID, one.Seq)
+		if len(bodies) == 0 {
+			return nil, err
+		}
+		return bodies[0], nil
+	}
+	if outline {
+		if prefix, err := read(`substr(body, 1, 4096)`); err != nil || strings.Contains(string(prefix), `,"result":`) {
+			r.account.RefundTo(r.beforeLarge)
+			return prefix, err
+		}
+	}
+	return read(`body`)
+}
+
+// charge waits until the account has room for a body and its decoded form.
+func (r *reader) charge(ctx context.Context, size int64) error {
+	r.loaded, r.beforeLarge = r.loaded+size, r.account.Used()
+	return r.account.Charge(ctx, size*memory.Copies)
+}

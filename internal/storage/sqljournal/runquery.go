@@ -1,0 +1,197 @@
+package sqljournal
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// runQuery builds the SQL for a filter. It includes only the conditions in use, so that each
+// combination gets its own query plan.
+type runQuery struct {
+	dialect    Dialect
+	from       string
+	conditions []string
+	args       []any
+	// branches are disjoint conditions, each of which selects one range of the index.
+	branches []string
+	// startedAt and id are the sort key, in the table whose index is used.
+	startedAt, id string
+	limit         int
+	// single is true if at most one Run can match.
+	single bool
+}
+
+const (
+	// conversationID is the ID of the conversation of a row in runs.
+	conversationID = `(CASE runs.conversation WHEN '' THEN runs.run_id ELSE runs.conversation END)`
+	// followUpsOfRun selects, as "other", the Runs of that conversation except its first.
+	followUpsOfRun     = `SELECT 1 FROM psych_journal.runs AS other WHERE other.conversation <> '' AND other.conversation = ` + conversationID
+	unfinishedStatuses = `('running', 'cancelling', 'suspended')`
+)
+
+func (s *Store) newRunQuery(ctx context.Context, f journal.Filter) (*runQuery, error) {
+	if err := runindex.CheckFilter(f); err != nil {
+		return nil, err
+	}
+	labels, err := s.rarestLabelFirst(ctx, f.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	d := s.db.Dialect()
+	q := &runQuery{
+		dialect: d, from: "psych_journal.runs", conditions: []string{"TRUE"}, branches: []string{"TRUE"},
+		startedAt: "runs.started_at", id: "runs.id", limit: cmp.Or(f.Limit, journal.DefaultLimit),
+	}
+	q.chooseIndex(f, labels)
+	q.equal("runs.run_id", f.RunID)
+	q.equal("runs.tenant", f.Tenant)
+	q.equal("runs.principal", f.Principal)
+	q.equal("runs.spec", f.Spec)
+	q.equal("runs.status", string(f.Status))
+	q.equal("runs.kind", string(f.Kind))
+	q.equal(conversationID, f.Conversation)
+	for _, label := range labels {
+		q.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = ` + q.bind(label) + `)`)
+	}
+	if f.Before != "" {
+		cursor := ` FROM psych_journal.runs WHERE run_id = ` + q.bind(f.Before)
+		q.where(`(` + q.startedAt + `, ` + q.id + `) < ((SELECT started_at` + cursor + `), (SELECT id` + cursor + `))`)
+	}
+	if !f.Since.IsZero() {
+		q.where(q.startedAt + ` >= ` + q.bind(clampedNanos(f.Since)))
+	}
+	if !f.Until.IsZero() {
+		q.where(q.startedAt + ` < ` + q.bind(clampedNanos(f.Until)))
+	}
+	if f.Text != "" {
+		find, text := d.Pick("instr", "strpos"), q.bind(strings.ToLower(f.Text))
+		q.where(`(` + find + `(runs.run_id, ` + text + `) > 0 OR ` + find + `(runs.search_text, ` + text + `) > 0)`)
+	}
+	return q, nil
+}
+
+// chooseIndex selects the index of the filter that is usually the most selective. It repeats the
+// condition of a partial index, which a planner cannot infer from a parameter.
+func (q *runQuery) chooseIndex(f journal.Filter, labels []string) {
+	d := q.dialect
+	byTenant := func(without, with string) string {
+		if f.Tenant == "" {
+			return d.indexedBy(without)
+		}
+		return d.indexedBy(with)
+	}
+	switch {
+	case f.RunID != "":
+		q.single = true
+		return
+	case f.Conversation != "":
+		q.from = `(` + conversationMembers(" = "+q.bind(f.Conversation)) + `) AS members CROSS JOIN psych_journal.runs` + d.Pick(" NOT INDEXED", "")
+		q.where(`runs.id = members.id`)
+		return
+	case f.Status == journal.StatusRunning:
+		q.from += d.indexedBy("runs_that_work")
+		q.where(`runs.status IN ('running', 'cancelling')`)
+		return
+	case len(labels) > 0:
+		q.from = `psych_journal.run_labels AS labels` + byTenant("labels_by_time", "labels_by_tenant") + ` CROSS JOIN psych_journal.runs`
+		q.startedAt, q.id = "labels.started_at", "labels.run"
+		q.where(`runs.id = labels.run`)
+		q.equal("labels.label", labels[0])
+		q.equal("labels.tenant", f.Tenant)
+		return
+	case f.Status != "" && f.Status != journal.Status(journal.StateCompleted):
+		q.from += byTenant("runs_by_status", "runs_by_tenant_status")
+		q.where(`runs.status <> 'running' AND runs.status <> 'completed'`)
+	case f.Principal != "":
+		q.from += d.indexedBy("runs_by_principal")
+		q.where(`runs.principal <> ''`)
+	case f.Spec != "":
+		q.from += byTenant("runs_by_spec", "runs_by_tenant_spec")
+	default:
+		q.from += byTenant("runs_by_time", "runs_by_tenant")
+	}
+	if f.Kind == "" {
+		q.branches = []string{`runs.kind = 'agent'`, `runs.kind = 'gateway'`}
+	}
+}
+
+// conversationMembers selects the row IDs of the Runs whose conversation ID passes a comparison.
+func conversationMembers(comparison string) string {
+	return `SELECT id FROM psych_journal.runs WHERE run_id` + comparison + ` AND conversation = ''
+		UNION ALL SELECT id FROM psych_journal.runs WHERE conversation` + comparison + ` AND conversation <> ''`
+}
+
+// rarestLabelFirst returns the digests of metadata. The first is the best one to search by.
+func (s *Store) rarestLabelFirst(ctx context.Context, metadata map[string]string) ([]string, error) {
+	var labels []string
+	for key, value := range metadata {
+		labels = append(labels, labelDigest(key, value))
+	}
+	if len(labels) < 2 {
+		return labels, nil
+	}
+	fewest := int64(1000)
+	for i, label := range labels {
+		count, err := Select(ctx, s.db, Value[int64], `SELECT count(*) FROM
+			(SELECT 1 FROM psych_journal.run_labels WHERE label = $1 ORDER BY started_at LIMIT $2) AS sample`, label, fewest)
+		if err != nil {
+			return nil, err
+		}
+		if count[0] < fewest {
+			fewest, labels[0], labels[i] = count[0], label, labels[0]
+		}
+	}
+	return labels, nil
+}
+
+func (q *runQuery) where(condition string) { q.conditions = append(q.conditions, condition) }
+
+func (q *runQuery) equal(column, value string) {
+	if value != "" {
+		q.where(column + " = " + q.bind(value))
+	}
+}
+
+// bind returns a placeholder. Text that no row can contain becomes NULL, which matches nothing.
+func (q *runQuery) bind(value any) string {
+	if text, ok := value.(string); ok && !Storable(text) {
+		value = nil
+	}
+	q.args = append(q.args, value)
+	return "$" + strconv.Itoa(len(q.args))
+}
+
+// union selects columns from every branch, each followed by suffix.
+func (q *runQuery) union(columns, suffix string) string {
+	selects := make([]string, len(q.branches))
+	for i, branch := range q.branches {
+		selects[i] = `SELECT * FROM (SELECT ` + columns + ` FROM ` + q.from + ` WHERE ` + branch + ` AND ` +
+			strings.Join(q.conditions, " AND ") + suffix + `) AS branch`
+	}
+	return strings.Join(selects, " UNION ALL ")
+}
+
+// page selects columns of the first matches by start time. direction is ASC or DESC.
+func (q *runQuery) page(columns, direction string) string {
+	if q.single {
+		return `SELECT ` + columns + ` FROM ` + q.from + ` WHERE ` + strings.Join(q.conditions, " AND ")
+	}
+	limited := ` ORDER BY sort_time ` + direction + `, sort_id ` + direction + ` LIMIT ` + strconv.Itoa(q.limit)
+	ids := `(SELECT sort_id FROM (` + q.union(q.startedAt+` AS sort_time, `+q.id+` AS sort_id`, limited) + limited + `) AS page)`
+	// PostgreSQL estimates the same cost for any array. With a join, a rare filter value would look so
+	// much cheaper than the cached plan that every query would be planned again.
+	//
+	// The SQLite driver can cancel a query only until its first row. The unary plus forces a sort, so
+	// that the search has finished by then.
+	return `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
+		` ORDER BY +started_at ` + direction + `, id ` + direction
+}
+
+// clampedNanos is like UnixNano, but does not overflow.
+func clampedNanos(t time.Time) int64 { return int64(t.Sub(time.Unix(0, 0))) }

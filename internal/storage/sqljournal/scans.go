@@ -1,0 +1,72 @@
+package sqljournal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	// maxScans is half of the smallest default connection pool, which Runs also use.
+	maxScans = 2
+	// maxWait limits how long a request waits for a scan slot or for the backfill.
+	maxWait = 30 * time.Second
+
+	sqliteScanTimeout = 20 * time.Second
+	// postgresScanTimeout expires before pgdatabase would assume an outage and repeat the query.
+	postgresScanTimeout = 9 * time.Second
+)
+
+// mayScan reports whether a search has a condition that its index does not cover.
+func mayScan(f journal.Filter) bool {
+	if f.RunID != "" || f.Conversation != "" {
+		return false
+	}
+	selective := f.Principal != "" || f.Status != ""
+	if len(f.Metadata) > 0 && (len(f.Metadata) > 1 || f.Spec != "" || f.Kind != "" || selective) {
+		return true
+	}
+	return f.Text != "" || f.Spec != "" && selective
+}
+
+// selectPage returns the newest matches of q, which was built from filter.
+func selectPage[T any](ctx context.Context, s *Store, filter journal.Filter, q *runQuery, scan func(Row) (T, error)) ([]T, error) {
+	query := q.page(runInfoColumns, "DESC")
+	if mayScan(filter) {
+		return selectLimited(ctx, s, filter.Tenant, scan, query, q.args...)
+	}
+	return Select(ctx, s.db, scan, query, q.args...)
+}
+
+// selectLimited is like [Select], but occupies a scan slot and has a timeout.
+func selectLimited[T any](ctx context.Context, s *Store, tenant string, scan func(Row) (T, error), query string, args ...any) ([]T, error) {
+	waiting, stopWaiting := context.WithTimeout(ctx, maxWait)
+	defer stopWaiting()
+	release, err := s.scans.Acquire(fair.WithTenant(waiting, tenant), 1)
+	if err != nil {
+		return nil, explainTimeout(ctx, err, failure.KindBusy, "too many searches are running; try again later")
+	}
+	defer release()
+	timeout := sqliteScanTimeout
+	if s.db.Dialect() == Postgres {
+		timeout = postgresScanTimeout
+	}
+	running, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	found, err := Select(running, s.db, scan, query, args...)
+	return found, explainTimeout(ctx, err, failure.KindDeadlineExceeded,
+		fmt.Sprintf("the database did not finish the search in %v; select a tenant or a shorter time range", timeout))
+}
+
+// explainTimeout replaces the error of a timeout that was added to the caller's context.
+func explainTimeout(caller context.Context, err error, kind failure.Kind, message string) error {
+	if _, explained := errors.AsType[failure.Failure](err); explained || caller.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return failure.New(kind, message, nil)
+}

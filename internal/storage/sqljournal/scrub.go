@@ -1,0 +1,63 @@
+package sqljournal
+
+import (
+	"context"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+const (
+	clearAttempts = 10
+	clearDelay    = 100 * time.Millisecond
+)
+
+// Rebuild removes stale copies of deleted rows from the pages of a SQLite database of up to 32 MiB.
+// Otherwise it does nothing. Call [Store.ClearLog] afterwards.
+func (s *Store) Rebuild(ctx context.Context) error {
+	if s.db.Dialect() != SQLite {
+		return nil
+	}
+	small, err := Select(ctx, s.db, Value[bool], sqliteconn.CanRebuild)
+	if err == nil && small[0] {
+		_, err = Select(ctx, s.db, Value[int], sqliteconn.Rebuild)
+	}
+	return err
+}
+
+// ClearLog empties SQLite's write-ahead log, which has copies of deleted rows. It fails with
+// [failure.Busy] if a reader keeps using the log. In PostgreSQL it does nothing.
+func (s *Store) ClearLog(ctx context.Context) error {
+	if s.db.Dialect() != SQLite {
+		return nil
+	}
+	for range clearAttempts {
+		blocked, err := Select(ctx, s.db, func(row Row) (blocked bool, err error) {
+			err = row.Scan(&blocked, new(int64), new(int64))
+			return blocked, err
+		}, sqliteconn.TruncateLog)
+		if err != nil || !blocked[0] {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(clearDelay):
+		}
+	}
+	return failure.New(failure.KindBusy, "deleted data remains in the journal's write-ahead log until a long read, such as a backup, has finished", nil)
+}
+
+// DeleteNote deletes one note, if it exists.
+func (s *Store) DeleteNote(ctx context.Context, scope messages.Scope, name string) error {
+	_, err := Exec(ctx, s.db, `DELETE FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3`, scope.Tenant, scope.Principal, name)
+	return err
+}
+
+// LiveOwners returns the processes whose leases have not expired.
+func (s *Store) LiveOwners(ctx context.Context) ([]string, error) {
+	now := s.db.Dialect().Pick(`unixepoch('subsec') * 1000`, `clock_timestamp()`)
+	return Select(ctx, s.db, Value[string], `SELECT owner FROM psych_journal.owners WHERE owner <> 'newer-version' AND until > `+now)
+}

@@ -1,0 +1,156 @@
+package sqljournal
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+var _ journal.Searcher = (*Store)(nil)
+
+const (
+	summaryColumns = `run_id, tenant, principal, spec, version, status, reason, ` +
+		journalformat.ExpiresAt + `, ` + journalformat.Owner + `, started_at, changed_at, waits_for, retry_at`
+	runInfoColumns = summaryColumns + `, kind, ` + conversationID + `, client, preview, metadata, tokens, cost, outcome, call_error, run_error`
+)
+
+// Runs implements [journal.Store.Runs].
+func Runs(ctx context.Context, s *Store, query journal.Query) ([]journal.Summary, error) {
+	q, err := s.newRunQuery(ctx, runindex.QueryFilter(query))
+	if err != nil {
+		return nil, err
+	}
+	return Select(ctx, s.db, func(row Row) (journal.Summary, error) { return scanSummary(row) }, q.page(summaryColumns, "DESC"), q.args...)
+}
+
+// Search implements [journal.Searcher].
+func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
+	if filter.Kind == "" && filter.Text == "" && filter.Conversation == "" && len(filter.Metadata) == 0 {
+		s.backfillSmallBacklog(ctx)
+	} else if err := s.awaitBackfill(ctx); err != nil {
+		return nil, err
+	}
+	q, err := s.newRunQuery(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	return selectPage(ctx, s, filter, q, scanRunInfo)
+}
+
+func scanSummary(row Row, rest ...any) (one journal.Summary, err error) {
+	var expires, started, changed, retry int64
+	err = row.Scan(append([]any{
+		&one.RunID, &one.Scope.Tenant, &one.Scope.Principal, &one.Spec, &one.Version, (*string)(&one.Status), (*string)(&one.Reason),
+		&expires, &one.Owner, &started, &changed, (*string)(&one.WaitsFor), &retry,
+	}, rest...)...)
+	one.StartedAt, one.ChangedAt = time.Unix(0, started).UTC(), time.Unix(0, changed).UTC()
+	if retry != 0 {
+		one.RetryAt = time.Unix(0, retry).UTC()
+	}
+	// A decision by a format 1 process does not reset suspended_until.
+	if expires != 0 && one.Status == journal.StatusSuspended {
+		one.ExpiresAt = time.Unix(0, expires).UTC()
+	}
+	return one, err
+}
+
+func scanRunInfo(row Row) (info journal.RunInfo, err error) {
+	var metadata string
+	var totals runindex.Totals
+	info.Summary, err = scanSummary(row, (*string)(&info.Kind), &info.Conversation, &info.Client, &info.InputPreview, &metadata,
+		&totals.Tokens, &totals.Cost, &totals.Outcome, &totals.CallError, &totals.RunError)
+	totals.Fill(&info)
+	if err == nil && metadata != "" {
+		err = json.Unmarshal([]byte(metadata), &info.Metadata)
+	}
+	return info, err
+}
+
+// Conversations implements [journal.Searcher].
+func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]journal.Conversation, error) {
+	if err := runindex.CheckFilter(filter); err != nil || filter.Kind == journal.KindGateway {
+		return nil, err
+	}
+	if err := s.awaitBackfill(ctx); err != nil {
+		return nil, err
+	}
+	filter.Kind = journal.KindAgent
+	q, err := s.newRunQuery(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	q.where(`(` + followUpsOfRun + ` AND other.id > runs.id LIMIT 1) IS NULL`)
+	found, err := selectPage(ctx, s, filter, q, func(row Row) (journal.Conversation, error) {
+		latest, err := scanRunInfo(row)
+		return runindex.Conversation(latest), err
+	})
+	if len(found) == 0 {
+		return nil, err
+	}
+	if err := s.totalConversations(ctx, found); err != nil {
+		return nil, err
+	}
+	// A conversation without Runs was deleted between the two queries.
+	return slices.DeleteFunc(found, func(one journal.Conversation) bool { return one.RunCount == 0 }), nil
+}
+
+func (s *Store) totalConversations(ctx context.Context, conversations []journal.Conversation) error {
+	ids := make([]string, len(conversations))
+	for i, one := range conversations {
+		ids[i] = one.ID
+	}
+	d := s.db.Dialect()
+	return s.db.Read(ctx, func(ctx context.Context, q Querier) error {
+		return q.Query(ctx, func(row Row) error {
+			var total journal.Conversation
+			var started int64
+			if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started); err != nil {
+				return err
+			}
+			one := &conversations[slices.Index(ids, total.ID)]
+			one.RunCount, one.Tokens, one.Cost = total.RunCount, total.Tokens, total.Cost
+			one.InputPreview, one.StartedAt = total.InputPreview, time.Unix(0, started).UTC()
+			return nil
+		}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at FROM (
+				SELECT `+conversationID+` AS name, count(*) AS run_count, CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) AS oldest
+				FROM psych_journal.runs WHERE id IN (`+conversationMembers(d.inList("$1"))+`) GROUP BY 1
+			) AS totals CROSS JOIN psych_journal.runs WHERE id = oldest`, listArg(d, ids))
+	})
+}
+
+// Stats implements [journal.Searcher].
+func (s *Store) Stats(ctx context.Context, filter journal.Filter, step time.Duration) ([]journal.Bucket, error) {
+	series, err := runindex.NewSeries(filter, step)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.awaitBackfill(ctx); err != nil {
+		return nil, err
+	}
+	q, err := s.newRunQuery(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	matches := q.union(`(runs.started_at - `+q.bind(filter.Since.UnixNano())+`) / `+q.bind(int64(step))+` AS bucket,
+		(changed_at - runs.started_at) / 1000000 AS ms, status NOT IN `+unfinishedStatuses+` AS finished,
+		status = 'failed' OR kind = 'gateway' AND outcome NOT IN ('', 'ok') AS failed, tokens, cost`, "")
+	// Truncating durations here keeps the result small.
+	samples, err := selectLimited(ctx, s, filter.Tenant, func(row Row) (one runindex.Sample, err error) {
+		err = row.Scan(&one.Bucket, &one.DurationMS, &one.Runs, &one.Finished, &one.Failed, &one.Tokens, &one.Cost)
+		return one, err
+	}, `SELECT bucket, ms - ms % CASE WHEN ms < 100 THEN 1 WHEN ms < 1000 THEN 10 WHEN ms < 10000 THEN 100 WHEN ms < 100000 THEN 1000 ELSE 10000 END,
+		count(*), count(*) FILTER (WHERE finished), count(*) FILTER (WHERE failed), CAST(sum(tokens) AS BIGINT), sum(cost)
+		FROM (`+matches+`) AS matches GROUP BY 1, 2`, q.args...)
+	if err != nil {
+		return nil, err
+	}
+	for _, sample := range samples {
+		series.Add(sample)
+	}
+	return series.Buckets(), nil
+}

@@ -1,0 +1,41 @@
+package sqljournal
+
+import (
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/journal/group"
+)
+
+// Store implements the optional interfaces. Both SQL stores embed it, so its exported methods are
+// public API.
+type Store struct {
+	db DB
+	// scans limits the queries whose cost grows with the store.
+	scans *fair.Semaphore
+	// backfilling is held for each batch and its pause, so that waiting requests add no load.
+	backfilling *fair.Semaphore
+}
+
+// New returns the Store of a migrated database.
+func New(db DB) *Store {
+	return &Store{db: db, scans: fair.New(fair.Limits{Total: maxScans, PerTenant: 1}), backfilling: fair.New(fair.Limits{Total: 1})}
+}
+
+// Statement is a SQL statement with its arguments.
+type Statement struct {
+	SQL  string
+	Args []any
+}
+
+// appendHooks contribute statements to a group commit. A hook receives the accepted appends, and
+// its statements run after their rows in runs and records are written. A hook is called again if
+// the transaction is retried, and must not block.
+var appendHooks = []func(*Store, []*group.Append) []Statement{addUsage, addDeliveries}
+
+// AppendStatements returns the statements that must commit atomically with appends.
+func AppendStatements(s *Store, appends []*group.Append) []Statement {
+	var statements []Statement
+	for _, hook := range appendHooks {
+		statements = append(statements, hook(s, appends)...)
+	}
+	return statements
+}

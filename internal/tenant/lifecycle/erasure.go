@@ -1,0 +1,176 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/tokenstore"
+)
+
+const (
+	// gracePeriod exceeds the time for which other processes may still admit the Scope's requests.
+	gracePeriod = 3 * time.Second
+	// revokeTimeout limits how long authorization servers can delay the start of an erasure.
+	revokeTimeout = 10 * time.Second
+	retryDelay    = 10 * time.Second
+)
+
+// StartErasure durably starts to erase a Scope, provided that authorize succeeds.
+func (m *Manager) StartErasure(ctx context.Context, actor, scope messages.Scope, authorize func() error) error {
+	if err := cmp.Or(m.checkErasable(), m.Registry.Sync(ctx), authorize()); err != nil {
+		return err
+	}
+	// Once grants are lost, the erasure must be recorded even if the client disconnects.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	m.warn(ctx, "cannot revoke all grants before an erasure", m.revokeGrants(ctx, scope), zap.Stringer("scope", scope))
+	return m.Registry.StartErasure(ctx, actor, scope, authorize)
+}
+
+func (m *Manager) checkErasable() error {
+	if !m.Store.Durable() {
+		return failure.New(failure.KindInvalidArguments, "erasure needs a durable store; set Options.Store", errors.ErrUnsupported)
+	}
+	_, err := storeext.As[journal.Deleter](m.Store, "erasure")
+	return err
+}
+
+// revokeGrants precedes the erasure, because it needs the Scope's policy and client secrets.
+func (m *Manager) revokeGrants(ctx context.Context, scope messages.Scope) error {
+	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
+	defer cancel()
+	if grants, err := grant.List(ctx, m.Tokens, ownerOf(scope)); len(grants) == 0 {
+		return err
+	}
+	return cmp.Or(pass{Manager: m, Erasure: registry.Erasure{Scope: scope}}.cancelRuns(ctx), m.Disconnect(ctx, scope), ctx.Err())
+}
+
+// FinishErasure works on a Scope's erasure until it has finished, here or in another process.
+func (m *Manager) FinishErasure(ctx context.Context, scope messages.Scope) error {
+	if err := cmp.Or(m.checkErasable(), m.Registry.Sync(ctx)); err != nil {
+		return err
+	}
+	for seen := time.Now(); ; {
+		if finished, err := m.advance(ctx, scope, seen); finished || err != nil {
+			return err
+		}
+		if !sleep(ctx, pollInterval) {
+			return ctx.Err()
+		}
+	}
+}
+
+// erasureLoop joins every erasure, because connections, directories and grants may be local to this
+// process.
+func (m *Manager) erasureLoop(ctx context.Context) {
+	type progress struct{ seen, retryAt time.Time }
+	for known := map[messages.Scope]progress{}; sleep(ctx, pollInterval); {
+		pending := map[messages.Scope]progress{}
+		for _, erasure := range m.Registry.Erasures() {
+			p := cmp.Or(known[erasure.Scope], progress{seen: time.Now()})
+			if time.Now().After(p.retryAt) {
+				finished, err := m.advance(ctx, erasure.Scope, p.seen)
+				if err != nil {
+					p.retryAt = time.Now().Add(retryDelay)
+					m.warn(ctx, "an erasure failed and will be retried", err, zap.Stringer("scope", erasure.Scope))
+				} else if finished {
+					continue
+				}
+			}
+			pending[erasure.Scope] = p
+		}
+		known = pending
+	}
+}
+
+// advance runs one pass of an erasure, unless this process is already running one. The grace period
+// starts when the caller first saw the erasure, so it does not depend on another machine's clock.
+func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.Time) (finished bool, err error) {
+	if _, busy := m.erasing.LoadOrStore(scope, true); busy {
+		return false, nil
+	}
+	defer m.erasing.Delete(scope)
+	if erasure, pending := m.Registry.Erasure(scope); pending {
+		p := pass{m, erasure, time.Since(seen) >= gracePeriod}
+		empty, err := p.run(ctx)
+		if err == nil && empty && p.afterGrace {
+			if err = m.scrub(ctx); err == nil {
+				err = m.Registry.FinishErasure(ctx, erasure)
+			}
+		}
+		if err != nil && !errors.Is(err, errSuperseded) {
+			return false, err
+		}
+	}
+	_, pending := m.Registry.Erasure(scope)
+	return !pending, nil
+}
+
+// scrubber is implemented by the SQL stores.
+type scrubber interface {
+	Rebuild(ctx context.Context) error
+	ClearLog(ctx context.Context) error
+}
+
+// scrub removes the copies of deleted data from SQLite's files. It fails while the write-ahead log
+// has some. A failed rebuild is only logged, so that a full disk does not block an erasure.
+func (m *Manager) scrub(ctx context.Context) error {
+	store, unsupported := storeext.As[scrubber](m.Store, "")
+	if unsupported != nil {
+		return nil //nolint:nilerr // the store has no files to scrub
+	}
+	if err := store.ClearLog(ctx); err != nil { // so that retries do not fill the log with rebuilds
+		return err
+	}
+	m.rebuilding.Lock()
+	start := time.Now()
+	m.warn(ctx, "cannot rebuild the journal, which may keep fragments of deleted data; run VACUUM", store.Rebuild(ctx))
+	erasurePace.pause(ctx, start)
+	m.rebuilding.Unlock()
+	return store.ClearLog(ctx)
+}
+
+// deleteLeftovers deletes expired notes, the data that the erasure of a tenant could not reach
+// because a process was stopped or paused, and the write-ahead log that a deletion could not empty.
+func (m *Manager) deleteLeftovers(ctx context.Context) error {
+	failed := pass{Manager: m}.deleteNotes(ctx)
+	for _, tenant := range m.Planes.Policy().ErasedNames() {
+		scope, start := messages.Scope{Tenant: tenant}, time.Now()
+		if _, pending := m.Registry.Erasure(scope); pending || ctx.Err() != nil {
+			continue
+		}
+		runs, runsErr := m.Store.Runs(ctx, journal.Query{Tenant: tenant, Limit: 1})
+		keys, keysErr := m.Tokens.List(ctx, ownerOf(scope))
+		failed = cmp.Or(failed, runsErr, keysErr, m.removeDirectories(scope))
+		if len(runs)+len(keys) > 0 {
+			failed = cmp.Or(failed, m.Registry.StartErasure(ctx, registry.Process, scope, func() error { return nil }))
+		}
+		pace(0).pause(ctx, start)
+	}
+	if store, err := storeext.As[scrubber](m.Store, ""); err == nil {
+		failed = cmp.Or(failed, store.ClearLog(ctx))
+	}
+	return failed
+}
+
+func (m *Manager) removeDirectories(scope messages.Scope) (err error) {
+	for _, directory := range stdio.Directories(m.Launchers, scope) {
+		err = errors.Join(err, directory.Remove())
+	}
+	return err
+}
+
+func ownerOf(scope messages.Scope) tokenstore.Owner {
+	return tokenstore.Owner{Tenant: scope.Tenant, Principal: scope.Principal}
+}

@@ -1,0 +1,241 @@
+package lifecycle
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const exportPage = 100
+
+// Writer writes the lines of an export. After an error it writes nothing and returns that error.
+type Writer struct {
+	out     io.Writer
+	encoder *json.Encoder
+	lines   int
+	err     error
+}
+
+// NewWriter writes the first line of an export.
+func NewWriter(out io.Writer, scope messages.Scope) *Writer {
+	w := &Writer{out: out, encoder: json.NewEncoder(out)}
+	w.encoder.SetEscapeHTML(false)
+	w.Line("export", object{"format": 1, "scope": scope, "at": time.Now().UTC()})
+	return w
+}
+
+type object = map[string]any
+
+// Line writes one line.
+func (w *Writer) Line(kind string, data any) {
+	if w.lines++; w.err == nil {
+		w.err = w.encoder.Encode(struct {
+			Type string `json:"type"`
+			Data any    `json:"data"`
+		}{kind, data})
+	}
+}
+
+// list writes one line with a Run's messages, which it requests one at a time.
+func (w *Writer) list(kind, runID string, count int, message func(i int) (any, error)) {
+	w.lines++
+	id, _ := json.Marshal(runID) // a string always encodes
+	var buffer bytes.Buffer
+	fmt.Fprintf(&buffer, `{"type":%q,"data":{"messages":[`, kind)
+	encoder := json.NewEncoder(&buffer)
+	encoder.SetEscapeHTML(false)
+	for i := 0; i < count && w.err == nil; i++ {
+		var value any
+		if value, w.err = message(i); w.err == nil {
+			w.err = encoder.Encode(value)
+		}
+		if w.err != nil {
+			return
+		}
+		if buffer.Truncate(buffer.Len() - len("\n")); i < count-1 {
+			buffer.WriteByte(',')
+		} else {
+			fmt.Fprintf(&buffer, `],"run_id":%s}}`+"\n", id)
+		}
+		_, w.err = buffer.WriteTo(w.out)
+	}
+}
+
+// Export writes everything but a Scope's administered resources, and then the last line.
+func (m *Manager) Export(ctx context.Context, scope messages.Scope, w *Writer) error {
+	for _, section := range []func(context.Context, messages.Scope, *Writer) error{
+		m.exportGrants, m.exportUsage, m.exportDeliveries, m.exportRuns, m.exportFiles,
+	} {
+		if err := section(ctx, scope, w); err != nil {
+			return err
+		}
+	}
+	w.Line("end", object{"lines": w.lines + 1})
+	return w.err
+}
+
+func (m *Manager) exportGrants(ctx context.Context, scope messages.Scope, w *Writer) error {
+	grants, err := grant.List(ctx, m.Tokens, ownerOf(scope))
+	for _, g := range grants {
+		url, _, _ := strings.Cut(g.URL, "?") // a query may contain a key
+		w.Line("grant", object{"id": g.ID, "scope": g.Scope, "url": url, "issuer": g.Issuer, "scopes": g.Scopes, "obtained_at": g.ObtainedAt})
+	}
+	return err
+}
+
+func (m *Manager) exportUsage(ctx context.Context, scope messages.Scope, w *Writer) error {
+	ledger, _ := storeext.As[journal.UsageLedger](m.Store, "")
+	if ledger == nil || scope.Principal != "" {
+		return nil
+	}
+	totals, err := ledger.Usage(ctx, journal.UsageQuery{Tenant: scope.Tenant, GroupBy: []string{"day", "spec", "model"}})
+	for _, total := range totals {
+		w.Line("usage", total)
+	}
+	return err
+}
+
+func (m *Manager) exportDeliveries(ctx context.Context, scope messages.Scope, w *Writer) error {
+	outbox, _ := storeext.As[journal.Outbox](m.Store, "")
+	for after := ""; outbox != nil && w.err == nil; {
+		page, err := outbox.Deliveries(ctx, scope, after, exportPage)
+		if len(page) == 0 {
+			return err
+		}
+		for _, delivery := range page {
+			w.Line("webhook_event", delivery)
+			after = delivery.ID
+		}
+	}
+	return w.err
+}
+
+// exportRuns pages by start time, because a Run that served as the cursor could be deleted meanwhile.
+func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Writer) error {
+	searcher, err := storeext.As[journal.Searcher](m.Store, "export")
+	if err != nil {
+		return err
+	}
+	filter := journal.Filter{Query: journal.Query{Tenant: scope.Tenant, Principal: scope.Principal}}
+	written := map[string]bool{} // the Runs with the oldest start time so far
+	for {
+		filter.Limit = exportPage + len(written)
+		page, err := searcher.Search(ctx, filter)
+		for _, run := range page {
+			if until := run.StartedAt.Add(time.Nanosecond); !until.Equal(filter.Until) {
+				filter.Until = until
+				clear(written)
+			}
+			if err == nil && !written[run.RunID] {
+				written[run.RunID], err = true, m.exportRun(ctx, run, w)
+			}
+		}
+		if err != nil || len(page) < filter.Limit {
+			return err
+		}
+	}
+}
+
+// exportRun holds one page of records, one message or one part at a time.
+func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer) error {
+	account := memory.From(ctx)
+	defer account.RefundTo(account.Used())
+	var parts []model.Part
+	for record, err := range runlog.Each(ctx, m.Store, run.RunID, 0, journal.DetailJSON) {
+		if err == nil {
+			if record.Seq == 1 {
+				w.Line("run", run)
+			}
+			w.Line("record", record)
+			parts, err = m.exportContext(ctx, record, parts, w)
+		}
+		if err != nil || w.err != nil {
+			return m.unlessDeleted(ctx, run.RunID, err, w)
+		}
+	}
+	written, used := map[string]bool{"": true}, account.Used()
+	for _, part := range parts {
+		if written[part.Digest] {
+			continue
+		}
+		data, err := runlog.Data(ctx, m.Store, part)
+		if err != nil {
+			return m.unlessDeleted(ctx, run.RunID, err, w)
+		}
+		if written[part.Digest] = true; len(data) > 0 {
+			w.Line("content", object{"run_id": run.RunID, "digest": part.Digest, "media_type": part.MediaType, "base64": data})
+		}
+		account.RefundTo(used)
+	}
+	return w.err
+}
+
+// exportContext writes a record's history if no other Run has it, and adds its binary parts to parts.
+func (m *Manager) exportContext(ctx context.Context, record journal.Record, parts []model.Part, w *Writer) ([]model.Part, error) {
+	started, _ := record.Entry.(journal.RunStarted)
+	parent := cmp.Or(started.Retries, started.Follows)
+	orphaned := parent != "" && m.deleted(ctx, parent, w)
+	if !orphaned && len(runlog.Parts(record)) == 0 {
+		return parts, nil
+	}
+	account := memory.From(ctx)
+	defer account.RefundTo(account.Used())
+	record, err := runlog.One(ctx, m.Store, record.RunID, record.Seq, journal.DetailAbridged)
+	if err != nil {
+		return nil, err
+	}
+	parts = appendBinaries(parts, runlog.Parts(record))
+	if started, _ = record.Entry.(journal.RunStarted); !orphaned || len(started.History) == 0 {
+		return parts, nil
+	}
+	used := account.Used()
+	w.list("history", record.RunID, len(started.History), func(i int) (any, error) {
+		account.RefundTo(used)
+		message := started.History[i]
+		parts = appendBinaries(parts, message.Parts)
+		text, err := runlog.Text(ctx, m.Store, message)
+		if message.Full != nil && len(message.Parts) > 0 {
+			message.Parts = append([]model.Part{{Type: model.PartText, Text: text}}, message.Parts...)
+		}
+		message.Text, message.Full = text, nil
+		return message, err
+	})
+	return parts, nil
+}
+
+func appendBinaries(binaries, parts []model.Part) []model.Part {
+	for _, part := range parts {
+		if part.Digest != "" {
+			binaries = append(binaries, part)
+		}
+	}
+	return binaries
+}
+
+// unlessDeleted returns the error that fails the export. A Run that was deleted meanwhile does not.
+func (m *Manager) unlessDeleted(ctx context.Context, id string, err error, w *Writer) error {
+	if w.err != nil || m.deleted(ctx, id, w) {
+		return w.err
+	}
+	return err
+}
+
+// deleted reports whether a Run is missing. A store error fails the export.
+func (m *Manager) deleted(ctx context.Context, id string, w *Writer) bool {
+	found, err := m.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+	w.err = cmp.Or(w.err, err)
+	return len(found) == 0
+}

@@ -1,0 +1,109 @@
+// Package lifecycle deletes expired Runs, and exports and erases the data of a tenant or principal.
+// Every step is idempotent and keeps its progress in the store, so any number of processes may work
+// concurrently and any of them may crash.
+package lifecycle
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
+	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/launcher"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/tokenstore"
+)
+
+// pollInterval is how often the background loops check the in-memory policy for work.
+const pollInterval = time.Second
+
+// Manager manages the data of one runtime. It is safe for concurrent use.
+type Manager struct {
+	Store    journal.Store
+	Tokens   tokenstore.Store
+	Registry *registry.Registry
+	Planes   *planes.Planes
+	// SessionKey is sealed in the background.
+	SessionKey *sessionkey.Key
+	// Launchers have been normalized.
+	Launchers map[string]launcher.Config
+	// Disconnect closes a Scope's connections, and deletes and revokes its grants.
+	Disconnect func(context.Context, messages.Scope) error
+	Logger     *zap.Logger
+
+	defaults atomic.Pointer[journal.Retention]
+	// erasing holds the Scopes for which this process is running an erasure pass.
+	erasing sync.Map
+	// rebuilding keeps concurrent erasures from blocking the store's writers continuously.
+	rebuilding sync.Mutex
+}
+
+// Run applies retention, finishes erasures and seals the session key until ctx ends.
+func (m *Manager) Run(ctx context.Context) {
+	var loops sync.WaitGroup
+	loops.Go(func() { m.sweepLoop(ctx) })
+	loops.Go(func() { m.erasureLoop(ctx) })
+	loops.Go(func() {
+		for wait := pollInterval; sleep(ctx, wait); wait = time.Hour {
+			m.warn(ctx, "cannot delete leftover data; retrying in an hour", m.deleteLeftovers(ctx))
+		}
+	})
+	if m.SessionKey != nil {
+		loops.Go(func() { m.sealSessionKey(ctx) })
+	}
+	loops.Wait()
+}
+
+// sealSessionKey returns once the store has no unsealed key and no process that could create one.
+func (m *Manager) sealSessionKey(ctx context.Context) {
+	for {
+		done, err := m.SessionKey.Seal(ctx, m.scrub)
+		wait := pollInterval
+		if err != nil {
+			wait = time.Minute
+			m.warn(ctx, "cannot seal the gateway's session key; retrying in a minute", err)
+		}
+		if done || !sleep(ctx, wait) {
+			return
+		}
+	}
+}
+
+func (m *Manager) warn(ctx context.Context, message string, err error, fields ...zap.Field) {
+	if err != nil && ctx.Err() == nil {
+		m.Logger.Warn(message, append(fields, zap.Error(err))...)
+	}
+}
+
+// sleep reports false if ctx has ended.
+func sleep(ctx context.Context, duration time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(duration):
+	}
+	return ctx.Err() == nil
+}
+
+// pace limits the share of time that deletion occupies the store. Each level doubles the batch size
+// and halves the pauses. At level 0 the share is a tenth.
+type pace int
+
+const (
+	erasurePace pace = 2
+	maxPace     pace = 4
+	// maxPause keeps a batch that waited out an outage from causing a much longer pause.
+	maxPause = 5 * time.Second
+)
+
+func (p pace) batch() int { return 8 << p }
+
+// pause waits in proportion to the work done since start.
+func (p pace) pause(ctx context.Context, start time.Time) {
+	sleep(ctx, min(9*time.Since(start)>>p, maxPause))
+}

@@ -1,0 +1,168 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+const (
+	// runBatches limits a pass, so that a large erasure does not hold up the others.
+	runBatches = 128
+	rowBatch   = 200
+)
+
+var errSuperseded = errors.New("the erasure has finished or was started again")
+
+// pass deletes a Scope's data once. An erasure repeats it until nothing remains.
+type pass struct {
+	*Manager
+	registry.Erasure
+	afterGrace bool
+}
+
+// check precedes each deletion: once another process has finished a principal's erasure, the
+// principal may create new data.
+func (p pass) check(ctx context.Context) error {
+	if p.Scope.Principal == "" || p.Revision == 0 {
+		return ctx.Err()
+	}
+	if err := p.Registry.Sync(ctx); err != nil {
+		return err
+	}
+	if current, _ := p.Registry.Erasure(p.Scope); current.Revision != p.Revision {
+		return errSuperseded
+	}
+	return nil
+}
+
+// run reports whether the Scope had no Runs left before the data that Runs create was deleted. A
+// failed step does not prevent the others.
+func (p pass) run(ctx context.Context) (empty bool, failed error) {
+	for _, step := range []func(context.Context) error{
+		p.cancelRuns,
+		p.deleteRuns,
+		func(ctx context.Context) error {
+			left, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Limit: 1})
+			empty = len(left) == 0
+			return err
+		},
+		func(ctx context.Context) error { return p.Disconnect(ctx, p.Scope) },
+		p.deleteTokenRecords,
+		func(context.Context) error { return p.removeDirectories(p.Scope) },
+		p.deleteDeliveries,
+		p.deleteUsage,
+		p.deleteNotes,
+		func(ctx context.Context) error { return p.Registry.PurgeErased(ctx, p.Erasure) },
+	} {
+		if err := p.check(ctx); err != nil {
+			return false, err
+		}
+		failed = cmp.Or(failed, step(ctx))
+	}
+	return empty, failed
+}
+
+func (p pass) cancelRuns(ctx context.Context) (failed error) {
+	for _, status := range []journal.Status{journal.StatusSuspended, journal.StatusRunning, journal.StatusCancelling} {
+		runs, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Status: status, Limit: 1000})
+		if err := cmp.Or(err, p.check(ctx)); err != nil {
+			return err
+		}
+		for _, run := range runs {
+			if status != journal.StatusCancelling {
+				err = runstore.Cancel(ctx, p.Store, run.RunID, "erasure")
+			} else if p.afterGrace {
+				err = runstore.AbortOrphan(ctx, p.Store, run.RunID)
+			}
+			if err != nil && p.unfinished(ctx, run.RunID) {
+				failed = cmp.Or(failed, err)
+			}
+		}
+	}
+	return failed
+}
+
+// unfinished reports false if a Run is known to have finished or been deleted.
+func (p pass) unfinished(ctx context.Context, id string) bool {
+	found, err := p.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+	return err != nil || len(found) > 0 && !found[0].Status.Ended()
+}
+
+func (p pass) deleteRuns(ctx context.Context) error {
+	deleter, err := storeext.As[journal.Deleter](p.Store, "erasure")
+	if err != nil {
+		return err
+	}
+	batches := 0
+	return p.repeat(ctx, func() (int64, error) {
+		if batches++; batches > runBatches {
+			return 0, nil
+		}
+		deleted, err := deleter.DeleteRuns(ctx, journal.Deletion{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Limit: erasurePace.batch()})
+		return int64(deleted), err
+	})
+}
+
+// deleteTokenRecords deletes grants, consents, client registrations and saved sessions.
+func (p pass) deleteTokenRecords(ctx context.Context) error {
+	keys, err := p.Tokens.List(ctx, ownerOf(p.Scope))
+	for _, key := range keys {
+		if err = cmp.Or(err, p.check(ctx)); err != nil {
+			break
+		}
+		err = p.Tokens.Delete(ctx, key, 0)
+	}
+	return err
+}
+
+func (p pass) deleteDeliveries(ctx context.Context) error {
+	return deleteRows(ctx, p, func(outbox journal.Outbox) (int64, error) { return outbox.DeleteDeliveries(ctx, p.Scope, rowBatch) })
+}
+
+func (p pass) deleteUsage(ctx context.Context) error {
+	if p.Scope.Principal != "" {
+		return nil // totals name no principal, and the tenant's budget depends on them
+	}
+	return deleteRows(ctx, p, func(ledger journal.UsageLedger) (int64, error) {
+		return ledger.DeleteUsage(ctx, p.Scope.Tenant, rowBatch)
+	})
+}
+
+// noteDeleter is implemented by the SQL stores. In other stores, a Scope's notes only expire.
+type noteDeleter interface {
+	DeleteNotes(ctx context.Context, scope messages.Scope, limit int) (int64, error)
+}
+
+func (p pass) deleteNotes(ctx context.Context) error {
+	return deleteRows(ctx, p, func(notes noteDeleter) (int64, error) { return notes.DeleteNotes(ctx, p.Scope, rowBatch) })
+}
+
+// deleteRows deletes the data of an optional feature, if the store has it.
+func deleteRows[T any](ctx context.Context, p pass, batch func(T) (int64, error)) error {
+	if store, err := storeext.As[T](p.Store, ""); err == nil {
+		return p.repeat(ctx, func() (int64, error) { return batch(store) })
+	}
+	return nil
+}
+
+// repeat calls batch, with pauses, until it deletes nothing.
+func (p pass) repeat(ctx context.Context, batch func() (int64, error)) error {
+	for {
+		start := time.Now()
+		if deleted, err := batch(); deleted == 0 || err != nil {
+			return err
+		}
+		erasurePace.pause(ctx, start)
+		if err := p.check(ctx); err != nil {
+			return err
+		}
+	}
+}

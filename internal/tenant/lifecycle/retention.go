@@ -1,0 +1,129 @@
+package lifecycle
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	tenantPage       = 500
+	maxSweepInterval = 10 * time.Minute
+)
+
+// SetRetention replaces the default periods. It must be called before any other method.
+func (m *Manager) SetRetention(defaults journal.Retention) error {
+	if err := policy.CheckRetention(defaults); err != nil {
+		return failure.New(failure.KindInvalidArguments, err.Error(), err)
+	}
+	if err := m.CheckStore(m.Planes.Policy(), defaults); err != nil {
+		return err
+	}
+	m.defaults.Store(&defaults)
+	return nil
+}
+
+// CheckStore fails if a retention period is set and the store cannot delete Runs.
+func (m *Manager) CheckStore(tenants *policy.Policy, defaults journal.Retention) (err error) {
+	if tenants.ShortestRetention(defaults) != journal.Forever {
+		_, err = storeext.As[journal.Deleter](m.Store, "retention")
+	}
+	return err
+}
+
+// Retention returns the default periods.
+func (m *Manager) Retention() journal.Retention { return *m.defaults.Load() }
+
+// period combines a policy only with defaults that were in force at the same time.
+func (m *Manager) period(tenant string, kind journal.Kind) journal.Period {
+	for {
+		defaults := m.defaults.Load()
+		if period := m.Planes.Policy().Retention(tenant, kind, *defaults); m.defaults.Load() == defaults {
+			return period
+		}
+	}
+}
+
+func (m *Manager) sweepLoop(ctx context.Context) {
+	var speed pace
+	var started, finished time.Time
+	for sleep(ctx, pollInterval) {
+		shortest := m.Planes.Policy().ShortestRetention(m.Retention())
+		if shortest == journal.Forever || time.Since(finished) < min(time.Duration(shortest)/10, maxSweepInterval) {
+			continue
+		}
+		// This sweep deletes what has expired since the previous one started.
+		covered := time.Since(started)
+		started = time.Now()
+		deleted, err := m.sweep(ctx, speed)
+		finished = time.Now()
+		m.warn(ctx, "the retention sweep failed and will be retried", err)
+		took := finished.Sub(started)
+		if deleted > 0 {
+			m.Logger.Info("deleted expired Runs", zap.Int("runs", deleted), zap.Duration("took", took))
+		}
+		switch {
+		case took > covered && deleted > 0:
+			speed = min(speed+1, maxPace)
+			m.Logger.Warn("Runs expire faster than they are deleted", zap.Int("next_batch_size", speed.batch()))
+		case took < covered/4:
+			speed = max(speed-1, 0)
+		}
+	}
+}
+
+// Sweep deletes the Runs that have expired by now and returns their number.
+func (m *Manager) Sweep(ctx context.Context) (int, error) { return m.sweep(ctx, 0) }
+
+// sweep gives each tenant one batch in turn. One tenant's error does not stop the others.
+func (m *Manager) sweep(ctx context.Context, speed pace) (total int, failed error) {
+	now := time.Now()
+	deleter, err := storeext.As[journal.Deleter](m.Store, "retention")
+	if err != nil {
+		return 0, err
+	}
+	queue, err := deletions(ctx, deleter, speed.batch())
+	if err := cmp.Or(err, m.Registry.Sync(ctx)); err != nil {
+		return 0, err
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
+		// An extended period also applies to the sweep in progress.
+		if err := cmp.Or(ctx.Err(), m.Registry.Fresh(ctx)); err != nil {
+			return total, err
+		}
+		next, start := queue[0], time.Now()
+		period := m.period(next.Tenant, next.Kind)
+		if period == journal.Forever {
+			continue
+		}
+		next.FinishedBefore = now.Add(-time.Duration(period))
+		deleted, err := deleter.DeleteRuns(ctx, next)
+		if total, failed = total+deleted, cmp.Or(failed, err); deleted > 0 {
+			queue = append(queue, next)
+		}
+		speed.pause(ctx, start)
+	}
+	return total, failed
+}
+
+// deletions returns a Deletion, without its cutoff, for each tenant and kind.
+func deletions(ctx context.Context, deleter journal.Deleter, limit int) (all []journal.Deletion, err error) {
+	for after := ""; ; {
+		tenants, err := deleter.RunTenants(ctx, after, tenantPage)
+		for _, after = range tenants {
+			for _, kind := range []journal.Kind{journal.KindAgent, journal.KindGateway} {
+				all = append(all, journal.Deletion{Tenant: after, Kind: kind, Limit: limit})
+			}
+		}
+		if err != nil || len(tenants) < tenantPage {
+			return all, err
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// steadyStore simulates a tenant whose Runs finish at a constant rate, and one whose deletions fail.
+type steadyStore struct {
+	journal.Store
+	journal.Deleter
+	start              time.Time
+	perSecond, deleted int
+	busy               time.Duration
+}
+
+func (s *steadyStore) stored(before time.Time) int {
+	return max(int(before.Sub(s.start).Seconds())*s.perSecond-s.deleted, 0)
+}
+
+func (*steadyStore) RunTenants(context.Context, string, int) ([]string, error) {
+	return []string{"broken", "steady"}, nil
+}
+
+func (s *steadyStore) DeleteRuns(_ context.Context, d journal.Deletion) (int, error) {
+	if d.Tenant == "broken" {
+		return 0, errors.New("broken")
+	}
+	const cost = 100 * time.Millisecond
+	time.Sleep(cost)
+	n := min(d.Limit, s.stored(d.FinishedBefore))
+	s.deleted, s.busy = s.deleted+n, s.busy+cost
+	return n, nil
+}
+
+func TestSweep_IsPacedAndKeepsUp(t *testing.T) {
+	// The slowest pace deletes eight Runs per second from this store.
+	for perSecond, maxShare := range map[int]float64{6: 0.1, 50: 0.35} {
+		synctest.Test(t, func(t *testing.T) {
+			store := &steadyStore{start: time.Now(), perSecond: perSecond}
+			replica, err := registry.Load(t.Context(), store, nil, zap.NewNop())
+			m := &Manager{Store: store, Registry: replica, Planes: planes.New(&policy.Policy{}, nil), Logger: zap.NewNop()}
+			if err := errors.Join(err, m.SetRetention(journal.Retention{Runs: journal.Period(time.Minute)})); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			m.Run(ctx)
+			if kept, share := store.stored(time.Now())/perSecond, store.busy.Hours(); kept < 60 || kept > 180 || share > maxShare {
+				t.Errorf("at %d Runs/s, %d seconds of Runs remain and deletion took %.2f of the time", perSecond, kept, share)
+			}
+		})
+	}
+}

@@ -1,0 +1,85 @@
+// Package planes holds a runtime's current tenant policy, which a reload replaces
+// atomically. A plane is one layer of restrictions on the tools that a Run may call.
+package planes
+
+import (
+	"sync/atomic"
+
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// Planes checks requests against the current policy. It is safe for concurrent use.
+type Planes struct {
+	// CheckErasure, if set before the first use, fails while a Scope is being erased.
+	CheckErasure func(messages.Scope) error
+
+	describe func(scope messages.Scope, alias string) string
+	current  atomic.Pointer[policy.Policy]
+}
+
+// New returns Planes with an initial policy. A non-empty result of describe takes
+// precedence over the policy's description of a server.
+func New(initial *policy.Policy, describe func(scope messages.Scope, alias string) string) *Planes {
+	p := &Planes{describe: describe}
+	p.current.Store(initial)
+	return p
+}
+
+// Policy returns the current policy.
+func (p *Planes) Policy() *policy.Policy { return p.current.Load() }
+
+// Swap replaces the policy and returns the previous one.
+func (p *Planes) Swap(next *policy.Policy) *policy.Policy { return p.current.Swap(next) }
+
+// Grant implements [run.Planes].
+func (p *Planes) Grant(tenant, alias string) narrow.Grant {
+	return p.current.Load().Tools(tenant, alias)
+}
+
+// Describe implements [run.Planes].
+func (p *Planes) Describe(scope messages.Scope, alias string) string {
+	if line := p.describe(scope, alias); line != "" {
+		return line
+	}
+	return p.current.Load().Description(scope.Tenant, alias)
+}
+
+// Admit checks a use of an MCP server against the current policy.
+func (p *Planes) Admit(use policy.Use) error { return p.current.Load().Check(use) }
+
+// AdmitTarget checks a message to a connection against the current policy. A Scope that is being
+// erased gets no connection, because that would recreate its grants and directories.
+func (p *Planes) AdmitTarget(key messages.PoolKey, target *messages.Target) error {
+	if p.CheckErasure != nil {
+		if err := p.CheckErasure(key.Scope()); err != nil {
+			return err
+		}
+	}
+	return p.Admit(policy.UseOfTarget(key, target))
+}
+
+// AdmitSpec checks that a tenant may use the named Spec.
+func (p *Planes) AdmitSpec(tenant, name string) error {
+	return p.current.Load().CheckSpec(tenant, name)
+}
+
+// AdmitModel checks that a tenant may use a model endpoint ("" for the default one) and
+// returns the name of the tenant's own key for it, or "".
+func (p *Planes) AdmitModel(tenant, endpoint string) (credential string, err error) {
+	return p.current.Load().CheckModel(tenant, endpoint)
+}
+
+// MaxProcesses returns how many stdio servers a tenant may run.
+func (p *Planes) MaxProcesses(tenant string) int { return p.current.Load().MaxProcesses(tenant) }
+
+// Budget returns a tenant's budget.
+func (p *Planes) Budget(tenant string) model.Budget { return p.current.Load().Budget(tenant) }
+
+// Webhooks returns a tenant's webhooks, by name.
+func (p *Planes) Webhooks(tenant string) map[string]journal.Webhook {
+	return p.current.Load().Webhooks(tenant)
+}

@@ -1,0 +1,237 @@
+// Package registry keeps an in-memory replica of the resources in a [journal.AdminStore], so that
+// requests need no query. The replica polls the store's revision and loads only what has changed.
+// While the store is unavailable it keeps its state, and [Registry.Fresh] fails.
+package registry
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	pollInterval = 250 * time.Millisecond
+	// maxAge is how old the replica may be when a request is admitted.
+	maxAge = 2 * time.Second
+	// syncTimeout limits each query, and the wait for another caller's sync.
+	syncTimeout = 10 * time.Second
+	pageSize    = 1000
+)
+
+// ApplyTenants receives changed resources of [KindTenant] and [KindErased], before the other
+// resources of the same sync become visible. If reset is true, they replace all earlier ones.
+type ApplyTenants func(changed []journal.Resource, reset bool) error
+
+// Registry is the replica. It is empty if the store is not a [journal.AdminStore]. It is safe for
+// concurrent use.
+type Registry struct {
+	store journal.AdminStore
+	// unsupported is set instead of store.
+	unsupported  error
+	applyTenants ApplyTenants
+	logger       *zap.Logger
+	stop         func()
+
+	// syncing and writing are locks that a context can interrupt.
+	syncing chan struct{}
+	writing *fair.Semaphore
+	// started counts syncs. succeeded is the number of the last successful one; syncing guards it.
+	started   atomic.Int64
+	succeeded int64
+	// syncedAt is when the last successful sync started.
+	syncedAt atomic.Pointer[time.Time]
+	revision atomic.Int64
+
+	mu    sync.RWMutex
+	index index
+}
+
+// Load returns a replica that has loaded all resources.
+func Load(ctx context.Context, store journal.Store, apply ApplyTenants, logger *zap.Logger) (*Registry, error) {
+	r := &Registry{
+		applyTenants: apply, logger: logger, stop: func() {}, index: newIndex(),
+		syncing: make(chan struct{}, 1), writing: fair.New(fair.Limits{Total: 1}),
+	}
+	if r.store, r.unsupported = storeext.As[journal.AdminStore](store, "administration"); r.unsupported == nil {
+		if err := r.load(ctx); err != nil {
+			return nil, failure.New(failure.KindInternal, "cannot load the stored tenant policies: "+err.Error(), err)
+		}
+	}
+	return r, nil
+}
+
+// Store returns the store, or the error for a store without administration.
+func (r *Registry) Store() (journal.AdminStore, error) { return r.store, r.unsupported }
+
+// Start polls the store until [Registry.Close].
+func (r *Registry) Start() {
+	if r.store == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var polling sync.WaitGroup
+	polling.Go(func() { r.poll(ctx) })
+	r.stop = func() {
+		cancel()
+		polling.Wait()
+	}
+}
+
+// Close stops polling.
+func (r *Registry) Close() { r.stop() }
+
+func (r *Registry) poll(ctx context.Context) {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for failing := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		err := r.Sync(ctx)
+		if err != nil && !failing && ctx.Err() == nil && r.revision.Load() > 0 {
+			r.logger.Warn("cannot refresh the stored tenant policies; new requests are rejected until the store responds", zap.Error(errors.Unwrap(err)))
+		}
+		failing = err != nil
+	}
+}
+
+// Fresh calls [Registry.Sync] if the replica is more than two seconds old. Until something has
+// been stored it relies on polling, so that a deployment with only files is not affected by outages.
+func (r *Registry) Fresh(ctx context.Context) error {
+	if r.revision.Load() == 0 || time.Since(*r.syncedAt.Load()) < maxAge {
+		return nil
+	}
+	return r.Sync(ctx)
+}
+
+// Sync loads every change that was committed before the call, or fails with [failure.Busy].
+// Concurrent callers share a query.
+func (r *Registry) Sync(ctx context.Context) error {
+	if r.store == nil {
+		return nil
+	}
+	arrival := r.started.Load()
+	select {
+	case r.syncing <- struct{}{}:
+		defer func() { <-r.syncing }()
+	case <-ctx.Done():
+		return unavailable(ctx.Err())
+	case <-time.After(syncTimeout):
+		return unavailable(context.DeadlineExceeded)
+	}
+	if r.succeeded > arrival {
+		return nil
+	}
+	return unavailable(r.load(ctx))
+}
+
+// unavailable omits the cause's text, which may describe the database.
+func unavailable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return failure.New(failure.KindBusy, "the journal store is unavailable; try again later", err)
+}
+
+func (r *Registry) load(ctx context.Context) error {
+	number, start := r.started.Add(1), time.Now()
+	query, cancel := context.WithTimeout(ctx, syncTimeout)
+	head, err := r.store.AdminRevision(query)
+	cancel()
+	if err == nil && head != r.revision.Load() {
+		err = r.catchUp(ctx, head)
+	}
+	if err == nil {
+		r.succeeded = number
+		r.syncedAt.Store(&start)
+	}
+	return err
+}
+
+// catchUp applies all changes together, so that a token or Spec never precedes its policy.
+func (r *Registry) catchUp(ctx context.Context, head int64) error {
+	after := r.revision.Load()
+	// The counter goes back when the database is restored from a backup.
+	reset := head < after || r.lagging()
+	if reset {
+		after = 0
+	}
+	var entries []*Entry
+	var tenants []journal.Resource
+	for more := true; more; {
+		query, cancel := context.WithTimeout(ctx, syncTimeout)
+		page, err := r.store.ResourceChanges(query, after, pageSize)
+		cancel()
+		if err != nil {
+			return err
+		}
+		for _, resource := range page {
+			entries, after = append(entries, Decode(resource)), resource.Revision
+			if resource.Kind == KindTenant || resource.Kind == KindErased {
+				tenants = append(tenants, resource)
+			}
+		}
+		more = len(page) == pageSize
+	}
+	if reset || len(tenants) > 0 {
+		if err := r.applyTenants(tenants, reset); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if reset {
+		r.index = newIndex()
+	}
+	for _, entry := range entries {
+		r.index.apply(entry)
+	}
+	r.revision.Store(max(head, after))
+	return nil
+}
+
+// Write commits the resources that plan returns, with an audit record that plan may complete. plan
+// sees the current replica and runs again if another process writes first, so all its checks hold
+// at the commit. Write returns the first resource as written.
+func (r *Registry) Write(ctx context.Context, audit *journal.AuditRecord, plan func() ([]journal.Resource, error)) (*Entry, error) {
+	if r.unsupported != nil {
+		return nil, r.unsupported
+	}
+	release, err := r.writing.Acquire(fair.WithTenant(ctx, audit.Actor.Tenant), 1)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	defer release()
+	for {
+		if err := r.Sync(ctx); err != nil {
+			return nil, err
+		}
+		revision := r.revision.Load()
+		resources, err := plan()
+		if err != nil {
+			return nil, err
+		}
+		audit.At = time.Now().UTC().Truncate(time.Microsecond)
+		for i := range resources {
+			resources[i].Revision, resources[i].At = revision+1+int64(i), audit.At
+		}
+		switch err := r.store.WriteResources(ctx, *audit, resources...); {
+		case err == nil:
+			_ = r.Sync(ctx) // the write is committed, and polling loads it if this fails
+			return Decode(resources[0]), nil
+		case !errors.Is(err, journal.ErrStaleRevision):
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/seal"
+	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+const sealPurpose = "psych-go stored secrets 1"
+
+// Secrets resolves a credential from the operator's resolver, or else from the store.
+type Secrets struct {
+	// Configured is the operator's resolver.
+	Configured secret.Resolver
+
+	registry *Registry
+	planes   *planes.Planes
+	keys     []seal.Key
+}
+
+// NewSecrets returns a resolver. The first key, if any, encrypts; all keys decrypt.
+func NewSecrets(r *Registry, p *planes.Planes, configured secret.Resolver, keys []secret.Text) (*Secrets, error) {
+	s := &Secrets{Configured: configured, registry: r, planes: p}
+	for _, key := range keys {
+		derived, err := seal.Derive(key, sealPurpose)
+		if err != nil {
+			return nil, err
+		}
+		s.keys = append(s.keys, derived)
+	}
+	return s, nil
+}
+
+// Seal returns the stored form of a value.
+func (s *Secrets) Seal(key journal.ResourceKey, value secret.Text, byTenant bool) (Secret, error) {
+	if len(s.keys) == 0 {
+		return Secret{}, failure.New(failure.KindInvalidArguments,
+			"stored secrets are encrypted, but no key is configured; set secrets.token_key (in Go, Options.SecretKeys)", nil)
+	}
+	return Secret{rand.Text(), s.keys[0].Seal([]byte(value.Reveal()), location(key, byTenant)...), byTenant}, nil
+}
+
+func location(key journal.ResourceKey, byTenant bool) []string {
+	return []string{key.Tenant, key.Principal, key.Name, strconv.FormatBool(byTenant)}
+}
+
+// Resolve implements [secret.Resolver].
+func (s *Secrets) Resolve(ctx context.Context, scope messages.Scope, name string) (secret.Credential, error) {
+	credential, _, err := s.resolve(ctx, scope, name)
+	return credential, err
+}
+
+// Restricted reports whether a tenant's admin, and not the operator, chose to send a secret to a
+// canonical URL.
+func (s *Secrets) Restricted(tenant, name, url string) bool {
+	return s.registry.Count(KindSecretUse, tenant) > 0 && !s.planes.Policy().Binds(tenant, name) &&
+		s.registry.Get(SecretUse(tenant, name, url).ResourceKey) != nil
+}
+
+// ResolveFor resolves a secret for an MCP server. A [Secrets.Restricted] use receives only a value
+// that the tenant supplied. Publishing a Spec checks this too, but the name may later, or for
+// another principal, refer to a secret of the operator.
+func (s *Secrets) ResolveFor(ctx context.Context, scope messages.Scope, name, url string) (secret.Credential, error) {
+	credential, byTenant, err := s.resolve(ctx, scope, name)
+	if err == nil && !byTenant && s.Restricted(scope.Tenant, name, url) {
+		return secret.Credential{}, failure.New(failure.KindAccessDenied, fmt.Sprintf(
+			"credential %q belongs to the operator, but the tenant chose this server; an operator must list the URL in the tenant's credentials setting", name), nil)
+	}
+	return credential, err
+}
+
+func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string) (_ secret.Credential, byTenant bool, _ error) {
+	credential, configuredErr := s.Configured.Resolve(ctx, scope, name)
+	if configuredErr == nil || failure.KindOf(configuredErr) != failure.KindCredentialNotFound {
+		return credential, false, configuredErr
+	}
+	of := func(principal string) *Entry {
+		return s.registry.Get(journal.ResourceKey{Kind: KindSecret, Tenant: scope.Tenant, Principal: principal, Name: name})
+	}
+	entry, err := s.registry.find(ctx, func() *Entry { return cmp.Or(of(scope.Principal), of(All)) })
+	if err != nil {
+		return secret.Credential{}, false, errors.Join(err, secret.ErrUnavailable)
+	}
+	if entry == nil {
+		return secret.Credential{}, false, configuredErr
+	}
+	stored := entry.Secret
+	for _, key := range s.keys {
+		if value, ok := key.Open(stored.Sealed, location(entry.ResourceKey, stored.ByTenant)...); ok {
+			return secret.Credential{Value: secret.NewText(string(value)), Identity: stored.Identity}, stored.ByTenant, nil
+		}
+	}
+	return secret.Credential{}, false, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
+		"cannot decrypt stored credential %q; add its key to secrets.former_token_keys, or write it again", name), nil)
+}

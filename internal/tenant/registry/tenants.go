@@ -1,0 +1,33 @@
+package registry
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// UpdatePolicy returns a policy with the changes of an [ApplyTenants] call. A tenant whose policy
+// cannot be read is denied, because an unknown field may be a restriction.
+func UpdatePolicy(current *policy.Policy, changed []journal.Resource, reset bool, logger *zap.Logger) *policy.Policy {
+	update := current.Update(reset)
+	for _, resource := range changed {
+		switch {
+		case resource.Kind == KindErased:
+			update.Erase(resource.Tenant)
+		case len(resource.Data) == 0:
+			update.Deny(resource.Tenant, "was deleted")
+		default:
+			settings, err := tenantdoc.Decode(resource.Data)
+			if err == nil {
+				err = update.Set(resource.Tenant, settings)
+			}
+			if err != nil {
+				logger.Error("cannot read a stored policy; its tenant is denied", zap.String("tenant", resource.Tenant), zap.Error(err))
+				update.Deny(resource.Tenant, "has a policy that this release cannot read")
+			}
+		}
+	}
+	return update.Policy()
+}

@@ -1,0 +1,90 @@
+package registry
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
+	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// tokenPrefix distinguishes stored tokens, so that other tokens never cause a query.
+const tokenPrefix = "psych_api_"
+
+// NewToken returns a random token and its digest.
+func NewToken() (secret.Text, []byte) {
+	value := tokenPrefix + strings.ToLower(rand.Text())
+	sum := sha256.Sum256([]byte(value))
+	return secret.NewText(value), sum[:]
+}
+
+// Authenticator accepts stored tokens and those of Others, unless the caller's tenant is denied.
+type Authenticator struct {
+	Registry *Registry
+	Planes   *planes.Planes
+	Others   access.Authenticator
+	// SessionKey authenticates the gateway's session IDs.
+	SessionKey *sessionkey.Key
+}
+
+// Authenticate implements [access.Authenticator].
+func (a Authenticator) Authenticate(ctx context.Context, token string) (access.Caller, error) {
+	caller, err := a.identify(ctx, token)
+	if err == nil {
+		err = a.Planes.Policy().CheckTenant(caller.Scope.Tenant)
+	}
+	if err != nil {
+		return access.Caller{}, err
+	}
+	return caller, nil
+}
+
+func (a Authenticator) identify(ctx context.Context, token string) (access.Caller, error) {
+	if strings.HasPrefix(token, tokenPrefix) {
+		switch entry, err := a.Registry.findToken(ctx, token); {
+		case err != nil:
+			return access.Caller{}, err
+		case entry == nil: // an operator may have chosen this value for a token in a file
+		case !entry.Token.ExpiresAt.IsZero() && !time.Now().Before(entry.Token.ExpiresAt):
+			return access.Caller{}, &access.Unknown{Why: "it has expired"}
+		default:
+			return access.Caller{Scope: messages.Scope{Tenant: entry.Tenant, Principal: entry.Principal}, Roles: slices.Clone(entry.Token.Roles)}, nil
+		}
+	}
+	caller, err := a.Others.Authenticate(ctx, token)
+	if err == nil && !caller.Is(access.Operator) { // operators need the metrics during an outage
+		err = a.Registry.Fresh(ctx)
+	}
+	return caller, err
+}
+
+func (r *Registry) findToken(ctx context.Context, token string) (*Entry, error) {
+	sum := sha256.Sum256([]byte(token))
+	return r.find(ctx, func() *Entry {
+		r.mu.RLock()
+		defer r.mu.RUnlock()
+		return r.index.tokens[string(sum[:])]
+	})
+}
+
+// find runs lookup on a fresh replica. After a miss it syncs and retries, because another process
+// may have just created the resource.
+func (r *Registry) find(ctx context.Context, lookup func() *Entry) (*Entry, error) {
+	if err := r.Fresh(ctx); err != nil {
+		return nil, err
+	}
+	if entry := lookup(); entry != nil {
+		return entry, nil
+	}
+	if err := r.Sync(ctx); err != nil {
+		return nil, err
+	}
+	return lookup(), nil
+}

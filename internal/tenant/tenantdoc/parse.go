@@ -1,0 +1,73 @@
+// Package tenantdoc converts between a tenant's policy document, which has the form of
+// tenants.NAME in the configuration file, and its settings. It expands no references.
+package tenantdoc
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+)
+
+// label stands for the file name in errors.
+const label = "policy"
+
+// Parse validates a YAML or JSON document against a configuration. It returns the settings and the
+// JSON form to store.
+func Parse(c config.Config, name string, data []byte) (settings policy.Tenant, stored []byte, err error) {
+	var written config.Tenant
+	source, err := document.Decode(label, data, &written)
+	if err != nil {
+		return settings, nil, err
+	}
+	if err := source.First(c.TenantProblems(name, written)); err != nil {
+		return settings, nil, err
+	}
+	var tree map[string]any
+	if _, err := document.Decode(label, data, &tree); err != nil {
+		return settings, nil, err
+	}
+	if stored, err = json.Marshal(tree); err != nil {
+		return settings, nil, err
+	}
+	settings, err = Decode(stored) // what every process will read
+	return settings, stored, err
+}
+
+// Decode reads a stored document.
+func Decode(stored []byte) (policy.Tenant, error) {
+	var written config.Tenant
+	if _, err := document.Decode(label, stored, &written); err != nil {
+		return policy.Tenant{}, err
+	}
+	// Egress takes the hosts of all tenants or none, so one invalid host must not reach it.
+	if hosts := written.Egress.DenyHosts; len(hosts) > 0 {
+		trial, err := egress.New(egress.Options{Policy: egress.Policy{DenyHosts: hosts}})
+		if err != nil {
+			return policy.Tenant{}, failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s: %v", label, err), err)
+		}
+		trial.Close()
+	}
+	return Settings(written), nil
+}
+
+// Settings returns the settings that a document describes.
+func Settings(written config.Tenant) policy.Tenant {
+	settings := policy.Tenant{DenyHosts: written.Egress.DenyHosts}
+	copyFields(&settings, written)
+	return settings
+}
+
+// copyFields copies the fields that two structs have in common, so that no new setting is left out.
+func copyFields(to, from any) {
+	for field, value := range reflect.ValueOf(from).Fields() {
+		if target := reflect.ValueOf(to).Elem().FieldByName(field.Name); target.IsValid() {
+			target.Set(value.Convert(target.Type()))
+		}
+	}
+}

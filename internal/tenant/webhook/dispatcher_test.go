@@ -1,0 +1,145 @@
+package webhook
+
+import (
+	"context"
+	"net/http"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/sqlite"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+type transport func(*http.Request) (*http.Response, error)
+
+func (t transport) RoundTrip(r *http.Request) (*http.Response, error) { return t(r) }
+
+type fixedSecret string
+
+func (s fixedSecret) Resolve(context.Context, messages.Scope, string) (secret.Credential, error) {
+	return secret.Credential{Value: secret.NewText(string(s))}, nil
+}
+
+func newDispatcher(respond transport) *Dispatcher {
+	return &Dispatcher{
+		Webhooks: func(string) map[string]journal.Webhook {
+			return map[string]journal.Webhook{"fast": {URL: "https://fast.test"}, "slow": {URL: "https://slow.test"}}
+		},
+		Client:  func(string) *http.Client { return &http.Client{Transport: respond} },
+		Secrets: fixedSecret("whsec_" + strings.Repeat("A", 32)), Logger: zap.NewNop(),
+	}
+}
+
+func TestAttempt_RetriesEnd(t *testing.T) {
+	for _, test := range []struct {
+		status, requests int
+		retryAfter       string
+		hours            float64
+	}{{204, 1, "", 0}, {410, 1, "", 0}, {500, 13, "", 75.7}, {307, 13, "", 75.7}, {429, 13, "3600", 81}, {503, 7, "9999999", 168}} {
+		synctest.Test(t, func(t *testing.T) {
+			requests, started := 0, time.Now()
+			d := newDispatcher(func(*http.Request) (*http.Response, error) {
+				requests++
+				return &http.Response{StatusCode: test.status, Body: http.NoBody, Header: http.Header{"Retry-After": {test.retryAfter}, "Location": {"/new"}}}, nil
+			})
+			delivery := journal.Delivery{WebhookQueue: journal.WebhookQueue{Webhook: "fast"}, Event: journal.WebhookEvent{Timestamp: started}}
+			for delay, again := d.attempt(t.Context(), &delivery); again; delay, again = d.attempt(t.Context(), &delivery) {
+				time.Sleep(delay)
+			}
+			if hours := time.Since(started).Hours(); requests != test.requests || hours < test.hours || hours > 1.11*test.hours {
+				t.Errorf("%+v: got %d requests in %.1f hours", test, requests, hours)
+			}
+		})
+	}
+}
+
+func TestSigners_RejectsInvalidSecretsWithoutQuotingThem(t *testing.T) {
+	for _, value := range []string{"whsec_AAAA", strings.Repeat("AAAA!", 8), strings.Repeat("AAAA", 22)} {
+		if _, err := Signers(t.Context(), fixedSecret(value), "acme", journal.Webhook{}); err == nil || strings.Contains(err.Error(), "AAAA") {
+			t.Errorf("%s: got %v", value, err)
+		}
+	}
+}
+
+func TestDispatcher_SlowReceiverDelaysNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "psych.db"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		scope := messages.Scope{Tenant: "acme"}
+		const events = workersPerQueue + 2
+		for i := range events {
+			id := strconv.Itoa(i)
+			if err := store.Append(t.Context(), id, 0, []journal.Record{
+				{RunID: id, Seq: 1, At: time.Now(), Entry: journal.RunStarted{Scope: scope}},
+				{RunID: id, Seq: 2, At: time.Now(), Entry: journal.RunFinished{State: journal.StateCompleted, Webhooks: "slow fast unknown"}},
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var fast, slow atomic.Int32
+		run := func() int {
+			d := newDispatcher(func(r *http.Request) (*http.Response, error) {
+				if r.URL.Host == "slow.test" {
+					slow.Add(1)
+					<-r.Context().Done()
+					return nil, r.Context().Err()
+				}
+				fast.Add(1)
+				return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+			})
+			d.Outbox = store
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			d.Run(ctx)
+			left, err := store.Deliveries(t.Context(), scope, "", 100)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return len(left)
+		}
+		if left := run(); fast.Load() != events || slow.Load() != workersPerQueue || left != 2*events {
+			t.Errorf("%d fast and %d slow requests left %d deliveries", fast.Load(), slow.Load(), left)
+		}
+		time.Sleep(unknownGrace)
+		if left := run(); left != events {
+			t.Errorf("%d deliveries are left, want only those of the slow receiver", left)
+		}
+	})
+}
+
+// slowOutbox takes a millisecond to find that a queue is empty.
+type slowOutbox struct{ journal.Outbox }
+
+func (slowOutbox) ClaimDelivery(context.Context, journal.WebhookQueue, time.Time, time.Time) (journal.Delivery, bool, error) {
+	time.Sleep(time.Millisecond)
+	return journal.Delivery{}, false, nil
+}
+
+func TestDispatcher_TenantsTakeTurnsAtTheOutbox(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDispatcher(nil)
+		d.Outbox, d.slots, d.workers = slowOutbox{}, fair.New(fair.Limits{Total: storeSlots}), map[journal.WebhookQueue]int{}
+		defer d.running.Wait()
+		for i := range 100 {
+			d.addWorker(t.Context(), t.Context(), journal.WebhookQueue{Tenant: "acme", Webhook: strconv.Itoa(i)})
+		}
+		synctest.Wait()
+		started := time.Now()
+		if err := d.work(t.Context(), t.Context(), journal.WebhookQueue{Tenant: "globex"}); err != nil || time.Since(started) != 2*time.Millisecond {
+			t.Errorf("got %v after %v, want the next free slot", err, time.Since(started))
+		}
+	})
+}

@@ -1,0 +1,109 @@
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+const (
+	requestTimeout = 20 * time.Second
+	// The specification's range of key sizes, in bytes.
+	minKey, maxKey = 24, 64
+	// maxDrain is how much of a response is read so that its connection can be reused.
+	maxDrain = 4 << 10
+)
+
+var errGone = errors.New("the receiver responded with HTTP 410")
+
+// send makes one attempt. Its errors omit the URL's path and query, which may be confidential.
+func (d *Dispatcher) send(ctx context.Context, webhook journal.Webhook, delivery journal.Delivery) (retryAfter time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, err := d.signedRequest(ctx, webhook, delivery)
+	if err != nil {
+		return 0, err
+	}
+	// The transport, unlike its client, follows no redirect and quotes no URL.
+	response, err := d.Client(delivery.Tenant).Transport.RoundTrip(request)
+	if err != nil {
+		return 0, err
+	}
+	_, _ = io.CopyN(io.Discard, response.Body, maxDrain) // only the status matters
+	_ = response.Body.Close()
+	switch {
+	case response.StatusCode/100 == 2:
+		return 0, nil
+	case response.StatusCode == http.StatusGone:
+		return 0, errGone
+	default:
+		return backoff.RetryAfter(response.Header, time.Now()), fmt.Errorf("the receiver responded with HTTP %d", response.StatusCode)
+	}
+}
+
+func (d *Dispatcher) signedRequest(ctx context.Context, webhook journal.Webhook, delivery journal.Delivery) (*http.Request, error) {
+	body, err := json.Marshal(delivery.Event)
+	if err != nil {
+		return nil, err
+	}
+	signers, err := Signers(ctx, d.Secrets, delivery.Tenant, webhook)
+	if err != nil {
+		return nil, err
+	}
+	now, signatures := time.Now(), make([]string, len(signers))
+	for i, signer := range signers {
+		if signatures[i], err = signer.Sign(delivery.ID, now, body); err != nil {
+			return nil, err
+		}
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, webhook.URL, bytes.NewReader(body))
+	if err != nil {
+		return nil, errors.New("the webhook's URL is invalid")
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set(standardwebhooks.HeaderWebhookID, delivery.ID)
+	request.Header.Set(standardwebhooks.HeaderWebhookTimestamp, strconv.FormatInt(now.Unix(), 10))
+	request.Header.Set(standardwebhooks.HeaderWebhookSignature, strings.Join(signatures, " "))
+	return request, nil
+}
+
+// Signers resolves a webhook's secrets. It skips former secrets that no longer exist.
+func Signers(ctx context.Context, secrets secret.Resolver, tenant string, webhook journal.Webhook) ([]*standardwebhooks.Webhook, error) {
+	var signers []*standardwebhooks.Webhook
+	for i, name := range append([]string{webhook.Credential}, webhook.FormerCredentials...) {
+		credential, err := secrets.Resolve(ctx, messages.Scope{Tenant: tenant}, name)
+		if i > 0 && failure.KindOf(err) == failure.KindCredentialNotFound {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cannot read signing secret %q: %w", name, err)
+		}
+		encoded := strings.TrimPrefix(strings.TrimSpace(credential.Value.Reveal()), "whsec_")
+		key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
+		if err != nil || len(key) < minKey || len(key) > maxKey {
+			return nil, fmt.Errorf(`signing secret %q must be "whsec_" followed by %d to %d bytes in base64`, name, minKey, maxKey)
+		}
+		signer, err := standardwebhooks.NewWebhookRaw(key)
+		if err != nil {
+			return nil, err
+		}
+		signers = append(signers, signer)
+	}
+	return signers, nil
+}

@@ -1,0 +1,124 @@
+// Package budget prices model requests and enforces the limits of Runs and the budgets of tenants.
+package budget
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	storeTimeout = 30 * time.Second
+	// reservedPause and outagePause separate a tenant's attempts to reserve.
+	reservedPause, outagePause = 100 * time.Millisecond, 500 * time.Millisecond
+)
+
+// Enforcer is shared by the Runs of a process. Set all fields and call [Enforcer.SetPrices]
+// before its first use.
+type Enforcer struct {
+	Store journal.Store
+	// Owner names this process in the store.
+	Owner string
+	// Budget returns a tenant's current budget.
+	Budget func(tenant string) model.Budget
+	Now    func() time.Time
+	Logger *zap.Logger
+
+	prices atomic.Pointer[map[string]model.Prices]
+	// queues holds a *queue for each tenant that has reserved.
+	queues sync.Map
+}
+
+// queue keeps one tenant's Runs from flooding the store. Each channel is a lock.
+type queue struct {
+	// store is held during a transaction, and poll by the one waiting Run that retries.
+	store, poll chan struct{}
+}
+
+func acquire(ctx context.Context, lock chan<- struct{}) error {
+	select {
+	case lock <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// errReserved means that requests in flight may use the rest of the budget.
+var errReserved = errors.New("the rest of the budget is reserved")
+
+// reserve returns nil once a request may be sent. It waits while the rest of the budget is reserved
+// or the store is unavailable. The Run has already used unrecorded, which the store does not have.
+func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorded journal.Spend) error {
+	ledger, err := storeext.As[journal.UsageLedger](e.Store, "tenant budgets")
+	if err != nil {
+		return err
+	}
+	stored, _ := e.queues.LoadOrStore(r.Tenant, &queue{store: make(chan struct{}, 1), poll: make(chan struct{}, 1)})
+	q := stored.(*queue)
+	// attempt repeats a transaction until the store responds.
+	attempt := func() error {
+		if err := acquire(ctx, q.store); err != nil {
+			return err
+		}
+		defer func() { <-q.store }()
+		for first := true; ; first = false {
+			verdict, err := e.transact(ctx, ledger, r, unrecorded)
+			if err == nil {
+				return verdict
+			}
+			if first && ctx.Err() == nil {
+				e.Logger.Warn("cannot check the tenant's budget; its runs wait", zap.String("tenant", r.Tenant), zap.Error(err))
+			}
+			if err := backoff.Sleep(ctx, outagePause); err != nil {
+				return err
+			}
+		}
+	}
+	// The first attempt drops the Run's earlier reservation, which the polling Run may be waiting for.
+	if err := attempt(); !errors.Is(err, errReserved) {
+		return err
+	}
+	if err := acquire(ctx, q.poll); err != nil {
+		return err
+	}
+	defer func() { <-q.poll }()
+	for {
+		if err := attempt(); !errors.Is(err, errReserved) {
+			return err
+		}
+		if err := backoff.Sleep(ctx, reservedPause); err != nil {
+			return err
+		}
+	}
+}
+
+// transact tries to reserve once. The verdict is valid if the store's error is nil.
+func (e *Enforcer) transact(ctx context.Context, ledger journal.UsageLedger, r journal.Reservation, unrecorded journal.Spend) (verdict, err error) {
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	budget := e.Budget(r.Tenant)
+	r.Owner, r.At, r.Spend = e.Owner, e.Now(), r.Add(unrecorded)
+	err = ledger.ReserveUsage(ctx, r, func(balance journal.Balance) bool {
+		verdict = checkTenant(budget, balance, unrecorded, r.At)
+		if unrecorded != (journal.Spend{}) {
+			// Only the reservation accounts for this usage, so the Run keeps it. It must not wait
+			// meanwhile, because two such Runs would deadlock.
+			return true
+		}
+		if verdict == nil && checkTenant(budget, balance, balance.Reserved, r.At) != nil {
+			verdict = errReserved
+		}
+		return verdict == nil
+	})
+	return verdict, err
+}

@@ -1,0 +1,63 @@
+package budget
+
+import (
+	"cmp"
+
+	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// bytesPerToken estimates the counts that an endpoint omits.
+	bytesPerToken = 4
+	// framingTokens is reserved for what a provider adds to a request, such as its tool prompt.
+	framingTokens = 1000
+	// defaultOutputTokens is reserved for a request without max_output_tokens.
+	defaultOutputTokens = 32_000
+	// maxCount is the largest reported count that is accepted as is.
+	maxCount = 1 << 31
+)
+
+func requestBytes(request model.Request) int {
+	size := len(request.System) + history.Size(request.Messages...)
+	for _, tool := range request.Tools {
+		size += len(tool.Name) + len(tool.Description) + len(tool.InputSchema)
+	}
+	return size
+}
+
+func responseBytes(response model.Response) int {
+	return history.Size(model.Message{Text: response.Text, ToolCalls: response.ToolCalls, Parts: response.Parts})
+}
+
+// worstCase returns what a request reserves: a token per byte of input at the highest input
+// price, and the longest permitted output.
+func worstCase(request model.Request, price model.Price) journal.Spend {
+	usage := model.Usage{
+		Input: new(int64(requestBytes(request) + framingTokens)), Output: new(int64(cmp.Or(request.MaxOutputTokens, defaultOutputTokens))),
+	}
+	price.Input = max(price.Input, valueOr(price.CacheRead, 0), valueOr(price.CacheWrite, 0))
+	return journal.Spend{Tokens: usage.Tokens(), Cost: costOf(price, usage)}
+}
+
+// chargeFor prices a request. It estimates the input or output if its count is missing, or is
+// zero although there was text.
+func chargeFor(request model.Request, price model.Price, usage model.Usage, outputBytes int) journal.ModelCallDiscarded {
+	for _, count := range []**int64{&usage.Input, &usage.Output, &usage.CacheRead, &usage.CacheWrite, &usage.Reasoning} {
+		if *count != nil {
+			*count = new(min(max(**count, 0), maxCount))
+		}
+	}
+	tokens := func(bytes int) int64 { return int64(bytes+bytesPerToken-1) / bytesPerToken }
+	output, estimated := valueOr(usage.Output, 0), false
+	if usage.Tokens() == output {
+		usage.Input, estimated = new(tokens(requestBytes(request))), true
+	}
+	if guess := tokens(outputBytes) + valueOr(usage.Reasoning, 0); output == 0 && guess > 0 {
+		usage.Output, estimated = &guess, true
+	}
+	return journal.ModelCallDiscarded{
+		Endpoint: request.Endpoint, Model: request.Model, Usage: usage, Cost: costOf(price, usage), UsageEstimated: estimated,
+	}
+}

@@ -1,0 +1,59 @@
+package budget
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// FindPrice returns the price of a model: the exact entry, or else that of the longest prefix.
+func FindPrice(prices model.Prices, name string) (price model.Price, found bool) {
+	if price, found = prices[name]; found {
+		return price, true
+	}
+	longest := -1
+	for pattern, candidate := range prices {
+		if prefix, ok := strings.CutSuffix(pattern, "*"); ok && len(prefix) > longest && strings.HasPrefix(name, prefix) {
+			price, longest = candidate, len(prefix)
+		}
+	}
+	return price, longest >= 0
+}
+
+// SetPrices replaces the prices, which are keyed by endpoint name. If one is invalid, it fails
+// with [failure.SpecInvalid] and changes nothing.
+func (e *Enforcer) SetPrices(prices map[string]model.Prices) error {
+	copied := make(map[string]model.Prices, len(prices))
+	for endpoint, models := range prices {
+		endpoint = cmp.Or(endpoint, policy.DefaultModel)
+		copied[endpoint] = model.Prices{}
+		for name, price := range models {
+			if problem := policy.PriceProblem(name, price); problem != "" {
+				return failure.New(failure.KindSpecInvalid, fmt.Sprintf("model endpoint %q: the price of %q %s", endpoint, name, problem), nil)
+			}
+			price.CacheRead, price.CacheWrite = new(valueOr(price.CacheRead, price.Input)), new(valueOr(price.CacheWrite, price.Input))
+			copied[endpoint][name] = price
+		}
+	}
+	e.prices.Store(&copied)
+	return nil
+}
+
+func costOf(price model.Price, usage model.Usage) float64 {
+	perMillion := float64(valueOr(usage.Input, 0))*price.Input + float64(valueOr(usage.Output, 0))*price.Output +
+		float64(valueOr(usage.CacheRead, 0))*valueOr(price.CacheRead, price.Input) +
+		float64(valueOr(usage.CacheWrite, 0))*valueOr(price.CacheWrite, price.Input)
+	return journal.Spend{}.Add(journal.Spend{Cost: perMillion / 1e6}).Cost
+}
+
+func valueOr[T any](value *T, fallback T) T {
+	if value == nil {
+		return fallback
+	}
+	return *value
+}

@@ -1,0 +1,205 @@
+package budget
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Step is the [model.Port] of one model step of a Run. It checks each of the step's requests, and
+// holds their usage until the Run records it. Settle and Interrupt do not block, and accept a nil Step.
+type Step struct {
+	enforcer *Enforcer
+	port     model.Port
+	limits   spec.Limits
+	runID    string
+	seq      int64
+	recorded journal.Spend
+
+	mu      sync.Mutex
+	charges []charge
+	flight  *flight
+	// metered is true once a price, a limit or a budget has applied to a request.
+	metered, interrupted bool
+}
+
+// charge is the usage of one attempt. It is complete if the whole response arrived.
+type charge struct {
+	entry    journal.ModelCallDiscarded
+	complete bool
+}
+
+// flight is a request in flight, with the bytes of text that its current attempt has delivered.
+type flight struct {
+	request   model.Request
+	price     model.Price
+	delivered int
+}
+
+// NewStep returns the Step that follows a Run's current state.
+func (e *Enforcer) NewStep(port model.Port, limits spec.Limits, state *journal.State) *Step {
+	return &Step{enforcer: e, port: port, limits: limits, runID: state.RunID, seq: state.Seq, recorded: Spent(state)}
+}
+
+// Generate implements [model.Port]. Calls must not overlap.
+func (s *Step) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	endpoint, budget := cmp.Or(request.Endpoint, policy.DefaultModel), s.enforcer.Budget(request.Tenant)
+	price, priced := FindPrice((*s.enforcer.prices.Load())[endpoint], request.Model)
+	switch {
+	case priced:
+	case LimitsCost(s.limits, budget):
+		return model.Response{}, failure.New(failure.KindBudgetExceeded, fmt.Sprintf(
+			"model %q has no price, so max_cost cannot be enforced; add it to the prices of model endpoint %q", request.Model, endpoint), nil)
+	case s.limits.MaxTokens == 0 && budget == model.Budget{}:
+		return s.port.Generate(ctx, request, onText)
+	}
+	unrecorded := s.unrecorded()
+	err := checkRun(s.limits, s.recorded.Add(unrecorded))
+	if err == nil && budget != (model.Budget{}) {
+		err = s.enforcer.reserve(ctx, journal.Reservation{Tenant: request.Tenant, RunID: s.runID, Seq: s.seq, Spend: worstCase(request, price)}, unrecorded)
+	}
+	if err != nil {
+		return model.Response{}, err
+	}
+	return s.send(ctx, request, price, onText)
+}
+
+func (s *Step) send(ctx context.Context, request model.Request, price model.Price, onText func(string)) (model.Response, error) {
+	f := &flight{request: request, price: price}
+	if !s.update(func() { s.flight, s.metered = f, true }) {
+		return model.Response{}, context.Canceled
+	}
+	// An attempt that fails before any text is assumed to be free.
+	failed := func() {
+		if f.delivered > 0 {
+			s.chargePartial(f)
+		}
+	}
+	if reset := request.OnReset; reset != nil {
+		request.OnReset = func() {
+			s.update(failed)
+			reset()
+		}
+	}
+	response, err := s.port.Generate(ctx, request, func(delta string) {
+		s.update(func() { f.delivered += len(delta) })
+		if onText != nil {
+			onText(delta)
+		}
+	})
+	s.update(func() {
+		s.flight = nil
+		if err != nil {
+			failed()
+			return
+		}
+		s.charges = append(s.charges, charge{chargeFor(request, price, response.Usage, responseBytes(response)), true})
+	})
+	return response, err
+}
+
+// update runs change under the lock, unless the step was interrupted.
+func (s *Step) update(change func()) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.interrupted {
+		return false
+	}
+	change()
+	return true
+}
+
+func (s *Step) chargePartial(f *flight) {
+	s.charges = append(s.charges, charge{entry: chargeFor(f.request, f.price, model.Usage{}, f.delivered)})
+	f.delivered = 0
+}
+
+func (s *Step) unrecorded() (total journal.Spend) {
+	s.update(func() {
+		for _, c := range s.charges {
+			total = total.Add(journal.Spend{Tokens: c.entry.Usage.Tokens(), Cost: c.entry.Cost})
+		}
+	})
+	return total
+}
+
+// Settle adds usage and cost to the entries of a finished step, of which a failed step has none.
+// It prepends an entry for each request that they do not account for.
+func (s *Step) Settle(entries []journal.Entry) []journal.Entry {
+	if s == nil {
+		return entries
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, entry := range entries {
+		switch e := entry.(type) {
+		case journal.ModelCallFinished:
+			if sum, found := s.take(e.Endpoint, e.Model, 1); found {
+				e.Usage, e.Cost, e.UsageEstimated = sum.Usage, sum.Cost, sum.UsageEstimated
+				entries[i] = e
+			}
+		case journal.ContextCompacted:
+			if sum, found := s.take(e.Endpoint, e.Model, len(s.charges)); found {
+				e.Usage, e.Cost, e.UsageEstimated = sum.Usage, sum.Cost, sum.UsageEstimated
+				entries[i] = e
+			}
+		}
+	}
+	return append(s.discard(), entries...)
+}
+
+// take removes and sums a model's latest complete charges, at most limit of them.
+func (s *Step) take(endpoint, name string, limit int) (sum journal.ModelCallDiscarded, found bool) {
+	for i := len(s.charges) - 1; i >= 0 && limit > 0; i-- {
+		if c := s.charges[i].entry; s.charges[i].complete && c.Endpoint == endpoint && c.Model == name {
+			sum.Usage, sum.Cost, sum.UsageEstimated = sum.Usage.Add(c.Usage), sum.Cost+c.Cost, sum.UsageEstimated || c.UsageEstimated
+			s.charges, limit, found = append(s.charges[:i], s.charges[i+1:]...), limit-1, true
+		}
+	}
+	return sum, found
+}
+
+func (s *Step) discard() (entries []journal.Entry) {
+	for _, c := range s.charges {
+		entries = append(entries, c.entry)
+	}
+	s.charges = nil
+	return entries
+}
+
+// Interrupt ends the step and returns the entries for its unrecorded usage: that of its requests,
+// including one in flight, and that in the entries which the Run drops instead of writing them.
+func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.flight != nil {
+		s.chargePartial(s.flight)
+	}
+	s.flight, s.interrupted = nil, true
+	entries := s.discard()
+	for _, entry := range dropped {
+		var used journal.ModelCallDiscarded
+		switch e := entry.(type) {
+		case journal.ModelCallDiscarded:
+			used = e
+		case journal.ModelCallFinished:
+			used = journal.ModelCallDiscarded{Endpoint: e.Endpoint, Model: e.Model, Usage: e.Usage, Cost: e.Cost, UsageEstimated: e.UsageEstimated}
+		case journal.ContextCompacted:
+			used = journal.ModelCallDiscarded{Endpoint: e.Endpoint, Model: e.Model, Usage: e.Usage, Cost: e.Cost, UsageEstimated: e.UsageEstimated}
+		}
+		if s.metered && used.Model != "" {
+			entries = append(entries, used)
+		}
+	}
+	return entries
+}

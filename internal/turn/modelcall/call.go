@@ -1,0 +1,206 @@
+// Package modelcall performs the model step of a Run's turn. It builds the request, falls
+// back to other models, recovers from context overflow and validates structured output.
+// The result of a step is the journal entries that record it.
+package modelcall
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
+	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Step is the input of one model step. It is read on another goroutine, so nothing that it
+// refers to may be modified.
+type Step struct {
+	Spec  *spec.Spec
+	Scope messages.Scope
+	Turn  int
+	// Servers describes the Run's MCP servers to the model.
+	Servers string
+	Tools   []model.Tool
+	History history.History
+	Meter   Meter
+	// Attempts is [model.Request.Attempts].
+	Attempts int
+}
+
+// Caller performs steps.
+type Caller struct {
+	Port model.Port
+	// OnText receives text deltas. OnReset voids those of the current response.
+	OnText  func(delta string)
+	OnReset func()
+	Now     func() time.Time
+}
+
+// attemptsBeforeFallback limits retries at an endpoint while another one is left to try.
+const attemptsBeforeFallback = 2
+
+// Do performs a step. It returns a [journal.ModelCallFinished], which a
+// [journal.OutputRejected] may follow, or a [journal.ContextCompacted] after which the step
+// must be repeated. If any model may recover, the error is an [*Outage].
+func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
+	var (
+		outage  *Outage
+		errs    []error
+		reasons []string
+	)
+	candidates := step.Spec.Model.Candidates()
+	for i, candidate := range candidates {
+		request := step.request(candidate)
+		if candidate.Endpoint != candidates[0].Endpoint {
+			request.ExtraBody = nil // it is specific to one provider
+		}
+		if i < len(candidates)-1 {
+			request.Attempts = cmp.Or(request.Attempts, attemptsBeforeFallback)
+		}
+		entries, err := c.try(ctx, step, request)
+		if err == nil || ctx.Err() != nil || errors.Is(err, budget.ErrExhausted) {
+			return entries, err
+		}
+		if found := outageOf(err, candidate.Endpoint); found != nil && (outage == nil || found.RetryAfter < outage.RetryAfter) {
+			outage = found
+		}
+		errs, reasons = append(errs, err), append(reasons, err.Error())
+	}
+	err := errs[0]
+	if len(errs) > 1 {
+		err = failure.New(failure.KindOf(err), strings.Join(reasons, "; fallback: "), errors.Join(errs...))
+	}
+	if outage != nil {
+		outage.error = err
+		return nil, outage
+	}
+	return nil, err
+}
+
+// try performs a step with one model.
+func (c Caller) try(ctx context.Context, step Step, request model.Request) ([]journal.Entry, error) {
+	if expected := step.expectedOverflow(request); expected != nil {
+		if entries, err := c.compact(ctx, step, request, expected); entries != nil || err != nil {
+			return entries, err
+		}
+	}
+	started := c.Now()
+	response, err := c.stream(ctx, request)
+	if overflow, ok := errors.AsType[*model.ContextOverflow](err); ok {
+		if entries, err := c.compact(ctx, step, request, overflow); entries != nil || err != nil {
+			return entries, err
+		}
+		return nil, tooLarge(err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	finished := step.Record(request, response)
+	finished.DurationMS = c.Now().Sub(started).Milliseconds()
+	return append([]journal.Entry{finished}, step.checkOutput(finished)...), nil
+}
+
+// stream sends a request, and voids its text if it fails.
+func (c Caller) stream(ctx context.Context, request model.Request) (model.Response, error) {
+	delivered := false
+	request.OnReset = func() {
+		if delivered {
+			delivered = false
+			c.OnReset()
+		}
+	}
+	response, err := c.Port.Generate(ctx, request, func(delta string) {
+		delivered = true
+		c.OnText(delta)
+	})
+	if err != nil && ctx.Err() == nil {
+		request.OnReset()
+	}
+	return response, withKind(err)
+}
+
+// withKind gives a custom port's own errors a kind.
+func withKind(err error) error {
+	if _, typed := errors.AsType[failure.Failure](err); typed || err == nil {
+		return err
+	}
+	return failure.New(failure.KindModelError, fmt.Sprintf("the model failed: %v", err), err)
+}
+
+func (s Step) request(candidate spec.Fallback) model.Request {
+	settings := s.Spec.Model
+	system := slices.DeleteFunc([]string{s.Spec.Instructions, s.Servers, outputInstructions(s.Spec.OutputSchema)},
+		func(section string) bool { return section == "" })
+	return model.Request{
+		Model: candidate.Model, Endpoint: candidate.Endpoint, Tenant: s.Scope.Tenant, Principal: s.Scope.Principal,
+		System: strings.Join(system, "\n\n"), Messages: withoutForeignState(s.History.Render(), candidate.Endpoint), Tools: s.Tools,
+		Temperature: settings.Temperature, TopP: settings.TopP, MaxOutputTokens: settings.MaxOutputTokens,
+		ReasoningEffort: settings.ReasoningEffort, ExtraBody: raw(settings.ExtraBody), OutputSchema: raw(s.Spec.OutputSchema),
+		Attempts: s.Attempts,
+	}
+}
+
+func raw(value spec.JSON) json.RawMessage {
+	if value == "" {
+		return nil
+	}
+	return json.RawMessage(value)
+}
+
+// withoutForeignState removes the provider state that other endpoints produced.
+func withoutForeignState(rendered []model.Message, endpoint string) []model.Message {
+	foreign := func(part model.Part) bool { return len(part.State) > 0 && part.Endpoint != endpoint }
+	for i, message := range rendered {
+		if !slices.ContainsFunc(message.Parts, foreign) {
+			continue
+		}
+		rendered[i].Parts = nil
+		for _, part := range message.Parts {
+			if part.Type != model.PartState {
+				part.State, part.Name, part.Origin, part.Endpoint = nil, "", "", ""
+				rendered[i].Parts = append(rendered[i].Parts, part)
+			}
+		}
+	}
+	return rendered
+}
+
+// Record returns the journal entry of a response. Each call gets an ID that is unique in the
+// conversation and has no "/", which marks the calls of a program.
+func (s Step) Record(request model.Request, response model.Response) journal.ModelCallFinished {
+	used := map[string]bool{"": true}
+	for _, message := range s.History.Messages {
+		used[message.CallID] = true
+	}
+	calls := make([]journal.RequestedCall, len(response.ToolCalls))
+	for i, call := range response.ToolCalls {
+		given := strings.ReplaceAll(call.ID, "/", "_")
+		id := given
+		for n := 2; used[id]; n++ {
+			id = fmt.Sprintf("%s.%d.%d.%d", given, s.Turn, i+1, n)
+		}
+		used[id] = true
+		calls[i] = journal.RequestedCall{CallID: id, Name: call.Name, Arguments: call.Arguments}
+	}
+	parts := content.WithDigests(s.Scope.Tenant, response.Parts)
+	for i := range parts {
+		if len(parts[i].State) > 0 {
+			parts[i].Endpoint = request.Endpoint
+		}
+	}
+	return journal.ModelCallFinished{
+		Turn: s.Turn, Text: response.Text, ToolCalls: calls, Parts: parts, Usage: response.Usage, RequestBytes: response.RequestBytes,
+		Cut: response.Cut, Endpoint: request.Endpoint, Model: request.Model, OmittedTools: response.OmittedTools,
+	}
+}

@@ -1,0 +1,78 @@
+package modelcall
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxMediaBytes limits the stored images and files of one request. It is above the request size
+	// that the major providers accept.
+	maxMediaBytes = 64 << 20
+	// textCopies and mediaCopies are how many copies of a request's content exist while it is sent.
+	textCopies, mediaCopies = 3, 2
+)
+
+// Loading is a port that charges each request to the context's memory account, and loads the binary
+// parts that a Run does not hold. The charge lasts until the next request.
+type Loading struct {
+	Port model.Port
+	// Load returns the data of a part.
+	Load func(ctx context.Context, digest string) ([]byte, error)
+}
+
+// Generate implements [model.Port]. The oldest media beyond maxMediaBytes become placeholders.
+func (l Loading) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	stored, text, media := plan(&request)
+	account := memory.From(ctx)
+	account.Reset()
+	if err := account.Charge(ctx, text*textCopies+media*mediaCopies); err != nil {
+		return model.Response{}, err
+	}
+	account.AllowResponse()
+	loaded := map[string][]byte{}
+	for _, part := range stored {
+		if loaded[part.Digest] == nil {
+			data, err := l.Load(ctx, part.Digest)
+			if _, missing := errors.AsType[*journal.UnknownDocument](err); err != nil && !missing {
+				return model.Response{}, err
+			}
+			loaded[part.Digest] = data
+		}
+		part.Data, part.StoredBytes = loaded[part.Digest], 0
+	}
+	return l.Port.Generate(ctx, request, onText)
+}
+
+// plan returns the parts to load and the size of the request. It copies the parts that will change,
+// because the Run's history shares them.
+func plan(request *model.Request) (stored []*model.Part, text, media int64) {
+	text = int64(fixedSize(*request))
+	for i := range slices.Backward(request.Messages) {
+		message := &request.Messages[i]
+		text += int64(len(message.Text))
+		for _, call := range message.ToolCalls {
+			text += int64(len(call.Arguments))
+		}
+		if slices.ContainsFunc(message.Parts, func(part model.Part) bool { return part.StoredBytes > 0 }) {
+			message.Parts = slices.Clone(message.Parts)
+		}
+		for j := range slices.Backward(message.Parts) {
+			part := &message.Parts[j]
+			switch size := int64(part.StoredBytes); {
+			case size == 0:
+				text += int64(len(part.State))
+			case media > 0 && media+size > maxMediaBytes:
+				*part = model.Part{Type: model.PartText, Text: part.Text}
+			default:
+				stored, media = append(stored, part), media+size
+			}
+		}
+	}
+	return stored, text, media
+}
