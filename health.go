@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/cluster/control"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -87,7 +87,7 @@ func (r *Runtime) Load(ctx context.Context) (Load, error) {
 	}
 	waiting, err := r.store.Orphans(ctx, time.Now(), MostWaiting)
 	load.Waiting = len(waiting)
-	return load, scheduler.StoreFailure(err)
+	return load, runstore.Failure(err)
 }
 
 // MemoryUsage is the state of the budget that [Options.MemoryBytes] sets.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/callinfo"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
@@ -78,7 +78,7 @@ func NewTool[In, Out any](name, description string, fn func(ctx context.Context,
 // empty strings from any other. Together they are unique, and they are the same in every
 // attempt at a call, so a tool can use them as an idempotency key.
 func CallIDs(ctx context.Context) (runID, callID string) {
-	info, _ := callinfo.From(ctx)
+	info, _ := toolcall.InfoFrom(ctx)
 	return info.RunID, info.CallID
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -83,7 +84,7 @@ func (r *Run) whole(record journal.Record) journal.Record {
 	r.mu.Unlock()
 	if ctx == nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.Background(), scheduler.StoreTimeout)
+		ctx, cancel = context.WithTimeout(context.Background(), runstore.Timeout)
 		defer cancel()
 	}
 	const attempts, pause = 10, 500 * time.Millisecond

@@ -10,7 +10,6 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -31,7 +30,7 @@ func (r Runs) Store() journal.Store { return r.store }
 // List lists Runs, newest first.
 func (r Runs) List(ctx context.Context, query journal.Query) ([]journal.Summary, error) {
 	found, err := r.store.Runs(ctx, query)
-	return found, scheduler.StoreFailure(err)
+	return found, runstore.Failure(err)
 }
 
 // Search lists the Runs that match filter, newest first. The store must implement
@@ -42,7 +41,7 @@ func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunI
 		return nil, err
 	}
 	found, err := searcher.Search(ctx, filter)
-	return found, scheduler.StoreFailure(err)
+	return found, runstore.Failure(err)
 }
 
 // Conversations lists conversations; see [journal.Searcher].
@@ -52,7 +51,7 @@ func (r Runs) Conversations(ctx context.Context, filter journal.Filter) ([]journ
 		return nil, err
 	}
 	found, err := searcher.Conversations(ctx, filter)
-	return found, scheduler.StoreFailure(err)
+	return found, runstore.Failure(err)
 }
 
 // Stats totals Runs by start time; see [journal.Searcher].
@@ -62,7 +61,7 @@ func (r Runs) Stats(ctx context.Context, filter journal.Filter, step time.Durati
 		return nil, err
 	}
 	found, err := searcher.Stats(ctx, filter, step)
-	return found, scheduler.StoreFailure(err)
+	return found, runstore.Failure(err)
 }
 
 // Records returns a Run's records after a sequence number; 0 is all. It fails with
@@ -86,7 +85,7 @@ func (r Runs) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.Us
 		return nil, err
 	}
 	totals, err := ledger.Usage(ctx, query)
-	return totals, scheduler.StoreFailure(err)
+	return totals, runstore.Failure(err)
 }
 
 // DecisionOption modifies a decision.

@@ -27,8 +27,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/targets"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
@@ -45,7 +46,7 @@ type Runtime struct {
 	middleware testhook.Middleware
 	system     *actor.ActorSystem
 	egress     *egress.Egress
-	planes     *planes.Planes
+	planes     *policy.Planes
 	targets    *targets.Targets
 	admin      registry.Host
 	data       *lifecycle.Manager
@@ -112,7 +113,7 @@ func New(options Options) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.planes, r.egressPolicy = planes.New(compiled, mcp.Describe), options.Egress
+	r.planes, r.egressPolicy = policy.NewPlanes(compiled, mcp.Describe), options.Egress
 	r.budgets = &budget.Enforcer{Store: r.store, Owner: r.owner, Budget: r.planes.Budget, Now: options.Faults.Now(nil), Logger: options.Logger}
 	if err := r.SetPrices(options.Prices); err != nil {
 		return nil, err
@@ -391,5 +392,5 @@ func newOwner() string { return "owner_" + strings.ToLower(rand.Text()) + sessio
 var (
 	errNoModel  = failure.New(failure.KindModelError, "the runtime has no model; set Options.Model", nil)
 	errDraining = failure.New(failure.KindBusy, "the runtime is draining and accepts no new Runs", nil)
-	errClosed   = scheduler.ErrClosed
+	errClosed   = runstore.ErrClosed
 )

@@ -23,7 +23,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
-	"github.com/psych-systems/psych-go/internal/storage/retry"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 	"github.com/psych-systems/psych-go/journal"
@@ -178,7 +177,7 @@ func (r *Runtime) planRetry(ctx context.Context, id string, version spec.Version
 	if err != nil {
 		return retryPlan{}, err
 	}
-	history, err := retry.History(state)
+	history, err := runstore.RetryHistory(state)
 	if err != nil {
 		return retryPlan{}, err
 	}
@@ -434,11 +433,11 @@ var errRunExists = errors.New("the run already exists")
 // create writes the first records of a Run.
 func (r *Runtime) create(ctx context.Context, asked admission, records []journal.Record) error {
 	// A cancelled append could store a Run that the caller never learns about.
-	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), scheduler.StoreTimeout)
+	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
 	err := r.store.Append(fair.WithTenant(writing, asked.scope.Tenant), asked.id, 0, records)
 	if _, taken := errors.AsType[*journal.Conflict](err); taken && asked.key != "" {
 		return cmp.Or(r.same(ctx, asked), errRunExists)
 	}
-	return scheduler.StoreFailure(err)
+	return runstore.Failure(err)
 }

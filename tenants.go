@@ -17,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -226,7 +225,7 @@ func (r *Runtime) replacePolicy(tenants map[string]Tenant, approvals approval.Ru
 	for _, one := range policy.Widenings(oldPolicy, compiled) {
 		r.options.Logger.Warn(widened, zap.String("tenant", one.Tenant), zap.String("change", one.Change))
 	}
-	for _, change := range append(planes.ApprovalWidenings(*oldApprovals, approvals), planes.EgressWidenings(oldEgress, out)...) {
+	for _, change := range append(registry.ApprovalWidenings(*oldApprovals, approvals), registry.EgressWidenings(oldEgress, out)...) {
 		r.options.Logger.Warn(widened, zap.String("change", change))
 	}
 	return nil

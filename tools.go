@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -69,7 +69,7 @@ func (r *Runtime) Offer(ctx context.Context, scope messages.Scope, version spec.
 		return nil, err
 	}
 	definition.MCPServers = call.Needs(definition.MCPServers)
-	return r.offer(previous, r.servers(ctx, scope, definition, clientsession.Name(definition.Name, call.Session)), definition)
+	return r.offer(previous, r.servers(ctx, scope, definition, toolcall.ClientSession(definition.Name, call.Session)), definition)
 }
 
 // EndSession closes the server sessions that [ByClient] calls with the given Client.Session share,
@@ -80,7 +80,7 @@ func (r *Runtime) EndSession(ctx context.Context, scope messages.Scope, version 
 		if server.Session != spec.SessionRun || session == "" || r.front == nil {
 			continue
 		}
-		target, err := r.targets.Target(ctx, scope, server, clientsession.Name(definition.Name, session))
+		target, err := r.targets.Target(ctx, scope, server, toolcall.ClientSession(definition.Name, session))
 		if err == nil && r.targets.ForgetSession(ctx, target) == nil {
 			r.system.Root.Send(r.front, &messages.ReleaseSession{Target: target})
 		}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/base/origin"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // CORS configures cross-origin requests to the HTTP API.
@@ -18,7 +18,7 @@ func (c *CORS) validate(found *document.Problems) {
 		return
 	}
 	for i, allowed := range c.Origins {
-		if allowed != "*" && origin.Normalize(allowed) == "" {
+		if allowed != "*" && hostname.NormalizeOrigin(allowed) == "" {
 			found.Add(fmt.Sprintf("$.http.cors.origins[%d]", i),
 				`each entry of http.cors.origins must be "*" or one ASCII origin without a path or wildcard, such as https://app.example.com`)
 		}

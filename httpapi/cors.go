@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/origin"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // handleCORS adds the CORS headers of the /v1 routes, and reports whether the request was a
@@ -20,7 +20,7 @@ func (a *API) handleCORS(w http.ResponseWriter, r *http.Request) (preflight bool
 		return false
 	}
 	preflight = r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != ""
-	if !slices.ContainsFunc(a.CORSOrigins, func(allowed string) bool { return allowed == "*" || origin.Normalize(allowed) == from }) {
+	if !slices.ContainsFunc(a.CORSOrigins, func(allowed string) bool { return allowed == "*" || hostname.NormalizeOrigin(allowed) == from }) {
 		if preflight {
 			a.refuse(w, r, forbidden("this origin is not allowed; add it to http.cors.origins"))
 		}

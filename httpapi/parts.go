@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -26,7 +26,7 @@ func (a *API) readPart(r request) (answer, error) {
 	var part model.Part
 	for record, err := range runlog.Each(ctx, store, found.RunID, 0, journal.DetailAbridged) {
 		if err != nil {
-			return answer{}, scheduler.StoreFailure(err)
+			return answer{}, runstore.Failure(err)
 		}
 		parts := runlog.Parts(record)
 		if i := slices.IndexFunc(parts, func(part model.Part) bool { return part.Digest == digest }); i >= 0 {
@@ -36,7 +36,7 @@ func (a *API) readPart(r request) (answer, error) {
 	}
 	if part.Digest != "" {
 		part.Data, err = runlog.Data(ctx, store, part)
-		return answer{stream: func(w http.ResponseWriter) { writePart(w, part) }}, scheduler.StoreFailure(err)
+		return answer{stream: func(w http.ResponseWriter) { writePart(w, part) }}, runstore.Failure(err)
 	}
 	return answer{}, absent("run " + found.RunID + " has no part " + digest)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -49,7 +49,7 @@ func (a *API) listRecords(w http.ResponseWriter, r request, id string, after int
 			data, err = record.MarshalJSON()
 		}
 		if err != nil && prefix == start {
-			a.refuse(w, r.Request, scheduler.StoreFailure(err))
+			a.refuse(w, r.Request, runstore.Failure(err))
 			return
 		}
 		if err == nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/storage/runquery"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -30,7 +30,7 @@ func (a *API) runFilter(r request, except ...string) (journal.Filter, error) {
 }
 
 func (a *API) visibleFilter(r request, query url.Values) (journal.Filter, error) {
-	filter, err := runquery.Parse(query, time.Now())
+	filter, err := runstore.ParseFilter(query, time.Now())
 	if err != nil {
 		return filter, err
 	}
@@ -57,8 +57,8 @@ type runList struct {
 // filters reject them.
 func (a *API) listRuns(r request) (answer, error) {
 	query, warnings := lenientQuery(r.URL.RawQuery)
-	if status := query.Get("status"); status != "" && !slices.Contains(runquery.Statuses, status) {
-		warnings = append(warnings, fmt.Sprintf("no Run has the status %.80q; use one of %s", status, strings.Join(runquery.Statuses, ", ")))
+	if status := query.Get("status"); status != "" && !slices.Contains(runstore.Statuses, status) {
+		warnings = append(warnings, fmt.Sprintf("no Run has the status %.80q; use one of %s", status, strings.Join(runstore.Statuses, ", ")))
 		return answer{body: runList{[]journal.RunInfo{}, warnings}}, nil
 	}
 	filter, err := a.visibleFilter(r, query)
@@ -76,7 +76,7 @@ func lenientQuery(raw string) (query url.Values, warnings []string) {
 		warnings = append(warnings, "ignored a malformed parameter: "+err.Error())
 	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if !runquery.IsFilter(name) {
+		if !runstore.IsFilter(name) {
 			query.Del(name)
 			warnings = append(warnings, fmt.Sprintf("ignored the unknown parameter %.80q", name))
 		} else if len(query[name]) > 1 {

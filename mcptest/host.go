@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // Host is an origin that records every request. Use it as the target of a redirect that
@@ -39,7 +39,7 @@ func NewHost(tb testing.TB, handler http.Handler) *Host {
 			_, _ = io.WriteString(w, "{}")
 		})
 	}
-	h := &Host{tb: tb, address: testport.Loopback(tb), handler: handler, streams: map[*context.CancelCauseFunc]struct{}{}}
+	h := &Host{tb: tb, address: testenv.LoopbackAddress(tb), handler: handler, streams: map[*context.CancelCauseFunc]struct{}{}}
 	h.Start()
 	tb.Cleanup(h.Stop)
 	return h

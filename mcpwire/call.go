@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -42,7 +42,7 @@ func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (result
 	if call.GetRunId() == "" {
 		return s.call(ctx, call)
 	}
-	if report := mcptask.ReporterOf(ctx); report != nil && s.wire != nil {
+	if report := toolcall.ReporterOf(ctx); report != nil && s.wire != nil {
 		defer s.wire.inbox.subscribe(call.GetIdempotencyKey(), report, call.GetVerbatim())()
 	}
 	s.saveRunSession(ctx, call.GetTarget().GetSession()) // the process may die during the call

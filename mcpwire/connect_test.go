@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
@@ -302,7 +302,7 @@ func TestWhyThereIsNoConnection(t *testing.T) {
 		kind  failure.Kind
 		words string
 	}{
-		{"nobody there", func(t *testing.T) string { return "http://" + testport.Loopback(t) }, failure.KindMcpServerUnreachable, "the connection was refused"},
+		{"nobody there", func(t *testing.T) string { return "http://" + testenv.LoopbackAddress(t) }, failure.KindMcpServerUnreachable, "the connection was refused"},
 		{"no such host", func(*testing.T) string { return "http://nowhere.invalid/mcp?key=hush" }, failure.KindMcpServerUnreachable, "its host name"},
 		{"no answer", both(hangs), failure.KindMcpServerUnreachable, "the connection timed out"},
 		{"wants a token", both(challenge), failure.KindMcpServerUnreachable, "requires a token, but neither a credential nor OAuth is configured"},

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -70,7 +70,7 @@ func (c *spanContext) follow() {
 		c.cancel(context.Cause(c.caller))
 		return
 	}
-	if report := mcptask.ReporterOf(c.caller); report != nil && c.extended == 0 {
+	if report := toolcall.ReporterOf(c.caller); report != nil && c.extended == 0 {
 		report(&messages.CallProgress{ResultWaits: true})
 	}
 	owed = max(owed, minExtension)

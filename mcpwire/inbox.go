@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/elicitation"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -43,7 +43,7 @@ type inbox struct {
 }
 
 type subscriber struct {
-	report   mcptask.Reporter
+	report   toolcall.Reporter
 	limit    *rate.Limiter
 	verbatim bool
 }
@@ -67,7 +67,7 @@ func (b *inbox) noteCaller(runID string) {
 	b.runID = runID
 }
 
-func (b *inbox) subscribe(token string, report mcptask.Reporter, verbatim bool) (unsubscribe func()) {
+func (b *inbox) subscribe(token string, report toolcall.Reporter, verbatim bool) (unsubscribe func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.progress == nil {

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/net/cookies"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -74,7 +74,7 @@ func (s *Session) load(ctx context.Context, name string) (saved *agreement, labe
 // that the server still has it. Call Persist before any other method, and close s if it fails.
 func (s *Session) Persist(ctx context.Context, store SessionStore, runID string) error {
 	err := s.restore(ctx, store, runID)
-	if err == nil && clientsession.Is(runID) { // the client's next request may reach another process
+	if err == nil && toolcall.IsClientSession(runID) { // the client's next request may reach another process
 		s.saveRunSession(ctx, runID)
 	}
 	return err
@@ -94,7 +94,7 @@ func (s *Session) restore(ctx context.Context, store SessionStore, runID string)
 	if previous == nil {
 		return err
 	}
-	if clientsession.Is(runID) && store.RunEnded(ctx, runID) {
+	if toolcall.IsClientSession(runID) && store.RunEnded(ctx, runID) {
 		stream.end(previous)
 		return store.Delete(ctx, runID)
 	}
@@ -135,7 +135,7 @@ func (s *Session) saveRunSession(ctx context.Context, runID string) string {
 	if id := s.sessionID(); p.label == "" || id != p.id {
 		p.id, p.label, p.dirty = id, rand.Text(), p.store != nil
 	}
-	if p.dirty || p.store != nil && clientsession.Is(runID) && time.Since(p.savedAt) > clientsession.SaveInterval {
+	if p.dirty || p.store != nil && toolcall.IsClientSession(runID) && time.Since(p.savedAt) > toolcall.SessionSaveInterval {
 		p.saved[runID], p.savedAt = savedSession{runID: runID}, time.Now()
 		p.dirty = !s.save(ctx, runID, storedSession{ID: p.id, Label: p.label, UsedAt: p.savedAt})
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/net/cookies"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
@@ -31,7 +31,7 @@ func TestProgress_RedactsTokensOfStreamAndCall(t *testing.T) {
 	})
 	token.Store("new-token")
 	got := ""
-	ctx := mcptask.WithReporter(t.Context(), func(progress *messages.CallProgress) { got = progress.GetMessage() })
+	ctx := toolcall.WithReporter(t.Context(), func(progress *messages.CallProgress) { got = progress.GetMessage() })
 	if _, err := s.CallTool(ctx, &messages.CallTool{Tool: "echo", RunId: "r", IdempotencyKey: "k"}); err != nil || got != "[redacted], [redacted]" {
 		t.Errorf("progress %q, error %v", got, err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -83,7 +83,7 @@ func working(ctx context.Context, id string, state gjson.Result) *messages.ToolR
 	interval, _ := milliseconds([]byte(state.Get("pollIntervalMs").Raw))
 	legacyInterval, _ := milliseconds([]byte(state.Get("pollInterval").Raw))
 	task := &messages.Task{Id: id, PollIntervalMs: max(interval, legacyInterval), StatusMessage: excerpt(state.Get("statusMessage").Str)}
-	if report := mcptask.ReporterOf(ctx); report != nil && task.GetStatusMessage() != "" {
+	if report := toolcall.ReporterOf(ctx); report != nil && task.GetStatusMessage() != "" {
 		report(&messages.CallProgress{Message: task.GetStatusMessage()})
 	}
 	return &messages.ToolResult{Task: task}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/storage/audit"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -32,7 +32,7 @@ func (c Client) Record(ctx context.Context, record journal.AuditRecord) error {
 		return err
 	}
 	record.Actor = c.caller.Scope
-	return audit.To(store)(ctx, record)
+	return runstore.AuditTo(store)(ctx, record)
 }
 
 // recordUnlessErased is [Client.Record] for an operation during which its tenant may be erased.

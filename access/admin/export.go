@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/storage/audit"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -30,7 +30,7 @@ func (c Client) Export(ctx context.Context, scope messages.Scope, out io.Writer)
 	if scope.Principal != "" {
 		record.Action, record.Target = "principal.export", scope.Principal
 	}
-	return audit.Writer(c.recordUnlessErased).Do(ctx, record, func() error { return c.export(ctx, scope, out) })
+	return runstore.AuditWriter(c.recordUnlessErased).Do(ctx, record, func() error { return c.export(ctx, scope, out) })
 }
 
 func (c Client) export(ctx context.Context, scope messages.Scope, out io.Writer) error {

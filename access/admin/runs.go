@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -15,7 +14,7 @@ import (
 func (c Client) DeleteRun(ctx context.Context, id string) error {
 	found, err := c.data.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	if err != nil {
-		return scheduler.StoreFailure(err)
+		return runstore.Failure(err)
 	}
 	if id == "" || len(found) == 0 {
 		return notFound("run", id)

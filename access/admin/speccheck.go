@@ -8,7 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
-	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -61,7 +60,7 @@ func (c Client) checkTenantAuthor(tenant string, definition spec.Spec) (markers 
 		return nil, denied("tools: publishing a Spec with host tools also needs the operator role")
 	}
 	current, own := c.host.Planes.Policy(), map[string]bool{}
-	if definition.Model.ExtraBody != "" && budget.LimitsCost(spec.Limits{}, current.Budget(tenant)) {
+	if definition.Model.ExtraBody != "" && policy.LimitsCost(spec.Limits{}, current.Budget(tenant)) {
 		return nil, denied("model.extra_body can select surcharges that the tenant's max_cost does not count; publishing it also needs the operator role")
 	}
 	for _, entry := range c.host.List(registry.KindSecret, tenant) {

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/storage/audit"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
-	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -54,7 +53,7 @@ func (c Client) Tenant(ctx context.Context, name string) (Tenant, error) {
 // findTenant returns the zero value for a tenant without a policy.
 func (c Client) findTenant(name string) Tenant {
 	if settings, ok := c.host.Planes.Policy().Configured(name); ok {
-		return Tenant{name, tenantdoc.Encode(settings, c.isOperator()), Meta{Source: SourceFile}}
+		return Tenant{name, registry.EncodeTenant(settings, c.isOperator()), Meta{Source: SourceFile}}
 	}
 	if entry := c.host.Get(tenantKey(name)); entry != nil {
 		return tenantOf(entry)
@@ -72,7 +71,7 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 	if err := c.CheckWrite(name); err != nil {
 		return Tenant{}, err
 	}
-	settings, data, err := tenantdoc.Parse(c.host.Config, name, policy)
+	settings, data, err := registry.ParseTenant(c.host.Config, name, policy)
 	if err != nil {
 		return Tenant{}, err
 	}
@@ -99,7 +98,7 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 		if len(escalations) > 0 && !c.isOperator() {
 			return nil, denied("widening a policy also needs the operator role: %s", strings.Join(escalations, "; "))
 		}
-		*detail = strings.Join(tenantdoc.ChangedFields(before, data), ", ")
+		*detail = strings.Join(registry.ChangedFields(before, data), ", ")
 		return []journal.Resource{{ResourceKey: key, Data: data}}, nil
 	})
 	if err != nil {
@@ -126,8 +125,8 @@ func (c Client) DeleteTenant(ctx context.Context, name, etag string) error {
 		return err
 	}
 	if err = c.host.Purge(context.WithoutCancel(ctx), messages.Scope{Tenant: name}, entry.Revision, registry.PurgedKinds); err != nil {
-		audit.Writer(c.recordUnlessErased).Outcome(ctx, journal.AuditRecord{
-			Action: "tenant.delete" + audit.Failed, Tenant: name, Target: name,
+		runstore.AuditWriter(c.recordUnlessErased).Outcome(ctx, journal.AuditRecord{
+			Action: "tenant.delete" + runstore.Failed, Tenant: name, Target: name,
 			Detail: "the tenant is denied, but rows of its Specs, secrets or tokens remain",
 		})
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -190,7 +190,7 @@ func (c *connection) startCall(ctx actor.Context, e *startCall) (more []effect) 
 	c.cancels[e.asked] = async.Go(c.work, max(time.Until(e.deadline), 1),
 		func(ctx context.Context) (*messages.ToolResult, error) {
 			if e.message.GetRunId() != "" {
-				ctx = mcptask.WithReporter(ctx, func(progress *messages.CallProgress) {
+				ctx = toolcall.WithReporter(ctx, func(progress *messages.CallProgress) {
 					progress.CallId = e.asked.ID
 					root.Send(actor.NewPID(e.asked.Address, e.asked.Asker), progress)
 				})

@@ -8,8 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/internal/core/clientsession"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -38,7 +37,7 @@ func (c *connection) trackTask(call *messages.CallTool, result *messages.ToolRes
 		if c.retained.tasks == nil {
 			c.retained.tasks = map[string]*messages.CallTool{}
 		}
-		c.retained.tasks[call.GetIdempotencyKey()] = mcptask.Cancel(call, task.GetId())
+		c.retained.tasks[call.GetIdempotencyKey()] = toolcall.CancelTask(call, task.GetId())
 	case result != nil:
 		delete(c.retained.tasks, call.GetIdempotencyKey())
 	}
@@ -56,7 +55,7 @@ func (c *connection) sweepLater() {
 func (c *connection) sweep() {
 	ended, runEnded := map[string]bool{}, c.deps.RunEnded
 	for runID := range c.machine.slots {
-		if runID != "" && !clientsession.Is(runID) && !c.machine.calling(runID) {
+		if runID != "" && !toolcall.IsClientSession(runID) && !c.machine.calling(runID) {
 			ended[runID] = false
 		}
 	}
@@ -110,7 +109,7 @@ const maxClientSessions = 128
 func (m *machine) expireClientSessions(before time.Time, held map[string]bool) (effects []effect) {
 	var idle []*slot
 	for name, s := range m.slots {
-		if clientsession.Is(name) && !held[name] && s.state != Connecting && !m.calling(name) {
+		if toolcall.IsClientSession(name) && !held[name] && s.state != Connecting && !m.calling(name) {
 			idle = append(idle, s)
 		}
 	}

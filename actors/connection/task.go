@@ -7,7 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -34,7 +34,7 @@ func (c caller) call(ctx context.Context, call *messages.CallTool) (*messages.To
 		return result, err
 	}
 	if result, err = c.await(ctx, call, task); err != nil {
-		c.cancel(ctx, mcptask.Cancel(call, task.GetId()))
+		c.cancel(ctx, toolcall.CancelTask(call, task.GetId()))
 		return nil, acceptedError{err}
 	}
 	return result, nil
@@ -42,15 +42,15 @@ func (c caller) call(ctx context.Context, call *messages.CallTool) (*messages.To
 
 func (c caller) await(ctx context.Context, call *messages.CallTool, task *messages.Task) (*messages.ToolResult, error) {
 	for started := time.Now(); len(task.GetInputRequests()) == 0; {
-		if err := backoff.Sleep(ctx, mcptask.Delay(task, time.Since(started))); err != nil {
-			return nil, mcptask.Unrecoverable(&messages.Task{Lost: "the call timed out or was cancelled"}, nil)
+		if err := backoff.Sleep(ctx, toolcall.PollDelay(task, time.Since(started))); err != nil {
+			return nil, toolcall.Unrecoverable(&messages.Task{Lost: "the call timed out or was cancelled"}, nil)
 		}
-		result, err := c.send(ctx, mcptask.Poll(call, task.GetId()))
-		switch lost := mcptask.Unrecoverable(result.GetTask(), err); {
+		result, err := c.send(ctx, toolcall.PollTask(call, task.GetId()))
+		switch lost := toolcall.Unrecoverable(result.GetTask(), err); {
 		case lost != nil:
 			return nil, lost
 		case errors.Is(err, messages.ErrStaleKey), err != nil && c.session.Lost().Err() != nil:
-			return nil, mcptask.Unrecoverable(&messages.Task{Lost: readable(err).Error()}, nil)
+			return nil, toolcall.Unrecoverable(&messages.Task{Lost: readable(err).Error()}, nil)
 		case err != nil:
 		case result.GetTask() == nil:
 			return result, nil
@@ -67,7 +67,7 @@ func (c caller) await(ctx context.Context, call *messages.CallTool, task *messag
 
 // cancel sends a best-effort cancellation, even if ctx has ended.
 func (c caller) cancel(ctx context.Context, request *messages.CallTool) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), mcptask.CancelTimeout)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), toolcall.CancelTimeout)
 	defer stop()
 	_, _ = c.send(ctx, request)
 }

@@ -12,9 +12,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/callinfo"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -315,7 +314,7 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 func (r *run) sendCall(ctx actor.Context, e sendCall) {
 	limit := cmp.Or(e.timeout, r.deps.CallTimeout)
 	if e.detach && e.task != nil && e.task.ID != "" {
-		limit = mcptask.PollTimeout
+		limit = toolcall.PollTimeout
 	}
 	deadline := r.callDeadline(limit)
 	r.setTimer(deadline.Sub(r.deps.Clock())+grace, callOverdue{e.callID})
@@ -323,7 +322,7 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 	call := &messages.CallTool{
 		CallId: e.callID, Target: e.target, Tool: e.tool, Arguments: e.arguments, RunId: r.drive.RunID, Detach: e.detach,
 		DeadlineUnixMs: deadline.UnixMilli(), Repeatable: e.repeatable, InputResponse: e.input,
-		SendByUnixMs: r.store.ownedUntil.Load(), IdempotencyKey: callinfo.Info{RunID: r.drive.RunID, CallID: e.callID}.Key(),
+		SendByUnixMs: r.store.ownedUntil.Load(), IdempotencyKey: toolcall.Info{RunID: r.drive.RunID, CallID: e.callID}.Key(),
 	}
 	if client := r.drive.Client; client != nil && r.machine.parentOf(e.callID) == "" {
 		call.Verbatim, call.RelayInput = client.Verbatim, r.machine.mayWait(journal.ReasonInput)
@@ -332,7 +331,7 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 		call.TraceParent, call.TraceState = r.traced().Join(r.deps.TraceParent(r.drive.RunID, e.callID))
 	}
 	if e.task != nil {
-		call = mcptask.Poll(call, e.task.ID)
+		call = toolcall.PollTask(call, e.task.ID)
 	}
 	ctx.Request(r.deps.Pool, call)
 }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -47,7 +47,7 @@ func (c *Client) check(route offer.Route) error {
 // sessionName returns the name of the sessions on servers that have "session: run".
 func (r *run) sessionName() string {
 	if client := r.drive.Client; client != nil && client.Session != "" {
-		return clientsession.Name(r.machine.spec.Name, client.Session)
+		return toolcall.ClientSession(r.machine.spec.Name, client.Session)
 	}
 	return r.drive.RunID
 }

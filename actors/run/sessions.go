@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -28,7 +28,7 @@ type sessions struct {
 // note remembers a target of which the pool is asked, if its session is the Run's
 // own.
 func (s *sessions) note(target *messages.Target) {
-	if target.GetSession() == "" || clientsession.Is(target.GetSession()) {
+	if target.GetSession() == "" || toolcall.IsClientSession(target.GetSession()) {
 		return
 	}
 	s.mu.Lock()

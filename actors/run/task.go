@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -43,10 +43,10 @@ func (m *machine) onTaskResponse(call *plan, done *messages.CallDone, now time.T
 	if task != nil && (call.task == nil || call.task.ID != task.GetId()) {
 		m.queued = append(m.queued, journal.TaskStarted{CallID: call.id, TaskID: task.GetId()})
 	}
-	lost := mcptask.Unrecoverable(task, err)
+	lost := toolcall.Unrecoverable(task, err)
 	if lost == nil && m.client != nil && len(task.GetInputRequests()) == 0 { // the connection has stopped polling
 		if lost = err; failure.KindOf(err) != failure.KindOutcomeUnknown {
-			lost = mcptask.Unrecoverable(&messages.Task{Lost: cmp.Or(done.GetFailure().GetMessage(), "the connection was replaced")}, nil)
+			lost = toolcall.Unrecoverable(&messages.Task{Lost: cmp.Or(done.GetFailure().GetMessage(), "the connection was replaced")}, nil)
 		}
 	}
 	switch {
@@ -60,7 +60,7 @@ func (m *machine) onTaskResponse(call *plan, done *messages.CallDone, now time.T
 		wait.Input = &journal.Input{Requests: task.GetInputRequests()}
 		m.hold(wait)
 	default:
-		delay := max(mcptask.Delay(task, now.Sub(call.started)), time.Duration(done.GetFailure().GetRetryAfterMs())*time.Millisecond)
+		delay := max(toolcall.PollDelay(task, now.Sub(call.started)), time.Duration(done.GetFailure().GetRetryAfterMs())*time.Millisecond)
 		status := cmp.Or(done.GetFailure().GetMessage(), task.GetStatusMessage(), "the task is still running")
 		m.scheduleWait(journal.RetryScheduled{Dependency: journal.DependencyTask, Name: call.route.Tool.Server, Because: status}, delay, now)
 	}

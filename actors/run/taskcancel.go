@@ -8,8 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
-	"github.com/psych-systems/psych-go/internal/core/callinfo"
-	"github.com/psych-systems/psych-go/internal/core/mcptask"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -22,11 +21,11 @@ func (r *run) cancelTasks(ctx actor.Context, e cancelTasks) {
 	r.cancelling = len(e.calls)
 	for _, call := range e.calls {
 		server := *r.machine.server(call.Started.Server)
-		request := mcptask.Cancel(&messages.CallTool{
-			CallId: call.CallID, Tool: call.Started.Tool, RunId: runID, Detach: true, IdempotencyKey: callinfo.Info{RunID: runID, CallID: call.CallID}.Key(),
+		request := toolcall.CancelTask(&messages.CallTool{
+			CallId: call.CallID, Tool: call.Started.Tool, RunId: runID, Detach: true, IdempotencyKey: toolcall.Info{RunID: runID, CallID: call.CallID}.Key(),
 		}, call.Task.ID)
-		request.DeadlineUnixMs = deps.Clock().Add(mcptask.CancelTimeout).UnixMilli()
-		async.Go(r.work, mcptask.CancelTimeout,
+		request.DeadlineUnixMs = deps.Clock().Add(toolcall.CancelTimeout).UnixMilli()
+		async.Go(r.work, toolcall.CancelTimeout,
 			func(ctx context.Context) (response any, err error) {
 				if request.Target, err = deps.Targets.Target(ctx, scope, server, session); err != nil {
 					return nil, err

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/callinfo"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -111,13 +111,13 @@ func (e prepareCall) forPolicy(scope messages.Scope, runID string) approval.Call
 
 func (r *run) runHostTool(e runHostTool) {
 	hosts, scope, store := r.deps.Hosts, r.drive.Scope, r.store
-	info := callinfo.Info{RunID: r.drive.RunID, CallID: e.callID}
+	info := toolcall.Info{RunID: r.drive.RunID, CallID: e.callID}
 	cancel := async.Go(r.work, 0,
 		func(ctx context.Context) (HostResult, error) {
 			if err := store.confirm(ctx); err != nil {
 				return HostResult{}, err
 			}
-			return hosts.Call(callinfo.With(ctx, info), scope, e.name, e.arguments)
+			return hosts.Call(toolcall.WithInfo(ctx, info), scope, e.name, e.arguments)
 		},
 		func(result HostResult, err error) any { return hostToolDone{e.callID, result, err} })
 	if !e.uninterruptible {

@@ -18,7 +18,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -90,7 +89,7 @@ type process struct {
 func (h *house) node() *process {
 	h.nodes++
 	given := settings{
-		Name: fmt.Sprintf("n%d", h.nodes), Listen: testport.Reserve(h.t, fmt.Sprintf("127.0.0.%d", 10+h.nodes)).String(),
+		Name: fmt.Sprintf("n%d", h.nodes), Listen: testenv.ReservePort(h.t, fmt.Sprintf("127.0.0.%d", 10+h.nodes)).String(),
 		Database: h.database, Server: h.server, Lease: h.lease,
 	}
 	ca, certificate, key := h.ca.Files(h.t, given.Name, fmt.Sprintf("127.0.0.%d", 10+h.nodes))

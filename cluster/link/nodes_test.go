@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // process is a node in a process of its own.
@@ -53,7 +52,7 @@ func (l *lines) String() string {
 func pair(t *testing.T, authority *linktest.CA) (a, b *process) {
 	t.Helper()
 	path := testenv.SelfWithoutRace(t)
-	members := map[string]string{"a": testport.Reserve(t, "127.0.0.1").String(), "b": testport.Reserve(t, "127.0.0.2").String()}
+	members := map[string]string{"a": testenv.ReservePort(t, "127.0.0.1").String(), "b": testenv.ReservePort(t, "127.0.0.2").String()}
 	a, b = launch(t, authority, path, "a", members), launch(t, authority, path, "b", members)
 	for _, one := range []*process{a, b} {
 		one.heard()

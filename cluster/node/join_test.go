@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/node"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // calledOff is leases under which the join is called off as soon as it was made.
@@ -89,7 +89,7 @@ func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			address := testport.Reserve(t, "127.0.0.1").String()
+			address := testenv.ReservePort(t, "127.0.0.1").String()
 			if err := story.try(leases, address); !story.fails(err) {
 				t.Errorf("it fails with %v", err)
 			}

@@ -8,7 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
@@ -20,9 +19,9 @@ const refusals = 4
 // was on its way beside it.
 func TestANodeOfALaterReleaseAndOneOfAnEarlierOne(t *testing.T) {
 	program, authority, database := testenv.SelfWithoutRace(t), linktest.NewCA(t), postgrestest.Start(t).Database()
-	given := settings{Name: "a", Listen: testport.Reserve(t, "127.0.0.2").String(), Database: database, Later: true}
+	given := settings{Name: "a", Listen: testenv.ReservePort(t, "127.0.0.2").String(), Database: database, Later: true}
 	a := launch(t, program, authority, given)
-	given = settings{Name: "b", Listen: testport.Reserve(t, "127.0.0.3").String(), Database: database}
+	given = settings{Name: "b", Listen: testenv.ReservePort(t, "127.0.0.3").String(), Database: database}
 	b := launch(t, program, authority, given)
 	for _, one := range []*process{a, b} {
 		one.until("a cluster of two", func(s answer) bool { return s.Members == 2 })

@@ -12,7 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // A node whose name another holds waits for the end of a lease, which may last an hour.
@@ -22,11 +22,11 @@ func TestANodeThatWaitsForItsNameIsStopped(t *testing.T) {
 	store, place := inCluster(t), t.TempDir()
 	ca, certificate, key := linktest.NewCA(t).Write(t, place, linktest.Certificate{Node: "dead", Hosts: []string{"127.0.0.1"}})
 	const joiningWhy = "this node has not joined its cluster yet"
-	controls := testport.Loopback(t)
+	controls := testenv.LoopbackAddress(t)
 	for name, text := range map[string]string{
 		"runtime.yaml": "store: '" + store + "'\ntoken_store: '" + store + "'\n" +
-			"secrets: {file: secrets.yaml, identity_key: node-key, token_key: tokens}\nmodel: {base_url: 'http://" + testport.Loopback(t) + "'}\n" +
-			"cluster: {node: dead, lease: 1h, listen: '" + testport.Loopback(t) + "', control: '" + controls + "', tls: {ca: '" + ca + "', certificate: '" + certificate + "', key: '" + key + "'}}\n",
+			"secrets: {file: secrets.yaml, identity_key: node-key, token_key: tokens}\nmodel: {base_url: 'http://" + testenv.LoopbackAddress(t) + "'}\n" +
+			"cluster: {node: dead, lease: 1h, listen: '" + testenv.LoopbackAddress(t) + "', control: '" + controls + "', tls: {ca: '" + ca + "', certificate: '" + certificate + "', key: '" + key + "'}}\n",
 		"secrets.yaml": "'*':\n  '*': {node-key: any long random text, tokens: '" + tokenKey + "'}\n",
 	} {
 		if err := os.WriteFile(filepath.Join(place, name), []byte(text), 0o600); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
-	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -89,7 +89,7 @@ func relaxStoredPolicy(ctx context.Context, rt *psych.Runtime, tenant string) er
 	if stored.Source != admin.SourceStore {
 		return nil
 	}
-	settings, err := tenantdoc.Decode(stored.Policy)
+	settings, err := registry.DecodeTenant(stored.Policy)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
-	"github.com/psych-systems/psych-go/internal/storage/runquery"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -51,7 +51,7 @@ func (p *program) listCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&list.scope, "scope", "", "filter by `TENANT[/PRINCIPAL]`")
 	flags.StringVar(&list.tenant, "tenant", "", "filter by `TENANT`")
-	flags.StringVar(&list.status, "status", "", "filter by status: "+strings.Join(runquery.Statuses, ", "))
+	flags.StringVar(&list.status, "status", "", "filter by status: "+strings.Join(runstore.Statuses, ", "))
 	flags.StringVar(&list.spec, "spec", "", "filter by the Spec's `NAME`")
 	flags.StringVar(&list.kind, "kind", "", "filter by kind: agent or gateway")
 	flags.StringVar(&list.since, "since", "", "list Runs started at or after `TIME`: RFC 3339, a UTC date, or an age such as 24h or 7d")
@@ -82,7 +82,7 @@ func (l listFlags) filter() (journal.Filter, error) {
 		}
 		query.Add("metadata."+key, value)
 	}
-	filter, err := runquery.Parse(query, time.Now())
+	filter, err := runstore.ParseFilter(query, time.Now())
 	if err != nil {
 		return filter, wrong(err.Error(), err)
 	}
@@ -100,8 +100,8 @@ func (l listFlags) filter() (journal.Filter, error) {
 // checkList validates --status and --limit.
 func checkList(status string, limit int) error {
 	switch {
-	case status != "" && !slices.Contains(runquery.Statuses, status):
-		return wrong(fmt.Sprintf("unknown status %q; --status must be one of %s", status, strings.Join(runquery.Statuses, ", ")), nil)
+	case status != "" && !slices.Contains(runstore.Statuses, status):
+		return wrong(fmt.Sprintf("unknown status %q; --status must be one of %s", status, strings.Join(runstore.Statuses, ", ")), nil)
 	case limit < 1:
 		return wrong("--limit must be at least 1", nil)
 	default:

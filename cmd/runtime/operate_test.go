@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // TestANewcomerOperatesIt does what docs/operate.md has a newcomer do, in a copy of the
@@ -32,7 +31,7 @@ func TestANewcomerOperatesIt(t *testing.T) {
 	if err := os.CopyFS(filepath.Join(directory, "deploy"), os.DirFS("../../deploy")); err != nil {
 		t.Fatal(err)
 	}
-	addresses := strings.NewReplacer("127.0.0.1:7070", testport.Loopback(t), "127.0.0.1:8080", testport.Loopback(t), "go run ./cmd/runtime", "runtime")
+	addresses := strings.NewReplacer("127.0.0.1:7070", testenv.LoopbackAddress(t), "127.0.0.1:8080", testenv.LoopbackAddress(t), "go run ./cmd/runtime", "runtime")
 	for _, file := range []string{"runtime.yaml", "specs/support.yaml"} {
 		path := filepath.Join(directory, "deploy/example", file)
 		written, err := os.ReadFile(path)

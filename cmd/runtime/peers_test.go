@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -33,7 +33,7 @@ func peersOf(t *testing.T, story string) []string {
 	model.RequireKey(modelKey)
 	variables := []string{
 		"DESK=" + locked.URL(), "GIFTS=" + gifts.URL(), "OPEN=" + open.URL(), "SSE=" + older.URL(), "DEAD=" + deadURL(t),
-		"NOBODY=" + testport.Loopback(t), "TAKEN=" + strings.TrimPrefix(open.Origin(), "http://"),
+		"NOBODY=" + testenv.LoopbackAddress(t), "TAKEN=" + strings.TrimPrefix(open.Origin(), "http://"),
 		"GORACE=" + os.Getenv("GORACE"), "MODEL=" + model.URL(), "ANTHROPIC=" + model.AnthropicURL(), "DESK_TOKEN=" + deskToken, "MODEL_KEY=" + modelKey,
 		"RECORDS=" + records.URL(), "ISSUER=" + authorization.Issuer(), "RECORDS_SECRET=" + recordsSecret, "TOKEN_KEY=" + tokenKey,
 	}
@@ -110,4 +110,4 @@ func parrot(t *testing.T) *mcptest.Model {
 }
 
 // deadURL is the address of nobody.
-func deadURL(t *testing.T) string { return "http://" + testport.Loopback(t) + "/mcp" }
+func deadURL(t *testing.T) string { return "http://" + testenv.LoopbackAddress(t) + "/mcp" }

@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
@@ -72,7 +71,7 @@ func inCluster(t *testing.T) string {
 	}
 	defer func() { _ = leases.Close() }()
 	for _, one := range []membership.Member{
-		{ID: "a", Node: "dead", Address: "dead.example.com:7701", Control: testport.Loopback(t)},
+		{ID: "a", Node: "dead", Address: "dead.example.com:7701", Control: testenv.LoopbackAddress(t)},
 		{ID: "b", Node: "mute", Address: "mute.example.com:7701"},
 	} {
 		if _, err := leases.Join(t.Context(), one, time.Hour); err != nil {

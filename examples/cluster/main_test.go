@@ -8,7 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
@@ -24,7 +24,7 @@ func TestNodeCompletesItsRun(t *testing.T) {
 	}
 	defer store.Close()
 
-	cluster := psych.Cluster{Node: "n1", Listen: testport.Loopback(t)}
+	cluster := psych.Cluster{Node: "n1", Listen: testenv.LoopbackAddress(t)}
 	cluster.TLS.CA, cluster.TLS.Certificate, cluster.TLS.Key = linktest.NewCA(t).Files(t, "n1", "127.0.0.1")
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()

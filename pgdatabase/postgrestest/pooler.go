@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 // PgBouncer starts PgBouncer in transaction mode in front of the server. It returns a
@@ -23,7 +22,7 @@ func (s *Server) PgBouncer() func(url string) string {
 	if err != nil {
 		testenv.Unavailable(s.tb, "this test needs PgBouncer; on Debian, install the package pgbouncer")
 	}
-	pooler := &Server{tb: s.tb, programs: filepath.Dir(program), host: s.host, port: int(testport.Reserve(s.tb, s.host).Port())}
+	pooler := &Server{tb: s.tb, programs: filepath.Dir(program), host: s.host, port: int(testenv.ReservePort(s.tb, s.host).Port())}
 	users, config := filepath.Join(filepath.Dir(s.data), "users.txt"), filepath.Join(filepath.Dir(s.data), "pgbouncer.ini")
 	for path, content := range map[string]string{
 		users:  fmt.Sprintf("%q %q\n", User, Password),

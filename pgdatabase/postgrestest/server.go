@@ -21,7 +21,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 const (
@@ -79,7 +78,7 @@ func StartAt(tb testing.TB, host string) *Server {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	s := &Server{tb: tb, programs: programs, data: filepath.Join(data, "data"), host: host, port: int(testport.Reserve(tb, host).Port())}
+	s := &Server{tb: tb, programs: programs, data: filepath.Join(data, "data"), host: host, port: int(testenv.ReservePort(tb, host).Port())}
 	tb.Cleanup(func() {
 		if s.running != nil {
 			s.Crash()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -56,7 +55,7 @@ func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 	join := func(binary, name, host string) *process {
 		authority, certificate, key := ca.Files(t, name, host)
 		return serve(t, binary, db, peers, fmt.Sprintf("cluster: {node: %s, listen: %q, tls: {ca: %q, certificate: %q, key: %q}}",
-			name, testport.Reserve(t, host), authority, certificate, key))
+			name, testenv.ReservePort(t, host), authority, certificate, key))
 	}
 	respond := func(response mcptest.ModelAnswer) {
 		peers.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return response })

@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/secret"
@@ -110,7 +109,7 @@ func TestTutorial(t *testing.T) {
 	t.Parallel()
 	script, steps := withRuntime(t), harness.Fenced(harness.ReadFile(t, "docs/tutorial.md"), "sh")
 	script += steps[0] + "trap 'kill %1' EXIT\nuntil (: </dev/tcp/127.0.0.1/7070) 2>/dev/null; do kill -0 $!; sleep 0.1; done\n" + strings.Join(steps[1:], "")
-	out := run(t, t.TempDir(), strings.ReplaceAll(script, "7070", fmt.Sprint(testport.Reserve(t, "127.0.0.1").Port())))
+	out := run(t, t.TempDir(), strings.ReplaceAll(script, "7070", fmt.Sprint(testenv.ReservePort(t, "127.0.0.1").Port())))
 	if !strings.Contains(out, "exit status 3") || !strings.Contains(out, "Order 1042 is refunded.") {
 		t.Errorf("the Run was not suspended and then completed:\n%s", out)
 	}

@@ -1,250 +1,85 @@
 package repo_test
 
-// wires stands for every package except the root, the commands and the test servers.
-const wires = "*"
+import (
+	"slices"
+	"strings"
+	"testing"
+)
 
-// arrows lists the packages of this module that each package may import; "" is the root.
-// Imports point inward: pure packages know nothing above them, actors never import each
-// other, and only a few packages wire them together. Tests, examples and tools are exempt.
-var arrows = map[string][]string{
-	"":       {wires},
-	"access": {"document", "failure", "internal/base/livefile", "internal/base/yamlinput", "messages", "secret"},
-	"access/admin": {
-		"access", "failure", "internal/turn/budget", "internal/tenant/lifecycle", "internal/tenant/policy", "internal/tenant/registry", "internal/storage/runstore",
-		"internal/engine/scheduler", "internal/tenant/tenantdoc", "journal", "messages", "secret", "spec",
-		"internal/storage/audit",
-	},
-	"actors/async":   {"failure"},
-	"actors/carrier": {"actors/async", "actors/supervision", "messages", "narrow", "pieces", "internal/base/memory"},
-	"actors/catalog": {"actors/async", "actors/supervision", "failure", "messages"},
-	"actors/connection": {
-		"actors/async", "actors/supervision", "failure", "internal/base/backoff", "internal/core/clientsession", "internal/core/mcptask", "messages",
-	},
-	"actors/pool":   {"actors/async", "actors/supervision", "failure", "internal/tenant/policy", "messages"},
-	"actors/router": {"actors/async", "actors/supervision", "failure", "messages", "pieces", "internal/base/memory"},
-	"actors/run": {
-		"actors/async", "actors/supervision", "approval", "failure", "guard", "internal/base/backoff", "internal/turn/budget",
-		"internal/base/cache", "internal/core/excerpt", "internal/core/callinfo", "internal/core/clientsession", "internal/core/content", "internal/turn/history", "internal/base/jsondigest", "internal/core/mcptask",
-		"internal/turn/modelcall", "internal/tenant/policy", "internal/base/schemacheck", "internal/core/tracecontext", "internal/tenant/webhook", "journal", "messages",
-		"model", "narrow", "offer", "output", "sandbox", "spec",
-		"internal/base/fair", "internal/base/memory", "internal/core/runlog",
-	},
-	"actors/supervision":                {"actors/async", "failure", "messages"},
-	"actors/tokenrefresh":               {"actors/async", "actors/supervision", "failure", "messages"},
-	"approval":                          {"failure", "journal", "messages", "narrow"},
-	"bounded":                           {},
-	"cluster":                           {"cluster/membership", "cluster/mutualtls"},
-	"cluster/control":                   {"cluster/mutualtls", "failure"},
-	"cluster/link":                      {"cluster/mutualtls", "failure"},
-	"cluster/link/linktest":             {},
-	"cluster/membership":                {"failure"},
-	"cluster/membership/etcd":           {"cluster/membership", "failure", "secret"},
-	"cluster/membership/etcd/etcdtest":  {"internal/testutil/testenv", "internal/testutil/testport"},
-	"cluster/membership/membershiptest": {"cluster/membership"},
-	"cluster/membership/memory":         {"cluster/membership"},
-	"cluster/membership/postgres":       {"cluster/membership", "pgdatabase"},
-	"cluster/mutualtls":                 {"failure"},
-	"cluster/node": {
-		"cluster", "cluster/link", "cluster/membership", "cluster/placement", "failure", "internal/cluster/peerprotocol", "internal/cluster/rejoin",
-	},
-	"cluster/placement": {},
-	"cmd/runtime":       {"", wires},
-	"config": {
-		"document", "egress", "failure", "internal/base/envref", "internal/base/origin", "internal/tenant/policy", "internal/mcp/stdio",
-		"journal", "launcher", "messages", "model", "narrow", "oauth", "spec",
-		"internal/base/hostname",
-	},
-	"console":        {},
-	"document":       {"failure", "internal/base/units", "internal/base/yamlinput"},
-	"egress":         {"egress/http1", "failure", "internal/base/cache", "internal/net/httppool", "secret", "internal/base/hostname"},
-	"egress/http1":   {"internal/net/httppool"},
-	"elicitation":    {"failure", "internal/base/hostname"},
-	"eventstream":    {"bounded"},
-	"failure":        {},
-	"faults":         {"failure", "journal", "messages", "model", "secret", "tokenstore", "internal/core/runlog"},
-	"gateway":        {"", wires},
-	"grant":          {"failure", "internal/mcp/dpop", "messages", "oauth", "secret", "tokenstore"},
-	"grant/browser":  {"failure", "grant", "messages", "tokenstore"},
-	"grant/loopback": {"failure", "grant"},
-	"guard":          {"failure"},
-	"httpapi": {
-		"", "access", "access/admin", "approval", "document", "failure", "grant/browser",
-		"internal/core/content", "internal/base/origin", "internal/tenant/registry", "internal/storage/runquery", "internal/core/tracecontext", "journal", "messages",
-		"model", "offer", "report", "secret", "spec",
-		"internal/tenant/accesswatch", "internal/base/memory", "internal/core/runlog", "internal/storage/runstore", "internal/engine/scheduler",
-	},
-	"internal/base/backoff": {},
-	"internal/turn/budget": {
-		"failure", "internal/base/backoff", "internal/turn/history", "internal/tenant/policy", "internal/core/storeext", "journal", "model",
-		"spec",
-	},
-	"internal/base/cache":         {},
-	"internal/core/callinfo":      {},
-	"internal/app/chat":           {"", "approval", "elicitation", "failure", "internal/app/terminal", "journal", "model", "spec", "internal/storage/runstore"},
-	"internal/core/clientsession": {},
-	"internal/engine/clusternode": {
-		"actors/carrier", "actors/router", "actors/supervision", "cluster", "cluster/control", "cluster/membership", "failure",
-		"faults", "internal/engine/live", "internal/cluster/peerprotocol", "messages",
-		"internal/base/memory",
-	},
-	"internal/core/content":          {"failure", "model"},
-	"internal/net/cookies":           {},
-	"internal/app/demo":              {"", wires},
-	"internal/app/deployment":        {"", wires},
-	"internal/mcp/dpop":              {"oauth", "secret"},
-	"internal/base/envref":           {},
-	"internal/core/extrabody":        {},
-	"internal/base/fair":             {},
-	"internal/app/fileschema":        {"document"},
-	"internal/turn/history":          {"journal", "model", "output", "internal/core/excerpt"},
-	"internal/net/httppool":          {"internal/base/backoff"},
-	"internal/storage/journalformat": {"failure", "internal/base/rawjson", "journal"},
-	"internal/base/jsondigest":       {},
-	"internal/tenant/lifecycle": {
-		"failure", "grant", "internal/tenant/planes", "internal/tenant/policy", "internal/tenant/registry", "internal/storage/runstore", "internal/mcp/stdio",
-		"internal/core/storeext", "journal", "launcher", "messages", "model", "tokenstore",
-		"internal/base/memory", "internal/core/runlog", "internal/mcp/sessionkey",
-	},
-	"internal/engine/live":    {"actors/async", "actors/run", "actors/supervision", "journal", "messages", "internal/base/memory", "internal/core/runlog"},
-	"internal/base/livefile":  {"document"},
-	"internal/core/mcpresult": {"internal/base/rawjson", "internal/base/servertext", "messages"},
-	"internal/mcp/mcpserver":  {"bounded", "internal/core/mcpresult", "internal/base/rawjson", "internal/core/storeext", "journal", "messages", "internal/base/memory", "internal/mcp/sessionkey"},
-	"internal/core/mcptask":   {"failure", "messages"},
-	"internal/turn/modelcall": {
-		"failure", "internal/turn/budget", "internal/core/content", "internal/turn/history", "internal/base/schemacheck", "journal", "messages",
-		"model", "secret", "spec",
-		"internal/base/memory",
-	},
-	"internal/llm/modelrouter":      {"failure", "internal/llm/provider", "messages", "model", "secret"},
-	"internal/testutil/nettest":     {},
-	"internal/cluster/nodecert":     {},
-	"internal/base/origin":          {},
-	"internal/cluster/peerprotocol": {},
-	"internal/tenant/planes":        {"approval", "egress", "internal/tenant/policy", "journal", "messages", "model", "narrow"},
-	"internal/tenant/policy":        {"failure", "journal", "messages", "model", "narrow", "spec", "internal/base/hostname"},
-	"internal/app/preflight": {
-		"", "access", "config", "document", "egress", "internal/turn/budget", "internal/app/deployment",
-		"internal/base/envref", "internal/tenant/policy", "internal/app/scaffold", "internal/tenant/webhook", "messages", "narrow", "schemas",
-		"spec",
-	},
-	"internal/llm/provider":        {"model", "secret"},
-	"internal/llm/provider/client": {"failure", "internal/core/extrabody", "internal/llm/provider", "model", "model/endpoint"},
-	"internal/base/jsonscan":       {},
-	"internal/testutil/streamtest": {"internal/llm/provider/client", "model/endpoint"},
-	"internal/base/rawjson":        {},
-	"internal/tenant/registry": {
-		"access", "config", "document", "failure", "internal/tenant/planes", "internal/tenant/policy", "internal/core/seal",
-		"internal/core/storeext", "internal/tenant/tenantdoc", "journal", "messages", "secret", "spec",
-		"internal/base/fair", "internal/mcp/sessionkey",
-	},
-	"internal/cluster/rejoin":   {"cluster/membership", "internal/base/backoff"},
-	"internal/storage/retry":    {"failure", "journal", "model"},
-	"internal/storage/runindex": {"failure", "journal"},
-	"internal/storage/runquery": {"failure", "internal/storage/runstore", "journal"},
-	"internal/storage/runstore": {
-		"approval", "elicitation", "failure", "internal/engine/scheduler", "internal/core/storeext", "journal", "messages",
-		"internal/storage/audit", "internal/core/runlog",
-	},
-	"internal/app/scaffold":       {"config", "document", "internal/base/envref", "internal/base/hostname", "internal/base/yamlinput", "messages", "spec"},
-	"internal/engine/scheduler":   {"actors/async", "actors/run", "actors/supervision", "failure", "journal", "spec", "internal/base/fair", "internal/base/memory", "internal/core/runlog"},
-	"internal/base/schemacheck":   {"internal/base/rawjson"},
-	"internal/core/seal":          {"failure", "secret"},
-	"internal/base/servertext":    {},
-	"internal/mcp/sessionstore":   {"failure", "internal/core/clientsession", "journal", "messages", "tokenstore"},
-	"internal/storage/sqliteconn": {},
-	"internal/storage/sqljournal": {"failure", "internal/storage/journalformat", "internal/storage/runindex", "journal", "journal/group", "messages", "internal/core/excerpt", "internal/base/fair", "internal/base/memory", "internal/storage/sqliteconn"},
-	"internal/mcp/stdio":          {"document", "failure", "internal/base/syscallfilter", "launcher", "messages", "secret", "spec"},
-	"internal/testutil/stdiotest": {"launcher"},
-	"internal/core/storeext":      {"failure", "journal"},
-	"internal/base/syscallfilter": {},
-	"internal/engine/targets": {
-		"actors/catalog", "actors/connection", "actors/supervision", "actors/tokenrefresh", "egress", "failure", "faults",
-		"grant", "internal/base/backoff", "internal/net/cookies", "internal/tenant/planes", "internal/tenant/policy", "internal/engine/scheduler", "internal/mcp/sessionstore",
-		"internal/mcp/stdio", "internal/engine/testhook", "journal", "launcher", "limiter", "mcpwire", "messages",
-		"oauth", "secret", "spec", "tokenstore",
-		"internal/base/hostname", "internal/base/memory", "internal/base/redact",
-	},
-	"internal/tenant/tenantdoc":  {"config", "document", "egress", "failure", "internal/tenant/policy"},
-	"internal/app/terminal":      {"elicitation", "journal", "model", "narrow"},
-	"internal/testutil/testenv":  {},
-	"internal/engine/testhook":   {"actors/supervision", "faults"},
-	"internal/testutil/testport": {},
-	"internal/turn/toolsearch":   {"messages"},
-	"internal/core/tracecontext": {"journal"},
-	"internal/base/units":        {},
-	"internal/tenant/webhook":    {"failure", "internal/base/backoff", "journal", "messages", "secret", "internal/base/fair"},
-	"internal/base/yamlinput":    {},
-	"journal":                    {"failure", "internal/core/mcpresult", "internal/base/rawjson", "internal/base/units", "messages", "model", "internal/core/excerpt"},
-	"journal/group":              {"internal/storage/journalformat", "journal", "internal/base/fair"},
-	"journal/memory":             {"internal/storage/runindex", "journal"},
-	"journal/postgres": {
-		"internal/storage/journalformat", "internal/storage/runindex", "internal/storage/sqljournal", "journal", "journal/group", "pgdatabase",
-	},
-	"journal/sqlite": {
-		"internal/storage/journalformat", "internal/storage/runindex", "internal/storage/sqliteconn", "internal/storage/sqljournal", "journal", "journal/group", "sqlitefile",
-		"internal/storage/diskreserve",
-	},
-	"journal/storetest":    {"failure", "journal", "messages", "model"},
-	"launcher":             {},
-	"lifetime":             {},
-	"limiter":              {},
-	"mcptest":              {"internal/testutil/testport"},
-	"mcptest/browser":      {"internal/testutil/testenv", "mcptest/npm"},
-	"mcptest/everything":   {"mcptest/npm"},
-	"mcptest/inspector":    {"mcptest/npm"},
-	"mcptest/npm":          {"internal/testutil/testenv", "internal/testutil/testport", "mcptest"},
-	"mcptest/oidcprovider": {"mcptest/npm"},
-	"mcptest/typescript":   {"mcptest/npm"},
-	"mcpwire": {
-		"bounded", "egress/http1", "elicitation", "eventstream", "failure", "internal/base/backoff", "internal/core/clientsession",
-		"internal/net/cookies", "internal/base/jsondigest", "internal/core/mcpresult", "internal/core/mcptask", "internal/base/rawjson", "internal/base/servertext", "messages",
-		"narrow", "oauth", "secret",
-		"internal/base/hostname", "internal/base/memory", "internal/base/redact",
-	},
-	"messages":        {"failure", "internal/base/backoff"},
-	"model":           {},
-	"model/anthropic": {"internal/llm/provider/client", "internal/base/jsonscan", "model", "model/endpoint"},
-	"model/endpoint": {
-		"bounded", "egress", "eventstream", "failure", "internal/base/backoff", "internal/llm/provider", "model",
-		"secret",
-		"internal/base/memory",
-	},
-	"model/openai":   {"internal/llm/provider/client", "internal/base/jsonscan", "model", "model/endpoint"},
-	"model/scripted": {"document", "failure", "model"},
-	"narrow":         {},
-	"oauth":          {"failure", "messages", "secret", "internal/base/hostname"},
-	"offer": {
-		"failure", "internal/base/rawjson", "internal/turn/toolsearch", "journal", "messages", "model", "narrow",
-		"output", "spec",
-	},
-	"output":                  {"failure", "narrow", "internal/core/excerpt"},
-	"pgdatabase":              {"failure"},
-	"pgdatabase/postgrestest": {"internal/testutil/testenv", "internal/testutil/testport"},
-	"pieces":                  {"failure", "messages"},
-	"report":                  {"", "failure", "journal", "messages", "spec"},
-	"sandbox":                 {},
-	"sandbox/bubblewrap":      {"failure", "internal/base/syscallfilter", "sandbox", "internal/base/fair"},
-	"schemas":                 {},
-	"secret":                  {"document", "failure", "internal/base/envref", "internal/base/livefile", "internal/base/yamlinput", "messages"},
-	"spec":                    {"document", "failure", "internal/core/extrabody", "internal/base/schemacheck", "messages", "narrow", "internal/base/hostname"},
-	"sqlitefile":              {"failure", "internal/storage/sqliteconn", "internal/storage/diskreserve"},
-	"telemetry": {
-		"", "actors/supervision", "egress", "failure", "internal/llm/provider", "internal/core/tracecontext", "journal",
-		"model", "tokenstore",
-		"internal/core/runlog",
-	},
-	"tokenstore":                   {"internal/base/backoff", "internal/core/seal", "secret"},
-	"tokenstore/memory":            {"tokenstore"},
-	"tokenstore/postgres":          {"pgdatabase", "tokenstore"},
-	"tokenstore/sqlite":            {"sqlitefile", "tokenstore", "internal/storage/sqliteconn"},
-	"tokenstore/storetest":         {"tokenstore"},
-	"internal/tenant/accesswatch":  {"access", "failure", "messages"},
-	"internal/storage/audit":       {"journal"},
-	"internal/storage/diskreserve": {},
-	"internal/core/excerpt":        {"model", "narrow"},
-	"internal/base/hostname":       {},
-	"internal/base/memory":         {"internal/base/fair"},
-	"internal/base/redact":         {"internal/base/rawjson"},
-	"internal/core/runlog":         {"failure", "internal/base/memory", "internal/core/storeext", "journal", "model"},
-	"internal/mcp/sessionkey":      {"internal/core/seal", "internal/core/storeext", "journal", "messages", "secret"},
+// group is one concept: the packages under internal/NAME, and some public ones. A public entry
+// includes its subpackages unless another entry names them.
+type group struct {
+	name   string
+	level  int
+	public []string
+}
+
+// testutil is the level of test helpers, which may import anything.
+const testutil = 100
+
+// groups is the table in docs/architecture.md. A package imports only its own group and lower levels.
+var groups = []group{
+	{"testutil", testutil, []string{"mcptest"}},
+	{"app", 9, []string{"cmd"}},
+	{"api", 8, []string{"", "httpapi", "gateway", "console", "telemetry", "report"}},
+	{"engine", 7, nil},
+	{"actors", 6, []string{"actors"}},
+	{"turn", 5, []string{"offer", "guard", "output"}},
+	{"tenant", 4, []string{"config", "access"}},
+	{"mcp", 3, []string{"mcpwire", "oauth", "grant"}},
+	{"llm", 3, []string{"model/"}},
+	{"cluster", 3, []string{"cluster", "pieces"}},
+	{"storage", 2, []string{"journal/", "tokenstore/", "sqlitefile", "pgdatabase"}},
+	{"net", 2, []string{"egress"}},
+	{"core", 1, []string{
+		"messages", "narrow", "spec", "journal", "model", "tokenstore", "secret", "approval", "elicitation", "launcher", "sandbox",
+		"schemas", "faults",
+	}},
+	{"base", 0, []string{"failure", "document", "lifetime", "eventstream", "bounded", "limiter"}},
+}
+
+// groupOf returns the group with the longest entry that matches a package. An entry that ends with a
+// slash matches only subpackages.
+func groupOf(name string) (found group, ok bool) {
+	if strings.HasSuffix(name, "test") {
+		return groups[0], true
+	}
+	longest := -1
+	for _, g := range groups {
+		for _, entry := range append(slices.Clip(g.public), "internal/"+g.name+"/") {
+			matches := name == entry || entry != "" && strings.HasPrefix(name, strings.TrimSuffix(entry, "/")+"/")
+			if matches && len(entry) > longest {
+				found, longest = g, len(entry)
+			}
+		}
+	}
+	return found, longest >= 0
+}
+
+// isActor reports whether a package is an actor, as opposed to the support code that actors share.
+func isActor(name string) bool {
+	return strings.HasPrefix(name, "actors/") && name != "actors/async" && name != "actors/supervision"
+}
+
+func TestImports_PointToLowerLevels(t *testing.T) {
+	for _, one := range packages(t) {
+		if top, _, _ := strings.Cut(one.name(), "/"); top == "test" || top == "examples" || top == "tools" {
+			continue
+		}
+		own, ok := groupOf(one.name())
+		if !ok {
+			t.Errorf("package %q belongs to no group", one.name())
+			continue
+		}
+		for _, path := range one.Imports {
+			if other, _ := groupOf(within(path)); isOurs(path) && other.name != own.name && other.level >= own.level {
+				t.Errorf("%q (%s, level %d) imports %q (%s, level %d)", one.name(), own.name, own.level, within(path), other.name, other.level)
+			}
+		}
+		for _, path := range slices.Concat(one.Imports, one.TestImports) {
+			if other := within(path); isActor(one.name()) && isActor(other) && other != one.name() {
+				t.Errorf("%q imports the other actor %q", one.name(), other)
+			}
+		}
+	}
 }

@@ -50,38 +50,6 @@ func packages(t *testing.T) []listed {
 	}
 }
 
-func TestImportsPointInward(t *testing.T) {
-	found := map[string]bool{}
-	for _, one := range packages(t) {
-		if top, _, _ := strings.Cut(one.name(), "/"); top == "test" || top == "examples" || top == "tools" {
-			continue
-		}
-		found[one.name()] = true
-		allowed, known := arrows[one.name()]
-		if !known {
-			t.Errorf("the package %q is not in the table of arrows", one.name())
-			continue
-		}
-		for _, path := range one.Imports {
-			if isOurs(path) && !permitted(allowed, within(path)) {
-				t.Errorf("%q imports %q, and the table of arrows does not say that it may", one.name(), within(path))
-			}
-		}
-		// A story in a package of its own wires, as the root does; a test within an
-		// actor's package does not.
-		for _, path := range one.TestImports {
-			if other := within(path); isActor(one.name()) && isActor(other) && other != one.name() {
-				t.Errorf("a test of %q imports the other actor %q", one.name(), other)
-			}
-		}
-	}
-	for name := range arrows {
-		if !found[name] {
-			t.Errorf("the table of arrows names %q, and there is no such package", name)
-		}
-	}
-}
-
 // What a program embeds is in its memory, used or not. So what only some programs need, the
 // root does not import: they name it in the options. A template package keeps the linker
 // from leaving out any exported method of the whole program besides.
@@ -96,16 +64,6 @@ func TestAProgramEmbedsNoMoreThanItNeeds(t *testing.T) {
 			t.Errorf("every program that embeds the runtime has %s in it", path)
 		}
 	}
-}
-
-func permitted(allowed []string, name string) bool {
-	peer := strings.HasPrefix(name, "cmd/") || name == "mcptest" || strings.HasPrefix(name, "mcptest/")
-	return slices.Contains(allowed, name) || name != "" && !peer && slices.Contains(allowed, wires)
-}
-
-// isActor reports whether a package is an actor, and not what actors stand on.
-func isActor(name string) bool {
-	return strings.HasPrefix(name, "actors/") && name != "actors/async" && name != "actors/supervision"
 }
 
 func TestFilesAreReadInOneSitting(t *testing.T) {

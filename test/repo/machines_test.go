@@ -21,7 +21,8 @@ var sideEffect = regexp.MustCompile(`protoactor|^(os|sync|syscall|context)[./]|^
 
 func TestMachines_HaveNoSideEffects(t *testing.T) {
 	machines, err := filepath.Glob("*/*/machine.go")
-	if err != nil || len(machines) < 9 {
+	internal, _ := filepath.Glob("internal/*/*/machine.go")
+	if machines = append(machines, internal...); err != nil || len(machines) < 9 {
 		t.Fatalf("found the machines %v: %v", machines, err)
 	}
 	for _, path := range machines {

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 	"github.com/psych-systems/psych-go/secret"
@@ -58,7 +58,7 @@ func (d *Deployment) Options() psych.Options {
 	}
 	tenants := make(map[string]psych.Tenant, len(c.Tenants))
 	for name, tenant := range c.Tenants {
-		tenants[name] = psych.Tenant(tenantdoc.Settings(tenant))
+		tenants[name] = psych.Tenant(registry.TenantSettings(tenant))
 	}
 	overrides := make(map[string]psych.AuthorizationOverride, len(c.Authorization))
 	for server, override := range c.Authorization {

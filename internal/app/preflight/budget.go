@@ -26,7 +26,7 @@ func (j *judgement) checkPrices(definition spec.Spec, options psych.Options, ten
 			continue
 		}
 		for _, name := range tenants {
-			if budget.LimitsCost(definition.Limits, options.Tenants[name].Budget) {
+			if policy.LimitsCost(definition.Limits, options.Tenants[name].Budget) {
 				j.note("the tenant %s has a cost budget and cannot use model %q, which has no price", name, candidate.Model)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -149,13 +150,13 @@ func (s *Scheduler) tick() {
 
 // work runs a store operation with a timeout, turns its panic into an error and logs it.
 func (s *Scheduler) work(failed string, do func(context.Context) error, fields ...zap.Field) (err error) {
-	ctx, stop := context.WithTimeout(s.life, StoreTimeout)
+	ctx, stop := context.WithTimeout(s.life, runstore.Timeout)
 	defer stop()
 	defer func() {
 		if reason := recover(); reason != nil {
 			err, fields = errPanicked, append(fields, zap.String("reason", fmt.Sprint(reason)), zap.Stack("stack"))
 		}
-		if err != nil && s.life.Err() == nil && !errors.Is(err, ErrClosed) {
+		if err != nil && s.life.Err() == nil && !errors.Is(err, runstore.ErrClosed) {
 			s.deps.Logger.Warn(failed, append(fields, zap.Error(err))...)
 		}
 	}()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -126,7 +127,7 @@ func (d *draft) Append(ctx context.Context, runID string, expected int64, record
 	if err := d.flush(ctx, runID); err != nil || added {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, StoreTimeout)
+	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
 	defer cancel()
 	return d.Store.Append(ctx, runID, expected, records)
 }
@@ -141,7 +142,7 @@ func (d *draft) Read(ctx context.Context, runID string, after int64) ([]journal.
 	if err := d.flush(ctx, runID); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, StoreTimeout)
+	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
 	defer cancel()
 	return d.Store.Read(ctx, runID, after)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -26,7 +27,7 @@ func (s *Scheduler) inspect(ctx context.Context, e inspect) inspected {
 	if _, unsupported := errors.AsType[*unsupportedError](result.err); unsupported {
 		result.err, result.permanent = errors.Unwrap(result.err), true
 	} else if result.err != nil {
-		result.err, result.permanent = StoreFailure(result.err), isPermanent(result.err)
+		result.err, result.permanent = runstore.Failure(result.err), isPermanent(result.err)
 	}
 	return result
 }

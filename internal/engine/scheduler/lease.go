@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -37,7 +38,7 @@ func Acquire(store journal.Store, owner string, length time.Duration, logger *za
 	l := &Lease{store: store, owner: owner, length: length, logger: logger, stop: stop, done: make(chan struct{})}
 	if err := l.renew(ctx, max(length, acquireTimeout)); err != nil {
 		stop()
-		return nil, StoreFailure(err)
+		return nil, runstore.Failure(err)
 	}
 	if time.Until(l.Until()) < length/2 {
 		_ = l.renew(ctx, length) // the store is reachable, and the loop below retries

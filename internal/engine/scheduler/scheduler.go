@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -101,7 +102,7 @@ func (s *Scheduler) call(ctx context.Context, to request, event any) response {
 	case <-ctx.Done():
 		return response{err: ctx.Err()}
 	case <-s.life.Done():
-		return response{err: ErrClosed}
+		return response{err: runstore.ErrClosed}
 	}
 }
 
@@ -190,7 +191,7 @@ func (s *Scheduler) Executing() int { return int(s.executing.Load()) }
 // Deps.Refusal must return an error from before this call on.
 func (s *Scheduler) Drain(ctx context.Context) error {
 	to := make(request, 1)
-	if err := s.call(ctx, to, drain{to}).err; !errors.Is(err, ErrClosed) {
+	if err := s.call(ctx, to, drain{to}).err; !errors.Is(err, runstore.ErrClosed) {
 		return err
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -158,7 +159,7 @@ func (s *simulation) query(n *node, do func(err error) any) {
 
 func (s *simulation) send(n *node, event any) (got response) {
 	if n.dead {
-		return response{err: ErrClosed}
+		return response{err: runstore.ErrClosed}
 	}
 	current := conditions{now: s.now, term: n.renewals}
 	if _, drains := event.(drain); n.fenced || n.draining || drains {

@@ -3,13 +3,9 @@ package scheduler
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/psych-systems/psych-go/journal"
 )
-
-// StoreTimeout limits one store operation outside a Run actor.
-const StoreTimeout = 30 * time.Second
 
 // pageSize is the size of a query that substitutes for Owned.
 const pageSize = 1000

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
 // gate counts what has to end before what it needs is closed. A WaitGroup alone must not be
@@ -20,7 +20,7 @@ func (g *gate) enter() (leave func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
-		return nil, scheduler.ErrClosed
+		return nil, runstore.ErrClosed
 	}
 	g.inside.Add(1)
 	return g.inside.Done, nil

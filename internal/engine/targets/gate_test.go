@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
 // What is inside has ended when the gate is closed, and nothing enters after that, however
@@ -26,7 +26,7 @@ func TestGate_CloseWaitsAndRejectsNewEntries(t *testing.T) {
 	var others sync.WaitGroup
 	for range 8 {
 		others.Go(func() {
-			if _, err := g.enter(); !errors.Is(err, scheduler.ErrClosed) {
+			if _, err := g.enter(); !errors.Is(err, runstore.ErrClosed) {
 				t.Errorf("a closed gate says %v", err)
 			}
 		})

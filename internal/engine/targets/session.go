@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/actors/connection"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -40,7 +40,7 @@ func (t *Targets) open(ctx context.Context, target *messages.Target, tokens *key
 // countedSession is a session that counts until it is closed, which happens once.
 type countedSession struct {
 	connection.Session
-	planes *planes.Planes
+	planes *policy.Planes
 	key    messages.PoolKey
 	closed func()
 	fenced func() error

@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/limiter"
@@ -30,7 +29,7 @@ import (
 // the value of a credential.
 type Targets struct {
 	secrets Secrets
-	planes  *planes.Planes
+	planes  *policy.Planes
 	egress  *egress.Egress
 	// elicits says that somebody answers what servers ask for.
 	elicits bool
@@ -66,7 +65,7 @@ type Secrets interface {
 // Options configures [New]. Elicitation, Redirect and Overrides are optional.
 type Options struct {
 	Secrets Secrets
-	Planes  *planes.Planes
+	Planes  *policy.Planes
 	Egress  *egress.Egress
 	Logger  *zap.Logger
 	// Memory is charged for responses. It may be nil.

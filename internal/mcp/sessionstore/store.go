@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/clientsession"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -59,7 +59,7 @@ func (s Store) Delete(ctx context.Context, name string) error {
 // RunEnded reports whether a Run is known to be finished or not to exist. For the name of a
 // client session, it reports whether the session was ended or is idle in every process.
 func (s Store) RunEnded(ctx context.Context, runID string) bool {
-	if clientsession.Is(runID) {
+	if toolcall.IsClientSession(runID) {
 		saved, err := s.Load(ctx, runID)
 		return err == nil && time.Since(gjson.GetBytes(saved, "used_at").Time()) >= s.Idle
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -101,7 +100,7 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 			continue
 		}
 		if err != nil {
-			return scheduler.StoreFailure(err)
+			return Failure(err)
 		}
 		return verdict
 	}

@@ -8,8 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
-	"github.com/psych-systems/psych-go/internal/storage/audit"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -29,7 +27,7 @@ func Delete(ctx context.Context, store journal.Store, log journal.AdminStore, ac
 		err = journal.ErrUnfinished
 	default:
 		record := journal.AuditRecord{Actor: actor, Action: "run.delete", Tenant: found[0].Scope.Tenant, Target: id}
-		err = audit.To(log).Do(ctx, record, func() error {
+		err = AuditTo(log).Do(ctx, record, func() error {
 			// Cancelling the deletion would leave its outcome unknown.
 			deleting, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 			defer cancel()
@@ -40,7 +38,7 @@ func Delete(ctx context.Context, store journal.Store, log journal.AdminStore, ac
 	if errors.Is(err, journal.ErrUnfinished) {
 		return failure.New(failure.KindInvalidArguments, "cannot delete "+id+": "+err.Error(), err)
 	}
-	return scheduler.StoreFailure(err)
+	return Failure(err)
 }
 
 // AbortOrphan finishes a cancelled Run that no live process owns, without cancelling its tasks on

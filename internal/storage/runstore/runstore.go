@@ -9,7 +9,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -17,7 +16,7 @@ import (
 func Records(ctx context.Context, store journal.Store, id string, after int64) ([]journal.Record, error) {
 	records, err := store.Read(ctx, id, max(after, 0))
 	if err != nil {
-		return nil, scheduler.StoreFailure(err)
+		return nil, Failure(err)
 	}
 	if len(records) == 0 {
 		_, err = standing(ctx, store, id)
@@ -34,7 +33,7 @@ func Each(ctx context.Context, store journal.Store, id string, after int64) iter
 			return
 		}
 		for record, err := range runlog.Each(ctx, store, id, after, journal.DetailWhole) {
-			if !yield(record, scheduler.StoreFailure(err)) {
+			if !yield(record, Failure(err)) {
 				return
 			}
 		}
@@ -47,13 +46,13 @@ func Page(ctx context.Context, store journal.Store, id string, after int64, deta
 	if err == nil && len(records) == 0 {
 		_, err = standing(ctx, store, id)
 	}
-	return records, more, scheduler.StoreFailure(err)
+	return records, more, Failure(err)
 }
 
 // Summarize returns a Run's state without its conversation.
 func Summarize(ctx context.Context, store journal.Store, id string) (*runlog.Summary, error) {
 	summary, err := runlog.Summarize(ctx, store, id)
-	return summary, scheduler.StoreFailure(err)
+	return summary, Failure(err)
 }
 
 // State returns a Run's state with its abridged conversation, which may use at most limit bytes.
@@ -63,7 +62,7 @@ func State(ctx context.Context, store journal.Store, id string, limit int64) (*j
 		err = runlog.UnknownRun(id)
 	}
 	if err != nil {
-		return nil, scheduler.StoreFailure(err)
+		return nil, Failure(err)
 	}
 	state, err := journal.Fold(slices.Values(records))
 	if err != nil {
@@ -77,7 +76,7 @@ func State(ctx context.Context, store journal.Store, id string, limit int64) (*j
 func Start(ctx context.Context, store journal.Store, id string) (*journal.RunStarted, error) {
 	for record, err := range runlog.Each(ctx, store, id, 0, journal.DetailOutline) {
 		if err != nil {
-			return nil, scheduler.StoreFailure(err)
+			return nil, Failure(err)
 		}
 		if started, ok := record.Entry.(journal.RunStarted); ok {
 			return &started, nil
@@ -91,7 +90,7 @@ func standing(ctx context.Context, store journal.Store, id string) (journal.Stat
 	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	switch {
 	case err != nil:
-		return "", scheduler.StoreFailure(err)
+		return "", Failure(err)
 	case id == "" || len(found) == 0:
 		return "", runlog.UnknownRun(id)
 	default:
@@ -116,7 +115,7 @@ func Follow(ctx context.Context, store journal.Store, id string, after int64, de
 				if ctx.Err() != nil {
 					return
 				}
-				if after = record.Seq; !yield(record, scheduler.StoreFailure(err)) || err != nil || record.Entry.Type() == journal.TypeRunFinished {
+				if after = record.Seq; !yield(record, Failure(err)) || err != nil || record.Entry.Type() == journal.TypeRunFinished {
 					return
 				}
 			}

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
@@ -28,7 +28,7 @@ type Manager struct {
 	Store    journal.Store
 	Tokens   tokenstore.Store
 	Registry *registry.Registry
-	Planes   *planes.Planes
+	Planes   *policy.Planes
 	// SessionKey is sealed in the background.
 	SessionKey *sessionkey.Key
 	// Launchers have been normalized.

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -49,7 +48,7 @@ func TestSweep_IsPacedAndKeepsUp(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store := &steadyStore{start: time.Now(), perSecond: perSecond}
 			replica, err := registry.Load(t.Context(), store, nil, zap.NewNop())
-			m := &Manager{Store: store, Registry: replica, Planes: planes.New(&policy.Policy{}, nil), Logger: zap.NewNop()}
+			m := &Manager{Store: store, Registry: replica, Planes: policy.NewPlanes(&policy.Policy{}, nil), Logger: zap.NewNop()}
 			if err := errors.Join(err, m.SetRetention(journal.Retention{Runs: journal.Period(time.Minute)})); err != nil {
 				t.Fatal(err)
 			}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // maxPrice keeps every cost finite.
@@ -68,4 +69,9 @@ func limitRaised[T int64 | float64](c *changes, setting string, old, now *T) {
 	case *now > *old:
 		c.add("%s rose from %v to %v", setting, *old, *now)
 	}
+}
+
+// LimitsCost reports whether a Run may use only models that have a price.
+func LimitsCost(limits spec.Limits, budget model.Budget) bool {
+	return limits.MaxCost > 0 || budget.Daily.MaxCost != nil || budget.Monthly.MaxCost != nil
 }

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/config"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/spec"
 )
 
 // Host is the part of a runtime that administration needs.
 type Host struct {
 	*Registry
-	Planes  *planes.Planes
+	Planes  *policy.Planes
 	Secrets *Secrets
 	// Config names the model endpoints and launchers that policies and Specs may refer to.
 	Config config.Config

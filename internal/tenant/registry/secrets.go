@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/seal"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -24,12 +24,12 @@ type Secrets struct {
 	Configured secret.Resolver
 
 	registry *Registry
-	planes   *planes.Planes
+	planes   *policy.Planes
 	keys     []seal.Key
 }
 
 // NewSecrets returns a resolver. The first key, if any, encrypts; all keys decrypt.
-func NewSecrets(r *Registry, p *planes.Planes, configured secret.Resolver, keys []secret.Text) (*Secrets, error) {
+func NewSecrets(r *Registry, p *policy.Planes, configured secret.Resolver, keys []secret.Text) (*Secrets, error) {
 	s := &Secrets{Configured: configured, registry: r, planes: p}
 	for _, key := range keys {
 		derived, err := seal.Derive(key, sealPurpose)

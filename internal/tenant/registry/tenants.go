@@ -4,7 +4,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
-	"github.com/psych-systems/psych-go/internal/tenant/tenantdoc"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -19,7 +18,7 @@ func UpdatePolicy(current *policy.Policy, changed []journal.Resource, reset bool
 		case len(resource.Data) == 0:
 			update.Deny(resource.Tenant, "was deleted")
 		default:
-			settings, err := tenantdoc.Decode(resource.Data)
+			settings, err := DecodeTenant(resource.Data)
 			if err == nil {
 				err = update.Set(resource.Tenant, settings)
 			}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
-	"github.com/psych-systems/psych-go/internal/tenant/planes"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -28,7 +28,7 @@ func NewToken() (secret.Text, []byte) {
 // Authenticator accepts stored tokens and those of Others, unless the caller's tenant is denied.
 type Authenticator struct {
 	Registry *Registry
-	Planes   *planes.Planes
+	Planes   *policy.Planes
 	Others   access.Authenticator
 	// SessionKey authenticates the gateway's session IDs.
 	SessionKey *sessionkey.Key

@@ -28,11 +28,6 @@ func Overrun(limits spec.Limits, used journal.Spend) error {
 	return nil
 }
 
-// LimitsCost reports whether a Run may use only models that have a price.
-func LimitsCost(limits spec.Limits, budget model.Budget) bool {
-	return limits.MaxCost > 0 || budget.Daily.MaxCost != nil || budget.Monthly.MaxCost != nil
-}
-
 // checkRun fails if a Run has nothing left for another request.
 func checkRun(limits spec.Limits, used journal.Spend) error {
 	var allowance model.Allowance

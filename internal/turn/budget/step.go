@@ -54,7 +54,7 @@ func (s *Step) Generate(ctx context.Context, request model.Request, onText func(
 	price, priced := FindPrice((*s.enforcer.prices.Load())[endpoint], request.Model)
 	switch {
 	case priced:
-	case LimitsCost(s.limits, budget):
+	case policy.LimitsCost(s.limits, budget):
 		return model.Response{}, failure.New(failure.KindBudgetExceeded, fmt.Sprintf(
 			"model %q has no price, so max_cost cannot be enforced; add it to the prices of model endpoint %q", request.Model, endpoint), nil)
 	case s.limits.MaxTokens == 0 && budget == model.Budget{}:

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/cluster/node"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
@@ -28,7 +28,7 @@ func TestGateway_WorksFromEveryNode(t *testing.T) {
 	for _, name := range []string{"one", "two"} {
 		ca, certificate, key := authority.Files(t, name, "127.0.0.1")
 		nodes = append(nodes, newRuntime(t, psych.Options{Store: store, MCP: &psych.MCP{TokenStore: tokens}, Cluster: &psych.Cluster{
-			Join: node.Join, Node: name, Listen: testport.Loopback(t), Leases: leases.Open(), Lease: 2 * time.Minute,
+			Join: node.Join, Node: name, Listen: testenv.LoopbackAddress(t), Leases: leases.Open(), Lease: 2 * time.Minute,
 			TLS: mutualtls.Files{CA: ca, Certificate: certificate, Key: key},
 		}}))
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/cluster/node"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
@@ -29,7 +29,7 @@ func TestCluster_FreeNodeTakesRunsOfFullNode(t *testing.T) {
 		runtime := newRuntime(t, port, psych.Options{
 			Store: store, Lease: time.Hour, MaxRuns: slots, MCP: &psych.MCP{TokenStore: tokens},
 			Cluster: &psych.Cluster{
-				Join: node.Join, Node: name, Listen: testport.Loopback(t), Leases: leases.Open(), Lease: 2 * time.Minute,
+				Join: node.Join, Node: name, Listen: testenv.LoopbackAddress(t), Leases: leases.Open(), Lease: 2 * time.Minute,
 				TLS: mutualtls.Files{CA: ca, Certificate: certificate, Key: key},
 			},
 		})

@@ -17,7 +17,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/testport"
 )
 
 const (
@@ -85,7 +84,7 @@ func find(tb testing.TB) string {
 
 func freeURL(tb testing.TB) string {
 	tb.Helper()
-	return "http://" + testport.Loopback(tb)
+	return "http://" + testenv.LoopbackAddress(tb)
 }
 
 // TLS is what a client needs to be let in; nil for a server without TLS.

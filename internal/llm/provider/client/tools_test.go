@@ -30,7 +30,7 @@ func TestToolCache_EncodesOncePerScopeAndDefinition(t *testing.T) {
 			t.Fatal(err)
 		}
 		if want := `{"tools":[{"t` + step.description + `":` + step.schema + `}]}`; string(got.body.text) != want || encodings != step.encodings {
-			t.Errorf("%+v: got %s after %d encodings", step, got.body, encodings)
+			t.Errorf("%+v: got %s after %d encodings", step, got.body.text, encodings)
 		}
 	}
 }

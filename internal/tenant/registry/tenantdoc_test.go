@@ -1,4 +1,4 @@
-package tenantdoc
+package registry
 
 import (
 	"maps"
@@ -48,7 +48,7 @@ func settingsWith(t *testing.T, changes map[string]string) policy.Tenant {
 			text.WriteString(name + ": " + value + "\n")
 		}
 	}
-	settings, _, err := Parse(config.Config{}, "acme", []byte(text.String()))
+	settings, _, err := ParseTenant(config.Config{}, "acme", []byte(text.String()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,10 +67,10 @@ func TestDocument_RoundTripsEveryField(t *testing.T) {
 		t.Fatal(err)
 	}
 	configured, _ := compiled.Configured("acme")
-	if got, err := Decode(Encode(configured, true)); !reflect.DeepEqual(got, want) {
+	if got, err := DecodeTenant(EncodeTenant(configured, true)); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
-	if got := string(Encode(want, false)); strings.Contains(got, "https:") {
+	if got := string(EncodeTenant(want, false)); strings.Contains(got, "https:") {
 		t.Errorf("a URL remains in %s", got)
 	}
 }

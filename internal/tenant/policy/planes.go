@@ -1,11 +1,8 @@
-// Package planes holds a runtime's current tenant policy, which a reload replaces
-// atomically. A plane is one layer of restrictions on the tools that a Run may call.
-package planes
+package policy
 
 import (
 	"sync/atomic"
 
-	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -18,22 +15,22 @@ type Planes struct {
 	CheckErasure func(messages.Scope) error
 
 	describe func(scope messages.Scope, alias string) string
-	current  atomic.Pointer[policy.Policy]
+	current  atomic.Pointer[Policy]
 }
 
-// New returns Planes with an initial policy. A non-empty result of describe takes
+// NewPlanes returns Planes with an initial policy. A non-empty result of describe takes
 // precedence over the policy's description of a server.
-func New(initial *policy.Policy, describe func(scope messages.Scope, alias string) string) *Planes {
+func NewPlanes(initial *Policy, describe func(scope messages.Scope, alias string) string) *Planes {
 	p := &Planes{describe: describe}
 	p.current.Store(initial)
 	return p
 }
 
 // Policy returns the current policy.
-func (p *Planes) Policy() *policy.Policy { return p.current.Load() }
+func (p *Planes) Policy() *Policy { return p.current.Load() }
 
 // Swap replaces the policy and returns the previous one.
-func (p *Planes) Swap(next *policy.Policy) *policy.Policy { return p.current.Swap(next) }
+func (p *Planes) Swap(next *Policy) *Policy { return p.current.Swap(next) }
 
 // Grant implements [run.Planes].
 func (p *Planes) Grant(tenant, alias string) narrow.Grant {
@@ -49,7 +46,7 @@ func (p *Planes) Describe(scope messages.Scope, alias string) string {
 }
 
 // Admit checks a use of an MCP server against the current policy.
-func (p *Planes) Admit(use policy.Use) error { return p.current.Load().Check(use) }
+func (p *Planes) Admit(use Use) error { return p.current.Load().Check(use) }
 
 // AdmitTarget checks a message to a connection against the current policy. A Scope that is being
 // erased gets no connection, because that would recreate its grants and directories.
@@ -59,7 +56,7 @@ func (p *Planes) AdmitTarget(key messages.PoolKey, target *messages.Target) erro
 			return err
 		}
 	}
-	return p.Admit(policy.UseOfTarget(key, target))
+	return p.Admit(UseOfTarget(key, target))
 }
 
 // AdmitSpec checks that a tenant may use the named Spec.

@@ -1,4 +1,4 @@
-package tenantdoc
+package registry
 
 import (
 	"bytes"
@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
 
-// Encode returns the JSON document of valid settings, with or without the fields that hold URLs.
-func Encode(settings policy.Tenant, withURLs bool) []byte {
+// EncodeTenant returns the JSON document of valid settings, with or without the fields that hold URLs.
+func EncodeTenant(settings policy.Tenant, withURLs bool) []byte {
 	if !withURLs {
 		settings.Servers, settings.Credentials, settings.Webhooks = nil, nil, nil
 	}

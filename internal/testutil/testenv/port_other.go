@@ -1,6 +1,6 @@
 //go:build !linux
 
-package testport
+package testenv
 
 import (
 	"net"

@@ -1,11 +1,11 @@
-package retry_test
+package runstore_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/storage/retry"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -49,7 +49,7 @@ func TestHistory_EndsAtLastGoodTurn(t *testing.T) {
 			apply(t, state, journal.RunStarted{Input: "go"}, journal.TurnStarted{Turn: 1})
 			apply(t, state, test.log...)
 			apply(t, state, journal.Settle(state, journal.RunFinished{State: journal.StateFailed})...)
-			history, err := retry.History(state)
+			history, err := runstore.RetryHistory(state)
 			var texts []string
 			for _, message := range history {
 				texts = append(texts, message.Text)
@@ -69,7 +69,7 @@ func TestHistory_RejectsRunsThatCannotBeRetried(t *testing.T) {
 	} {
 		state := &journal.State{}
 		apply(t, state, log...)
-		if _, err := retry.History(state); failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), want) {
+		if _, err := runstore.RetryHistory(state); failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package testport
+package testenv
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 func TestReserve_PortIsNotAssignedAgain(t *testing.T) {
 	reserved := map[string]bool{}
 	for range 300 {
-		address := Loopback(t)
+		address := LoopbackAddress(t)
 		reserved[address] = true
 		listener, err := net.Listen("tcp", address)
 		if err != nil {

@@ -1,5 +1,4 @@
-// Package retry derives the conversation from which a finished Run is retried.
-package retry
+package runstore
 
 import (
 	"fmt"
@@ -11,10 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// History returns a Run's conversation up to its last good turn. Every call that started
-// stays in it with its outcome. History fails with [failure.InvalidArguments] if the Run
+// RetryHistory returns a Run's conversation up to its last good turn. Every call that started
+// stays in it with its outcome. RetryHistory fails with [failure.InvalidArguments] if the Run
 // cannot be retried.
-func History(state *journal.State) ([]model.Message, error) {
+func RetryHistory(state *journal.State) ([]model.Message, error) {
 	if why := obstacle(state); why != "" {
 		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), nil)
 	}

@@ -1,4 +1,4 @@
-package testport
+package testenv
 
 import (
 	"net/netip"

@@ -1,4 +1,4 @@
-package mcptask
+package toolcall
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ const (
 	maxBackoff                                      = 30 * time.Second
 )
 
-// Poll returns the request that polls the task of call.
-func Poll(call *messages.CallTool, taskID string) *messages.CallTool {
+// PollTask returns the request that polls the task of call.
+func PollTask(call *messages.CallTool, taskID string) *messages.CallTool {
 	return &messages.CallTool{
 		CallId: call.GetCallId(), Target: call.GetTarget(), Tool: call.GetTool(), RunId: call.GetRunId(), Detach: call.GetDetach(),
 		IdempotencyKey: call.GetIdempotencyKey(), TraceParent: call.GetTraceParent(), TraceState: call.GetTraceState(),
@@ -29,16 +29,16 @@ func Poll(call *messages.CallTool, taskID string) *messages.CallTool {
 	}
 }
 
-// Cancel returns the request that cancels the task of call.
-func Cancel(call *messages.CallTool, taskID string) *messages.CallTool {
-	request := Poll(call, taskID)
+// CancelTask returns the request that cancels the task of call.
+func CancelTask(call *messages.CallTool, taskID string) *messages.CallTool {
+	request := PollTask(call, taskID)
 	request.CancelTask, request.DeadlineUnixMs, request.InputResponse = true, 0, nil
 	return request
 }
 
-// Delay returns the time until the next poll. It is at least the server's interval and
+// PollDelay returns the time until the next poll. It is at least the server's interval and
 // grows with the task's age, because a durable Run writes records for each poll.
-func Delay(task *messages.Task, age time.Duration) time.Duration {
+func PollDelay(task *messages.Task, age time.Duration) time.Duration {
 	interval := min(max(cmp.Or(task.GetPollIntervalMs(), defaultIntervalMS), minIntervalMS), maxIntervalMS)
 	return max(time.Duration(interval)*time.Millisecond, min(age/4, maxBackoff))
 }

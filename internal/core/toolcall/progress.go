@@ -1,4 +1,4 @@
-package mcptask
+package toolcall
 
 import (
 	"context"

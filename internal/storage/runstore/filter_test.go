@@ -1,4 +1,4 @@
-package runquery
+package runstore
 
 import (
 	"net/url"
@@ -16,7 +16,7 @@ func TestParse_Times(t *testing.T) {
 		"2026-01-31T09:00:00.5+02:00": "2026-01-31T07:00:00.5Z", "2026-01-31T09:00:00 02:00": "2026-01-31T07:00:00Z",
 		"0001-01-01": "1970-01-01T00:00:00Z",
 	} {
-		filter, err := Parse(url.Values{"until": {text}}, now)
+		filter, err := ParseFilter(url.Values{"until": {text}}, now)
 		if got := filter.Until.Format(time.RFC3339Nano); err != nil || got != want {
 			t.Errorf("%s: got %s, %v; want %s", text, got, err, want)
 		}
@@ -29,7 +29,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, raw string) {
 		query, _ := url.ParseQuery(raw)
-		filter, err := Parse(query, now)
+		filter, err := ParseFilter(query, now)
 		if err != nil && failure.KindOf(err) != failure.KindInvalidArguments {
 			t.Fatalf("unexpected error kind: %v", err)
 		}

@@ -1,5 +1,4 @@
-// Package audit records operations that cannot be committed together with their audit record.
-package audit
+package runstore
 
 import (
 	"context"
@@ -17,11 +16,11 @@ const (
 // outcomeTimeout limits the write of an outcome, which outlives a cancelled request.
 const outcomeTimeout = 10 * time.Second
 
-// Writer stores an audit record. It sets the time.
-type Writer func(context.Context, journal.AuditRecord) error
+// AuditWriter stores an audit record. It sets the time.
+type AuditWriter func(context.Context, journal.AuditRecord) error
 
-// To returns a writer to store. If store is nil, the writer discards its records.
-func To(store journal.AdminStore) Writer {
+// AuditTo returns a writer to store. If store is nil, the writer discards its records.
+func AuditTo(store journal.AdminStore) AuditWriter {
 	return func(ctx context.Context, record journal.AuditRecord) error {
 		if store == nil {
 			return nil
@@ -34,7 +33,7 @@ func To(store journal.AdminStore) Writer {
 // Do runs operation between two records. The first has the suffix [Started], so that a crash
 // cannot leave the operation unrecorded; if it cannot be written, the operation does not run. The
 // second has the plain action only if the operation succeeded, and otherwise the suffix [Failed].
-func (write Writer) Do(ctx context.Context, record journal.AuditRecord, operation func() error) error {
+func (write AuditWriter) Do(ctx context.Context, record journal.AuditRecord, operation func() error) error {
 	started := record
 	started.Action += Started
 	if err := write(ctx, started); err != nil {
@@ -50,7 +49,7 @@ func (write Writer) Do(ctx context.Context, record journal.AuditRecord, operatio
 
 // Outcome writes the record of an operation that is over, even if ctx is done. It reports no
 // error, which would misrepresent the operation: an earlier record shows that it was attempted.
-func (write Writer) Outcome(ctx context.Context, record journal.AuditRecord) {
+func (write AuditWriter) Outcome(ctx context.Context, record journal.AuditRecord) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outcomeTimeout)
 	defer cancel()
 	_ = write(ctx, record)

@@ -1,5 +1,4 @@
-// Package origin normalizes the web origins that operators configure.
-package origin
+package hostname
 
 import (
 	"net/url"
@@ -7,11 +6,9 @@ import (
 	"unicode"
 )
 
-var defaultPorts = map[string]string{"http": ":80", "https": ":443"}
-
-// Normalize returns an origin as a browser sends it, or "" if text is not SCHEME://HOST[:PORT]
+// NormalizeOrigin returns an origin as a browser sends it, or "" if text is not SCHEME://HOST[:PORT]
 // in ASCII. It accepts upper case, a default port and a trailing slash.
-func Normalize(text string) string {
+func NormalizeOrigin(text string) string {
 	text = strings.ToLower(strings.TrimSuffix(text, "/"))
 	parsed, err := url.Parse(text)
 	if err != nil || parsed.Hostname() == "" || text != parsed.Scheme+"://"+parsed.Host || strings.HasSuffix(text, ":") ||

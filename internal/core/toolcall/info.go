@@ -1,5 +1,4 @@
-// Package callinfo passes the identity of a tool call to a host tool.
-package callinfo
+package toolcall
 
 import "context"
 
@@ -12,13 +11,13 @@ func (i Info) Key() string { return i.RunID + "/" + i.CallID }
 
 type contextKey struct{}
 
-// With returns a context that carries info.
-func With(ctx context.Context, info Info) context.Context {
+// WithInfo returns a context that carries info.
+func WithInfo(ctx context.Context, info Info) context.Context {
 	return context.WithValue(ctx, contextKey{}, info)
 }
 
-// From returns the identity that a context carries.
-func From(ctx context.Context) (Info, bool) {
+// InfoFrom returns the identity that a context carries.
+func InfoFrom(ctx context.Context) (Info, bool) {
 	info, ok := ctx.Value(contextKey{}).(Info)
 	return info, ok
 }

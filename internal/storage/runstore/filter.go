@@ -1,5 +1,4 @@
-// Package runquery parses the Run filters that the HTTP API and the command line share.
-package runquery
+package runstore
 
 import (
 	"errors"
@@ -13,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -25,14 +23,14 @@ var Statuses = []string{
 
 var errUnknown = errors.New("is unknown; use spec, tenant, principal, status, kind, since, until, metadata.KEY, conversation, q, before or limit")
 
-// IsFilter reports whether [Parse] knows a parameter.
+// IsFilter reports whether [ParseFilter] knows a parameter.
 func IsFilter(name string) bool {
 	return !errors.Is(set(&journal.Filter{}, name, []string{""}, time.Time{}), errUnknown)
 }
 
-// Parse returns the filter that query parameters describe. Durations count back from now. An
+// ParseFilter returns the filter that query parameters describe. Durations count back from now. An
 // unknown, repeated or malformed parameter is a [failure.InvalidArguments] that names it.
-func Parse(query url.Values, now time.Time) (journal.Filter, error) {
+func ParseFilter(query url.Values, now time.Time) (journal.Filter, error) {
 	var filter journal.Filter
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if err := set(&filter, name, query[name], now); err != nil {
@@ -42,7 +40,7 @@ func Parse(query url.Values, now time.Time) (journal.Filter, error) {
 	if !filter.Until.IsZero() && filter.Until.Before(filter.Since) {
 		return filter, failure.New(failure.KindInvalidArguments, `the filter "since" is later than "until"`, nil)
 	}
-	return filter, runstore.CheckMetadata(filter.Metadata)
+	return filter, CheckMetadata(filter.Metadata)
 }
 
 func set(filter *journal.Filter, name string, values []string, now time.Time) (err error) {

@@ -1,6 +1,4 @@
-// Package tenantdoc converts between a tenant's policy document, which has the form of
-// tenants.NAME in the configuration file, and its settings. It expands no references.
-package tenantdoc
+package registry
 
 import (
 	"encoding/json"
@@ -17,9 +15,9 @@ import (
 // label stands for the file name in errors.
 const label = "policy"
 
-// Parse validates a YAML or JSON document against a configuration. It returns the settings and the
+// ParseTenant validates a YAML or JSON document against a configuration. It returns the settings and the
 // JSON form to store.
-func Parse(c config.Config, name string, data []byte) (settings policy.Tenant, stored []byte, err error) {
+func ParseTenant(c config.Config, name string, data []byte) (settings policy.Tenant, stored []byte, err error) {
 	var written config.Tenant
 	source, err := document.Decode(label, data, &written)
 	if err != nil {
@@ -35,12 +33,12 @@ func Parse(c config.Config, name string, data []byte) (settings policy.Tenant, s
 	if stored, err = json.Marshal(tree); err != nil {
 		return settings, nil, err
 	}
-	settings, err = Decode(stored) // what every process will read
+	settings, err = DecodeTenant(stored) // what every process will read
 	return settings, stored, err
 }
 
-// Decode reads a stored document.
-func Decode(stored []byte) (policy.Tenant, error) {
+// DecodeTenant reads a stored document.
+func DecodeTenant(stored []byte) (policy.Tenant, error) {
 	var written config.Tenant
 	if _, err := document.Decode(label, stored, &written); err != nil {
 		return policy.Tenant{}, err
@@ -53,11 +51,11 @@ func Decode(stored []byte) (policy.Tenant, error) {
 		}
 		trial.Close()
 	}
-	return Settings(written), nil
+	return TenantSettings(written), nil
 }
 
-// Settings returns the settings that a document describes.
-func Settings(written config.Tenant) policy.Tenant {
+// TenantSettings returns the settings that a document describes.
+func TenantSettings(written config.Tenant) policy.Tenant {
 	settings := policy.Tenant{DenyHosts: written.Egress.DenyHosts}
 	copyFields(&settings, written)
 	return settings

@@ -1,4 +1,4 @@
-package planes
+package registry
 
 import (
 	"fmt"

@@ -1,5 +1,4 @@
-// Package testport reserves TCP ports for tests.
-package testport
+package testenv
 
 import (
 	"net"
@@ -7,12 +6,12 @@ import (
 	"testing"
 )
 
-// Reserve returns an unused address on host. Connections to it are refused unless
+// ReservePort returns an unused address on host. Connections to it are refused unless
 // the test listens there with SO_REUSEADDR, which Go and Node.js set by default.
 //
 // On Linux the kernel assigns the port to no other socket until the test ends. A server can
 // therefore start late or restart, and its clients never reach another test's server.
-func Reserve(tb testing.TB, host string) netip.AddrPort {
+func ReservePort(tb testing.TB, host string) netip.AddrPort {
 	tb.Helper()
 	resolved, err := net.ResolveIPAddr("ip", host)
 	if err != nil {
@@ -27,8 +26,8 @@ func Reserve(tb testing.TB, host string) netip.AddrPort {
 	return netip.AddrPortFrom(ip, port)
 }
 
-// Loopback reserves an address on 127.0.0.1.
-func Loopback(tb testing.TB) string {
+// LoopbackAddress reserves an address on 127.0.0.1.
+func LoopbackAddress(tb testing.TB) string {
 	tb.Helper()
-	return Reserve(tb, "127.0.0.1").String()
+	return ReservePort(tb, "127.0.0.1").String()
 }

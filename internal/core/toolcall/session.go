@@ -1,0 +1,23 @@
+package toolcall
+
+import (
+	"strings"
+	"time"
+)
+
+const prefix = "client/"
+
+// SessionSaveInterval is how often a session's time of use is saved, so that other processes see it.
+const SessionSaveInterval = 10 * time.Second
+
+// ClientSession returns the name of a client's session for a Spec, or "" if id is empty. The pool key
+// supplies the Scope.
+func ClientSession(spec, id string) string {
+	if id == "" {
+		return ""
+	}
+	return prefix + spec + "/" + id
+}
+
+// IsClientSession reports whether name was returned by [ClientSession].
+func IsClientSession(name string) bool { return strings.HasPrefix(name, prefix) }
