@@ -3,6 +3,8 @@ package guard
 import (
 	"fmt"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 const (
@@ -27,32 +29,18 @@ func (r Rules) withheldNote(name string, s *streak) string {
 func (r Rules) repeatNote(name string, times int) string {
 	if r != CountAll {
 		return fmt.Sprintf("%s was called %d times in a row with the same arguments and returned the same result. "+
-			"Use this result, change the arguments, or try another approach.", cut(name, longestName), times)
+			"Use this result, change the arguments, or try another approach.", truncate.Fit(name, longestName), times)
 	}
 	return fmt.Sprintf("%s was called %d times in a row with the same arguments and answered the same each time; use this answer, "+
-		"call it with other arguments, or go on in another way", cut(name, longestName), times)
+		"call it with other arguments, or go on in another way", truncate.Fit(name, longestName), times)
 }
 
 // oneLine makes one short line of a tool's own words.
 func oneLine(words string) string {
-	words = strings.ToValidUTF8(words[:min(len(words), 16*longestReason)], "")
-	line := strings.TrimRight(cut(strings.Join(strings.Fields(words), " "), longestReason), " .:;,")
+	words = strings.ToValidUTF8(truncate.Bytes(words, 16*longestReason), "")
+	line := strings.TrimRight(truncate.Fit(strings.Join(strings.Fields(words), " "), longestReason), " .:;,")
 	if line == "" {
 		return "it did not say why"
 	}
 	return line
-}
-
-// cut shortens a text to at most limit characters.
-func cut(text string, limit int) string {
-	count := 0
-	for i := range text {
-		if count++; count == limit {
-			if rest := text[i:]; len([]rune(rest)) > 1 {
-				return text[:i] + "…"
-			}
-			return text
-		}
-	}
-	return text
 }

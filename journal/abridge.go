@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -62,7 +63,7 @@ func abridgeResult(f ToolCallFinished) (short ToolCallFinished, hasRest bool) {
 	if hasRest {
 		f.Structured, f.Raw, f.RawError = nil, nil, nil
 		if f.Error != nil && len(f.Error.Message) > maxAbridgedError {
-			f.Error = &Error{f.Error.Kind, strings.Clone(f.Error.Message[:excerpt.RuneStart(f.Error.Message, maxAbridgedError)])}
+			f.Error = &Error{f.Error.Kind, strings.Clone(truncate.Bytes(f.Error.Message, maxAbridgedError))}
 		}
 	}
 	if f.Full != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/base/servertext"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 const (
@@ -27,7 +27,7 @@ func (e *ServerError) details() string {
 	if rawjson.Absent(e.Data) {
 		return ""
 	}
-	return " (data: " + servertext.Excerpt(string(e.Data), maxErrorData) + ")"
+	return " (data: " + truncate.Line(string(e.Data), maxErrorData) + ")"
 }
 
 // consentRequest describes a URL elicitation error (MCP 2025-11-25). The URLs are never fetched.

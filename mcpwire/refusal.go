@@ -15,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/base/servertext"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/oauth"
 )
 
@@ -241,4 +241,4 @@ func mediaType(contentType string) string {
 
 // excerpt is a stranger's text, fit for a sentence: one line, bounded, without
 // control characters and without punctuation at its end that leads nowhere.
-func excerpt(text string) string { return servertext.Excerpt(text, longestServerText) }
+func excerpt(text string) string { return truncate.Line(text, longestServerText) }

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // resumption is where the stream of an answer broke off and how often it was
@@ -56,8 +57,7 @@ func (r *resumption) pause() time.Duration {
 	if r.given {
 		wait = r.wait
 	}
-	// Bounded before it is doubled: a server may ask for years.
-	return min(min(wait, longestResumeWait)<<r.fruitless, longestResumeWait)
+	return backoff.Exponential(wait, longestResumeWait, r.fruitless+1)
 }
 
 // resume asks for the rest of a stream until it is given or refused; nil then.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -28,11 +29,7 @@ func excerpt(text string, limit int) string {
 		}
 		return r
 	}, strings.ToValidUTF8(text, "?"))
-	runes := []rune(strings.Join(strings.Fields(cleaned), " "))
-	if len(runes) > limit {
-		return string(runes[:limit]) + "…"
-	}
-	return strings.TrimRight(string(runes), ": ")
+	return truncate.Line(strings.Join(strings.Fields(cleaned), " "), limit)
 }
 
 // concealed takes this client's own secrets out of a server's text, in each form

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -43,10 +44,5 @@ func aboutServer(server Server, offered journal.OfferedServer) string {
 
 // shorten makes one line of a text, of at most limit characters.
 func shorten(text string, limit int) string {
-	line := strings.Join(strings.Fields(text), " ")
-	runes := []rune(line)
-	if len(runes) <= limit {
-		return line
-	}
-	return string(runes[:limit-1]) + "…"
+	return truncate.Fit(strings.Join(strings.Fields(text), " "), limit)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
 )
@@ -93,5 +94,5 @@ func shortened(text string) string {
 	if len(text) <= most {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
+	return strings.ToValidUTF8(truncate.Bytes(text, most), "") + "…"
 }

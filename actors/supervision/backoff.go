@@ -3,6 +3,8 @@ package supervision
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // Backoff is a wait that doubles with each failure in a row.
@@ -19,13 +21,7 @@ func (b Backoff) Wait(n int) time.Duration { return b.Draw(n, rand.Int64N) }
 // Draw is Wait with another source of chance, which draws a number from 0 up to and
 // without below.
 func (b Backoff) Draw(n int, draw func(below int64) int64) time.Duration {
-	bound := b.Base
-	for range n - 1 {
-		if bound *= 2; bound >= b.Cap {
-			break
-		}
-	}
-	bound = min(bound, b.Cap)
+	bound := backoff.Exponential(b.Base, b.Cap, n)
 	least := bound / 10
 	return least + time.Duration(draw(int64(bound-least)+1))
 }

@@ -12,6 +12,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -138,7 +139,7 @@ func (p *program) listRuns(found []journal.RunInfo, asJSON bool) error {
 			waitsFor = fmt.Sprintf("%s (retry at %s)", one.WaitsFor, one.RetryAt.Local().Format(time.DateTime))
 		}
 		row(terminal.Printable(one.RunID), string(one.Status), waitsFor, terminal.Printable(one.Spec), terminal.Printable(one.Scope.String()),
-			one.StartedAt.Local().Format(time.DateTime), terminal.Shorten(terminal.Printable(one.InputPreview), 40))
+			one.StartedAt.Local().Format(time.DateTime), truncate.Fit(terminal.Printable(one.InputPreview), 40))
 	}
 	return table.Flush()
 }

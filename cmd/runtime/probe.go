@@ -13,6 +13,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/report"
 	"github.com/psych-systems/psych-go/spec"
@@ -140,7 +141,7 @@ func printProbed(out io.Writer, found report.Probe) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "\nTOOL\tCLASS\tDESCRIPTION\n")
 	for _, tool := range found.Tools {
-		fmt.Fprintf(table, "%s\t%s\t%s\n", terminal.Printable(tool.Name), tool.Class, terminal.Shorten(terminal.Printable(tool.Description), 80))
+		fmt.Fprintf(table, "%s\t%s\t%s\n", terminal.Printable(tool.Name), tool.Class, truncate.Fit(terminal.Printable(tool.Description), 80))
 	}
 	_ = table.Flush()
 }

@@ -3,6 +3,8 @@ package endpoint
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 const (
@@ -16,9 +18,8 @@ const (
 // pauseBefore is how long to wait after an attempt, the first being 1: any time
 // up to a ceiling that doubles (full jitter), on top of what the endpoint asked for.
 func pauseBefore(attempt int, first, after time.Duration) time.Duration {
-	ceiling := first
-	for range attempt - 1 {
-		ceiling = min(2*ceiling, longestPause)
+	if attempt > 1 {
+		first = backoff.Exponential(first, longestPause, attempt)
 	}
-	return after + rand.N(ceiling+1)
+	return after + rand.N(first+1)
 }

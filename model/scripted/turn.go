@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -84,16 +85,7 @@ func (t Turn) disappointed(turn int, request model.Request) error {
 		return nil
 	}
 	return failure.New(failure.KindModelError,
-		fmt.Sprintf("turn %d of the script expected %q in the newest message, which is %q", turn, shorten(t.Expect), shorten(newest)), nil)
-}
-
-// shorten keeps what fits into a sentence.
-func shorten(text string) string {
-	const limit = 100
-	if characters := []rune(text); len(characters) > limit {
-		return string(characters[:limit]) + "…"
-	}
-	return text
+		fmt.Sprintf("turn %d of the script expected %q in the newest message, which is %q", turn, truncate.Marked(t.Expect, 100), truncate.Marked(newest, 100)), nil)
 }
 
 func (c Call) text() (string, error) {

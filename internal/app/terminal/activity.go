@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -95,7 +96,7 @@ func (a *Activity) Progress(callID string, done, total float64, message string) 
 	defer a.mu.Unlock()
 	for i, call := range a.calls {
 		if call.id == callID {
-			a.calls[i].progress = Shorten(Printable(message), 60)
+			a.calls[i].progress = truncate.Fit(Printable(message), 60)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 // redrawEvery is how often a live line is drawn anew, so that its seconds run.
@@ -92,7 +94,7 @@ func (l *Live) draw(now time.Time) {
 	if l.describe == nil {
 		return
 	}
-	if line := Shorten(l.describe(now), l.width()-1); line != "" {
+	if line := truncate.Fit(l.describe(now), l.width()-1); line != "" {
 		_, _ = io.WriteString(l.out, line)
 		l.drawn = true
 	}

@@ -40,15 +40,6 @@ func PrintableLines(text string) string {
 	}, text)
 }
 
-// Shorten cuts a line to at most limit characters.
-func Shorten(line string, limit int) string {
-	runes := []rune(line)
-	if len(runes) <= limit {
-		return line
-	}
-	return string(runes[:max(limit-1, 0)]) + "…"
-}
-
 // shortenHead cuts a line to its last limit characters.
 func shortenHead(line string, limit int) string {
 	runes := []rune(line)

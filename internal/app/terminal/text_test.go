@@ -7,6 +7,8 @@ import (
 	"unicode"
 
 	"pgregory.net/rapid"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 func TestForeignTextCannotSteerTheTerminal(t *testing.T) {
@@ -35,7 +37,7 @@ func TestForeignTextCannotSteerTheTerminal(t *testing.T) {
 }
 
 func TestLinesAreCutAndWrappedBetweenCharacters(t *testing.T) {
-	if got := Shorten("größe", 4) + " " + Shorten("größe", 5) + " " + shortenHead("größe", 3); got != "grö… größe …ße" {
+	if got := truncate.Fit("größe", 4) + " " + truncate.Fit("größe", 5) + " " + shortenHead("größe", 3); got != "grö… größe …ße" {
 		t.Errorf("got %q", got)
 	}
 	if got := wrap("one two three incomprehensibilities x", 9); !slices.Equal(got, []string{"one two", "three", "incomprehensibilities", "x"}) {

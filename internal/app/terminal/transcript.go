@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
@@ -67,7 +68,7 @@ func (s *Transcript) Lines(record journal.Record) []string {
 		s.usage = s.usage.Add(entry.Usage)
 		return s.tell(s.paint.doubt, "model", "response discarded"+usageSuffix(entry.Usage))
 	case journal.OutputRejected:
-		return s.tell(s.paint.doubt, "invalid", Shorten(entry.Feedback, longestReason))
+		return s.tell(s.paint.doubt, "invalid", truncate.Fit(entry.Feedback, longestReason))
 	case journal.TurnStarted:
 		return s.turn(entry)
 	case journal.ModelCallFinished:
@@ -104,7 +105,7 @@ func (s *Transcript) start(record journal.Record, entry journal.RunStarted) []st
 		lines = append(lines, s.tell(s.paint.quiet, "retries", entry.Retries)...)
 	}
 	if s.Whole {
-		lines = append(lines, s.tell(s.paint.quiet, "input", Shorten(Printable(entry.Input), longestReason))...)
+		lines = append(lines, s.tell(s.paint.quiet, "input", truncate.Fit(Printable(entry.Input), longestReason))...)
 	}
 	return append(lines, s.files(entry.Attachments)...)
 }
@@ -183,7 +184,7 @@ func (s *Transcript) wait(record journal.Record) []string {
 		return s.tell(colour, label, text)
 	case journal.RetryScheduled:
 		return s.tell(s.paint.doubt, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
-			entry.RetryAt.Local().Format(time.DateTime), Shorten(entry.Because, longestReason)))
+			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(entry.Because, longestReason)))
 	case journal.CancelRequested:
 		return s.tell(s.paint.bad, "cancel", "requested by "+orOwner(entry.By))
 	case journal.TakeoverStarted:
@@ -298,7 +299,7 @@ func (s *Transcript) modelChanges(entry journal.ModelCallFinished) []string {
 	}
 	for _, tool := range entry.OmittedTools {
 		if !slices.Contains(s.omitted, tool) {
-			lines = append(lines, s.tell(s.paint.doubt, "omitted", tool.Name+": "+Shorten(tool.Reason, longestReason))...)
+			lines = append(lines, s.tell(s.paint.doubt, "omitted", tool.Name+": "+truncate.Fit(tool.Reason, longestReason))...)
 		}
 	}
 	s.responder, s.omitted = responder, entry.OmittedTools
@@ -324,19 +325,19 @@ func (s *Transcript) call(entry journal.ToolCallFinished) []string {
 	}
 	line := s.label(colour, string(entry.Outcome)) + inner
 	if entry.Outcome == journal.OutcomeRefused {
-		line += Shorten(Printable(text), s.room()-len(inner))
+		line += truncate.Fit(Printable(text), s.room()-len(inner))
 	} else {
-		line += Shorten(Printable(text), s.room()-durationRoom-len(inner)) + "  " + s.paint.quiet(elapsed(entry.DurationMS))
+		line += truncate.Fit(Printable(text), s.room()-durationRoom-len(inner)) + "  " + s.paint.quiet(elapsed(entry.DurationMS))
 	}
 	lines := []string{line}
 	if entry.Error != nil {
-		for _, because := range s.beneath(Shorten(Printable(entry.Error.Message), longestReason)) {
+		for _, because := range s.beneath(truncate.Fit(Printable(entry.Error.Message), longestReason)) {
 			lines = append(lines, inner+because)
 		}
 		return lines
 	}
 	if result != "" {
-		lines = append(lines, indent+inner+s.paint.quiet(Shorten(result, s.room()-len(inner))))
+		lines = append(lines, indent+inner+s.paint.quiet(truncate.Fit(result, s.room()-len(inner))))
 	}
 	return lines
 }
@@ -354,7 +355,7 @@ func (s *Transcript) program(entry journal.ToolCallStarted) []string {
 	code := strings.Split(strings.Trim(asked.Code, "\n"), "\n")
 	text := code[0]
 	if more := len(code) - 1; more > 0 {
-		text = Shorten(Printable(text), s.room()-moreRoom) + " " + s.paint.quiet("and "+Plural(more, "more line"))
+		text = truncate.Fit(Printable(text), s.room()-moreRoom) + " " + s.paint.quiet("and "+Plural(more, "more line"))
 		return []string{s.label(s.paint.Head, "program") + text}
 	}
 	return []string{s.label(s.paint.Head, "program") + s.short(text)}
@@ -413,7 +414,7 @@ func (s *Transcript) beneath(text string) []string {
 	return lines
 }
 
-func (s *Transcript) short(text string) string { return Shorten(Printable(text), s.room()) }
+func (s *Transcript) short(text string) string { return truncate.Fit(Printable(text), s.room()) }
 
 // room is the width beside the labels.
 func (s *Transcript) room() int { return s.width - labelWidth }

@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 // MaxReason limits the length of a validation error, in runes.
@@ -120,8 +121,8 @@ func oneLine(text string) string {
 		text = text[:most]
 	}
 	text = strings.ToValidUTF8(strings.Join(strings.Fields(withDecimals(text)), " "), "")
-	if runes := []rune(text); cut || len(runes) > MaxReason {
-		return string(runes[:min(MaxReason, len(runes))]) + "…"
+	if kept := truncate.Runes(text, MaxReason); cut || len(kept) < len(text) {
+		return kept + "…"
 	}
 	return text
 }

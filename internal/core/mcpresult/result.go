@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/base/servertext"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -86,4 +86,4 @@ func (f *Fields) Verbatim() *messages.ToolResult {
 // maxExcerpt limits a server's text in a placeholder or message, in runes.
 const maxExcerpt = 300
 
-func excerpt(text string) string { return servertext.Excerpt(text, maxExcerpt) }
+func excerpt(text string) string { return truncate.Line(text, maxExcerpt) }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -105,5 +106,5 @@ func precedesResponse(record journal.Record) bool {
 
 // clip makes text fit a string field of a cluster message.
 func clip(text string) string {
-	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxReportField)], ""))
+	return strings.Clone(strings.ToValidUTF8(truncate.Bytes(text, maxReportField), ""))
 }

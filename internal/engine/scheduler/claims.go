@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -73,7 +74,7 @@ func (m *machine) nextCheck() time.Time {
 }
 
 func (m *machine) backOff(r *entry) {
-	m.park(r, m.now.Add(min(minBackoff<<min(r.failures, 16), maxBackoff)))
+	m.park(r, m.now.Add(backoff.Exponential(minBackoff, maxBackoff, r.failures+1)))
 	r.failures++
 }
 

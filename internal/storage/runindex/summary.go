@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -34,15 +35,7 @@ func Clean(text string) string {
 }
 
 // Preview returns the value of [journal.RunInfo.InputPreview].
-func Preview(input string) string {
-	runes := 0
-	for offset := range input {
-		if runes++; runes > previewRunes {
-			return Clean(input[:offset])
-		}
-	}
-	return Clean(input)
-}
+func Preview(input string) string { return Clean(truncate.Runes(input, previewRunes)) }
 
 // SearchText returns the searchable part of input, in lower case.
 func SearchText(input string) string {

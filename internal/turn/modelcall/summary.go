@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -34,8 +34,8 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 	}
 	for transcript != "" {
 		limit = min(limit, s.chunk)
-		chunk := prefix(transcript, s.chunk)
-		response, err := s.port.Generate(ctx, s.request(prefix(summary, limit), chunk, limit), func(string) {})
+		chunk := truncate.Bytes(transcript, s.chunk)
+		response, err := s.port.Generate(ctx, s.request(truncate.Bytes(summary, limit), chunk, limit), func(string) {})
 		if _, overflow := errors.AsType[*model.ContextOverflow](err); overflow {
 			if s.chunk /= 2; s.chunk < len(summaryInstructions)/2 {
 				return "", tooLarge(err)
@@ -52,10 +52,10 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 		if text := strings.TrimSpace(withoutReasoning(response.Text)); text != "" {
 			summary = text
 		} else { // excerpts are better than forgetting what was done
-			summary = prefix(summary, limit/2) + "\n" + prefix(chunk, limit/2)
+			summary = truncate.Bytes(summary, limit/2) + "\n" + truncate.Bytes(chunk, limit/2)
 		}
 	}
-	return prefix(summary, limit), nil
+	return truncate.Bytes(summary, limit), nil
 }
 
 func (s *summarizer) request(summary, chunk string, limit int) model.Request {
@@ -76,17 +76,4 @@ func (s *summarizer) request(summary, chunk string, limit int) model.Request {
 		request.ExtraBody, _ = json.Marshal(extra) // its values were just parsed
 	}
 	return request
-}
-
-// prefix returns at most limit bytes of text, without splitting a character.
-func prefix(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	for end := limit; end > max(limit-utf8.UTFMax, 0); end-- {
-		if utf8.RuneStart(text[end]) {
-			return text[:end]
-		}
-	}
-	return text[:limit]
 }
