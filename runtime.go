@@ -42,15 +42,15 @@ import (
 // Runtime runs agents for many tenants. Create one per process with [New] and release it
 // with [Runtime.Close]. It is safe for concurrent use.
 type Runtime struct {
-	options    Options
-	middleware testhook.Middleware
-	system     *actor.ActorSystem
-	egress     *egress.Egress
-	planes     *policy.Planes
-	targets    *targets.Targets
-	admin      registry.Host
-	data       *lifecycle.Manager
-	hosts      hosts
+	options Options
+	hooks   testhook.Settings
+	system  *actor.ActorSystem
+	egress  *egress.Egress
+	planes  *policy.Planes
+	targets *targets.Targets
+	admin   registry.Host
+	data    *lifecycle.Manager
+	hosts   hosts
 	// registered caches the hashes of the Versions that Register accepted.
 	registered *cache.Cache[string, struct{}]
 	store      journal.Store
@@ -99,7 +99,7 @@ func New(options Options) (*Runtime, error) {
 	r.memory = memory.New(options.MemoryBytes)
 	const cachedVersions = 4096
 	r.registered = cache.New[string, struct{}](cachedVersions)
-	r.middleware = testhook.Combine(options.hooks, options.Faults)
+	r.hooks = testhook.Combine(options.hooks, options.Faults)
 	r.approvals.Store(&options.Approvals)
 	mcp := MCP{}.withDefaults()
 	if options.MCP != nil {
@@ -121,7 +121,7 @@ func New(options Options) (*Runtime, error) {
 	r.egress, err = egress.New(egress.Options{
 		Policy: options.Egress, Proxy: options.Proxy, Tenants: tenantPolicies(compiled),
 		MaxResponseBytes: mcp.MaxResponseBytes, RootCAs: options.RootCAs, Logger: options.Logger,
-		Around: options.Faults.Transport,
+		Around: options.Faults.Transport, Dial: r.hooks.Dial,
 	})
 	if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func New(options Options) (*Runtime, error) {
 	}
 	r.model = options.Faults.Model(port)
 	r.targets, err = targets.New(targets.Options{
-		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory,
+		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory, ExchangeTimeout: r.hooks.ExchangeTimeout,
 		Elicitation: mcp.Elicitation, Fenced: r.fenced,
 		TokenStore: mcp.TokenStore, Redirect: mcp.Redirect, Overrides: mcp.AuthorizationOverrides, Launchers: options.Launchers,
 	})
@@ -179,14 +179,14 @@ func (r *Runtime) spawn(mcp MCP) {
 		}
 		settings := targets.ConnectionOptions{
 			CatalogueTTL: mcp.CatalogueTTL, ConnectTimeout: mcp.ConnectTimeout, IdleClose: mcp.IdleClose, Journal: r.store,
-			OnSupervision: r.options.OnSupervision, Middleware: r.middleware, Faults: r.options.Faults,
+			OnSupervision: r.options.OnSupervision, Middleware: r.hooks.Middleware, Faults: r.options.Faults,
 		}
 		r.pool = r.system.Root.Spawn(pool.Props(pool.Deps{
 			Connection: func(key messages.PoolKey) *actor.Props { return r.targets.Connection(key, settings) },
 			Opened:     opened, Ended: ended, Admit: r.planes.AdmitTarget,
 			MaxConnections: mcp.MaxConnections, MaxPerTenant: mcp.MaxConnectionsPerTenant,
 			Logger: r.options.Logger, Observe: r.options.OnSupervision,
-			Middleware: r.middleware.Pool, Delivery: r.options.Faults.Delivery("pool"),
+			Middleware: r.hooks.Pool, Delivery: r.options.Faults.Delivery("pool"),
 		}))
 		r.front = r.pool
 	}
@@ -202,7 +202,7 @@ func (r *Runtime) spawn(mcp MCP) {
 		Model: r.model, Store: r.store, Pool: r.front, Targets: r.targets, Hosts: r.hosts, Sandbox: r.options.Sandbox, Planes: r.planes,
 		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Approvals: func() approval.Rules { return *r.approvals.Load() }, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
 		TrustAnnotations: r.options.TrustAnnotations, CallTimeout: mcp.CallTimeout, ConnectTimeout: mcp.ConnectTimeout, TraceParent: r.options.TraceParent, Clock: r.options.Faults.Now(nil), Logger: r.options.Logger,
-		Middleware: r.middleware.Run, SupervisorMiddleware: r.middleware.Runs, Observe: r.options.OnSupervision,
+		Middleware: r.hooks.Run, SupervisorMiddleware: r.hooks.Runs, Observe: r.options.OnSupervision,
 	}))
 	r.scheduler = r.newScheduler()
 	if r.cluster != nil {
@@ -365,7 +365,7 @@ func (r *Runtime) newScheduler() *scheduler.Scheduler {
 		Root: r.system.Root, Runs: r.runs, Store: r.store, Owner: r.owner, Lease: r.lease, Memory: r.memory,
 		MaxRuns: r.options.MaxRuns, MaxRunsPerTenant: r.options.MaxRunsPerTenant, Refusal: r.refusal, Register: r.Register, Refresh: r.admin.Sync,
 		NewHandle: func(id string) scheduler.Handle { return r.newFollower(id, startOptions{}) },
-		Logger:    r.options.Logger, Observe: r.options.OnSupervision, Middleware: r.middleware.Scheduler,
+		Logger:    r.options.Logger, Observe: r.options.OnSupervision, Middleware: r.hooks.Scheduler,
 	}
 	if c := r.cluster; c != nil {
 		deps.Placement = scheduler.Placement{Prefers: c.OwnsRun, Mark: c.MarkRun, Unmark: c.UnmarkRun}

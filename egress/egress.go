@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"net"
@@ -43,6 +44,9 @@ type Options struct {
 	Proxy *Proxy
 	// Resolver looks up host names; nil is the system's.
 	Resolver *net.Resolver
+	// Dial, if not nil, replaces the system's dialer for direct connections, for example with an
+	// in-memory network. Only IP addresses can then be reached, and the policy still applies to them.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Logger records blocked requests; nil disables logging.
 	Logger *zap.Logger
 	// Around, if not nil, wraps the transport of all but model clients. It sees only allowed

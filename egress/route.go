@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
@@ -47,6 +48,14 @@ type route struct {
 func (e *Egress) newRoute(by judge, id *Identity) *route {
 	dialer := &net.Dialer{Timeout: dialTimeout, Resolver: e.options.Resolver, Control: guardSocket(by)}
 	dial := dialer.DialContext
+	if custom := e.options.Dial; custom != nil {
+		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if err := dialer.Control(network, address, nil); err != nil {
+				return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+			}
+			return custom(ctx, network, address)
+		}
+	}
 	if e.proxy != nil {
 		dial = (&proxyDialer{proxySettings: e.proxy, policy: by, direct: dialer, roots: e.options.RootCAs}).dial
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/psych-systems/psych-go/actors/tokenrefresh"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
-	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionstore"
 	"github.com/psych-systems/psych-go/internal/net/cookies"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -120,7 +119,7 @@ func (k *keyed) keep(config *messages.Grant, server string) *grant.Keeper {
 			Key: k.baseKey(config.GetHttp()), Config: config, Server: server, HTTP: k.grantClient(access, config, override),
 			Secrets: access, Store: logUnreadable(k.grants.store, k.logger), Registrations: k.grants.registrations, Consents: k.grants.consents,
 			Redirect: k.grants.redirect, Override: override,
-			Node: k.grants.node, Timeout: testhook.ExchangeTimeout(), Enter: k.sessions.enter, Logger: k.logger,
+			Node: k.grants.node, Timeout: k.exchangeTimeout, Enter: k.sessions.enter, Logger: k.logger,
 		})
 	})
 	return k.keeper

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -51,8 +52,9 @@ type Targets struct {
 	// crowd is the open sessions, whose servers may tell all of them of a change at once.
 	crowd limiter.Crowd
 	// processes starts stdio servers.
-	processes *stdio.Manager
-	memory    *memory.Budget
+	processes       *stdio.Manager
+	memory          *memory.Budget
+	exchangeTimeout time.Duration
 }
 
 // Secrets resolves credentials for a server at a canonical URL.
@@ -81,6 +83,8 @@ type Options struct {
 	Redirect   grant.AuthorizationRedirect
 	// Overrides is keyed by server URL.
 	Overrides map[string]oauth.Override
+	// ExchangeTimeout limits token requests; 0 selects the default.
+	ExchangeTimeout time.Duration
 }
 
 // New returns the Targets of one runtime. It fails if an override or a launcher is invalid.
@@ -95,7 +99,7 @@ func New(options Options) (*Targets, error) {
 	}
 	return &Targets{
 		secrets: options.Secrets, planes: options.Planes, egress: options.Egress, logger: options.Logger,
-		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes, memory: options.Memory,
+		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes, memory: options.Memory, exchangeTimeout: options.ExchangeTimeout,
 		dials: limiter.New(limiter.Dials, limiter.DialsPerServer), listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
 	}, nil
 }

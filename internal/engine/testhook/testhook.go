@@ -3,8 +3,9 @@
 package testhook
 
 import (
+	"context"
+	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -13,13 +14,14 @@ import (
 	"github.com/psych-systems/psych-go/faults"
 )
 
-var exchangeTimeout atomic.Int64
-
-// SetExchangeTimeout limits the token requests of every runtime in this process.
-func SetExchangeTimeout(timeout time.Duration) { exchangeTimeout.Store(int64(timeout)) }
-
-// ExchangeTimeout returns the value of [SetExchangeTimeout]; 0 selects the default.
-func ExchangeTimeout() time.Duration { return time.Duration(exchangeTimeout.Load()) }
+// Settings are what tests can change in one runtime.
+type Settings struct {
+	Middleware
+	// Dial is egress.Options.Dial.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// ExchangeTimeout limits token requests; 0 selects the default.
+	ExchangeTimeout time.Duration
+}
 
 // Middleware wraps the Receive method of actors, by kind of actor.
 type Middleware struct {
@@ -28,23 +30,23 @@ type Middleware struct {
 
 // Hooks is embedded in psych.Options. It has no exported fields or methods, so it adds
 // nothing to the public API.
-type Hooks struct{ middleware Middleware }
+type Hooks struct{ settings Settings }
 
-func (h *Hooks) set(m Middleware) { h.middleware = m }
+func (h *Hooks) set(settings Settings) { h.settings = settings }
 
-// With returns a copy of options, a psych.Options, that uses the given middleware. It is
+// With returns a copy of options, a psych.Options, that uses the given settings. It is
 // generic because this package cannot import package psych.
 func With[O any, P interface {
 	*O
-	set(Middleware)
-}](options O, m Middleware) O {
-	P(&options).set(m)
+	set(Settings)
+}](options O, settings Settings) O {
+	P(&options).set(settings)
 	return options
 }
 
-// Combine returns the middleware of hooks together with that of a fault plan, which may be nil.
-func Combine(hooks Hooks, plan *faults.Plan) Middleware {
-	m := hooks.middleware
+// Combine returns the settings of hooks, with the middleware of a fault plan, which may be nil.
+func Combine(hooks Hooks, plan *faults.Plan) Settings {
+	m := hooks.settings
 	for kind, own := range map[string]*[]actor.ReceiverMiddleware{
 		"pool": &m.Pool, "connection": &m.Connection, "catalog": &m.Catalog, "tokenrefresh": &m.TokenRefresh,
 		"runs": &m.Runs, "run": &m.Run, supervision.Scheduler: &m.Scheduler,

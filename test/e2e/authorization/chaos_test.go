@@ -148,7 +148,7 @@ func newStorm(t *testing.T) *storm {
 	w.options = testhook.With(psych.Options{
 		Egress: harness.Loopback, Model: psych.UseModel(asking{}),
 		MCP: &psych.MCP{Secrets: held, Redirect: &w.persons, TokenStore: store},
-	}, testhook.Middleware{Connection: w.crashes(), TokenRefresh: w.crashes()})
+	}, testhook.Settings{Middleware: testhook.Middleware{Connection: w.crashes(), TokenRefresh: w.crashes()}})
 
 	w.open()
 	t.Cleanup(w.close)

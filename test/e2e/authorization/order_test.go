@@ -61,7 +61,9 @@ func TestGrantsInAnyOrder(t *testing.T) {
 		mcp := *w.options.MCP
 		mcp.TokenStore = memory.New()
 		w.options.MCP = &mcp
-		w.options = testhook.With(w.options, testhook.Middleware{Connection: connection.Middleware(), TokenRefresh: owner.Middleware()})
+		w.options = testhook.With(w.options, testhook.Settings{
+			Middleware: testhook.Middleware{Connection: connection.Middleware(), TokenRefresh: owner.Middleware()},
+		})
 		w.failing.Store(0)
 		w.server.Forget()
 		asked, overlap, refused := w.persons.asked.Load(), w.overlap.Load(), w.refused.Load()

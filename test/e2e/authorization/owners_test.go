@@ -128,8 +128,8 @@ func TestAProcessThatOwnsAGrant(t *testing.T) {
 	if url == "" {
 		t.Skip("it is a part of another story")
 	}
-	testhook.SetExchangeTimeout(2 * time.Second)
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}, TokenStore: openTokens(t, os.Getenv(ownerTokens))}, Model: harness.ByInput()})
+	options := psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}, TokenStore: openTokens(t, os.Getenv(ownerTokens))}, Model: harness.ByInput()}
+	runtime := harness.Start(t, testhook.With(options, testhook.Settings{ExchangeTimeout: 2 * time.Second}))
 	version := harness.Agent(t, nil, spec.Server{Name: "crm", URL: url, OAuth: harness.UserGrant})
 	for {
 		got, end := callOnce(t, runtime, harness.Acme, version, "crm__find")

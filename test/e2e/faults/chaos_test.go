@@ -153,9 +153,9 @@ func newWorld(t *testing.T) *world {
 			Secrets: w.tokens, IdleClose: time.Second, ConnectTimeout: 3 * time.Second,
 			CallTimeout: 2 * time.Second, CatalogueTTL: 2 * time.Second,
 		},
-	}, testhook.Middleware{
+	}, testhook.Settings{Middleware: testhook.Middleware{
 		Pool: w.ambush.middleware(w.tally),
-	}))
+	}}))
 	return w
 }
 

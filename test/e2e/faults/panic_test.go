@@ -125,7 +125,7 @@ func TestARunThatPanicsOnAnyMessageEndsAndRepeatsNothing(t *testing.T) {
 				Model: psych.UseModel(harness.Play(
 					harness.Ask(harness.Call("a", "crm__pay", input(n, when+"a")), harness.Call("b", "call_tool", `{"server":"vault","tool":"pay","arguments":`+input(n, when+"b")+`}`)),
 					harness.Ask(harness.Call("c", "crm__pay", input(n, when+"c")), harness.Call("d", "crm__none", `{}`)), harness.Say("done"))),
-			}, testhook.Middleware{Run: trap.Middleware()}))
+			}, testhook.Settings{Middleware: testhook.Middleware{Run: trap.Middleware()}}))
 			trap.Over(n, after)
 			got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()},
 				spec.Server{Name: "vault", URL: server.URL(), Preload: new(false)}))
