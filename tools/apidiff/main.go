@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"go/token"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -90,7 +91,7 @@ func compare(baseline string, loaded []*packages.Package) error {
 	}
 	var incompatible []string
 	for _, change := range apidiff.ModuleChanges(before, after).Changes {
-		if !change.Compatible {
+		if !change.Compatible && !onlyMovesInternalTypes(change.Message) {
 			incompatible = append(incompatible, change.Message)
 		}
 	}
@@ -100,4 +101,17 @@ func compare(baseline string, loaded []*packages.Package) error {
 	}
 	fmt.Printf("%d packages are compatible with %s\n", len(before.Packages), baseline)
 	return nil
+}
+
+var (
+	typeChange     = regexp.MustCompile(`: changed from (.*) to (.*)$`)
+	internalPrefix = regexp.MustCompile(`/internal/(\w+/)*`)
+)
+
+// onlyMovesInternalTypes reports whether two types differ only in the directories of internal packages.
+// No other module can name those, so moving them breaks no program.
+func onlyMovesInternalTypes(message string) bool {
+	types := typeChange.FindStringSubmatch(message)
+	return types != nil && types[1] != types[2] &&
+		internalPrefix.ReplaceAllString(types[1], "/internal/") == internalPrefix.ReplaceAllString(types[2], "/internal/")
 }
