@@ -1,148 +1,85 @@
 package linktest
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"math/big"
-	"net"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/certgen"
 )
 
-// CA is an authority of a test's own. It is safe for concurrent use.
+// CA is a certificate authority for one test. It is safe for concurrent use, and its
+// certificates are also valid inside testing/synctest.
 type CA struct {
 	tb   testing.TB
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
+	pair certgen.Pair
 }
 
-// Certificate says what stands in a certificate. The zero value is a node's for no host
-// at all.
+// Certificate describes a certificate to issue. The zero value is a node certificate without hosts.
 type Certificate struct {
-	// Node is the name of the node, for people.
+	// Node is the common name.
 	Node string
-	// Hosts are the names and addresses that peers dial it by.
+	// Hosts are the names and IP addresses that peers dial.
 	Hosts []string
-	// Usage is what it may be used for; nil is what a node needs, both ends of a
-	// connection.
+	// Usage is the extended key usage. Nil means server and client authentication, as a node needs.
 	Usage []x509.ExtKeyUsage
-	// NotAfter is when it ends; the zero time is a day from now.
+	// NotAfter is the expiry time. The zero time means a day from now.
 	NotAfter time.Time
 }
 
-// NewCA makes an authority. Two of them never believe each other.
+// NewCA creates a certificate authority that is unrelated to any other.
 func NewCA(tb testing.TB) *CA {
 	tb.Helper()
-	key := newKey(tb)
-	template := &x509.Certificate{
-		SerialNumber: newSerial(tb), Subject: pkix.Name{CommonName: "nodes of a test"},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	pair, err := certgen.New(certgen.Request{Name: "nodes of a test", CA: true}, nil)
+	if err != nil {
+		tb.Fatal(err)
 	}
-	return &CA{tb: tb, key: key, cert: sign(tb, template, template, key, key)}
+	return &CA{tb: tb, pair: pair}
 }
 
-// Pool is who believes this authority.
-func (a *CA) Pool() *x509.CertPool {
-	pool := x509.NewCertPool()
-	pool.AddCert(a.cert)
-	return pool
-}
+// Pool returns a pool that trusts only this authority.
+func (a *CA) Pool() *x509.CertPool { return a.pair.Pool() }
 
-// Issue makes a certificate in memory.
+// Issue creates a certificate in memory.
 func (a *CA) Issue(c Certificate) tls.Certificate {
 	a.tb.Helper()
-	key := newKey(a.tb)
-	cert := a.issue(c, key)
-	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}
+	return a.issue(c).TLS
 }
 
-// Files writes the authority, and a certificate with its key of a node that peers dial
-// by the hosts, into a directory of the test.
+// Files writes the CA certificate, a node certificate for hosts and its key to a temporary
+// directory, and returns their paths.
 func (a *CA) Files(tb testing.TB, node string, hosts ...string) (ca, cert, key string) {
 	tb.Helper()
 	return a.Write(tb, tb.TempDir(), Certificate{Node: node, Hosts: hosts})
 }
 
-// Write writes as [CA.Files] does, over what lies in the directory.
+// Write is like [CA.Files], but writes to directory and replaces existing files.
 func (a *CA) Write(tb testing.TB, directory string, c Certificate) (ca, cert, key string) {
 	tb.Helper()
-	secret := newKey(tb)
-	encoded, err := x509.MarshalPKCS8PrivateKey(secret)
+	node := a.issue(c)
+	ca, cert, key = filepath.Join(directory, "ca.pem"), filepath.Join(directory, "node.pem"), filepath.Join(directory, "node.key")
+	err := errors.Join(os.WriteFile(ca, a.pair.CertPEM, 0o600), os.WriteFile(cert, node.CertPEM, 0o600), os.WriteFile(key, node.KeyPEM, 0o600))
 	if err != nil {
 		tb.Fatal(err)
 	}
-	ca, cert, key = filepath.Join(directory, "ca.pem"), filepath.Join(directory, "node.pem"), filepath.Join(directory, "node.key")
-	write(tb, ca, "CERTIFICATE", a.cert.Raw)
-	write(tb, cert, "CERTIFICATE", a.issue(c, secret).Raw)
-	write(tb, key, "PRIVATE KEY", encoded)
 	return ca, cert, key
 }
 
-func (a *CA) issue(c Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
+func (a *CA) issue(c Certificate) certgen.Pair {
 	a.tb.Helper()
-	template := &x509.Certificate{
-		SerialNumber: newSerial(a.tb), Subject: pkix.Name{CommonName: c.Node},
-		NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: c.NotAfter,
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: c.Usage,
-	}
 	if c.NotAfter.IsZero() {
-		template.NotAfter = time.Now().Add(24 * time.Hour)
+		c.NotAfter = time.Now().Add(24 * time.Hour)
 	}
 	if c.Usage == nil {
-		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+		c.Usage = certgen.PeerUsage
 	}
-	for _, host := range c.Hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
-			template.DNSNames = append(template.DNSNames, host)
-		}
-	}
-	return sign(a.tb, template, a.cert, key, a.key)
-}
-
-func sign(tb testing.TB, template, parent *x509.Certificate, key, parentKey *ecdsa.PrivateKey) *x509.Certificate {
-	tb.Helper()
-	raw, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), parentKey)
+	pair, err := certgen.New(certgen.Request{Name: c.Node, Hosts: c.Hosts, Usage: c.Usage, NotAfter: c.NotAfter}, &a.pair.TLS)
 	if err != nil {
-		tb.Fatal(err)
+		a.tb.Fatal(err)
 	}
-	parsed, err := x509.ParseCertificate(raw)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return parsed
-}
-
-func newKey(tb testing.TB) *ecdsa.PrivateKey {
-	tb.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return key
-}
-
-func newSerial(tb testing.TB) *big.Int {
-	tb.Helper()
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return serial
-}
-
-func write(tb testing.TB, path, kind string, raw []byte) {
-	tb.Helper()
-	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: raw}), 0o600); err != nil {
-		tb.Fatal(err)
-	}
+	return pair
 }

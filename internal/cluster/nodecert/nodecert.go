@@ -2,13 +2,7 @@
 package nodecert
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/certgen"
 )
 
 const (
@@ -86,11 +82,8 @@ func (d Directory) Issue(nodes []Node, days int, renew bool) error {
 	}
 	// Running nodes would reject a renewal from a new CA.
 	if !d.has(caName) && !renew {
-		template := &x509.Certificate{
-			Subject: pkix.Name{CommonName: "psych nodes"}, NotAfter: time.Now().AddDate(0, 0, MaxDays),
-			IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
-		}
-		if err := d.create(caName, template, nil); err != nil {
+		request := certgen.Request{Name: "psych nodes", CA: true, NotAfter: time.Now().AddDate(0, 0, MaxDays)}
+		if err := d.create(caName, request, nil); err != nil {
 			return err
 		}
 	}
@@ -102,55 +95,30 @@ func (d Directory) Issue(nodes []Node, days int, renew bool) error {
 		return fmt.Errorf("ca.pem in %s has expired or is not a certificate authority; use a new directory", d)
 	}
 	for _, node := range nodes {
-		if err := d.create(node.Name, node.template(days), &ca); err != nil {
+		request := certgen.Request{Name: node.Name, Hosts: node.Hosts, Usage: certgen.PeerUsage, NotAfter: time.Now().AddDate(0, 0, days)}
+		if err := d.create(node.Name, request, &ca); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n Node) template(days int) *x509.Certificate {
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: n.Name}, NotAfter: time.Now().AddDate(0, 0, days), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	for _, host := range n.Hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
-			template.DNSNames = append(template.DNSNames, host)
-		}
-	}
-	return template
-}
-
 // create writes a new key and its certificate, which is self-signed if issuer is nil.
-func (d Directory) create(name string, template *x509.Certificate, issuer *tls.Certificate) error {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return err
-	}
-	if issuer == nil {
-		issuer = &tls.Certificate{Leaf: template, PrivateKey: key}
-	}
-	template.NotBefore = time.Now().Add(-time.Hour) // for clock skew
-	certificate, err := x509.CreateCertificate(rand.Reader, template, issuer.Leaf, key.Public(), issuer.PrivateKey)
-	if err != nil {
-		return err
-	}
-	encoded, err := x509.MarshalPKCS8PrivateKey(key)
+func (d Directory) create(name string, request certgen.Request, issuer *tls.Certificate) error {
+	request.NotBefore = time.Now().Add(-time.Hour) // for clock skew
+	pair, err := certgen.New(request, issuer)
 	if err != nil {
 		return err
 	}
 	certificatePath, keyPath := d.paths(name)
-	if err := writePEM(keyPath, "PRIVATE KEY", encoded, 0o600); err != nil {
+	if err := replaceFile(keyPath, pair.KeyPEM, 0o600); err != nil {
 		return err
 	}
-	return writePEM(certificatePath, "CERTIFICATE", certificate, 0o644)
+	return replaceFile(certificatePath, pair.CertPEM, 0o644)
 }
 
-// writePEM replaces a file atomically, because a running node may be reading it.
-func writePEM(path, kind string, data []byte, mode os.FileMode) error {
+// replaceFile replaces a file atomically, because a running node may be reading it.
+func replaceFile(path string, data []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
 	}
@@ -159,7 +127,8 @@ func writePEM(path, kind string, data []byte, mode os.FileMode) error {
 		return err
 	}
 	defer func() { _ = os.Remove(file.Name()) }()
-	if err := errors.Join(pem.Encode(file, &pem.Block{Type: kind, Bytes: data}), file.Chmod(mode), file.Close()); err != nil {
+	_, err = file.Write(data)
+	if err := errors.Join(err, file.Chmod(mode), file.Close()); err != nil {
 		return err
 	}
 	return os.Rename(file.Name(), path)
