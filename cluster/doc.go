@@ -5,18 +5,18 @@
 // Package node implements the interface. A program that does not import it does not link
 // the cluster transport, and is about a third smaller.
 //
-// # What a node owns
+// # Ownership
 //
-// Two nodes may own the same for a moment, because they learn of members one after the
-// other. So nothing relies on it for safety: Runs are fenced in the journal, grants in the
-// token store, and a call is sent to one node only (package actors/router).
+// Two nodes may briefly own the same item, because they learn of membership changes at different times. Safety
+// therefore never depends on ownership: Runs are fenced in the journal, grants in the token store, and a call
+// is sent to one node only (package actors/router).
 //
-// # Life
+// # States
 //
-//	joining   the lease is asked for
-//	member    it places and owns
-//	draining  it owns nothing new; what it has goes on
-//	left      it has given its lease back
+//	joining   it is acquiring its lease
+//	member    it owns connections and Runs
+//	draining  it accepts nothing new; work in flight continues
+//	left      it has released its lease
 //	fenced    its lease has expired, or it cannot reach most peers: it sends no tool call
 //	lost      it cannot rejoin: another process has its name, or its lease store is closed
 //

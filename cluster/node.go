@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 )
 
-// The kinds of what nodes own. Identities are digests.
+// The kinds of items that nodes own. An item's identity is a digest.
 const (
 	KindConnection = "connection"
 	KindRun        = "run"
@@ -44,7 +44,7 @@ type Options struct {
 	Lease time.Duration
 	// Targets reports whether peers may address a local actor.
 	Targets func(id string) bool
-	// Types are the messages that they may send.
+	// Types lists the message types that peers may send.
 	Types []protoreflect.FullName
 	// MembersChanged is called serially with each new member list. It must not block.
 	MembersChanged func(members []membership.Member)
@@ -59,7 +59,7 @@ type Options struct {
 type Node interface {
 	// Self returns this node's membership entry.
 	Self() membership.Member
-	// Members are the nodes, in the order in which they joined.
+	// Members returns the nodes in the order in which they joined.
 	Members() []membership.Member
 	// Valid reports whether the node is currently a member. Check it before any exclusive
 	// action.
@@ -67,9 +67,9 @@ type Node interface {
 	// Reached records whether a peer was reachable.
 	Reached(id string, ok bool)
 
-	// Locate returns the address of the node that owns something; "" where no node does.
+	// Locate returns the address of an item's owner, or "" if it has none.
 	Locate(kind, identity string) string
-	// IsOwn reports whether this node owns something.
+	// IsOwn reports whether this node owns an item.
 	IsOwn(kind, identity string) bool
 	// Own adds an ownership marker, and Disown removes it. Neither blocks.
 	Own(kind, identity, about string)

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// maxAnswer bounds an answer, in bytes; a node that owns 20,000 actors fills a third.
-	maxAnswer = 16 << 20
-	// patience is for how long an answer is waited, except for a drain's.
-	patience = 15 * time.Second
+	// maxResponseBytes limits a response. A node that owns 20,000 actors needs a third of it.
+	maxResponseBytes = 16 << 20
+	// requestTimeout limits every request except a drain.
+	requestTimeout = 15 * time.Second
 )
 
 // Client calls one node's control endpoint. It is safe for concurrent use.
@@ -32,7 +32,7 @@ type Client struct {
 // [failure.SpecInvalid] for an invalid address or file.
 func Dial(address string, files TLS) (*Client, error) {
 	host, port, err := net.SplitHostPort(address)
-	if number, wrong := strconv.ParseUint(port, 10, 16); err != nil || wrong != nil || number == 0 || host == "" {
+	if number, portErr := strconv.ParseUint(port, 10, 16); err != nil || portErr != nil || number == 0 || host == "" {
 		return nil, failure.New(failure.KindSpecInvalid, "the address of a node must be HOST:PORT, not "+strconv.Quote(address), err)
 	}
 	keeper, err := mutualtls.Open(files, nil)
@@ -40,13 +40,12 @@ func Dial(address string, files TLS) (*Client, error) {
 		return nil, err
 	}
 	transport := &http.Transport{
-		// Nodes are dialled as they are named: no proxy, and no egress, which is for
-		// what Specs name.
+		// Nodes are dialed directly. Proxies and egress apply only to addresses in Specs.
 		DialTLSContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			dialler := tls.Dialer{NetDialer: &net.Dialer{Timeout: slowest}, Config: keeper.Client(host)}
+			dialler := tls.Dialer{NetDialer: &net.Dialer{Timeout: ioTimeout}, Config: keeper.Client(host)}
 			return dialler.DialContext(ctx, network, address)
 		},
-		MaxResponseHeaderBytes: maxHeaderBytes, IdleConnTimeout: idle, DisableCompression: true,
+		MaxResponseHeaderBytes: maxHeaderBytes, IdleConnTimeout: idleTimeout, DisableCompression: true,
 	}
 	return &Client{address: address, http: &http.Client{
 		Transport:     transport,
@@ -61,20 +60,20 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // [Unreachable], [Refused], [NotANode] or the node's own error.
 func (c *Client) Ready(ctx context.Context) (Readiness, error) {
 	var ready Readiness
-	return ready, c.ask(ctx, http.MethodGet, "/readyz", &ready, http.StatusOK, http.StatusServiceUnavailable)
+	return ready, c.do(ctx, http.MethodGet, "/readyz", &ready, http.StatusOK, http.StatusServiceUnavailable)
 }
 
 // Cluster returns the node's view of the cluster. It fails as [Client.Ready] does.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	var known Cluster
-	return known, c.ask(ctx, http.MethodGet, "/cluster", &known, http.StatusOK)
+	return known, c.do(ctx, http.MethodGet, "/cluster", &known, http.StatusOK)
 }
 
 // Drain drains the node and waits until it has finished or ctx is done, which does not
 // stop the drain. It fails as [Client.Ready] does.
 func (c *Client) Drain(ctx context.Context) error {
-	var done drained
-	if err := c.ask(ctx, http.MethodPost, "/drain", &done, http.StatusOK); err != nil {
+	var done drainResponse
+	if err := c.do(ctx, http.MethodPost, "/drain", &done, http.StatusOK); err != nil {
 		return err
 	}
 	if !done.Drained {
@@ -83,10 +82,10 @@ func (c *Client) Drain(ctx context.Context) error {
 	return nil
 }
 
-// ask makes a request and reads its answer, which has one of the statuses.
-func (c *Client) ask(ctx context.Context, method, path string, into any, statuses ...int) error {
+// do sends a request and decodes the response if it has one of the expected statuses.
+func (c *Client) do(ctx context.Context, method, path string, into any, statuses ...int) error {
 	if method == http.MethodGet {
-		bounded, cancel := context.WithTimeout(ctx, patience)
+		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		ctx = bounded
 	}
@@ -96,15 +95,15 @@ func (c *Client) ask(ctx context.Context, method, path string, into any, statuse
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
-		return told(c.address, err)
+		return classify(c.address, err)
 	}
-	defer func() { _ = response.Body.Close() }() // it was read, or is not worth it
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer+1))
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes+1))
 	if err != nil {
-		return told(c.address, err)
+		return classify(c.address, err)
 	}
-	if len(text) > maxAnswer {
-		return &NotANode{c.address, fmt.Sprintf("the response exceeds %d bytes", maxAnswer)}
+	if len(text) > maxResponseBytes {
+		return &NotANode{c.address, fmt.Sprintf("the response exceeds %d bytes", maxResponseBytes)}
 	}
 	for _, status := range statuses {
 		if response.StatusCode == status {
@@ -114,9 +113,9 @@ func (c *Client) ask(ctx context.Context, method, path string, into any, statuse
 			return nil
 		}
 	}
-	var answer failed
-	if json.Unmarshal(text, &answer) != nil || answer.Error.Kind == "" {
+	var body errorResponse
+	if json.Unmarshal(text, &body) != nil || body.Error.Kind == "" {
 		return &NotANode{c.address, fmt.Sprintf("%s returned status %d", path, response.StatusCode)}
 	}
-	return failure.New(answer.Error.Kind, answer.Error.Message, nil)
+	return failure.New(body.Error.Kind, body.Error.Message, nil)
 }

@@ -1,17 +1,16 @@
 // Package control implements a node's status and drain endpoint, which accepts only
 // clients with a cluster certificate.
 //
-// [Serve] opens a small endpoint over mutual TLS 1.3 (package mutualtls) in front of a
-// [Node]; [Dial] makes the [Client] of it. Both speak HTTP/1.1 and JSON:
+// [Serve] exposes a [Node] over mutual TLS 1.3 (package mutualtls), and [Dial] returns a [Client] for it. Both
+// use HTTP/1.1 and JSON:
 //
 //	GET  /readyz   200 or 503, a Readiness
-//	GET  /cluster  200, a Cluster: the nodes, and what the asked one owns
-//	POST /drain    200 when the node has drained; asked twice, it drains once
+//	GET  /cluster  200, a Cluster: the nodes, and what this one owns
+//	POST /drain    200 when the node has drained; concurrent requests share one drain
 //
-// A failure is {"error": {"kind", "message"}}, the kind one of package failure. Requests
-// have no body, headers are bounded, a slow peer is hung up on, and so many connections
-// are open at once. A drain goes on when whoever asked for it leaves; it ends with the
-// server.
+// An error response is {"error": {"kind", "message"}}, with a kind from package failure. Requests have no
+// body. The server limits header size and open connections, and disconnects slow clients. A drain continues if
+// its caller disconnects, and is canceled when the server closes.
 //
-// The endpoint knows nothing of actors: what a node says of itself is the Node's.
+// The endpoint does not depend on actors; the Node supplies all status information.
 package control

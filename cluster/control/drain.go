@@ -6,27 +6,27 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// drain is one attempt of the node to drain, for however many wait for it.
+// drain is one attempt to drain the node, shared by all requests that wait for it.
 type drain struct {
 	done chan struct{}
-	// err is what became of it, when done is closed.
+	// err is set before done is closed.
 	err error
 }
 
-// startDrain has the node drain, unless it does already or has.
+// startDrain starts a drain, or returns the one that is running or has succeeded.
 func (s *Server) startDrain() *drain {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.drains != nil {
-		return s.drains
+	if s.currentDrain != nil {
+		return s.currentDrain
 	}
 	running := &drain{done: make(chan struct{})}
-	if s.ending.Err() != nil {
+	if s.lifetime.Err() != nil {
 		running.err = failure.New(failure.KindInternal, "the node is shutting down", nil)
 		close(running.done)
 		return running
 	}
-	s.drains = running
+	s.currentDrain = running
 	s.done.Go(func() {
 		defer close(running.done)
 		defer func() {
@@ -37,10 +37,10 @@ func (s *Server) startDrain() *drain {
 			if running.err != nil {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				s.drains = nil // the next who asks has it tried again
+				s.currentDrain = nil // the next request retries
 			}
 		}()
-		running.err = s.node.Drain(s.ending)
+		running.err = s.node.Drain(s.lifetime)
 	})
 	return running
 }

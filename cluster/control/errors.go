@@ -57,20 +57,20 @@ func (e *NotANode) Error() string {
 	return "the server at " + e.Address + " is not a node: " + e.Reason
 }
 
-// told is an error of a connection as its type.
-func told(address string, err error) error {
+// classify converts a connection error to a [Refused], [NotANode] or [Unreachable].
+func classify(address string, err error) error {
 	var (
-		host     x509.HostnameError
-		unknown  x509.UnknownAuthorityError
-		invalid  x509.CertificateInvalidError
-		verify   *tls.CertificateVerificationError
-		record   tls.RecordHeaderError
-		broken   *net.OpError
-		answered = errors.As(err, &broken) && broken.Op == "remote error"
+		host        x509.HostnameError
+		unknown     x509.UnknownAuthorityError
+		invalid     x509.CertificateInvalidError
+		verify      *tls.CertificateVerificationError
+		record      tls.RecordHeaderError
+		broken      *net.OpError
+		remoteAlert = errors.As(err, &broken) && broken.Op == "remote error"
 	)
 	switch {
-	case answered:
-		return &Refused{address, "it rejected the client certificate (" + lastOf(broken.Err) + ")", err}
+	case remoteAlert:
+		return &Refused{address, "it rejected the client certificate (" + rootMessage(broken.Err) + ")", err}
 	case errors.As(err, &host):
 		return &Refused{address, "its certificate does not name this address", err}
 	case errors.As(err, &unknown):
@@ -85,7 +85,7 @@ func told(address string, err error) error {
 	return &Unreachable{address, reasonOf(err), err}
 }
 
-// reasonOf says in words why something could not be reached.
+// reasonOf describes a network error for users.
 func reasonOf(err error) string {
 	var system syscall.Errno
 	var name *net.DNSError
@@ -101,11 +101,11 @@ func reasonOf(err error) string {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return "it closed the connection"
 	}
-	return lastOf(err)
+	return rootMessage(err)
 }
 
-// lastOf is the innermost words of an error.
-func lastOf(err error) string {
+// rootMessage returns the message of the innermost wrapped error.
+func rootMessage(err error) string {
 	for inner := errors.Unwrap(err); inner != nil; inner = errors.Unwrap(err) {
 		err = inner
 	}

@@ -12,16 +12,14 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// failed is a failure in transit.
-type failed struct {
+type errorResponse struct {
 	Error struct {
 		Kind    failure.Kind `json:"kind"`
 		Message string       `json:"message"`
 	} `json:"error"`
 }
 
-// drained is the answer of a node that has drained.
-type drained struct {
+type drainResponse struct {
 	Drained bool `json:"drained"`
 }
 
@@ -36,7 +34,7 @@ func (s *Server) handler() http.Handler {
 		s.write(w, status, ready)
 	})
 	routes.HandleFunc("GET /cluster", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), askTime)
+		ctx, cancel := context.WithTimeout(r.Context(), clusterTimeout)
 		defer cancel()
 		known, err := s.node.Cluster(ctx)
 		if err != nil {
@@ -49,7 +47,7 @@ func (s *Server) handler() http.Handler {
 	return s.guarded(routes)
 }
 
-// guarded refuses what no request has, and answers also when the node panics.
+// guarded rejects requests with a body, and turns a panic into an error response.
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
@@ -63,44 +61,42 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			}
 		}()
 		if r.ContentLength != 0 {
-			w.Header().Set("Connection", "close") // nothing of the body is read
-			s.answer(w, http.StatusBadRequest, failure.KindSpecInvalid, "a control request must not have a body")
+			w.Header().Set("Connection", "close") // the body is not read
+			s.writeError(w, http.StatusBadRequest, failure.KindSpecInvalid, "a control request must not have a body")
 			return
 		}
-		// The deadline of a request's arrival would call off what takes longer to answer.
+		// Otherwise the read timeout would cancel requests that take longer to handle.
 		if err := http.NewResponseController(w).SetReadDeadline(time.Time{}); err != nil {
-			panic(http.ErrAbortHandler) // the connection is gone
+			panic(http.ErrAbortHandler) // the connection is closed
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// drain waits with whoever asks until the node has drained, however long that
-// takes.
+// drain responds when the node has drained, without a timeout.
 func (s *Server) drain(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	if err := control.SetWriteDeadline(time.Time{}); err != nil {
-		panic(http.ErrAbortHandler) // the connection is gone
+		panic(http.ErrAbortHandler) // the connection is closed
 	}
 	running := s.startDrain()
 	select {
 	case <-running.done:
 	case <-r.Context().Done():
-		// Nobody waits any more, and an answer without a word would say something else;
-		// the node drains on.
+		// The client has left, and the drain continues. Returning would send an empty 200.
 		panic(http.ErrAbortHandler)
 	}
-	if err := control.SetWriteDeadline(time.Now().Add(slowest)); err != nil {
-		panic(http.ErrAbortHandler) // the connection is gone
+	if err := control.SetWriteDeadline(time.Now().Add(ioTimeout)); err != nil {
+		panic(http.ErrAbortHandler) // the connection is closed
 	}
 	if running.err != nil {
 		s.fail(w, running.err)
 		return
 	}
-	s.write(w, http.StatusOK, drained{true})
+	s.write(w, http.StatusOK, drainResponse{true})
 }
 
-// fail answers with a failure.
+// fail responds with status 500. The text of an untyped error is only logged.
 func (s *Server) fail(w http.ResponseWriter, err error) {
 	message := "the node failed to handle the request"
 	if found, ok := errors.AsType[failure.Failure](err); ok {
@@ -108,17 +104,17 @@ func (s *Server) fail(w http.ResponseWriter, err error) {
 	} else {
 		s.logger.Error("the node failed to handle the request", zap.Error(err))
 	}
-	s.answer(w, http.StatusInternalServerError, failure.KindOf(err), message)
+	s.writeError(w, http.StatusInternalServerError, failure.KindOf(err), message)
 }
 
-func (s *Server) answer(w http.ResponseWriter, status int, kind failure.Kind, message string) {
-	var answer failed
-	answer.Error.Kind, answer.Error.Message = kind, message
-	s.write(w, status, answer)
+func (s *Server) writeError(w http.ResponseWriter, status int, kind failure.Kind, message string) {
+	var body errorResponse
+	body.Error.Kind, body.Error.Message = kind, message
+	s.write(w, status, body)
 }
 
-func (s *Server) write(w http.ResponseWriter, status int, answer any) {
-	text, err := json.Marshal(answer)
+func (s *Server) write(w http.ResponseWriter, status int, body any) {
+	text, err := json.Marshal(body)
 	if err != nil {
 		s.logger.Error("cannot encode response", zap.Error(err))
 		status, text = http.StatusInternalServerError, []byte(`{"error":{"kind":"Internal","message":"cannot encode response"}}`)
@@ -126,5 +122,5 @@ func (s *Server) write(w http.ResponseWriter, status int, answer any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(text, '\n')) // whoever asked has left
+	_, _ = w.Write(append(text, '\n')) // fails only if the client has left
 }

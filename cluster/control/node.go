@@ -39,7 +39,6 @@ type Cluster struct {
 // State is a member's state, as seen by the queried node.
 type State string
 
-// The states.
 const (
 	// StateMember is a node that holds its lease.
 	StateMember State = "member"
@@ -80,7 +79,7 @@ type Owned struct {
 	Identity string `json:"identity"`
 	// Epoch is the owner's membership epoch.
 	Epoch int64 `json:"epoch"`
-	// Since is when the node took it.
+	// Since is when the node became the owner.
 	Since time.Time `json:"since"`
 	// About is a readable description without secrets.
 	About string `json:"about,omitempty"`

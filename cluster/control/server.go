@@ -18,21 +18,18 @@ import (
 )
 
 const (
-	// maxHeaderBytes bounds a request's header.
 	maxHeaderBytes = 8 << 10
-	// maxConnections bounds what is open at once.
 	maxConnections = 64
-	// slowest bounds a handshake, a request's arrival, and its answer's departure.
-	slowest = 5 * time.Second
-	// idle is how long a connection without a request stays.
-	idle = 30 * time.Second
-	// askTime bounds what the node may take to tell of its cluster.
-	askTime = 10 * time.Second
-	// closeTime is how long Close waits for requests that are being answered.
-	closeTime = 5 * time.Second
+	// ioTimeout limits a handshake, reading a request and writing a response.
+	ioTimeout   = 5 * time.Second
+	idleTimeout = 30 * time.Second
+	// clusterTimeout limits a call of [Node.Cluster].
+	clusterTimeout = 10 * time.Second
+	// closeTimeout is how long Close waits for requests in flight.
+	closeTimeout = 5 * time.Second
 )
 
-// TLS is the files of a node; see [mutualtls.Files].
+// TLS names a node's PEM files; see [mutualtls.Files].
 type TLS = mutualtls.Files
 
 // Options configures [Serve].
@@ -53,13 +50,13 @@ type Server struct {
 	logger  *zap.Logger
 	http    *http.Server
 	address string
-	// ending is done when the server ends, and drains with it.
-	ending context.Context
-	end    context.CancelFunc
-	done   sync.WaitGroup
+	// lifetime is canceled when the server closes, which also cancels a drain.
+	lifetime context.Context
+	cancel   context.CancelFunc
+	done     sync.WaitGroup
 
-	mu     sync.Mutex
-	drains *drain // the one that goes on or is done; nil before the first and after a failure
+	mu           sync.Mutex
+	currentDrain *drain // running or succeeded; nil before the first drain and after a failure
 }
 
 // Serve starts the endpoint, which runs until ctx is done or [Server.Close] is called. It
@@ -74,9 +71,8 @@ func Serve(ctx context.Context, o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	// net/http writes a line of each peer that it refuses, and anybody can make it: that
-	// is for who looks.
-	complaints, err := zap.NewStdLogAt(o.Logger, zap.DebugLevel)
+	// net/http logs each rejected connection. Anyone can cause those, so use the debug level.
+	errorLog, err := zap.NewStdLogAt(o.Logger, zap.DebugLevel)
 	if err != nil {
 		return nil, err
 	}
@@ -86,11 +82,11 @@ func Serve(ctx context.Context, o Options) (*Server, error) {
 		return nil, failure.New(failure.KindSpecInvalid, "the control endpoint cannot listen at "+strconv.Quote(o.Listen)+": "+reasonOf(err), err)
 	}
 	s := &Server{node: o.Node, logger: o.Logger, address: listener.Addr().String()}
-	s.ending, s.end = context.WithCancel(ctx)
+	s.lifetime, s.cancel = context.WithCancel(ctx)
 	s.http = &http.Server{
 		Handler: s.handler(), MaxHeaderBytes: maxHeaderBytes,
-		ReadHeaderTimeout: slowest, ReadTimeout: slowest, WriteTimeout: slowest + askTime, IdleTimeout: idle,
-		ErrorLog: complaints,
+		ReadHeaderTimeout: ioTimeout, ReadTimeout: ioTimeout, WriteTimeout: ioTimeout + clusterTimeout, IdleTimeout: idleTimeout,
+		ErrorLog: errorLog,
 	}
 	secured := tls.NewListener(netutil.LimitListener(listener, maxConnections), &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -106,28 +102,28 @@ func Serve(ctx context.Context, o Options) (*Server, error) {
 		}
 	})
 	s.done.Go(func() {
-		<-s.ending.Done()
+		<-s.lifetime.Done()
 		s.stop()
 	})
 	return s, nil
 }
 
-// Address is where the endpoint listens.
+// Address returns the address that the endpoint listens on.
 func (s *Server) Address() string { return s.address }
 
 // Close stops the endpoint, cancels any drain in progress, and waits for its goroutines.
 func (s *Server) Close() {
 	s.mu.Lock()
-	s.end()
+	s.cancel()
 	s.mu.Unlock()
 	s.done.Wait()
 }
 
-// stop lets requests end that are being answered, and hangs up on the rest.
+// stop waits up to closeTimeout for requests in flight, then closes all connections.
 func (s *Server) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	if s.http.Shutdown(ctx) != nil {
-		_ = s.http.Close() // what is left is hung up on, which has no error that helps
+		_ = s.http.Close()
 	}
 }

@@ -14,27 +14,26 @@ import (
 )
 
 const (
-	// headerLimit bounds the header of a call, in bytes.
-	headerLimit = 16 << 10
-	// answerLimit bounds what a peer answers on a stream, in bytes.
-	answerLimit = 16 << 10
-	// connectTime is how long a handshake may take.
-	connectTime = 5 * time.Second
-	// quiet is after how long a silent peer is asked whether it is there, and patience
-	// how long it may take to answer. What is on its way to a peer that is gone lies in
-	// this process's memory until then.
-	quiet    = 10 * time.Second
-	patience = 5 * time.Second
-	// idle is how long a connection without a stream stays.
-	idle = time.Minute
-	// queue is the room that is made at once for messages to one peer; it grows.
-	queue = 1024
+	// maxCallHeaderBytes limits the header of a gRPC call.
+	maxCallHeaderBytes = 16 << 10
+	// maxResponseBytes limits a message that a peer sends back on a stream.
+	maxResponseBytes = 16 << 10
+	// connectTimeout limits a handshake.
+	connectTimeout = 5 * time.Second
+	// A silent peer is pinged after keepaliveInterval and must respond within keepaliveTimeout. Until then,
+	// messages to a dead peer accumulate in memory.
+	keepaliveInterval = 10 * time.Second
+	keepaliveTimeout  = 5 * time.Second
+	// idleTimeout closes a connection that has no stream.
+	idleTimeout = time.Minute
+	// queueSize is the initial capacity of the message queue for one peer.
+	queueSize = 1024
 )
 
-// Configure makes the configuration of the library's remote. Options that cannot be, and
-// files that cannot be used, fail with [failure.SpecInvalid].
+// Configure returns the configuration for Proto.Actor's remote package. It fails with [failure.SpecInvalid]
+// for invalid options or files.
 func Configure(o Options) (*remote.Config, error) {
-	options, err := o.complete()
+	options, err := o.resolve()
 	if err != nil {
 		return nil, err
 	}
@@ -47,36 +46,35 @@ func Configure(o Options) (*remote.Config, error) {
 	if err := keeper.Covers(options.host); err != nil {
 		return nil, err
 	}
-	door := newDoor(options)
-	secured := handshakes{door, keeper}
+	checks := newInterceptor(options)
+	secured := handshakes{checks, keeper}
 	config := remote.Configure(bracketed(options.listenHost), options.port,
 		remote.WithAdvertisedHost(options.Advertise),
 		remote.WithServerOptions(
-			grpc.Creds(secured), grpc.ConnectionTimeout(connectTime),
-			grpc.StreamInterceptor(door.stream), grpc.UnaryInterceptor(door.call),
-			grpc.MaxRecvMsgSize(batchLimit), grpc.MaxHeaderListSize(headerLimit), grpc.MaxConcurrentStreams(maxStreams),
-			grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idle, Time: quiet, Timeout: patience}),
-			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: quiet / 2, PermitWithoutStream: true}),
+			grpc.Creds(secured), grpc.ConnectionTimeout(connectTimeout),
+			grpc.StreamInterceptor(checks.stream), grpc.UnaryInterceptor(checks.call),
+			grpc.MaxRecvMsgSize(maxBatchBytes), grpc.MaxHeaderListSize(maxCallHeaderBytes), grpc.MaxConcurrentStreams(maxStreams),
+			grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: idleTimeout, Time: keepaliveInterval, Timeout: keepaliveTimeout}),
+			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveInterval / 2, PermitWithoutStream: true}),
 		),
 		remote.WithDialOptions(
 			grpc.WithTransportCredentials(secured), grpc.WithNoProxy(), grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(),
-			grpc.WithStreamInterceptor(door.dial), grpc.WithMaxHeaderListSize(headerLimit),
-			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(answerLimit), grpc.MaxCallSendMsgSize(batchLimit)),
-			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: quiet, Timeout: patience}),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTime}),
+			grpc.WithStreamInterceptor(checks.dial), grpc.WithMaxHeaderListSize(maxCallHeaderBytes),
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxResponseBytes), grpc.MaxCallSendMsgSize(maxBatchBytes)),
+			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}),
 		),
-		// As many of the largest messages as are received at once.
-		remote.WithEndpointWriterBatchSize(min(maxEntries, batchLimit/(options.MaxMessage+room))),
-		remote.WithEndpointWriterQueueSize(queue),
+		// A batch of maximum-size messages must fit in maxBatchBytes.
+		remote.WithEndpointWriterBatchSize(min(maxEntries, maxBatchBytes/(options.MaxMessage+messageOverhead))),
+		remote.WithEndpointWriterQueueSize(queueSize),
 	)
-	// The library sleeps after each attempt with all messages to the peer behind it, and
-	// loses a connection at each. After one it says that the peer is gone, and dials
-	// again for the next message.
+	// After each failed attempt Proto.Actor sleeps, blocking all messages to the peer, and leaks a connection.
+	// With one attempt it reports the peer as terminated, and dials again for the next message.
 	config.MaxRetryCount = 1
 	return config, nil
 }
 
-// bracketed is a host as the library puts it before a colon.
+// bracketed puts an IPv6 address in brackets, because Proto.Actor just appends ":port".
 func bracketed(host string) string {
 	if strings.Contains(host, ":") {
 		return "[" + host + "]"

@@ -1,39 +1,34 @@
 // Package link secures the transport between nodes. It accepts only valid messages from
 // nodes of the same cluster; anything else closes the sender's stream.
 //
-// [Configure] makes the configuration of the actor library's remote: mutual TLS 1.3
-// (package mutualtls), limits, and an interceptor at each end of a stream, which judges
-// every message before the library sees it. The library itself believes its peers: an
-// unknown type, an index out of range, a target that is not there end its process, and a
-// peer may stop any actor. So there is a table of who may be told what:
+// [Configure] sets up Proto.Actor's remote package with mutual TLS 1.3 (package mutualtls), size limits, and
+// an interceptor at each end of a stream that validates every message first. Proto.Actor itself trusts its
+// peers: an unknown type, an index out of range or a missing target crashes the process, and a peer can stop
+// any actor. Only these messages are accepted:
 //
-//	what                                     to whom
+//	message                                  target
 //	cluster.ActivationRequest                the placement actor
-//	cluster.ActivationResponse               a question that waits for its answer
+//	cluster.ActivationResponse               a future
 //	cluster.ActivationTerminated             the event stream
-//	cluster.GossipRequest                    the gossip actor, without what it holds
-//	cluster.GossipResponse                   a question, without what it holds
-//	actor.Watch, Unwatch, Terminated         actors that are addressed
-//	actor.DeadLetterResponse                 questions, and actors that are addressed
-//	[Options.Types]                          questions, and actors that are addressed
+//	cluster.GossipRequest                    the gossip actor, with the content removed
+//	cluster.GossipResponse                   a future, with the content removed
+//	actor.Watch, Unwatch, Terminated         addressable actors
+//	actor.DeadLetterResponse                 futures and addressable actors
+//	[Options.Types]                          futures and addressable actors
 //
-// Actors that are addressed are those that the placement actor has started, and what
-// [Options.Targets] adds. Everything else is refused: the stream ends with a status that
-// says why, [Refusals] counts it, one line in a while is logged, without anything that the
-// peer wrote but a type's name. A batch is taken or refused as a whole. Other streams do
-// not notice.
+// Addressable actors are those that the placement actor started, and those that [Options.Targets] allows.
+// Anything else is rejected: the stream closes with a status that gives the reason, and [Refusals] counts it.
+// Logs are rate-limited and contain no peer-supplied text except a type name. A batch is accepted or rejected
+// as a whole, and other streams are not affected.
 //
-// A peer speaks for itself only: its address is one that its certificate names, and every
-// sender, watcher and activation in its messages is at that address. A question is
-// answered by the peer that was asked, once; a late answer is dropped. What gossip says of
-// membership is emptied on arrival, because the library would evict whom a peer says has
-// left; only the lease decides.
+// A peer cannot impersonate another: its certificate must cover its address, and every sender, watcher and
+// activation in its messages must be at that address. Only the peer that received a request may respond, once;
+// late responses are dropped. Gossip is emptied on arrival, because Proto.Actor would evict any member that a
+// peer reports as having left. Only leases decide membership.
 //
-// What leaves is held against the same table, and against who here may be answered, so
-// that a mistake of this node costs a message and a line in its log, not a stream: only
-// questions and actors that are addressed send to peers, and only the latter watch
-// theirs. A node whose [Options.Valid] is false neither hears nor says anything.
+// Outgoing messages are checked too, so that a local mistake drops and logs one message instead of closing a
+// stream. Only futures and addressable actors may send to peers, and only the latter may watch remote actors.
+// While [Options.Valid] is false, a node neither sends nor receives.
 //
-// What is not bounded here: how many questions a peer of the cluster asks within the
-// limits of its streams; the actors bound what they admit.
+// This package does not limit the number of requests from a peer; the receiving actors do.
 package link

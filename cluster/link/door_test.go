@@ -23,7 +23,7 @@ const (
 )
 
 // guarded is a door whose peers may send a StringValue.
-func guarded(tb testing.TB, change ...func(*Options)) *door {
+func guarded(tb testing.TB, change ...func(*Options)) *interceptor {
 	tb.Helper()
 	options := Options{
 		Listen: "0.0.0.0:7000", Advertise: here, MaxMessage: 1024,
@@ -33,11 +33,11 @@ func guarded(tb testing.TB, change ...func(*Options)) *door {
 	for _, one := range change {
 		one(&options)
 	}
-	completed, err := options.complete()
+	completed, err := options.resolve()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return newDoor(completed)
+	return newInterceptor(completed)
 }
 
 // greeted is a peer that has said who it is.
@@ -109,18 +109,18 @@ func TestWhoMayBeToldWhat(t *testing.T) {
 	door, from := guarded(t), greeted(t)
 	for message, to := range allowed {
 		for _, target := range targets {
-			found, may := door.judge(from, in(sent(message, target))), false
+			found, may := door.check(from, in(sent(message, target))), false
 			for _, one := range to {
 				may = may || one == target
 			}
 			name := proto.MessageName(message)
 			switch {
 			case may && found != nil:
-				t.Errorf("%s to %q is refused: %s", name, target, found.sentence)
+				t.Errorf("%s to %q is refused: %s", name, target, found.message)
 			case !may && found == nil:
 				t.Errorf("%s to %q is let in", name, target)
 			case !may && to == nil && found.reason != ReasonType, !may && to != nil && found.reason != ReasonTarget:
-				t.Errorf("%s to %q is refused for its %s: %s", name, target, found.reason, found.sentence)
+				t.Errorf("%s to %q is refused for its %s: %s", name, target, found.reason, found.message)
 			}
 		}
 	}
@@ -176,14 +176,14 @@ func TestWhatIsForged(t *testing.T) {
 	} {
 		batch := sent(wrapperspb.String("secret-payload"), grain)
 		forged.batch(batch)
-		found := guarded(t).judge(greeted(t), in(batch))
+		found := guarded(t).check(greeted(t), in(batch))
 		switch {
 		case found == nil:
 			t.Errorf("%s: let in", name)
 		case found.reason != forged.reason:
-			t.Errorf("%s: refused for its %s: %s", name, found.reason, found.sentence)
-		case strings.Contains(found.sentence, "secret-payload") || len(found.sentence) > 400:
-			t.Errorf("%s: the refusal tells what came: %s", name, found.sentence)
+			t.Errorf("%s: refused for its %s: %s", name, found.reason, found.message)
+		case strings.Contains(found.message, "secret-payload") || len(found.message) > 400:
+			t.Errorf("%s: the refusal tells what came: %s", name, found.message)
 		}
 	}
 }
@@ -218,7 +218,7 @@ func TestAPeerSpeaksForItself(t *testing.T) {
 		"the end of nobody":               {&actor.Terminated{}, grain, ReasonContent},
 	} {
 		door := guarded(t, func(o *Options) { o.Kinds = []string{"connection", "run"} })
-		if found := door.judge(greeted(t), in(sent(lie.message, lie.to))); found == nil || found.reason != lie.reason {
+		if found := door.check(greeted(t), in(sent(lie.message, lie.to))); found == nil || found.reason != lie.reason {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}
@@ -235,12 +235,12 @@ func TestGossipIsEmptied(t *testing.T) {
 	}}
 	door, own := guarded(t), "node-a"
 	door.member.Store(&own)
-	door.questions.ask("future$1", there)
+	door.pending.add("future$1", there)
 	request := sent(&cluster.GossipRequest{FromMemberId: "node-x", State: state}, "gossip")
 	reply := sent(&cluster.GossipResponse{State: state}, "future$1")
 	for _, batch := range []*remote.MessageBatch{request, reply} {
-		if found := door.judge(greeted(t), in(batch)); found != nil {
-			t.Fatalf("gossip is refused: %s", found.sentence)
+		if found := door.check(greeted(t), in(batch)); found != nil {
+			t.Fatalf("gossip is refused: %s", found.message)
 		}
 	}
 	var arrived cluster.GossipRequest
@@ -277,24 +277,24 @@ func TestAPeerGreetsFirstAndOnce(t *testing.T) {
 		"a socket's address":      {greeting("b", "unix:/run/x.sock"), ReasonAddress},
 		"an address with a query": {greeting("b", "dns:///node-b.example:7000"), ReasonAddress},
 	} {
-		if found := door.judge(honest(), first.message); found == nil || found.reason != first.reason {
+		if found := door.check(honest(), first.message); found == nil || found.reason != first.reason {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}
 	from := honest()
-	if found := door.judge(from, greeting("b", there)); found != nil {
-		t.Fatalf("an honest greeting is refused: %s", found.sentence)
+	if found := door.check(from, greeting("b", there)); found != nil {
+		t.Fatalf("an honest greeting is refused: %s", found.message)
 	}
 	for name, second := range map[string]*remote.RemoteMessage{
 		"another greeting": greeting("b", there), "nothing": {},
 		"a farewell": {MessageType: &remote.RemoteMessage_DisconnectRequest{DisconnectRequest: &remote.DisconnectRequest{}}},
 	} {
-		if found := door.judge(from, second); found == nil || found.reason != ReasonOrder {
+		if found := door.check(from, second); found == nil || found.reason != ReasonOrder {
 			t.Errorf("%s after the greeting: %+v", name, found)
 		}
 	}
-	if found := door.judge(from, in(sent(wrapperspb.String("x"), grain))); found != nil {
-		t.Errorf("an honest message is refused: %s", found.sentence)
+	if found := door.check(from, in(sent(wrapperspb.String("x"), grain))); found != nil {
+		t.Errorf("an honest message is refused: %s", found.message)
 	}
 }
 
@@ -302,18 +302,18 @@ func TestAPeerHasSoManyStreams(t *testing.T) {
 	door, from, other := guarded(t), greeted(t), greeted(t)
 	for range maxStreams {
 		if found := door.enter(from); found != nil {
-			t.Fatal(found.sentence)
+			t.Fatal(found.message)
 		}
 	}
 	if found := door.enter(from); found == nil || found.reason != ReasonStreams {
 		t.Errorf("one more: %+v", found)
 	}
 	if found := door.enter(other); found != nil {
-		t.Errorf("another peer pays for it: %s", found.sentence)
+		t.Errorf("another peer pays for it: %s", found.message)
 	}
 	door.leave(from)
 	if found := door.enter(from); found != nil {
-		t.Errorf("after one has ended: %s", found.sentence)
+		t.Errorf("after one has ended: %s", found.message)
 	}
 	door.leave(other)
 	for range maxStreams {
@@ -327,37 +327,37 @@ func TestAPeerHasSoManyStreams(t *testing.T) {
 // The library numbers its questions, so that a peer knows what another is asked.
 func TestAPeerAnswersWhatItWasAsked(t *testing.T) {
 	door, from := guarded(t), greeted(t)
-	door.questions.ask("future$1", there)
-	door.questions.ask("future$2", "node-c.example:7000")
+	door.pending.add("future$1", there)
+	door.pending.add("future$2", "node-c.example:7000")
 	forged := sent(wrapperspb.String("x"), "future$2")
-	if found := door.judge(from, in(forged)); found == nil || found.reason != ReasonTarget {
+	if found := door.check(from, in(forged)); found == nil || found.reason != ReasonTarget {
 		t.Errorf("an answer in another's place: %+v", found)
 	}
 	for i, want := range []int{1, 0} {
 		batch := sent(wrapperspb.String("x"), "future$1")
-		if found := door.judge(from, in(batch)); found != nil || len(batch.Envelopes) != want {
+		if found := door.check(from, in(batch)); found != nil || len(batch.Envelopes) != want {
 			t.Errorf("answer %d: %+v, and %d messages go on", i+1, found, len(batch.Envelopes))
 		}
 	}
 	unasked := sent(wrapperspb.String("x"), "future$zz")
-	if found := door.judge(from, in(unasked)); found != nil || len(unasked.Envelopes) != 0 {
+	if found := door.check(from, in(unasked)); found != nil || len(unasked.Envelopes) != 0 {
 		t.Errorf("an answer to nothing: %+v, and %d messages go on", found, len(unasked.Envelopes))
 	}
-	if door.questions.asked("future$2") == "" {
+	if door.pending.peerOf("future$2") == "" {
 		t.Error("a forged answer settled a question")
 	}
 }
 
 func TestQuestionsWithoutAnAnswerAreForgotten(t *testing.T) {
-	var waiting questions
-	waiting.ask("first", there)
-	for i := range 2 * maxQuestions {
-		waiting.ask(strconv.Itoa(i), there)
-		if i == maxQuestions/2 && waiting.asked("first") == "" {
+	var waiting pendingRequests
+	waiting.add("first", there)
+	for i := range 2 * maxPending {
+		waiting.add(strconv.Itoa(i), there)
+		if i == maxPending/2 && waiting.peerOf("first") == "" {
 			t.Fatal("a question was forgotten too soon")
 		}
 	}
-	if remembered := len(waiting.young) + len(waiting.old); remembered > 2*maxQuestions || waiting.asked("first") != "" {
+	if remembered := len(waiting.young) + len(waiting.old); remembered > 2*maxPending || waiting.peerOf("first") != "" {
 		t.Errorf("%d questions are remembered", remembered)
 	}
 }

@@ -36,10 +36,10 @@ func FuzzRemoteMessage(f *testing.F) {
 			return
 		}
 		stranger := &peer{certificate: known.certificate, remote: "test"}
-		if door.judge(stranger, &message) == nil && (stranger.address == "" || message.GetConnectRequest() == nil) {
+		if door.check(stranger, &message) == nil && (stranger.address == "" || message.GetConnectRequest() == nil) {
 			t.Fatalf("let in before it greeted: %v", &message)
 		}
-		if door.judge(known, &message) != nil {
+		if door.check(known, &message) != nil {
 			return
 		}
 		batch := message.GetMessageBatch()
@@ -48,7 +48,7 @@ func FuzzRemoteMessage(f *testing.F) {
 			if sender := envelope.Sender; sender != 0 && batch.Senders[sender-1].Address != there {
 				t.Fatalf("let in for another sender: %v", batch)
 			}
-			if target.Address != here || door.kinds[name].to&door.placeOf(target.Id) == 0 {
+			if target.Address != here || door.kinds[name].to&door.classOf(target.Id) == 0 {
 				t.Fatalf("let in to %v: %v", target, batch)
 			}
 			read, err := remote.Deserialize(envelope.MessageData, name, envelope.SerializerId)

@@ -10,14 +10,14 @@ import (
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 )
 
-// handshakes makes each connection with the node's certificate as it is then, and counts
-// whoever is refused.
+// handshakes implements gRPC transport credentials. Each connection uses the node's current certificate, and
+// failed handshakes are counted.
 type handshakes struct {
-	door   *door
-	keeper *mutualtls.Keeper
+	interceptor *interceptor
+	keeper      *mutualtls.Keeper
 }
 
-// ClientHandshake speaks first. The peer's certificate must name the host that was dialled.
+// ClientHandshake requires the peer's certificate to cover the dialed host.
 func (h handshakes) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	host, _, err := net.SplitHostPort(authority)
 	if err != nil {
@@ -25,33 +25,33 @@ func (h handshakes) ClientHandshake(ctx context.Context, authority string, raw n
 	}
 	secured, info, err := credentials.NewTLS(h.keeper.Client(host)).ClientHandshake(ctx, authority, raw)
 	if err != nil {
-		h.refused(authority, err)
+		h.rejected(authority, err)
 	}
 	return secured, info, err
 }
 
-// ServerHandshake answers.
+// ServerHandshake requires a node certificate from the peer.
 func (h handshakes) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, info, err := credentials.NewTLS(h.keeper.Server()).ServerHandshake(raw)
 	if err != nil {
-		h.refused(raw.RemoteAddr().String(), err)
+		h.rejected(raw.RemoteAddr().String(), err)
 	}
 	return secured, info, err
 }
 
-// refused tells the operator what the library keeps to itself.
-func (h handshakes) refused(peer string, err error) {
-	h.door.options.Refusals.count(ReasonHandshake)
-	h.door.logger.Warn("handshake between nodes failed", zap.String("peer", peer), zap.Error(err))
+// rejected counts and logs a failed handshake, which Proto.Actor does not report.
+func (h handshakes) rejected(peer string, err error) {
+	h.interceptor.options.Refusals.count(ReasonHandshake)
+	h.interceptor.logger.Warn("handshake between nodes failed", zap.String("peer", peer), zap.Error(err))
 }
 
-// Info is the protocol's.
+// Info implements [credentials.TransportCredentials].
 func (h handshakes) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-// Clone returns the same: there is nothing in it that a connection changes.
+// Clone returns h, which has no per-connection state.
 func (h handshakes) Clone() credentials.TransportCredentials { return h }
 
-// OverrideServerName does nothing: a peer's name is the host that is dialled.
+// OverrideServerName does nothing: the server name is always the dialed host.
 func (h handshakes) OverrideServerName(string) error { return nil }

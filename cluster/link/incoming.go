@@ -15,49 +15,49 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// method is the one call that nodes make.
+// method is the only gRPC method that nodes call.
 const method = "/remote.Remoting/Receive"
 
-// errInvalid is what a peer is told by a node that may not speak.
+// errInvalid is returned while [Options.Valid] is false.
 var errInvalid = status.Error(codes.Unavailable, "this node is not a member of its cluster now")
 
-// call refuses every call that is not a stream: the library panics at its own.
-func (d *door) call(ctx context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
-	from, err := whoIs(ctx)
+// call rejects all unary calls, because Proto.Actor's unary handlers panic.
+func (d *interceptor) call(ctx context.Context, _ any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+	from, err := peerFrom(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return nil, d.refused(refuse(ReasonMethod, "method %s is not allowed", info.FullMethod), from.remote)
+	return nil, d.rejected(reject(ReasonMethod, "method %s is not allowed", info.FullMethod), from.remote)
 }
 
-// stream lets a peer's stream in, and ends it with a status when the peer says what it
-// may not, or when the library panics at it.
-func (d *door) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	from, err := whoIs(stream.Context())
+// stream accepts a peer's stream. It closes the stream with an error status if the peer sends an invalid
+// message or Proto.Actor panics.
+func (d *interceptor) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+	from, err := peerFrom(stream.Context())
 	if err != nil {
 		return err
 	}
 	if info.FullMethod != method {
-		return d.refused(refuse(ReasonMethod, "method %s is not allowed", info.FullMethod), from.remote)
+		return d.rejected(reject(ReasonMethod, "method %s is not allowed", info.FullMethod), from.remote)
 	}
 	if !d.options.Valid() {
 		return errInvalid
 	}
 	if found := d.enter(from); found != nil {
-		return d.refused(found, from.remote)
+		return d.rejected(found, from.remote)
 	}
 	defer d.leave(from)
 	defer func() {
-		// What was panicked with may hold a message.
+		// The panic value is not logged, because it may contain a message.
 		if recover() != nil {
-			err = d.refused(refuse(ReasonInternal, "internal error while handling the peer's message"), from.remote)
+			err = d.rejected(reject(ReasonInternal, "internal error while handling the peer's message"), from.remote)
 		}
 	}()
-	return handler(srv, &incoming{ServerStream: stream, door: d, from: from})
+	return handler(srv, &incoming{ServerStream: stream, interceptor: d, from: from})
 }
 
-// whoIs is the peer of a stream, by its certificate.
-func whoIs(ctx context.Context) (*peer, error) {
+// peerFrom identifies the peer of a call by its certificate.
+func peerFrom(ctx context.Context) (*peer, error) {
 	found, ok := grpcpeer.FromContext(ctx)
 	if ok {
 		if secured, ok := found.AuthInfo.(credentials.TLSInfo); ok && len(secured.State.PeerCertificates) > 0 {
@@ -67,19 +67,19 @@ func whoIs(ctx context.Context) (*peer, error) {
 	return nil, status.Error(codes.Unauthenticated, "a peer certificate is required")
 }
 
-// incoming is a peer's stream as the library is let to see it.
+// incoming wraps a peer's stream so that Proto.Actor sees only valid messages.
 type incoming struct {
 	grpc.ServerStream
-	door *door
-	from *peer
-	// evicted is a peer that the library has told that it is blocked, and goes on to
-	// serve.
+	interceptor *interceptor
+	from        *peer
+	// evicted is set if Proto.Actor responded that the peer is blocked. Proto.Actor would still deliver its
+	// messages.
 	evicted atomic.Bool
-	// sending guards the stream: the library sends from two goroutines.
+	// sending serializes SendMsg, which Proto.Actor calls from two goroutines.
 	sending sync.Mutex
 }
 
-// RecvMsg returns the next message that may be let in.
+// RecvMsg returns the next valid message.
 func (s *incoming) RecvMsg(into any) error {
 	message, ok := into.(*remote.RemoteMessage)
 	if !ok {
@@ -87,44 +87,44 @@ func (s *incoming) RecvMsg(into any) error {
 	}
 	for {
 		if err := s.ServerStream.RecvMsg(message); err != nil {
-			return s.ended(err)
+			return s.recvError(err)
 		}
 		if s.evicted.Load() {
-			return s.door.refused(refuse(ReasonEvicted, "the node was evicted and must rejoin with a new ID"), s.from.remote)
+			return s.interceptor.rejected(reject(ReasonEvicted, "the node was evicted and must rejoin with a new ID"), s.from.remote)
 		}
-		if !s.door.options.Valid() {
+		if !s.interceptor.options.Valid() {
 			continue
 		}
-		if found := s.door.judge(s.from, message); found != nil {
-			return s.door.refused(found, s.from.remote)
+		if found := s.interceptor.check(s.from, message); found != nil {
+			return s.interceptor.rejected(found, s.from.remote)
 		}
 		return nil
 	}
 }
 
-// ended counts what the library underneath refused by itself.
-func (s *incoming) ended(err error) error {
+// recvError counts messages that gRPC itself rejected.
+func (s *incoming) recvError(err error) error {
 	if errors.Is(err, io.EOF) {
 		return err
 	}
 	switch status.Code(err) {
 	case codes.ResourceExhausted:
-		return s.door.refused(refuse(ReasonSize, "a batch has more than %d bytes", batchLimit), s.from.remote)
+		return s.interceptor.rejected(reject(ReasonSize, "a batch has more than %d bytes", maxBatchBytes), s.from.remote)
 	case codes.Internal, codes.Unimplemented:
-		return s.door.refused(refuse(ReasonMalformed, "cannot decode the peer's message"), s.from.remote)
+		return s.interceptor.rejected(reject(ReasonMalformed, "cannot decode the peer's message"), s.from.remote)
 	default:
-		return err // the end of a connection
+		return err // the connection closed
 	}
 }
 
-// SendMsg sends what the library answers to a stream's opening and its end.
+// SendMsg sends Proto.Actor's handshake response or disconnect request.
 func (s *incoming) SendMsg(message any) error {
 	s.sending.Lock()
 	defer s.sending.Unlock()
-	if answer := message.(*remote.RemoteMessage).GetConnectResponse(); answer != nil {
-		member := answer.GetMemberId()
-		s.door.member.Store(&member)
-		s.evicted.Store(answer.GetBlocked())
+	if response := message.(*remote.RemoteMessage).GetConnectResponse(); response != nil {
+		member := response.GetMemberId()
+		s.interceptor.member.Store(&member)
+		s.evicted.Store(response.GetBlocked())
 	}
 	return s.ServerStream.SendMsg(message)
 }

@@ -14,57 +14,55 @@ import (
 )
 
 const (
-	// room is what a message may have beside its payload: names, a header.
-	room = 16 << 10
-	// defaultMessage is the payload of one message, where nothing else is said.
-	defaultMessage = 256<<10 + room
-	// batchLimit is the size of what is received at once, in which many messages travel.
-	batchLimit = 64 << 20
+	// messageOverhead is the allowance for a message's names and header.
+	messageOverhead = 16 << 10
+	// defaultMaxMessage is the default of [Options.MaxMessage].
+	defaultMaxMessage = 256<<10 + messageOverhead
+	// maxBatchBytes limits one gRPC message, which carries a batch of actor messages.
+	maxBatchBytes = 64 << 20
 )
 
-// TLS is the files of a node; see [mutualtls.Files].
+// TLS names a node's PEM files; see [mutualtls.Files].
 type TLS = mutualtls.Files
 
-// Options says how a node speaks with its peers.
+// Options configures a node's transport.
 type Options struct {
-	// Listen is where it listens, HOST:PORT. The port is named: peers must know it.
+	// Listen is the HOST:PORT to listen on. The port must not be 0, because peers must know it.
 	Listen string
-	// Advertise is what peers dial, HOST:PORT with a name or an IPv4 address that the
-	// certificate names; "" is Listen.
+	// Advertise is the HOST:PORT that peers dial, and defaults to Listen. The host must be a name or an IPv4
+	// address that the certificate covers.
 	Advertise string
-	// TLS is what the node shows and whom it believes.
+	// TLS names the node's certificate and key, and the cluster's CA.
 	TLS TLS
-	// Types are the messages that peers may send beside those that a cluster of the
-	// library needs; all nodes must know one before the first sends it.
+	// Types lists the messages that peers may send in addition to Proto.Actor's own. All nodes must know a
+	// type before any node sends it.
 	Types []protoreflect.FullName
-	// Targets reports which actors may be addressed by their id, beside those that the
-	// placement actor has started; nil adds none. It is called for each message.
+	// Targets reports whether peers may address a local actor that the placement actor did not start. It is
+	// called for each message; nil allows none.
 	Targets func(id string) bool
-	// Kinds are the kinds of which peers may have an identity activated; nil is all, but
-	// for the library's own.
+	// Kinds lists the actor kinds that peers may activate. Nil allows all except Proto.Actor's own.
 	Kinds []string
-	// MaxMessage is the size of one message in bytes; 0 is 272 KiB. It must be the same
-	// on all nodes.
+	// MaxMessage limits one message, in bytes; 0 means 272 KiB. It must be the same on all nodes.
 	MaxMessage int
-	// Valid reports whether the node may speak; while it is false everything that comes
-	// is dropped and nothing is said. nil is always. It is called for each batch.
+	// Valid reports whether the node may communicate. While it is false, incoming and outgoing messages are
+	// dropped. It is called for each batch; nil means always valid.
 	Valid func() bool
-	// Refusals counts what was refused; nil counts for nobody.
+	// Refusals, if not nil, counts rejected messages and connections.
 	Refusals *Refusals
-	// Logger is told of refusals, a few in a minute; nil logs nothing.
+	// Logger receives a few rejections per minute; nil disables logging.
 	Logger *zap.Logger
 }
 
-// completed is the options with what was left out, and the address in its parts.
-type completed struct {
+// resolvedOptions is Options with defaults applied and addresses parsed.
+type resolvedOptions struct {
 	Options
 	listenHost, host string
 	port             int
 }
 
-// complete fills in what was left out, and refuses what cannot be.
-func (o Options) complete() (completed, error) {
-	c := completed{Options: o}
+// resolve validates the options and applies defaults.
+func (o Options) resolve() (resolvedOptions, error) {
+	c := resolvedOptions{Options: o}
 	if o.Advertise == "" {
 		c.Advertise = o.Listen
 	}
@@ -81,11 +79,11 @@ func (o Options) complete() (completed, error) {
 		return c, invalid("the node listens on all addresses (" + strconv.Quote(o.Listen) + "): set the address to advertise")
 	case strings.Contains(c.host, ":"):
 		return c, invalid("Proto.Actor cannot dial the IPv6 address " + strconv.Quote(c.Advertise) + ": advertise a host name")
-	case o.MaxMessage < 0 || o.MaxMessage > batchLimit/2:
+	case o.MaxMessage < 0 || o.MaxMessage > maxBatchBytes/2:
 		return c, invalid("the maximum message size must be between 1 byte and 32 MiB, not " + strconv.Itoa(o.MaxMessage) + " bytes")
 	}
 	for _, name := range o.Types {
-		if isTheLibrarys(string(name)) {
+		if isProtoActorType(string(name)) {
 			return c, invalid("peers may not send Proto.Actor's own messages: " + string(name))
 		}
 		if _, err := protoregistry.GlobalTypes.FindMessageByName(name); err != nil {
@@ -93,7 +91,7 @@ func (o Options) complete() (completed, error) {
 		}
 	}
 	if o.MaxMessage == 0 {
-		c.MaxMessage = defaultMessage
+		c.MaxMessage = defaultMaxMessage
 	}
 	if o.Valid == nil {
 		c.Valid = func() bool { return true }
@@ -110,7 +108,6 @@ func (o Options) complete() (completed, error) {
 	return c, nil
 }
 
-// split takes an address apart.
 func split(what, address string) (host string, port int, err error) {
 	host, written, err := net.SplitHostPort(address)
 	if err == nil {
@@ -122,4 +119,4 @@ func split(what, address string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-func invalid(sentence string) error { return failure.New(failure.KindSpecInvalid, sentence, nil) }
+func invalid(message string) error { return failure.New(failure.KindSpecInvalid, message, nil) }

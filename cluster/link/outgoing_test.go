@@ -46,7 +46,7 @@ func TestWhatDoesNotLeave(t *testing.T) {
 		if one.change != nil {
 			one.change(batch)
 		}
-		why := guarded(t).unfit(batch, batch.Envelopes[0])
+		why := guarded(t).dropReason(batch, batch.Envelopes[0])
 		if one.why == "" && why != "" || !strings.Contains(why, one.why) {
 			t.Errorf("%s: %q", one.name, why)
 		}

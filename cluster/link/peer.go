@@ -11,52 +11,51 @@ import (
 )
 
 const (
-	// maxAddress, maxID and maxSystem bound names, in bytes.
+	// Length limits, in bytes.
 	maxAddress = 262
 	maxID      = 512
 	maxSystem  = 128
 )
 
-// peer is who is at the other end of a stream that was accepted.
+// peer is the client of an accepted stream.
 type peer struct {
-	// certificate is what it showed.
 	certificate *x509.Certificate
-	// remote is where it connected from, for logs.
+	// remote is the connection's source address, for logs.
 	remote string
-	// address is what it is dialled at; "" until it has greeted.
+	// address is its advertised address, or "" before the handshake.
 	address string
 }
 
-// key tells one holder of a certificate from another.
+// key identifies a peer by its public key.
 func (p *peer) key() [sha256.Size]byte { return sha256.Sum256(p.certificate.RawSubjectPublicKeyInfo) }
 
-// greet takes a peer's first message, in which it says who it is.
-func (p *peer) greet(message *remote.RemoteMessage) *refusal {
-	greeting := message.GetConnectRequest().GetServerConnection()
-	if greeting == nil {
-		return refuse(ReasonOrder, "a stream must start with a node handshake")
+// handshake validates a peer's first message and records its address.
+func (p *peer) handshake(message *remote.RemoteMessage) *refusal {
+	request := message.GetConnectRequest().GetServerConnection()
+	if request == nil {
+		return reject(ReasonOrder, "a stream must start with a node handshake")
 	}
-	host, port, err := net.SplitHostPort(greeting.GetAddress())
-	number, wrong := strconv.ParseUint(port, 10, 16)
+	host, port, err := net.SplitHostPort(request.GetAddress())
+	number, portErr := strconv.ParseUint(port, 10, 16)
 	switch {
-	case greeting.GetSystemId() == "" || len(greeting.GetSystemId()) > maxSystem:
-		return refuse(ReasonMalformed, "the handshake must include the node's system ID")
-	case err != nil || wrong != nil || number == 0 || len(greeting.GetAddress()) > maxAddress:
-		return refuse(ReasonAddress, "the handshake must include the node's address as HOST:PORT")
+	case request.GetSystemId() == "" || len(request.GetSystemId()) > maxSystem:
+		return reject(ReasonMalformed, "the handshake must include the node's system ID")
+	case err != nil || portErr != nil || number == 0 || len(request.GetAddress()) > maxAddress:
+		return reject(ReasonAddress, "the handshake must include the node's address as HOST:PORT")
 	case p.certificate.VerifyHostname(host) != nil:
-		return refuse(ReasonAddress, "the peer's certificate does not cover the address in its handshake")
+		return reject(ReasonAddress, "the peer's certificate does not cover the address in its handshake")
 	}
-	p.address = greeting.GetAddress()
+	p.address = request.GetAddress()
 	return nil
 }
 
-// owns holds an actor that a message speaks of against the peer's address.
+// owns verifies that an actor named in a message is at the peer's address.
 func (p *peer) owns(pid *actor.PID, what string) *refusal {
 	switch {
 	case pid.GetId() == "" || len(pid.GetId()) > maxID:
-		return refuse(ReasonContent, "%s needs an id", what)
+		return reject(ReasonContent, "%s needs an id", what)
 	case pid.GetAddress() != p.address:
-		return refuse(ReasonSender, "%s is not at the address of the peer", what)
+		return reject(ReasonSender, "%s is not at the address of the peer", what)
 	}
 	return nil
 }

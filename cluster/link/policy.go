@@ -11,70 +11,69 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// place is a class of actors that a message may go to.
-type place uint
+// targetClass is a set of classes of actors that may receive a message.
+type targetClass uint
 
 const (
-	toPlacement   place = 1 << iota // the actor that starts the others
-	toEventStream                   // whoever listens to the node
-	toGossip                        // the library's gossip actor
-	toQuestion                      // a question that waits for its one answer
-	toActor                         // actors that are addressed
+	toPlacement   targetClass = 1 << iota // the actor that starts virtual actors
+	toEventStream                         // the actor system's event stream
+	toGossip                              // Proto.Actor's gossip actor
+	toFuture                              // a future that waits for one response
+	toActor                               // an addressable actor; see the package documentation
 )
 
 const (
-	eventStream = "eventstream"
-	question    = "future$"
-	placed      = disthash.PartitionActivatorActorName + "/"
+	eventStream  = "eventstream"
+	futurePrefix = "future$"
+	placedPrefix = disthash.PartitionActivatorActorName + "/"
 )
 
-// kind is a message that peers may send: where to, and what must hold of it.
+// kind is a message type that peers may send, with its allowed targets.
 type kind struct {
 	message protoreflect.MessageType
-	to      place
-	// judge says what is wrong with a message; nil where there is nothing to say.
-	judge func(d *door, from *peer, message proto.Message) *refusal
-	// emptied is what the library is given in its place; nil leaves the message.
-	emptied func(d *door) proto.Message
+	to      targetClass
+	// check, if not nil, validates the decoded message.
+	check func(d *interceptor, from *peer, message proto.Message) *refusal
+	// emptied, if not nil, returns the message that Proto.Actor receives instead.
+	emptied func(d *interceptor) proto.Message
 }
 
-// libraryKinds is what a cluster of the library needs, and no more.
-var libraryKinds = []kind{
-	{message: typeOf(&cluster.ActivationRequest{}), to: toPlacement, judge: judgeActivation},
-	{message: typeOf(&cluster.ActivationResponse{}), to: toQuestion, judge: judgeActivated},
-	{message: typeOf(&cluster.ActivationTerminated{}), to: toEventStream, judge: judgeEnded},
+// protoActorKinds lists the only Proto.Actor messages that a cluster needs.
+var protoActorKinds = []kind{
+	{message: typeOf(&cluster.ActivationRequest{}), to: toPlacement, check: checkActivation},
+	{message: typeOf(&cluster.ActivationResponse{}), to: toFuture, check: checkActivated},
+	{message: typeOf(&cluster.ActivationTerminated{}), to: toEventStream, check: checkDeactivated},
 	{message: typeOf(&cluster.GossipRequest{}), to: toGossip, emptied: emptyGossip},
-	{message: typeOf(&cluster.GossipResponse{}), to: toQuestion, emptied: emptyReply},
-	{message: typeOf(&actor.Watch{}), to: toActor, judge: judgeWatch},
-	{message: typeOf(&actor.Unwatch{}), to: toActor, judge: judgeUnwatch},
-	{message: typeOf(&actor.Terminated{}), to: toActor, judge: judgeTerminated},
-	{message: typeOf(&actor.DeadLetterResponse{}), to: toQuestion | toActor},
+	{message: typeOf(&cluster.GossipResponse{}), to: toFuture, emptied: emptyReply},
+	{message: typeOf(&actor.Watch{}), to: toActor, check: checkWatch},
+	{message: typeOf(&actor.Unwatch{}), to: toActor, check: checkUnwatch},
+	{message: typeOf(&actor.Terminated{}), to: toActor, check: checkTerminated},
+	{message: typeOf(&actor.DeadLetterResponse{}), to: toFuture | toActor},
 }
 
 func typeOf(message proto.Message) protoreflect.MessageType { return message.ProtoReflect().Type() }
 
-// isTheLibrarys reports whether a type is one of the actor library's, none of which an
-// embedding program may open to peers.
-func isTheLibrarys(name string) bool {
+// isProtoActorType reports whether a type belongs to Proto.Actor. [Options.Types] must not list those.
+func isProtoActorType(name string) bool {
 	return strings.HasPrefix(name, "actor.") || strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "cluster.")
 }
 
-// kindsFor is the table, by name.
+// kindsFor returns all allowed kinds by type name.
 func kindsFor(types []protoreflect.FullName) map[string]kind {
-	table := make(map[string]kind, len(libraryKinds)+len(types))
-	for _, one := range libraryKinds {
+	table := make(map[string]kind, len(protoActorKinds)+len(types))
+	for _, one := range protoActorKinds {
 		table[string(one.message.Descriptor().FullName())] = one
 	}
 	for _, name := range types {
 		if found, err := protoregistry.GlobalTypes.FindMessageByName(name); err == nil {
-			table[string(name)] = kind{message: found, to: toQuestion | toActor}
+			table[string(name)] = kind{message: found, to: toFuture | toActor}
 		}
 	}
 	return table
 }
 
-// placeOf is the class of a local actor; 0 is one that peers do not address.
-func (d *door) placeOf(id string) place {
+// classOf returns the class of a local actor, or 0 if peers may not address it.
+func (d *interceptor) classOf(id string) targetClass {
 	switch id {
 	case disthash.PartitionActivatorActorName:
 		return toPlacement
@@ -83,10 +82,10 @@ func (d *door) placeOf(id string) place {
 	case cluster.DefaultGossipActorName:
 		return toGossip
 	}
-	if isQuestion(id) {
-		return toQuestion
+	if isFuture(id) {
+		return toFuture
 	}
-	if after, ok := strings.CutPrefix(id, placed); ok {
+	if after, ok := strings.CutPrefix(id, placedPrefix); ok {
 		if identity, sequence, ok := strings.Cut(after, "$"); ok && isIdentity(identity) && isSequence(sequence) {
 			return toActor
 		}
@@ -97,23 +96,23 @@ func (d *door) placeOf(id string) place {
 	return 0
 }
 
-// isQuestion reports whether an id is that of a question that waits for its answer.
-func isQuestion(id string) bool {
-	after, ok := strings.CutPrefix(id, question)
+// isFuture reports whether id names a Proto.Actor future.
+func isFuture(id string) bool {
+	after, ok := strings.CutPrefix(id, futurePrefix)
 	return ok && isSequence(after)
 }
 
-// isSequence reports whether text is a number as the library writes them.
+// isSequence reports whether text is a sequence number in Proto.Actor's encoding.
 func isSequence(text string) bool {
 	return len(text) >= 1 && len(text) <= 11 && only(text, "~+")
 }
 
-// isIdentity reports whether text can be the identity of an actor: a digest, or a word.
+// isIdentity reports whether text is a valid actor identity, such as a digest or a word.
 func isIdentity(text string) bool {
 	return len(text) >= 1 && len(text) <= 128 && only(text, "_.=-")
 }
 
-// only reports whether text is of ASCII letters, digits and the others.
+// only reports whether text consists of ASCII letters, digits and characters in others.
 func only(text, others string) bool {
 	for i := range len(text) {
 		c := text[i]

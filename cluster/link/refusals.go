@@ -12,40 +12,39 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Reason is why something was refused.
+// Reason is why a message or connection was rejected.
 type Reason string
 
-// The reasons.
 const (
-	// ReasonHandshake is a peer whose certificate is not believed, or that speaks no TLS.
+	// ReasonHandshake means that a peer's certificate is not trusted, or that it does not use TLS.
 	ReasonHandshake Reason = "handshake"
-	// ReasonMethod is a call that nodes do not make.
+	// ReasonMethod means a gRPC method that nodes do not call.
 	ReasonMethod Reason = "method"
-	// ReasonStreams is a peer with too many streams at once.
+	// ReasonStreams means that a peer has too many concurrent streams.
 	ReasonStreams Reason = "streams"
-	// ReasonOrder is a message that is not due, such as one before the greeting.
+	// ReasonOrder means a message out of order, such as one before the handshake.
 	ReasonOrder Reason = "order"
-	// ReasonAddress is a peer that gives an address which its certificate does not name.
+	// ReasonAddress means that a peer's certificate does not cover its advertised address.
 	ReasonAddress Reason = "address"
-	// ReasonEvicted is a member that was evicted and came back under its old id.
+	// ReasonEvicted means that an evicted member reconnected with its old ID.
 	ReasonEvicted Reason = "evicted"
-	// ReasonMalformed is a batch whose parts do not fit each other.
+	// ReasonMalformed means an inconsistent or undecodable batch.
 	ReasonMalformed Reason = "malformed"
-	// ReasonSize is a message, a batch or a header that is too large.
+	// ReasonSize means that a message, batch or header is too large.
 	ReasonSize Reason = "size"
-	// ReasonType is a message of a type that peers do not send.
+	// ReasonType means a message type that peers may not send.
 	ReasonType Reason = "type"
-	// ReasonTarget is a message to an actor that peers do not address with it.
+	// ReasonTarget means that the target actor may not receive the message from a peer.
 	ReasonTarget Reason = "target"
-	// ReasonSender is a message in the name of an actor that is not the peer's.
+	// ReasonSender means that a message names a sender or watcher that is not on the peer.
 	ReasonSender Reason = "sender"
-	// ReasonContent is a message that cannot be read, or says what cannot be.
+	// ReasonContent means an undecodable or invalid payload.
 	ReasonContent Reason = "content"
-	// ReasonInternal is a message at which this node panicked.
+	// ReasonInternal means that this node panicked while handling a message.
 	ReasonInternal Reason = "internal"
 )
 
-// codeOf is the status that a stream ends with.
+// codeOf returns the status code that closes the stream.
 func codeOf(reason Reason) codes.Code {
 	switch reason {
 	case ReasonMalformed, ReasonContent, ReasonOrder:
@@ -61,22 +60,19 @@ func codeOf(reason Reason) codes.Code {
 	}
 }
 
-// refusal is one thing that was refused. Its sentence holds nothing that the peer wrote
-// but the name of a type.
+// refusal describes one rejection. Its message contains no peer-supplied text except a type name.
 type refusal struct {
-	reason   Reason
-	sentence string
+	reason  Reason
+	message string
 }
 
-func refuse(reason Reason, format string, arguments ...any) *refusal {
+func reject(reason Reason, format string, arguments ...any) *refusal {
 	return &refusal{reason, fmt.Sprintf(format, arguments...)}
 }
 
-// status is what the peer is told.
-func (r *refusal) status() error { return status.Error(codeOf(r.reason), r.sentence) }
+func (r *refusal) status() error { return status.Error(codeOf(r.reason), r.message) }
 
-// Refusals counts what was refused by reason. The zero value is ready; it is safe for
-// concurrent use.
+// Refusals counts rejections by reason. The zero value is ready to use, and it is safe for concurrent use.
 type Refusals struct {
 	mu     sync.Mutex
 	counts map[Reason]uint64
@@ -98,8 +94,8 @@ func (r *Refusals) count(reason Reason) {
 	r.counts[reason]++
 }
 
-// sparing logs a few lines of a kind in a minute: a peer must not fill a disk.
-func sparing(logger *zap.Logger) *zap.Logger {
+// rateLimited logs each message a few times per minute, so that a peer cannot fill the disk.
+func rateLimited(logger *zap.Logger) *zap.Logger {
 	return logger.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(core, time.Minute, 5, 0)
 	}))

@@ -1,34 +1,33 @@
 // Package membership tracks cluster members with leases. A node stops acting as a member
 // before its peers can consider it dead.
 //
-// A member holds a lease in a store outside ([Leases]) and renews it. Only the lease
-// decides who is a member: no heartbeat between nodes does. [Start] joins, renews, and
-// tells of every new list of living members. [Membership.Valid] is the fence: whoever
-// is about to do something that only an owner may do asks it first. It passes two thirds
-// of a lease after the last successful renewal was sent, by the process's own monotonic
-// clock, also while every goroutine stands still. The store counts a lease as ended a whole
-// lease after it executed the renewal, by its own clock. So the holder is fenced a third of
-// a lease before, whatever is late, stopped or cut off, as long as both clocks run at about
-// one rate and neither is set forward by more than that third. What a host does that freezes
-// its monotonic clock (it sleeps, it is a machine that is moved) is outside this promise:
-// there only epochs that a store compares at each write protect what is owned.
+// A member holds a lease in an external store ([Leases]) and renews it. Only leases decide membership;
+// heartbeats between nodes do not. [Start] joins, renews the lease and reports each new list of live members.
+//
+// [Membership.Valid] is the fence: check it before any action that only an owner may take. It becomes false
+// two thirds of a lease after the last successful renewal was sent, by the process's monotonic clock, even if
+// all goroutines are paused. The store expires a lease one full lease after it executed the renewal, by its
+// own clock. The holder is therefore fenced a third of a lease earlier despite delays, pauses and partitions,
+// provided that both clocks run at about the same rate and neither jumps forward by more than that third. This
+// does not hold if the host freezes its monotonic clock, as in system sleep or VM migration. Only epochs that
+// a store compares on each write protect owned data then.
 //
 // # States
 //
-//	joining   the lease is held, and no list has come yet
+//	joining   the lease is held, and no member list has arrived yet
 //	member    the lease is renewed
-//	draining  as member; the others give it nothing new
-//	fenced    the lease is lost; this Membership renews nothing more
-//	left      the lease was given back
+//	draining  like member, but peers assign it no new work
+//	fenced    the lease is lost; this Membership no longer renews it
+//	left      the lease was released
 //
-// # When a member is lost
+// # Losing membership
 //
-// When the fence passes ([*Fenced]), when the store says that the lease has ended or was
-// taken away ([*Lost]), and when it has reached too few of its peers for longer than a lease
-// ([*Isolated]): those that it reaches and itself are less than half of the members, or half
-// of them without the oldest one. An isolated member gives its lease back, so that the others
-// need not wait for its end. A lost member stops its work, and may call [Start] again.
+// A member is lost when it fails to renew in time ([*Fenced]), when the store reports that its lease expired
+// or was revoked ([*Lost]), or when it has reached too few peers for longer than a lease ([*Isolated]). Too
+// few means less than half of the members, counting itself, or exactly half without the oldest. An isolated
+// member releases its lease, so that the others need not wait for it to expire. A lost member stops its work,
+// and may call [Start] again.
 //
-// The stores are in packages underneath: memory, postgres and etcd. One of another make is
-// tested with package membershiptest.
+// The subpackages memory, postgres and etcd implement stores. Test other implementations with package
+// membershiptest.
 package membership

@@ -2,23 +2,23 @@ package membership
 
 import "time"
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks its caller to perform.
 type effect interface{ isEffect() }
 
 type (
-	// renew sends a renewal, which may take so long.
+	// renew sends a renewal.
 	renew struct {
 		sent    moment
 		timeout time.Duration
 	}
-	// extend puts the fence to a later moment.
+	// extend postpones the fence.
 	extend struct{ fence moment }
-	// publish tells of a new list.
+	// publish reports a new member list.
 	publish struct{ members []Member }
-	// lose ends the membership, after it has given back the lease where that is said.
+	// lose ends the membership, after releasing the lease if release is set.
 	lose struct {
-		why      error
-		giveBack bool
+		why     error
+		release bool
 	}
 )
 

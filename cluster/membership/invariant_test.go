@@ -110,7 +110,7 @@ func (w *world) apply(n *node, effects []effect, delay time.Duration) {
 			n.fence = wanted.fence
 		case lose:
 			n.fence, n.why = 0, wanted.why
-			if wanted.giveBack {
+			if wanted.release {
 				w.flying = append(w.flying, flight{node: n, at: w.now + delay, leaving: true})
 			}
 		}
@@ -188,7 +188,7 @@ func TestNobodyIsValidWhoseLeaseHasEnded(t *testing.T) {
 				peer := rapid.SampledFrom(w.nodes).Draw(t, "peer")
 				n.machine.onReached(peer.id, rapid.Bool().Draw(t, "ok"), n.now(w))
 			case what == 10:
-				n.machine.onNews()
+				n.machine.onChange()
 			default:
 				now := n.now(w)
 				w.apply(n, n.machine.onTime(now), 0)

@@ -30,10 +30,9 @@ type Member struct {
 // use by many processes, and return promptly when a context is done. After an error of a
 // type not documented here, the change may or may not have been applied.
 type Leases interface {
-	// Join gives a member a lease, and returns it with Epoch and Joined; what it has of
-	// these and of Draining is not looked at. It fails with [*Taken] while another living
-	// member has the name or the id. A Join that is made again, with the id and the name of
-	// a living member, is the same join: it returns the first Epoch, with the lease renewed.
+	// Join gives a member a lease, and returns it with Epoch and Joined set. It ignores those fields and
+	// Draining in m. It fails with [*Taken] if another live member has the name or the ID. Repeating a Join
+	// with a live member's ID and name renews the lease and returns the original Epoch.
 	Join(ctx context.Context, m Member, lease time.Duration) (Member, error)
 	// Renew extends a lease by the duration given to Join, and returns all live members in
 	// epoch order. It fails with [*Lost] if the lease has expired; such a lease is never
@@ -69,9 +68,9 @@ var ErrClosed = errors.New("the membership store is closed")
 
 // Taken means that a live member already has the requested name or ID.
 type Taken struct {
-	// Node is the name that was asked for.
+	// Node is the requested name.
 	Node string
-	// By is the id of the member that has it.
+	// By is the ID of the conflicting member.
 	By string
 }
 
@@ -94,11 +93,11 @@ type Fenced struct {
 }
 
 func (f *Fenced) Error() string {
-	sentence := fmt.Sprintf("node %.80q did not renew its lease in time", f.ID)
+	message := fmt.Sprintf("node %.80q did not renew its lease in time", f.ID)
 	if f.Cause != nil {
-		return sentence + ": " + f.Cause.Error()
+		return message + ": " + f.Cause.Error()
 	}
-	return sentence
+	return message
 }
 
 func (f *Fenced) Unwrap() error { return f.Cause }
@@ -106,8 +105,7 @@ func (f *Fenced) Unwrap() error { return f.Cause }
 // Isolated means that a member reached too few peers for longer than a lease.
 type Isolated struct {
 	ID string
-	// Reached is how many members it reaches, itself included, and Members how many
-	// there are.
+	// Reached counts the reachable members, including this one, and Members counts all.
 	Reached, Members int
 }
 

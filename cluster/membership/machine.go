@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// state is where a membership stands.
+// state is the status of a membership; see the package documentation.
 type state int
 
-// The states of a membership; see the package's documentation.
 const (
 	joining state = iota
 	member
@@ -21,32 +20,32 @@ func (s state) String() string {
 	return [...]string{"joining", "member", "draining", "fenced", "left"}[s]
 }
 
-// machine is a membership without its surroundings: events in, effects out.
+// machine is the membership state machine. It does no I/O: it takes events and returns effects.
 type machine struct {
 	rules rules
 	state state
-	// fence is when the member stops to be valid.
+	// fence is when the member stops being valid.
 	fence moment
-	// sent is when the last renewal was, due when the next one is, and renewing says that
-	// there is one under way.
+	// sent is when the last renewal was sent, and due is when the next should be. renewing is set while one is
+	// in flight.
 	sent, due moment
 	renewing  bool
-	// cause is why the last renewal failed; nil where it did not.
+	// cause is the error of the last renewal, or nil.
 	cause error
-	// members is the last list, nil before the first.
+	// members is the latest list, or nil before the first.
 	members []Member
-	// failing is since when each member is not reached.
+	// failing records since when each unreachable member has been unreachable.
 	failing map[string]moment
 }
 
-// newMachine is a membership whose join was sent at a moment, and succeeded.
+// newMachine returns the state after a successful join that was sent at the given time.
 func newMachine(r rules, sent moment) *machine {
 	return &machine{rules: r, fence: sent + r.validity(), sent: sent, due: sent, failing: map[string]moment{}}
 }
 
 func (m *machine) over() bool { return m.state == fenced || m.state == left }
 
-// next is when [machine.onTime] is to be called at the latest.
+// next returns the deadline for calling [machine.onTime].
 func (m *machine) next() moment {
 	if m.renewing {
 		return m.fence
@@ -54,7 +53,7 @@ func (m *machine) next() moment {
 	return min(m.due, m.fence)
 }
 
-// onTime does what is due.
+// onTime fences the member or starts a renewal, if either is due.
 func (m *machine) onTime(now moment) []effect {
 	switch {
 	case m.over():
@@ -68,8 +67,8 @@ func (m *machine) onTime(now moment) []effect {
 	return []effect{renew{sent: now, timeout: min(m.rules.timeout(), m.fence-now)}}
 }
 
-// onRenewed takes the answer to a renewal. One that comes after the fence is too late:
-// somebody may have seen that the member is not valid.
+// onRenewed handles a successful renewal. After the fence it is too late, because a caller may already have
+// seen that the member is not valid.
 func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
 	m.renewing = false
 	if m.over() {
@@ -92,9 +91,9 @@ func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
 	if m.members == nil || !slices.EqualFunc(m.members, members, same) {
 		m.members = slices.Clone(members)
 		effects = append(effects, publish{m.members})
-		m.forgetThoseWhoLeft()
+		m.pruneFailing()
 	}
-	if reached := m.reached(sent); !m.staysWith(reached) {
+	if reached := m.reached(sent); !m.hasQuorum(reached) {
 		why := &Isolated{ID: m.rules.id, Reached: len(reached), Members: len(members)}
 		return append(effects, m.becomeFenced(why, true)...)
 	}
@@ -107,7 +106,7 @@ func same(a, b Member) bool {
 	return joined && a == b
 }
 
-// onRenewalFailed has another one sent soon, unless there is nothing left to renew.
+// onRenewalFailed schedules a retry, unless the lease is lost.
 func (m *machine) onRenewalFailed(now moment, err error) []effect {
 	m.renewing = false
 	if m.over() {
@@ -121,11 +120,11 @@ func (m *machine) onRenewalFailed(now moment, err error) []effect {
 	return m.onTime(now)
 }
 
-// onNews has the list read soon, because it may have changed. Much news at once is read
-// once.
-func (m *machine) onNews() { m.due = min(m.due, m.sent+m.rules.gap()) }
+// onChange moves the next renewal forward, because the list may have changed. A burst of changes causes one
+// renewal.
+func (m *machine) onChange() { m.due = min(m.due, m.sent+m.rules.gap()) }
 
-// onReached takes the node's own experience with a member. Whoever is none does not count.
+// onReached records whether a peer is reachable. It ignores non-members.
 func (m *machine) onReached(id string, ok bool, now moment) {
 	if ok || !slices.ContainsFunc(m.members, func(one Member) bool { return one.ID == id }) {
 		delete(m.failing, id)
@@ -136,7 +135,7 @@ func (m *machine) onReached(id string, ok bool, now moment) {
 	}
 }
 
-func (m *machine) forgetThoseWhoLeft() {
+func (m *machine) pruneFailing() {
 	for id := range m.failing {
 		if !slices.ContainsFunc(m.members, func(one Member) bool { return one.ID == id }) {
 			delete(m.failing, id)
@@ -144,21 +143,21 @@ func (m *machine) forgetThoseWhoLeft() {
 	}
 }
 
-// reached is the members that are not cut off: all but those that were not reached for
-// longer than the patience, before the list was asked for.
+// reached returns all members except those that had been unreachable for longer than the partition timeout
+// when the renewal was sent.
 func (m *machine) reached(sent moment) (reached []Member) {
 	for _, one := range m.members {
 		since, failing := m.failing[one.ID]
-		if !failing || one.ID == m.rules.id || sent-since <= m.rules.patience() {
+		if !failing || one.ID == m.rules.id || sent-since <= m.rules.partitionTimeout() {
 			reached = append(reached, one)
 		}
 	}
 	return reached
 }
 
-// staysWith reports whether those who reach each other go on: they are most of the
-// members, or half of them with the oldest, so that of two sides one does.
-func (m *machine) staysWith(reached []Member) bool {
+// hasQuorum reports whether reached is a majority of the members, or half of them including the oldest.
+// Exactly one side of a two-way partition has a quorum.
+func (m *machine) hasQuorum(reached []Member) bool {
 	switch twice := 2 * len(reached); {
 	case twice == len(m.members):
 		return reached[0].ID == m.members[0].ID
@@ -167,18 +166,18 @@ func (m *machine) staysWith(reached []Member) bool {
 	}
 }
 
-// onOvertaken ends a membership whose fence somebody saw pass while it was extended.
-func (m *machine) onOvertaken() []effect {
+// onExtendTooLate fences a member for which Valid returned false before the extension was stored.
+func (m *machine) onExtendTooLate() []effect {
 	if m.over() {
 		return nil
 	}
 	return m.becomeFenced(&Fenced{ID: m.rules.id, Cause: m.cause}, false)
 }
 
-func (m *machine) becomeFenced(why error, giveBack bool) []effect {
+func (m *machine) becomeFenced(why error, release bool) []effect {
 	m.state = fenced
-	return []effect{lose{why: why, giveBack: giveBack}}
+	return []effect{lose{why: why, release: release}}
 }
 
-// becomeLeft is the end that the node itself wants.
+// becomeLeft ends the membership at the node's own request.
 func (m *machine) becomeLeft() { m.state = left }

@@ -27,7 +27,7 @@ func told(effects []effect) []string {
 		case publish:
 			words = append(words, "publish "+ids(e.members))
 		case lose:
-			words = append(words, fmt.Sprintf("lose by %T, give back: %v", e.why, e.giveBack))
+			words = append(words, fmt.Sprintf("lose by %T, give back: %v", e.why, e.release))
 		}
 	}
 	return words
@@ -64,7 +64,7 @@ func TestStories(t *testing.T) {
 	fails := func(err error) func(*machine, moment) []effect {
 		return func(m *machine, now moment) []effect { return m.onRenewalFailed(now, err) }
 	}
-	hears := func(m *machine, _ moment) []effect { m.onNews(); return nil }
+	hears := func(m *machine, _ moment) []effect { m.onChange(); return nil }
 	reaches := func(id string, ok bool) func(*machine, moment) []effect {
 		return func(m *machine, now moment) []effect { m.onReached(id, ok, now); return nil }
 	}
@@ -131,10 +131,10 @@ func TestStories(t *testing.T) {
 			step{s + 1, renewed(s, "a b"), nil, left},
 			step{s + 2, fails(&Lost{ID: "a"}), nil, left},
 			step{9 * s, looks, nil, left},
-			step{9 * s, func(m *machine, _ moment) []effect { return m.onOvertaken() }, nil, left},
+			step{9 * s, func(m *machine, _ moment) []effect { return m.onExtendTooLate() }, nil, left},
 		),
 		"a fence that somebody saw pass is not put later": after(
-			step{s, func(m *machine, _ moment) []effect { return m.onOvertaken() }, []string{"lose by *membership.Fenced, give back: false"}, fenced},
+			step{s, func(m *machine, _ moment) []effect { return m.onExtendTooLate() }, []string{"lose by *membership.Fenced, give back: false"}, fenced},
 		),
 		"a peer that answers again is not cut off": {
 			{0, looks, renews, joining},
@@ -190,7 +190,7 @@ func TestWhichSideGoesOn(t *testing.T) {
 		for id := range strings.FieldsSeq(row.cut) {
 			m.onReached(id, false, 0)
 		}
-		patience := m.rules.patience()
+		patience := m.rules.partitionTimeout()
 		m.fence = 2 * patience
 		if m.onRenewed(patience, patience, living(row.members)); m.state != member {
 			t.Errorf("%s of %q is %v before its patience with %q ended", row.self, row.members, m.state, row.cut)
@@ -207,9 +207,9 @@ func TestRulesFitEachOther(t *testing.T) {
 	for _, lease := range []time.Duration{s, 2 * s, 3 * s, 9 * s, 30 * s, time.Hour} {
 		r := rules{lease: lease}
 		tries := (r.validity() - r.period()) / (r.timeout() + r.gap())
-		if r.validity() >= lease || r.period() > s || r.gap() <= 0 || tries < 2 || r.patience() <= lease {
+		if r.validity() >= lease || r.period() > s || r.gap() <= 0 || tries < 2 || r.partitionTimeout() <= lease {
 			t.Errorf("with a lease of %v: valid for %v, a period of %v, %v for a renewal, %d tries, a patience of %v",
-				lease, r.validity(), r.period(), r.timeout(), tries, r.patience())
+				lease, r.validity(), r.period(), r.timeout(), tries, r.partitionTimeout())
 		}
 	}
 }

@@ -23,23 +23,22 @@ type Files struct {
 	Key string
 }
 
-// paths are the files, in the order in which they are read.
 func (f Files) paths() [3]string { return [3]string{f.CA, f.Certificate, f.Key} }
 
-// identity is what the files held when they were read.
+// identity is the parsed content of the files.
 type identity struct {
-	believed *x509.CertPool
-	own      tls.Certificate
-	stamps   [3]stamp
+	roots  *x509.CertPool
+	own    tls.Certificate
+	stamps [3]stamp
 }
 
-// stamp tells one writing of a file from another.
+// stamp identifies one version of a file.
 type stamp struct {
 	written time.Time
 	size    int64
 }
 
-// stamps is the state of the files; one that is missing has the zero stamp.
+// stamps returns the files' current versions. A missing file has the zero stamp.
 func (f Files) stamps() (all [3]stamp) {
 	for i, path := range f.paths() {
 		if info, err := os.Stat(path); err == nil {
@@ -49,10 +48,10 @@ func (f Files) stamps() (all [3]stamp) {
 	return all
 }
 
-// read reads the files and holds them against each other.
+// read loads and validates the files.
 func (f Files) read(now time.Time) (*identity, error) {
-	// The stamps are taken first: what is written meanwhile is read the next time.
-	read := &identity{believed: x509.NewCertPool(), stamps: f.stamps()}
+	// Take the stamps first, so that a concurrent write causes another reload.
+	read := &identity{roots: x509.NewCertPool(), stamps: f.stamps()}
 	var texts [3][]byte
 	for i, what := range []string{"authority", "certificate", "key"} {
 		path := f.paths()[i]
@@ -61,11 +60,11 @@ func (f Files) read(now time.Time) (*identity, error) {
 		}
 		text, err := os.ReadFile(path)
 		if err != nil {
-			return nil, unusable(fmt.Sprintf("the %s file %s cannot be read: %v", what, path, reason(err)), err)
+			return nil, unusable(fmt.Sprintf("the %s file %s cannot be read: %v", what, path, withoutPath(err)), err)
 		}
 		texts[i] = text
 	}
-	if !read.believed.AppendCertsFromPEM(texts[0]) {
+	if !read.roots.AppendCertsFromPEM(texts[0]) {
 		return nil, unusable(fmt.Sprintf("the authority file %s holds no certificate in PEM", f.CA), nil)
 	}
 	own, err := tls.X509KeyPair(texts[1], texts[2])
@@ -73,16 +72,15 @@ func (f Files) read(now time.Time) (*identity, error) {
 		return nil, unusable(fmt.Sprintf("the certificate %s and the key %s do not match: %v", f.Certificate, f.Key, err), err)
 	}
 	read.own = own
-	return read, f.judge(read, now)
+	return read, f.validate(read, now)
 }
 
-// judge holds the certificate against what peers will ask of it, so that a mistake is
-// told at the start and not by a peer.
-func (f Files) judge(read *identity, now time.Time) error {
-	leaf, between := read.own.Leaf, x509.NewCertPool()
+// validate applies the checks that peers will apply, so that a mistake is reported at startup.
+func (f Files) validate(read *identity, now time.Time) error {
+	leaf, intermediates := read.own.Leaf, x509.NewCertPool()
 	for _, raw := range read.own.Certificate[1:] {
 		if one, err := x509.ParseCertificate(raw); err == nil {
-			between.AddCert(one)
+			intermediates.AddCert(one)
 		}
 	}
 	switch {
@@ -94,7 +92,7 @@ func (f Files) judge(read *identity, now time.Time) error {
 		return unusable(fmt.Sprintf("the certificate %s needs the extended key usages serverAuth and clientAuth", f.Certificate), nil)
 	}
 	_, err := leaf.Verify(x509.VerifyOptions{
-		Roots: read.believed, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: read.roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	if err != nil {
 		return unusable(fmt.Sprintf("the certificate %s is not signed by the authority in %s: %v", f.Certificate, f.CA, err), err)
@@ -102,19 +100,19 @@ func (f Files) judge(read *identity, now time.Time) error {
 	return nil
 }
 
-// isForNodes reports whether a certificate may stand at both ends of a connection.
+// isForNodes reports whether a certificate allows both server and client authentication.
 func isForNodes(leaf *x509.Certificate) bool {
 	return slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) && slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 }
 
-// reason is an error of a file without the path that the sentence has already.
-func reason(err error) error {
+// withoutPath strips the path from a file error, because the caller's message already has it.
+func withoutPath(err error) error {
 	if found, ok := errors.AsType[*fs.PathError](err); ok {
 		return found.Err
 	}
 	return err
 }
 
-func unusable(sentence string, cause error) error {
-	return failure.New(failure.KindSpecInvalid, sentence, cause)
+func unusable(message string, cause error) error {
+	return failure.New(failure.KindSpecInvalid, message, cause)
 }

@@ -12,13 +12,13 @@ import (
 
 // Keeper holds a node's current certificate. It is safe for concurrent use.
 type Keeper struct {
-	files    Files
-	complain func(error)
+	files   Files
+	onError func(error)
 
 	mu     sync.Mutex
 	latest *identity
-	// told is the state of the files that was complained of last.
-	told [3]stamp
+	// reported is the version of the files whose reload error was last reported.
+	reported [3]stamp
 }
 
 // Open loads the files. If one is invalid, it returns a [failure.SpecInvalid] that names the
@@ -32,7 +32,7 @@ func Open(files Files, complain func(error)) (*Keeper, error) {
 	if complain == nil {
 		complain = func(error) {}
 	}
-	return &Keeper{files: files, complain: complain, latest: read}, nil
+	return &Keeper{files: files, onError: complain, latest: read}, nil
 }
 
 // Covers fails with [failure.SpecInvalid] when the certificate does not name a host that
@@ -60,8 +60,8 @@ func (k *Keeper) Server() *tls.Config {
 	now := k.current()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{now.own},
-		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: now.believed,
-		VerifyConnection: isOfANode, SessionTicketsDisabled: true,
+		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: now.roots,
+		VerifyConnection: verifyPeer, SessionTicketsDisabled: true,
 	}
 }
 
@@ -70,33 +70,33 @@ func (k *Keeper) Server() *tls.Config {
 func (k *Keeper) Client(host string) *tls.Config {
 	now := k.current()
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, ServerName: host, RootCAs: now.believed,
-		// Shown whatever the other end asks for, so that it can say what is wrong with it.
+		MinVersion: tls.VersionTLS13, ServerName: host, RootCAs: now.roots,
+		// Always send the certificate, so that the server can report what is wrong with it.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &now.own, nil },
-		VerifyConnection:     isOfANode, SessionTicketsDisabled: true,
+		VerifyConnection:     verifyPeer, SessionTicketsDisabled: true,
 	}
 }
 
-// isOfANode asks of a peer what its chain alone does not say.
-func isOfANode(state tls.ConnectionState) error {
+// verifyPeer checks the peer's key usages, since chain verification checks only one of them.
+func verifyPeer(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 || !isForNodes(state.PeerCertificates[0]) {
 		return errors.New("the peer's certificate needs the extended key usages serverAuth and clientAuth")
 	}
 	return nil
 }
 
-// current is what the files hold, which are read again when they were written.
+// current returns the identity, after reloading the files if they changed.
 func (k *Keeper) current() *identity {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	stamps := k.files.stamps()
-	if stamps == k.latest.stamps || stamps == k.told {
+	if stamps == k.latest.stamps || stamps == k.reported {
 		return k.latest
 	}
 	read, err := k.files.read(time.Now())
 	if err != nil {
-		k.told = stamps
-		k.complain(err)
+		k.reported = stamps
+		k.onError(err)
 		return k.latest
 	}
 	k.latest = read

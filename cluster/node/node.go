@@ -29,11 +29,11 @@ type Node struct {
 	system     *actor.ActorSystem
 	protoactor *protoactor.Cluster
 	member     *rejoin.Member
-	// placing is where things are among the members that may own something.
+	// placing maps identities to the members that are not draining.
 	placing atomic.Pointer[placement.Places]
-	seats   seats
+	markers markers
 
-	// joining is done when the node gives up joining.
+	// joining is done when the join times out or is canceled.
 	joining  context.Context
 	topology *topology
 }
@@ -55,7 +55,7 @@ func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Option
 	}
 	n := &Node{options: options, system: system, topology: &topology{}}
 	n.placing.Store(placement.Among(nil))
-	n.seats.node = n
+	n.markers.node = n
 	n.member = rejoin.New(rejoin.Options{Leases: options.Leases, Lease: options.Lease, Changed: n.onMembers, Logger: options.Logger})
 	// The link stays open while the node is fenced, so that results still arrive.
 	configured, err := link.Configure(link.Options{
@@ -65,11 +65,11 @@ func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Option
 	if err != nil {
 		return nil, err
 	}
-	if err := listenable(ctx, options.Listen); err != nil {
+	if err := checkListen(ctx, options.Listen); err != nil {
 		return nil, err
 	}
 	n.protoactor = protoactor.New(system, protoactor.Configure("psych", provider{n}, disthash.New(), configured,
-		protoactor.WithKinds(n.seats.kind(cluster.KindConnection), n.seats.kind(cluster.KindRun)),
+		protoactor.WithKinds(n.markers.kind(cluster.KindConnection), n.markers.kind(cluster.KindRun)),
 		protoactor.WithHeartbeatExpiration(never),
 		func(c *protoactor.Config) { c.GossipInterval = never },
 	))
@@ -84,9 +84,9 @@ func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Option
 	return n, nil
 }
 
-// listenable tells that an address cannot be listened at: the library has no type for
-// that, and says it only after the node has set out to join.
-func listenable(ctx context.Context, address string) error {
+// checkListen verifies that the address is free. Proto.Actor reports that with an untyped error, and only
+// after it has started to join.
+func checkListen(ctx context.Context, address string) error {
 	var listening net.ListenConfig
 	listener, err := listening.Listen(ctx, "tcp", address)
 	if err == nil {
@@ -102,10 +102,10 @@ func listenable(ctx context.Context, address string) error {
 	return failure.New(failure.KindSpecInvalid, fmt.Sprintf("the node cannot listen at %q: %v; choose another address or free this one", address, why), err)
 }
 
-// never is longer than any process lives: the leases alone decide who is a member.
+// never disables Proto.Actor's heartbeats and gossip, so that only leases decide membership.
 const never = 10 * 365 * 24 * time.Hour
 
-// start joins, or leaves nothing of the attempt.
+// start joins the cluster, and cleans up if that fails.
 func (n *Node) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, n.options.Lease+joinTimeout)
 	defer cancel()
@@ -122,8 +122,7 @@ func (n *Node) start(ctx context.Context) error {
 	return err
 }
 
-// startMember has the library join, which panics where it cannot. It ends soon after
-// n.joining.
+// startMember joins through Proto.Actor, which panics on failure. It returns soon after n.joining is done.
 func (n *Node) startMember() (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -163,13 +162,13 @@ func (n *Node) IsOwn(kind, identity string) bool {
 }
 
 // Own implements [cluster.Node].
-func (n *Node) Own(kind, identity, about string) { n.seats.own(kind, identity, about) }
+func (n *Node) Own(kind, identity, about string) { n.markers.own(kind, identity, about) }
 
 // Disown implements [cluster.Node].
-func (n *Node) Disown(kind, identity string) { n.seats.disown(kind, identity) }
+func (n *Node) Disown(kind, identity string) { n.markers.disown(kind, identity) }
 
 // Owned implements [cluster.Node].
-func (n *Node) Owned() []cluster.Seat { return n.seats.list() }
+func (n *Node) Owned() []cluster.Seat { return n.markers.list() }
 
 // Lost implements [cluster.Node].
 func (n *Node) Lost() <-chan struct{} { return n.member.Lost() }
@@ -195,7 +194,7 @@ func (n *Node) Leave(ctx context.Context) {
 	}
 }
 
-// provider is membership as the library wants it.
+// provider adapts the node's membership to Proto.Actor.
 type provider struct{ node *Node }
 
 var _ protoactor.ClusterProvider = provider{}
@@ -210,8 +209,8 @@ func (p provider) StartMember(_ *protoactor.Cluster) error {
 	})
 }
 
-// StartClient implements [protoactor.ClusterProvider]. There are no clients: whoever is
-// outside uses the stores and the control endpoint.
+// StartClient implements [protoactor.ClusterProvider]. Client mode is not supported; external programs use the
+// stores and the control endpoint.
 func (provider) StartClient(_ *protoactor.Cluster) error { return errNoClients }
 
 var errNoClients = errors.New("cluster: client mode is not supported")
@@ -223,5 +222,5 @@ func (p provider) Shutdown(_ bool) error {
 	return p.node.member.Leave(ctx)
 }
 
-// leaveTimeout bounds the word to the store that the node leaves.
+// leaveTimeout limits releasing the lease.
 const leaveTimeout = 5 * time.Second

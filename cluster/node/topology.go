@@ -13,15 +13,15 @@ import (
 	"github.com/psych-systems/psych-go/cluster/placement"
 )
 
-// topology is what the library was told last of the members.
-type topology struct{ told string }
+// topology fingerprints the member list that was last published to Proto.Actor.
+type topology struct{ published string }
 
-// onMembers tells the library and the node's own actors of the members. A node that
-// drains owns no kind, so that nothing is placed on it.
+// onMembers passes a new member list to Proto.Actor and to the node's callbacks. A draining member has no
+// kinds, so that nothing is placed on it.
 func (n *Node) onMembers(members []membership.Member) {
 	all := make(protoactor.Members, 0, len(members))
 	var owners []placement.Node
-	var told strings.Builder
+	var fingerprint strings.Builder
 	for _, one := range members {
 		host, port, err := split(one.Address)
 		if err != nil {
@@ -35,16 +35,16 @@ func (n *Node) onMembers(members []membership.Member) {
 			owners = append(owners, placement.Node{ID: one.ID, Address: one.Address})
 		}
 		all = append(all, member)
-		told.WriteString(member.GetId() + strconv.FormatBool(one.Draining) + "\n")
+		fingerprint.WriteString(member.GetId() + strconv.FormatBool(one.Draining) + "\n")
 	}
 	n.placing.Store(placement.Among(owners))
 	n.protoactor.MemberList.UpdateClusterTopology(all)
-	if told.String() != n.topology.told {
-		// The library tells a change of who is there; that one drains, we tell it.
-		n.topology.told = told.String()
+	if fingerprint.String() != n.topology.published {
+		// Proto.Actor publishes joins and departures, but not that a member is draining.
+		n.topology.published = fingerprint.String()
 		n.system.EventStream.Publish(&protoactor.ClusterTopology{TopologyHash: protoactor.TopologyHash(all), Members: all})
 	}
-	for _, at := range n.seats.leave(func(kind, identity string) bool { return n.Locate(kind, identity) == n.system.Address() }) {
+	for _, at := range n.markers.removeMoved(func(kind, identity string) bool { return n.Locate(kind, identity) == n.system.Address() }) {
 		n.moved(at)
 	}
 	if n.options.MembersChanged != nil {
@@ -52,13 +52,13 @@ func (n *Node) onMembers(members []membership.Member) {
 	}
 }
 
-func (n *Node) moved(from place) {
+func (n *Node) moved(from itemKey) {
 	if n.options.Moved != nil {
 		n.options.Moved(from.kind, from.identity)
 	}
 }
 
-// split takes an address apart so that the library puts it together as it was.
+// split parses an address so that Proto.Actor rebuilds the same string from host and port.
 func split(address string) (string, int32, error) {
 	at := strings.LastIndex(address, ":")
 	if at < 0 {

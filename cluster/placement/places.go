@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// Node is a member that may own something.
+// Node is a member that can own identities.
 type Node struct {
-	// ID is unique, and Address is where its actors are: the host:port that is hashed.
+	// ID is unique. Address is the host:port of the node's actors, and is the hash input.
 	ID, Address string
 }
 
-// Places is where things are among some nodes. It does not change, and is safe for
-// concurrent use; the zero value has no nodes.
+// Places maps identities to a fixed set of nodes. It is immutable and safe for concurrent use. The zero value
+// has no nodes.
 type Places struct{ addresses []string }
 
-// Among returns the places among nodes, in whatever order they come.
+// Among returns the placement for nodes, whose order does not matter.
 func Among(nodes []Node) *Places {
-	// Of two equal scores the greater id has the thing.
+	// On equal scores, the greater ID wins.
 	sorted := slices.SortedFunc(slices.Values(nodes), func(a, b Node) int { return cmp.Compare(b.ID, a.ID) })
 	places := &Places{addresses: make([]string, len(sorted))}
 	for i, one := range sorted {
@@ -26,12 +26,12 @@ func Among(nodes []Node) *Places {
 	return places
 }
 
-// Of returns the address of an identity's owner; "" where there is no node.
+// Of returns the address of an identity's owner, or "" if there are no nodes.
 func (p *Places) Of(identity string) string {
 	owner, highest := "", uint32(0)
-	begun := hash(basis, identity)
+	prefix := hash(basis, identity)
 	for _, address := range p.addresses {
-		if score := hash(begun, address); score > highest || owner == "" {
+		if score := hash(prefix, address); score > highest || owner == "" {
 			owner, highest = address, score
 		}
 	}
@@ -44,7 +44,7 @@ const (
 	prime = 16777619
 )
 
-// hash goes on from what came before, so that an identity is hashed once for all nodes.
+// hash continues from a previous state, so that an identity is hashed once for all nodes.
 func hash(before uint32, text string) uint32 {
 	for i := range len(text) {
 		before = (before ^ uint32(text[i])) * prime

@@ -12,21 +12,21 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
-// entry is a member as a key has it.
+// entry is a decoded member key.
 type entry struct {
 	member membership.Member
-	// lease is the key's, and revision the one that wrote it last.
+	// lease is the key's lease ID, and revision its last modification.
 	lease, revision int64
 }
 
-// stored is a member as a value.
+// stored is the JSON value of a member key.
 type stored struct {
 	ID       string `json:"id"`
 	Node     string `json:"node"`
 	Address  string `json:"address"`
 	Control  string `json:"control,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
-	// JoinedNanos is nanoseconds of Unix time.
+	// JoinedNanos is Unix time in nanoseconds.
 	JoinedNanos int64 `json:"joined_ns"`
 }
 
@@ -51,15 +51,15 @@ func decode(kv *mvccpb.KeyValue) (entry, error) {
 	}, nil
 }
 
-// memberKeys begins the keys of all members.
+// memberKeys returns the prefix of all member keys.
 func (s *Store) memberKeys() string { return s.prefix + "members/" }
 
 func (s *Store) memberKey(id string) string { return s.memberKeys() + id }
 
-// nameKey is a key that a member holds for its name; its value is the member's id.
+// nameKey returns the key that reserves a node name. Its value is the member's ID.
 func (s *Store) nameKey(node string) string { return s.prefix + "names/" + node }
 
-// list is all members, in the order of their epochs.
+// list returns all members in epoch order.
 func (s *Store) list(ctx context.Context) ([]entry, error) {
 	got, err := s.client.Get(ctx, s.memberKeys(), clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *Store) list(ctx context.Context) ([]entry, error) {
 	return entries, nil
 }
 
-// find is a member; nil when there is none.
+// find returns a member, or nil if it does not exist.
 func (s *Store) find(ctx context.Context, id string) (*entry, error) {
 	got, err := s.client.Get(ctx, s.memberKey(id))
 	if err != nil || len(got.Kvs) == 0 {

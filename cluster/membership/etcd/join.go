@@ -11,26 +11,26 @@ import (
 
 // Join implements [membership.Leases].
 func (s *Store) Join(ctx context.Context, m membership.Member, lease time.Duration) (membership.Member, error) {
-	if err := s.begin(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return membership.Member{}, err
 	}
 	m.Epoch, m.Draining, m.Joined = 0, false, time.Unix(0, time.Now().UnixNano()).UTC()
 	granted, err := s.client.Grant(ctx, seconds(lease))
 	if err != nil {
-		return membership.Member{}, s.told(ctx, "written", err)
+		return membership.Member{}, s.translate(ctx, "written", err)
 	}
-	joined, err := s.enter(ctx, m, granted.ID, lease)
+	joined, err := s.register(ctx, m, granted.ID, lease)
 	if err != nil || joined.Joined != m.Joined {
 		s.revoke(ctx, granted.ID)
 	}
-	return joined, s.told(ctx, "written", err)
+	return joined, s.translate(ctx, "written", err)
 }
 
-// seconds is a lease as etcd counts, which is not shorter.
+// seconds rounds a lease up to whole seconds, as etcd requires.
 func seconds(lease time.Duration) int64 { return int64((lease + time.Second - 1) / time.Second) }
 
-// enter makes the keys of a member under a lease, or finds those of its own earlier join.
-func (s *Store) enter(ctx context.Context, m membership.Member, under clientv3.LeaseID, lease time.Duration) (membership.Member, error) {
+// register creates a member's keys under a lease, or renews those of its earlier join.
+func (s *Store) register(ctx context.Context, m membership.Member, under clientv3.LeaseID, lease time.Duration) (membership.Member, error) {
 	value, err := encode(m)
 	if err != nil {
 		return membership.Member{}, err
@@ -61,9 +61,9 @@ func (s *Store) enter(ctx context.Context, m membership.Member, under clientv3.L
 	return earlier.member, s.keepAlive(ctx, earlier, lease)
 }
 
-// revoke ends a lease that is of no use; where that fails, it ends by itself.
+// revoke releases an unused lease. If that fails, the lease expires.
 func (s *Store) revoke(ctx context.Context, lease clientv3.LeaseID) {
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), goodbye)
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
 	defer cancel()
 	_, _ = s.client.Revoke(ending, lease)
 }

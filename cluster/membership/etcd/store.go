@@ -21,15 +21,12 @@ import (
 )
 
 const (
-	// defaultPrefix is where the keys lie where nothing else is said.
 	defaultPrefix = "/psych/cluster/"
-	// openTimeout bounds the first look at the store.
-	openTimeout = 5 * time.Second
-	// goodbye bounds the end of a lease that is of no use.
-	goodbye = time.Second
-	// silence is after how long a server that says nothing is asked whether it is there,
-	// and how long it may take to answer.
-	silence = 5 * time.Second
+	// openTimeout limits the first request to the store.
+	openTimeout   = 5 * time.Second
+	revokeTimeout = time.Second
+	// keepalive is both the idle time before a ping and the ping's timeout.
+	keepalive = 5 * time.Second
 )
 
 // Options configures [Open].
@@ -51,7 +48,7 @@ type Store struct {
 	client *clientv3.Client
 	leases etcdserverpb.LeaseClient
 	prefix string
-	// name is the servers in sentences.
+	// name describes the servers in error messages.
 	name   string
 	closed atomic.Bool
 }
@@ -73,16 +70,16 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	var err error
 	s.client, err = clientv3.New(clientv3.Config{
 		Endpoints: o.Endpoints, TLS: o.TLS, Username: o.Username, Password: o.Password.Reveal(), Logger: zap.NewNop(),
-		DialTimeout: openTimeout, DialKeepAliveTime: silence, DialKeepAliveTimeout: silence,
+		DialTimeout: openTimeout, DialKeepAliveTime: keepalive, DialKeepAliveTimeout: keepalive,
 	})
 	if err == nil {
 		s.leases = clientv3.RetryLeaseClient(s.client)
-		// The client's own methods wait for a server, and do not say why there is none.
-		look := etcdserverpb.NewKVClient(s.client.ActiveConnection())
-		if _, err = look.Range(opening, &etcdserverpb.RangeRequest{Key: []byte(s.memberKeys()), CountOnly: true}); err == nil {
+		// The client's own methods wait for a server, and hide why none is reachable.
+		kv := etcdserverpb.NewKVClient(s.client.ActiveConnection())
+		if _, err = kv.Range(opening, &etcdserverpb.RangeRequest{Key: []byte(s.memberKeys()), CountOnly: true}); err == nil {
 			return s, nil
 		}
-		_ = s.Close() // it was of no use
+		_ = s.Close()
 	}
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -94,29 +91,29 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	return nil, failure.New(kind, s.name+" cannot be used as the membership store"+because(err), err)
 }
 
-// because is the end of a sentence that says why.
+// because formats err as the suffix of an error message.
 func because(err error) string {
-	if said, ok := status.FromError(err); ok {
-		return ": " + said.Message()
+	if st, ok := status.FromError(err); ok {
+		return ": " + st.Message()
 	}
 	return ": " + err.Error()
 }
 
-// begin fails where there is nothing to do a call with.
-func (s *Store) begin(ctx context.Context) error {
+// checkOpen fails if the store is closed or ctx is done.
+func (s *Store) checkOpen(ctx context.Context) error {
 	if s.closed.Load() {
 		return membership.ErrClosed
 	}
 	return ctx.Err()
 }
 
-// told puts what the caller acts on in the place of the client's errors.
-func (s *Store) told(ctx context.Context, verb string, err error) error {
+// translate converts an etcd client error to one that [membership.Leases] documents.
+func (s *Store) translate(ctx context.Context, verb string, err error) error {
 	_, taken := errors.AsType[*membership.Taken](err)
 	_, lost := errors.AsType[*membership.Lost](err)
-	_, judged := errors.AsType[failure.Failure](err)
+	_, typed := errors.AsType[failure.Failure](err)
 	switch {
-	case err == nil, taken, lost, judged:
+	case err == nil, taken, lost, typed:
 		return err
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -129,37 +126,37 @@ func (s *Store) told(ctx context.Context, verb string, err error) error {
 
 // Members implements [membership.Leases].
 func (s *Store) Members(ctx context.Context) ([]membership.Member, error) {
-	if err := s.begin(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return nil, err
 	}
 	entries, err := s.list(ctx)
-	return members(entries), s.told(ctx, "read", err)
+	return members(entries), s.translate(ctx, "read", err)
 }
 
 // Renew implements [membership.Leases]. It fails if the existing lease is shorter than the
 // requested one.
 func (s *Store) Renew(ctx context.Context, id string, lease time.Duration) ([]membership.Member, error) {
-	if err := s.begin(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return nil, err
 	}
 	entries, err := s.list(ctx)
 	if err != nil {
-		return nil, s.told(ctx, "read", err)
+		return nil, s.translate(ctx, "read", err)
 	}
 	for _, one := range entries {
 		if one.member.ID == id {
 			err := s.keepAlive(ctx, one, lease)
-			return members(entries), s.told(ctx, "written", err)
+			return members(entries), s.translate(ctx, "written", err)
 		}
 	}
 	return nil, &membership.Lost{ID: id}
 }
 
-// keepAlive has a member's lease last from now on. It tries once: the client's own method
-// does so without a pause while a server is away.
+// keepAlive makes one attempt to renew a lease. The client's own method would retry in a tight loop while the
+// server is down.
 func (s *Store) keepAlive(ctx context.Context, of entry, lease time.Duration) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // which ends the stream
+	defer cancel() // closes the stream
 	stream, err := s.leases.LeaseKeepAlive(ctx)
 	if err != nil {
 		return err
@@ -167,13 +164,13 @@ func (s *Store) keepAlive(ctx context.Context, of entry, lease time.Duration) er
 	if err := stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: of.lease}); err != nil {
 		return err
 	}
-	answer, err := stream.Recv()
+	response, err := stream.Recv()
 	switch {
 	case err != nil:
 		return err
-	case answer.TTL <= 0:
+	case response.TTL <= 0:
 		return &membership.Lost{ID: of.member.ID}
-	case time.Duration(answer.TTL)*time.Second < lease:
+	case time.Duration(response.TTL)*time.Second < lease:
 		return failure.New(failure.KindSpecInvalid, "cannot renew a lease for longer than its original duration", nil)
 	}
 	return nil
@@ -181,10 +178,10 @@ func (s *Store) keepAlive(ctx context.Context, of entry, lease time.Duration) er
 
 // Drain implements [membership.Leases].
 func (s *Store) Drain(ctx context.Context, id string) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return err
 	}
-	return s.told(ctx, "written", s.drain(ctx, id))
+	return s.translate(ctx, "written", s.drain(ctx, id))
 }
 
 func (s *Store) drain(ctx context.Context, id string) error {
@@ -215,23 +212,23 @@ func (s *Store) drain(ctx context.Context, id string) error {
 
 // Leave implements [membership.Leases].
 func (s *Store) Leave(ctx context.Context, id string) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return err
 	}
 	found, err := s.find(ctx, id)
 	if err == nil && found != nil {
 		_, err = s.client.Revoke(ctx, clientv3.LeaseID(found.lease))
 		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
-			err = nil // it has ended meanwhile
+			err = nil // it expired in the meantime
 		}
 	}
-	return s.told(ctx, "written", err)
+	return s.translate(ctx, "written", err)
 }
 
 // Watch implements [membership.Leases]. It fails if its etcd server is partitioned from
 // the others.
 func (s *Store) Watch(ctx context.Context, changed func()) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return err
 	}
 	listed, err := s.client.Get(ctx, s.memberKeys(), clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -253,13 +250,12 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 	case s.closed.Load():
 		return membership.ErrClosed
 	case err == nil:
-		err = errEnded
+		err = errWatchClosed
 	}
-	return s.told(ctx, "watched", err)
+	return s.translate(ctx, "watched", err)
 }
 
-// errEnded is a watch that ended without a reason.
-var errEnded = errors.New("the watch was closed")
+var errWatchClosed = errors.New("the watch was closed")
 
 // AcceptsExpiredIDs implements [membership.Rejoinable].
 func (*Store) AcceptsExpiredIDs() {}

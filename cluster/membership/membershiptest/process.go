@@ -14,29 +14,28 @@ import (
 )
 
 const (
-	// nodeAt makes the test program a node of the cluster at an address.
-	nodeAt = "MEMBERSHIPTEST_NODE_AT"
-	// exitLost is how such a node ends that is lost.
+	// nodeEnv, if set to a store's address, makes the test binary run as a node.
+	nodeEnv = "MEMBERSHIPTEST_NODE_AT"
+	// exitLost is the exit code of a node that lost its membership.
 	exitLost = 3
 )
 
-// Main runs the tests of a package that plays [Stories], or is one of the processes of these
-// stories. TestMain exits with what it returns. Open opens a store at an address.
+// Main runs a package's tests, or runs as a child process of [Stories]. TestMain must exit with its result.
+// The function open opens the store at an address.
 func Main(m *testing.M, open func(ctx context.Context, address string) (membership.Leases, error)) int {
-	address := os.Getenv(nodeAt)
+	address := os.Getenv(nodeEnv)
 	if address == "" {
 		return m.Run()
 	}
-	if err := beNode(open, address); err != nil {
+	if err := runNode(open, address); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
 }
 
-// beNode is a node that does a piece of work for each line it reads, as long as it is valid,
-// until there are no more.
-func beNode(open func(ctx context.Context, address string) (membership.Leases, error), address string) error {
+// runNode joins the cluster, and prints "done" for each input line while it is valid.
+func runNode(open func(ctx context.Context, address string) (membership.Leases, error), address string) error {
 	leases, err := open(context.Background(), address)
 	if err != nil {
 		return err
@@ -59,7 +58,7 @@ func beNode(open func(ctx context.Context, address string) (membership.Leases, e
 	return leases.Close()
 }
 
-// process is a node in a process of its own.
+// process is a node in a child process.
 type process struct {
 	command *exec.Cmd
 	in      io.WriteCloser
@@ -67,11 +66,11 @@ type process struct {
 	id      string
 }
 
-// begin starts a process and waits until it is a member.
-func begin(t *testing.T, address string) *process {
+// startProcess starts a child process and waits until it is a member.
+func startProcess(t *testing.T, address string) *process {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), os.Args[0])
-	command.Env = append(os.Environ(), nodeAt+"="+address)
+	command.Env = append(os.Environ(), nodeEnv+"="+address)
 	command.Stderr = os.Stderr
 	in, err := command.StdinPipe()
 	if err != nil {
@@ -85,19 +84,19 @@ func begin(t *testing.T, address string) *process {
 		t.Fatal(err)
 	}
 	p := &process{command: command, in: in, out: bufio.NewScanner(out)}
-	if p.id = p.says(); p.id == "" {
-		t.Fatalf("the process ends with %v", command.Wait())
+	if p.id = p.readLine(); p.id == "" {
+		t.Fatalf("the process exited with %v", command.Wait())
 	}
 	return p
 }
 
-// says is the next line of a process; "" at its end.
-func (p *process) says() string {
+// readLine returns the next line of output, or "" after the process exits.
+func (p *process) readLine() string {
 	p.out.Scan()
 	return p.out.Text()
 }
 
-// work asks a process for a piece of work.
+// work sends one line of input.
 func (p *process) work(t *testing.T) {
 	t.Helper()
 	if _, err := fmt.Fprintln(p.in, "work"); err != nil {
@@ -105,7 +104,7 @@ func (p *process) work(t *testing.T) {
 	}
 }
 
-// stop stops a process in the middle of what it does, and waits until it stands.
+// stop sends SIGSTOP and waits until the process has stopped.
 func (p *process) stop(t *testing.T) {
 	t.Helper()
 	pid := p.command.Process.Pid
@@ -114,24 +113,24 @@ func (p *process) stop(t *testing.T) {
 	}
 	var status syscall.WaitStatus
 	if _, err := syscall.Wait4(pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
-		t.Fatalf("the process does not stand: %v (%v)", status, err)
+		t.Fatalf("the process did not stop: %v (%v)", status, err)
 	}
 }
 
-// goOn has a stopped process go on, and is how it ends.
-func (p *process) goOn(t *testing.T) (says []string, code int) {
+// resume sends SIGCONT and waits for the process to exit.
+func (p *process) resume(t *testing.T) (output []string, code int) {
 	t.Helper()
 	if err := p.command.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	return p.end()
+	return p.wait()
 }
 
-// end waits for the end of a process.
-func (p *process) end() (says []string, code int) {
-	for line := p.says(); line != ""; line = p.says() {
-		says = append(says, line)
+// wait returns the remaining output and the exit code.
+func (p *process) wait() (output []string, code int) {
+	for line := p.readLine(); line != ""; line = p.readLine() {
+		output = append(output, line)
 	}
-	_ = p.command.Wait() // the state tells
-	return says, p.command.ProcessState.ExitCode()
+	_ = p.command.Wait() // ProcessState has the result
+	return output, p.command.ProcessState.ExitCode()
 }

@@ -9,15 +9,14 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
-// Cluster is what the stores of one cluster share.
+// Cluster holds the leases that all stores of one cluster share.
 type Cluster struct {
 	mu sync.Mutex
-	// epoch is the last one that was given.
+	// epoch is the last one assigned.
 	epoch int64
-	// leases is in the order of the epochs.
-	leases []lease
-	// watching is told of changes.
-	watching map[*func()]bool
+	// leases is in epoch order.
+	leases   []lease
+	watchers map[*func()]bool
 }
 
 type lease struct {
@@ -26,7 +25,7 @@ type lease struct {
 }
 
 // New returns a cluster without members.
-func New() *Cluster { return &Cluster{watching: map[*func()]bool{}} }
+func New() *Cluster { return &Cluster{watchers: map[*func()]bool{}} }
 
 // Store is the [membership.Leases] of one node in a cluster.
 type Store struct {
@@ -43,7 +42,7 @@ func (c *Cluster) Open() *Store {
 	return &Store{cluster: c, ended: ended, end: end}
 }
 
-// begin locks the cluster, without the leases that have ended.
+// begin locks the cluster and removes expired leases. On error, the lock is not held.
 func (s *Store) begin(ctx context.Context) error {
 	if s.ended.Err() != nil {
 		return membership.ErrClosed
@@ -56,14 +55,14 @@ func (s *Store) begin(ctx context.Context) error {
 	before, now := len(c.leases), time.Now()
 	c.leases = slices.DeleteFunc(c.leases, func(one lease) bool { return !now.Before(one.until) })
 	if len(c.leases) < before {
-		c.tell()
+		c.notify()
 	}
 	return nil
 }
 
-// tell tells those who watch. The lock is held.
-func (c *Cluster) tell() {
-	for changed := range c.watching {
+// notify calls all watchers. The caller holds mu.
+func (c *Cluster) notify() {
+	for changed := range c.watchers {
 		(*changed)()
 	}
 }
@@ -107,7 +106,7 @@ func (s *Store) Join(ctx context.Context, m membership.Member, lasts time.Durati
 	c.epoch++
 	m.Epoch, m.Draining, m.Joined = c.epoch, false, now.UTC()
 	c.leases = append(c.leases, lease{member: m, until: now.Add(lasts)})
-	c.tell()
+	c.notify()
 	return m, nil
 }
 
@@ -148,7 +147,7 @@ func (s *Store) Drain(ctx context.Context, id string) error {
 	}
 	if !held.member.Draining {
 		held.member.Draining = true
-		c.tell()
+		c.notify()
 	}
 	return nil
 }
@@ -163,7 +162,7 @@ func (s *Store) Leave(ctx context.Context, id string) error {
 	before := len(c.leases)
 	c.leases = slices.DeleteFunc(c.leases, func(one lease) bool { return one.member.ID == id })
 	if len(c.leases) < before {
-		c.tell()
+		c.notify()
 	}
 	return nil
 }
@@ -175,12 +174,12 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 		return err
 	}
 	c := s.cluster
-	c.watching[&changed] = true
+	c.watchers[&changed] = true
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.watching, &changed)
+		delete(c.watchers, &changed)
 	}()
 	changed()
 	select {

@@ -13,15 +13,15 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
-// migrations make each layout of the tables from the one before.
+// migrations holds the schema changes, in name order.
 //
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Store is a [membership.Leases] in a database.
+// Store implements [membership.Leases] with PostgreSQL.
 type Store struct {
 	database *pgdatabase.Database
-	// ended is done at the end, for those who watch.
+	// ended is canceled by Close, to stop watchers.
 	ended context.Context
 	end   context.CancelFunc
 }
@@ -47,15 +47,15 @@ func isTyped(err error) bool {
 	return taken || lost
 }
 
-// told puts the port's own error in the place of the database's.
-func told(err error) error {
+// translate maps [pgdatabase.ErrClosed] to [membership.ErrClosed].
+func translate(err error) error {
 	if errors.Is(err, pgdatabase.ErrClosed) {
 		return membership.ErrClosed
 	}
 	return err
 }
 
-// columns is a member, as scan reads it.
+// columns lists the columns that scan reads.
 const columns = `id, node, address, control, epoch, draining, joined`
 
 func scan(row pgx.CollectableRow) (m membership.Member, err error) {
@@ -92,11 +92,11 @@ func (s *Store) Join(ctx context.Context, m membership.Member, lease time.Durati
 		}
 		return taken
 	})
-	return joined, told(err)
+	return joined, translate(err)
 }
 
-// renewal gives a lease more time, and lists the living members with those that it read
-// before. Who is past its time and is being renewed at this moment is not deleted.
+// renewal extends a lease, deletes expired ones and lists the live members. It skips an expired row that a
+// concurrent renewal has locked.
 const renewal = `WITH own AS (
 		UPDATE psych_cluster.members SET until = clock_timestamp() + $2 * interval '1 microsecond'
 		WHERE id = $1 AND until > clock_timestamp() RETURNING ` + columns + `
@@ -123,7 +123,7 @@ func (s *Store) Renew(ctx context.Context, id string, lease time.Duration) ([]me
 	})
 	err := s.database.Once(ctx, func(ctx context.Context) error { return s.database.Pool().SendBatch(ctx, batch).Close() })
 	if err != nil {
-		return nil, told(s.database.Told(ctx, "written", err))
+		return nil, translate(s.database.Told(ctx, "written", err))
 	}
 	for _, one := range members {
 		if one.ID == id {
@@ -139,7 +139,7 @@ func (s *Store) Members(ctx context.Context) (members []membership.Member, err e
 		members, err = list(ctx, pool, `SELECT `+columns+` FROM psych_cluster.members WHERE until > clock_timestamp() ORDER BY epoch`)
 		return err
 	})
-	return members, told(err)
+	return members, translate(err)
 }
 
 func list(ctx context.Context, pool *pgxpool.Pool, query string) ([]membership.Member, error) {
@@ -152,7 +152,7 @@ func list(ctx context.Context, pool *pgxpool.Pool, query string) ([]membership.M
 
 // Drain implements [membership.Leases].
 func (s *Store) Drain(ctx context.Context, id string) error {
-	return told(s.database.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
+	return translate(s.database.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
 		tag, err := pool.Exec(ctx, `UPDATE psych_cluster.members SET draining = true WHERE id = $1 AND until > clock_timestamp()`, id)
 		if err == nil && tag.RowsAffected() == 0 {
 			return &membership.Lost{ID: id}
@@ -163,7 +163,7 @@ func (s *Store) Drain(ctx context.Context, id string) error {
 
 // Leave implements [membership.Leases].
 func (s *Store) Leave(ctx context.Context, id string) error {
-	return told(s.database.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
+	return translate(s.database.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
 		_, err := pool.Exec(ctx, `DELETE FROM psych_cluster.members WHERE id = $1`, id)
 		return err
 	}))

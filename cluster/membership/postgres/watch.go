@@ -11,11 +11,10 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
-// goodbye bounds the end of a connection that listened.
-const goodbye = time.Second
+// closeTimeout limits closing the LISTEN connection.
+const closeTimeout = time.Second
 
-// Watch implements [membership.Leases]. It ends with the connection that it listens on, or
-// with the store.
+// Watch implements [membership.Leases]. It fails when its connection breaks or the store is closed.
 func (s *Store) Watch(ctx context.Context, changed func()) error {
 	if s.database.Pooled() {
 		return s.poll(ctx, changed)
@@ -28,9 +27,9 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 		return err
 	}
 	defer func() {
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), goodbye)
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
-		_ = connection.Close(ending) // it is not used any more, whatever becomes of it
+		_ = connection.Close(ending)
 	}()
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -41,7 +40,7 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			return told(s.database.Told(ctx, "watched", err))
+			return translate(s.database.Told(ctx, "watched", err))
 		}
 	}
 }
@@ -71,7 +70,7 @@ func (s *Store) poll(ctx context.Context, changed func()) error {
 	}
 }
 
-// listen takes a connection out of the pool, for good: one that listens is of no other use.
+// listen removes a connection from the pool permanently and runs LISTEN on it.
 func (s *Store) listen(ctx context.Context) (connection *pgx.Conn, err error) {
 	err = s.database.Do(ctx, "watched", func(ctx context.Context, pool *pgxpool.Pool) error {
 		acquired, err := pool.Acquire(ctx)
@@ -85,5 +84,5 @@ func (s *Store) listen(ctx context.Context) (connection *pgx.Conn, err error) {
 		connection = acquired.Hijack()
 		return nil
 	})
-	return connection, told(err)
+	return connection, translate(err)
 }

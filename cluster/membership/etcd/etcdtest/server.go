@@ -20,40 +20,36 @@ import (
 )
 
 const (
-	// startTime is how long a server may take until it answers.
-	startTime = 60 * time.Second
-	// guarded runs the server until the standard input ends, which it does with the test's
-	// process too; then the server is killed, and awaited.
-	guarded = `"$@" & read -r _; kill -KILL $!; wait $!`
+	startTimeout = 60 * time.Second
+	// superviseScript runs the server until standard input closes, which also happens if the test process
+	// dies. It then kills the server and waits for it.
+	superviseScript = `"$@" & read -r _; kill -KILL $!; wait $!`
 )
 
-// Server is one server, over as many lives as a test gives it. Only the test's own
-// goroutine starts and stops it.
+// Server is an etcd server that can be restarted. Only the test's goroutine may start and stop it.
 type Server struct {
 	tb                 testing.TB
 	program, data      string
 	clientURL, peerURL string
-	output             printed
-	// tls is a client's, and more what the server is told beyond that; nil without TLS.
-	tls     *tls.Config
-	more    []string
-	command *exec.Cmd
-	guard   io.Closer
+	output             syncBuffer
+	// tls is the client configuration, and tlsFlags holds the server's flags. Both are nil without TLS.
+	tls      *tls.Config
+	tlsFlags []string
+	command  *exec.Cmd
+	guard    io.Closer
 }
 
-// Start starts a server and waits until it answers. What it prints is told when the test
-// fails.
+// Start starts a server and waits until it responds. Its output is logged if the test fails.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
 	return start(tb, &Server{tb: tb, clientURL: freeURL(tb)})
 }
 
-// StartTLS starts a server that speaks TLS alone, and lets in whoever shows a certificate of
-// its own authority, as clients with [Server.TLS] do.
+// StartTLS is like [Start], but the server requires the client certificate in [Server.TLS].
 func StartTLS(tb testing.TB) *Server {
 	tb.Helper()
 	s := &Server{tb: tb, clientURL: strings.Replace(freeURL(tb), "http:", "https:", 1)}
-	s.tls, s.more = certify(tb)
+	s.tls, s.tlsFlags = certify(tb)
 	return start(tb, s)
 }
 
@@ -87,19 +83,19 @@ func freeURL(tb testing.TB) string {
 	return "http://" + testenv.LoopbackAddress(tb)
 }
 
-// TLS is what a client needs to be let in; nil for a server without TLS.
+// TLS returns the client configuration, or nil for a server without TLS.
 func (s *Server) TLS() *tls.Config { return s.tls }
 
-// URL is where clients reach the server; it stays the same.
+// URL returns the client URL, which does not change across restarts.
 func (s *Server) URL() string { return s.clientURL }
 
-// Resume starts the server on what it has written, and waits until it answers.
+// Resume starts the server with its existing data, and waits until it responds.
 func (s *Server) Resume() {
 	s.tb.Helper()
-	s.command = exec.Command("sh", append([]string{"-c", guarded, "etcdtest", s.program, "--data-dir=" + s.data,
+	s.command = exec.Command("sh", append([]string{"-c", superviseScript, "etcdtest", s.program, "--data-dir=" + s.data,
 		"--listen-client-urls=" + s.clientURL, "--advertise-client-urls=" + s.clientURL,
 		"--listen-peer-urls=" + s.peerURL, "--initial-advertise-peer-urls=" + s.peerURL, "--initial-cluster=default=" + s.peerURL,
-		"--heartbeat-interval=50", "--election-timeout=500", "--logger=zap", "--log-outputs=stderr"}, s.more...)...)
+		"--heartbeat-interval=50", "--election-timeout=500", "--logger=zap", "--log-outputs=stderr"}, s.tlsFlags...)...)
 	s.command.Stdout, s.command.Stderr = &s.output, &s.output
 	var err error
 	if s.guard, err = s.command.StdinPipe(); err != nil {
@@ -118,7 +114,7 @@ func (s *Server) await() {
 		s.tb.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(s.tb.Context(), startTime)
+	ctx, cancel := context.WithTimeout(s.tb.Context(), startTimeout)
 	defer cancel()
 	for {
 		if _, err := client.Get(ctx, "any"); err == nil {
@@ -134,11 +130,11 @@ func (s *Server) await() {
 func (s *Server) Crash() {
 	s.tb.Helper()
 	_ = s.guard.Close()
-	_ = s.command.Wait() // it says that it was killed
+	_ = s.command.Wait() // reports the kill
 	s.command = nil
 }
 
-// Do runs a change by hand.
+// Do calls change with a direct etcd client, as an operator would.
 func (s *Server) Do(change func(context.Context, *clientv3.Client) error) {
 	s.tb.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{s.clientURL}, TLS: s.tls, Logger: zap.NewNop()})
@@ -147,23 +143,23 @@ func (s *Server) Do(change func(context.Context, *clientv3.Client) error) {
 	}
 	defer client.Close()
 	if err := change(s.tb.Context(), client); err != nil {
-		s.tb.Fatal(fmt.Errorf("by hand: %w", err))
+		s.tb.Fatal(fmt.Errorf("manual change: %w", err))
 	}
 }
 
-// printed is what a server printed. It is safe for concurrent use.
-type printed struct {
+// syncBuffer collects a server's output. It is safe for concurrent use.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (p *printed) Write(text []byte) (int, error) {
+func (p *syncBuffer) Write(text []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.Write(text)
 }
 
-func (p *printed) String() string {
+func (p *syncBuffer) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.String()

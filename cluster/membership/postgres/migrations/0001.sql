@@ -1,7 +1,6 @@
 CREATE SEQUENCE psych_cluster.epochs;
 
--- A member is living until a moment of this database's clock. What ended is deleted by
--- whoever comes.
+-- A lease expires at "until", by this database's clock. Joins and renewals delete expired rows.
 CREATE TABLE psych_cluster.members (
 	id TEXT COLLATE "C" PRIMARY KEY,
 	node TEXT COLLATE "C" NOT NULL UNIQUE,
@@ -13,7 +12,7 @@ CREATE TABLE psych_cluster.members (
 	until TIMESTAMPTZ NOT NULL
 );
 
--- Whatever changes the list tells so, also a person who does by hand. Renewals do not.
+-- Every change to the member list notifies watchers, including manual ones. Renewals do not.
 CREATE FUNCTION psych_cluster.tell() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
 	PERFORM pg_notify('psych_cluster', '');

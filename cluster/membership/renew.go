@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// run has the machine see the time, the results and the news, until the end.
+// run feeds timers, renewal results and change hints to the machine until the membership ends.
 func (m *Membership) run() {
 	defer close(m.over)
 	timer := time.NewTimer(0)
@@ -21,8 +21,8 @@ func (m *Membership) run() {
 			m.step(func(now moment) []effect { return m.machine.onTime(now) })
 		case got := <-m.results:
 			m.step(func(now moment) []effect { return m.renewed(got, now) })
-		case <-m.news:
-			m.step(func(moment) []effect { m.machine.onNews(); return nil })
+		case <-m.hints:
+			m.step(func(moment) []effect { m.machine.onChange(); return nil })
 		}
 		m.mu.Lock()
 		next := m.machine.next()
@@ -39,13 +39,13 @@ func (m *Membership) renewed(got result, now moment) []effect {
 	return m.machine.onRenewed(got.sent, now, got.members)
 }
 
-// step has the machine decide, and does what it wants done.
+// step calls the machine under the lock, then applies its effects.
 func (m *Membership) step(decide func(now moment) []effect) {
 	m.mu.Lock()
 	effects := decide(m.now())
 	for _, one := range effects {
 		if extending, ok := one.(extend); ok && !m.extend(extending.fence) {
-			effects = m.machine.onOvertaken()
+			effects = m.machine.onExtendTooLate()
 			break
 		}
 	}
@@ -66,7 +66,7 @@ func (m *Membership) apply(one effect) {
 	}
 }
 
-// renew sends a renewal. It never waits to tell the result: there is one at a time.
+// renew sends a renewal. The send on results never blocks, because only one is in flight.
 func (m *Membership) renew(wanted renew) {
 	ctx, cancel := context.WithTimeout(m.alive, wanted.timeout)
 	defer cancel()
@@ -79,7 +79,7 @@ func (m *Membership) renew(wanted renew) {
 
 func (m *Membership) publish(members []Member) {
 	m.log.Info("the members of the cluster changed", zap.Int("members", len(members)))
-	m.tell.members(members)
+	m.notifier.members(members)
 	select {
 	case <-m.first:
 	default:
@@ -87,34 +87,34 @@ func (m *Membership) publish(members []Member) {
 	}
 }
 
-// lose fences the member, before anybody learns that it is gone.
+// lose fences the member before it notifies the store or the caller.
 func (m *Membership) lose(wanted lose) {
 	m.fence.Store(0)
 	m.mu.Lock()
 	m.why = wanted.why
 	m.mu.Unlock()
 	m.log.Error("lost cluster membership; this node is fenced", zap.Error(wanted.why))
-	if wanted.giveBack {
-		m.giveBack(m.alive)
+	if wanted.release {
+		m.release(m.alive)
 	}
 	select {
 	case <-m.first:
-		m.tell.lost(wanted.why)
-	default: // Start says it
+		m.notifier.lost(wanted.why)
+	default: // Start returns the error
 	}
 	m.end()
 }
 
-// hint has the list read soon.
+// hint requests an early renewal, which rereads the list.
 func (m *Membership) hint() {
 	select {
-	case m.news <- struct{}{}:
-	default: // it is to be read already
+	case m.hints <- struct{}{}:
+	default: // one is already requested
 	}
 }
 
-// watch has the list read soon whenever the store says that it may have changed. A store
-// that cannot be watched is read at each renewal all the same.
+// watch calls hint whenever the store reports a possible change. If watching fails, regular renewals still
+// read the list.
 func (m *Membership) watch() {
 	for m.alive.Err() == nil {
 		err := m.options.Leases.Watch(m.alive, m.hint)

@@ -7,24 +7,23 @@ import (
 	"testing"
 )
 
-// link stands between a node and its store.
-type link struct {
-	listener net.Listener
-	target   string
-	carrying sync.WaitGroup
+// proxy is a TCP proxy between a node and its store that can simulate partitions.
+type proxy struct {
+	listener   net.Listener
+	target     string
+	forwarding sync.WaitGroup
 
 	mu sync.Mutex
-	// open is closed while what arrives is passed on.
+	// open is a closed channel while traffic is forwarded.
 	open chan struct{}
-	// severed says that connections are broken as soon as they are made.
-	severed bool
-	// ended says that it is closed.
+	// severed makes new connections close immediately.
+	severed     bool
 	ended       bool
 	connections map[net.Conn]bool
 }
 
-// through returns the address of a store behind a link.
-func through(t *testing.T, address string) (*link, string) {
+// newProxy starts a proxy for a store's URL, and returns the URL that goes through it.
+func newProxy(t *testing.T, address string) (*proxy, string) {
 	t.Helper()
 	at, err := url.Parse(address)
 	if err != nil {
@@ -36,38 +35,38 @@ func through(t *testing.T, address string) (*link, string) {
 	}
 	open := make(chan struct{})
 	close(open)
-	l := &link{listener: listener, target: at.Host, open: open, connections: map[net.Conn]bool{}}
-	l.carrying.Go(l.serve)
+	l := &proxy{listener: listener, target: at.Host, open: open, connections: map[net.Conn]bool{}}
+	l.forwarding.Go(l.serve)
 	t.Cleanup(l.close)
 	at.Host = listener.Addr().String()
 	return l, at.String()
 }
 
-func (l *link) serve() {
+func (l *proxy) serve() {
 	for {
 		client, err := l.listener.Accept()
 		if err != nil {
 			return
 		}
-		if !l.keep(client) {
+		if !l.track(client) {
 			continue
 		}
 		server, err := net.Dial("tcp", l.target)
 		if err != nil {
-			_ = client.Close() // as the store's own end refuses
+			_ = client.Close() // pass the refusal on
 			continue
 		}
-		if !l.keep(server) {
+		if !l.track(server) {
 			_ = client.Close()
 			continue
 		}
-		l.carrying.Go(func() { l.carry(client, server) })
-		l.carrying.Go(func() { l.carry(server, client) })
+		l.forwarding.Go(func() { l.forward(client, server) })
+		l.forwarding.Go(func() { l.forward(server, client) })
 	}
 }
 
-// keep remembers a connection, or breaks it.
-func (l *link) keep(connection net.Conn) bool {
+// track registers a connection. It closes the connection and returns false if the proxy is severed or closed.
+func (l *proxy) track(connection net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.severed || l.ended {
@@ -78,7 +77,7 @@ func (l *link) keep(connection net.Conn) bool {
 	return true
 }
 
-func (l *link) carry(from, to net.Conn) {
+func (l *proxy) forward(from, to net.Conn) {
 	defer func() {
 		_, _ = from.Close(), to.Close()
 	}()
@@ -100,15 +99,15 @@ func (l *link) carry(from, to net.Conn) {
 	}
 }
 
-// cut has nothing arrive any more, and no connection end.
-func (l *link) cut() {
+// pause holds all traffic without closing connections.
+func (l *proxy) pause() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open = make(chan struct{})
 }
 
-// mend has arrive what was held, and all that follows.
-func (l *link) mend() {
+// resume delivers held traffic and continues forwarding.
+func (l *proxy) resume() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
@@ -118,27 +117,27 @@ func (l *link) mend() {
 	}
 }
 
-// sever breaks every connection, and those that are made later.
-func (l *link) sever() {
+// sever closes all current and future connections.
+func (l *proxy) sever() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.severed = true
 	l.breakAll()
 }
 
-func (l *link) breakAll() {
+func (l *proxy) breakAll() {
 	for connection := range l.connections {
-		_ = connection.Close() // it may be closed already
+		_ = connection.Close()
 	}
 	clear(l.connections)
 }
 
-func (l *link) close() {
-	_ = l.listener.Close() // nobody connects any more
-	l.mend()
+func (l *proxy) close() {
+	_ = l.listener.Close()
+	l.resume()
 	l.mu.Lock()
 	l.ended = true
 	l.breakAll()
 	l.mu.Unlock()
-	l.carrying.Wait()
+	l.forwarding.Wait()
 }

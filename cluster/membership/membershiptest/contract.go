@@ -12,25 +12,25 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
-func watches(t *testing.T, open func() membership.Leases) {
+func testWatch(t *testing.T, open func() membership.Leases) {
 	store, other := open(), open()
-	told := make(chan struct{}, 1)
-	ctx, cancel := context.WithCancel(within(t))
+	notified := make(chan struct{}, 1)
+	ctx, cancel := context.WithCancel(testContext(t))
 	ended := make(chan error, 1)
 	go func() {
 		ended <- store.Watch(ctx, func() {
 			select {
-			case told <- struct{}{}:
+			case notified <- struct{}{}:
 			default:
 			}
 		})
 	}()
-	// sees waits until whoever lists each time that it is told has seen the members.
+	// sees lists the members after each notification until they match want.
 	sees := func(want string) {
 		t.Helper()
 		for {
 			select {
-			case <-told:
+			case <-notified:
 				var names []string
 				for _, one := range list(t, store) {
 					if one.Draining {
@@ -42,7 +42,7 @@ func watches(t *testing.T, open func() membership.Leases) {
 					return
 				}
 			case <-ctx.Done():
-				t.Fatalf("nobody was told that the members are %q", want)
+				t.Fatalf("Watch never reported the members %q", want)
 			}
 		}
 	}
@@ -61,11 +61,11 @@ func watches(t *testing.T, open func() membership.Leases) {
 	sees("b")
 	cancel()
 	if err := <-ended; err != nil {
-		t.Errorf("at the end of its context it fails with %v", err)
+		t.Errorf("Watch after cancellation = %v, want nil", err)
 	}
 }
 
-func epochs(t *testing.T, open func() membership.Leases) {
+func testEpochs(t *testing.T, open func() membership.Leases) {
 	last := int64(0)
 	for i := range 6 {
 		store := open()
@@ -74,16 +74,16 @@ func epochs(t *testing.T, open func() membership.Leases) {
 			t.Errorf("the epoch %d follows %d", joined.Epoch, last)
 		}
 		last = joined.Epoch
-		if err := store.Drain(within(t), joined.ID); err != nil {
+		if err := store.Drain(testContext(t), joined.ID); err != nil {
 			t.Fatal(err)
 		}
-		if err := store.Leave(within(t), joined.ID); err != nil {
+		if err := store.Leave(testContext(t), joined.ID); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func manyJoin(t *testing.T, open func() membership.Leases) {
+func testConcurrentJoins(t *testing.T, open func() membership.Leases) {
 	const nodes = 25
 	store := open()
 	var mu sync.Mutex
@@ -91,7 +91,7 @@ func manyJoin(t *testing.T, open func() membership.Leases) {
 	var joining sync.WaitGroup
 	for i := range nodes {
 		joining.Go(func() {
-			m, err := store.Join(within(t), named(fmt.Sprint("node", i)), long)
+			m, err := store.Join(testContext(t), named(fmt.Sprint("node", i)), long)
 			if err != nil {
 				t.Error(err)
 				return
@@ -105,7 +105,7 @@ func manyJoin(t *testing.T, open func() membership.Leases) {
 	slices.SortFunc(joined, func(a, b membership.Member) int { return int(a.Epoch - b.Epoch) })
 	for i := range len(joined) - 1 {
 		if joined[i].Epoch == joined[i+1].Epoch {
-			t.Errorf("two have one epoch: %+v and %+v", joined[i], joined[i+1])
+			t.Errorf("duplicate epoch: %+v and %+v", joined[i], joined[i+1])
 		}
 	}
 	if got := list(t, open()); !slices.Equal(got, joined) || len(got) != nodes {
@@ -113,7 +113,7 @@ func manyJoin(t *testing.T, open func() membership.Leases) {
 	}
 }
 
-func oddNames(t *testing.T, open func() membership.Leases) {
+func testUnusualNames(t *testing.T, open func() membership.Leases) {
 	store := open()
 	var want []membership.Member
 	for _, name := range []string{"a", "A", "a/b", "a/", "/", "größe", "工具", `quo"ted`, "a b", "%", "..", strings.Repeat("x", 1000)} {
@@ -123,7 +123,7 @@ func oddNames(t *testing.T, open func() membership.Leases) {
 		t.Errorf("the members are %+v, want %+v", got, want)
 	}
 	for i, one := range want {
-		if err := store.Leave(within(t), one.ID); err != nil {
+		if err := store.Leave(testContext(t), one.ID); err != nil {
 			t.Fatal(err)
 		}
 		if got := list(t, store); !slices.Equal(got, want[i+1:]) {
@@ -132,7 +132,7 @@ func oddNames(t *testing.T, open func() membership.Leases) {
 	}
 }
 
-func cancellation(t *testing.T, open func() membership.Leases) {
+func testCancellation(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a := join(t, store, named("a"), long)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -150,7 +150,7 @@ func cancellation(t *testing.T, open func() membership.Leases) {
 	}
 }
 
-func closing(t *testing.T, open func() membership.Leases) {
+func testClosed(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a := join(t, store, named("a"), long)
 	for range 2 {
@@ -158,14 +158,14 @@ func closing(t *testing.T, open func() membership.Leases) {
 			t.Error(err)
 		}
 	}
-	ctx := within(t)
+	ctx := testContext(t)
 	_, joining := store.Join(ctx, named("b"), long)
 	_, renewing := store.Renew(ctx, a.ID, long)
 	_, listing := store.Members(ctx)
 	watching := store.Watch(ctx, func() {})
 	for _, err := range []error{joining, renewing, listing, watching, store.Drain(ctx, a.ID), store.Leave(ctx, a.ID)} {
 		if !errors.Is(err, membership.ErrClosed) {
-			t.Errorf("a call after the end got %v", err)
+			t.Errorf("call after Close = %v, want ErrClosed", err)
 		}
 	}
 	if got := list(t, open()); !slices.Equal(got, []membership.Member{a}) {
@@ -173,23 +173,23 @@ func closing(t *testing.T, open func() membership.Leases) {
 	}
 }
 
-func closingInUse(t *testing.T, open func() membership.Leases) {
+func testCloseInUse(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a := join(t, store, named("a"), long)
 	watched := make(chan struct{})
 	var once sync.Once
 	var using sync.WaitGroup
 	using.Go(func() {
-		if err := store.Watch(within(t), func() { once.Do(func() { close(watched) }) }); !errors.Is(err, membership.ErrClosed) {
-			t.Errorf("whoever watched got %v", err)
+		if err := store.Watch(testContext(t), func() { once.Do(func() { close(watched) }) }); !errors.Is(err, membership.ErrClosed) {
+			t.Errorf("Watch = %v, want ErrClosed", err)
 		}
 	})
 	<-watched
 	begun := make(chan struct{}, 4)
 	for range cap(begun) {
 		using.Go(func() {
-			for tell := true; ; tell = false {
-				_, err := store.Renew(within(t), a.ID, long)
+			for first := true; ; first = false {
+				_, err := store.Renew(testContext(t), a.ID, long)
 				if errors.Is(err, membership.ErrClosed) {
 					return
 				}
@@ -197,7 +197,7 @@ func closingInUse(t *testing.T, open func() membership.Leases) {
 					t.Errorf("a renewal while the store was closed got %v", err)
 					return
 				}
-				if tell {
+				if first {
 					begun <- struct{}{}
 				}
 			}

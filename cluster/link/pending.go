@@ -1,0 +1,41 @@
+package link
+
+import "sync"
+
+// maxPending is the size of each of the table's two generations, and exceeds the number of requests in flight.
+// A request without a response is forgotten after at least that many more.
+const maxPending = 1 << 17
+
+// pendingRequests records which peer each request was sent to. Proto.Actor numbers futures sequentially, so
+// without it one peer could respond for another. The zero value is ready to use, and it is safe for concurrent
+// use.
+type pendingRequests struct {
+	mu         sync.Mutex
+	young, old map[string]string // future ID to peer address
+}
+
+func (q *pendingRequests) add(id, address string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.young == nil || len(q.young) >= maxPending {
+		q.young, q.old = map[string]string{}, q.young
+	}
+	q.young[id] = address
+}
+
+// peerOf returns the address that a request was sent to, or "" if it is not pending.
+func (q *pendingRequests) peerOf(id string) string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if address, ok := q.young[id]; ok {
+		return address
+	}
+	return q.old[id]
+}
+
+func (q *pendingRequests) remove(id string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.young, id)
+	delete(q.old, id)
+}
