@@ -45,9 +45,9 @@ func Seal(store Store, key secret.Text, former ...secret.Text) (Store, error) {
 }
 
 func (s *sealed) Load(ctx context.Context, key Key) (Record, error) {
-	record, err := s.store.Load(ctx, beneath(key))
+	record, err := s.store.Load(ctx, storedKey(key))
 	if err != nil {
-		return Record{}, above(err, key, nil)
+		return Record{}, callerError(err, key, nil)
 	}
 	if record.Version == 0 {
 		return Record{}, nil
@@ -60,17 +60,16 @@ func (s *sealed) Load(ctx context.Context, key Key) (Record, error) {
 }
 
 func (s *sealed) Swap(ctx context.Context, key Key, have uint64, value []byte, guards ...Guard) (uint64, error) {
-	at := beneath(key)
-	version, err := s.store.Swap(ctx, at, have, s.keys[0].seal(at, key.URL, value), guardsBeneath(guards)...)
-	return version, above(err, key, guards)
+	at := storedKey(key)
+	version, err := s.store.Swap(ctx, at, have, s.keys[0].seal(at, key.URL, value), storedGuards(guards)...)
+	return version, callerError(err, key, guards)
 }
 
 func (s *sealed) Delete(ctx context.Context, key Key, have uint64, guards ...Guard) error {
-	return above(s.store.Delete(ctx, beneath(key), have, guardsBeneath(guards)...), key, guards)
+	return callerError(s.store.Delete(ctx, storedKey(key), have, storedGuards(guards)...), key, guards)
 }
 
-// List implements [Store]. It opens a value for each URL that the caller does not
-// give.
+// List implements [Store]. It decrypts one value per URL to recover it, unless the caller specified the URL.
 func (s *sealed) List(ctx context.Context, of Owner) ([]Key, error) {
 	keys, err := s.store.List(ctx, Owner{Tenant: of.Tenant, Principal: of.Principal, URL: digest(of.URL)})
 	if err != nil {
@@ -93,8 +92,7 @@ func (s *sealed) List(ctx context.Context, of Owner) ([]Key, error) {
 // Tenants implements [TenantLister].
 func (s *sealed) Tenants(ctx context.Context) ([]string, error) { return Tenants(ctx, s.store) }
 
-// url reads the URL behind the digest in a key out of the record's value. It is
-// the digest again where the value does not tell.
+// url recovers a stored key's URL from its value. It returns the digest if the value is missing or unreadable.
 func (s *sealed) url(ctx context.Context, key Key) (string, error) {
 	record, err := s.store.Load(ctx, key)
 	if err != nil {
@@ -113,9 +111,9 @@ func (s *sealed) url(ctx context.Context, key Key) (string, error) {
 
 func (s *sealed) Close() error { return s.store.Close() }
 
-// open opens a stored value with whichever key fits.
+// open decrypts a stored value, trying each key.
 func (s *sealed) open(key Key, stored []byte) (url string, value []byte, err error) {
-	at := beneath(key)
+	at := storedKey(key)
 	for _, one := range s.keys {
 		if url, value, ok := one.open(at, stored); ok {
 			return url, value, nil
@@ -124,28 +122,28 @@ func (s *sealed) open(key Key, stored []byte) (url string, value []byte, err err
 	return "", nil, &Unreadable{Key: key}
 }
 
-// beneath is a key as the store beneath knows it.
-func beneath(key Key) Key {
+// storedKey returns the key that the wrapped store sees.
+func storedKey(key Key) Key {
 	key.URL = digest(key.URL)
 	return key
 }
 
-func guardsBeneath(guards []Guard) []Guard {
+func storedGuards(guards []Guard) []Guard {
 	all := make([]Guard, len(guards))
 	for i, one := range guards {
-		all[i] = Guard{beneath(one.Key), one.Version}
+		all[i] = Guard{storedKey(one.Key), one.Version}
 	}
 	return all
 }
 
-// above puts the caller's key, or that of its guard, in the place of the one beneath.
-func above(err error, key Key, guards []Guard) error {
+// callerError replaces the stored key in a [*Conflict] with the caller's key or guard key.
+func callerError(err error, key Key, guards []Guard) error {
 	var conflict *Conflict
 	if !errors.As(err, &conflict) {
 		return err
 	}
 	for _, one := range guards {
-		if conflict.Key == beneath(one.Key) && conflict.Key != beneath(key) {
+		if conflict.Key == storedKey(one.Key) && conflict.Key != storedKey(key) {
 			key = one.Key
 		}
 	}

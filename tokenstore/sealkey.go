@@ -11,10 +11,9 @@ import (
 )
 
 const (
-	// purpose keeps this key apart from every other one derived from the same
-	// secret.
+	// purpose separates this key from others derived from the same secret.
 	purpose = "psych-go tokenstore values 1"
-	// digestPrefix marks a digest. It is the beginning of no URL of an MCP server.
+	// digestPrefix marks a digest. No MCP server URL starts with it.
 	digestPrefix = "sha256:"
 )
 
@@ -34,8 +33,7 @@ func (k sealKey) seal(at Key, url string, value []byte) []byte {
 	return k.key.Seal(plain, at.Tenant, at.Principal, at.URL, at.Name)
 }
 
-// open decrypts what was stored at a key; ok is false for whatever this key did
-// not seal for that place.
+// open decrypts a stored value. It fails unless k encrypted the value for the key at.
 func (k sealKey) open(at Key, stored []byte) (url string, value []byte, ok bool) {
 	plain, ok := k.key.Open(stored, at.Tenant, at.Principal, at.URL, at.Name)
 	if !ok {
@@ -49,8 +47,7 @@ func (k sealKey) open(at Key, stored []byte) (url string, value []byte, ok bool)
 	return string(rest[:length]), rest[length:], true
 }
 
-// digest is what stands for a URL beneath the seal. It is "" for "", and a digest
-// is its own.
+// digest returns the stored form of a URL. It returns "" and digests unchanged.
 func digest(url string) string {
 	if url == "" || isDigest(url) {
 		return url

@@ -13,7 +13,7 @@ type Store struct {
 	mu sync.Mutex
 	// records is nil once the store is closed.
 	records map[tokenstore.Key]tokenstore.Record
-	// last is the newest version; no record has a greater one.
+	// last is the most recently assigned version.
 	last uint64
 }
 
@@ -29,7 +29,7 @@ func (s *Store) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return tokenstore.Record{}, err
 	}
 	record := s.records[key]
@@ -44,13 +44,13 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return 0, err
 	}
 	if actual := s.records[key].Version; actual != have {
 		return 0, &tokenstore.Conflict{Key: key, Have: have, Actual: actual}
 	}
-	if err := s.hold(guards); err != nil {
+	if err := s.checkGuards(guards); err != nil {
 		return 0, err
 	}
 	s.last++
@@ -58,8 +58,8 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 	return s.last, nil
 }
 
-// hold says which guard does not hold; s.mu is held.
-func (s *Store) hold(guards []tokenstore.Guard) error {
+// checkGuards returns a conflict for the first guard that fails. The caller holds s.mu.
+func (s *Store) checkGuards(guards []tokenstore.Guard) error {
 	for _, one := range guards {
 		if actual := s.records[one.Key].Version; actual != one.Version {
 			return &tokenstore.Conflict{Key: one.Key, Have: one.Version, Actual: actual}
@@ -75,14 +75,14 @@ func (s *Store) Delete(ctx context.Context, key tokenstore.Key, have uint64, gua
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return err
 	}
 	actual := s.records[key].Version
 	if have != 0 && actual != 0 && actual != have {
 		return &tokenstore.Conflict{Key: key, Have: have, Actual: actual}
 	}
-	if err := s.hold(guards); err != nil {
+	if err := s.checkGuards(guards); err != nil {
 		return err
 	}
 	delete(s.records, key)
@@ -96,7 +96,7 @@ func (s *Store) List(ctx context.Context, of tokenstore.Owner) ([]tokenstore.Key
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return nil, err
 	}
 	var keys []tokenstore.Key
@@ -112,7 +112,7 @@ func (s *Store) List(ctx context.Context, of tokenstore.Owner) ([]tokenstore.Key
 func (s *Store) Tenants(ctx context.Context) (tenants []string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.usable(ctx); err != nil {
+	if err := s.checkOpen(ctx); err != nil {
 		return nil, err
 	}
 	for key := range s.records {
@@ -122,7 +122,7 @@ func (s *Store) Tenants(ctx context.Context) (tenants []string, err error) {
 	return slices.Compact(tenants), nil
 }
 
-// Close implements [tokenstore.Store]. It forgets every record.
+// Close implements [tokenstore.Store]. It discards all records.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,8 +130,8 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// usable says why the store cannot be used; s.mu is held.
-func (s *Store) usable(ctx context.Context) error {
+// checkOpen fails if the store is closed or ctx is done. The caller holds s.mu.
+func (s *Store) checkOpen(ctx context.Context) error {
 	if s.records == nil {
 		return tokenstore.ErrClosed
 	}

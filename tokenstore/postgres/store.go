@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// migrations make each layout of the tables from the one before.
+// migrations holds the schema changes, in name order.
 //
 //go:embed migrations/*.sql
 var migrations embed.FS
@@ -43,28 +43,27 @@ func isConflict(err error) bool {
 	return conflict
 }
 
-// told puts the port's own error in the place of the database's.
-func told(err error) error {
+// translate maps database errors to those of package tokenstore.
+func translate(err error) error {
 	switch {
 	case errors.Is(err, pgdatabase.ErrClosed):
 		return tokenstore.ErrClosed
 	case errors.Is(err, pgdatabase.ErrAway), errors.Is(err, context.DeadlineExceeded):
-		return &away{err}
+		return &unavailable{err}
 	default:
 		return err
 	}
 }
 
-// away is an error of a database that is away or too slow, with [tokenstore.ErrAway] in
-// its chain.
-type away struct{ error }
+// unavailable adds [tokenstore.ErrAway] to the error of a database that is down or too slow.
+type unavailable struct{ error }
 
-func (a *away) Unwrap() []error { return []error{tokenstore.ErrAway, a.error} }
+func (u *unavailable) Unwrap() []error { return []error{tokenstore.ErrAway, u.error} }
 
-// isKey chooses one record; its arguments are parts.
+// isKey is the condition that selects one record; keyArgs returns its arguments.
 const isKey = `tenant = $1 AND principal = $2 AND url = $3 AND name = $4`
 
-func parts(key tokenstore.Key, more ...any) []any {
+func keyArgs(key tokenstore.Key, more ...any) []any {
 	return append([]any{[]byte(key.Tenant), []byte(key.Principal), []byte(key.URL), []byte(key.Name)}, more...)
 }
 
@@ -77,7 +76,7 @@ func (s *Store) Load(ctx context.Context, key tokenstore.Key) (record tokenstore
 		record, err = load(ctx, pool, key)
 		return err
 	})
-	return record, told(err)
+	return record, translate(err)
 }
 
 // reader is a pool or a transaction.
@@ -85,10 +84,10 @@ type reader interface {
 	QueryRow(ctx context.Context, query string, arguments ...any) pgx.Row
 }
 
-// load reads a record; the zero Record is none.
+// load reads a record, or returns the zero Record if there is none.
 func load(ctx context.Context, from reader, key tokenstore.Key) (record tokenstore.Record, err error) {
 	var version int64
-	err = from.QueryRow(ctx, `SELECT version, value FROM psych_tokens.records WHERE `+isKey, parts(key)...).Scan(&version, &record.Value)
+	err = from.QueryRow(ctx, `SELECT version, value FROM psych_tokens.records WHERE `+isKey, keyArgs(key)...).Scan(&version, &record.Value)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return tokenstore.Record{}, nil
 	}
@@ -102,19 +101,19 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 	if err := tokenstore.Check(key, guards); err != nil {
 		return 0, err
 	}
-	kept := append([]byte{}, value...)
+	stored := append([]byte{}, value...)
 	var version uint64
 	err := s.database.Write(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		present, err := lock(ctx, tx, key, guards)
+		current, err := lock(ctx, tx, key, guards)
 		switch {
 		case err != nil:
 			return err
-		case version != 0 && present.Version == version && bytes.Equal(present.Value, kept):
-			return nil // an attempt before this one has written it
-		case present.Version != have:
-			return &tokenstore.Conflict{Key: key, Have: have, Actual: present.Version}
+		case version != 0 && current.Version == version && bytes.Equal(current.Value, stored):
+			return nil // an earlier attempt committed
+		case current.Version != have:
+			return &tokenstore.Conflict{Key: key, Have: have, Actual: current.Version}
 		}
-		if err := hold(ctx, tx, guards); err != nil {
+		if err := checkGuards(ctx, tx, guards); err != nil {
 			return err
 		}
 		var next int64
@@ -123,31 +122,30 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 		}
 		version = uint64(next) //nolint:gosec // a sequence counts up from 1
 		_, err = tx.Exec(ctx, `INSERT INTO psych_tokens.records (tenant, principal, url, name, version, value) VALUES ($1, $2, $3, $4, $5, $6)
-				ON CONFLICT (tenant, principal, url, name) DO UPDATE SET version = excluded.version, value = excluded.value`, parts(key, next, kept)...)
+				ON CONFLICT (tenant, principal, url, name) DO UPDATE SET version = excluded.version, value = excluded.value`, keyArgs(key, next, stored)...)
 		return err
 	})
 	if err != nil {
-		return 0, told(err)
+		return 0, translate(err)
 	}
 	return version, nil
 }
 
-// lock has the transaction be the only one, until its end, that writes a record and those
-// that the change is conditional on, and reads the record. Changes of other records do not
-// wait: with thousands of refreshes a second, one lock for all would be what a cluster
-// waits for. Locks are taken in one order, so that no two changes wait for each other.
+// lock takes transaction-scoped locks on a record and its guards, and reads the record. Locks are per record,
+// because a global lock would be the bottleneck at thousands of refreshes per second. They are taken in sorted
+// order to prevent deadlocks.
 //
-// An earlier release has one lock for all changes. It is shared here, and exclusive there,
-// so that nodes of both releases keep out of each other's way.
+// An earlier release takes one exclusive lock for all changes. This function takes that lock in shared mode,
+// so that nodes of both releases exclude each other.
 func lock(ctx context.Context, tx pgx.Tx, key tokenstore.Key, guards []tokenstore.Guard) (tokenstore.Record, error) {
-	numbers := []int64{numberOf(key)}
+	ids := []int64{lockID(key)}
 	for _, one := range guards {
-		numbers = append(numbers, numberOf(one.Key))
+		ids = append(ids, lockID(one.Key))
 	}
-	slices.Sort(numbers)
+	slices.Sort(ids)
 	locks := &pgx.Batch{}
 	locks.Queue(`SELECT pg_advisory_xact_lock_shared(hashtextextended('psych_tokens.versions', 0))`)
-	for _, one := range slices.Compact(numbers) {
+	for _, one := range slices.Compact(ids) {
 		locks.Queue(`SELECT pg_advisory_xact_lock($1)`, one)
 	}
 	if err := tx.SendBatch(ctx, locks).Close(); err != nil {
@@ -156,23 +154,22 @@ func lock(ctx context.Context, tx pgx.Tx, key tokenstore.Key, guards []tokenstor
 	return load(ctx, tx, key)
 }
 
-// numberOf is the number of a record's lock. Two records that share one wait for each other
-// now and then, and nothing else.
-func numberOf(key tokenstore.Key) int64 {
+// lockID returns a record's advisory lock ID. A collision only causes occasional waiting.
+func lockID(key tokenstore.Key) int64 {
 	hash := fnv.New64a()
 	for _, part := range []string{key.Tenant, key.Principal, key.URL, key.Name} {
 		fmt.Fprintf(hash, "%d:%s", len(part), part)
 	}
-	return int64(hash.Sum64()) //nolint:gosec // any number does
+	return int64(hash.Sum64()) //nolint:gosec // overflow is harmless in a hash
 }
 
-// hold says which guard does not hold. The transaction has their locks.
-func hold(ctx context.Context, tx pgx.Tx, guards []tokenstore.Guard) error {
+// checkGuards returns a conflict for the first guard that fails. The transaction holds their locks.
+func checkGuards(ctx context.Context, tx pgx.Tx, guards []tokenstore.Guard) error {
 	for _, one := range guards {
-		if present, err := load(ctx, tx, one.Key); err != nil {
+		if current, err := load(ctx, tx, one.Key); err != nil {
 			return err
-		} else if present.Version != one.Version {
-			return &tokenstore.Conflict{Key: one.Key, Have: one.Version, Actual: present.Version}
+		} else if current.Version != one.Version {
+			return &tokenstore.Conflict{Key: one.Key, Have: one.Version, Actual: current.Version}
 		}
 	}
 	return nil
@@ -183,18 +180,18 @@ func (s *Store) Delete(ctx context.Context, key tokenstore.Key, have uint64, gua
 	if err := tokenstore.Check(key, guards); err != nil {
 		return err
 	}
-	return told(s.database.Write(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		present, err := lock(ctx, tx, key, guards)
+	return translate(s.database.Write(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		current, err := lock(ctx, tx, key, guards)
 		switch {
 		case err != nil:
 			return err
-		case have != 0 && present.Version != 0 && present.Version != have:
-			return &tokenstore.Conflict{Key: key, Have: have, Actual: present.Version}
+		case have != 0 && current.Version != 0 && current.Version != have:
+			return &tokenstore.Conflict{Key: key, Have: have, Actual: current.Version}
 		}
-		if err := hold(ctx, tx, guards); err != nil {
+		if err := checkGuards(ctx, tx, guards); err != nil {
 			return err
 		}
-		_, err = tx.Exec(ctx, `DELETE FROM psych_tokens.records WHERE `+isKey, parts(key)...)
+		_, err = tx.Exec(ctx, `DELETE FROM psych_tokens.records WHERE `+isKey, keyArgs(key)...)
 		return err
 	}))
 }
@@ -218,7 +215,7 @@ func (s *Store) List(ctx context.Context, of tokenstore.Owner) (keys []tokenstor
 		})
 		return err
 	})
-	return keys, told(err)
+	return keys, translate(err)
 }
 
 // Tenants implements [tokenstore.TenantLister].
@@ -235,7 +232,7 @@ func (s *Store) Tenants(ctx context.Context) (tenants []string, err error) {
 		})
 		return err
 	})
-	return tenants, told(err)
+	return tenants, translate(err)
 }
 
 // Close implements [tokenstore.Store]. Calls in flight complete or fail.

@@ -8,13 +8,11 @@ import (
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
-// schemaVersion is the layout that this package reads and writes. A file of a
-// later one is refused.
+// schemaVersion is the version that this package reads and writes. Newer files are rejected.
 const schemaVersion = 1
 
-// schema is layout 1. The parts of keys are blobs, so that they are compared byte
-// by byte whatever they hold. The one row of token_sequence is the newest version
-// of the store, which outlives the records.
+// schema creates version 1. Key parts are blobs, so that any bytes compare exactly. The single row of
+// token_sequence holds the last assigned record version, which outlives deleted records.
 const schema = `
 CREATE TABLE token_schema (version INTEGER NOT NULL) STRICT;
 CREATE TABLE token_sequence (last INTEGER NOT NULL) STRICT;
@@ -31,8 +29,7 @@ INSERT INTO token_schema VALUES (1);
 INSERT INTO token_sequence VALUES (0);
 `
 
-// migrate makes the tables in a new file and finds that those of an old one are
-// known.
+// migrate creates the tables in a new file, or checks the version of an existing one.
 func migrate(ctx context.Context, tx *sql.Tx) error {
 	var tables int
 	if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'token_schema'`).Scan(&tables); err != nil {

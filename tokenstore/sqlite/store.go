@@ -35,8 +35,8 @@ func isConflict(err error) bool {
 	return conflict
 }
 
-// told puts the port's own error in the place of the file's.
-func told(err error) error {
+// translate maps file errors to those of package tokenstore.
+func translate(err error) error {
 	switch {
 	case err == nil, isConflict(err), errors.Is(err, context.Canceled):
 		return err
@@ -60,7 +60,7 @@ func (s *Store) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record
 	var record tokenstore.Record
 	err := s.file.Read(ctx, func(ctx context.Context, db *sql.DB) error {
 		var version int64
-		err := db.QueryRowContext(ctx, `SELECT version, value FROM token_record WHERE `+isKey, parts(key)...).Scan(&version, &record.Value)
+		err := db.QueryRowContext(ctx, `SELECT version, value FROM token_record WHERE `+isKey, keyArgs(key)...).Scan(&version, &record.Value)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
@@ -68,15 +68,15 @@ func (s *Store) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record
 		return err
 	})
 	if err != nil {
-		return tokenstore.Record{}, told(err)
+		return tokenstore.Record{}, translate(err)
 	}
 	return record, nil
 }
 
-// isKey chooses one record; its arguments are parts.
+// isKey is the condition that selects one record; keyArgs returns its arguments.
 const isKey = `tenant = ? AND principal = ? AND url = ? AND name = ?`
 
-func parts(key tokenstore.Key) []any {
+func keyArgs(key tokenstore.Key) []any {
 	return []any{[]byte(key.Tenant), []byte(key.Principal), []byte(key.URL), []byte(key.Name)}
 }
 
@@ -87,12 +87,12 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 	}
 	var version int64
 	err := s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		if actual, err := present(ctx, tx, key); err != nil {
+		if actual, err := currentVersion(ctx, tx, key); err != nil {
 			return err
 		} else if actual != have {
 			return &tokenstore.Conflict{Key: key, Have: have, Actual: actual}
 		}
-		if err := hold(ctx, tx, guards); err != nil {
+		if err := checkGuards(ctx, tx, guards); err != nil {
 			return err
 		}
 		if err := tx.QueryRowContext(ctx, `UPDATE token_sequence SET last = last + 1 RETURNING last`).Scan(&version); err != nil {
@@ -101,29 +101,29 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 		_, err := tx.ExecContext(ctx, `
 			INSERT INTO token_record (tenant, principal, url, name, version, value) VALUES (?, ?, ?, ?, ?, ?)
 			ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value`,
-			append(parts(key), version, append([]byte{}, value...))...)
+			append(keyArgs(key), version, append([]byte{}, value...))...)
 		return err
 	})
 	if err != nil {
-		return 0, told(err)
+		return 0, translate(err)
 	}
 	return uint64(version), nil //nolint:gosec // versions count up from 0
 }
 
-// present is the version of a record; 0 when there is none.
-func present(ctx context.Context, tx *sql.Tx, key tokenstore.Key) (uint64, error) {
+// currentVersion returns a record's version, or 0 if it does not exist.
+func currentVersion(ctx context.Context, tx *sql.Tx, key tokenstore.Key) (uint64, error) {
 	var version int64
-	err := tx.QueryRowContext(ctx, `SELECT version FROM token_record WHERE `+isKey, parts(key)...).Scan(&version)
+	err := tx.QueryRowContext(ctx, `SELECT version FROM token_record WHERE `+isKey, keyArgs(key)...).Scan(&version)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, nil
 	}
 	return uint64(version), err //nolint:gosec // versions count up from 0
 }
 
-// hold says which guard does not hold.
-func hold(ctx context.Context, tx *sql.Tx, guards []tokenstore.Guard) error {
+// checkGuards returns a conflict for the first guard that fails.
+func checkGuards(ctx context.Context, tx *sql.Tx, guards []tokenstore.Guard) error {
 	for _, one := range guards {
-		if actual, err := present(ctx, tx, one.Key); err != nil {
+		if actual, err := currentVersion(ctx, tx, one.Key); err != nil {
 			return err
 		} else if actual != one.Version {
 			return &tokenstore.Conflict{Key: one.Key, Have: one.Version, Actual: actual}
@@ -141,21 +141,21 @@ func (s *Store) Delete(ctx context.Context, key tokenstore.Key, have uint64, gua
 	}
 	var actual uint64
 	err := s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) (err error) {
-		if actual, err = present(ctx, tx, key); err != nil {
+		if actual, err = currentVersion(ctx, tx, key); err != nil {
 			return err
 		} else if have != 0 && actual != 0 && actual != have {
 			return &tokenstore.Conflict{Key: key, Have: have, Actual: actual}
 		}
-		if err := hold(ctx, tx, guards); err != nil {
+		if err := checkGuards(ctx, tx, guards); err != nil {
 			return err
 		}
-		_, err = tx.ExecContext(ctx, `DELETE FROM token_record WHERE `+isKey, parts(key)...)
+		_, err = tx.ExecContext(ctx, `DELETE FROM token_record WHERE `+isKey, keyArgs(key)...)
 		return err
 	})
 	if actual != 0 && !isConflict(err) { // after another error, the deletion may have been committed
 		s.scrubber.deleted(ctx, key)
 	}
-	return told(err)
+	return translate(err)
 }
 
 // List implements [tokenstore.Store].
@@ -188,7 +188,7 @@ func (s *Store) List(ctx context.Context, of tokenstore.Owner) ([]tokenstore.Key
 		return rows.Err()
 	})
 	if err != nil {
-		return nil, told(err)
+		return nil, translate(err)
 	}
 	return keys, nil
 }
@@ -211,7 +211,7 @@ func (s *Store) Tenants(ctx context.Context) (tenants []string, err error) {
 		}
 		return rows.Err()
 	})
-	return tenants, told(err)
+	return tenants, translate(err)
 }
 
 // Close implements [tokenstore.Store]. Calls in flight complete or fail.

@@ -9,52 +9,52 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// fence is a record of another owner than the grant's, so that a store cannot take
-// guards for records beside the one that is changed.
+// fence has a different owner from grant, so that a store cannot assume that guards share the changed record's
+// owner.
 var fence = tokenstore.Key{
 	Owner: tokenstore.Owner{Tenant: "acme", Principal: "bob", URL: "https://mcp.example.com/records?key=other"},
 	Name:  "owner/default",
 }
 
-func guarded(t *testing.T, store tokenstore.Store) {
-	ctx := within(t)
-	refused := func(story string, key tokenstore.Key, have, actual uint64, err error) {
+func testGuards(t *testing.T, store tokenstore.Store) {
+	ctx := testContext(t)
+	wantConflict := func(scenario string, key tokenstore.Key, have, actual uint64, err error) {
 		t.Helper()
 		var conflict *tokenstore.Conflict
 		if !errors.As(err, &conflict) || *conflict != (tokenstore.Conflict{Key: key, Have: have, Actual: actual}) {
-			t.Errorf("%s: got %v", story, err)
+			t.Errorf("%s: got %v", scenario, err)
 		}
 	}
 	none := tokenstore.Guard{Key: fence}
 	first, err := store.Swap(ctx, grant, 0, []byte("one"), none)
 	if err != nil {
-		t.Fatalf("what is guarded by nothing that is there: %v", err)
+		t.Fatalf("Swap guarded by a record's absence: %v", err)
 	}
 	_, err = store.Swap(ctx, grant, first, []byte("x"), tokenstore.Guard{Key: fence, Version: first})
-	refused("a guard that is not there", fence, first, 0, err)
-	refused("a deletion with it", fence, first, 0, store.Delete(ctx, grant, first, tokenstore.Guard{Key: fence, Version: first}))
+	wantConflict("missing guard record", fence, first, 0, err)
+	wantConflict("Delete with a missing guard record", fence, first, 0, store.Delete(ctx, grant, first, tokenstore.Guard{Key: fence, Version: first}))
 	owned := swap(t, store, fence, 0, "first owner")
 	_, err = store.Swap(ctx, grant, first, []byte("x"), none)
-	refused("a guard that came", fence, 0, owned, err)
+	wantConflict("guard record was created", fence, 0, owned, err)
 	held := tokenstore.Guard{Key: fence, Version: owned}
 	second, err := store.Swap(ctx, grant, first, []byte("two"), held, tokenstore.Guard{Key: grant, Version: first})
 	if err != nil || second <= owned {
-		t.Fatalf("what is guarded by what holds is at %d (%v)", second, err)
+		t.Fatalf("Swap with valid guards = %d, %v", second, err)
 	}
 	_, err = store.Swap(ctx, grant, first, []byte("x"), none)
-	refused("the record's own version comes first", grant, first, second, err)
+	wantConflict("the record's own version comes first", grant, first, second, err)
 	_, err = store.Swap(ctx, grant, second, []byte("x"), held, tokenstore.Guard{Key: grant, Version: first})
-	refused("the second of two guards", grant, first, second, err)
-	holds(t, store, fence, owned, "first owner")
+	wantConflict("the second of two guards", grant, first, second, err)
+	checkRecord(t, store, fence, owned, "first owner")
 	next := swap(t, store, fence, owned, "second owner")
 	_, err = store.Swap(ctx, grant, second, []byte("x"), held)
-	refused("an owner that was followed", fence, owned, next, err)
-	refused("its deletion", fence, owned, next, store.Delete(ctx, grant, 0, held))
-	holds(t, store, grant, second, "two")
+	wantConflict("replaced owner", fence, owned, next, err)
+	wantConflict("Delete by a replaced owner", fence, owned, next, store.Delete(ctx, grant, 0, held))
+	checkRecord(t, store, grant, second, "two")
 	if err := store.Delete(ctx, grant, second, tokenstore.Guard{Key: fence, Version: next}); err != nil {
-		t.Errorf("the deletion of the owner that followed: %v", err)
+		t.Errorf("Delete by the new owner: %v", err)
 	}
-	holds(t, store, grant, 0, "")
+	checkRecord(t, store, grant, 0, "")
 	nameless := tokenstore.Guard{Key: tokenstore.Key{Owner: grant.Owner}}
 	if _, err := store.Swap(ctx, grant, 0, nil, nameless); !errors.Is(err, tokenstore.ErrKey) {
 		t.Errorf("a guard without a name got %v", err)
@@ -64,14 +64,13 @@ func guarded(t *testing.T, store tokenstore.Store) {
 	}
 }
 
-// fenced has owners follow one another while each writes under its own epoch. What a
-// record says last is of an owner that was the newest when it wrote: no write of an
-// owner comes after the first of the one that followed it.
-func fenced(t *testing.T, store tokenstore.Store) {
+// testFencing has writers take ownership from each other, each guarding its writes with its epoch. No owner
+// may write after its successor's first write.
+func testFencing(t *testing.T, store tokenstore.Store) {
 	const owners, each = 6, 10
-	ctx := within(t)
+	ctx := testContext(t)
 	var mu sync.Mutex
-	wrote := map[uint64]uint64{} // by version: the owner's epoch
+	wrote := map[uint64]uint64{} // record version to the writer's epoch
 	var working sync.WaitGroup
 	for range owners {
 		working.Go(func() {
@@ -83,12 +82,12 @@ func fenced(t *testing.T, store tokenstore.Store) {
 				}
 				epoch, err := store.Swap(ctx, fence, before.Version, []byte("an owner"))
 				for err == nil {
-					var present tokenstore.Record
-					if present, err = store.Load(ctx, grant); err != nil {
+					var current tokenstore.Record
+					if current, err = store.Load(ctx, grant); err != nil {
 						break
 					}
 					var version uint64
-					if version, err = store.Swap(ctx, grant, present.Version, strconv.AppendUint(nil, epoch, 10), tokenstore.Guard{Key: fence, Version: epoch}); err == nil {
+					if version, err = store.Swap(ctx, grant, current.Version, strconv.AppendUint(nil, epoch, 10), tokenstore.Guard{Key: fence, Version: epoch}); err == nil {
 						mu.Lock()
 						wrote[version] = epoch
 						over := len(wrote) > owners*each
@@ -121,6 +120,6 @@ func fenced(t *testing.T, store tokenstore.Store) {
 		}
 	}
 	if newest == 0 || string(last.Value) != strconv.FormatUint(newest, 10) {
-		t.Errorf("the record says %q at last, and the last owner that wrote is %d", last.Value, newest)
+		t.Errorf("final value = %q, want the last writer's epoch %d", last.Value, newest)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// pieces make parts of keys that are easily taken for one another.
-var pieces = []string{"a", "A", "b", "/", ":", "|", ".", "%", "%2F", "*", "_", "'", " ", "\x00", "\x01", "é", "e\u0301", "名", "\xff", "https://a.example/", "?", "grant/"}
+// fragments are combined into key parts that are easy to confuse.
+var fragments = []string{"a", "A", "b", "/", ":", "|", ".", "%", "%2F", "*", "_", "'", " ", "\x00", "\x01", "é", "e\u0301", "名", "\xff", "https://a.example/", "?", "grant/"}
 
-func part(least int) *rapid.Generator[string] {
-	return rapid.Map(rapid.SliceOfN(rapid.SampledFrom(pieces), least, 3), func(drawn []string) string { return strings.Join(drawn, "") })
+func part(minLen int) *rapid.Generator[string] {
+	return rapid.Map(rapid.SliceOfN(rapid.SampledFrom(fragments), minLen, 3), func(drawn []string) string { return strings.Join(drawn, "") })
 }
 
 func key(t *rapid.T) tokenstore.Key {
@@ -25,8 +25,7 @@ func key(t *rapid.T) tokenstore.Key {
 	}
 }
 
-// near draws a key that shares parts with another, or has the text of a part
-// moved across its border.
+// near generates a key that shares parts with another, or has a byte moved into the next part.
 func near(t *rapid.T, key tokenstore.Key) tokenstore.Key {
 	parts := []*string{&key.Tenant, &key.Principal, &key.URL, &key.Name}
 	at := rapid.IntRange(0, 3).Draw(t, "part")
@@ -43,13 +42,13 @@ func near(t *rapid.T, key tokenstore.Key) tokenstore.Key {
 	return key
 }
 
-// isolation compares a store with a map, over keys that look alike.
-func isolation(t *testing.T, store tokenstore.Store) {
-	ctx := within(t)
+// testIsolation compares a store with a map, using similar keys.
+func testIsolation(t *testing.T, store tokenstore.Store) {
+	ctx := testContext(t)
 	rapid.Check(t, func(t *rapid.T) {
-		kept := map[tokenstore.Key]string{}
+		stored := map[tokenstore.Key]string{}
 		defer func() {
-			for key := range kept {
+			for key := range stored {
 				if err := store.Delete(ctx, key, 0); err != nil {
 					t.Errorf("%q cannot be deleted: %v", key, err)
 				}
@@ -62,34 +61,34 @@ func isolation(t *testing.T, store tokenstore.Store) {
 				drawn = append(drawn, next)
 			}
 		}
-		// Every second key stays without a record, and must not show another's.
+		// Every second key has no record, and must not return another key's.
 		for i, key := range drawn {
-			if _, taken := kept[key]; taken || i%2 == 1 {
+			if _, taken := stored[key]; taken || i%2 == 1 {
 				continue
 			}
-			kept[key] = "value " + string(rune('A'+i))
-			if _, err := store.Swap(ctx, key, 0, []byte(kept[key])); err != nil {
+			stored[key] = "value " + string(rune('A'+i))
+			if _, err := store.Swap(ctx, key, 0, []byte(stored[key])); err != nil {
 				t.Fatalf("%q cannot be written: %v", key, err)
 			}
 		}
 		for _, key := range drawn {
 			got, err := store.Load(ctx, key)
-			if err != nil || string(got.Value) != kept[key] || (got.Version == 0) != (kept[key] == "") {
-				t.Fatalf("%q holds %q at %d (%v), want %q", key, got.Value, got.Version, err, kept[key])
+			if err != nil || string(got.Value) != stored[key] || (got.Version == 0) != (stored[key] == "") {
+				t.Fatalf("%q holds %q at %d (%v), want %q", key, got.Value, got.Version, err, stored[key])
 			}
 			for _, of := range []tokenstore.Owner{
 				key.Owner, {Tenant: key.Tenant}, {Tenant: key.Tenant, Principal: key.Principal}, {Tenant: key.Tenant, URL: key.URL},
 			} {
-				lists(ctx, t, store, of, kept)
+				checkList(ctx, t, store, of, stored)
 			}
 		}
 	})
 }
 
-// lists checks that an owner's list is what the map has of that owner.
-func lists(ctx context.Context, t *rapid.T, store tokenstore.Store, of tokenstore.Owner, kept map[tokenstore.Key]string) {
+// checkList compares List with the owner's keys in the map.
+func checkList(ctx context.Context, t *rapid.T, store tokenstore.Store, of tokenstore.Owner, stored map[tokenstore.Key]string) {
 	want := map[tokenstore.Key]bool{}
-	for key := range kept {
+	for key := range stored {
 		if key.Tenant == of.Tenant && (of.Principal == "" || key.Principal == of.Principal) && (of.URL == "" || key.URL == of.URL) {
 			want[key] = true
 		}

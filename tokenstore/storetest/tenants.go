@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-func listsTenants(t *testing.T, store tokenstore.Store) {
-	ctx := within(t)
+func testTenants(t *testing.T, store tokenstore.Store) {
+	ctx := testContext(t)
 	for i, tenant := range []string{"globex", "acme", "globex"} {
 		key := tokenstore.Key{Owner: tokenstore.Owner{Tenant: tenant}, Name: "grant/" + strconv.Itoa(i)}
 		if _, err := store.Swap(ctx, key, 0, []byte("value")); err != nil {

@@ -1,6 +1,6 @@
 CREATE SEQUENCE psych_tokens.versions;
 
--- Names are bytes: a URL may have any.
+-- Key parts are bytea, because a URL may contain any bytes.
 CREATE TABLE psych_tokens.records (
 	tenant BYTEA NOT NULL,
 	principal BYTEA NOT NULL,
