@@ -19,60 +19,58 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 const (
-	// connectTimeout bounds a connection that is made, where the URL does not say it.
+	// connectTimeout applies unless the URL sets connect_timeout.
 	connectTimeout = 5 * time.Second
-	// tryTimeout bounds one attempt at anything.
-	tryTimeout = 10 * time.Second
-	// patience is for how long a server that is away is tried again; the context of a
-	// call may end it sooner.
-	patience = 25 * time.Second
-	// shortestPause and longestPause stand between two attempts.
-	shortestPause = 25 * time.Millisecond
-	longestPause  = time.Second
+	attemptTimeout = 10 * time.Second
+	// retryTimeout is how long a call retries an unavailable server, unless its context is done first.
+	retryTimeout = 25 * time.Second
+	// The delay between attempts doubles from minRetryDelay to maxRetryDelay.
+	minRetryDelay = 25 * time.Millisecond
+	maxRetryDelay = time.Second
 )
 
-// Database is a server that may be away for a while. It is safe for concurrent use.
+// Database is a connection pool that retries while the server is unavailable. It is safe for concurrent use.
 type Database struct {
 	options Options
 	pool    *pgxpool.Pool
 	// pooled is set once a connection has gone through a pooler.
 	pooled *atomic.Bool
-	// name is the database in sentences, without user and password.
+	// name describes the database in error messages, without user or password.
 	name string
-	// ending is done when nothing is waited for any more.
+	// ending is canceled by End and Close, to stop retries.
 	ending context.Context
 	end    context.CancelFunc
 }
 
-// Options says what a database is for.
+// Options configures [Open].
 type Options struct {
-	// What the database is, as a sentence names it: "the journal".
+	// What names the store in error messages, for example "the journal".
 	What string
-	// Schema is the schema of its tables, which is made when it is missing.
+	// Schema is the schema of the store's tables. It is created if it is missing.
 	Schema string
-	// Migrations make each layout of the tables from the one before, in the order of
-	// their names.
+	// Migrations holds the files migrations/*.sql, which are applied in name order.
 	Migrations fs.FS
-	// Known reports errors that go to the caller as they are; nil knows none.
+	// Known, if not nil, reports whether an error is returned to the caller unchanged.
 	Known func(error) bool
 }
 
-// ErrAway is in the chain of what [Database.Told] says of a server that is away: asking
-// again later may help.
+// ErrAway is wrapped by errors from [Database.Told] if the server is unavailable. A later retry may succeed.
 var ErrAway = errors.New("the database is unavailable")
 
-// ErrClosed is a database that is used after its end.
+// ErrClosed is returned after [Database.End] or [Database.Close].
 var ErrClosed = errors.New("the database is closed")
 
-// Open opens a database, postgres://USER:PASSWORD@HOST:PORT/DATABASE with the parameters
-// that libpq knows, such as sslmode, and pool_max_conns. What the URL leaves out is taken
-// from the environment as libpq does (PGPASSWORD, PGPASSFILE). A URL that cannot be used,
-// a database that does not let this user in and one of a later layout fail with
-// [failure.SpecInvalid]; one that is not reached fails with [failure.Internal] at once: a
-// wrong URL must be told. No error holds the URL or a password.
+// Open connects to a database and migrates it. The address has the form
+// postgres://USER:PASSWORD@HOST:PORT/DATABASE, with libpq's parameters such as sslmode, and pool_max_conns.
+// Missing values come from the environment, as in libpq (PGPASSWORD, PGPASSFILE).
+//
+// Open fails with [failure.SpecInvalid] for an invalid URL, rejected credentials or a newer schema version. If
+// the server is unreachable, it fails with [failure.Internal] without retrying, so that a wrong URL is
+// noticed. Errors never contain the URL or a password.
 func Open(ctx context.Context, address string, options Options) (*Database, error) {
 	d := &Database{options: options, pooled: new(atomic.Bool)}
 	settings, err := d.parse(address)
@@ -80,7 +78,7 @@ func Open(ctx context.Context, address string, options Options) (*Database, erro
 		return nil, err
 	}
 	if d.pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
-		return nil, d.wrongURL(err)
+		return nil, d.invalidURL(err)
 	}
 	d.name = nameOf(settings.ConnConfig)
 	d.ending, d.end = context.WithCancel(context.Background())
@@ -88,31 +86,30 @@ func Open(ctx context.Context, address string, options Options) (*Database, erro
 	if err != nil {
 		d.end()
 		d.pool.Close()
-		return nil, d.unusable(ctx, err)
+		return nil, d.openError(ctx, err)
 	}
 	return d, nil
 }
 
-// Pool is the connections, for who makes several attempts by itself; see
-// [Database.Patiently].
+// Pool returns the connection pool, for use inside [Database.Patiently] or [Database.Once].
 func (d *Database) Pool() *pgxpool.Pool { return d.pool }
 
-// parse reads a URL. It says nothing of it in errors: it may hold a password.
+// parse parses a URL. Its error messages omit the URL, which may contain a password.
 func (d *Database) parse(address string) (*pgxpool.Config, error) {
-	written, err := url.Parse(address)
-	if err != nil || written.Scheme != "postgres" && written.Scheme != "postgresql" {
-		return nil, d.wrongURL(nil)
+	parsed, err := url.Parse(address)
+	if err != nil || parsed.Scheme != "postgres" && parsed.Scheme != "postgresql" {
+		return nil, d.invalidURL(nil)
 	}
 	settings, err := pgxpool.ParseConfig(address)
 	if err != nil {
-		return nil, d.wrongURL(err)
+		return nil, d.invalidURL(err)
 	}
 	connection := settings.ConnConfig
-	if !written.Query().Has("connect_timeout") {
+	if !parsed.Query().Has("connect_timeout") {
 		connection.ConnectTimeout = connectTimeout
 	}
 	if connection.Database == "" {
-		connection.Database = connection.User // as the server takes it, so that sentences name it
+		connection.Database = connection.User // the server's default; error messages need the name
 	}
 	if connection.RuntimeParams["application_name"] == "" {
 		connection.RuntimeParams["application_name"] = "psych"
@@ -121,7 +118,7 @@ func (d *Database) parse(address string) (*pgxpool.Config, error) {
 	return settings, nil
 }
 
-func (d *Database) wrongURL(cause error) error {
+func (d *Database) invalidURL(cause error) error {
 	return failure.New(failure.KindSpecInvalid, "the URL of "+d.options.What+"'s database cannot be used; write postgres://USER:PASSWORD@HOST:PORT/DATABASE", cause)
 }
 
@@ -133,15 +130,15 @@ func nameOf(connection *pgx.ConnConfig) string {
 	return fmt.Sprintf("the database %q at %s", connection.Database, at)
 }
 
-// Patiently makes attempts while the server is away, each within bounds. Each must be one
-// that can be made twice. The error is the driver's; see [Database.Told].
+// Patiently retries attempt, with a timeout each time, while the server is unavailable. The attempt must be
+// idempotent. It returns the driver's error; see [Database.Told].
 func (d *Database) Patiently(ctx context.Context, attempt func(context.Context) error) error {
-	pause := shortestPause
-	for began := time.Now(); ; pause = min(2*pause, longestPause) {
+	for began, n := time.Now(), 1; ; n++ {
 		err := d.Once(ctx, attempt)
-		if err == nil || ctx.Err() != nil || !IsAway(err) || isFull(err) || time.Since(began) > patience {
+		if err == nil || ctx.Err() != nil || !IsAway(err) || isFull(err) || time.Since(began) > retryTimeout {
 			return err
 		}
+		pause := backoff.Exponential(minRetryDelay, maxRetryDelay, n)
 		select {
 		case <-ctx.Done():
 			return err
@@ -155,15 +152,15 @@ func (d *Database) Patiently(ctx context.Context, attempt func(context.Context) 
 // Once makes one attempt, with a timeout. If the attempt finds its session read-only or
 // otherwise stale, the next one gets a new session. The error is the driver's.
 func (d *Database) Once(ctx context.Context, attempt func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, tryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	err := attempt(ctx)
 	d.dropStaleSessions(ctx, err)
 	return err
 }
 
-// Do makes an attempt, again while the server is away. Verb is what cannot be done to
-// the database where it fails: "read" or "written".
+// Do combines [Database.Patiently] and [Database.Told]. Verb completes "cannot be ..." in error messages, for
+// example "read" or "written".
 func (d *Database) Do(ctx context.Context, verb string, attempt func(context.Context, *pgxpool.Pool) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -174,15 +171,15 @@ func (d *Database) Do(ctx context.Context, verb string, attempt func(context.Con
 	return d.Told(ctx, verb, d.Patiently(ctx, func(ctx context.Context) error { return attempt(ctx, d.pool) }))
 }
 
-// Write makes a change in one transaction, again while the server is away. Whether a
-// commit was made whose answer was lost is for the change to find out.
+// Write runs change in a transaction, and retries while the server is unavailable. If the response to a commit
+// is lost, change runs again and must detect that it was already applied.
 func (d *Database) Write(ctx context.Context, change func(context.Context, pgx.Tx) error) error {
 	return d.Do(ctx, "written", func(ctx context.Context, _ *pgxpool.Pool) error {
 		tx, err := d.begin(ctx)
 		if err != nil {
 			return err
 		}
-		// What goes wrong with a transaction that is given up hides why it was.
+		// A rollback error would hide the original one.
 		defer func() { _ = tx.Rollback(ctx) }()
 		if err := change(ctx, tx); err != nil {
 			return err
@@ -191,17 +188,16 @@ func (d *Database) Write(ctx context.Context, change func(context.Context, pgx.T
 	})
 }
 
-// End has nothing wait any more for a server that is away. Every later call fails with
-// [ErrClosed].
+// End stops all retries. Later calls fail with [ErrClosed].
 func (d *Database) End() { d.end() }
 
-// Close ends the connections, after [Database.End]; what runs is waited for.
+// Close calls [Database.End], waits for calls in flight and closes the connections.
 func (d *Database) Close() {
 	d.end()
 	d.pool.Close()
 }
 
-// Told puts what the caller acts on in the place of the driver's errors.
+// Told converts a driver error to the error that the store's caller receives. Verb is as in [Database.Do].
 func (d *Database) Told(ctx context.Context, verb string, err error) error {
 	switch {
 	case err == nil:
@@ -221,13 +217,12 @@ func (d *Database) Told(ctx context.Context, verb string, err error) error {
 	}
 }
 
-// unusable is why a database cannot be opened. One that says no to whoever wrote the
-// configuration is wrong there.
-func (d *Database) unusable(ctx context.Context, err error) error {
+// openError classifies an error from Open. A rejection by the server is a configuration error.
+func (d *Database) openError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, errNewer), errors.Is(err, errReads):
+	case errors.Is(err, errNewer), errors.Is(err, errReadOnly):
 		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+": "+err.Error(), err)
 	case IsAway(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+because(err), err)
@@ -236,20 +231,20 @@ func (d *Database) unusable(ctx context.Context, err error) error {
 	}
 }
 
-// IsAway reports that an attempt failed for what passes: the server is stopped, starts,
-// is cut off, has no room now or took longer than its operator lets it, or gave way to
-// another transaction (PostgreSQL, appendix A).
+// IsAway reports whether err is temporary: the server is stopped, starting, unreachable or out of resources, a
+// server-side timeout expired, or the transaction conflicted with another. The codes are in appendix A of the
+// PostgreSQL manual.
 func IsAway(err error) bool {
-	if said, ok := errors.AsType[*pgconn.PgError](err); ok {
-		switch said.Code {
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
+		switch pgErr.Code {
 		case "57P01", "57P02", "57P03", "57P05", // shut down, crashed, starting, idle for too long
 			"57014", "55P03", // statement_timeout and lock_timeout
 			"25P03", "25P04", // idle_in_transaction_session_timeout and transaction_timeout
-			"40001", "40P01": // a transaction that gave way
+			"40001", "40P01": // serialization failure and deadlock
 			return true
 		}
-		// The connection, and resources.
-		return isStaleSession(err) || strings.HasPrefix(said.Code, "08") || strings.HasPrefix(said.Code, "53")
+		// Class 08 is connection errors, and class 53 is insufficient resources.
+		return isStaleSession(err) || strings.HasPrefix(pgErr.Code, "08") || strings.HasPrefix(pgErr.Code, "53")
 	}
 	if _, refused := errors.AsType[*pgconn.ConnectError](err); refused {
 		return true
@@ -264,24 +259,24 @@ func IsAway(err error) bool {
 // isFull reports that the server's disk is full. Unlike other outages, that lasts until an operator acts.
 func isFull(err error) bool { return sqlState(err) == "53100" }
 
-// IsRefusal reports that the server answered an attempt with no: nothing of it was or
-// will be written.
+// IsRefusal reports whether the server permanently rejected an attempt, so that nothing was or will be
+// written.
 func IsRefusal(err error) bool {
-	_, answered := errors.AsType[*pgconn.PgError](err)
-	return answered && !IsAway(err)
+	_, isPgErr := errors.AsType[*pgconn.PgError](err)
+	return isPgErr && !IsAway(err)
 }
 
-// IsTaken reports a row that is there already.
+// IsTaken reports whether err is a unique constraint violation.
 func IsTaken(err error) bool {
-	said, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && said.Code == "23505"
+	pgErr, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pgErr.Code == "23505"
 }
 
-// because is the end of a sentence that says why. The driver's own sentences have many
-// lines and name users.
+// because formats err as the suffix of an error message. The driver's own messages span several lines and
+// contain user names.
 func because(err error) string {
-	if said, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return ": " + said.Message
+	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return ": " + pgErr.Message
 	}
 	if name, ok := errors.AsType[*net.DNSError](err); ok {
 		return ": " + name.Error()
@@ -292,8 +287,8 @@ func because(err error) string {
 	return ": " + innermost(err).Error()
 }
 
-// innermost is what began an error, of several attempts the last: a certificate that is
-// not believed, a server without TLS.
+// innermost returns the root cause of err, such as an untrusted certificate. Of joined errors it follows the
+// last.
 func innermost(err error) error {
 	for {
 		var cause error

@@ -7,27 +7,24 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
-// errNewer is a database whose tables a newer version of this program made.
 var errNewer = errors.New("a newer version of this program has changed its tables")
 
-// errReads is a database in which nothing can be written: a standby, or one whose operator
-// has set default_transaction_read_only.
-var errReads = errors.New("it is read-only for this user")
+// errReadOnly indicates a standby, or that default_transaction_read_only is set.
+var errReadOnly = errors.New("it is read-only for this user")
 
-// migrate makes the tables in a new database, and brings those of an old one up to the
-// last layout. One process does at a time; a layout is there whole or not.
+// migrate creates or upgrades the tables in one transaction. An advisory lock serializes processes.
 func (d *Database) migrate(ctx context.Context, connection *pgx.Conn) error {
 	for began := time.Now(); ; {
 		err := d.migrateOnce(ctx, connection)
-		if state := sqlState(err); state != "55P03" && state != "40P01" || time.Since(began) > patience {
+		if state := sqlState(err); state != "55P03" && state != "40P01" || time.Since(began) > retryTimeout {
 			return err // anything but a lock timeout or a deadlock
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(longestPause):
+		if err := backoff.Sleep(ctx, maxRetryDelay); err != nil {
+			return err
 		}
 	}
 }
@@ -44,14 +41,14 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error 
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, d.options.Schema); err != nil {
 			return err
 		}
-		var reads bool
-		if err := tx.QueryRow(ctx, `SELECT current_setting('transaction_read_only')::bool`).Scan(&reads); err != nil {
+		var readOnly bool
+		if err := tx.QueryRow(ctx, `SELECT current_setting('transaction_read_only')::bool`).Scan(&readOnly); err != nil {
 			return err
 		}
-		if reads {
-			return errReads
+		if readOnly {
+			return errReadOnly
 		}
-		version, err := d.layout(ctx, tx)
+		version, err := d.schemaVersion(ctx, tx)
 		if err != nil {
 			return err
 		}
@@ -83,9 +80,9 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error 
 	})
 }
 
-// layout is how many migrations the database has had. What is there is not made
-// again, so that a user who may not make it can be given it.
-func (d *Database) layout(ctx context.Context, tx pgx.Tx) (version int, err error) {
+// schemaVersion returns the number of applied migrations. It creates the schema and the version table only if
+// they are missing, so that an administrator can create them for a user who may not.
+func (d *Database) schemaVersion(ctx context.Context, tx pgx.Tx) (version int, err error) {
 	var schema, table bool
 	err = tx.QueryRow(ctx, `SELECT to_regnamespace($1) IS NOT NULL, to_regclass($2) IS NOT NULL`, d.options.Schema, d.table()).Scan(&schema, &table)
 	if err != nil {
@@ -107,5 +104,5 @@ func (d *Database) layout(ctx context.Context, tx pgx.Tx) (version int, err erro
 	return version, tx.QueryRow(ctx, `SELECT version FROM `+d.table()).Scan(&version)
 }
 
-// table is where the layout's number is kept.
+// table returns the name of the table that holds the schema version.
 func (d *Database) table() string { return d.options.Schema + ".layout" }

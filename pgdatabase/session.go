@@ -94,7 +94,7 @@ func (d *Database) Reserve(ctx context.Context) (*Database, error) {
 	config.MaxConns, config.MinConns, config.MinIdleConns = reservedConnections, 0, 0
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
-		return nil, d.wrongURL(err)
+		return nil, d.invalidURL(err)
 	}
 	reserved := *d
 	reserved.pool = pool

@@ -40,7 +40,7 @@ func (s *Server) PgBouncer() func(url string) string {
 			s.tb.Logf("PgBouncer printed:\n%s", pooler.output.String())
 		}
 	})
-	pooler.start(strings.Replace(guarded, "-QUIT", "-KILL", 1), pooler.command("pgbouncer", config))
+	pooler.start(strings.Replace(superviseScript, "-QUIT", "-KILL", 1), pooler.command("pgbouncer", config))
 	return strings.NewReplacer(net.JoinHostPort(s.host, fmt.Sprint(s.port)), net.JoinHostPort(s.host, fmt.Sprint(pooler.port))).Replace
 }
 

@@ -26,51 +26,46 @@ import (
 const (
 	// User is the superuser.
 	User = "keeper"
-	// Password is the superuser's. It has characters that a URL escapes, and is no part
-	// of anything else.
-	Password = "open:sesame/@7%"
-	// startTime is how long a server may take until it lets a user in.
-	startTime = 60 * time.Second
-	// serverUser is who runs the server where the test is run by root, whom PostgreSQL
-	// refuses. Debian's package makes it.
+	// Password is the superuser's password. It needs URL escaping, and is distinctive enough to search for in
+	// output.
+	Password     = "open:sesame/@7%"
+	startTimeout = 60 * time.Second
+	// serverUser runs the server if the test runs as root, which PostgreSQL rejects. Debian's package creates
+	// it.
 	serverUser = "postgres"
 )
 
-// guarded runs the server until the standard input ends, which it does with the test's
-// process too; then the server is stopped as by a crash, and awaited.
-const guarded = `"$@" & read -r _; kill -QUIT $!; wait $!`
+// superviseScript runs the server until standard input closes, which also happens if the test process dies. It
+// then stops the server without a clean shutdown, and waits for it.
+const superviseScript = `"$@" & read -r _; kill -QUIT $!; wait $!`
 
-// Server is one server, over as many lives as a test gives it. Only the test's own
-// goroutine starts and stops it; the other methods are safe for concurrent use.
+// Server is a PostgreSQL server that can be restarted. Only the test's goroutine may start and stop it; the
+// other methods are safe for concurrent use.
 type Server struct {
 	tb             testing.TB
 	programs, data string
-	// host is where the server listens.
-	host      string
-	port      int
-	databases atomic.Int64
-	output    printed
-	running   *process // nil while it is stopped
+	host           string
+	port           int
+	databases      atomic.Int64
+	output         syncBuffer
+	running        *process // nil while it is stopped
 }
 
-// process is one life of a server.
 type process struct {
 	command *exec.Cmd
 	guard   io.Closer
 }
 
-// Start makes a cluster, starts a server on it and waits until it lets users in. What
-// it prints is told when the test fails.
+// Start initializes and starts a server, and waits until it accepts connections. Its output is logged if the
+// test fails.
 func Start(tb testing.TB) *Server {
 	tb.Helper()
 	return StartAt(tb, loopback)
 }
 
-// loopback is where a server listens that is told nothing else.
 const loopback = "127.0.0.1"
 
-// StartAt is [Start] at an address of this machine, for users in other network
-// namespaces.
+// StartAt is like [Start], but listens on another local address, for clients in other network namespaces.
 func StartAt(tb testing.TB, host string) *Server {
 	tb.Helper()
 	programs := find(tb)
@@ -90,12 +85,12 @@ func StartAt(tb testing.TB, host string) *Server {
 			tb.Logf("PostgreSQL printed:\n%s", s.output.String())
 		}
 	})
-	s.initialise(data)
+	s.initialize(data)
 	s.Resume()
 	return s
 }
 
-// find is where the programs of the newest PostgreSQL lie.
+// find returns the directory of PostgreSQL's programs: from PATH, or else Debian's newest.
 func find(tb testing.TB) string {
 	tb.Helper()
 	testenv.Heavy(tb, "needs PostgreSQL")
@@ -110,8 +105,7 @@ func find(tb testing.TB) string {
 	return ""
 }
 
-// initialise makes the cluster.
-func (s *Server) initialise(directory string) {
+func (s *Server) initialize(directory string) {
 	s.tb.Helper()
 	password := filepath.Join(directory, "password")
 	if err := os.WriteFile(password, []byte(Password+"\n"), 0o644); err != nil {
@@ -129,12 +123,12 @@ func (s *Server) initialise(directory string) {
 		s.tb.Fatalf("initdb: %v: %s", err, output)
 	}
 	if s.host != loopback {
-		s.admit("host all all all scram-sha-256\n")
+		s.appendHBA("host all all all scram-sha-256\n")
 	}
 }
 
-// admit adds a line to who is let in.
-func (s *Server) admit(line string) {
+// appendHBA appends a line to pg_hba.conf.
+func (s *Server) appendHBA(line string) {
 	s.tb.Helper()
 	file, err := os.OpenFile(filepath.Join(s.data, "pg_hba.conf"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
@@ -146,7 +140,7 @@ func (s *Server) admit(line string) {
 	}
 }
 
-// command is one of PostgreSQL's programs, as a user that it lets run it.
+// command returns the command line for a PostgreSQL program, which must not run as root.
 func (s *Server) command(program string, arguments ...string) []string {
 	command := append([]string{filepath.Join(s.programs, program)}, arguments...)
 	if os.Getuid() == 0 {
@@ -155,13 +149,12 @@ func (s *Server) command(program string, arguments ...string) []string {
 	return command
 }
 
-// Resume starts the server and waits until it lets users in; its address stays the
-// same.
+// Resume starts the server at its previous address, and waits until it accepts connections.
 func (s *Server) Resume() {
 	s.tb.Helper()
 	server := s.command("postgres", "-D", s.data, "-p", fmt.Sprint(s.port), "-c", "listen_addresses="+s.host,
 		"-c", "unix_socket_directories=", "-c", "max_connections=200", "-c", "log_min_error_statement=panic")
-	s.start(guarded, server)
+	s.start(superviseScript, server)
 }
 
 // start runs a server under a shell script and waits until it accepts connections.
@@ -182,7 +175,7 @@ func (s *Server) start(script string, server []string) {
 
 func (s *Server) await() {
 	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(s.tb.Context(), startTime)
+	ctx, cancel := context.WithTimeout(s.tb.Context(), startTimeout)
 	defer cancel()
 	for {
 		connection, err := pgx.Connect(ctx, s.url("postgres"))
@@ -197,16 +190,16 @@ func (s *Server) await() {
 	}
 }
 
-// Crash stops the server at once: connections break, what was not committed is lost,
-// and clients are refused until [Server.Resume].
+// Crash stops the server immediately. Connections break, uncommitted data is lost, and new connections are
+// refused until [Server.Resume].
 func (s *Server) Crash() {
 	s.tb.Helper()
 	_ = s.running.guard.Close()
-	_ = s.running.command.Wait() // it says that it was told to quit
+	_ = s.running.command.Wait() // reports the signal
 	s.running = nil
 }
 
-// Database makes an empty database and returns its URL, with user and password.
+// Database creates an empty database and returns its URL, with user and password.
 func (s *Server) Database() string {
 	s.tb.Helper()
 	name := fmt.Sprint("test", s.databases.Add(1))
@@ -214,7 +207,7 @@ func (s *Server) Database() string {
 	return s.url(name)
 }
 
-// Do executes a statement in a database, as a person would by hand.
+// Do executes a statement in a database, as an operator would.
 func (s *Server) Do(database, statement string) {
 	s.tb.Helper()
 	ctx := s.tb.Context()
@@ -228,8 +221,8 @@ func (s *Server) Do(database, statement string) {
 	}
 }
 
-// Hold executes a statement in a transaction that it leaves open from when held is closed
-// until release is.
+// Hold executes a statement in a transaction and closes held. It keeps the transaction open until release is
+// closed, then rolls it back.
 func (s *Server) Hold(database, statement string, held chan<- struct{}, release <-chan struct{}) {
 	s.tb.Helper()
 	ctx := s.tb.Context()
@@ -260,7 +253,7 @@ func (s *Server) Dump(database string) string {
 	return regexp.MustCompile(`(?m)^(--.*|\\.*)?\n`).ReplaceAllString(string(dump), "")
 }
 
-// Count is the one number that a query returns.
+// Count runs a query that returns one integer.
 func (s *Server) Count(database, query string) (n int) {
 	s.tb.Helper()
 	ctx := s.tb.Context()
@@ -282,19 +275,19 @@ func (s *Server) url(database string) string {
 	}).String()
 }
 
-// printed is what a server printed. It is safe for concurrent use.
-type printed struct {
+// syncBuffer collects a server's output. It is safe for concurrent use.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (p *printed) Write(text []byte) (int, error) {
+func (p *syncBuffer) Write(text []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.Write(text)
 }
 
-func (p *printed) String() string {
+func (p *syncBuffer) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.String()
