@@ -14,27 +14,25 @@ import (
 	codes "modernc.org/sqlite/lib"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
 const (
-	// busyTimeout is how long SQLite itself waits for a lock that another process
-	// has. It is short, because a context does not end that wait.
+	// busyTimeout is how long SQLite itself waits for another process's lock. It is short, because a context
+	// cannot cancel that wait.
 	busyTimeout = "100" // milliseconds
-	// patience is how long a call waits for such a lock altogether; its context may
-	// end it sooner.
-	patience = 10 * time.Second
-	// pause stands between two attempts.
-	pause = 5 * time.Millisecond
-	// readers is how many reads are made at once.
-	readers = 4
+	// lockTimeout is how long a call retries in total, unless its context is done first.
+	lockTimeout = 10 * time.Second
+	retryDelay  = 5 * time.Millisecond
+	// maxReaders limits concurrent reads.
+	maxReaders = 4
 )
 
-// File is an open database. Calls within this process wait in a queue for the one
-// connection that writes, where their contexts end the wait, and readers wait for
-// no writer.
+// File is an open database. Writes in this process queue for a single connection, and their contexts can
+// cancel that wait. Reads do not wait for writes.
 type File struct {
-	use              use
+	name             storeName
 	path             string
 	known            func(error) bool
 	writing, reading *sql.DB
@@ -42,31 +40,29 @@ type File struct {
 	close            func() error
 }
 
-// Options says what a file is for and how it is opened.
+// Options configures [Open].
 type Options struct {
-	// What the file is, as a sentence names it: "the token store".
+	// What names the store in error messages, for example "the token store".
 	What string
-	// Forget has what is deleted or replaced overwritten on the disk.
+	// Forget overwrites deleted and replaced data on disk (secure_delete).
 	Forget bool
-	// Migrate makes the tables in a new file, and finds that those of an old one are
-	// known: it fails with [ErrNewer] where they are not.
+	// Migrate creates or upgrades the tables. It must fail with [ErrNewer] for an unknown schema version.
 	Migrate func(ctx context.Context, tx *sql.Tx) error
-	// Known reports errors that go to the caller as they are; nil knows none.
+	// Known, if not nil, reports whether an error is returned to the caller unchanged.
 	Known func(error) bool
 }
 
-// ErrNewer is a file that a newer version of this program wrote.
+// ErrNewer reports a file that a newer version of this program wrote.
 var ErrNewer = errors.New("a newer version of this program wrote it")
 
-// ErrClosed is a file that is used after its end.
+// ErrClosed is returned after [File.Close].
 var ErrClosed = errors.New("the file is closed")
 
-// Open opens a file, which is made when there is none; its directory must be there.
-// The file and those that SQLite keeps beside it (PATH-wal and PATH-shm) are readable
-// to the process's user alone. A path that is a directory or a symbolic link, or whose
-// content is something else, fails with [failure.SpecInvalid].
+// Open opens or creates a database in an existing directory. Only the process's user can read the file and its
+// -wal and -shm files. Open fails with [failure.SpecInvalid] if the path is a directory or a symbolic link, or
+// is not a database.
 func Open(ctx context.Context, path string, options Options) (*File, error) {
-	named := use(options.What)
+	named := storeName(options.What)
 	if err := named.prepare(path); err != nil {
 		return nil, err
 	}
@@ -105,25 +101,25 @@ func connect(path string, options Options) (*File, error) {
 			"journal_mode(WAL)",
 			// The log would otherwise keep the size, and the content, of its largest transaction.
 			"journal_size_limit(67108864)",
-			// In WAL mode, FULL alone makes a commit last through a loss of power.
+			// In WAL mode, only FULL makes a commit survive a power loss.
 			"synchronous(FULL)",
-			// Where fsync leaves data in the disk's own cache, this does not.
+			// On systems where fsync leaves data in the disk's cache, these flush it.
 			"fullfsync(1)", "checkpoint_fullfsync(1)",
 		},
-		// A change takes the lock before it reads, so that what it read is present.
+		// A write transaction locks before it reads, so that what it reads stays current.
 		"_txlock": {"immediate"},
 	}
 	if options.Forget {
 		pragmas.Add("_pragma", "secure_delete(1)")
 	}
 	source := (&url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: pragmas.Encode()}).String()
-	opened := &File{use: use(options.What), path: absolute, known: options.Known}
+	opened := &File{name: storeName(options.What), path: absolute, known: options.Known}
 	if opened.reading, err = sql.Open("sqlite", source); err != nil {
 		return nil, err
 	}
 	opened.writing = sqliteconn.Open(opened.reading.Driver(), source)
 	opened.writing.SetMaxOpenConns(1)
-	opened.reading.SetMaxOpenConns(readers)
+	opened.reading.SetMaxOpenConns(maxReaders)
 	opened.close = sync.OnceValue(func() error {
 		opened.closed.Store(true)
 		return errors.Join(opened.reading.Close(), opened.writing.Close())
@@ -131,19 +127,18 @@ func connect(path string, options Options) (*File, error) {
 	return opened, nil
 }
 
-// Close ends the use of the file; calls that run are waited for, or fail. Every later
-// call fails with [ErrClosed].
+// Close closes the file. Calls in flight complete or fail, and later calls fail with [ErrClosed].
 func (f *File) Close() error { return f.close() }
 
-// Read runs a query, again while another process has the lock.
+// Read runs a query, and retries while another process holds the lock.
 func (f *File) Read(ctx context.Context, query func(context.Context, *sql.DB) error) error {
-	return f.told(ctx, "read", patiently(ctx, func() error { return query(ctx, f.reading) }))
+	return f.translate(ctx, "read", retryBusy(ctx, func() error { return query(ctx, f.reading) }))
 }
 
-// Write runs a change as one transaction, again while another process has the
-// lock. It fails with [failure.Busy] if the disk is full.
+// Write runs change in a transaction, and retries while another process holds the lock. It fails with
+// [failure.Busy] if the disk is full.
 func (f *File) Write(ctx context.Context, change func(context.Context, *sql.Tx) error) error {
-	return f.told(ctx, "written", patiently(ctx, func() error {
+	return f.translate(ctx, "written", retryBusy(ctx, func() error {
 		err := transact(ctx, f.writing.BeginTx, change)
 		if isFull(err) {
 			return f.writeWithReserve(ctx, change, err)
@@ -167,30 +162,28 @@ func transact(ctx context.Context, begin func(context.Context, *sql.TxOptions) (
 // Prepare prepares a statement for the transactions of [File.Write].
 func (f *File) Prepare(ctx context.Context, query string) (*sql.Stmt, error) {
 	statement, err := f.writing.PrepareContext(ctx, query)
-	return statement, f.told(ctx, "written", err)
+	return statement, f.translate(ctx, "written", err)
 }
 
-// IsConstraint reports a row that a constraint of the tables refuses.
+// IsConstraint reports whether err is a constraint violation.
 func IsConstraint(err error) bool { return codeOf(err) == codes.SQLITE_CONSTRAINT }
 
-// patiently repeats what found the file locked, and was not made.
-func patiently(ctx context.Context, attempt func() error) error {
+// retryBusy retries attempt while the file is locked.
+func retryBusy(ctx context.Context, attempt func() error) error {
 	for began := time.Now(); ; {
 		err := attempt()
-		if !isBusy(err) || time.Since(began) > patience {
+		if !isBusy(err) || time.Since(began) > lockTimeout {
 			return err
 		}
-		// Where waiting could be a deadlock, SQLite does not wait at all.
-		select {
-		case <-ctx.Done():
+		// SQLite returns immediately if waiting could deadlock, so pause here.
+		if backoff.Sleep(ctx, retryDelay) != nil {
 			return err
-		case <-time.After(pause):
 		}
 	}
 }
 
-// told puts what the caller acts on in the place of the driver's errors.
-func (f *File) told(ctx context.Context, verb string, err error) error {
+// translate converts a driver error to the error that the store's caller receives.
+func (f *File) translate(ctx context.Context, verb string, err error) error {
 	switch {
 	case err == nil, errors.Is(err, ErrNewer):
 		return err
@@ -201,11 +194,11 @@ func (f *File) told(ctx context.Context, verb string, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case isBusy(err):
-		return failure.New(failure.KindBusy, string(f.use)+" is locked by another process", err)
+		return failure.New(failure.KindBusy, string(f.name)+" is locked by another process", err)
 	case isFull(err):
-		return failure.New(failure.KindBusy, string(f.use)+" cannot be "+verb+", because the disk is full", err)
+		return failure.New(failure.KindBusy, string(f.name)+" cannot be "+verb+", because the disk is full", err)
 	default:
-		return failure.New(failure.KindInternal, string(f.use)+" cannot be "+verb, err)
+		return failure.New(failure.KindInternal, string(f.name)+" cannot be "+verb, err)
 	}
 }
 
@@ -215,7 +208,7 @@ func isBusy(err error) bool {
 	return code == codes.SQLITE_BUSY || code == codes.SQLITE_LOCKED
 }
 
-// codeOf is SQLite's primary result code; 0 for what is no error of SQLite.
+// codeOf returns SQLite's primary result code, or 0 for other errors.
 func codeOf(err error) int {
 	var found *driver.Error
 	if !errors.As(err, &found) {

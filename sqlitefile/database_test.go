@@ -10,9 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// That a commit lasts through a loss of power cannot be tried here; that SQLite is
-// told to make it last can be seen.
-func TestEveryConnectionWritesToTheDisk(t *testing.T) {
+// A test cannot cause a power loss, so it checks the settings that make commits durable.
+func TestOpen_ConfiguresDurabilityOnAllConnections(t *testing.T) {
 	file, err := Open(t.Context(), filepath.Join(t.TempDir(), "kept.db"), Options{
 		What: "the store", Forget: true, Migrate: func(context.Context, *sql.Tx) error { return nil },
 	})
@@ -30,8 +29,8 @@ func TestEveryConnectionWritesToTheDisk(t *testing.T) {
 	}
 }
 
-// SQLite says the same of a file that may grow no more as of a full disk.
-func TestAFullDiskIsTold(t *testing.T) {
+// SQLite reports max_page_count with the same error as a full disk.
+func TestWrite_ReportsFullDisk(t *testing.T) {
 	file, err := Open(t.Context(), filepath.Join(t.TempDir(), "full.db"), Options{
 		What: "the store", Migrate: func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS filled (bytes BLOB)")
