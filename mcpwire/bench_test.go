@@ -15,9 +15,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// BenchmarkCallTool measures one tool call through this package and through
-// go-sdk's bare client, against the same hand-written peer, so that the client's
-// cost is nearly all there is. Compare the two, not the numbers themselves.
+// BenchmarkCallTool compares a tool call through this package with one through go-sdk's client. The server is
+// minimal, so the client dominates the cost. Only the ratio is meaningful.
 func BenchmarkCallTool(b *testing.B) {
 	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var m struct {

@@ -31,7 +31,7 @@ func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (result
 			account.Close()
 		}
 	}()
-	if ends := time.UnixMilli(call.GetDeadlineUnixMs()); call.GetDeadlineUnixMs() != 0 && !endsBy(ctx, ends) {
+	if ends := time.UnixMilli(call.GetDeadlineUnixMs()); call.GetDeadlineUnixMs() != 0 && !expiresBy(ctx, ends) {
 		bounded, cancel := context.WithDeadline(ctx, ends)
 		defer cancel()
 		ctx = bounded
@@ -69,20 +69,20 @@ func (s *Session) call(ctx context.Context, call *messages.CallTool) (*messages.
 		return nil, s.options.fault(ClassUnsent, failure.KindMcpInputRequiredError,
 			"requested input but no longer supports the protocol revision needed to send it", false, nil)
 	}
-	return s.rounds(ctx, call.GetInputResponse(), func(answer *messages.InputResponse) (*messages.ToolResult, error) {
+	return s.callWithRetries(ctx, call.GetInputResponse(), func(answer *messages.InputResponse) (*messages.ToolResult, error) {
 		return s.callOnce(ctx, call, arguments, answer)
 	})
 }
 
-// endsBy reports whether a context ends by itself at a time, or within the millisecond
-// that a deadline loses in a message.
-func endsBy(ctx context.Context, at time.Time) bool {
+// expiresBy reports whether ctx has a deadline no later than at. It allows for the rounding of deadlines to
+// milliseconds in messages.
+func expiresBy(ctx context.Context, at time.Time) bool {
 	until, bounded := ctx.Deadline()
 	return bounded && !until.After(at.Add(time.Millisecond))
 }
 
-// callOnce is one request of a call, and one more where the server finds headers and
-// body at odds.
+// callOnce sends one round of a call. It retries once if the server reports a mismatch between headers and
+// body.
 func (s *Session) callOnce(ctx context.Context, call *messages.CallTool, arguments []byte, answer *messages.InputResponse) (*messages.ToolResult, error) {
 	asTask, fault := s.requestsTask(ctx, call)
 	if fault != nil {
@@ -99,18 +99,18 @@ func (s *Session) callOnce(ctx context.Context, call *messages.CallTool, argumen
 	if held != nil {
 		return &messages.ToolResult{Task: held}, nil
 	}
-	if fault != nil && fault.kind() == failure.KindMcpHeaderMismatchError && s.refreshed(ctx, m, arguments) {
+	if fault != nil && fault.kind() == failure.KindMcpHeaderMismatchError && s.refreshHeaders(ctx, m, arguments) {
 		reply, fault = s.exchanger.Exchange(ctx, m)
 	}
 	if fault != nil {
-		return nil, s.calling(fault)
+		return nil, s.callFault(fault)
 	}
 	return s.readCallResult(ctx, call, reply.Result)
 }
 
-// calling is a fault of a call: a server that forbids one call has let us in, and
-// is reached by the next one.
-func (s *Session) calling(fault *Fault) *Fault {
+// callFault reclassifies a 403 or 404 as an error of this call rather than an outage, because other calls may
+// still succeed.
+func (s *Session) callFault(fault *Fault) *Fault {
 	if fault.Status == http.StatusNotFound { // it may concern this tool only, or follow its execution
 		own := *fault
 		own.hint.Rejected = true
@@ -138,11 +138,10 @@ func (s *Session) callMeta(call *messages.CallTool) []byte {
 
 func quoted(text string) []byte { return rawjson.AppendQuoted(make([]byte, 0, len(text)+2), text) }
 
-// refreshed fetches the tools again after a server found headers and body at
-// odds, and says whether the call's headers are others now. The server refused
-// the call before anything ran, so it may be sent again (2026-07-28, "Client
+// refreshHeaders lists the tools again after a header mismatch, updates m's headers and reports whether they
+// changed. The server rejected the call before executing it, so a retry is safe (2026-07-28, "Client
 // Behavior").
-func (s *Session) refreshed(ctx context.Context, m *Message, arguments []byte) bool {
+func (s *Session) refreshHeaders(ctx context.Context, m *Message, arguments []byte) bool {
 	if !s.modern {
 		return false
 	}
@@ -153,10 +152,10 @@ func (s *Session) refreshed(ctx context.Context, m *Message, arguments []byte) b
 		return false
 	}
 	if headers := s.params.headers(m.Name, arguments); !slices.Equal(headers, m.Headers) {
-		m.Headers = headers // another call's refresh brought it
+		m.Headers = headers // another call has already refreshed the table
 		return true
 	}
-	if s.rebind(ctx, m.Credential) != nil {
+	if s.refreshParams(ctx, m.Credential) != nil {
 		return false
 	}
 	headers := s.params.headers(m.Name, arguments)

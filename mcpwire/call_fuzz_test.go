@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// Whatever a call is made of and whatever its server answers, go-sdk's client and a
-// Session send the same and read the same, but for the differences that are explained
-// beside [scene]; and the next call succeeds.
+// For any call and any response, a Session and go-sdk's client send the same requests and read the same
+// result, except for the differences in difference_test.go. The next call succeeds.
 func FuzzCall(f *testing.F) {
 	versions := []string{modern, legacy, "2025-06-18", "2025-03-26", oldest}
 	add := func(status uint16, media string, answers ...string) {
@@ -50,26 +49,25 @@ func FuzzCall(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, version uint8, tool, arguments, schema, traceParent string, status uint16, media, answer string, cuts uint8) {
-		s := scene{
+		s := scenario{
 			version: versions[int(version)%len(versions)], tool: tool, arguments: arguments, schema: schema, traceParent: traceParent,
 			status: 200 + int(status)%400, media: media, answer: answer, cuts: int(cuts) % 8,
 		}
 		if s.valid() {
-			s.play(t)
+			s.run(t)
 		}
 	})
 }
 
-// The same holds for scenes that an author writes, nearly right ones, which changing
-// bytes hardly finds. A number is a scene only as long as the author stays the same: one
-// that fails is kept in the corpus of [FuzzCall].
-func FuzzScene(f *testing.F) {
+// FuzzScenario checks the same for almost valid scenarios, which byte mutation rarely finds. A seed's meaning
+// changes with the generator, so add a failing scenario to the corpus of [FuzzCall].
+func FuzzScenario(f *testing.F) {
 	for number := range uint64(100) {
 		f.Add(number)
 	}
 	f.Fuzz(func(t *testing.T, number uint64) {
-		if s := write(number); s.valid() {
-			s.play(t)
+		if s := generateScenario(number); s.valid() {
+			s.run(t)
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 
 // standardStatus returns the status that RFC 6750 prescribes for a 401 or 403 response,
 // which servers and gateways often confuse. It returns 0 if no token would help.
-func (x *span) standardStatus(status int, fields []string) int {
+func (x *httpExchange) standardStatus(status int, fields []string) int {
 	challenge := oauth.TokenChallenge(fields)
 	switch code := challenge.Error(); {
 	case x.wire.Granted && x.version == 0:

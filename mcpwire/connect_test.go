@@ -21,9 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// Whatever an older server answers to the question for 2026-07-28, it is asked to
-// initialize next, and connects.
-func TestAnOddAnswerToTheProbeMeansAnOlderServer(t *testing.T) {
+func TestConnect_FallsBackAfterBadProbeResponse(t *testing.T) {
 	probes := map[string]behaviour{
 		"202":                      raw(202, "-", ""),
 		"204":                      raw(204, "-", ""),
@@ -38,7 +36,7 @@ func TestAnOddAnswerToTheProbeMeansAnOlderServer(t *testing.T) {
 		"404":                      raw(404, "text/plain", "404 page not found"),
 		"405":                      raw(405, "-", ""),
 		"500":                      raw(500, "text/plain", "oops"),
-		"a reset":                  func(w http.ResponseWriter, _ *request) { cut(w, "") },
+		"a reset":                  func(w http.ResponseWriter, _ *request) { writeAndReset(w, "") },
 		"a stream without a reply": events(": nothing\n\n"),
 		"an odd result":            raw(200, "application/json", `{"jsonrpc":"2.0","id":$ID,"result":"hello"}`),
 		"a result of another kind": raw(200, "application/json", `{"jsonrpc":"2.0","id":$ID,"result":{"supportedVersions":7}}`),
@@ -59,10 +57,10 @@ func TestAnOddAnswerToTheProbeMeansAnOlderServer(t *testing.T) {
 			t.Run(name+" "+version, func(t *testing.T) {
 				t.Parallel()
 				p := newPeer(t, version)
-				p.does("server/discover", probe)
+				p.handle("server/discover", probe)
 				s := connect(t, p, func(o *mcpwire.Options) {
 					o.ProbeTimeout = 100 * time.Millisecond
-					o.MaxResponseBytes = func() int64 { return ceiling }
+					o.MaxResponseBytes = func() int64 { return sizeLimit }
 				})
 				if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 					t.Fatalf("%q, %v", text, err)
@@ -78,21 +76,21 @@ func TestAnOddAnswerToTheProbeMeansAnOlderServer(t *testing.T) {
 	}
 }
 
-// A modern server whose first answer is lost, or is a gateway's, is not taken for one
-// that speaks no revision of ours: it is asked again, and told of as it is.
-func TestAModernServerWhoseAnswerToTheProbeIsLost(t *testing.T) {
+// If the probe's response is lost or comes from a gateway, the probe is retried. The failure is not reported
+// as an unsupported revision.
+func TestConnect_RetriesLostProbe(t *testing.T) {
 	for name, fault := range map[string]behaviour{
-		"a reset": func(w http.ResponseWriter, _ *request) { cut(w, "") },
+		"a reset": func(w http.ResponseWriter, _ *request) { writeAndReset(w, "") },
 		"502":     raw(502, "text/html", "<p>"), "503": raw(503, "-", ""), "429": raw(429, "-", ""), "404": raw(404, "-", ""),
 		"garbage": raw(200, "application/json", "{"), "a page": raw(200, "text/html", "<html>"), "202": raw(202, "-", ""),
 	} {
 		for _, lasts := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, for ever: %t", name, lasts), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s, permanent: %t", name, lasts), func(t *testing.T) {
 				t.Parallel()
 				p := newPeer(t, modern)
-				p.does("initialize", raw(400, "application/json",
+				p.handle("initialize", raw(400, "application/json",
 					`{"jsonrpc":"2.0","id":$ID,"error":{"code":-32022,"message":"Unsupported","data":{"supported":["2026-07-28"]}}}`))
-				p.does("server/discover", func(w http.ResponseWriter, r *request) {
+				p.handle("server/discover", func(w http.ResponseWriter, r *request) {
 					if lasts || len(p.seen("server/discover")) == 1 {
 						fault(w, r)
 						return
@@ -108,21 +106,20 @@ func TestAModernServerWhoseAnswerToTheProbeIsLost(t *testing.T) {
 					t.Errorf("%s: %v", kind, err)
 				}
 				if asked := len(p.seen("server/discover")); asked != 2 {
-					t.Errorf("it was asked %d times", asked)
+					t.Errorf("probed %d times", asked)
 				}
 			})
 		}
 	}
 }
 
-// A server that wants a token before it says what it speaks is not taken for an older
-// one: where there is a grant it is not asked to initialize before there is a token,
-// and else the connection ends for what it wants.
-func TestAProbeThatIsRefusedForItsToken(t *testing.T) {
+// A 401 for the probe does not mean an older server. With a grant, initialize is not sent without a token.
+// Without a grant, Connect reports the 401.
+func TestConnect_ProbeUnauthorized(t *testing.T) {
 	initializes := map[string]behaviour{
-		"open to everybody": nil,
-		"closed as well":    challenge,
-		"unknown":           raw(404, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"Method not found"}}`),
+		"allowed without a token": nil,
+		"also rejected":           challenge,
+		"unknown":                 raw(404, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"Method not found"}}`),
 		"a missing header": raw(400, "application/json",
 			`{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Bad Request: MCP-Protocol-Version header is required"}}`),
 		"another revision": raw(400, "application/json",
@@ -134,9 +131,9 @@ func TestAProbeThatIsRefusedForItsToken(t *testing.T) {
 			t.Run(fmt.Sprintf("initialize is %s, granted: %t", name, granted), func(t *testing.T) {
 				t.Parallel()
 				p := newPeer(t, legacy)
-				p.does("server/discover", challenge)
+				p.handle("server/discover", challenge)
 				if initialize != nil {
-					p.does("initialize", initialize)
+					p.handle("initialize", initialize)
 				}
 				o := options(t, p.URL)
 				o.Granted = granted
@@ -156,20 +153,19 @@ func TestAProbeThatIsRefusedForItsToken(t *testing.T) {
 					t.Errorf("%v: %d %d %q", err, have, status, challenges)
 				}
 				if asked := len(p.seen("initialize")); granted && asked != 0 {
-					t.Errorf("it was asked to initialize %d times without a token", asked)
+					t.Errorf("initialize was sent %d times without a token", asked)
 				}
 				if asked := len(p.seen("server/discover")); asked != 1 {
 					t.Errorf("it was probed %d times", asked)
 				}
-				speaksWell(t, err)
+				checkErrorText(t, err)
 			})
 		}
 	}
 }
 
-// More scopes are asked for where the server says so, however it spells that, and not
-// where the words merely occur.
-func TestA403ThatAsksForMoreScopesIsToldFromOneThatDoesNot(t *testing.T) {
+// The error parameter counts in any valid spelling, but not where its text merely occurs.
+func TestCallTool_DetectsInsufficientScope(t *testing.T) {
 	for challenge, asks := range map[string]bool{
 		`Bearer error="insufficient_scope", scope="write"`:                     true,
 		`bearer ERROR = insufficient_scope,scope=write`:                        true,
@@ -184,7 +180,7 @@ func TestA403ThatAsksForMoreScopesIsToldFromOneThatDoesNot(t *testing.T) {
 		t.Run(challenge, func(t *testing.T) {
 			p := newPeer(t, modern)
 			s := connect(t, p)
-			p.does("echo", func(w http.ResponseWriter, _ *request) {
+			p.handle("echo", func(w http.ResponseWriter, _ *request) {
 				w.Header().Set("WWW-Authenticate", challenge)
 				w.WriteHeader(http.StatusForbidden)
 			})
@@ -196,9 +192,8 @@ func TestA403ThatAsksForMoreScopesIsToldFromOneThatDoesNot(t *testing.T) {
 	}
 }
 
-// Every status with every kind of body is an answer that an older server may give
-// to a question it does not know.
-func TestAnyStatusWithAnyBodyMeansAnOlderServer(t *testing.T) {
+// An older server may respond to an unknown method with any status and body.
+func TestConnect_FallsBackAfterAnyStatus(t *testing.T) {
 	bodies := []mcptest.Behaviour{}
 	for _, status := range []int{200, 202, 204, 400, 401, 403, 404, 405, 406, 409, 415, 422, 429, 500, 501, 502, 503, 504} {
 		for _, body := range []struct{ media, text string }{
@@ -231,7 +226,7 @@ func challenge(w http.ResponseWriter, _ *request) {
 	w.WriteHeader(http.StatusUnauthorized)
 }
 
-func TestAModernServerIsAskedOnce(t *testing.T) {
+func TestConnect_ModernServerNeedsOneRequest(t *testing.T) {
 	p := newPeer(t, modern)
 	s := connect(t, p)
 	if n := len(p.seen("")); n != 1 {
@@ -254,11 +249,11 @@ func TestAModernServerIsAskedOnce(t *testing.T) {
 	}
 	s.Close()
 	if n := len(p.seen(http.MethodDelete)); n != 0 {
-		t.Error("a session was ended that there is none of")
+		t.Error("DELETE was sent without a session")
 	}
 }
 
-func TestAnOlderServerKeepsItsSession(t *testing.T) {
+func TestSession_SendsLegacySessionID(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	if _, err := call(t.Context(), s, "echo"); err != nil {
@@ -273,26 +268,26 @@ func TestAnOlderServerKeepsItsSession(t *testing.T) {
 		}
 	}
 	if got := p.seen("echo")[0]; got.Header.Get("Mcp-Method") != "" || got.Params.Meta != nil {
-		t.Errorf("a call of an older revision has what is of a newer one: %v %s", got.Header, got.Body)
+		t.Errorf("a legacy call has 2026-07-28 metadata: %v %s", got.Header, got.Body)
 	}
 }
 
-func TestAKnownRevisionIsNotAskedFor(t *testing.T) {
+func TestConnect_KnownVersionSkipsProbe(t *testing.T) {
 	p := newPeer(t, legacy)
 	connect(t, p, func(o *mcpwire.Options) { o.KnownVersion = "2025-06-18" })
 	if len(p.seen("server/discover")) != 0 {
-		t.Error("the probe was made all the same")
+		t.Error("the probe was sent despite KnownVersion")
 	}
 	renewed := newPeer(t, modern)
 	connect(t, renewed, func(o *mcpwire.Options) { o.KnownVersion = legacy })
 }
 
-func TestWhyThereIsNoConnection(t *testing.T) {
+func TestConnect_Errors(t *testing.T) {
 	both := func(b behaviour) func(*testing.T) string {
 		return func(t *testing.T) string {
 			p := newPeer(t, legacy)
-			p.does("server/discover", b)
-			p.does("initialize", b)
+			p.handle("server/discover", b)
+			p.handle("initialize", b)
 			return p.URL
 		}
 	}
@@ -302,7 +297,7 @@ func TestWhyThereIsNoConnection(t *testing.T) {
 		kind  failure.Kind
 		words string
 	}{
-		{"nobody there", func(t *testing.T) string { return "http://" + testenv.LoopbackAddress(t) }, failure.KindMcpServerUnreachable, "the connection was refused"},
+		{"connection refused", func(t *testing.T) string { return "http://" + testenv.LoopbackAddress(t) }, failure.KindMcpServerUnreachable, "the connection was refused"},
 		{"no such host", func(*testing.T) string { return "http://nowhere.invalid/mcp?key=hush" }, failure.KindMcpServerUnreachable, "its host name"},
 		{"no answer", both(hangs), failure.KindMcpServerUnreachable, "the connection timed out"},
 		{"wants a token", both(challenge), failure.KindMcpServerUnreachable, "requires a token, but neither a credential nor OAuth is configured"},
@@ -325,7 +320,7 @@ func TestWhyThereIsNoConnection(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			o := options(t, c.url(t))
 			o.ConnectTimeout = 20 * time.Second
-			o.MaxResponseBytes = func() int64 { return ceiling }
+			o.MaxResponseBytes = func() int64 { return sizeLimit }
 			if c.name == "no answer" {
 				o.ConnectTimeout = 400 * time.Millisecond
 			}
@@ -334,17 +329,17 @@ func TestWhyThereIsNoConnection(t *testing.T) {
 				t.Fatalf("%s: %v", failure.KindOf(err), err)
 			}
 			if strings.Contains(err.Error(), "hush") {
-				t.Error("the sentence holds a query")
+				t.Error("the error contains the URL's query")
 			}
-			speaksWell(t, err)
+			checkErrorText(t, err)
 		})
 	}
 }
 
-func TestConnectKeepsItsDeadline(t *testing.T) {
+func TestConnect_HonorsDeadline(t *testing.T) {
 	p := newPeer(t, legacy)
-	p.does("server/discover", hangs)
-	p.does("initialize", hangs)
+	p.handle("server/discover", hangs)
+	p.handle("initialize", hangs)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	_, err := mcpwire.Connect(ctx, options(t, p.URL), "")
@@ -352,15 +347,15 @@ func TestConnectKeepsItsDeadline(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(p.seen("initialize")) != 1 {
-		t.Error("the probe left no time for the older era")
+		t.Error("the probe left no time for initialize")
 	}
 }
 
-func TestACredentialIsResolvedForEachRequestAndNeverShown(t *testing.T) {
+func TestCredential_ResolvedPerRequestAndRedacted(t *testing.T) {
 	const token = "tok-4711-secret"
 	p := newPeer(t, legacy)
-	p.does("leak", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32602,"message":"bad token `+token+`"}}`))
-	p.does("refuse", challenge)
+	p.handle("leak", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32602,"message":"bad token `+token+`"}}`))
+	p.handle("refuse", challenge)
 	var asked atomic.Int32
 	o := options(t, p.URL)
 	o.Authorize = func(_ context.Context, name string) (mcpwire.Token, error) {
@@ -413,16 +408,14 @@ func TestACredentialIsResolvedForEachRequestAndNeverShown(t *testing.T) {
 		t.Errorf("a missing credential: %v", err)
 	}
 	if err := do("echo", "odd"); err == nil || maybeRan(err) || strings.Contains(err.Error(), "Evil") {
-		t.Errorf("a credential that is no header: %v", err)
+		t.Errorf("an invalid credential: %v", err)
 	}
 	if len(p.seen("")) != sentBefore {
 		t.Error("something was sent without its credential")
 	}
 }
 
-// A redirect is followed on the server's own origin only, and nothing of a
-// request reaches any other.
-func TestRedirectsStayAtHome(t *testing.T) {
+func TestRedirect_SameOriginOnly(t *testing.T) {
 	var strayed atomic.Int32
 	foreign := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		strayed.Add(1)
@@ -436,7 +429,7 @@ func TestRedirectsStayAtHome(t *testing.T) {
 			"other host": "http://localhost:" + port + "/", "other port": foreign.URL, "https": "https://127.0.0.1:" + port,
 		} {
 			p := newPeer(t, modern)
-			p.does("away", func(w http.ResponseWriter, _ *request) {
+			p.handle("away", func(w http.ResponseWriter, _ *request) {
 				w.Header().Set("Location", location)
 				w.WriteHeader(status)
 			})
@@ -448,23 +441,23 @@ func TestRedirectsStayAtHome(t *testing.T) {
 		}
 	}
 	if strayed.Load() != 0 {
-		t.Errorf("%d requests strayed", strayed.Load())
+		t.Errorf("%d requests reached another origin", strayed.Load())
 	}
 	p := newPeer(t, modern)
-	p.does("moved", func(w http.ResponseWriter, r *request) {
+	p.handle("moved", func(w http.ResponseWriter, r *request) {
 		if r.URL.Path == "/" {
 			w.Header().Set("Location", "/new")
 			w.WriteHeader(http.StatusTemporaryRedirect)
 			return
 		}
-		answer(w, r, okResult)
+		respond(w, r, okResult)
 	})
 	if text, err := call(t.Context(), connect(t, p), "moved"); err != nil || text != "ok" {
-		t.Errorf("a redirect at home: %q, %v", text, err)
+		t.Errorf("a same-origin redirect: %q, %v", text, err)
 	}
 }
 
-func TestOptionsThatCannotBeUsed(t *testing.T) {
+func TestConnect_InvalidOptions(t *testing.T) {
 	for _, o := range []mcpwire.Options{
 		{URL: "ftp://example.com"}, {URL: "/mcp"}, {URL: "http://"}, {URL: "http://%zz"},
 		{URL: "http://example.com", Transport: "stdio"},
@@ -475,9 +468,8 @@ func TestOptionsThatCannotBeUsed(t *testing.T) {
 	}
 }
 
-// A secrets file easily adds a line's end to a token. Whoever wrote it is told so, and nothing
-// is sent.
-func TestACredentialThatNoHeaderCarries(t *testing.T) {
+// A secrets file easily adds a newline to a token. The error explains that, and nothing is sent.
+func TestCredential_RejectsNewline(t *testing.T) {
 	p := newPeer(t, modern)
 	o := options(t, p.URL)
 	o.Authorize = func(context.Context, string) (mcpwire.Token, error) {

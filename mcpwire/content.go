@@ -15,7 +15,7 @@ func (s *Session) readResult(raw []byte, verbatim bool) (*messages.ToolResult, e
 	switch text, ok := rawjson.String(fields.Type); {
 	case rawjson.Absent(fields.Type), text == "complete":
 	case text == "input_required":
-		return nil, s.wants(fields.InputRequests, fields.RequestState)
+		return nil, s.inputError(fields.InputRequests, fields.RequestState)
 	case s.modern || !ok:
 		return nil, s.options.malformed("returned an unknown result type", nil)
 	}

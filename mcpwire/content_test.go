@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func TestResultsAreRendered(t *testing.T) {
+func TestCallTool_RendersResults(t *testing.T) {
 	const silent = "The tool reported an error without saying what went wrong."
 	cases := []struct {
 		name, result, text, structured string
@@ -30,10 +30,10 @@ func TestResultsAreRendered(t *testing.T) {
 		{"an empty text and structured", `{"content":[{"type":"text","text":""}],"structuredContent":{"b":1}}`, `{"b":1}`, `{"b":1}`, false},
 		{"an image and structured", `{"content":[{"type":"image","data":"AAAA","mimeType":"image/png"}],"structuredContent":{"b":1}}`, "[image, image/png, 3 bytes]\n{\"b\":1}", `{"b":1}`, false},
 		{"an error", `{"isError":true,"content":[{"type":"text","text":"no"}]}`, "no", "", true},
-		{"an error without words", `{"isError":true,"content":[]}`, silent, "", true},
+		{"an error without text", `{"isError":true,"content":[]}`, silent, "", true},
 		{"an error with details", `{"isError":true,"content":[],"structuredContent":{"code":7}}`, `{"code":7}`, `{"code":7}`, true},
 		{"image", `{"content":[{"type":"image","data":"aGVsbG8=","mimeType":"image/PNG; x=y"}]}`, "[image, image/PNG; x=y, 5 bytes]", "", false},
-		{"an image of nothing", `{"content":[{"type":"image","data":"","mimeType":"image/png"}]}`, "[image, image/png, 0 bytes]", "", false},
+		{"an empty image", `{"content":[{"type":"image","data":"","mimeType":"image/png"}]}`, "[image, image/png, 0 bytes]", "", false},
 		{"audio", `{"content":[{"type":"audio","data":"aGVsbG8h","mimeType":"audio/wav"}]}`, "[audio, audio/wav, 6 bytes]", "", false},
 		{"a link", `{"content":[{"type":"resource_link","uri":"file:///etc/passwd","name":"x","mimeType":"text/plain"}]}`, "[link to a resource, text/plain, file:///etc/passwd]", "", false},
 		{"an embedded text", `{"content":[{"type":"resource","resource":{"uri":"a:b","text":"inside"}}]}`, "inside", "", false},
@@ -68,7 +68,7 @@ func TestResultsAreRendered(t *testing.T) {
 		s := connect(t, p)
 		for _, c := range cases {
 			t.Run(version+" "+c.name, func(t *testing.T) {
-				p.does("x", func(w http.ResponseWriter, r *request) { answer(w, r, c.result) })
+				p.handle("x", func(w http.ResponseWriter, r *request) { respond(w, r, c.result) })
 				result, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "x"})
 				if err != nil {
 					t.Fatal(err)
@@ -81,15 +81,15 @@ func TestResultsAreRendered(t *testing.T) {
 	}
 }
 
-func TestAResultOfAnUnknownTypeIsNone(t *testing.T) {
+func TestCallTool_RejectsUnknownResultType(t *testing.T) {
 	p := newPeer(t, modern)
-	p.does("x", func(w http.ResponseWriter, r *request) { answer(w, r, `{"resultType":"task","content":[]}`) })
+	p.handle("x", func(w http.ResponseWriter, r *request) { respond(w, r, `{"resultType":"task","content":[]}`) })
 	if _, err := call(t.Context(), connect(t, p), "x"); failure.KindOf(err) != failure.KindMcpProtocolError {
 		t.Error(err)
 	}
 }
 
-func TestArgumentsLeaveAsTheyAre(t *testing.T) {
+func TestCallTool_SendsArgumentsVerbatim(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		p := newPeer(t, version)
 		s := connect(t, p)
@@ -115,9 +115,8 @@ func TestArgumentsLeaveAsTheyAre(t *testing.T) {
 	}
 }
 
-// The headers of a call's arguments come from the raw tools of the last list,
-// and from a fresh one when the server finds them at odds.
-func TestArgumentsGoIntoHeaders(t *testing.T) {
+// The headers follow the latest tool list, which is fetched again after a header mismatch.
+func TestCallTool_MirrorsArgumentsInHeaders(t *testing.T) {
 	annotated := func(field string) string {
 		return `[{"name":"sql","inputSchema":{"type":"object","properties":{
 			"region":{"type":"string","x-mcp-header":"` + field + `"},
@@ -128,7 +127,7 @@ func TestArgumentsGoIntoHeaders(t *testing.T) {
 	}
 	arguments := []byte(`{"region":"Zürich","deep":{"count":42.0},"flag":false,"none":null}`)
 	p := newPeer(t, modern)
-	p.does("tools/list", lists("", annotated("Region")))
+	p.handle("tools/list", lists("", annotated("Region")))
 	s := connect(t, p)
 	etag := list(t, s, "").Etag
 	do := func(s *mcpwire.Session) http.Header {
@@ -155,20 +154,20 @@ func TestArgumentsGoIntoHeaders(t *testing.T) {
 		t.Fatal("no header at all")
 	}
 	check(do(s), "Mcp-Param-Region")
-	// A session that was made anew learns the table although nothing changed.
+	// A new session builds the table even if the list is unchanged.
 	renewed := connect(t, p)
 	if !list(t, renewed, etag).Unchanged {
 		t.Fatal("changed")
 	}
 	check(do(renewed), "Mcp-Param-Region")
 
-	p.does("tools/list", lists("", annotated("Place")))
-	p.does("sql", func(w http.ResponseWriter, r *request) {
+	p.handle("tools/list", lists("", annotated("Place")))
+	p.handle("sql", func(w http.ResponseWriter, r *request) {
 		if r.Header.Get("Mcp-Param-Place") == "" {
 			raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`)(w, r)
 			return
 		}
-		answer(w, r, okResult)
+		respond(w, r, okResult)
 	})
 	before := len(p.seen("sql"))
 	check(do(s), "Mcp-Param-Place")
@@ -177,12 +176,12 @@ func TestArgumentsGoIntoHeaders(t *testing.T) {
 	}
 }
 
-// A call that waits for another's list, which its server does not give, ends when it has to.
-func TestACallDoesNotOutliveItsCallerForAList(t *testing.T) {
+// A call that waits for another call's hung tools/list can still be cancelled.
+func TestCallTool_CancelDuringHeaderRefresh(t *testing.T) {
 	p := newPeer(t, modern)
 	s := connect(t, p)
-	p.does("echo", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`))
-	p.does("tools/list", hangs)
+	p.handle("echo", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`))
+	p.handle("tools/list", hangs)
 	first, end := context.WithTimeout(t.Context(), 10*time.Second)
 	ended := make(chan struct{})
 	go func() { defer close(ended); _, _ = call(first, s, "echo") }()
@@ -190,7 +189,7 @@ func TestACallDoesNotOutliveItsCallerForAList(t *testing.T) {
 	second, leave := context.WithCancel(t.Context())
 	left := make(chan struct{})
 	go func() { defer close(left); _, _ = call(second, s, "echo") }()
-	eventually(t, "the second one is refused too", func() bool { return len(p.seen("echo")) == 2 })
+	eventually(t, "the second call is rejected too", func() bool { return len(p.seen("echo")) == 2 })
 	leave()
 	select {
 	case <-left:

@@ -30,14 +30,14 @@ func cancellableFor(parent context.Context, timeout time.Duration) cancellable {
 // Cancel cancels the context without a cause.
 func (c cancellable) Cancel() { c.End(nil) }
 
-// spanContext is the context of one HTTP exchange. It is a child of the wire's context that has
-// the caller's values and deadline, and is also cancelled by the caller and by a timer.
-type spanContext struct {
+// exchangeContext is the context of one HTTP exchange. It is a child of the wire's context that has the
+// caller's values and deadline, and is also cancelled by the caller and by a timer.
+type exchangeContext struct {
 	context.Context
 	cancel context.CancelCauseFunc
 	caller context.Context
-	// Outlive stops the caller from cancelling the context.
-	Outlive func() bool
+	// Detach stops the caller from cancelling the context.
+	Detach func() bool
 
 	mu    sync.Mutex
 	timer *time.Timer
@@ -49,22 +49,22 @@ type spanContext struct {
 	extended time.Duration
 }
 
-func newSpanContext(caller, wire context.Context, waits waitClock) *spanContext {
-	c := &spanContext{caller: caller, waits: waits}
+func newExchangeContext(caller, wire context.Context, waits waitClock) *exchangeContext {
+	c := &exchangeContext{caller: caller, waits: waits}
 	c.Context, c.cancel = context.WithCancelCause(wire)
 	if caller.Err() != nil {
 		c.cancel(context.Cause(caller)) // AfterFunc would be too late to keep the request from being sent
 	}
-	c.Outlive = context.AfterFunc(caller, c.follow)
+	c.Detach = context.AfterFunc(caller, c.onCallerDone)
 	return c
 }
 
-// minExtension keeps a span that waits for memory from polling too often.
+// minExtension keeps an exchange that waits for memory from polling too often.
 const minExtension = 100 * time.Millisecond
 
-// follow cancels the context because the caller's has ended. Time spent waiting for memory does not
+// onCallerDone cancels the context because the caller's has ended. Time spent waiting for memory does not
 // count toward the caller's deadline, so that a result which has arrived is not lost.
-func (c *spanContext) follow() {
+func (c *exchangeContext) onCallerDone() {
 	owed := c.waits.elapsed() - c.extended
 	if owed <= 0 || c.Err() != nil || !errors.Is(c.caller.Err(), context.DeadlineExceeded) {
 		c.cancel(context.Cause(c.caller))
@@ -75,14 +75,14 @@ func (c *spanContext) follow() {
 	}
 	owed = max(owed, minExtension)
 	c.extended += owed
-	time.AfterFunc(owed, c.follow)
+	time.AfterFunc(owed, c.onCallerDone)
 }
 
 // Deadline implements [context.Context].
-func (c *spanContext) Deadline() (time.Time, bool) { return c.caller.Deadline() }
+func (c *exchangeContext) Deadline() (time.Time, bool) { return c.caller.Deadline() }
 
 // Value implements [context.Context].
-func (c *spanContext) Value(key any) any {
+func (c *exchangeContext) Value(key any) any {
 	if value := c.Context.Value(key); value != nil {
 		return value
 	}
@@ -90,17 +90,17 @@ func (c *spanContext) Value(key any) any {
 }
 
 // End cancels the context and releases its resources.
-func (c *spanContext) End(cause error) {
+func (c *exchangeContext) End(cause error) {
 	c.cancel(cause)
-	c.Outlive()
-	c.Stay()
+	c.Detach()
+	c.StopTimer()
 }
 
 // Cancel is End without a cause.
-func (c *spanContext) Cancel() { c.End(nil) }
+func (c *exchangeContext) Cancel() { c.End(nil) }
 
 // EndAfter starts or resets the timer.
-func (c *spanContext) EndAfter(wait time.Duration, cause error) {
+func (c *exchangeContext) EndAfter(wait time.Duration, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.timeout = cause
@@ -113,8 +113,8 @@ func (c *spanContext) EndAfter(wait time.Duration, cause error) {
 	}
 }
 
-// Stay stops the timer.
-func (c *spanContext) Stay() {
+// StopTimer undoes EndAfter.
+func (c *exchangeContext) StopTimer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.timer != nil {
@@ -122,7 +122,7 @@ func (c *spanContext) Stay() {
 	}
 }
 
-func (c *spanContext) expire() {
+func (c *exchangeContext) expire() {
 	c.mu.Lock()
 	cause := c.timeout
 	c.mu.Unlock()

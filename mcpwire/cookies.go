@@ -7,8 +7,8 @@ import (
 )
 
 // hop sends one request with the jar's cookies. It does not follow redirects.
-func (x *span) hop(request *http.Request) (*http.Response, error) {
-	response, err := x.by.RoundTrip(x.withCookies(request))
+func (x *httpExchange) hop(request *http.Request) (*http.Response, error) {
+	response, err := x.transport.RoundTrip(x.withCookies(request))
 	if err == nil {
 		x.storeCookies(request.URL, response)
 	}
@@ -17,7 +17,7 @@ func (x *span) hop(request *http.Request) (*http.Response, error) {
 
 // withCookies adds the jar's cookies to a copy of the request. A configured cookie takes
 // precedence over one with the same name.
-func (x *span) withCookies(request *http.Request) *http.Request {
+func (x *httpExchange) withCookies(request *http.Request) *http.Request {
 	cookies := x.cookiesFor(request.URL)
 	if len(cookies) == 0 {
 		return request
@@ -35,14 +35,14 @@ func (x *span) withCookies(request *http.Request) *http.Request {
 	return request
 }
 
-func (x *span) cookiesFor(target *url.URL) []*http.Cookie {
+func (x *httpExchange) cookiesFor(target *url.URL) []*http.Cookie {
 	if x.jar == nil {
 		return nil
 	}
 	return x.jar.Cookies(target)
 }
 
-func (x *span) storeCookies(from *url.URL, response *http.Response) {
+func (x *httpExchange) storeCookies(from *url.URL, response *http.Response) {
 	if x.jar != nil && response.Header["Set-Cookie"] != nil {
 		x.jar.SetCookies(from, response.Cookies())
 	}

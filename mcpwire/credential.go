@@ -40,7 +40,7 @@ type Header struct {
 var bearer = &Headers{TokenHeader: fieldAuthorization, TokenScheme: "Bearer"}
 
 // appendCredentials appends the token and the extra headers to fields.
-func (x *span) appendCredentials(fields []http1.Field) ([]http1.Field, error) {
+func (x *httpExchange) appendCredentials(fields []http1.Field) ([]http1.Field, error) {
 	headers := cmp.Or(x.headers, bearer)
 	if x.token != "" {
 		if !fitsField(x.token) {
@@ -61,13 +61,13 @@ func (x *span) appendCredentials(fields []http1.Field) ([]http1.Field, error) {
 	return fields, nil
 }
 
-func (x *span) invalidCredential(header string) error {
+func (x *httpExchange) invalidCredential(header string) error {
 	return failure.New(failure.KindSpecInvalid, fmt.Sprintf(
 		"%s was not contacted: the credential for its %s header contains a line break or another invalid character", x.wire.subject(), header), nil)
 }
 
 // hasCredential reports whether the request carried a token or a secret header.
-func (x *span) hasCredential() bool {
+func (x *httpExchange) hasCredential() bool {
 	return x.token != "" || x.headers != nil && slices.ContainsFunc(x.headers.Extra, func(h Header) bool { return !h.Literal })
 }
 
@@ -99,8 +99,8 @@ func (c sentCredentials) appendValues(values []string) []string {
 	return values
 }
 
-// redactor returns the redactor for what the server sends in this span.
-func (x *span) redactor() redactor {
+// redactor returns the redactor for what the server sends in this exchange.
+func (x *httpExchange) redactor() redactor {
 	sent := sentCredentials{x.token, x.headers}
 	credentials := sent.appendValues(make([]string, 0, 4))
 	if latest := x.wire.latest.Load(); latest != nil && *latest != sent { // a stream outlives the token that opened it

@@ -12,29 +12,29 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// leniencies are why an answer is taken that go-sdk refuses, by its words for it.
+// leniencies lists the go-sdk errors for responses that this package accepts, with the reason.
 var leniencies = []struct{ refusal, why string }{
-	{"malformed line in SSE stream", "a field may stand without a colon (WHATWG HTML, event streams)"},
+	{"malformed line in SSE stream", "a field needs no colon (WHATWG HTML, event streams)"},
 	{"request terminated without response", "a line may end in CR alone, and an event have any name"},
-	{"failed to decode event", "an event that is no message is passed over"},
-	{"invalid message version tag", "who answers with our id and a result speaks JSON-RPC, whatever tag it wears"},
-	{"unmarshaling jsonrpc message", "a member that is not read may hold anything, and a byte order mark means nothing"},
+	{"failed to decode event", "an event that is not a message is skipped"},
+	{"invalid message version tag", "a result with our ID is accepted with any version tag"},
+	{"unmarshaling jsonrpc message", "unused members and a byte order mark are ignored"},
 	{"unsupported content type", "JSON without a content type is JSON"},
-	{"unrecognized content type", "a block of an unknown type costs itself"},
-	{"nil content", "an empty block costs itself"},
-	{"illegal base64", "the bytes of a picture are not looked at"},
-	{"cannot unmarshal", "a member of the wrong type costs itself"},
-	{"invalid header field value", "a name that no header carries is encoded, and the call is made"},
-	{"context deadline exceeded", "a server that writes our id as a text means it"},
-	{"unsupported InputRequest method", "a result asks for input by its type alone"},
-	{"unexpected end of JSON input", "a result asks for input by its type alone"},
-	{"panicked", "a null where an object is expected is no reason to fall"},
-	{"EOF", "a reply without a result is none, and its stream is resumed"},
+	{"unrecognized content type", "a block of an unknown type becomes a placeholder"},
+	{"nil content", "an empty block becomes a placeholder"},
+	{"illegal base64", "image data is not decoded"},
+	{"cannot unmarshal", "a mistyped member does not fail the result"},
+	{"invalid header field value", "a name that is invalid in a header is encoded"},
+	{"context deadline exceeded", "our ID is accepted as a string"},
+	{"unsupported InputRequest method", "only resultType marks an input request"},
+	{"unexpected end of JSON input", "only resultType marks an input request"},
+	{"panicked", "null in place of an object is tolerated"},
+	{"EOF", "a reply without a result is skipped, and its stream is resumed"},
 }
 
 func lenient(refusal error, reply map[string]json.RawMessage) bool {
-	if _, told := errors.AsType[*jsonrpc.Error](refusal); told && !coded(reply["error"]) {
-		return true // go-sdk takes for an error what is none, and gives up
+	if _, rpcErr := errors.AsType[*jsonrpc.Error](refusal); rpcErr && !hasErrorCode(reply["error"]) {
+		return true // go-sdk fails on an error member that is not a JSON-RPC error
 	}
 	for _, l := range leniencies {
 		if strings.Contains(refusal.Error(), l.refusal) {
@@ -44,11 +44,10 @@ func lenient(refusal error, reply map[string]json.RawMessage) bool {
 	return false
 }
 
-// reply is the reply in the scene's answer, read by the standards alone: JSON that
-// ends where it ends, events that are messages and that a blank line ends, the id that
-// was sent. Either client finds one in less, each in its own way; where one is, both
-// have to take it.
-func (s *scene) reply() map[string]json.RawMessage {
+// reply returns the reply in the scenario's response under a strict reading of the standards: complete JSON,
+// terminated message events and the original ID. Each client tolerates different deviations, but both must
+// accept this reply.
+func (s *scenario) reply() map[string]json.RawMessage {
 	texts := []string{s.answer}
 	if strings.HasPrefix(s.media, "text/event-stream") && s.version != oldest {
 		texts = dispatched(s.answer)
@@ -63,7 +62,7 @@ func (s *scene) reply() map[string]json.RawMessage {
 	return nil
 }
 
-// dispatched are the data of a stream's whole events, of those that are messages.
+// dispatched returns the data of a stream's complete events. Events of other types get invalid data.
 func dispatched(stream string) []string {
 	blocks := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(stream), "\n\n")
 	var events []string
@@ -82,25 +81,24 @@ func dispatched(stream string) []string {
 	return events
 }
 
-// final says that a result is one which every revision has to take.
-func final(result json.RawMessage) bool {
+// isFinalResult reports whether every revision must accept result as complete.
+func isFinalResult(result json.RawMessage) bool {
 	var members map[string]json.RawMessage
 	kind := ""
 	return json.Unmarshal(result, &members) == nil && members != nil &&
 		(members["resultType"] == nil || json.Unmarshal(members["resultType"], &kind) == nil && (kind == "complete" || kind == ""))
 }
 
-// coded says that an error is JSON-RPC's, which has a code. go-sdk takes one without
-// for the code 0.
-func coded(fault json.RawMessage) bool {
+// hasErrorCode reports whether an error has a JSON-RPC code. go-sdk treats a missing code as 0.
+func hasErrorCode(fault json.RawMessage) bool {
 	var members map[string]json.RawMessage
 	code := int64(0)
 	return json.Unmarshal(fault, &members) == nil && json.Unmarshal(members["code"], &code) == nil && string(members["code"]) != "null"
 }
 
-// silent says that a block has an empty text. go-sdk cannot tell it from one that has
-// none, which is named here.
-func silent(result *mcp.CallToolResult) bool {
+// hasEmptyText reports whether a block has empty text. go-sdk cannot distinguish that from missing text, for
+// which this package shows a placeholder.
+func hasEmptyText(result *mcp.CallToolResult) bool {
 	return slices.ContainsFunc(result.Content, func(block mcp.Content) bool {
 		switch block := block.(type) {
 		case *mcp.TextContent:
@@ -112,8 +110,8 @@ func silent(result *mcp.CallToolResult) bool {
 	})
 }
 
-// ambiguous says that an object has a name twice and that the second value is not a
-// plain one: the last one counts, but go-sdk keeps something of the first.
+// ambiguous reports whether an object repeats a name with a value that is not a scalar. The last value should
+// win, but go-sdk merges in parts of the first.
 func ambiguous(text string) bool {
 	text = strings.ReplaceAll(regexp.MustCompile(`(?m)^data: ?`).ReplaceAllString(text, ""), "$ID", "1")
 	start := strings.IndexByte(text, '{')
@@ -149,9 +147,9 @@ func ambiguous(text string) bool {
 	return found
 }
 
-// typed says that go-sdk finds the annotations of a schema: it reads none where one
-// type is not a text, or one argument no schema.
-func typed(schema any) bool {
+// sdkReadsAnnotations reports whether go-sdk finds a schema's annotations. It finds none if any type is not a
+// string or any property is not a schema.
+func sdkReadsAnnotations(schema any) bool {
 	members, _ := schema.(map[string]any)
 	_, isText := members["type"].(string)
 	properties, isObject := members["properties"].(map[string]any)
@@ -159,16 +157,15 @@ func typed(schema any) bool {
 		return false
 	}
 	for _, property := range properties {
-		if !typed(property) {
+		if !sdkReadsAnnotations(property) {
 			return false
 		}
 	}
 	return true
 }
 
-// named is what a Mcp-Name header says. go-sdk writes names as they are, also where
-// a header cannot carry them.
-func (s *scene) named(value string) string {
+// decodeName decodes an Mcp-Name header. go-sdk does not encode names, even those that a header cannot carry.
+func (s *scenario) decodeName(value string) string {
 	if inner, ok := strings.CutPrefix(value, "=?base64?"); ok && value != s.tool {
 		name, _ := base64.StdEncoding.DecodeString(strings.TrimSuffix(inner, "?="))
 		value = string(name)
@@ -176,11 +173,10 @@ func (s *scene) named(value string) string {
 	return strings.TrimSpace(value)
 }
 
-// own says that an error is go-sdk's own and no server's.
-func own(e *jsonrpc.Error) bool {
+// isSDKError reports whether go-sdk, rather than the server, produced an error.
+func isSDKError(e *jsonrpc.Error) bool {
 	return slices.Contains([]string{"rejected by transport", "invalid request", "parse error"}, e.Message)
 }
 
-// plain is a text as it is handed on: go-sdk keeps bytes that are not UTF-8, which are
-// replaced here.
-func plain(text string) string { return strings.Map(func(r rune) rune { return r }, text) }
+// validUTF8 replaces invalid UTF-8, as this package does and go-sdk does not.
+func validUTF8(text string) string { return strings.Map(func(r rune) rune { return r }, text) }

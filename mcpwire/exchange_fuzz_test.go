@@ -18,13 +18,13 @@ import (
 
 const plantedToken = "planted-token-hunter2"
 
-// canned answers every request with the same bytes, in pieces.
+// canned responds to every request with the same bytes, in chunks.
 type canned struct {
 	status      int
 	contentType string
 	body        []byte
 	piece       int
-	read        int // bytes of the answer that was read furthest
+	read        int // the most bytes read from any one response
 }
 
 func (c *canned) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -35,17 +35,17 @@ func (c *canned) RoundTrip(r *http.Request) (*http.Response, error) {
 	header := http.Header{"Content-Type": {c.contentType}, "Www-Authenticate": {c.contentType}, "Mcp-Session-Id": {c.contentType}}
 	return &http.Response{
 		StatusCode: c.status, Header: header, Request: r, ContentLength: -1,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: &pieces{of: c, rest: c.body},
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: &chunkedBody{of: c, rest: c.body},
 	}, nil
 }
 
-type pieces struct {
+type chunkedBody struct {
 	of   *canned
 	rest []byte
 	read int
 }
 
-func (p *pieces) Read(b []byte) (int, error) {
+func (p *chunkedBody) Read(b []byte) (int, error) {
 	if len(p.rest) == 0 {
 		return 0, io.EOF
 	}
@@ -56,13 +56,13 @@ func (p *pieces) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (*pieces) Close() error { return nil }
+func (*chunkedBody) Close() error { return nil }
 
-// ask makes one exchange against an answer, in a time of its own.
-func ask(t *testing.T, c *canned, era uint8) (reply Reply, fault *Fault) {
+// exchangeWith sends one request to c, in virtual time.
+func exchangeWith(t *testing.T, c *canned, era uint8) (reply Reply, fault *Fault) {
 	synctest.Test(t, func(t *testing.T) {
 		o, target, err := Options{
-			URL: "http://peer.example/mcp", Client: &http.Client{Transport: c}, MaxResponseBytes: func() int64 { return fuzzCeiling },
+			URL: "http://peer.example/mcp", Client: &http.Client{Transport: c}, MaxResponseBytes: func() int64 { return fuzzLimit },
 			Authorize: func(context.Context, string) (Token, error) { return Token{Value: secret.NewText(plantedToken)}, nil },
 		}.withDefaults()
 		if err != nil {
@@ -71,7 +71,7 @@ func ask(t *testing.T, c *canned, era uint8) (reply Reply, fault *Fault) {
 		s := newStreamable(o, target)
 		switch era % 3 {
 		case 1:
-			s.settle(version20260728, []byte(`{}`))
+			s.setModern(version20260728, []byte(`{}`))
 		case 2:
 			s.initialize = []byte(`{}`)
 			s.agreed.Store(&agreement{version: version20251125, session: "s1"})
@@ -82,11 +82,10 @@ func ask(t *testing.T, c *canned, era uint8) (reply Reply, fault *Fault) {
 	return reply, fault
 }
 
-const fuzzCeiling = 2048
+const fuzzLimit = 2048
 
-// Whatever a server answers, and however it is cut, a request has one reply or
-// one fault of its own type, the same each time; no more is read than is allowed,
-// and no sentence shows the credential.
+// For any response, however it is chunked, a request gets the same single reply or typed fault. Reads stay
+// within the limit, and no error shows the credential.
 func FuzzExchange(f *testing.F) {
 	const reply = `{"jsonrpc":"2.0","id":1,"result":{"content":[]}}`
 	add := func(status uint16, media, body string) {
@@ -119,14 +118,14 @@ func FuzzExchange(f *testing.F) {
 			return
 		}
 		cut := &canned{status: int(status), contentType: contentType, body: body, piece: int(piece) + 1}
-		reply, fault := ask(t, cut, era)
+		reply, fault := exchangeWith(t, cut, era)
 		whole := &canned{status: int(status), contentType: contentType, body: body, piece: 1 << 20}
-		same, sameFault := ask(t, whole, era)
+		same, sameFault := exchangeWith(t, whole, era)
 		if !bytes.Equal(reply.Result, same.Result) || (fault == nil) != (sameFault == nil) ||
 			fault != nil && (fault.Class != sameFault.Class || fault.Error() != sameFault.Error() || fault.Sent() != sameFault.Sent()) {
-			t.Fatalf("in pieces %q, %v; whole %q, %v", reply.Result, fault, same.Result, sameFault)
+			t.Fatalf("chunked %q, %v; whole %q, %v", reply.Result, fault, same.Result, sameFault)
 		}
-		if limit := max(fuzzCeiling, longestErrorBody); cut.read > limit+chunk || whole.read > limit+chunk {
+		if limit := max(fuzzLimit, maxErrorBody); cut.read > limit+chunk || whole.read > limit+chunk {
 			t.Fatalf("%d bytes were read", max(cut.read, whole.read))
 		}
 		if fault == nil {
@@ -135,19 +134,18 @@ func FuzzExchange(f *testing.F) {
 			}
 			return
 		}
-		wantSentence(t, fault)
+		checkFault(t, fault)
 		if reply.Result != nil {
 			t.Fatalf("%v, and a result", fault)
 		}
 	})
 }
 
-// wantSentence is what every fault says: one bounded line, its type beneath, and
-// nothing of the credential.
-func wantSentence(t *testing.T, fault *Fault) {
+// checkFault checks that a fault has a type and a short, single-line message without the credential.
+func checkFault(t *testing.T, fault *Fault) {
 	t.Helper()
 	said := fault.Error()
-	if fault.Class == "" || fault.kind() == failure.KindInternal || len(said) > 4*longestServerText+200 || strings.ContainsAny(said, "\r\n") {
+	if fault.Class == "" || fault.kind() == failure.KindInternal || len(said) > 4*maxExcerpt+200 || strings.ContainsAny(said, "\r\n") {
 		t.Fatalf("%q, %s: %q", fault.Class, fault.kind(), said)
 	}
 	if strings.Contains(said, plantedToken) {
@@ -155,7 +153,7 @@ func wantSentence(t *testing.T, fault *Fault) {
 	}
 }
 
-// The address that a stream names is on the stream's own origin, or none.
+// An accepted endpoint always has the stream's origin.
 func FuzzEndpoint(f *testing.F) {
 	for _, seed := range []string{
 		"/messages?session=1", "http://peer.example:80/m", "//other.example/m", "http://peer.example@other.example/", "http:foo", "HTTP://PEER.example/m#f",
@@ -177,7 +175,7 @@ func FuzzEndpoint(f *testing.F) {
 			}
 			h, fault := openHTTPSSE(t.Context(), o, target, "")
 			if fault != nil {
-				wantSentence(t, fault)
+				checkFault(t, fault)
 				return
 			}
 			defer h.Close()
@@ -191,27 +189,25 @@ func FuzzEndpoint(f *testing.F) {
 	})
 }
 
-// Whatever a stream says of resuming, the pause before it is a pause: it never
-// shrinks while nothing comes and has an end.
+// For any retry value, the resumption delay is positive, limited and never decreases.
 func FuzzResumption(f *testing.F) {
 	for _, wait := range []int64{0, 1, 50, 30_000, 549755813887, 1 << 39} {
 		f.Add(wait)
 	}
 	f.Fuzz(func(t *testing.T, ms int64) {
 		ms &= 1<<40 - 1
-		r := resumption{wait: time.Duration(ms) * time.Millisecond, given: true}
-		for before := time.Duration(0); r.fruitless <= fruitlessResumptions; r.fruitless++ {
-			pause := r.pause()
-			if pause < before || pause > longestResumeWait || ms > 0 && pause == 0 {
-				t.Fatalf("%d ms: attempt %d waits %s after %s", ms, r.fruitless, pause, before)
+		r := resumption{wait: time.Duration(ms) * time.Millisecond, hasWait: true}
+		for before := time.Duration(0); r.emptyAttempts <= maxEmptyAttempts; r.emptyAttempts++ {
+			pause := r.delay()
+			if pause < before || pause > maxResumeWait || ms > 0 && pause == 0 {
+				t.Fatalf("%d ms: attempt %d waits %s after %s", ms, r.emptyAttempts, pause, before)
 			}
 			before = pause
 		}
 	})
 }
 
-// Pages of any form become a listing or a fault, and a listing is told by its
-// bytes alone.
+// Any page yields a listing or a fault, and the listing depends only on its bytes.
 func FuzzPage(f *testing.F) {
 	for _, seed := range []string{
 		`{"tools":[{"name":"a","inputSchema":{}}],"nextCursor":"x","ttlMs":5,"cacheScope":"private"}`, `{"tools":null,"nextCursor":""}`, `{"tools":{}}`,
@@ -229,7 +225,7 @@ func FuzzPage(f *testing.F) {
 				t.Fatalf("%q (%v), then %q (%v)", next, fault, again, faultAgain)
 			}
 			if fault != nil {
-				wantSentence(t, fault)
+				checkFault(t, fault)
 				return
 			}
 			if next != nil && !json.Valid(next) {

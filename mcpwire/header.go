@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/egress/http1"
 )
 
-// Field names and values of requests (MCP 2026-07-28, Streamable HTTP, "Request
-// Metadata"; 2025-11-25, "Session Management"), in canonical form.
+// Canonical header names, and media types (MCP 2026-07-28, Streamable HTTP, "Request Metadata"; 2025-11-25,
+// "Session Management").
 const (
 	fieldAccept        = "Accept"
 	fieldAuthorization = "Authorization"
@@ -26,13 +26,12 @@ const (
 	mediaEventStream = "text/event-stream"
 )
 
-// agreement is what was negotiated with a server. It never changes; a session
-// that was lost is replaced by a new one.
+// agreement is the immutable result of a negotiation. A lost session is replaced by a new agreement.
 type agreement struct {
 	version string
-	// modern is 2026-07-28 and later: no session, metadata in each request.
+	// modern means revision 2026-07-28 or later, which has no session and sends metadata with each request.
 	modern bool
-	// session is the Mcp-Session-Id of an older server; "" for none.
+	// session is the Mcp-Session-Id, or "".
 	session string
 	// jar replaces the wire's for a session that another connection opened; nil otherwise.
 	jar http.CookieJar
@@ -46,8 +45,7 @@ const (
 	version20241105 = "2024-11-05"
 )
 
-// speaks says whether this client speaks a revision.
-func speaks(version string) bool {
+func isSupportedVersion(version string) bool {
 	switch version {
 	case version20260728, version20251125, version20250618, version20250326, version20241105:
 		return true
@@ -55,23 +53,22 @@ func speaks(version string) bool {
 	return false
 }
 
-// header is that of a request: what many have in common, which nobody changes, and its own.
+// header holds a request's header fields. common is shared between requests and must not be modified.
 type header struct{ common, own []http1.Field }
 
 var (
 	jsonHeader = []http1.Field{{Name: fieldContentType, Value: mediaJSON}, {Name: fieldAccept, Value: mediaJSON + ", " + mediaEventStream}}
-	// callHeader is of each tool call in the newest revision.
+	// callHeader is the common header of tool calls in 2026-07-28.
 	callHeader = append(slices.Clip(jsonHeader), http1.Field{Name: fieldVersion, Value: version20260728}, http1.Field{Name: fieldMethod, Value: methodCallTool})
 )
 
-// postHeader is the header of a POST that carries the message.
 func (a *agreement) postHeader(m *Message) header {
 	if a == nil && m.Version < version20260728 || a != nil && !a.modern {
-		return header{jsonHeader, a.settled(m.Version)}
+		return header{jsonHeader, a.sessionFields(m.Version)}
 	}
 	h := header{common: callHeader, own: make([]http1.Field, 0, 2+len(m.Headers))}
 	if a == nil || a.version != version20260728 || m.Method != methodCallTool {
-		h = header{jsonHeader, append(a.settled(m.Version), http1.Field{Name: fieldMethod, Value: m.Method})}
+		h = header{jsonHeader, append(a.sessionFields(m.Version), http1.Field{Name: fieldMethod, Value: m.Method})}
 	}
 	if m.Name != "" {
 		h.own = append(h.own, http1.Field{Name: fieldName, Value: encodeField(m.Name)})
@@ -80,17 +77,17 @@ func (a *agreement) postHeader(m *Message) header {
 	return h
 }
 
-// streamHeader is the header of a GET that opens or resumes a stream.
 func (a *agreement) streamHeader(lastEventID string) header {
-	own := append(a.settled(""), http1.Field{Name: fieldAccept, Value: mediaEventStream})
+	own := append(a.sessionFields(""), http1.Field{Name: fieldAccept, Value: mediaEventStream})
 	if lastEventID != "" {
 		own = append(own, http1.Field{Name: fieldLastEventID, Value: lastEventID})
 	}
 	return header{own: own}
 }
 
-// settled are the fields of what was negotiated; version is for the time before.
-func (a *agreement) settled(version string) []http1.Field {
+// sessionFields returns the version and session fields. version is used if a is nil, that is, during
+// negotiation.
+func (a *agreement) sessionFields(version string) []http1.Field {
 	var fields []http1.Field
 	if a != nil {
 		version = a.version
@@ -109,9 +106,8 @@ const (
 	base64End   = "?="
 )
 
-// encodeField is a text as the value of Mcp-Name and Mcp-Param fields: as it is
-// where HTTP can carry it, in base64 between markers else (2026-07-28, "Value
-// Encoding").
+// encodeField encodes the value of an Mcp-Name or Mcp-Param header. Text that HTTP cannot carry becomes base64
+// between markers (2026-07-28, "Value Encoding").
 func encodeField(text string) string {
 	if fitsField(text) {
 		return text

@@ -12,7 +12,7 @@ import (
 
 func zapNop() *zap.Logger { return zap.NewNop() }
 
-func TestFieldsAreEncodedAsTheRevisionSays(t *testing.T) {
+func TestEncodeField(t *testing.T) {
 	for value, want := range map[string]string{
 		"us-west1":           "us-west1",
 		"":                   "",
@@ -30,8 +30,7 @@ func TestFieldsAreEncodedAsTheRevisionSays(t *testing.T) {
 	}
 }
 
-// Any text survives the way through a header.
-func TestFieldsAreReversible(t *testing.T) {
+func TestEncodeField_RoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.OneOf(rapid.String(), rapid.StringMatching(`=\?base64\?.*\?=`)).Draw(t, "text")
 		field := encodeField(text)
@@ -61,10 +60,10 @@ type discard struct{}
 
 func (discard) Write(p []byte) (int, error) { return len(p), nil }
 
-func TestAnnotationsThatAreAllowedAndNot(t *testing.T) {
+func TestBind_ValidatesAnnotations(t *testing.T) {
 	wrap := func(property string) string { return `{"type":"object","properties":{"a":` + property + `}}` }
 	cases := []struct {
-		name, schema, want string // the fields bound, or "" for refused
+		name, schema, want string // want lists the bindings; "-" is none and "" an error
 	}{
 		{"a string", wrap(`{"type":"string","x-mcp-header":"Region"}`), "a=Mcp-Param-Region"},
 		{"an integer, oddly cased", wrap(`{"type":"integer","x-mcp-header":"my-COUNT"}`), "a=Mcp-Param-My-Count"},
@@ -109,7 +108,7 @@ func TestAnnotationsThatAreAllowedAndNot(t *testing.T) {
 	}
 }
 
-func TestWhichValuesAreMirrored(t *testing.T) {
+func TestFieldValue(t *testing.T) {
 	for raw, want := range map[string]string{
 		`"x"`: "x", `"\u00e9"`: "é", `""`: "", `42`: "42", `-7`: "-7", `42.0`: "42", `4e1`: "40", `true`: "true", `false`: "false",
 		`9007199254740991`: "9007199254740991", `9007199254740992`: "-", `1.5`: "-", `null`: "-", `{}`: "-", `[1]`: "-", ``: "-",
@@ -124,10 +123,10 @@ func TestWhichValuesAreMirrored(t *testing.T) {
 	}
 }
 
-func TestExcerptsFitASentence(t *testing.T) {
+func TestExcerpt(t *testing.T) {
 	for text, want := range map[string]string{
 		" a\nb\t c: ": "a b c", "": "", "::": "", "x\x00y\u2028z": "x y z", "\xff": "\uFFFD",
-		strings.Repeat("é", 400): strings.Repeat("é", longestServerText) + "…",
+		strings.Repeat("é", 400): strings.Repeat("é", maxExcerpt) + "…",
 	} {
 		if got := excerpt(text); got != want {
 			t.Errorf("%q became %q", text, got)

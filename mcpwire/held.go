@@ -56,10 +56,10 @@ func (s *Session) request(ctx context.Context, call *messages.CallTool, m *Messa
 	case <-ctx.Done():
 	}
 	if ctx.Err() != nil {
-		return Reply{}, nil, s.options.ended(context.Cause(ctx), false)
+		return Reply{}, nil, s.options.contextFault(context.Cause(ctx), false)
 	}
 	held := &heldCall{
-		key: call.GetIdempotencyKey(), taskID: call.GetTask().GetId(), ctx: cancellableFor(s.wire.life, holdTimeout),
+		key: call.GetIdempotencyKey(), taskID: call.GetTask().GetId(), ctx: cancellableFor(s.wire.ctx, holdTimeout),
 		account: s.options.tenant.Sibling(call.GetRunId()), asked: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	m.Call.held = held
@@ -79,9 +79,8 @@ func (s *Session) request(ctx context.Context, call *messages.CallTool, m *Messa
 	return s.awaitHeld(ctx, held)
 }
 
-// awaitHeld waits for the reply or the next question.
 func (s *Session) awaitHeld(ctx context.Context, held *heldCall) (Reply, *messages.Task, *Fault) {
-	waiting := newSpanContext(ctx, context.Background(), s.wire.waitClock(held.account))
+	waiting := newExchangeContext(ctx, context.Background(), s.wire.waitClock(held.account))
 	defer waiting.Cancel()
 	var working <-chan time.Time
 	if held.taskID != "" {
@@ -128,7 +127,7 @@ func (s *Session) answerHeld(ctx context.Context, held *heldCall, answers []byte
 		return nil
 	}
 	if fault := asked.respond(ctx, asked.response(answer.Raw)); fault != nil {
-		if !denies(fault) {
+		if !isRejection(fault) {
 			return fault
 		}
 		held.ctx.Cancel() // the server no longer knows the question

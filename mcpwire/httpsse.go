@@ -17,34 +17,34 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// httpSSE is HTTP+SSE of 2024-11-05: one stream brings every reply, and requests
-// are POSTs to the address that its first event names. When the stream is gone,
-// so is the session, and what was under way is settled.
+// httpSSE is the HTTP+SSE transport of 2024-11-05. One event stream carries all replies, and requests are
+// POSTed to the endpoint that its first event names. When the stream ends, the session is lost and pending
+// requests fail.
 type httpSSE struct {
 	*wire
-	endpoint *url.URL
-	stream   *span
-	agreed   atomic.Pointer[agreement]
-	answers  atomic.Int32 // under way
-	gone     context.Context
-	leave    context.CancelFunc // ends gone
+	endpoint   *url.URL
+	stream     *httpExchange
+	agreed     atomic.Pointer[agreement]
+	responding atomic.Int32 // responses in flight
+	lostCtx    context.Context
+	markLost   context.CancelFunc // cancels lostCtx
 
 	mu      sync.Mutex
-	pending map[int64]chan found // what waits for a reply; each has room for one
-	loss    *Fault               // why the session is gone; set before gone is done
+	pending map[int64]chan outcome // each channel has capacity 1
+	loss    *Fault                 // why the session was lost; set before lostCtx is done
 	notify  func(method string, params []byte) bool
 }
 
-// openHTTPSSE opens the stream and waits for the address, within ctx.
+// openHTTPSSE opens the stream and waits for the endpoint event, within ctx.
 func openHTTPSSE(ctx context.Context, options Options, target *url.URL, credential string) (*httpSSE, *Fault) {
-	h := &httpSSE{wire: newWire(options, target), pending: make(map[int64]chan found)}
-	h.gone, h.leave = context.WithCancel(context.Background())
-	h.stream = h.beginLasting(context.Background())
+	h := &httpSSE{wire: newWire(options, target), pending: make(map[int64]chan outcome)}
+	h.lostCtx, h.markLost = context.WithCancel(context.Background())
+	h.stream = h.beginStream(context.Background())
 	stop := context.AfterFunc(ctx, func() { h.stream.ctx.End(context.Cause(ctx)) })
 	events, body, fault := h.open(credential)
 	if !stop() && fault == nil {
 		_ = body.Close()
-		fault = h.ended(context.Cause(ctx), false)
+		fault = h.contextFault(context.Cause(ctx), false)
 	}
 	if fault != nil {
 		if h.shared != nil {
@@ -65,13 +65,13 @@ func (h *httpSSE) open(credential string) (*eventstream.Reader, io.Closer, *Faul
 	}
 	media := mediaType(response.Header.Get(fieldContentType))
 	if response.StatusCode < 200 || response.StatusCode > 299 {
-		return nil, nil, h.stream.own(h.stream.refusedStatus(response, 0))
+		return nil, nil, h.stream.redactFault(h.stream.httpFault(response, 0))
 	}
 	if media != mediaEventStream {
 		_ = response.Body.Close()
-		return nil, nil, h.stream.own(h.malformed(fmt.Sprintf("responded with %q, which is not an event stream", excerpt(media)), nil))
+		return nil, nil, h.stream.redactFault(h.malformed(fmt.Sprintf("responded with %q, which is not an event stream", excerpt(media)), nil))
 	}
-	events := eventstream.NewReader(h.share(h.stream.ctx, response.Body), chunk, eventstream.Limits{Event: h.ceiling(), Changing: h.ceiling, SkipOversize: true})
+	events := eventstream.NewReader(h.share(h.stream.ctx, response.Body), chunk, eventstream.Limits{Event: h.responseLimit(), Changing: h.responseLimit, SkipOversize: true})
 	if fault := h.findEndpoint(events); fault != nil {
 		_ = response.Body.Close()
 		return nil, nil, fault
@@ -79,15 +79,14 @@ func (h *httpSSE) open(credential string) (*eventstream.Reader, io.Closer, *Faul
 	return events, response.Body, nil
 }
 
-// findEndpoint reads on to the event that names the address for messages; what a
-// server sends ahead of it to keep the stream alive means nothing. The address has
-// to be on the origin of the stream: the credential belongs to no other.
+// findEndpoint reads up to the endpoint event, skipping keep-alive events. The endpoint must have the stream's
+// origin, because no other origin may receive the credential.
 func (h *httpSSE) findEndpoint(events *eventstream.Reader) *Fault {
 	var event eventstream.Event
 	for event.Name != "endpoint" {
 		var err error
 		if event, err = events.Next(); err != nil {
-			return h.stream.outage(err)
+			return h.stream.transportFault(err)
 		}
 		if event.Name == "" && len(event.Data) > 0 {
 			return h.malformed("opened its stream without an endpoint event", nil)
@@ -114,24 +113,23 @@ func (h *httpSSE) findEndpoint(events *eventstream.Reader) *Fault {
 // Exchange sends one request and waits for its reply on the stream.
 func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 	id := h.ids.Add(1)
-	waiting := make(chan found, 1)
+	waiting := make(chan outcome, 1)
 	if loss := h.expect(id, waiting); loss != nil {
 		return Reply{}, h.lost(loss, false)
 	}
 	defer h.forget(id)
 	x := h.begin(ctx)
 	defer x.finish()
-	// The POST has a span of its own: it may be answered after the reply has come,
-	// or never.
+	// The POST has its own exchange, because its response may arrive after the reply, or never.
 	post := h.begin(x.ctx)
 	post.sendBy = m.Call.sendBy
 	posted := make(chan *Fault, 1)
 	if !h.spawn(func(context.Context) {
 		defer post.finish()
-		posted <- h.deposit(post, m, id, m.encode(id))
+		posted <- h.postMessage(post, m, id, m.encode(id))
 	}) {
 		post.finish()
-		return Reply{}, h.ended(errClosed, false)
+		return Reply{}, h.contextFault(errClosed, false)
 	}
 	reply, fault := h.await(x.ctx, post, waiting, posted)
 	if fault == nil {
@@ -142,35 +140,35 @@ func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 		reply.Result = source.redactor().result(m.Method, reply.Result)
 	}
 	if fault != nil && (fault.Status == http.StatusNotFound || fault.Status == http.StatusGone) {
-		h.unknown(id, fault)
+		h.onUnknownSession(id, fault)
 	}
 	if fault != nil && fault.sent && m.Method != methodInitialize &&
 		(fault.Class == ClassCancelled || fault.Class == ClassTimeout) {
 		cancel := cancellation(id, m.Credential)
-		h.courtesy("cancellation", func(ctx context.Context) *Fault { return h.post(ctx, cancel, cancel.encode(0)) })
+		h.sendBestEffort("cancellation", func(ctx context.Context) *Fault { return h.post(ctx, cancel, cancel.encode(0)) })
 	}
 	return reply, fault
 }
 
-// lateReply is how long a reply is waited for on the stream after its POST has broken.
-const lateReply = time.Second
+// lateReplyWait is how long to wait for a reply after writing its request has failed.
+const lateReplyWait = time.Second
 
-// await waits for what comes first.
-func (h *httpSSE) await(ctx context.Context, post *span, waiting <-chan found, posted <-chan *Fault) (Reply, *Fault) {
+// await waits for the reply, a failure of the POST, cancellation, or the loss of the session.
+func (h *httpSSE) await(ctx context.Context, post *httpExchange, waiting <-chan outcome, posted <-chan *Fault) (Reply, *Fault) {
 	var broken *Fault
 	var overdue <-chan time.Time
 	for {
 		select {
 		case f := <-waiting:
 			if posted != nil {
-				h.outlast(posted)
+				h.awaitPost(posted)
 			}
 			switch {
 			case f.fault == nil:
 				return h.adopt(ctx, f.reply), nil
 			case f.fault.Server != nil && post.sent.Load():
 				// The request's token may be a newer one than the stream's.
-				return Reply{}, post.refused(f.fault.Server)
+				return Reply{}, post.rpcFault(f.fault.Server)
 			default:
 				return Reply{}, f.fault
 			}
@@ -180,23 +178,24 @@ func (h *httpSSE) await(ctx context.Context, post *span, waiting <-chan found, p
 			}
 			posted = nil
 			if fault != nil {
-				// What answers a POST says nothing, so neither does its break or a gateway's
-				// failure: the reply may be on the stream.
-				broken, overdue = fault, time.After(lateReply)
+				// A broken POST or a gateway error does not mean that the request failed: the reply may still
+				// arrive on the stream.
+				broken, overdue = fault, time.After(lateReplyWait)
 			}
 		case <-overdue:
 			return Reply{}, broken
 		case <-ctx.Done():
-			return Reply{}, h.ended(context.Cause(ctx), post.departed(posted))
-		case <-h.gone.Done():
-			return Reply{}, h.lost(h.loss, post.departed(posted))
+			return Reply{}, h.contextFault(context.Cause(ctx), post.abortPost(posted))
+		case <-h.lostCtx.Done():
+			return Reply{}, h.lost(h.loss, post.abortPost(posted))
 		}
 	}
 }
 
-// departed ends a POST, which another goroutine makes, and says whether it has left. Until
-// that goroutine has returned the message may still leave. Posted is nil where it has.
-func (x *span) departed(posted <-chan *Fault) bool {
+// abortPost reports whether another goroutine's POST was sent. If it has not been sent yet, abortPost cancels
+// it and waits, because it could be sent until that goroutine returns. posted is nil if the goroutine has
+// already returned.
+func (x *httpExchange) abortPost(posted <-chan *Fault) bool {
 	if posted != nil && !x.sent.Load() {
 		x.ctx.Cancel()
 		if fault := <-posted; fault != nil {
@@ -206,19 +205,18 @@ func (x *span) departed(posted <-chan *Fault) bool {
 	return x.sent.Load()
 }
 
-// outlast lets a POST end whose reply has come, so that its connection can serve
-// again.
-func (h *httpSSE) outlast(posted <-chan *Fault) {
+// awaitPost briefly waits for a POST whose reply has arrived, so that its connection can be reused.
+func (h *httpSSE) awaitPost(posted <-chan *Fault) {
 	select {
 	case late := <-posted:
 		if late != nil {
 			h.Logger.Debug("POST failed after its response had arrived", zap.String("server", h.Server), zap.Error(late))
 		}
-	case <-time.After(linger):
+	case <-time.After(drainTimeout):
 	}
 }
 
-// lost is the end of the stream as the fault of one request.
+// lost converts the loss of the session to the fault of one request.
 func (h *httpSSE) lost(loss *Fault, sent bool) *Fault {
 	own := *loss
 	own.sent = sent
@@ -228,7 +226,7 @@ func (h *httpSSE) lost(loss *Fault, sent bool) *Fault {
 	return &own
 }
 
-func (h *httpSSE) expect(id int64, waiting chan found) *Fault {
+func (h *httpSSE) expect(id int64, waiting chan outcome) *Fault {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.loss == nil {
@@ -237,15 +235,15 @@ func (h *httpSSE) expect(id int64, waiting chan found) *Fault {
 	return h.loss
 }
 
-// unknown ends a session that its server does not know any more, although the stream
-// stands, once nobody waits for what may still come on it.
-func (h *httpSSE) unknown(id int64, refusal *Fault) {
+// onUnknownSession marks the session as lost after the server has stopped recognizing it. While other requests
+// are pending it does nothing, because their replies may still arrive on the open stream.
+func (h *httpSSE) onUnknownSession(id int64, refusal *Fault) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.pending, id)
 	if len(h.pending) == 0 && h.loss == nil {
 		h.loss = h.broken(refusal)
-		h.leave()
+		h.markLost()
 	}
 }
 
@@ -255,15 +253,14 @@ func (h *httpSSE) forget(id int64) {
 	delete(h.pending, id)
 }
 
-// deposit POSTs a message, with an id or with 0, and reads the answer to its end, which
-// says nothing.
-func (h *httpSSE) deposit(x *span, m *Message, id int64, body []byte) *Fault {
+// postMessage POSTs a message and discards the response body. id is 0 unless the message is a request.
+func (h *httpSSE) postMessage(x *httpExchange, m *Message, id int64, body []byte) *Fault {
 	response, fault := x.send(http.MethodPost, h.endpoint, h.agreed.Load().postHeader(m), body, m.Credential)
 	if fault != nil {
 		return fault
 	}
 	if response.StatusCode < 200 || response.StatusCode > 299 {
-		return x.own(x.refusedStatus(response, id))
+		return x.redactFault(x.httpFault(response, id))
 	}
 	_, _ = io.CopyN(io.Discard, response.Body, chunk)
 	_ = response.Body.Close()
@@ -273,7 +270,7 @@ func (h *httpSSE) deposit(x *span, m *Message, id int64, body []byte) *Fault {
 func (h *httpSSE) post(ctx context.Context, m *Message, body []byte) *Fault {
 	x := h.begin(ctx)
 	defer x.finish()
-	return h.deposit(x, m, 0, body)
+	return h.postMessage(x, m, 0, body)
 }
 
 // Notify sends a notification.
@@ -281,8 +278,7 @@ func (h *httpSSE) Notify(ctx context.Context, m *Message) *Fault {
 	return h.post(ctx, m, m.encode(0))
 }
 
-// Listen hears the notifications of the one stream there is, until ctx or the
-// stream ends.
+// Listen reports the notifications on the shared stream until ctx is done or the stream ends.
 func (h *httpSSE) Listen(ctx context.Context, _ *Message, l Listener) *Fault {
 	h.mu.Lock()
 	h.notify = l.Notified
@@ -290,24 +286,24 @@ func (h *httpSSE) Listen(ctx context.Context, _ *Message, l Listener) *Fault {
 	l.Opened()
 	select {
 	case <-ctx.Done():
-		return h.ended(context.Cause(ctx), false)
-	case <-h.gone.Done():
+		return h.contextFault(context.Cause(ctx), false)
+	case <-h.lostCtx.Done():
 		return h.lost(h.loss, false)
 	}
 }
 
-// Lost is done when the session is gone, nearly always with its stream.
-func (h *httpSSE) Lost() context.Context { return h.gone }
+// Lost implements [Exchanger].
+func (h *httpSSE) Lost() context.Context { return h.lostCtx }
 
-// Close closes the stream and waits for what was begun.
+// Close implements [Exchanger].
 func (h *httpSSE) Close() { h.close() }
 
-func (h *httpSSE) shake(ctx context.Context, m *Message) (Reply, *Fault) {
+func (h *httpSSE) openSession(ctx context.Context, m *Message) (Reply, *Fault) {
 	reply, fault := h.Exchange(ctx, m)
 	if fault != nil {
 		return reply, fault
 	}
-	agreed, fault := h.agree(reply)
+	agreed, fault := h.parseAgreement(reply)
 	if fault != nil {
 		return Reply{}, fault
 	}
@@ -315,6 +311,6 @@ func (h *httpSSE) shake(ctx context.Context, m *Message) (Reply, *Fault) {
 	return reply, nil
 }
 
-func (h *httpSSE) settle(version string, _ []byte) {
+func (h *httpSSE) setModern(version string, _ []byte) {
 	h.agreed.Store(&agreement{version: version, modern: true})
 }

@@ -20,36 +20,35 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// ssePeer is a server of 2024-11-05. What it says on the stream is what is put
-// into say; nil ends the stream.
+// ssePeer is a 2024-11-05 server. It writes what it receives from outbox to its stream; nil ends the stream.
 type ssePeer struct {
 	*httptest.Server
 	endpoint string
-	preface  string // ahead of the endpoint
-	say      chan *string
-	on       map[string]func(id string) string // by tool: what to say; "" is nothing
+	preface  string // sent before the endpoint event
+	outbox   chan *string
+	on       map[string]func(id string) string // by tool: the events to send, or ""
 	post     func(w http.ResponseWriter, method string) bool
-	status   int // of the answers to POSTs; 0 is 202
+	status   int // of responses to POSTs; 0 means 202
 
 	mu   sync.Mutex
 	seen []string // POSTed methods and tools
 }
 
 func newSSEPeer(t *testing.T) *ssePeer {
-	p := &ssePeer{endpoint: "/messages?session=1", say: make(chan *string, 100), on: make(map[string]func(string) string)}
+	p := &ssePeer{endpoint: "/messages?session=1", outbox: make(chan *string, 100), on: make(map[string]func(string) string)}
 	p.Server = httptest.NewServer(p)
 	t.Cleanup(p.Server.Close)
 	t.Cleanup(p.Server.CloseClientConnections)
 	return p
 }
 
-func (p *ssePeer) tell(text string) { p.say <- &text }
+func (p *ssePeer) send(text string) { p.outbox <- &text }
 
 func (p *ssePeer) result(id, result string) {
-	p.tell(`event: message` + "\n" + `data: {"jsonrpc":"2.0","id":` + id + `,"result":` + result + "}\n\n")
+	p.send(`event: message` + "\n" + `data: {"jsonrpc":"2.0","id":` + id + `,"result":` + result + "}\n\n")
 }
 
-func (p *ssePeer) heard(what string) int {
+func (p *ssePeer) count(what string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
@@ -68,7 +67,7 @@ func (p *ssePeer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		for {
 			_ = http.NewResponseController(w).Flush()
 			select {
-			case text := <-p.say:
+			case text := <-p.outbox:
 				if text == nil {
 					return
 				}
@@ -104,7 +103,7 @@ func (p *ssePeer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.result(string(m.ID), `{"tools":[{"name":"echo",`+object+`}]}`)
 	case on != nil:
 		if text := on(string(m.ID)); text != "" {
-			p.tell(text)
+			p.send(text)
 		}
 	case m.Method == "tools/call":
 		p.result(string(m.ID), okResult)
@@ -126,10 +125,10 @@ func connectSSE(t *testing.T, p *ssePeer, change ...func(*mcpwire.Options)) *mcp
 	return s
 }
 
-func TestTheOlderTransport(t *testing.T) {
+func TestSSE_ListsAndCallsTools(t *testing.T) {
 	p := newSSEPeer(t)
 	s := connectSSE(t, p)
-	if s.ProtocolVersion() != "2024-11-05" || p.heard("server/discover") != 0 || p.heard("notifications/initialized") != 1 {
+	if s.ProtocolVersion() != "2024-11-05" || p.count("server/discover") != 0 || p.count("notifications/initialized") != 1 {
 		t.Errorf("%s: %q", s.ProtocolVersion(), p.seen)
 	}
 	if l := list(t, s, ""); names(l) != "echo" {
@@ -145,8 +144,7 @@ func TestTheOlderTransport(t *testing.T) {
 	}
 }
 
-// What goes wrong with one reply on the stream is its own call's affair.
-func TestAFaultOnTheStreamCostsItsOwnCall(t *testing.T) {
+func TestSSE_BadReplyFailsOnlyItsCall(t *testing.T) {
 	reply := func(id string) string { return `{"jsonrpc":"2.0","id":` + id + `,"result":` + okResult + `}` }
 	cases := []struct {
 		fault
@@ -156,7 +154,7 @@ func TestAFaultOnTheStreamCostsItsOwnCall(t *testing.T) {
 			return "data: ping\n\ndata: {}\n\n: hi\n\nevent: endpoint\ndata: http://elsewhere.invalid/\n\ndata: [" + reply(id) + "]\r\n\r\n"
 		}},
 		{fault{name: "another event name", text: "ok"}, func(id string) string { return "event: other\ndata: " + reply(id) + "\n\n" }},
-		{fault{name: "an error without id is nobody's", text: "ok"}, func(id string) string {
+		{fault{name: "an error without id is ignored", text: "ok"}, func(id string) string {
 			return `data: {"jsonrpc":"2.0","id":null,"error":{"code":-32603,"message":"x"}}` + "\n\ndata: " + reply(id) + "\n\n"
 		}},
 		{fault{name: "twice", text: "ok"}, func(id string) string { return strings.Repeat("data: "+reply(id)+"\n\n", 2) }},
@@ -164,22 +162,22 @@ func TestAFaultOnTheStreamCostsItsOwnCall(t *testing.T) {
 			return `data: {"jsonrpc":"2.0","id":` + id + `,"error":{"code":-32603,"message":"x"}}` + "\n\n"
 		}},
 		{fault{name: "too large", kind: failure.KindMcpResponseTooLarge, ran: true}, func(id string) string {
-			return `data: {"jsonrpc":"2.0","id":` + id + `,"result":{"content":"` + strings.Repeat("x", ceiling+10) + `"}}` + "\n\n"
+			return `data: {"jsonrpc":"2.0","id":` + id + `,"result":{"content":"` + strings.Repeat("x", sizeLimit+10) + `"}}` + "\n\n"
 		}},
 		{fault{name: "too large, its id last", kind: failure.KindMcpResponseTooLarge, ran: true}, func(id string) string {
-			return `data: {"result":{"content":"` + strings.Repeat("x", ceiling+10) + `"},"jsonrpc":"2.0","id":` + id + "}\n\n"
+			return `data: {"result":{"content":"` + strings.Repeat("x", sizeLimit+10) + `"},"jsonrpc":"2.0","id":` + id + "}\n\n"
 		}},
-		{fault{name: "too large, when nobody waits any more", text: "ok"}, func(id string) string {
-			return `data: {"jsonrpc":"2.0","id":999,"result":{"content":"` + strings.Repeat("x", ceiling+10) + `"}}` + "\n\ndata: " + reply(id) + "\n\n"
+		{fault{name: "too large, for no pending call", text: "ok"}, func(id string) string {
+			return `data: {"jsonrpc":"2.0","id":999,"result":{"content":"` + strings.Repeat("x", sizeLimit+10) + `"}}` + "\n\ndata: " + reply(id) + "\n\n"
 		}},
-		{fault{name: "too large a request of the server's own", text: "ok"}, func(id string) string {
-			return `data: {"jsonrpc":"2.0","id":` + id + `,"method":"ping","params":{"x":"` + strings.Repeat("x", ceiling+10) + `"}}` + "\n\ndata: " + reply(id) + "\n\n"
+		{fault{name: "too large a server request", text: "ok"}, func(id string) string {
+			return `data: {"jsonrpc":"2.0","id":` + id + `,"method":"ping","params":{"x":"` + strings.Repeat("x", sizeLimit+10) + `"}}` + "\n\ndata: " + reply(id) + "\n\n"
 		}},
 		{fault{name: "too large, of no known id", text: "ok"}, func(id string) string {
-			return `data: {"result":"` + strings.Repeat("x", ceiling+10) + "\n\ndata: " + reply(id) + "\n\n"
+			return `data: {"result":"` + strings.Repeat("x", sizeLimit+10) + "\n\ndata: " + reply(id) + "\n\n"
 		}},
 		{fault{name: "too large a notification", text: "ok"}, func(id string) string {
-			return `data: {"method":"notifications/message","params":{"data":"` + strings.Repeat("x", ceiling+10) + `"},"jsonrpc":"2.0"}` + "\n\ndata: " + reply(id) + "\n\n"
+			return `data: {"method":"notifications/message","params":{"data":"` + strings.Repeat("x", sizeLimit+10) + `"},"jsonrpc":"2.0"}` + "\n\ndata: " + reply(id) + "\n\n"
 		}},
 		{fault{name: "no answer", kind: failure.KindDeadlineExceeded, ran: true, deadline: true}, func(string) string { return "" }},
 		{fault{name: "400", kind: failure.KindMcpProtocolError}, nil},
@@ -207,67 +205,66 @@ func TestAFaultOnTheStreamCostsItsOwnCall(t *testing.T) {
 				case "500":
 					w.WriteHeader(http.StatusInternalServerError)
 				case "a reset":
-					cut(w, "")
+					writeAndReset(w, "")
 				default:
 					time.Sleep(400 * time.Millisecond)
 				}
 				return c.name != "a POST that is answered late"
 			}
-			s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return ceiling } })
+			s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return sizeLimit } })
 			results := make(chan error, 8)
 			for range cap(results) {
 				go func() { _, err := call(t.Context(), s, "slow"); results <- err }()
 			}
-			eventually(t, "the neighbours are in flight", func() bool { return p.heard("tools/callslow") == cap(results) })
-			patience := 10 * time.Second
+			eventually(t, "the other calls are in flight", func() bool { return p.count("tools/callslow") == cap(results) })
+			timeout := 10 * time.Second
 			if c.deadline {
-				patience = time.Second
+				timeout = time.Second
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			text, err := call(ctx, s, "bad")
-			judge(t, c.fault, text, err)
+			checkOutcome(t, c.fault, text, err)
 			close(release)
 			for range cap(results) {
 				if err := <-results; err != nil {
-					t.Errorf("a neighbour's call failed: %v", err)
+					t.Errorf("a concurrent call failed: %v", err)
 				}
 			}
 			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 				t.Errorf("the next call: %q, %v", text, err)
 			}
 			if c.deadline {
-				eventually(t, "the server is told", func() bool { return p.heard("notifications/cancelled") == 1 })
+				eventually(t, "the server is notified", func() bool { return p.count("notifications/cancelled") == 1 })
 			}
-			if n := p.heard("tools/callbad"); n != 1 {
+			if n := p.count("tools/callbad"); n != 1 {
 				t.Errorf("sent %d times", n)
 			}
 		})
 	}
 }
 
-// A ceiling that changes holds for the stream that stands, from the next answer on.
-func TestTheCeilingOfAStandingStreamChanges(t *testing.T) {
+// A new size limit applies to an open stream, starting with the next reply.
+func TestSSE_SizeLimitChangesOnOpenStream(t *testing.T) {
 	p := newSSEPeer(t)
 	p.on["big"] = func(id string) string {
-		return `data: {"jsonrpc":"2.0","id":` + id + `,"result":{"content":[{"type":"text","text":"` + strings.Repeat("x", 2*ceiling) + `"}]}}` + "\n\n"
+		return `data: {"jsonrpc":"2.0","id":` + id + `,"result":{"content":[{"type":"text","text":"` + strings.Repeat("x", 2*sizeLimit) + `"}]}}` + "\n\n"
 	}
 	var limit atomic.Int64
 	s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = limit.Load })
 	for _, c := range []struct {
 		limit int64
 		kind  failure.Kind
-	}{{ceiling, failure.KindMcpResponseTooLarge}, {8 * ceiling, ""}, {ceiling, failure.KindMcpResponseTooLarge}} {
+	}{{sizeLimit, failure.KindMcpResponseTooLarge}, {8 * sizeLimit, ""}, {sizeLimit, failure.KindMcpResponseTooLarge}} {
 		limit.Store(c.limit)
 		if _, err := call(t.Context(), s, "big"); err == nil && c.kind != "" || err != nil && failure.KindOf(err) != c.kind {
-			t.Errorf("under a ceiling of %d: %v", c.limit, err)
+			t.Errorf("with a limit of %d: %v", c.limit, err)
 		}
 	}
 }
 
-// When the stream is gone, the session is: what was under way is settled, and
-// what comes later is refused unsent.
-func TestTheEndOfTheStreamSettlesEverything(t *testing.T) {
+// When the stream ends, pending calls fail as sent and later calls as unsent.
+func TestSSE_StreamEndFailsAllCalls(t *testing.T) {
 	p := newSSEPeer(t)
 	p.on["slow"] = func(string) string { return "" }
 	s := connectSSE(t, p)
@@ -281,8 +278,8 @@ func TestTheEndOfTheStreamSettlesEverything(t *testing.T) {
 		again, err := s.Watch(t.Context(), "", func() { opened.Store(true) }, func() {})
 		watched <- again && err != nil
 	}()
-	eventually(t, "all is under way", func() bool { return p.heard("tools/callslow") == cap(errs) && opened.Load() })
-	p.say <- nil
+	eventually(t, "all requests are in flight", func() bool { return p.count("tools/callslow") == cap(errs) && opened.Load() })
+	p.outbox <- nil
 	for range cap(errs) {
 		if err := <-errs; failure.KindOf(err) != failure.KindMcpServerUnreachable || !maybeRan(err) {
 			t.Error(err)
@@ -290,17 +287,17 @@ func TestTheEndOfTheStreamSettlesEverything(t *testing.T) {
 	}
 	<-s.Lost().Done()
 	if !<-watched {
-		t.Error("the watcher was not told")
+		t.Error("Watch did not report the loss")
 	}
 	if _, err := call(t.Context(), s, "echo"); failure.KindOf(err) != failure.KindMcpServerUnreachable || maybeRan(err) {
 		t.Error(err)
 	}
-	if p.heard("tools/callecho") != 0 {
+	if p.count("tools/callecho") != 0 {
 		t.Error("something was sent")
 	}
 }
 
-func TestTheOneStreamTellsOfChangesAndAsks(t *testing.T) {
+func TestSSE_HandlesNotificationsAndPing(t *testing.T) {
 	p := newSSEPeer(t)
 	s := connectSSE(t, p)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -311,15 +308,14 @@ func TestTheOneStreamTellsOfChangesAndAsks(t *testing.T) {
 		_, _ = s.Watch(ctx, "", func() { close(opened) }, func() { close(changed) })
 	}()
 	<-opened
-	p.tell("data: {\"jsonrpc\":\"2.0\",\"id\":\"q\",\"method\":\"ping\"}\n\n" + changedOnce)
+	p.send("data: {\"jsonrpc\":\"2.0\",\"id\":\"q\",\"method\":\"ping\"}\n\n" + changedOnce)
 	<-changed
-	eventually(t, "the question is answered", func() bool { return p.heard(`{"jsonrpc":"2.0","id":"q","result":{}}`) == 1 })
+	eventually(t, "the ping gets a response", func() bool { return p.count(`{"jsonrpc":"2.0","id":"q","result":{}}`) == 1 })
 	cancel()
 	<-done
 }
 
-// What keeps a stream alive may come ahead of the endpoint.
-func TestAStreamMayBeginWithPings(t *testing.T) {
+func TestSSE_SkipsKeepAlivesBeforeEndpoint(t *testing.T) {
 	p := newSSEPeer(t)
 	p.preface = ": hi\n\nretry: 100\n\nevent: ping\ndata: 1\n\nid: 0\ndata\n\n"
 	if text, err := call(t.Context(), connectSSE(t, p), "echo"); err != nil || text != "ok" {
@@ -327,14 +323,13 @@ func TestAStreamMayBeginWithPings(t *testing.T) {
 	}
 }
 
-// An answer is handed over when it comes: nothing is waited for once the POST it
-// belongs to has ended, which it mostly does before.
-func TestAnAnswerOnTheStreamIsNotHeldBack(t *testing.T) {
+// The POST usually ends before the reply arrives, and the call must then not wait for it.
+func TestSSE_ReplyIsNotDelayed(t *testing.T) {
 	p := newSSEPeer(t)
 	release := make(chan string)
 	p.on["late"] = func(id string) string { go func() { p.result(<-release, okResult) }(); release <- id; return "" }
 	s := connectSSE(t, p)
-	begun := time.Now()
+	started := time.Now()
 	const calls = 40
 	for range calls {
 		time.Sleep(time.Millisecond)
@@ -342,14 +337,13 @@ func TestAnAnswerOnTheStreamIsNotHeldBack(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if waited := time.Since(begun); waited > calls*100*time.Millisecond {
+	if waited := time.Since(started); waited > calls*100*time.Millisecond {
 		t.Errorf("%d calls took %s", calls, waited)
 	}
 }
 
-// The endpoint is on the stream's own origin, or there is no connection: no
-// request, and no credential, goes anywhere else.
-func TestTheEndpointStaysAtHome(t *testing.T) {
+// An endpoint on another origin fails the connection and receives no request.
+func TestSSE_EndpointSameOriginOnly(t *testing.T) {
 	var strayed atomic.Int32
 	foreign := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { strayed.Add(1) }))
 	t.Cleanup(foreign.Close)
@@ -379,11 +373,11 @@ func TestTheEndpointStaysAtHome(t *testing.T) {
 	p.endpoint = p.URL + "/absolute"
 	connectSSE(t, p)
 	if strayed.Load() != 0 {
-		t.Error("a request strayed")
+		t.Error("a request reached another origin")
 	}
 }
 
-func TestWhyThereIsNoStream(t *testing.T) {
+func TestSSE_ConnectErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		serve behaviour
 		kind  failure.Kind
@@ -401,22 +395,21 @@ func TestWhyThereIsNoStream(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, legacy)
-			p.does(http.MethodGet, c.serve)
+			p.handle(http.MethodGet, c.serve)
 			o := options(t, p.URL)
 			o.Transport, o.ConnectTimeout = messages.TransportSSE, 300*time.Millisecond
-			o.MaxResponseBytes = func() int64 { return ceiling }
+			o.MaxResponseBytes = func() int64 { return sizeLimit }
 			_, err := mcpwire.Connect(t.Context(), o, "")
 			if failure.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.words) {
 				t.Fatalf("%s: %v", failure.KindOf(err), err)
 			}
-			speaksWell(t, err)
+			checkErrorText(t, err)
 		})
 	}
 }
 
-// A reply to a call that was given up is nobody's, whatever it looks like.
-func TestALateReplyOnTheStreamIsNobodys(t *testing.T) {
-	huge := strings.Repeat("x", ceiling+10)
+func TestSSE_IgnoresReplyToCancelledCall(t *testing.T) {
+	huge := strings.Repeat("x", sizeLimit+10)
 	for name, late := range map[string]func(id string) string{
 		"whole": func(id string) string { return `{"jsonrpc":"2.0","id":` + id + `,"result":` + okResult + `}` },
 		"an error": func(id string) string {
@@ -436,7 +429,7 @@ func TestALateReplyOnTheStreamIsNobodys(t *testing.T) {
 			p := newSSEPeer(t)
 			ids := make(chan string, 1)
 			p.on["bad"] = func(id string) string { ids <- id; return "" }
-			s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return ceiling } })
+			s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return sizeLimit } })
 			ctx, cancel := context.WithCancel(t.Context())
 			givenUp := make(chan error, 1)
 			go func() { _, err := call(ctx, s, "bad"); givenUp <- err }()
@@ -445,7 +438,7 @@ func TestALateReplyOnTheStreamIsNobodys(t *testing.T) {
 			if err := <-givenUp; failure.KindOf(err) != failure.KindCancelled {
 				t.Error(err)
 			}
-			p.tell("data: " + late(id) + "\n\n")
+			p.send("data: " + late(id) + "\n\n")
 			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 				t.Errorf("the next call: %q, %v", text, err)
 			}
@@ -458,8 +451,8 @@ func TestALateReplyOnTheStreamIsNobodys(t *testing.T) {
 	}
 }
 
-// A call may carry a newer token than the one with which the stream was opened.
-func TestTheTokenOfACallIsNeverShown(t *testing.T) {
+// A call may carry a newer token than the one that opened the stream.
+func TestSSE_RedactsTokensInErrors(t *testing.T) {
 	p := newSSEPeer(t)
 	token := "first-secret"
 	s := connectSSE(t, p, func(o *mcpwire.Options) {

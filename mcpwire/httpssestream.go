@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// serve reads the stream to its end and then settles what is under way.
+// serve reads the stream until it ends and then fails the pending requests.
 func (h *httpSSE) serve(events *eventstream.Reader, body io.Closer, credential string) {
 	defer h.stream.finish()
 	defer body.Close() //nolint:errcheck // nothing was written to it
@@ -18,16 +18,16 @@ func (h *httpSSE) serve(events *eventstream.Reader, body io.Closer, credential s
 	for ; ; h.shared.next(nil) {
 		event, err := events.Next()
 		if err != nil {
-			h.settleAll(h.lossOf(err))
+			h.failAll(h.streamEndFault(err))
 			return
 		}
 		switch {
 		case event.Oversize:
 			h.deliverTooLarge(event)
 		case event.Name == "endpoint" || len(event.Data) == 0:
-			// The address was settled once.
+			// The endpoint cannot change.
 		default:
-			err := decodeEvent(events.Take(), func(m *inbound) { h.meet(m, credential) })
+			err := decodeEvent(events.Take(), func(m *inbound) { h.handleMessage(m, credential) })
 			if err != nil {
 				h.Logger.Debug("skipped an event that is not a JSON-RPC message", zap.String("server", h.Server), zap.Error(err))
 			}
@@ -35,23 +35,22 @@ func (h *httpSSE) serve(events *eventstream.Reader, body io.Closer, credential s
 	}
 }
 
-// lossOf is what the end of the stream means to a request that was written.
-func (h *httpSSE) lossOf(err error) *Fault {
+// streamEndFault returns the fault of a sent request whose stream ended with err.
+func (h *httpSSE) streamEndFault(err error) *Fault {
 	if h.stream.ctx.Err() != nil {
-		return h.ended(context.Cause(h.stream.ctx), true)
+		return h.contextFault(context.Cause(h.stream.ctx), true)
 	}
 	return h.broken(err)
 }
 
-// meet takes one message of the stream.
-func (h *httpSSE) meet(m *inbound, credential string) {
+func (h *httpSSE) handleMessage(m *inbound, credential string) {
 	respond := func(ctx context.Context, body []byte) *Fault {
 		return h.post(ctx, &Message{Credential: credential}, body)
 	}
 	switch {
 	case h.inbox.deliver(m, nil, respond, h.stream.redactor):
-	case m.request():
-		h.answer(m, credential)
+	case m.isRequest():
+		h.handleRequest(m, credential)
 	case m.method != "":
 		h.mu.Lock()
 		notify := h.notify
@@ -59,10 +58,10 @@ func (h *httpSSE) meet(m *inbound, credential string) {
 		if notify != nil {
 			notify(m.method, m.params)
 		}
-	case m.reply() && m.addressed():
-		f := found{reply: &Reply{Result: m.result}}
+	case m.isReply() && m.hasID():
+		f := outcome{reply: &Reply{Result: m.result}}
 		if m.fault != nil {
-			f = found{fault: h.stream.refused(m.fault)}
+			f = outcome{fault: h.stream.rpcFault(m.fault)}
 		}
 		h.deliver(m, f)
 	default:
@@ -70,12 +69,12 @@ func (h *httpSSE) meet(m *inbound, credential string) {
 	}
 }
 
-// deliver hands a reply to the request that waits for it, if one does.
-func (h *httpSSE) deliver(m *inbound, f found) {
+// deliver passes f to the pending request that m responds to, if any.
+func (h *httpSSE) deliver(m *inbound, f outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id, waiting := range h.pending {
-		if m.answers(id) {
+		if m.respondsTo(id) {
 			delete(h.pending, id)
 			h.shared.next(f.reply)
 			waiting <- f
@@ -84,9 +83,8 @@ func (h *httpSSE) deliver(m *inbound, f found) {
 	}
 }
 
-// deliverTooLarge fails the request whose reply was read past. The id stands at the
-// beginning of the reply or at its end, as servers write it; of a reply without, or
-// for a request that nobody waits for any more, nobody is told, and the others go on.
+// deliverTooLarge fails the request whose reply was skipped for its size. Servers put the ID at the start or
+// the end of a reply. If there is no ID or no such request, the event is ignored.
 func (h *httpSSE) deliverTooLarge(event eventstream.Event) {
 	var m inbound
 	ours := true
@@ -95,10 +93,10 @@ func (h *httpSSE) deliverTooLarge(event eventstream.Event) {
 		case "id":
 			m.id = value
 		case "method":
-			ours = false // the server's own request or notification
+			ours = false // a request or notification from the server
 		}
 	})
-	if !m.addressed() {
+	if !m.hasID() {
 		rawjson.EachLastMember(event.End, func(name, value []byte) {
 			if string(name) == "id" {
 				m.id = value
@@ -106,31 +104,31 @@ func (h *httpSSE) deliverTooLarge(event eventstream.Event) {
 		})
 	}
 	h.Logger.Debug("skipped a message above the size limit", zap.String("server", h.Server))
-	if ours && m.addressed() {
-		h.deliver(&m, found{fault: h.tooLarge(h.ceiling(), nil)})
+	if ours && m.hasID() {
+		h.deliver(&m, outcome{fault: h.tooLarge(h.responseLimit(), nil)})
 	}
 }
 
-// settleAll ends the session: every request under way gets the fault.
-func (h *httpSSE) settleAll(loss *Fault) {
+// failAll marks the session as lost, which fails every pending request.
+func (h *httpSSE) failAll(loss *Fault) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.loss == nil {
 		h.loss = loss
-		h.leave()
+		h.markLost()
 	}
 }
 
-func (h *httpSSE) answer(m *inbound, credential string) {
-	body := answerTo(m)
-	if body == nil || h.answers.Add(1) > mostAnswers {
-		h.answers.Add(-1)
+func (h *httpSSE) handleRequest(m *inbound, credential string) {
+	body := defaultResponse(m)
+	if body == nil || h.responding.Add(1) > maxPendingResponses {
+		h.responding.Add(-1)
 		return
 	}
-	if !h.courtesy("answer", func(ctx context.Context) *Fault {
-		defer h.answers.Add(-1)
+	if !h.sendBestEffort("answer", func(ctx context.Context) *Fault {
+		defer h.responding.Add(-1)
 		return h.post(ctx, &Message{Credential: credential}, body)
 	}) {
-		h.answers.Add(-1)
+		h.responding.Add(-1)
 	}
 }

@@ -9,16 +9,15 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// inbound is one message of a server, split but not decoded.
+// inbound is a message from a server, split into its raw members.
 type inbound struct {
 	id     []byte // raw; nil when absent
 	method string // "" for a reply
 	params []byte
 	result []byte       // nil when absent
 	fault  *ServerError // nil when absent
-	// foreign is a message that is not JSON-RPC but talks of an error, as some
-	// servers and proxies do.
-	foreign bool
+	// nonRPCError marks an error member that is not valid JSON-RPC, as some servers and proxies send.
+	nonRPCError bool
 }
 
 // ServerError is the error of a JSON-RPC reply.
@@ -29,35 +28,29 @@ type ServerError struct {
 	Data []byte
 }
 
-// addressed says that the message has an id.
-func (m *inbound) addressed() bool { return !rawjson.Absent(m.id) }
+func (m *inbound) hasID() bool { return !rawjson.Absent(m.id) }
 
-// request says that the server waits for an answer.
-func (m *inbound) request() bool { return m.method != "" && m.addressed() }
+func (m *inbound) isRequest() bool { return m.method != "" && m.hasID() }
 
-// reply says that the message answers a request.
-func (m *inbound) reply() bool { return m.method == "" && (m.result != nil || m.fault != nil) }
+func (m *inbound) isReply() bool { return m.method == "" && (m.result != nil || m.fault != nil) }
 
-// answers says whether the message's id is the given one. Servers that write our
-// number as a string or with a fraction mean it all the same.
-func (m *inbound) answers(id int64) bool {
-	got, ok := m.number()
+// respondsTo reports whether the message has the given ID. Some servers echo an ID as a string or a float.
+func (m *inbound) respondsTo(id int64) bool {
+	got, ok := m.numericID()
 	return ok && got == id
 }
 
-// number is the message's id as the number that our ids are.
-func (m *inbound) number() (int64, bool) {
+func (m *inbound) numericID() (int64, bool) {
 	raw := bytes.Trim(m.id, `"`)
 	if got, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
 		return got, true
 	}
 	got, err := strconv.ParseFloat(string(raw), 64)
-	return int64(got), err == nil && got == math.Trunc(got) && math.Abs(got) <= largestInteger
+	return int64(got), err == nil && got == math.Trunc(got) && math.Abs(got) <= maxSafeInteger
 }
 
-// decodeInbound visits the messages of a JSON text: one, or the several of an
-// array, which servers of 2025-03-26 may send. What is no message is reported as
-// one without method and reply.
+// decodeInbound calls visit for the message in text, or for each message of a batch (2025-03-26). An object
+// that is not JSON-RPC is passed with no method, result or error.
 func decodeInbound(text []byte, visit func(*inbound)) error {
 	if rawjson.FirstByte(text) == '[' {
 		var inner error
@@ -82,9 +75,8 @@ func decodeInbound(text []byte, visit func(*inbound)) error {
 	return nil
 }
 
-// decodeEvent visits the messages of an event. Where its data as a whole is none,
-// each line is tried for itself: an event that was begun and never ended runs
-// into the next one, which is not at fault.
+// decodeEvent calls visit for the messages in an event. If data is invalid as a whole, it tries each line,
+// because an unterminated event merges with the next one, which may be valid.
 func decodeEvent(data []byte, visit func(*inbound)) error {
 	err := decodeInbound(data, visit)
 	if err == nil || bytes.IndexByte(data, '\n') < 0 {
@@ -116,15 +108,15 @@ func (m *inbound) decode(text []byte) error {
 		return err
 	}
 	m.fault = decodeServerError(fault)
-	m.foreign = m.fault == nil
-	if m.foreign && rawjson.IsSet(fault) && string(fault) != `""` && string(fault) != "{}" {
+	m.nonRPCError = m.fault == nil
+	if m.nonRPCError && rawjson.IsSet(fault) && string(fault) != `""` && string(fault) != "{}" {
 		m.result = nil // a mistyped error is still not a success
 	}
 	return nil
 }
 
-// decodeServerError reads a JSON-RPC error; nil when it is something else, as an
-// error whose code is no integer.
+// decodeServerError parses a JSON-RPC error. It returns nil for anything else, such as an error whose code is
+// not an integer.
 func decodeServerError(raw []byte) *ServerError {
 	if !json.Valid(raw) {
 		return nil

@@ -57,7 +57,7 @@ type question struct {
 	respond      responder
 }
 
-// base gives a Session the wire of its transport.
+// base gives a Session access to the wire of its transport.
 func (w *wire) base() *wire { return w }
 
 func (b *inbox) noteCaller(runID string) {
@@ -85,10 +85,10 @@ func (b *inbox) subscribe(token string, report toolcall.Reporter, verbatim bool)
 // arrived, or nil.
 func (b *inbox) deliver(m *inbound, origin *heldCall, respond responder, redaction func() redactor) bool {
 	switch {
-	case m.method == methodProgress && !m.request():
+	case m.method == methodProgress && !m.isRequest():
 		b.onProgress(gjson.ParseBytes(m.params), redaction)
 		return true
-	case m.method == elicitation.Method && m.request() && len(m.id) <= longestID && json.Valid(m.id):
+	case m.method == elicitation.Method && m.isRequest() && len(m.id) <= maxIDLength && json.Valid(m.id):
 		m.params = redaction().question(m.params)
 		return b.onQuestion(m, origin, respond)
 	default:

@@ -14,69 +14,68 @@ import (
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
-	// mostRounds is how often a call is made that its server wants to be made again at
-	// once.
-	mostRounds = 8
-	// roundPause is the first pause between two of them, which doubles.
-	roundPause = 50 * time.Millisecond
+	// maxRounds limits the attempts of a call whose server keeps requesting a retry.
+	maxRounds = 8
+	// The delay between rounds doubles, and stays below maxRoundDelay within maxRounds.
+	initialRoundDelay = 50 * time.Millisecond
+	maxRoundDelay     = 5 * time.Second
 )
 
-// comeAgain is a server that wants to be asked again, with its state and without any
-// input.
-type comeAgain struct{ state []byte }
+// retryRequest is a server's request to repeat the call with its state and no user input.
+type retryRequest struct{ state []byte }
 
-func (*comeAgain) Error() string { return "the server requested a retry" }
+func (*retryRequest) Error() string { return "the server requested a retry" }
 
-// wants reads what a server wants before it carries a call out (2026-07-28, Multi
-// Round-Trip Requests): raw requests and its raw state. It is [*messages.NeedsInput]
-// where somebody answers, [*comeAgain] where nothing is asked, and else a [Fault].
-func (s *Session) wants(requests, state []byte) error {
+// inputError converts the raw inputRequests and requestState of an input_required result (2026-07-28, Multi
+// Round-Trip Requests). It returns [*messages.NeedsInput] if a user can answer, [*retryRequest] if no input is
+// needed, and otherwise a [Fault].
+func (s *Session) inputError(requests, state []byte) error {
 	if rawjson.Absent(state) {
 		state = nil
 	} else if _, isText := rawjson.String(state); !isText || !utf8.Valid(state) {
-		return s.senseless("but its requestState is not a string", nil)
+		return s.invalidInputRequest("but its requestState is not a string", nil)
 	}
 	switch {
 	case !s.modern:
-		return s.unanswered(wanted(requests))
+		return s.inputUnavailable(describeRequests(requests))
 	case rawjson.Absent(requests) && state == nil:
-		return s.senseless("but sent neither inputRequests nor requestState", nil)
+		return s.invalidInputRequest("but sent neither inputRequests nor requestState", nil)
 	case rawjson.Absent(requests):
-		return &comeAgain{bytes.Clone(state)}
+		return &retryRequest{bytes.Clone(state)}
 	case !s.options.Elicits:
-		return s.unanswered(wanted(requests))
+		return s.inputUnavailable(describeRequests(requests))
 	}
 	_, err := elicitation.Parse(requests)
 	if unsupported, ok := errors.AsType[*elicitation.Unsupported](err); ok {
-		return s.unanswered("an answer to " + strings.Join(unsupported.Methods, ", "))
+		return s.inputUnavailable("an answer to " + strings.Join(unsupported.Methods, ", "))
 	}
 	if err != nil {
-		return s.senseless("but the request is invalid: "+excerpt(err.Error()), err)
+		return s.invalidInputRequest("but the request is invalid: "+excerpt(err.Error()), err)
 	}
 	return &messages.NeedsInput{InputRequired: &messages.InputRequired{
 		Requests: bytes.Clone(requests), RequestState: bytes.Clone(state), HasState: state != nil,
 	}}
 }
 
-// senseless is a server that wants what cannot be told to anybody. It says itself that it
-// has not carried the call out.
-func (s *Session) senseless(why string, cause error) error {
+// invalidInputRequest returns the fault for a malformed input request. Such a result still means that the call
+// was not executed.
+func (s *Session) invalidInputRequest(why string, cause error) error {
 	return s.options.fault(ClassMalformed, failure.KindMcpProtocolError, "requested input, "+why, false, cause)
 }
 
-// unanswered is a call that waits for what nobody gives.
-func (s *Session) unanswered(what string) error {
+// inputUnavailable returns the fault for input that this client cannot provide.
+func (s *Session) inputUnavailable(what string) error {
 	return s.options.fault(ClassRefused, failure.KindMcpInputRequiredError,
 		"requires "+what+", which this client does not provide", false, nil)
 }
 
-// wanted names what a server asks for.
-func wanted(raw []byte) string {
+func describeRequests(raw []byte) string {
 	var requests map[string]struct {
 		Method string `json:"method"`
 	}
@@ -90,24 +89,20 @@ func wanted(raw []byte) string {
 	return "an answer to " + excerpt(strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
 }
 
-// rounds makes a call, again while its server wants that and nothing else.
-func (s *Session) rounds(ctx context.Context, answer *messages.InputResponse, once func(*messages.InputResponse) (*messages.ToolResult, error)) (*messages.ToolResult, error) {
-	pause := roundPause
+// callWithRetries calls once, and repeats it while the server requests only a retry.
+func (s *Session) callWithRetries(ctx context.Context, answer *messages.InputResponse, once func(*messages.InputResponse) (*messages.ToolResult, error)) (*messages.ToolResult, error) {
 	for round := 1; ; round++ {
 		result, err := once(answer)
-		again, ok := errors.AsType[*comeAgain](err)
+		again, ok := errors.AsType[*retryRequest](err)
 		if !ok {
 			return result, err
 		}
-		if round == mostRounds {
-			return nil, s.unanswered("further retries")
+		if round == maxRounds {
+			return nil, s.inputUnavailable("further retries")
 		}
-		select {
-		case <-ctx.Done():
-			return nil, s.options.ended(context.Cause(ctx), false)
-		case <-time.After(pause):
+		if backoff.Sleep(ctx, backoff.Exponential(initialRoundDelay, maxRoundDelay, round)) != nil {
+			return nil, s.options.contextFault(context.Cause(ctx), false)
 		}
 		answer = &messages.InputResponse{RequestState: again.state, HasState: true}
-		pause *= 2
 	}
 }

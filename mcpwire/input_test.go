@@ -22,13 +22,13 @@ const (
 	visit = `{"go":{"method":"elicitation/create","params":{"mode":"url","message":"Go","url":"https://mcp.example.com/"}}}`
 )
 
-// asker connects to a peer in whose deployment somebody answers.
-func asker(t *testing.T, p *peer) *mcpwire.Session {
+// connectEliciting connects with elicitation enabled.
+func connectEliciting(t *testing.T, p *peer) *mcpwire.Session {
 	t.Helper()
 	return connect(t, p, func(o *mcpwire.Options) { o.Elicits = true })
 }
 
-func TestWhatAServerWantsComesAsItIs(t *testing.T) {
+func TestInput_PassesRequestsAndStateVerbatim(t *testing.T) {
 	for name, test := range map[string]struct{ requests, state string }{
 		"a form":                    {form, `"opaque"`},
 		"a form without state":      {form, ""},
@@ -40,25 +40,25 @@ func TestWhatAServerWantsComesAsItIs(t *testing.T) {
 			p := newPeer(t, modern)
 			var mu sync.Mutex
 			var bodies []string
-			p.does("x", func(w http.ResponseWriter, r *request) {
+			p.handle("x", func(w http.ResponseWriter, r *request) {
 				mu.Lock()
 				bodies = append(bodies, r.Body)
 				mu.Unlock()
 				if gjson.Get(r.Body, "params.inputResponses").Exists() {
-					answer(w, r, `{"resultType":"complete","content":[{"type":"text","text":"done"}]}`)
+					respond(w, r, `{"resultType":"complete","content":[{"type":"text","text":"done"}]}`)
 					return
 				}
 				result := `{"resultType":"input_required","inputRequests":` + test.requests
 				if test.state != "" {
 					result += `,"requestState":` + test.state
 				}
-				answer(w, r, result+`}`)
+				respond(w, r, result+`}`)
 			})
-			s := asker(t, p)
+			s := connectEliciting(t, p)
 			_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "x", Arguments: []byte(`{"a":1}`)})
 			needs, ok := errors.AsType[*messages.NeedsInput](err)
 			if !ok || string(needs.GetRequests()) != test.requests || string(needs.GetRequestState()) != test.state || needs.GetHasState() != (test.state != "") {
-				t.Fatalf("it wants %v", err)
+				t.Fatalf("got %v, want NeedsInput", err)
 			}
 			responses := `{"who":{"action":"accept","content":{"name":"Ann"}}}`
 			result, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "x", Arguments: []byte(`{"a":1}`), InputResponse: &messages.InputResponse{
@@ -75,21 +75,21 @@ func TestWhatAServerWantsComesAsItIs(t *testing.T) {
 				t.Errorf("the state went back as %s", got.Raw)
 			}
 			if got := second.Get("params.inputResponses").Raw; got != responses {
-				t.Errorf("the responses left as %s", got)
+				t.Errorf("the responses were sent as %s", got)
 			}
 			if second.Get("params.arguments").Raw != `{"a":1}` || second.Get("params.name").String() != "x" {
-				t.Errorf("the call is another one: %s", bodies[1])
+				t.Errorf("the repeated call differs: %s", bodies[1])
 			}
 			declared := `_meta.io\.modelcontextprotocol/clientCapabilities`
 			if got := first.Get("params." + declared).Raw; got != `{"elicitation":{"form":{},"url":{}}}` {
-				t.Errorf("declared is %s", got)
+				t.Errorf("capabilities = %s", got)
 			}
 		})
 	}
 }
 
 // The capability is declared only if enabled: in every modern request, or in the probe and initialize.
-func TestElicitationIsDeclaredWhereItCanBeAnswered(t *testing.T) {
+func TestInput_DeclaresElicitationOnlyIfEnabled(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		for _, elicits := range []bool{true, false} {
 			p := newPeer(t, version)
@@ -100,14 +100,14 @@ func TestElicitationIsDeclaredWhereItCanBeAnswered(t *testing.T) {
 			for i, r := range p.seen("") {
 				says := strings.Contains(r.Body, `"elicitation"`)
 				if want := elicits && (version == modern || i < 2); says != want {
-					t.Errorf("%s, somebody answers: %v: request %d says %s", version, elicits, i, r.Body)
+					t.Errorf("%s, Elicits %v: request %d is %s", version, elicits, i, r.Body)
 				}
 			}
 		}
 	}
 }
 
-func TestWhatCannotBeAnsweredIsRefused(t *testing.T) {
+func TestInput_RejectsUnsupportedRequests(t *testing.T) {
 	sampling := `{"a":{"method":"sampling/createMessage","params":{}}}`
 	for name, test := range map[string]struct {
 		elicits bool
@@ -115,19 +115,19 @@ func TestWhatCannotBeAnsweredIsRefused(t *testing.T) {
 		kind    failure.Kind
 		says    string
 	}{
-		"nobody answers":         {false, `"inputRequests":` + form, failure.KindMcpInputRequiredError, "an answer to elicitation/create"},
+		"elicitation disabled":   {false, `"inputRequests":` + form, failure.KindMcpInputRequiredError, "an answer to elicitation/create"},
 		"sampling":               {true, `"inputRequests":` + sampling, failure.KindMcpInputRequiredError, "an answer to sampling/createMessage"},
 		"neither":                {true, `"content":[]`, failure.KindMcpProtocolError, "neither inputRequests"},
 		"nothing in the request": {true, `"inputRequests":{}`, failure.KindMcpProtocolError, "there are no requests"},
 		"requests in a list":     {true, `"inputRequests":[]`, failure.KindMcpProtocolError, "not an object"},
 		"an unknown kind":        {true, `"inputRequests":{"a":{"method":"x"}}`, failure.KindMcpProtocolError, "unknown method"},
-		"a page of nobody":       {true, `"inputRequests":` + strings.Replace(visit, "https", "javascript", 1), failure.KindMcpProtocolError, "does not use https"},
-		"a state that is none":   {true, `"inputRequests":` + form + `,"requestState":7`, failure.KindMcpProtocolError, "requestState is not a string"},
+		"a javascript URL":       {true, `"inputRequests":` + strings.Replace(visit, "https", "javascript", 1), failure.KindMcpProtocolError, "does not use https"},
+		"a numeric state":        {true, `"inputRequests":` + form + `,"requestState":7`, failure.KindMcpProtocolError, "requestState is not a string"},
 		"a state of bad bytes":   {true, `"inputRequests":` + form + `,"requestState":"` + "\xff" + `"`, failure.KindMcpProtocolError, "requestState is not a string"},
 	} {
 		p := newPeer(t, modern)
-		p.does("x", func(w http.ResponseWriter, r *request) {
-			answer(w, r, `{"resultType":"input_required",`+test.result+`}`)
+		p.handle("x", func(w http.ResponseWriter, r *request) {
+			respond(w, r, `{"resultType":"input_required",`+test.result+`}`)
 		})
 		s := connect(t, p, func(o *mcpwire.Options) { o.Elicits = test.elicits })
 		_, err := call(t.Context(), s, "x")
@@ -138,12 +138,12 @@ func TestWhatCannotBeAnsweredIsRefused(t *testing.T) {
 			t.Errorf("%s: the next call got %q (%v)", name, text, err)
 		}
 	}
-	// An older server asks on a stream of its own, where a call that is suspended is not.
+	// Before 2026-07-28, input is requested on a stream, so an input_required result cannot be answered.
 	p := newPeer(t, legacy)
-	p.does("x", func(w http.ResponseWriter, r *request) {
-		answer(w, r, `{"resultType":"input_required","inputRequests":`+form+`}`)
+	p.handle("x", func(w http.ResponseWriter, r *request) {
+		respond(w, r, `{"resultType":"input_required","inputRequests":`+form+`}`)
 	})
-	s := asker(t, p)
+	s := connectEliciting(t, p)
 	if _, err := call(t.Context(), s, "x"); failure.KindOf(err) != failure.KindMcpInputRequiredError {
 		t.Errorf("an older server: %v", err)
 	}
@@ -153,12 +153,12 @@ func TestWhatCannotBeAnsweredIsRefused(t *testing.T) {
 	}
 }
 
-// A server that only wants to be asked again is asked again, with its state, a few times.
-func TestAServerThatWantsToBeAskedAgainIs(t *testing.T) {
+// A call is repeated with the server's state, a limited number of times.
+func TestInput_RetriesWithRequestState(t *testing.T) {
 	for _, rounds := range []int{1, 3, 100} {
 		p := newPeer(t, modern)
 		asked := 0
-		p.does("x", func(w http.ResponseWriter, r *request) {
+		p.handle("x", func(w http.ResponseWriter, r *request) {
 			asked++
 			if state := gjson.Get(r.Body, "params.requestState"); asked > 1 && state.Raw != fmt.Sprintf(`"round %d"`, asked-1) {
 				t.Errorf("round %d came with the state %s", asked, state.Raw)
@@ -167,22 +167,22 @@ func TestAServerThatWantsToBeAskedAgainIs(t *testing.T) {
 				t.Errorf("round %d came with responses", asked)
 			}
 			if asked > rounds {
-				answer(w, r, okResult)
+				respond(w, r, okResult)
 				return
 			}
-			answer(w, r, fmt.Sprintf(`{"resultType":"input_required","requestState":"round %d"}`, asked))
+			respond(w, r, fmt.Sprintf(`{"resultType":"input_required","requestState":"round %d"}`, asked))
 		})
 		_, err := call(t.Context(), connect(t, p), "x")
 		if rounds < 8 && (err != nil || asked != rounds+1) {
 			t.Errorf("after %d rounds: %v", asked, err)
 		}
 		if rounds > 8 && (failure.KindOf(err) != failure.KindMcpInputRequiredError || asked != 8) {
-			t.Errorf("after %d rounds without an end: %v", asked, err)
+			t.Errorf("after %d endless rounds: %v", asked, err)
 		}
 	}
 	p := newPeer(t, modern)
-	p.does("x", func(w http.ResponseWriter, r *request) {
-		answer(w, r, `{"resultType":"input_required","requestState":"x"}`)
+	p.handle("x", func(w http.ResponseWriter, r *request) {
+		respond(w, r, `{"resultType":"input_required","requestState":"x"}`)
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// eras are the servers there are to speak with.
-var eras = map[string]struct {
+// serverKinds lists the combinations of revision and transport.
+var serverKinds = map[string]struct {
 	options   []mcptest.Option
 	transport messages.Transport
 	version   string
@@ -28,8 +28,8 @@ var eras = map[string]struct {
 	"HTTP+SSE":              {[]mcptest.Option{mcptest.HTTPSSE()}, messages.TransportSSE, "2024-11-05"},
 }
 
-func TestAllErasTellOneStory(t *testing.T) {
-	for name, era := range eras {
+func TestSession_AllRevisions(t *testing.T) {
+	for name, era := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			echo := mcptest.Tool{Name: "echo", Description: "says it again", Call: func(_ context.Context, c mcptest.Call) mcptest.Result {
@@ -61,21 +61,21 @@ func TestAllErasTellOneStory(t *testing.T) {
 				t.Errorf("%q, %v", text, err)
 			}
 			if name == "2025-11-25, stateless" {
-				return // it has no stream to tell of changes
+				return // it has no notification stream
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			opened, changed, done := make(chan struct{}), make(chan struct{}), make(chan struct{})
 			go func() {
 				defer close(done)
 				if again, _ := s.Watch(ctx, "", func() { close(opened) }, func() { close(changed) }); !again {
-					t.Error("the stream was refused")
+					t.Error("Watch returned again = false")
 				}
 			}()
-			soon(t, "the stream is opened", opened)
+			waitClosed(t, "the stream is opened", opened)
 			server.WaitStreams(1)
 			server.SetTools(echo)
 			server.NotifyToolsChanged()
-			soon(t, "the change is told", changed)
+			waitClosed(t, "the change is reported", changed)
 			if l := list(t, s, first.Etag); l.Unchanged || names(l) != "echo" {
 				t.Errorf("%v", l)
 			}
@@ -85,10 +85,9 @@ func TestAllErasTellOneStory(t *testing.T) {
 	}
 }
 
-// Whatever can be wrong with the answer to one call, it ends as that call's own
-// result or typed failure, in every era.
-func TestEveryFaultOfAPeerCostsItsOwnCall(t *testing.T) {
-	for name, era := range eras {
+// In every revision, a bad response ends only its own call, with a result or a typed failure.
+func TestCallTool_IsolatesFaultsInAllRevisions(t *testing.T) {
+	for name, era := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			release := make(chan struct{})
@@ -102,7 +101,7 @@ func TestEveryFaultOfAPeerCostsItsOwnCall(t *testing.T) {
 			server := mcptest.NewServer(t, append(era.options, mcptest.Tools(slow, mcptest.Tool{Name: "bad"}, mcptest.Tool{Name: "echo"}))...)
 			o := options(t, server.URL())
 			o.Transport = era.transport
-			o.MaxResponseBytes = func() int64 { return ceiling }
+			o.MaxResponseBytes = func() int64 { return sizeLimit }
 			s, err := mcpwire.Connect(t.Context(), o, "")
 			if err != nil {
 				t.Fatal(err)
@@ -113,13 +112,13 @@ func TestEveryFaultOfAPeerCostsItsOwnCall(t *testing.T) {
 				go func() { _, err := call(t.Context(), s, "slow"); slowly <- err }()
 			}
 			server.WaitFor(mcptest.CallOf("slow"), cap(slowly))
-			try := func(fault mcptest.Behaviour, patience time.Duration) {
+			try := func(fault mcptest.Behaviour, timeout time.Duration) {
 				server.On(mcptest.CallOf("bad"), fault)
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
 				if text, err := call(ctx, s, "bad"); err != nil {
-					speaksWell(t, err)
-					if failure.KindOf(err) == failure.KindInternal || patience > time.Second && ctx.Err() != nil {
+					checkErrorText(t, err)
+					if failure.KindOf(err) == failure.KindInternal || timeout > time.Second && ctx.Err() != nil {
 						t.Errorf("%s: %v", fault, err)
 					}
 				} else if text != "ok" && len(text) > 100 {
@@ -131,12 +130,12 @@ func TestEveryFaultOfAPeerCostsItsOwnCall(t *testing.T) {
 					t.Fatalf("after %s: %q, %v", fault, text, err)
 				}
 			}
-			patience := 10 * time.Second
+			timeout := 10 * time.Second
 			if era.transport == messages.TransportSSE {
-				patience = 20 * time.Millisecond // what answers a POST there says nothing
+				timeout = 20 * time.Millisecond // the POST's response is ignored, so most of these calls time out
 			}
-			for _, fault := range mcptest.Faults(ceiling) {
-				try(fault, patience)
+			for _, fault := range mcptest.Faults(sizeLimit) {
+				try(fault, timeout)
 			}
 			for _, fault := range mcptest.Stalls() {
 				try(fault, 50*time.Millisecond)
@@ -144,7 +143,7 @@ func TestEveryFaultOfAPeerCostsItsOwnCall(t *testing.T) {
 			close(release)
 			for range cap(slowly) {
 				if err := <-slowly; err != nil {
-					t.Errorf("a neighbour's call failed: %v", err)
+					t.Errorf("a concurrent call failed: %v", err)
 				}
 			}
 		})

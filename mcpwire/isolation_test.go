@@ -15,16 +15,16 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-const ceiling = 256 << 10
+const sizeLimit = 256 << 10
 
-// fault is something that a peer does about one call, and what is right then.
+// fault is a server's misbehaviour in one call, and the expected outcome.
 type fault struct {
 	name     string
 	peer     behaviour
-	text     string       // the result's text when the call succeeds all the same
-	kind     failure.Kind // how it fails else
-	ran      bool         // it may have run
-	deadline bool         // the caller has a short one
+	text     string       // the result's text, if the call succeeds
+	kind     failure.Kind // the failure, if it does not
+	ran      bool         // the call may have run
+	deadline bool         // the caller's deadline expires
 }
 
 var faults = []fault{
@@ -42,7 +42,7 @@ var faults = []fault{
 	{name: "byte order mark", peer: events("\uFEFFdata: $REPLY\n\n"), text: "ok"},
 	{name: "another event name", peer: events("event: result\ndata: $REPLY\n\n"), text: "ok"},
 	{name: "progress first", peer: events(strings.Repeat("data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/progress\",\"params\":{}}\n\n", 500) + "data: $REPLY\n\n"), text: "ok"},
-	{name: "a reply to somebody else first", peer: events("data: {\"jsonrpc\":\"2.0\",\"id\":999999,\"result\":{}}\n\ndata: $REPLY\n\n"), text: "ok"},
+	{name: "a reply with another id first", peer: events("data: {\"jsonrpc\":\"2.0\",\"id\":999999,\"result\":{}}\n\ndata: $REPLY\n\n"), text: "ok"},
 	{name: "the reply twice", peer: events("data: $REPLY\n\ndata: $REPLY\n\n"), text: "ok"},
 	{name: "JSON with a charset", peer: raw(200, "application/json; charset=utf-8", "$REPLY"), text: "ok"},
 	{name: "JSON in capitals", peer: raw(200, "Application/JSON", "$REPLY"), text: "ok"},
@@ -58,7 +58,7 @@ var faults = []fault{
 		<-r.Context().Done()
 	}, text: "ok"},
 
-	// Answers that make no sense.
+	// Invalid responses.
 	{name: "text/plain", peer: raw(200, "text/plain", "$REPLY"), kind: failure.KindMcpProtocolError, ran: true},
 	{name: "a page", peer: raw(200, "text/html", "<html>"), kind: failure.KindMcpProtocolError, ran: true},
 	{name: "nothing", peer: raw(200, "application/json", ""), kind: failure.KindMcpProtocolError, ran: true},
@@ -79,7 +79,7 @@ var faults = []fault{
 	{name: "a stream without a reply", peer: events("data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/message\"}\n\n"), kind: failure.KindMcpServerUnreachable, ran: true},
 	{name: "a stream whose reply is cut off", peer: events("data: $REPLY\n"), kind: failure.KindMcpServerUnreachable, ran: true},
 
-	// Errors that the server tells.
+	// JSON-RPC errors.
 	{name: "a JSON-RPC error", peer: raw(200, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32603,"message":"boom"}}`), kind: failure.KindMcpProtocolError},
 	{name: "a JSON-RPC error without id", peer: raw(200, "application/json", `{"jsonrpc":"2.0","id":null,"error":{"code":-32603,"message":"boom"}}`), kind: failure.KindMcpProtocolError, ran: true},
 	{name: "a JSON-RPC error in a stream", peer: events("data: {\"jsonrpc\":\"2.0\",\"id\":$ID,\"error\":{\"code\":-32602,\"message\":\"no\"}}\n\n"), kind: failure.KindMcpProtocolError},
@@ -109,7 +109,7 @@ var faults = []fault{
 		w.WriteHeader(http.StatusForbidden)
 	}, kind: failure.KindInsufficientScope},
 
-	// Too much.
+	// Oversized responses.
 	{name: "endless JSON", peer: func(w http.ResponseWriter, r *request) {
 		w.Header().Set("Content-Type", "application/json")
 		endless(w, r)
@@ -141,7 +141,7 @@ var faults = []fault{
 		}
 	}, kind: failure.KindMcpResponseTooLarge, ran: true},
 
-	// Silence.
+	// Stalled responses.
 	{name: "no answer", peer: hangs, kind: failure.KindDeadlineExceeded, ran: true, deadline: true},
 	{name: "half an answer", peer: func(w http.ResponseWriter, r *request) {
 		raw(200, "application/json", `{"jsonrpc":`)(w, r)
@@ -159,11 +159,11 @@ var faults = []fault{
 	}, kind: failure.KindDeadlineExceeded, ran: true, deadline: true},
 
 	// Broken connections, after the tool has run.
-	{name: "reset before the header", peer: func(w http.ResponseWriter, _ *request) { cut(w, "") }, kind: failure.KindMcpServerUnreachable, ran: true},
+	{name: "reset before the header", peer: func(w http.ResponseWriter, _ *request) { writeAndReset(w, "") }, kind: failure.KindMcpServerUnreachable, ran: true},
 	{name: "reset within the body", peer: func(w http.ResponseWriter, _ *request) {
-		cut(w, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 500\r\n\r\n{\"jsonrpc\"")
+		writeAndReset(w, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 500\r\n\r\n{\"jsonrpc\"")
 	}, kind: failure.KindMcpServerUnreachable, ran: true},
-	{name: "no HTTP", peer: func(w http.ResponseWriter, _ *request) { cut(w, "SSH-2.0-OpenSSH\r\n\r\n") }, kind: failure.KindMcpServerUnreachable, ran: true},
+	{name: "no HTTP", peer: func(w http.ResponseWriter, _ *request) { writeAndReset(w, "SSH-2.0-OpenSSH\r\n\r\n") }, kind: failure.KindMcpServerUnreachable, ran: true},
 	{name: "a broken encoding", peer: func(w http.ResponseWriter, r *request) {
 		w.Header().Set("Content-Encoding", "gzip")
 		raw(200, "application/json", "$REPLY")(w, r)
@@ -179,8 +179,8 @@ func endless(w io.Writer, r *request) {
 	}
 }
 
-// cut writes a text on the bare connection and resets it.
-func cut(w http.ResponseWriter, text string) {
+// writeAndReset writes text to the raw connection and closes it, with a reset if text is empty.
+func writeAndReset(w http.ResponseWriter, text string) {
 	conn, out, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		panic(err)
@@ -193,9 +193,8 @@ func cut(w http.ResponseWriter, text string) {
 	_ = conn.Close()
 }
 
-// What goes wrong with one call is that call's own affair: its neighbours that are
-// in flight get their answers, and so does the next call on the session.
-func TestAFaultCostsItsOwnCall(t *testing.T) {
+// Concurrent calls and the next call in the session still succeed.
+func TestCallTool_BadResponseFailsOnlyItsCall(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		t.Run(version, func(t *testing.T) {
 			for _, f := range faults {
@@ -204,21 +203,21 @@ func TestAFaultCostsItsOwnCall(t *testing.T) {
 					p := newPeer(t, version)
 					expiring, expire := context.WithCancelCause(t.Context())
 					defer expire(nil)
-					p.does("bad", func(w http.ResponseWriter, r *request) {
+					p.handle("bad", func(w http.ResponseWriter, r *request) {
 						if f.deadline { // it must not expire before the call arrives
 							time.AfterFunc(50*time.Millisecond, func() { expire(context.DeadlineExceeded) })
 						}
 						f.peer(w, r)
 					})
 					s := connect(t, p, func(o *mcpwire.Options) {
-						o.MaxResponseBytes = func() int64 { return ceiling }
+						o.MaxResponseBytes = func() int64 { return sizeLimit }
 					})
-					settle := neighbours(t, p, s)
+					finish := startOtherCalls(t, p, s)
 					ctx, cancel := context.WithTimeout(expiring, time.Minute)
 					defer cancel()
 					text, err := call(ctx, s, "bad")
-					judge(t, f, text, err)
-					settle()
+					checkOutcome(t, f, text, err)
+					finish()
 					if text, err = call(t.Context(), s, "echo"); err != nil || text != "ok" {
 						t.Errorf("the next call: %q, %v", text, err)
 					}
@@ -231,7 +230,7 @@ func TestAFaultCostsItsOwnCall(t *testing.T) {
 	}
 }
 
-func judge(t *testing.T, f fault, text string, err error) {
+func checkOutcome(t *testing.T, f fault, text string, err error) {
 	t.Helper()
 	if f.kind == "" {
 		if err != nil || text != f.text {
@@ -248,22 +247,21 @@ func judge(t *testing.T, f fault, text string, err error) {
 	if maybeRan(err) != f.ran {
 		t.Errorf("it may have run: %v (%v)", maybeRan(err), err)
 	}
-	speaksWell(t, err)
+	checkErrorText(t, err)
 }
 
-// speaksWell holds every sentence to what a person may be shown.
-func speaksWell(t *testing.T, err error) {
+// checkErrorText checks that an error message is fit to show to a user.
+func checkErrorText(t *testing.T, err error) {
 	t.Helper()
 	text := err.Error()
 	if !strings.HasPrefix(text, `the server "peer" `) || strings.HasSuffix(text, ":") || strings.TrimSpace(text) != text ||
 		strings.ContainsAny(text, "\n\t") || strings.Contains(text, "127.0.0.1") || len(text) > 500 {
-		t.Errorf("not a sentence to show: %q", text)
+		t.Errorf("not fit to show to a user: %q", text)
 	}
 }
 
-// A caller without a deadline does not wait for ever: not for an answer that does
-// not begin, not for one that stops, not for one that never ends.
-func TestWaitingHasAnEnd(t *testing.T) {
+// A call without a deadline times out if its response never starts, stalls or never ends.
+func TestCallTool_TimesOutWithoutDeadline(t *testing.T) {
 	for name, c := range map[string]struct {
 		peer          behaviour
 		request, idle time.Duration
@@ -283,10 +281,10 @@ func TestWaitingHasAnEnd(t *testing.T) {
 			t.Run(name+" "+version, func(t *testing.T) {
 				t.Parallel()
 				p := newPeer(t, version)
-				p.does("bad", c.peer)
+				p.handle("bad", c.peer)
 				s := connect(t, p, func(o *mcpwire.Options) { o.RequestTimeout, o.IdleTimeout = c.request, c.idle })
 				_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "bad"})
-				judge(t, fault{kind: failure.KindMcpServerUnreachable, ran: true}, "", err)
+				checkOutcome(t, fault{kind: failure.KindMcpServerUnreachable, ran: true}, "", err)
 				if name != "half an error" && !strings.Contains(err.Error(), "the connection timed out") {
 					t.Error(err)
 				}
@@ -295,12 +293,11 @@ func TestWaitingHasAnEnd(t *testing.T) {
 	}
 }
 
-// Closing a session ends what is in flight on it, and leaves nothing behind.
-func TestCloseEndsEverything(t *testing.T) {
+func TestClose_CancelsCallsAndWatch(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		p := newPeer(t, version)
-		p.does("bad", hangs)
-		p.does(stream(version), func(w http.ResponseWriter, r *request) { events(acknowledged)(w, r); hangs(w, r) })
+		p.handle("bad", hangs)
+		p.handle(stream(version), func(w http.ResponseWriter, r *request) { events(acknowledged)(w, r); hangs(w, r) })
 		s := connect(t, p)
 		ended := make(chan error, 2)
 		opened := make(chan struct{})
@@ -309,7 +306,7 @@ func TestCloseEndsEverything(t *testing.T) {
 			_, err := s.Watch(t.Context(), "", func() { close(opened) }, func() {})
 			ended <- err
 		}()
-		soon(t, "the stream is opened", opened)
+		waitClosed(t, "the stream is opened", opened)
 		eventually(t, "the call is in flight", func() bool { return len(p.seen("bad")) == 1 })
 		s.Close()
 		for range 2 {
@@ -318,7 +315,7 @@ func TestCloseEndsEverything(t *testing.T) {
 			}
 		}
 		if _, err := call(t.Context(), s, "echo"); failure.KindOf(err) != failure.KindCancelled || maybeRan(err) {
-			t.Errorf("a call after the end: %v", err)
+			t.Errorf("a call after Close: %v", err)
 		}
 	}
 }

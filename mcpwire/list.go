@@ -21,9 +21,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// mostPages bounds how far a listing is followed; a server that goes on is lost
-// in a circle of its own.
-const mostPages = 1000
+// maxPages stops a pagination that never ends.
+const maxPages = 1000
 
 // ListTools fetches all pages of the server's tools, which share one response size limit. If
 // the definitions equal those of previousEtag, in any order or formatting, the listing is
@@ -44,23 +43,23 @@ func (s *Session) ListTools(ctx context.Context, credential, previousEtag string
 		if fault != nil {
 			return nil, fault
 		}
-		if !moved || attempt == mostFetches {
+		if !moved || attempt == maxFetches {
 			return listing, nil
 		}
 	}
 }
 
-// mostFetches is how often a list that moves is fetched for one listing.
-const mostFetches = 3
+// maxFetches limits the fetches of a list that keeps changing during pagination.
+const maxFetches = 3
 
-// list fetches the tools once; moved says that the list moved under the fetch.
+// list fetches the tools once. moved reports that the list changed during pagination.
 func (s *Session) list(ctx context.Context, credential, previousEtag string) (listing *messages.Listing, moved bool, fault *Fault) {
 	l, fault := s.fetch(ctx, credential)
 	if fault != nil {
 		return nil, false, fault
 	}
 	listing = &messages.Listing{Etag: previousEtag, Unchanged: true, CacheScope: l.cacheScope, TtlMs: l.ttl}
-	if s.params.made(l.rawDigest() + previousEtag) { // the same bytes as last time need no parsing
+	if s.params.hasEtag(l.rawDigest() + previousEtag) { // the same bytes as last time need no parsing
 		return listing, false, nil
 	}
 	read, fault := s.readTools(l)
@@ -74,7 +73,7 @@ func (s *Session) list(ctx context.Context, credential, previousEtag string) (li
 	return listing, read.moved, nil
 }
 
-// listing is what a fetch brought, undecoded.
+// listing holds the undecoded pages of one fetch.
 type listing struct {
 	pages      [][]byte // the raw tools arrays
 	digest     hash.Hash
@@ -88,11 +87,10 @@ func newListing() *listing { return &listing{digest: sha256.New()} }
 // rawDigest identifies the exact bytes of the pages.
 func (l *listing) rawDigest() string { return hex.EncodeToString(l.digest.Sum(nil)) }
 
-// fetch follows the pages to their end.
 func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Fault) {
 	l := newListing()
 	seen := make(map[string]bool)
-	limit := s.options.ceiling()
+	limit := s.options.responseLimit()
 	for cursor := []byte(nil); ; {
 		reply, fault := s.exchanger.Exchange(ctx, &Message{
 			Method: methodListTools, Params: s.listParams(cursor), Credential: credential,
@@ -113,7 +111,7 @@ func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Faul
 		if rawjson.Absent(next) {
 			return l, nil
 		}
-		if seen[string(next)] || len(seen) >= mostPages {
+		if seen[string(next)] || len(seen) >= maxPages {
 			return nil, s.options.malformed("returned a tool list whose pagination does not end", nil)
 		}
 		seen[string(next)] = true
@@ -139,7 +137,7 @@ func (s *Session) listParams(cursor []byte) []byte {
 	return append(b, '}')
 }
 
-// add takes in a page and returns the raw cursor of the next one.
+// add appends a page and returns the raw cursor of the next one.
 func (l *listing) add(o *Options, result []byte) (next []byte, fault *Fault) {
 	var tools, ttl, scope []byte
 	unknown := false
@@ -165,11 +163,11 @@ func (l *listing) add(o *Options, result []byte) (next []byte, fault *Fault) {
 		if cursor, ok := rawjson.String(next); !ok {
 			return nil, o.malformed("returned a tool list whose cursor is not a string", nil)
 		} else if cursor == "" {
-			next = nil // an end, in the words of some servers
+			next = nil // some servers mark the last page this way
 		}
 	}
 	first := len(l.pages) == 0
-	l.cache(first, ttl, scope)
+	l.mergeCacheHints(first, ttl, scope)
 	l.size += int64(len(result))
 	if !rawjson.Absent(tools) {
 		l.pages = append(l.pages, tools)
@@ -178,17 +176,16 @@ func (l *listing) add(o *Options, result []byte) (next []byte, fault *Fault) {
 	return next, nil
 }
 
-// What a server says of who may be shown its answer; anything else says nothing.
+// Values of cacheScope. Others are ignored.
 const (
 	scopePublic  = "public"
 	scopePrivate = "private"
 )
 
-// longestTTL is more than any hint is worth, in milliseconds; what is beyond it,
-// and beyond what a number holds, is this.
-const longestTTL = 1 << 50
+// maxTTL clamps a server's duration hints, in milliseconds, so that they cannot overflow.
+const maxTTL = 1 << 50
 
-// milliseconds reads a hint, which some servers write with a fraction.
+// milliseconds parses a duration hint, which some servers send as a float.
 func milliseconds(text []byte) (ms int64, isNumber bool) {
 	if len(text) == 0 || text[0] != '-' && (text[0] < '0' || text[0] > '9') {
 		return 0, false
@@ -197,12 +194,12 @@ func milliseconds(text []byte) (ms int64, isNumber bool) {
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
 		return 0, false
 	}
-	return int64(max(-longestTTL, min(number, longestTTL))), true
+	return int64(max(-maxTTL, min(number, maxTTL))), true
 }
 
-// cache joins the caching hints of the pages: the list is fresh as long as its
-// most short-lived page, and as private as its most private one.
-func (l *listing) cache(first bool, ttl, scope []byte) {
+// mergeCacheHints adds a page's caching hints. The list has the shortest TTL and the most private scope of its
+// pages.
+func (l *listing) mergeCacheHints(first bool, ttl, scope []byte) {
 	if ms, isNumber := milliseconds(ttl); isNumber {
 		ms = max(ms, 0)
 		if l.ttl == nil || ms < *l.ttl {
@@ -220,10 +217,10 @@ func (l *listing) cache(first bool, ttl, scope []byte) {
 	}
 }
 
-// readTools returns the tools of a fetch and remembers which arguments go into
-// headers. Only what no other session has read is parsed.
+// readTools returns the tools of a fetch and records which arguments are mirrored in headers. It does not
+// parse a public list that another session has already parsed.
 func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
-	name, public := listName{l.rawDigest(), s.modern}, l.cacheScope == scopePublic
+	name, public := listKey{l.rawDigest(), s.modern}, l.cacheScope == scopePublic
 	if public {
 		list = s.options.Lists.find(name)
 	}
@@ -234,7 +231,7 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 	}
 	var shared *toolList
 	if public {
-		list = s.options.Lists.join(name, list)
+		list = s.options.Lists.loadOrStore(name, list)
 		shared = list
 	}
 	s.taskSupport.Store(new(list.taskSupport))
@@ -264,17 +261,17 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 			before, twice := listed[digest]
 			list.moved = list.moved || twice && before != number
 			listed[digest] = number
-			tool, why := readTool(raw)
-			if twice || errors.Is(why, errAppOnly) {
+			tool, err := readTool(raw)
+			if twice || errors.Is(err, errAppOnly) {
 				return
 			}
 			var bound []paramBinding
-			if why == nil && s.modern {
-				bound, why = bind(tool.GetInputSchema())
+			if err == nil && s.modern {
+				bound, err = bind(tool.GetInputSchema())
 			}
-			if why != nil {
+			if err != nil {
 				s.options.Logger.Warn("skipping invalid tool",
-					zap.String("server", s.options.Server), zap.String("tool", excerpt(tool.GetName())), zap.Error(why))
+					zap.String("server", s.options.Server), zap.String("tool", excerpt(tool.GetName())), zap.Error(err))
 				return
 			}
 			if len(bound) > 0 {
@@ -302,16 +299,16 @@ func compact(tools []*messages.Tool) {
 	for _, tool := range tools {
 		size += len(tool.GetInputSchema())
 	}
-	room := make([]byte, 0, size)
+	buf := make([]byte, 0, size)
 	for _, tool := range tools {
-		start := len(room)
-		room = append(room, tool.GetInputSchema()...)
-		tool.InputSchema = room[start:len(room):len(room)]
+		start := len(buf)
+		buf = append(buf, tool.GetInputSchema()...)
+		tool.InputSchema = buf[start:len(buf):len(buf)]
 	}
 }
 
-// rebind fetches the list once more for its table of header arguments alone.
-func (s *Session) rebind(ctx context.Context, credential string) *Fault {
+// refreshParams fetches the tools again, only to update params and taskSupport.
+func (s *Session) refreshParams(ctx context.Context, credential string) *Fault {
 	l, fault := s.fetch(ctx, credential)
 	if fault != nil {
 		return fault

@@ -32,7 +32,7 @@ func names(l *messages.Listing) string {
 	return strings.Join(all, " ")
 }
 
-// lists answers with the pages in order, cut into the tools arrays given.
+// lists serves the given tools arrays as pages.
 func lists(hints string, pages ...string) behaviour {
 	return func(w http.ResponseWriter, r *request) {
 		n := 0
@@ -41,16 +41,16 @@ func lists(hints string, pages ...string) behaviour {
 		if n+1 < len(pages) {
 			next = fmt.Sprintf(`,"nextCursor":"page %d"`, n+1)
 		}
-		answer(w, r, `{"tools":`+pages[n]+next+hints+`}`)
+		respond(w, r, `{"tools":`+pages[n]+next+hints+`}`)
 	}
 }
 
 const object = `"inputSchema":{"type":"object"}`
 
-func TestAListIsFollowedToItsEnd(t *testing.T) {
+func TestListTools_FollowsPages(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		p := newPeer(t, version)
-		p.does("tools/list", lists("", `[{"name":"a",`+object+`}]`, `[]`, `[{"name":"b",`+object+`},{"name":"c",`+object+`}]`))
+		p.handle("tools/list", lists("", `[{"name":"a",`+object+`}]`, `[]`, `[{"name":"b",`+object+`},{"name":"c",`+object+`}]`))
 		s := connect(t, p)
 		if l := list(t, s, ""); names(l) != "a b c" || l.Etag == "" || l.TtlMs != nil || l.CacheScope != "" {
 			t.Errorf("%s: %v", version, l)
@@ -58,55 +58,55 @@ func TestAListIsFollowedToItsEnd(t *testing.T) {
 	}
 }
 
-// A list that moves between two pages shows a tool in both, and is fetched again. A
-// tool that is still listed twice counts once, unless the definitions differ.
-func TestAListThatMovesBetweenItsPages(t *testing.T) {
+// A list that changes between pages shows a tool in both, and is fetched again. A tool that is still listed
+// twice counts once, unless the definitions differ.
+func TestListTools_RefetchesListChangedDuringPagination(t *testing.T) {
 	a, b, c := `{"name":"a",`+object+`}`, `{"name":"b",`+object+`}`, `{"name":"c",`+object+`}`
 	moved := lists("", `[`+a+`,`+b+`]`, `[`+b+`,`+c+`]`)
 	for name, test := range map[string]struct {
-		moves   int // fetches under which it moves
+		moves   int // fetches during which the list changes
 		still   behaviour
 		want    string
 		fetches int
 	}{
-		"never":          {0, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 1},
-		"once":           {1, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 2},
-		"twice":          {2, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 3},
-		"always":         {9, nil, "a b c", 3},
-		"in one page":    {0, lists("", `[`+a+`,`+b+`,`+b+`]`, `[`+c+`]`), "a b c", 1},
-		"in other words": {0, lists("", `[`+a+`,`+b+`]`, `[{"description":"another",`+b[1:]+`]`), "a b b", 1},
+		"never":                 {0, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 1},
+		"once":                  {1, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 2},
+		"twice":                 {2, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 3},
+		"always":                {9, nil, "a b c", 3},
+		"in one page":           {0, lists("", `[`+a+`,`+b+`,`+b+`]`, `[`+c+`]`), "a b c", 1},
+		"different definitions": {0, lists("", `[`+a+`,`+b+`]`, `[{"description":"another",`+b[1:]+`]`), "a b b", 1},
 	} {
 		for _, version := range []string{modern, legacy} {
 			p := newPeer(t, version)
-			begun := 0
-			p.does("tools/list", func(w http.ResponseWriter, r *request) {
+			started := 0
+			p.handle("tools/list", func(w http.ResponseWriter, r *request) {
 				if r.Params.Cursor == "" {
-					begun++
+					started++
 				}
-				if begun <= test.moves {
+				if started <= test.moves {
 					moved(w, r)
 					return
 				}
 				test.still(w, r)
 			})
-			if l := list(t, connect(t, p), ""); names(l) != test.want || begun != test.fetches {
-				t.Errorf("%s, %s: listed are %s after %d fetches", name, version, names(l), begun)
+			if l := list(t, connect(t, p), ""); names(l) != test.want || started != test.fetches {
+				t.Errorf("%s, %s: listed are %s after %d fetches", name, version, names(l), started)
 			}
 		}
 	}
 }
 
-func TestAListWithoutAnEnd(t *testing.T) {
+func TestListTools_EndlessPagination(t *testing.T) {
 	for name, next := range map[string]func(n int) string{
-		"a circle":       func(n int) string { return fmt.Sprint(n % 3) },
-		"always further": func(n int) string { return fmt.Sprint(n) },
+		"a cycle":             func(n int) string { return fmt.Sprint(n % 3) },
+		"always a new cursor": func(n int) string { return fmt.Sprint(n) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, modern)
 			n := 0
-			p.does("tools/list", func(w http.ResponseWriter, r *request) {
+			p.handle("tools/list", func(w http.ResponseWriter, r *request) {
 				n++
-				answer(w, r, `{"tools":[],"nextCursor":"`+next(n)+`"}`)
+				respond(w, r, `{"tools":[],"nextCursor":"`+next(n)+`"}`)
 			})
 			if _, err := connect(t, p).ListTools(t.Context(), "", ""); failure.KindOf(err) != failure.KindMcpProtocolError {
 				t.Error(err)
@@ -115,23 +115,23 @@ func TestAListWithoutAnEnd(t *testing.T) {
 	}
 }
 
-func TestAnUnchangedListIsNotSentOn(t *testing.T) {
+func TestListTools_OmitsUnchangedTools(t *testing.T) {
 	p := newPeer(t, modern)
-	p.does("tools/list", lists(`,"ttlMs":5,"cacheScope":"public"`, `[{"name":"a",`+object+`}]`, `[{"name":"b",`+object+`}]`))
+	p.handle("tools/list", lists(`,"ttlMs":5,"cacheScope":"public"`, `[{"name":"a",`+object+`}]`, `[{"name":"b",`+object+`}]`))
 	s := connect(t, p)
 	first := list(t, s, "")
-	p.does("tools/list", lists(`,"ttlMs":7,"cacheScope":"private","_meta":{"x":1}`, `[{"name":"a",`+object+`}]`, `[{"name":"b",`+object+`}]`))
+	p.handle("tools/list", lists(`,"ttlMs":7,"cacheScope":"private","_meta":{"x":1}`, `[{"name":"a",`+object+`}]`, `[{"name":"b",`+object+`}]`))
 	again := list(t, s, first.Etag)
 	if !again.Unchanged || len(again.Tools) != 0 || again.Etag != first.Etag || again.GetTtlMs() != 7 || again.CacheScope != "private" {
 		t.Errorf("%v", again)
 	}
-	p.does("tools/list", lists("", `[{"name":"a",`+object+`}]`))
+	p.handle("tools/list", lists("", `[{"name":"a",`+object+`}]`))
 	if changed := list(t, s, first.Etag); changed.Unchanged || names(changed) != "a" || changed.Etag == first.Etag {
 		t.Errorf("%v", changed)
 	}
 }
 
-func TestHintsOfPagesAreJoined(t *testing.T) {
+func TestListTools_MergesCacheHints(t *testing.T) {
 	for _, c := range []struct {
 		hints []string
 		ttl   int64
@@ -152,12 +152,12 @@ func TestHintsOfPagesAreJoined(t *testing.T) {
 		{[]string{`,"ttlMs":[5]`, `,"ttlMs":7`}, 7, ""},
 	} {
 		p := newPeer(t, modern)
-		p.does("tools/list", func(w http.ResponseWriter, r *request) {
+		p.handle("tools/list", func(w http.ResponseWriter, r *request) {
 			if r.Params.Cursor == "" {
-				answer(w, r, `{"tools":[],"nextCursor":"2"`+c.hints[0]+`}`)
+				respond(w, r, `{"tools":[],"nextCursor":"2"`+c.hints[0]+`}`)
 				return
 			}
-			answer(w, r, `{"tools":[]`+c.hints[1]+`}`)
+			respond(w, r, `{"tools":[]`+c.hints[1]+`}`)
 		})
 		l := list(t, connect(t, p), "")
 		if l.CacheScope != c.scope || (l.TtlMs == nil) != (c.ttl < 0) || l.TtlMs != nil && l.GetTtlMs() != c.ttl {
@@ -166,8 +166,8 @@ func TestHintsOfPagesAreJoined(t *testing.T) {
 	}
 }
 
-// One odd tool costs only itself, and the log says which.
-func TestAnOddToolCostsOnlyItself(t *testing.T) {
+// An invalid tool is skipped and logged.
+func TestListTools_SkipsInvalidTool(t *testing.T) {
 	for name, odd := range map[string]string{
 		"null":              `null`,
 		"a number":          `5`,
@@ -181,7 +181,7 @@ func TestAnOddToolCostsOnlyItself(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, modern)
-			p.does("tools/list", lists("", `[{"name":"a",`+object+`},`+odd+`,{"name":"b",`+object+`}]`))
+			p.handle("tools/list", lists("", `[{"name":"a",`+object+`},`+odd+`,{"name":"b",`+object+`}]`))
 			core, log := observer.New(zap.WarnLevel)
 			s := connect(t, p, func(o *mcpwire.Options) { o.Logger = zap.New(core) })
 			if l := list(t, s, ""); names(l) != "a b" {
@@ -194,53 +194,52 @@ func TestAnOddToolCostsOnlyItself(t *testing.T) {
 	}
 }
 
-func TestAListThatIsNone(t *testing.T) {
+func TestListTools_MalformedOrEmptyResult(t *testing.T) {
 	for name, result := range map[string]string{
 		"not a list": `{"tools":{}}`, "not JSON": `{"tools":[tru]}`, "cut": `{"tools":[{"name":"a"]`, "a text": `"x"`,
 		"misnamed": `{"Tools":[]}`, "an odd cursor": `{"tools":[],"nextCursor":{}}`,
 	} {
 		p := newPeer(t, modern)
-		p.does("tools/list", func(w http.ResponseWriter, r *request) { answer(w, r, result) })
+		p.handle("tools/list", func(w http.ResponseWriter, r *request) { respond(w, r, result) })
 		if _, err := connect(t, p).ListTools(t.Context(), "", ""); failure.KindOf(err) != failure.KindMcpProtocolError {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	for name, result := range map[string]string{"absent": `{}`, "null": `{"tools":null}`, "an empty cursor": `{"tools":[],"nextCursor":""}`} {
 		p := newPeer(t, modern)
-		p.does("tools/list", func(w http.ResponseWriter, r *request) { answer(w, r, result) })
+		p.handle("tools/list", func(w http.ResponseWriter, r *request) { respond(w, r, result) })
 		if l := list(t, connect(t, p), ""); len(l.Tools) != 0 || l.Etag == "" {
 			t.Errorf("%s: %v", name, l)
 		}
 	}
 }
 
-func TestAServerWithoutToolsHasNone(t *testing.T) {
+func TestListTools_ServerWithoutTools(t *testing.T) {
 	p := newPeer(t, modern)
-	p.does("server/discover", func(w http.ResponseWriter, r *request) {
-		answer(w, r, `{"supportedVersions":["2026-07-28"],"capabilities":{}}`)
+	p.handle("server/discover", func(w http.ResponseWriter, r *request) {
+		respond(w, r, `{"supportedVersions":["2026-07-28"],"capabilities":{}}`)
 	})
-	p.does("tools/list", raw(404, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"x"}}`))
+	p.handle("tools/list", raw(404, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"x"}}`))
 	if l := list(t, connect(t, p), ""); len(l.Tools) != 0 {
 		t.Error(l)
 	}
 }
 
-// The pages of a listing share one ceiling.
-func TestAListIsBoundedAsAWhole(t *testing.T) {
-	page := `[{"name":"a","description":"` + strings.Repeat("x", ceiling/3) + `",` + object + `}]`
+func TestListTools_PagesShareSizeLimit(t *testing.T) {
+	page := `[{"name":"a","description":"` + strings.Repeat("x", sizeLimit/3) + `",` + object + `}]`
 	p := newPeer(t, modern)
-	p.does("tools/list", lists("", page, page, page, page))
-	s := connect(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return ceiling } })
+	p.handle("tools/list", lists("", page, page, page, page))
+	s := connect(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return sizeLimit } })
 	_, err := s.ListTools(t.Context(), "", "")
-	if failure.KindOf(err) != failure.KindMcpResponseTooLarge || !strings.Contains(err.Error(), fmt.Sprint(ceiling)) {
+	if failure.KindOf(err) != failure.KindMcpResponseTooLarge || !strings.Contains(err.Error(), fmt.Sprint(sizeLimit)) {
 		t.Error(err)
 	}
 }
 
-func TestToolsAreReadAsTheyAre(t *testing.T) {
+func TestListTools_ParsesDefinitions(t *testing.T) {
 	schema := `{ "type" : "object",  "properties":{"größe":{"type":"string"}} }`
 	p := newPeer(t, legacy)
-	p.does("tools/list", lists("", `[
+	p.handle("tools/list", lists("", `[
 		{"name":"caf\u00e9 \"x\"","title":"t","description":"d\n\ud83d\ude00","inputSchema":`+schema+`,"outputSchema":{"type":"object"}},
 		{"name":"","inputSchema":{}},
 		{"name":"__proto__","inputSchema":{},"annotations":{"readOnlyHint":true}},
@@ -275,9 +274,7 @@ func TestToolsAreReadAsTheyAre(t *testing.T) {
 	}
 }
 
-// TestPublicListsShareTheirMemory has two sessions list what is, or is not, the
-// same list.
-func TestPublicListsShareTheirMemory(t *testing.T) {
+func TestListTools_SharesIdenticalPublicLists(t *testing.T) {
 	one, other := `[{"name":"a",`+object+`}]`, `[{"name":"b",`+object+`}]`
 	const public, private = `,"cacheScope":"public"`, `,"cacheScope":"private"`
 	for name, c := range map[string]struct {
@@ -285,23 +282,23 @@ func TestPublicListsShareTheirMemory(t *testing.T) {
 		lists    [2]behaviour
 		shared   bool
 	}{
-		"both public":       {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(public, one)}, true},
-		"both in pages":     {[2]string{modern, modern}, [2]behaviour{lists(public, one, other), lists(public, one, other)}, true},
-		"both private":      {[2]string{modern, modern}, [2]behaviour{lists(private, one), lists(private, one)}, false},
-		"one private":       {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(private, one)}, false},
-		"nothing said":      {[2]string{modern, modern}, [2]behaviour{lists("", one), lists("", one)}, false},
-		"other tools":       {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(public, other)}, false},
-		"another revision":  {[2]string{modern, legacy}, [2]behaviour{lists(public, one), lists(public, one)}, false},
-		"a spelling apart":  {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(public, strings.Replace(one, ",", ", ", 1))}, false},
-		"no known scope":    {[2]string{modern, modern}, [2]behaviour{lists(`,"cacheScope":"PUBLIC"`, one), lists(`,"cacheScope":"PUBLIC"`, one)}, false},
-		"private in a page": {[2]string{modern, modern}, [2]behaviour{mixed(one, other), mixed(one, other)}, false},
+		"both public":          {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(public, one)}, true},
+		"both in pages":        {[2]string{modern, modern}, [2]behaviour{lists(public, one, other), lists(public, one, other)}, true},
+		"both private":         {[2]string{modern, modern}, [2]behaviour{lists(private, one), lists(private, one)}, false},
+		"one private":          {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(private, one)}, false},
+		"no cacheScope":        {[2]string{modern, modern}, [2]behaviour{lists("", one), lists("", one)}, false},
+		"other tools":          {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(public, other)}, false},
+		"another revision":     {[2]string{modern, legacy}, [2]behaviour{lists(public, one), lists(public, one)}, false},
+		"different formatting": {[2]string{modern, modern}, [2]behaviour{lists(public, one), lists(public, strings.Replace(one, ",", ", ", 1))}, false},
+		"no known scope":       {[2]string{modern, modern}, [2]behaviour{lists(`,"cacheScope":"PUBLIC"`, one), lists(`,"cacheScope":"PUBLIC"`, one)}, false},
+		"private in a page":    {[2]string{modern, modern}, [2]behaviour{mixed(one, other), mixed(one, other)}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var shared mcpwire.ToolLists
 			var first [2]*messages.Tool
 			for i := range first {
 				p := newPeer(t, c.versions[i])
-				p.does("tools/list", c.lists[i])
+				p.handle("tools/list", c.lists[i])
 				s := connect(t, p, func(o *mcpwire.Options) { o.Lists = &shared })
 				first[i] = list(t, s, "").GetTools()[0]
 			}
@@ -312,13 +309,13 @@ func TestPublicListsShareTheirMemory(t *testing.T) {
 	}
 }
 
-// mixed is a list of two pages, the second of which is private.
+// mixed serves two pages, the second of which is private.
 func mixed(first, second string) behaviour {
 	return func(w http.ResponseWriter, r *request) {
 		if r.Params.Cursor == "" {
-			answer(w, r, `{"tools":`+first+`,"nextCursor":"2","cacheScope":"public"}`)
+			respond(w, r, `{"tools":`+first+`,"nextCursor":"2","cacheScope":"public"}`)
 			return
 		}
-		answer(w, r, `{"tools":`+second+`,"cacheScope":"private"}`)
+		respond(w, r, `{"tools":`+second+`,"cacheScope":"private"}`)
 	}
 }

@@ -13,28 +13,27 @@ import (
 )
 
 const (
-	// listenChunk is how much of a stream of changes is read at once, in bytes. It
-	// is silent nearly always and there are many of them.
+	// listenChunk is the read buffer size of a notification stream, in bytes. It is small because these
+	// streams are numerous and mostly idle.
 	listenChunk = 512
-	// longestNotice bounds one event of a stream of changes, in bytes.
-	longestNotice = 1 << 20
+	// maxNotificationSize limits one event of a notification stream, in bytes.
+	maxNotificationSize = 1 << 20
 )
 
-// Listen opens the stream of changes: the answer to a request of 2026-07-28, or
-// the answer to a GET before it. The server has WatchHeaderTimeout to open it;
-// from then on it may be silent.
+// Listen opens the notification stream, with subscriptions/listen since 2026-07-28 and with a GET before. The
+// server must open it within WatchHeaderTimeout. After that there is no idle timeout.
 func (s *streamable) Listen(ctx context.Context, m *Message, l Listener) *Fault {
 	agreed := s.agreed.Load()
-	heard := func(method string) {
+	onChange := func(method string) {
 		if method == methodListChanged {
 			l.Notified(method, nil)
 		}
 	}
-	s.changed.Store(&heard)
-	x := s.beginLasting(ctx)
+	s.changed.Store(&onChange)
+	x := s.beginStream(ctx)
 	defer x.finish()
 	defer s.bind(x, agreed)()
-	x.ctx.EndAfter(s.WatchHeaderTimeout, errOvertime)
+	x.ctx.EndAfter(s.WatchHeaderTimeout, errRequestTimeout)
 	id := s.ids.Add(1)
 	var response *http.Response
 	var fault *Fault
@@ -48,19 +47,19 @@ func (s *streamable) Listen(ctx context.Context, m *Message, l Listener) *Fault 
 	}
 	defer response.Body.Close() //nolint:errcheck // nothing was written to it
 	if response.StatusCode != http.StatusOK || mediaType(response.Header.Get(fieldContentType)) != mediaEventStream {
-		return s.unopened(ctx, x, response, m, agreed, id)
+		return s.listenFault(ctx, x, response, m, agreed, id)
 	}
-	x.ctx.Stay()
+	x.ctx.StopTimer()
 	s.listened.Store(true)
 	l.Opened()
-	return s.notices(x, response.Body, m, l, agreed, id)
+	return s.readNotifications(x, response.Body, m, l, agreed, id)
 }
 
-// unopened explains why there is no stream.
-func (s *streamable) unopened(ctx context.Context, x *span, response *http.Response, m *Message, agreed *agreement, id int64) *Fault {
-	x.until = time.Now().Add(s.RequestTimeout) // it is an ordinary answer, and may drip
+// listenFault returns the fault for a response that is not a notification stream.
+func (s *streamable) listenFault(ctx context.Context, x *httpExchange, response *http.Response, m *Message, agreed *agreement, id int64) *Fault {
+	x.until = time.Now().Add(s.RequestTimeout) // an ordinary response, which may arrive slowly
 	_, _, fault := s.read(x, response, m, agreed, id)
-	fault = x.own(fault)
+	fault = x.redactFault(fault)
 	if fault == nil {
 		return s.malformed("closed its notification stream without opening it", nil)
 	}
@@ -70,16 +69,16 @@ func (s *streamable) unopened(ctx context.Context, x *span, response *http.Respo
 	return fault
 }
 
-// notices reads the stream to its end; nil when the server ended it in order.
-func (s *streamable) notices(x *span, body io.Reader, m *Message, l Listener, agreed *agreement, id int64) *Fault {
-	stream := eventstream.NewReader(body, listenChunk, eventstream.Limits{Event: min(longestNotice, s.ceiling())})
+// readNotifications reads the stream until it ends. It returns nil if the server closed it cleanly.
+func (s *streamable) readNotifications(x *httpExchange, body io.Reader, m *Message, l Listener, agreed *agreement, id int64) *Fault {
+	stream := eventstream.NewReader(body, listenChunk, eventstream.Limits{Event: min(maxNotificationSize, s.responseLimit())})
 	ended := false
-	meet := func(met *inbound) {
-		if met.request() || met.method == methodProgress {
-			s.meet(x, met, agreed, m.Credential, nil)
+	handle := func(msg *inbound) {
+		if msg.isRequest() || msg.method == methodProgress {
+			s.handleMessage(x, msg, agreed, m.Credential, nil)
 			return
 		}
-		ended = ended || !l.Notified(met.method, met.params)
+		ended = ended || !l.Notified(msg.method, msg.params)
 	}
 	for !ended {
 		event, err := stream.Next()
@@ -87,12 +86,12 @@ func (s *streamable) notices(x *span, body io.Reader, m *Message, l Listener, ag
 			return nil
 		}
 		if err != nil {
-			return x.outage(err)
+			return x.transportFault(err)
 		}
 		if len(event.Data) == 0 {
 			continue
 		}
-		f, err := x.find(event.Data, id, meet)
+		f, err := x.findReply(event.Data, id, handle)
 		if f.done() {
 			return f.fault
 		}

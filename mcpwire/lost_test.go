@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
-// oldServer is a real server with sessions, and a session with it.
-func oldServer(t *testing.T, tools ...mcptest.Tool) (*mcptest.Server, *mcpwire.Session) {
+// legacyServer starts a 2025-11-25 server and connects to it.
+func legacyServer(t *testing.T, tools ...mcptest.Tool) (*mcptest.Server, *mcpwire.Session) {
 	t.Helper()
 	server := mcptest.NewServer(t, mcptest.Legacy(legacy), mcptest.Tools(append(tools, mcptest.Tool{Name: "echo"})...))
 	s, err := mcpwire.Connect(t.Context(), options(t, server.URL()), "")
@@ -25,12 +25,11 @@ func oldServer(t *testing.T, tools ...mcptest.Tool) (*mcptest.Server, *mcpwire.S
 	return server, s
 }
 
-// A session that is lost while many calls are in flight, and many more come, is
-// opened again once; whose answer was on its way gets it.
-func TestASessionIsLostUnderManyCalls(t *testing.T) {
+// The session is reopened only once, and calls in flight still get their replies.
+func TestRenewal_KeepsCallsInFlight(t *testing.T) {
 	const many = 64
 	release := make(chan struct{})
-	server, s := oldServer(t, mcptest.Tool{Name: "slow", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
+	server, s := legacyServer(t, mcptest.Tool{Name: "slow", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
 		select {
 		case <-release:
 		case <-ctx.Done():
@@ -63,10 +62,10 @@ func TestASessionIsLostUnderManyCalls(t *testing.T) {
 	}
 }
 
-// A session that is lost again and again costs a new one each time and no call; a
-// server that loses each one at once is asked for one a call, and no more.
-func TestASessionIsLostInARow(t *testing.T) {
-	server, s := oldServer(t)
+// Each loss opens one new session and fails no call. If the server loses every session immediately, each call
+// opens at most one.
+func TestRenewal_RepeatedLoss(t *testing.T) {
+	server, s := legacyServer(t)
 	for n := range 5 {
 		server.DropSessions()
 		if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
@@ -83,7 +82,7 @@ func TestASessionIsLostInARow(t *testing.T) {
 	before := len(server.Requests("initialize"))
 	for n := 1; n <= 4; n++ {
 		if _, err := call(t.Context(), s, "echo"); failure.KindOf(err) != failure.KindMcpServerUnreachable || maybeRan(err) {
-			t.Errorf("a call of a server without memory: %v", err)
+			t.Errorf("a call to a server that loses every session: %v", err)
 		}
 		if opened := len(server.Requests("initialize")) - before; opened > n {
 			t.Errorf("%d calls asked for %d sessions", n, opened)
@@ -91,9 +90,8 @@ func TestASessionIsLostInARow(t *testing.T) {
 	}
 }
 
-// What is no proof of a lost session is looked into: one that answers is kept,
-// with whatever the server remembers in it.
-func TestASessionThatIsOnlyDoubtedIsKept(t *testing.T) {
+// A session that passes the probe is kept, with the server's state in it.
+func TestRenewal_KeepsSessionIfProbeSucceeds(t *testing.T) {
 	for _, odd := range []mcptest.Behaviour{
 		mcptest.Status(500, "text/plain", "Session not found"), mcptest.Status(503, "", ""), mcptest.Status(400, "", ""),
 		mcptest.Status(404, "", ""), mcptest.Status(409, "", ""), mcptest.TextError("Session not found"),
@@ -101,7 +99,7 @@ func TestASessionThatIsOnlyDoubtedIsKept(t *testing.T) {
 	} {
 		t.Run(odd.String(), func(t *testing.T) {
 			t.Parallel()
-			server, s := oldServer(t, mcptest.Tool{Name: "odd"})
+			server, s := legacyServer(t, mcptest.Tool{Name: "odd"})
 			server.On(mcptest.CallOf("odd"), odd)
 			_, _ = call(t.Context(), s, "odd")
 			before := len(server.Requests("initialize"))
@@ -121,8 +119,7 @@ func TestASessionThatIsOnlyDoubtedIsKept(t *testing.T) {
 	}
 }
 
-// The end of a session has a limit, whatever the server does about it.
-func TestTheEndOfASessionEnds(t *testing.T) {
+func TestClose_ReturnsIfDELETEFailsOrHangs(t *testing.T) {
 	for _, odd := range []mcptest.Behaviour{
 		mcptest.Ordinary(), mcptest.Status(404, "", ""), mcptest.Status(405, "", ""), mcptest.Status(500, "", ""),
 		mcptest.Hang(), mcptest.Reset(), mcptest.Endless("text/plain"), mcptest.Drip("text/plain", time.Millisecond),
@@ -140,19 +137,18 @@ func TestTheEndOfASessionEnds(t *testing.T) {
 			}
 			closed := make(chan struct{})
 			go func() { defer close(closed); s.Close() }()
-			soon(t, "the session is closed", closed)
+			waitClosed(t, "the session is closed", closed)
 			if n := len(server.Requests(mcptest.Delete)); n != 1 {
-				t.Errorf("the server was told %d times", n)
+				t.Errorf("DELETE was sent %d times", n)
 			}
 		})
 	}
 }
 
-// A session that ends while another is being opened for it ends all the same, and
-// whatever waited is told.
-func TestASessionEndsWhileItIsOpenedAgain(t *testing.T) {
+// Close returns during a renewal, and the waiting call fails.
+func TestClose_DuringRenewal(t *testing.T) {
 	for _, before := range []mcptest.Behaviour{mcptest.Ordinary(), mcptest.Hang()} {
-		server, s := oldServer(t)
+		server, s := legacyServer(t)
 		server.On("initialize", mcptest.Delay(50*time.Millisecond).Then(before))
 		server.DropSessions()
 		ended := make(chan error)
@@ -163,13 +159,12 @@ func TestASessionEndsWhileItIsOpenedAgain(t *testing.T) {
 		if err := <-ended; err == nil || maybeRan(err) {
 			t.Errorf("the call ended %v", err)
 		}
-		soon(t, "the session is closed", closed)
+		waitClosed(t, "the session is closed", closed)
 	}
 }
 
-// A resumption has its ends: the caller's patience, however long the server asks
-// to wait, and a word of the server that there is nothing to resume.
-func TestAResumptionEnds(t *testing.T) {
+// Resumption stops at the caller's deadline, whatever delay the server requests, and at a permanent error.
+func TestResumption_StopsAtDeadlineOrPermanentError(t *testing.T) {
 	for _, c := range []struct {
 		resumed mcptest.Behaviour
 		retry   time.Duration
@@ -190,7 +185,7 @@ func TestAResumptionEnds(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.resumed, " ", c.retry), func(t *testing.T) {
 			t.Parallel()
-			server, s := oldServer(t, mcptest.Tool{Name: "cut"})
+			server, s := legacyServer(t, mcptest.Tool{Name: "cut"})
 			server.On(mcptest.CallOf("cut"), mcptest.Prime(c.retry))
 			server.On(mcptest.Resume, c.resumed)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -200,7 +195,7 @@ func TestAResumptionEnds(t *testing.T) {
 				t.Errorf("%q, %v", text, err)
 			}
 			if gets := len(server.Requests(mcptest.Resume)); gets != c.gets {
-				t.Errorf("asked %d times for the rest", gets)
+				t.Errorf("resumed %d times", gets)
 			}
 			if again, err := call(t.Context(), s, "echo"); err != nil || again != "ok" {
 				t.Errorf("the next call: %q, %v", again, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-func TestNestingHasALimit(t *testing.T) {
+func TestEachMember_LimitsDepth(t *testing.T) {
 	for depth, fits := range map[int]bool{rawjson.DepthLimit - 1: true, rawjson.DepthLimit: true, rawjson.DepthLimit + 1: false, 1_000_000: false} {
 		text := []byte(`{"a":` + strings.Repeat("[", depth) + strings.Repeat("]", depth) + `}`)
 		if err := rawjson.EachMember(text, func(_, _ []byte) {}); (err == nil) != fits {
@@ -19,7 +19,7 @@ func TestNestingHasALimit(t *testing.T) {
 	}
 }
 
-func TestMembersAreTheOnesOfTheObject(t *testing.T) {
+func TestEachMember_VisitsTopLevelMembers(t *testing.T) {
 	var got []string
 	err := rawjson.EachMember([]byte(` {"a" : "x\"}" , "\u0062":{"a":[1,{}]},"c":-1.5e+3,"a":null } `), func(name, value []byte) {
 		got = append(got, string(name)+"="+string(value))
@@ -29,22 +29,20 @@ func TestMembersAreTheOnesOfTheObject(t *testing.T) {
 	}
 	for _, broken := range []string{``, `{`, `{"a"}`, `{"a":}`, `{"a":1,}`, `{"a":1}x`, `{"a":1 "b":2}`, `[1]`, `{"a":"x}`, `{"a":"x\"}`, `{"a":[}`, `{a:1}`, `{"a":{}`} {
 		if err := rawjson.EachMember([]byte(broken), func(_, _ []byte) {}); err == nil {
-			t.Errorf("%s was taken", broken)
+			t.Errorf("%s was accepted", broken)
 		}
 	}
-	// The beginning of a number is another number: of a text that is cut off, what
-	// may go on is not told.
+	// A number at the end of truncated text may be incomplete, so it is not reported.
 	if err := rawjson.EachMember([]byte(`{"a":1,"id":12`), func(name, _ []byte) {
 		if string(name) == "id" {
-			t.Error("a number was told that may go on")
+			t.Error("a possibly truncated number was reported")
 		}
 	}); err == nil {
-		t.Error("a text that is cut off was taken")
+		t.Error("truncated text was accepted")
 	}
 }
 
-// On valid JSON the splitter sees what encoding/json sees; on anything else it
-// neither fails badly nor returns what is outside the text.
+// On valid JSON, EachMember agrees with encoding/json. On other input it does not panic.
 func FuzzMembers(f *testing.F) {
 	for _, seed := range []string{`{"a":1}`, `{"a\n":["\\",{}],"b":"\""}`, `{"x":{"y":[null,true]}}`, `{"a":"b`, `[]`} {
 		f.Add([]byte(seed))
@@ -78,7 +76,7 @@ func FuzzMembers(f *testing.F) {
 	})
 }
 
-// Whatever a server answers to a request, it is a reply, a fault or nothing.
+// Any response yields a reply, a fault or neither.
 func FuzzInbound(f *testing.F) {
 	for _, seed := range []string{
 		`{"jsonrpc":"2.0","id":1,"result":{}}`, `[{"id":"1","error":{"code":-1,"message":"x"}}]`,
@@ -88,9 +86,9 @@ func FuzzInbound(f *testing.F) {
 	}
 	w := &wire{}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		x := &span{wire: w}
-		found, err := x.find(text, 1, func(m *inbound) {
-			if body := answerTo(m); m.request() && body != nil && !json.Valid(body) {
+		x := &httpExchange{wire: w}
+		found, err := x.findReply(text, 1, func(m *inbound) {
+			if body := defaultResponse(m); m.isRequest() && body != nil && !json.Valid(body) {
 				t.Fatalf("our answer is not JSON: %s", body)
 			}
 		})
@@ -100,7 +98,7 @@ func FuzzInbound(f *testing.F) {
 	})
 }
 
-// Whatever a result holds, it becomes text or a fault, and base64 never shows.
+// Any result yields text or a fault.
 func FuzzResult(f *testing.F) {
 	for _, seed := range []string{
 		`{"content":[{"type":"text","text":"a"}],"structuredContent":0}`, `{"content":{"type":"resource","resource":{"blob":"AAAA"}}}`,
@@ -114,8 +112,8 @@ func FuzzResult(f *testing.F) {
 		if (result == nil) == (err == nil) {
 			t.Fatalf("%v, %v", result, err)
 		}
-		if err != nil && (len(err.Error()) > 8*longestServerText || strings.ContainsAny(err.Error(), "\r\n")) {
-			t.Fatalf("a sentence of %d bytes: %.200q", len(err.Error()), err)
+		if err != nil && (len(err.Error()) > 8*maxExcerpt || strings.ContainsAny(err.Error(), "\r\n")) {
+			t.Fatalf("an error of %d bytes: %.200q", len(err.Error()), err)
 		}
 		if err != nil {
 			if _, ok := errors.AsType[*Fault](err); !ok {
@@ -123,7 +121,7 @@ func FuzzResult(f *testing.F) {
 			}
 		}
 		if result != nil && result.GetIsError() && result.GetText() == "" {
-			t.Fatal("an error without words")
+			t.Fatal("an error without text")
 		}
 		if result != nil && len(result.GetStructured()) > 0 && !json.Valid(result.GetStructured()) {
 			t.Fatalf("structured %q", result.GetStructured())
@@ -131,7 +129,7 @@ func FuzzResult(f *testing.F) {
 	})
 }
 
-// Whatever a list holds, its tools have a name and a schema that is JSON.
+// Every tool that is accepted has a class and a JSON object as its schema.
 func FuzzTools(f *testing.F) {
 	for _, seed := range []string{
 		`[{"name":"a","inputSchema":{"type":"object"}}]`, `[null,{"name":5}]`,
@@ -153,7 +151,7 @@ func FuzzTools(f *testing.F) {
 	})
 }
 
-func TestTheLastMembersOfWhatWasCutOff(t *testing.T) {
+func TestEachLastMember_TruncatedObject(t *testing.T) {
 	for end, want := range map[string]string{
 		`xx"},"jsonrpc":"2.0","id":5}`:            `id=5 jsonrpc="2.0"`,
 		`xx" } , "jsonrpc" : "2.0" , "id" : 5 } `: `id=5 jsonrpc="2.0"`,

@@ -8,33 +8,29 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Message is one request or notification to send. Its id is given by the
-// [Exchanger]; a notification has none.
+// Message is a request or notification to send. The [Exchanger] assigns a request's ID.
 type Message struct {
 	// Method is the JSON-RPC method.
 	Method string
-	// Params is the raw params object; nil for none. That of a tool call is made of Call
-	// as the message is written.
+	// Params is the raw params object, or nil. A tool call's params are encoded from Call instead.
 	Params []byte
 	Call   callParams
-	// Name is what the Mcp-Name header says (2026-07-28): the tool's name.
+	// Name is the value of the Mcp-Name header (2026-07-28): a tool name or task ID.
 	Name string
 	// Headers are the Mcp-Param headers of a tool call (2026-07-28).
 	Headers []http1.Field
-	// Credential is the name of the credential to send along; "" for none.
+	// Credential is the name of the credential to send, or "".
 	Credential string
-	// Version is what the MCP-Protocol-Version header says while none is
-	// negotiated; "" for no header.
+	// Version is the MCP-Protocol-Version header during negotiation, or "" to omit it.
 	Version string
 }
 
-// encode is the message as JSON-RPC 2.0; an id of 0 makes a notification.
+// encode returns the message as JSON-RPC 2.0. An id of 0 makes it a notification.
 func (m *Message) encode(id int64) []byte {
 	const frame = len(`{"jsonrpc":"2.0","id":-9223372036854775808,"method":"","params":}`)
 	return m.append(make([]byte, 0, frame+len(m.Method)+len(m.Params)+m.Call.size(m.Name)), id)
 }
 
-// append writes what encode returns.
 func (m *Message) append(b []byte, id int64) []byte {
 	b = append(b, `{"jsonrpc":"2.0",`...)
 	if id != 0 {
@@ -55,15 +51,15 @@ func (m *Message) append(b []byte, id int64) []byte {
 	return append(b, '}')
 }
 
-// callParams are the params of a tool call beside the tool's name. They are written straight
-// into the message: a text of their own was 4% of what a call allocates.
+// callParams are the params of a tool call, except the tool's name. They are encoded directly into the
+// message; a separate buffer cost 4% of a call's allocations.
 type callParams struct {
 	// meta is the session's _meta object, to which call adds members. Both may be nil.
 	meta []byte
 	call *messages.CallTool
-	// arguments are a JSON object; nil says that the message is no call.
+	// arguments is a JSON object, or nil if the message is not a tool call.
 	arguments []byte
-	// answer is what the server asked for in the round before; nil for nothing.
+	// answer is the input that the server requested in the previous round, or nil.
 	answer *messages.InputResponse
 	// sendBy is [messages.CallTool.SendByUnixMs].
 	sendBy int64
@@ -75,7 +71,7 @@ type callParams struct {
 	session *agreement
 }
 
-// size is about how many bytes they take.
+// size estimates the encoded size in bytes.
 func (c *callParams) size(tool string) int {
 	if c.arguments == nil {
 		return 0
@@ -126,7 +122,7 @@ func (c *callParams) appendMeta(b []byte) []byte {
 	return append(b, `},`...)
 }
 
-// append writes them. An answer's state leaves byte for byte as it came.
+// append encodes the params. The server's requestState is echoed byte for byte.
 func (c *callParams) append(b []byte, tool string) []byte {
 	b = c.appendMeta(append(b, '{'))
 	b = rawjson.AppendQuoted(append(b, `"name":`...), tool)

@@ -14,66 +14,61 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Options says which server a session is with and what it may cost. URL and Client
-// are required; the zero value of every other field has the meaning given there.
+// Options identifies a session's server and sets its limits. URL and Client are required; other fields have
+// defaults.
 type Options struct {
-	// URL is the server's MCP endpoint, or with HTTP+SSE the address of its stream.
+	// URL is the server's MCP endpoint or, for HTTP+SSE, the URL of its event stream.
 	URL string
-	// Transport is how the server is spoken to; "" is messages.TransportHTTP.
+	// Transport defaults to messages.TransportHTTP.
 	Transport messages.Transport
-	// Client sends the requests, by its transport alone: redirects are followed on the
-	// server's own origin only, and a request's time is bounded here.
+	// Client sends the requests. Only its Transport is used: this package applies timeouts itself, and follows
+	// only same-origin redirects.
 	Client *http.Client
-	// Calls sends the requests that are answered at once instead, many at a time; nil is
-	// Client.
+	// Calls, if not nil, replaces Client for ordinary requests, which are short and often concurrent.
 	Calls *http.Client
 	// Jar stores the server's cookies; nil ignores them. Callers must not share a jar.
 	Jar http.CookieJar
-	// Server is the name by which sentences call the server; "" is "the server".
+	// Server is the server's name in error messages. The default is "the server".
 	Server string
-	// Authorize returns the token for the named credential, freshly for each HTTP
-	// request. nil, or a zero Token, sends none.
+	// Authorize returns the token for the named credential. It is called for each HTTP request. If it is nil
+	// or returns a zero Token, no token is sent.
 	Authorize func(ctx context.Context, credential string) (Token, error)
-	// Granted says that the tokens of Authorize are a grant's, which fetches one when
-	// the server asks for it.
+	// Granted indicates that Authorize uses an OAuth grant, which obtains a token once the server demands one.
 	Granted bool
-	// Accepted is told of each answer to a request with a grant's token that is not
-	// 401 or 403 invalid_token; it must not wait. nil is nobody.
+	// Accepted, if not nil, is called for each response to a request with an OAuth token, except 401 and 403
+	// invalid_token. It must not block.
 	Accepted func(version uint64)
-	// MaxResponseBytes is the most bytes that one answer may hold, after
-	// decompression, asked for at each answer. nil, or 0 or less, is 16 MiB.
+	// MaxResponseBytes returns the maximum size of a response after decompression. It is called for each
+	// response. If it is nil or returns 0 or less, the limit is 16 MiB.
 	MaxResponseBytes func() int64
-	// Elicits declares that somebody answers what a server asks a person (elicitation,
-	// forms and pages to visit), in the revisions in which a call can be made again
-	// with the answer: 2026-07-28 and later. Else no optional capability is declared.
+	// Elicits declares the elicitation capability (forms and URLs): the caller can obtain the user input that
+	// a server requests.
 	Elicits bool
-	// Lists has the session's tool list share its memory with equal ones, where the
-	// server says that it is public; nil keeps it apart.
+	// Lists, if not nil, lets sessions share the memory of identical tool lists that the server marks as
+	// public.
 	Lists *ToolLists
-	// Logger is told what was odd about an answer and survived; nil is silence.
+	// Logger records recoverable problems with responses. It may be nil.
 	Logger *zap.Logger
 
-	// KnownVersion is the revision that the server negotiated last time. One
-	// before 2026-07-28 makes Connect ask in that era first, and in the newer one
-	// when that fails. "" asks in the newest.
+	// KnownVersion is the revision that the server negotiated last time, if any. If it is older than
+	// 2026-07-28, Connect tries the initialize handshake first. Otherwise it tries server/discover first.
 	KnownVersion string
 
-	// ConnectTimeout bounds Connect, besides its context; 0 is 30 s.
+	// ConnectTimeout limits Connect, in addition to its context. The default is 30 s.
 	ConnectTimeout time.Duration
-	// ProbeTimeout bounds the question whether the server speaks 2026-07-28, for which it is
-	// never more than a quarter of what Connect has left, and later the question whether it
-	// still has the session, for which a call that failed may wait. 0 is 5 s.
+	// ProbeTimeout limits the probe for 2026-07-28, which also gets at most a quarter of Connect's remaining
+	// time. It also limits later probes for a lost session, which a failed call may wait for. The default is 5
+	// s.
 	ProbeTimeout time.Duration
-	// RequestTimeout bounds a request whose context has no deadline; 0 is 10 min.
+	// RequestTimeout limits a request whose context has no deadline. The default is 10 min.
 	RequestTimeout time.Duration
-	// IdleTimeout is how long an answer that has begun may bring nothing, unless it is a stream
-	// and the request's context has a deadline; 0 is 5 min.
+	// IdleTimeout is how long a response body may deliver no data. It does not apply to an event stream if the
+	// request's context has a deadline. The default is 5 min.
 	IdleTimeout time.Duration
-	// WatchHeaderTimeout is how long the server may take to open the stream that
-	// tells of changes; 0 is 30 s.
+	// WatchHeaderTimeout is how long the server may take to open the notification stream. The default is 30 s.
 	WatchHeaderTimeout time.Duration
-	// CourtesyTimeout bounds what is sent for the server's sake alone: cancellation
-	// notices, answers to its own requests, the end of a session. 0 is 3 s.
+	// CourtesyTimeout limits best-effort messages: cancellations, responses to the server's requests, and
+	// session termination. The default is 3 s.
 	CourtesyTimeout time.Duration
 
 	// tenant is the memory account of the context that opened the session; nil if it had none. It is
@@ -105,12 +100,11 @@ func (o Options) withDefaults() (Options, *url.URL, error) {
 	return o, target, nil
 }
 
-// fillDefaults sets the defaults that all transports share.
 func (o *Options) fillDefaults() {
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()
 	}
-	for field, standard := range map[*time.Duration]time.Duration{
+	for field, fallback := range map[*time.Duration]time.Duration{
 		&o.ConnectTimeout:     30 * time.Second,
 		&o.ProbeTimeout:       5 * time.Second,
 		&o.RequestTimeout:     10 * time.Minute,
@@ -119,13 +113,13 @@ func (o *Options) fillDefaults() {
 		&o.CourtesyTimeout:    3 * time.Second,
 	} {
 		if *field <= 0 {
-			*field = standard
+			*field = fallback
 		}
 	}
 }
 
-// ceiling is the response ceiling that holds now.
-func (o *Options) ceiling() int64 {
+// responseLimit returns the current maximum response size in bytes.
+func (o *Options) responseLimit() int64 {
 	if o.MaxResponseBytes != nil {
 		if limit := o.MaxResponseBytes(); limit > 0 {
 			return limit
@@ -134,7 +128,7 @@ func (o *Options) ceiling() int64 {
 	return defaultMaxResponseBytes
 }
 
-// subject begins every sentence about the server.
+// subject returns the words that start every error message about the server.
 func (o *Options) subject() string {
 	if o.Server == "" {
 		return "the server"

@@ -9,9 +9,9 @@ import (
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
-// What resolves credentials is code of others. Its panic is one call's failure, over
-// every transport, and a session is closed whatever it does.
-func TestAResolverThatPanicsFailsItsOwnCall(t *testing.T) {
+// Authorize is the embedder's code. On every transport, its panic fails only one call and does not prevent
+// Close.
+func TestAuthorize_PanicFailsOnlyItsCall(t *testing.T) {
 	var broken atomic.Bool
 	resolving := func(o *mcpwire.Options) {
 		o.Authorize = func(context.Context, string) (mcpwire.Token, error) {

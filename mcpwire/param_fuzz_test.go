@@ -12,8 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// Whatever a schema holds, its arguments' headers are ones that HTTP can carry,
-// and they are the same ones, in the same order, each time that they are made.
+// For any schema, the headers are valid in HTTP and deterministic.
 func FuzzParams(f *testing.F) {
 	for _, seed := range []string{
 		`{"properties":{"a":{"type":"string","x-mcp-header":"A"},"b":{"type":"integer","x-mcp-header":"B"},"c":{"type":"boolean","x-mcp-header":"C"}}}`,
@@ -33,12 +32,12 @@ func FuzzParams(f *testing.F) {
 			t.Fatalf("%v (%v), then %v (%v)", found, err, again, errAgain)
 		}
 		if err != nil {
-			if len(err.Error()) > 8*longestServerText || strings.ContainsAny(err.Error(), "\r\n") {
+			if len(err.Error()) > 8*maxExcerpt || strings.ContainsAny(err.Error(), "\r\n") {
 				t.Fatalf("%q", err)
 			}
 			return
 		}
-		if len(found) > mostParams {
+		if len(found) > maxParams {
 			t.Fatalf("%d headers", len(found))
 		}
 		table := paramTable{tools: map[string][]paramBinding{"t": found}}
@@ -52,7 +51,7 @@ func FuzzParams(f *testing.F) {
 	})
 }
 
-// What a field carries is found again in it, byte for byte.
+// An encoded header value decodes to the original bytes.
 func FuzzField(f *testing.F) {
 	for _, seed := range []string{"search", "größe", "", " a", "a ", "a\r\nb", "=?base64?YQ==?=", "\x00", "\xff", "\U0001F600", "a\tb", "=?base64?", "?="} {
 		f.Add(seed)
@@ -79,15 +78,14 @@ func FuzzField(f *testing.F) {
 	})
 }
 
-// An annotation costs no more than its place in the schema, however many stand
-// around it and however deep.
-func TestASchemaFullOfAnnotationsIsRefused(t *testing.T) {
+// The number and depth of annotations are limited.
+func TestBind_LimitsCountAndDepth(t *testing.T) {
 	var many strings.Builder
-	for i := range mostParams + 1 {
+	for i := range maxParams + 1 {
 		fmt.Fprintf(&many, `"p%d":{"type":"string","x-mcp-header":"H%d"},`, i, i)
 	}
 	if _, err := bind([]byte(`{"properties":{` + many.String() + `"last":{}}}`)); err == nil {
-		t.Error("a header for every argument was taken")
+		t.Error("too many annotations were accepted")
 	}
 	deep := strings.Repeat(`{"properties":{"a":`, rawjson.DepthLimit/2-1) + `{"type":"string","x-mcp-header":"A"}` + strings.Repeat(`}}`, rawjson.DepthLimit/2-1)
 	if found, err := bind([]byte(deep)); err != nil || found != nil {

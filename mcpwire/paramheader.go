@@ -14,24 +14,22 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// paramTable is which arguments of which tool go into headers too (MCP
-// 2026-07-28, "Custom Headers from Tool Parameters"). It comes from the raw tools
-// and holds tools with such arguments only.
+// paramTable records which tool arguments are mirrored in headers (MCP 2026-07-28, "Custom Headers from Tool
+// Parameters"). It holds only tools that have such arguments.
 type paramTable struct {
 	mu sync.RWMutex
-	// etag is of the tools that the table was made from; "" before any.
+	// etag identifies the tool list that the table was built from, or is "".
 	etag  string
 	tools map[string][]paramBinding
-	// shared is the list that this session has in common with others, which keeps it
-	// for them; nil when it has its own.
+	// shared keeps the list alive in ToolLists, which has only a weak pointer. It is nil for a private list.
 	shared *toolList
 }
 
-// paramBinding mirrors one argument.
+// paramBinding maps one argument to a header.
 type paramBinding struct {
-	// path are the names of the nested objects and at last of the argument.
+	// path holds the names of the enclosing objects, followed by the argument's.
 	path []string
-	// field is the header's whole name in canonical form.
+	// field is the full canonical header name.
 	field string
 }
 
@@ -41,36 +39,35 @@ func (t *paramTable) set(etag string, tools map[string][]paramBinding, shared *t
 	t.etag, t.tools, t.shared = etag, tools, shared
 }
 
-// made says that the table is of the tools with this etag.
-func (t *paramTable) made(etag string) bool {
+func (t *paramTable) hasEtag(etag string) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.etag == etag
 }
 
-func (t *paramTable) of(tool string) []paramBinding {
+func (t *paramTable) bindingsFor(tool string) []paramBinding {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.tools[tool]
 }
 
-// headers are the headers of a call with these arguments, a valid JSON object.
+// headers returns the Mcp-Param headers for arguments, which must be a valid JSON object.
 func (t *paramTable) headers(tool string, arguments []byte) []http1.Field {
-	bindings := t.of(tool)
+	bindings := t.bindingsFor(tool)
 	if len(bindings) == 0 {
 		return nil
 	}
 	headers := make([]http1.Field, 0, len(bindings))
 	for _, b := range bindings {
-		if value, ok := fieldValue(at(arguments, b.path)); ok {
+		if value, ok := fieldValue(valueAt(arguments, b.path)); ok {
 			headers = append(headers, http1.Field{Name: b.field, Value: encodeField(value)})
 		}
 	}
 	return headers
 }
 
-// at is the value at a path within nested objects; nil when there is none.
-func at(object []byte, path []string) []byte {
+// valueAt returns the value at path in nested objects, or nil.
+func valueAt(object []byte, path []string) []byte {
 	for _, name := range path {
 		var found []byte
 		if rawjson.EachMember(object, func(member, value []byte) {
@@ -85,11 +82,10 @@ func at(object []byte, path []string) []byte {
 	return object
 }
 
-// largestInteger bounds the integers that go into headers.
-const largestInteger = 1<<53 - 1
+// maxSafeInteger is the largest integer that a float64 represents unambiguously.
+const maxSafeInteger = 1<<53 - 1
 
-// fieldValue is a JSON string, integer or boolean as text; ok is false for
-// everything else, which is not mirrored.
+// fieldValue formats a JSON string, integer or boolean. ok is false for other values, which are not mirrored.
 func fieldValue(raw []byte) (text string, ok bool) {
 	switch {
 	case rawjson.Absent(raw):
@@ -100,7 +96,7 @@ func fieldValue(raw []byte) (text string, ok bool) {
 		return string(raw), true
 	}
 	number, err := strconv.ParseFloat(string(raw), 64)
-	if err != nil || number != math.Trunc(number) || math.Abs(number) > largestInteger {
+	if err != nil || number != math.Trunc(number) || math.Abs(number) > maxSafeInteger {
 		return "", false
 	}
 	return strconv.FormatInt(int64(number), 10), true
@@ -108,17 +104,15 @@ func fieldValue(raw []byte) (text string, ok bool) {
 
 var annotationName = []byte("x-mcp-header")
 
-// mostParams bounds the arguments of a tool that go into headers: each costs a
-// search of the arguments at each call, and servers take few headers.
-const mostParams = 64
+// maxParams limits a tool's mirrored arguments. Each costs a scan of the arguments on every call, and servers
+// accept few headers.
+const maxParams = 64
 
-// deepestParam bounds, in levels of JSON, where an annotation is looked for: each
-// level is gone through once more.
-const deepestParam = 64
+// maxParamDepth limits the JSON depth that is searched for annotations, because each level is scanned again.
+const maxParamDepth = 64
 
-// bind finds the annotated arguments of an input schema, in its order. It fails,
-// with why, on an annotation that the revision does not allow; such a tool is not
-// offered. The schema is JSON that was checked for depth and validity.
+// bind returns the annotated arguments of an input schema, in schema order. It fails on an annotation that the
+// revision forbids; such a tool is not offered. schema must be valid JSON of limited depth.
 func bind(schema []byte) ([]paramBinding, error) {
 	b := binder{seen: make(map[string]bool)}
 	if b.walk(schema, nil, 0, true); b.err != nil {
@@ -127,32 +121,31 @@ func bind(schema []byte) ([]paramBinding, error) {
 	return b.found, nil
 }
 
-// binder goes through a schema once and keeps nothing of it but what it found.
+// binder collects the bindings of a schema in one walk.
 type binder struct {
 	found []paramBinding
 	seen  map[string]bool
-	err   error // the first
+	err   error // the first error
 }
 
-// way is the way from the root to a schema, by the names of arguments.
-type way struct {
-	to   *way
-	name string
+// pathNode is a property path, linked from the leaf to the root.
+type pathNode struct {
+	parent *pathNode
+	name   string
 }
 
-func (w *way) path() []string {
+func (w *pathNode) path() []string {
 	var path []string
-	for ; w != nil; w = w.to {
+	for ; w != nil; w = w.parent {
 		path = append(path, w.name)
 	}
 	slices.Reverse(path)
 	return path
 }
 
-// walk visits a schema. It is reachable as long as the way to it leads through
-// "properties" only.
-func (b *binder) walk(schema []byte, at *way, level int, reachable bool) {
-	if level++; level > deepestParam || b.err != nil || !holds(schema) {
+// walk visits a schema. reachable means that the path to it contains only "properties" keywords.
+func (b *binder) walk(schema []byte, at *pathNode, level int, reachable bool) {
+	if level++; level > maxParamDepth || b.err != nil || !mayHaveAnnotation(schema) {
 		return
 	}
 	switch rawjson.FirstByte(schema) {
@@ -175,15 +168,15 @@ func (b *binder) walk(schema []byte, at *way, level int, reachable bool) {
 	}
 }
 
-func (b *binder) keyword(keyword string, inner []byte, at *way, level int, reachable bool) {
+func (b *binder) keyword(keyword string, inner []byte, at *pathNode, level int, reachable bool) {
 	switch keyword {
 	case "properties", "patternProperties", "$defs", "definitions", "dependentSchemas":
-		// Maps of schemas: their own keys are names, not keywords.
+		// These map names, not keywords, to schemas.
 		if rawjson.FirstByte(inner) != '{' {
 			return
 		}
 		_ = rawjson.EachMember(inner, func(name, schema []byte) {
-			b.walk(schema, &way{to: at, name: string(name)}, level+1, reachable && keyword == "properties")
+			b.walk(schema, &pathNode{parent: at, name: string(name)}, level+1, reachable && keyword == "properties")
 		})
 	case "const", "enum", "default", "examples", string(annotationName):
 		// values, not schemas
@@ -192,13 +185,13 @@ func (b *binder) keyword(keyword string, inner []byte, at *way, level int, reach
 	}
 }
 
-// holds says that an annotation may stand in a schema, so that the rest is passed
-// over: a name may be written with escapes.
-func holds(schema []byte) bool {
+// mayHaveAnnotation reports whether schema needs to be searched. A backslash may hide an escaped annotation
+// name.
+func mayHaveAnnotation(schema []byte) bool {
 	return bytes.Contains(schema, annotationName) || bytes.IndexByte(schema, '\\') >= 0
 }
 
-func (b *binder) annotate(annotation, kind []byte, at *way, reachable bool) error {
+func (b *binder) annotate(annotation, kind []byte, at *pathNode, reachable bool) error {
 	path := at.path()
 	where := excerpt(strings.Join(path, "."))
 	name, ok := rawjson.String(annotation)
@@ -214,8 +207,8 @@ func (b *binder) annotate(annotation, kind []byte, at *way, reachable bool) erro
 		return fmt.Errorf("x-mcp-header of %q is on something other than a string, integer or boolean", where)
 	case b.seen[strings.ToLower(name)]:
 		return fmt.Errorf("x-mcp-header %q is used twice", excerpt(name))
-	case len(b.found) == mostParams:
-		return fmt.Errorf("more than %d arguments have an x-mcp-header", mostParams)
+	case len(b.found) == maxParams:
+		return fmt.Errorf("more than %d arguments have an x-mcp-header", maxParams)
 	}
 	b.seen[strings.ToLower(name)] = true
 	b.found = append(b.found, paramBinding{
@@ -224,7 +217,7 @@ func (b *binder) annotate(annotation, kind []byte, at *way, reachable bool) erro
 	return nil
 }
 
-// isToken says that a text is an HTTP field name (RFC 9110 section 5.6.2).
+// isToken reports whether text is a valid HTTP field name (RFC 9110 section 5.6.2).
 func isToken(text string) bool {
 	for i := range len(text) {
 		c := text[i]

@@ -32,7 +32,7 @@ const (
 // request is one request as a peer saw it.
 type request struct {
 	*http.Request
-	Method string // JSON-RPC; "" when the body is none
+	Method string // the JSON-RPC method, if any
 	ID     json.RawMessage
 	Params params
 	Body   string
@@ -45,8 +45,8 @@ type params struct {
 	Meta      json.RawMessage `json:"_meta"`
 }
 
-// key names what a request is about: its HTTP method where that is not POST, a
-// tool's name for a call, else the JSON-RPC method.
+// key identifies a request: by its HTTP method unless that is POST, by the tool's name for a call, and
+// otherwise by the JSON-RPC method.
 func (r *request) key() string {
 	switch {
 	case r.Request.Method != http.MethodPost:
@@ -60,12 +60,12 @@ func (r *request) key() string {
 
 type behaviour func(w http.ResponseWriter, r *request)
 
-// peer is an MCP server on loopback that does what it is told. Sessions of older
-// revisions are named s1, s2 and so on; only the newest one is alive.
+// peer is a scriptable MCP server on loopback. Before 2026-07-28 its sessions are s1, s2 and so on, and only
+// the newest is valid.
 type peer struct {
 	*httptest.Server
 	version string
-	release chan struct{} // closed: the tool "slow" answers
+	release chan struct{} // close it to let the tool "slow" respond
 
 	mu       sync.Mutex
 	on       map[string]behaviour
@@ -82,14 +82,14 @@ func newPeer(t *testing.T, version string) *peer {
 	return p
 }
 
-// does replaces what the peer does about a key.
-func (p *peer) does(key string, b behaviour) {
+// handle sets the behaviour for a key; nil restores the default.
+func (p *peer) handle(key string, b behaviour) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.on[key] = b
 }
 
-// seen are the requests about a key, in order; "" for all.
+// seen returns the requests with a key in order, or all requests for "".
 func (p *peer) seen(key string) []*request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,20 +122,20 @@ func (p *peer) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	b(w, r)
 }
 
-// standard is a server that does nothing wrong.
+// standard is the behaviour of a correct server.
 func (p *peer) standard(w http.ResponseWriter, r *request) {
 	p.mu.Lock()
 	old := p.version != modern
 	p.mu.Unlock()
 	switch key := r.key(); {
 	case key == "server/discover" && !old:
-		answer(w, r, `{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{"listChanged":true}},"instructions":"Use it well."}`)
+		respond(w, r, `{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{"listChanged":true}},"instructions":"Use it well."}`)
 	case key == "initialize" && old:
 		p.mu.Lock()
 		p.sessions++
 		p.mu.Unlock()
 		w.Header().Set("Mcp-Session-Id", p.session())
-		answer(w, r, `{"protocolVersion":"`+p.version+`","capabilities":{"tools":{"listChanged":true}},"serverInfo":{"name":"peer","version":"1"},"instructions":"Use it well."}`)
+		respond(w, r, `{"protocolVersion":"`+p.version+`","capabilities":{"tools":{"listChanged":true}},"serverInfo":{"name":"peer","version":"1"},"instructions":"Use it well."}`)
 	case key == "server/discover":
 		http.Error(w, "no session", http.StatusBadRequest)
 	case old && r.Header.Get("Mcp-Session-Id") != p.session():
@@ -143,18 +143,18 @@ func (p *peer) standard(w http.ResponseWriter, r *request) {
 	case strings.HasPrefix(key, "notifications/"), r.Method == "" && r.Request.Method == http.MethodPost:
 		w.WriteHeader(http.StatusAccepted)
 	case key == "ping":
-		answer(w, r, `{}`)
+		respond(w, r, `{}`)
 	case key == "tools/list":
-		answer(w, r, `{"tools":[{"name":"echo","inputSchema":{"type":"object"}}]}`)
+		respond(w, r, `{"tools":[{"name":"echo","inputSchema":{"type":"object"}}]}`)
 	case key == "slow":
 		select {
 		case <-p.release:
 		case <-r.Context().Done():
 			return
 		}
-		answer(w, r, `{"content":[{"type":"text","text":"slow `+id(r)+`"}]}`)
+		respond(w, r, `{"content":[{"type":"text","text":"slow `+id(r)+`"}]}`)
 	case r.Method == "tools/call":
-		answer(w, r, `{"content":[{"type":"text","text":"ok"}]}`)
+		respond(w, r, `{"content":[{"type":"text","text":"ok"}]}`)
 	case key == http.MethodDelete:
 		w.WriteHeader(http.StatusNoContent)
 	default:
@@ -164,16 +164,16 @@ func (p *peer) standard(w http.ResponseWriter, r *request) {
 
 func id(r *request) string { return string(r.ID) }
 
-// answer is an ordinary reply with a result.
-func answer(w http.ResponseWriter, r *request, result string) {
+// respond writes a successful JSON reply.
+func respond(w http.ResponseWriter, r *request, result string) {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":%s}`, id(r), result)
 }
 
 const okResult = `{"content":[{"type":"text","text":"ok"}]}`
 
-// raw answers with a status, a content type ("-" for none) and a text in which
-// $ID stands for the request's id and $REPLY for a good reply.
+// raw responds with a status, a content type ("-" for none) and text, in which $ID is replaced by the
+// request's ID and $REPLY by a valid reply.
 func raw(status int, contentType, text string) behaviour {
 	return func(w http.ResponseWriter, r *request) {
 		w.Header()["Content-Type"] = []string{contentType}
@@ -189,10 +189,10 @@ func raw(status int, contentType, text string) behaviour {
 
 func events(text string) behaviour { return raw(http.StatusOK, "text/event-stream", text) }
 
-// hangs does nothing until the client gives up.
+// hangs blocks until the client cancels the request.
 func hangs(_ http.ResponseWriter, r *request) { <-r.Context().Done() }
 
-// newClient is a client whose connections end with the test.
+// newClient returns a client whose idle connections close with the test.
 func newClient(t *testing.T) *http.Client {
 	t.Helper()
 	transport := &http.Transport{}
@@ -217,7 +217,7 @@ func connect(t *testing.T, p *peer, change ...func(*mcpwire.Options)) *mcpwire.S
 		c(&o)
 	}
 	if o.Client != client {
-		o.Calls = nil // it is to have them too
+		o.Calls = nil // use the test's client for calls too
 	}
 	s, err := mcpwire.Connect(t.Context(), o, "")
 	if err != nil {
@@ -235,9 +235,9 @@ func call(ctx context.Context, s *mcpwire.Session, tool string) (string, error) 
 	return result.GetText(), err
 }
 
-// neighbours starts calls that are in flight until the returned function is
-// called, which fails the test when one of them did not get its own answer.
-func neighbours(t *testing.T, p *peer, s *mcpwire.Session) (settle func()) {
+// startOtherCalls starts calls that stay in flight until finish is called. finish fails the test unless each
+// gets its own reply.
+func startOtherCalls(t *testing.T, p *peer, s *mcpwire.Session) (finish func()) {
 	t.Helper()
 	const many = 8
 	before := len(p.seen("slow"))
@@ -252,7 +252,7 @@ func neighbours(t *testing.T, p *peer, s *mcpwire.Session) (settle func()) {
 			outcomes <- outcome{text, err}
 		}()
 	}
-	eventually(t, "the neighbours are in flight", func() bool { return len(p.seen("slow")) == before+many })
+	eventually(t, "the other calls are in flight", func() bool { return len(p.seen("slow")) == before+many })
 	return func() {
 		t.Helper()
 		close(p.release)
@@ -260,12 +260,12 @@ func neighbours(t *testing.T, p *peer, s *mcpwire.Session) (settle func()) {
 		for range many {
 			o := <-outcomes
 			if o.err != nil {
-				t.Errorf("a neighbour's call failed: %v", o.err)
+				t.Errorf("a concurrent call failed: %v", o.err)
 			}
 			texts[o.text] = true
 		}
 		if len(texts) != many {
-			t.Errorf("%d neighbours got %d different answers", many, len(texts))
+			t.Errorf("%d concurrent calls got %d distinct replies", many, len(texts))
 		}
 	}
 }
@@ -274,22 +274,21 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(5 * time.Second); !holds(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// soon waits for a channel to be closed.
-func soon(t *testing.T, what string, done <-chan struct{}) {
+// waitClosed waits for a channel to be closed.
+func waitClosed(t *testing.T, what string, done <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-done:
 	case <-time.After(10 * time.Second):
-		t.Fatalf("not in time: %s", what)
+		t.Fatalf("timed out waiting until %s", what)
 	}
 }
 
-// maybeRan is what a failed call says about whether it may have run.
 func maybeRan(err error) bool {
 	var fault interface{ Sent() bool }
 	return errors.As(err, &fault) && fault.Sent()

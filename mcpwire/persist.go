@@ -95,18 +95,18 @@ func (s *Session) restore(ctx context.Context, store SessionStore, runID string)
 		return err
 	}
 	if toolcall.IsClientSession(runID) && store.RunEnded(ctx, runID) {
-		stream.end(previous)
+		stream.deleteSession(previous)
 		return store.Delete(ctx, runID)
 	}
-	_, fault := stream.once(ctx, &Message{Method: methodListTools, Params: []byte("{}"), Credential: stream.credential}, previous)
-	if fault != nil && (passing(fault) || fault.Class == ClassTimeout || fault.Class == ClassCancelled) {
-		return connecting(s.options, fault)
+	_, fault := stream.sendOnce(ctx, &Message{Method: methodListTools, Params: []byte("{}"), Credential: stream.credential}, previous)
+	if fault != nil && (isTemporary(fault) || fault.Class == ClassTimeout || fault.Class == ClassCancelled) {
+		return connectError(s.options, fault)
 	}
 	p.saved[runID] = savedSession{runID: runID}
 	if fault == nil {
 		p.id, p.label = previous.session, label
 		if unused := stream.agreed.Swap(&agreement{version: s.version, session: p.id}); unused.session != p.id {
-			stream.end(unused)
+			stream.deleteSession(unused)
 		}
 		if stream.Jar != nil {
 			stream.Jar.SetCookies(stream.target, previous.jar.Cookies(stream.target))

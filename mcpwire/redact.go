@@ -20,7 +20,6 @@ type redactor struct {
 // message redacts an error or status message.
 func (r redactor) message(text string) string { return r.withCookies.Message(text) }
 
-// serverError redacts a JSON-RPC error in place.
 func (r redactor) serverError(e *ServerError) {
 	e.Message = r.message(e.Message)
 	e.Data = redact.JSON(e.Data, func([]string, bool) redact.Filter { return r.message })

@@ -18,7 +18,7 @@ import (
 func TestProgress_RedactsTokensOfStreamAndCall(t *testing.T) {
 	p := newSSEPeer(t)
 	p.on["echo"] = func(id string) string {
-		p.tell(`data: {"method":"notifications/progress","params":{"progressToken":"k","progress":1,"message":"old-token, new-token"}}` + "\n\n")
+		p.send(`data: {"method":"notifications/progress","params":{"progressToken":"k","progress":1,"message":"old-token, new-token"}}` + "\n\n")
 		p.result(id, okResult)
 		return ""
 	}
@@ -43,7 +43,7 @@ func TestSSE_RedactsCookieOfPOSTRedirectedAfterResponse(t *testing.T) {
 		switch {
 		case what != "tools/callecho":
 			w.Header().Set("Set-Cookie", "id=first-secret-cookie")
-		case p.heard(what) == 1:
+		case p.count(what) == 1:
 			w.Header().Set("Set-Cookie", "id=second-secret-cookie")
 			w.Header().Set("Location", "/moved")
 		default:
@@ -66,7 +66,7 @@ func TestCallTool_RedactsCurrentAndFormerCredentials(t *testing.T) {
 		p := newPeer(t, version)
 		p.on["quote"] = func(w http.ResponseWriter, r *request) {
 			text := strings.Join([]string{r.Header.Get("Authorization"), r.Header.Get("X-Key"), r.Header.Get("X-Region"), "first-token"}, ", ")
-			answer(w, r, fmt.Sprintf(`{"content":[{"type":"text","text":%q}],"isError":true}`, text))
+			respond(w, r, fmt.Sprintf(`{"content":[{"type":"text","text":%q}],"isError":true}`, text))
 		}
 		var token atomic.Value
 		token.Store("first-token")

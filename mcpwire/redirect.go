@@ -7,22 +7,19 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// maxRedirects is how many redirects in a row are followed.
 const maxRedirects = 10
 
-// roundTrip sends a request and follows redirects, but only where the credential
-// belongs, on the server's own origin, and only when the message goes along. The
-// response of one that is not followed is a fault with the status that came.
+// roundTrip sends a request and follows redirects that keep the method and body and stay on the server's
+// origin, which alone may receive the credential. Any other redirect is returned as the response.
 //
-// It is here, and not left to an [http.Client], because that prepares itself for
-// redirects at each request.
-func (x *span) roundTrip(request *http.Request) (*http.Response, error) {
+// It does not use [http.Client], which prepares for redirects on every request.
+func (x *httpExchange) roundTrip(request *http.Request) (*http.Response, error) {
 	response, err := x.hop(request)
 	if err != nil {
 		return nil, err
 	}
 	for hops := 0; response.StatusCode >= 301 && response.StatusCode <= 308 && hops < maxRedirects; hops++ {
-		next := x.wire.redirected(request, response)
+		next := x.wire.redirectRequest(request, response)
 		if next == nil {
 			break
 		}
@@ -36,13 +33,13 @@ func (x *span) roundTrip(request *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// redirected is the request that a redirect asks for; nil for one that is not followed.
-func (w *wire) redirected(request *http.Request, response *http.Response) *http.Request {
+// redirectRequest returns the request that follows a redirect, or nil if it must not be followed.
+func (w *wire) redirectRequest(request *http.Request, response *http.Response) *http.Request {
 	switch response.StatusCode {
 	case http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther:
 		if request.Method != http.MethodGet {
-			return nil // it would be made a GET (RFC 9110 section 15.4)
+			return nil // it would become a GET (RFC 9110 section 15.4)
 		}
 	default:
 		return nil

@@ -21,7 +21,7 @@ func CheckParamHeaders(header http.Header, schema, arguments []byte) error {
 	}
 	bindings, _ := bind(schema)
 	for _, binding := range bindings {
-		if !headerMatches(header[binding.field], at(arguments, binding.path)) {
+		if !headerMatches(header[binding.field], valueAt(arguments, binding.path)) {
 			return failure.New(failure.KindMcpHeaderMismatchError,
 				fmt.Sprintf("header %s does not match argument %q", binding.field, strings.Join(binding.path, ".")), nil)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
-// lostSession answers requests of session s1 in some server's words for "gone".
+// lostSession responds to requests in session s1 with gone.
 func lostSession(gone behaviour) func(*peer) behaviour {
 	return func(p *peer) behaviour {
 		return func(w http.ResponseWriter, r *request) {
@@ -25,19 +25,18 @@ func lostSession(gone behaviour) func(*peer) behaviour {
 	}
 }
 
-// loses has the peer say of session s1 that it is gone.
-func (p *peer) loses(gone behaviour) {
-	p.does("echo", lostSession(gone)(p))
-	p.does("tools/list", lostSession(gone)(p))
+// loseSession makes the peer reject session s1 with gone.
+func (p *peer) loseSession(gone behaviour) {
+	p.handle("echo", lostSession(gone)(p))
+	p.handle("tools/list", lostSession(gone)(p))
 }
 
-// A lost session is opened again underneath, once, and what was certainly not
-// carried out is sent again.
-func TestALostSessionIsOpenedAgain(t *testing.T) {
+// A lost session is reopened once, and a call that certainly did not run is repeated.
+func TestRenewal_ReopensLostSession(t *testing.T) {
 	cases := []struct {
 		name string
 		gone behaviour
-		// failing is how many calls fail before the session is taken for lost.
+		// failing is how many calls fail before the loss is detected.
 		failing int
 		ran     bool
 	}{
@@ -72,11 +71,11 @@ func TestALostSessionIsOpenedAgain(t *testing.T) {
 			t.Parallel()
 			p := newPeer(t, legacy)
 			s := connect(t, p)
-			settle := neighbours(t, p, s)
-			p.loses(c.gone)
+			finish := startOtherCalls(t, p, s)
+			p.loseSession(c.gone)
 			for range c.failing {
 				if _, err := call(t.Context(), s, "echo"); err == nil || maybeRan(err) != c.ran {
-					t.Fatalf("a call that met the loss: %v", err)
+					t.Fatalf("a call in the lost session: %v", err)
 				}
 			}
 			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
@@ -86,21 +85,21 @@ func TestALostSessionIsOpenedAgain(t *testing.T) {
 				t.Errorf("%d sessions were opened", n)
 			}
 			if p.seen("initialize")[1].Header.Get("Mcp-Session-Id") != "" {
-				t.Error("the new session was asked for within the old one")
+				t.Error("initialize carried the old session ID")
 			}
 			if n := len(p.seen("notifications/initialized")); n != 2 {
-				t.Errorf("%d sessions were made ready", n)
+				t.Errorf("notifications/initialized was sent %d times", n)
 			}
-			settle()
+			finish()
 		})
 	}
 }
 
-func TestManyCallsOpenOneSession(t *testing.T) {
+func TestRenewal_SharedByConcurrentCalls(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
-	p.loses(raw(404, "-", ""))
-	p.does("initialize", func(w http.ResponseWriter, r *request) {
+	p.loseSession(raw(404, "-", ""))
+	p.handle("initialize", func(w http.ResponseWriter, r *request) {
 		time.Sleep(20 * time.Millisecond)
 		p.standard(w, r)
 	})
@@ -118,9 +117,8 @@ func TestManyCallsOpenOneSession(t *testing.T) {
 	}
 }
 
-// A server that loses two sessions in a row is not mistaken for ever for one whose
-// status says nothing: later losses cost no call.
-func TestASessionThatIsLostTwiceInARow(t *testing.T) {
+// Two consecutive losses do not make the client ignore 404: later losses fail no call.
+func TestRenewal_TwoConsecutiveLosses(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	lost := map[string]bool{"s1": true, "s2": true}
@@ -135,8 +133,8 @@ func TestASessionThatIsLostTwiceInARow(t *testing.T) {
 		}
 		p.standard(w, r)
 	}
-	p.does("echo", gone)
-	p.does("tools/list", gone)
+	p.handle("echo", gone)
+	p.handle("tools/list", gone)
 	failed := 0
 	for session := 3; session < 9; session++ {
 		for range 3 {
@@ -156,13 +154,13 @@ func TestASessionThatIsLostTwiceInARow(t *testing.T) {
 	}
 }
 
-// A status that a new session does not change says nothing about sessions: the
-// call fails, and no later one costs its neighbours their session.
-func TestAStatusThatSaysNothingAboutTheSession(t *testing.T) {
+// A status that persists in a new session is not about the session. The call fails, and later ones do not
+// replace the session again.
+func TestRenewal_IgnoresToolSpecificStatus(t *testing.T) {
 	for status, sessions := range map[int]int{400: 1, 404: 2, 409: 1, 410: 1, 422: 1} {
 		p := newPeer(t, legacy)
 		s := connect(t, p)
-		p.does("bad", raw(status, "-", ""))
+		p.handle("bad", raw(status, "-", ""))
 		for range 5 {
 			for range 3 {
 				if _, err := call(t.Context(), s, "bad"); err == nil || maybeRan(err) {
@@ -176,7 +174,7 @@ func TestAStatusThatSaysNothingAboutTheSession(t *testing.T) {
 		if n := len(p.seen("initialize")); n != sessions {
 			t.Errorf("%d: %d sessions were opened", status, n)
 		}
-		// And yet a session that is lost later is opened again.
+		// A real loss is still detected later.
 		lost := func(w http.ResponseWriter, r *request) {
 			if r.Header.Get("Mcp-Session-Id") == fmt.Sprint("s", sessions) {
 				w.WriteHeader(status)
@@ -184,8 +182,8 @@ func TestAStatusThatSaysNothingAboutTheSession(t *testing.T) {
 			}
 			p.standard(w, r)
 		}
-		p.does("echo", lost)
-		p.does("tools/list", lost)
+		p.handle("echo", lost)
+		p.handle("tools/list", lost)
 		_, _ = call(t.Context(), s, "echo")
 		if _, err := call(t.Context(), s, "echo"); err != nil {
 			t.Errorf("%d: after the loss: %v", status, err)
@@ -194,18 +192,17 @@ func TestAStatusThatSaysNothingAboutTheSession(t *testing.T) {
 	for _, status := range []int{400, 404} {
 		p := newPeer(t, legacy)
 		s := connect(t, p)
-		p.does("bad", raw(status, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32602,"message":"no such tool"}}`))
+		p.handle("bad", raw(status, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32602,"message":"no such tool"}}`))
 		_, _ = call(t.Context(), s, "bad")
 		if len(p.seen("initialize")) != 1 || len(p.seen("bad")) != 1 {
-			t.Errorf("%d: an error about the request cost a session", status)
+			t.Errorf("%d: an error about the request replaced the session", status)
 		}
 	}
 }
 
-// Only a call that the server refused for its session is sent again. One that ran is not,
-// whatever the answer looks like: a tool's own refusal, or a gateway's word for a server
-// that died over it.
-func TestACallThatRanIsNotSentAgain(t *testing.T) {
+// Only a call that was rejected for its session is repeated. A tool's own rejection is not, nor is a gateway's
+// error for a backend that died during the call.
+func TestRenewal_DoesNotRepeatExecutedCall(t *testing.T) {
 	const (
 		toldByTheGateway = `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"upstream connection lost"}}`
 		toldWithID       = `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32001,"message":"upstream request timeout"}}`
@@ -213,7 +210,7 @@ func TestACallThatRanIsNotSentAgain(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		answer behaviour
-		lost   bool // the session is gone as well
+		lost   bool // the session is lost too
 		ran    bool
 	}{
 		{"a bare 400", raw(400, "text/plain", "the order exists already"), false, false},
@@ -224,17 +221,17 @@ func TestACallThatRanIsNotSentAgain(t *testing.T) {
 		{"a gateway's 504", raw(504, "application/json", toldByTheGateway), true, true},
 		{"a gateway's 502 of our id", raw(502, "application/json", toldWithID), false, true},
 		{"a gateway's 504 of our id", raw(504, "application/json", toldWithID), false, true},
-		{"a gateway's word after its 200", raw(200, "application/json", toldByTheGateway), false, true},
-		{"a gateway's word in a stream", events("data: " + toldByTheGateway + "\n\n"), false, true},
+		{"a gateway's error with status 200", raw(200, "application/json", toldByTheGateway), false, true},
+		{"a gateway's error in a stream", events("data: " + toldByTheGateway + "\n\n"), false, true},
 		{"the server's own error", raw(500, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32000,"message":"crashed"}}`), true, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			p := newPeer(t, legacy)
 			s := connect(t, p)
-			p.does("pay", c.answer)
+			p.handle("pay", c.answer)
 			if c.lost {
-				p.does("tools/list", lostSession(raw(404, "-", ""))(p))
+				p.handle("tools/list", lostSession(raw(404, "-", ""))(p))
 			}
 			for n := range 4 {
 				if _, err := call(t.Context(), s, "pay"); err == nil || maybeRan(err) != c.ran {
@@ -245,14 +242,14 @@ func TestACallThatRanIsNotSentAgain(t *testing.T) {
 				}
 			}
 			if opened := len(p.seen("initialize")); !c.lost && opened != 1 {
-				t.Errorf("a session that was well was opened again: %d", opened)
+				t.Errorf("a live session was replaced: %d sessions", opened)
 			}
 		})
 	}
 }
 
-// A session that is well is kept, however the server takes the question whether it is.
-func TestAServerThatListsNoTools(t *testing.T) {
+// A live session is kept even if the probe is unsupported or times out.
+func TestRenewal_KeepsSessionIfProbeIsInconclusive(t *testing.T) {
 	for name, list := range map[string]behaviour{
 		"404 with -32601": raw(404, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"Method not found"}}`),
 		"no answer":       hangs,
@@ -261,8 +258,8 @@ func TestAServerThatListsNoTools(t *testing.T) {
 			t.Parallel()
 			p := newPeer(t, legacy)
 			s := connect(t, p, func(o *mcpwire.Options) { o.ProbeTimeout = 100 * time.Millisecond })
-			p.does("tools/list", list)
-			p.does("pay", raw(400, "text/plain", "the order exists already"))
+			p.handle("tools/list", list)
+			p.handle("pay", raw(400, "text/plain", "the order exists already"))
 			for n := range 3 {
 				if _, err := call(t.Context(), s, "pay"); err == nil || len(p.seen("pay")) != n+1 {
 					t.Errorf("%d calls ran %d times: %v", n+1, len(p.seen("pay")), err)
@@ -275,15 +272,15 @@ func TestAServerThatListsNoTools(t *testing.T) {
 	}
 }
 
-// A new session that others needed says nothing about a call that ran in the old one.
-func TestACallThatRanIsNotSentAgainInTheSessionOfOthers(t *testing.T) {
+// A renewal for another call does not make a call that ran in the old session safe to repeat.
+func TestRenewal_DoesNotRepeatConcurrentCall(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	gone := raw(400, "text/plain", "no valid session id")
-	p.does("get", lostSession(gone)(p))
-	p.does("tools/list", lostSession(gone)(p))
+	p.handle("get", lostSession(gone)(p))
+	p.handle("tools/list", lostSession(gone)(p))
 	replaced := make(chan struct{})
-	p.does("pay", func(w http.ResponseWriter, r *request) {
+	p.handle("pay", func(w http.ResponseWriter, r *request) {
 		<-replaced
 		raw(400, "text/plain", "the order exists already")(w, r)
 	})
@@ -299,11 +296,11 @@ func TestACallThatRanIsNotSentAgainInTheSessionOfOthers(t *testing.T) {
 	}
 }
 
-func TestASessionThatCannotBeOpenedAgain(t *testing.T) {
+func TestRenewal_RetriesFailedInitialize(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
-	p.loses(raw(404, "-", ""))
-	p.does("initialize", raw(503, "-", ""))
+	p.loseSession(raw(404, "-", ""))
+	p.handle("initialize", raw(503, "-", ""))
 	for n := range 3 {
 		if _, err := call(t.Context(), s, "echo"); failure.KindOf(err) != failure.KindMcpServerUnreachable {
 			t.Fatal(err)
@@ -312,20 +309,18 @@ func TestASessionThatCannotBeOpenedAgain(t *testing.T) {
 			t.Errorf("%d failures asked %d times for a session", n+1, seen-1)
 		}
 	}
-	p.does("initialize", p.standard)
+	p.handle("initialize", p.standard)
 	if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 		t.Errorf("when the server is back: %q, %v", text, err)
 	}
 }
 
-// The new session is opened away from any caller: one that stops waiting does
-// not stop it for the others.
-func TestACallerThatLeavesDoesNotStopTheNewSession(t *testing.T) {
+func TestRenewal_SurvivesCallerCancellation(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
-	p.loses(raw(404, "-", ""))
+	p.loseSession(raw(404, "-", ""))
 	opened := make(chan struct{})
-	p.does("initialize", func(w http.ResponseWriter, r *request) {
+	p.handle("initialize", func(w http.ResponseWriter, r *request) {
 		<-opened
 		p.standard(w, r)
 	})
@@ -335,7 +330,7 @@ func TestACallerThatLeavesDoesNotStopTheNewSession(t *testing.T) {
 	eventually(t, "the session is being opened", func() bool { return len(p.seen("initialize")) == 2 })
 	leave()
 	if err := <-left; err == nil {
-		t.Error("no error for the one who left")
+		t.Error("the cancelled call succeeded")
 	}
 	stayed := make(chan error)
 	go func() { _, err := call(t.Context(), s, "echo"); stayed <- err }()
@@ -349,16 +344,15 @@ func TestACallerThatLeavesDoesNotStopTheNewSession(t *testing.T) {
 	}
 }
 
-// A server of an older revision asks for something of its own and waits for the
-// answer before it goes on.
-func TestAServersOwnRequestsAreAnswered(t *testing.T) {
+// An older server sends its own requests and waits for the responses before it replies.
+func TestSession_RespondsToServerRequests(t *testing.T) {
 	p := newPeer(t, legacy)
 	answers := make(chan string, 2)
-	p.does("", func(w http.ResponseWriter, r *request) {
+	p.handle("", func(w http.ResponseWriter, r *request) {
 		answers <- r.Body
 		w.WriteHeader(http.StatusAccepted)
 	})
-	p.does("asks", func(w http.ResponseWriter, r *request) {
+	p.handle("asks", func(w http.ResponseWriter, r *request) {
 		events(`data: {"jsonrpc":"2.0","id":"p1","method":"ping"}`+"\n\n"+
 			`data: {"jsonrpc":"2.0","id":7,"method":"roots/list","params":{}}`+"\n\n")(w, r)
 		got := map[string]bool{<-answers: true, <-answers: true}
@@ -372,12 +366,12 @@ func TestAServersOwnRequestsAreAnswered(t *testing.T) {
 	}
 }
 
-func TestACallThatIsCalledOffIsCancelled(t *testing.T) {
+func TestCallTool_CancellationReachesServer(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		t.Run(version, func(t *testing.T) {
 			p := newPeer(t, version)
 			gone := make(chan struct{})
-			p.does("long", func(w http.ResponseWriter, r *request) {
+			p.handle("long", func(w http.ResponseWriter, r *request) {
 				events(": here\n\n")(w, r)
 				<-r.Context().Done()
 				close(gone)
@@ -395,11 +389,11 @@ func TestACallThatIsCalledOffIsCancelled(t *testing.T) {
 			if version == modern {
 				s.Close()
 				if len(p.seen("notifications/cancelled")) != 0 {
-					t.Error("the end of the stream tells it, no notification does")
+					t.Error("notifications/cancelled was sent in 2026-07-28")
 				}
 				return
 			}
-			eventually(t, "the server is told", func() bool { return len(p.seen("notifications/cancelled")) == 1 })
+			eventually(t, "the server is notified", func() bool { return len(p.seen("notifications/cancelled")) == 1 })
 			if got, want := p.seen("notifications/cancelled")[0].Body, `"requestId":`+id(p.seen("long")[0]); !contains(got, want) {
 				t.Errorf("%s does not name %s", got, want)
 			}
@@ -407,11 +401,9 @@ func TestACallThatIsCalledOffIsCancelled(t *testing.T) {
 	}
 }
 
-// A stream of changes is its session's: a server that has lost the session may leave
-// it open and say nothing more on it. With a new session the stream is left for
-// another one, and what the tools are has to be asked again, also where the server
-// has no such stream.
-func TestANewSessionHasAStreamOfChangesOfItsOwn(t *testing.T) {
+// A server may leave a lost session's notification stream open but silent. A renewal closes that stream and
+// reports a tool list change, even if the server has no stream.
+func TestRenewal_ClosesOldNotificationStream(t *testing.T) {
 	silent := func(w http.ResponseWriter, r *request) {
 		events("")(w, r)
 		hangs(w, r)
@@ -427,27 +419,27 @@ func TestANewSessionHasAStreamOfChangesOfItsOwn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newPeer(t, legacy)
-			p.does(http.MethodGet, c.stream)
+			p.handle(http.MethodGet, c.stream)
 			s := connect(t, p)
 			changed, ended := make(chan struct{}, 1), make(chan bool, 1)
 			go func() {
 				again, err := s.Watch(t.Context(), "", func() {}, func() { changed <- struct{}{} })
-				speaksWell(t, err)
+				checkErrorText(t, err)
 				ended <- again
 			}()
-			eventually(t, "the stream is asked for", func() bool { return len(p.seen(http.MethodGet)) == 1 })
-			p.loses(raw(404, "-", ""))
+			eventually(t, "the stream is requested", func() bool { return len(p.seen(http.MethodGet)) == 1 })
+			p.loseSession(raw(404, "-", ""))
 			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 				t.Fatalf("the call after the loss: %q, %v", text, err)
 			}
 			if again := <-ended; again != c.again {
-				t.Errorf("listening again is worth it: %v", again)
+				t.Errorf("again = %v", again)
 			}
 			<-changed
 			if !c.again {
 				return
 			}
-			p.does(http.MethodGet, events(changedOnce))
+			p.handle(http.MethodGet, events(changedOnce))
 			if again, err := s.Watch(t.Context(), "", func() {}, func() { changed <- struct{}{} }); !again || err != nil {
 				t.Errorf("the next stream: %v, %v", again, err)
 			}

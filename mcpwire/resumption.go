@@ -1,7 +1,6 @@
 package mcpwire
 
 import (
-	"context"
 	"net/http"
 	"time"
 
@@ -11,80 +10,79 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
-// resumption is where the stream of an answer broke off and how often it was
-// taken up again without getting on. Only revisions before 2026-07-28 have it
-// (2025-11-25, "Resumability and Redelivery").
+// resumption tracks the position and the reconnection attempts of an interrupted response stream. Only
+// revisions before 2026-07-28 can resume (2025-11-25, "Resumability and Redelivery").
 type resumption struct {
-	lastEventID string
-	wait        time.Duration
-	given       bool      // the server gave wait
-	fruitless   int       // attempts in a row that brought nothing new, and ended soon
-	opened      time.Time // when the stream that is read was
+	lastEventID   string
+	wait          time.Duration
+	hasWait       bool      // the server specified wait
+	emptyAttempts int       // consecutive attempts that ended early without a new event
+	opened        time.Time // when the current stream was opened
 }
 
 const (
-	// fruitlessResumptions is how often in a row a stream may bring nothing new.
-	fruitlessResumptions = 5
-	// resumeWait is the first pause where the server asks for none.
-	resumeWait        = 500 * time.Millisecond
-	longestResumeWait = 30 * time.Second
-	// patientStream is how long a stream stands that something on the way ended since the tool
-	// has nothing to say yet. It is no sign that the rest will never come.
-	patientStream = 5 * time.Second
+	// maxEmptyAttempts limits consecutive resumptions that deliver no new event.
+	maxEmptyAttempts = 5
+	// resumeWait is the initial delay if the server specifies none.
+	resumeWait    = 500 * time.Millisecond
+	maxResumeWait = 30 * time.Second
+	// minHealthyStream is how long a stream must last not to count as an empty attempt. A proxy may close an
+	// idle stream while the tool is still working.
+	minHealthyStream = 5 * time.Second
 )
 
-// after takes note of a stream that broke off; false when it cannot be resumed.
-func (r *resumption) after(stream *eventstream.Reader) bool {
+// canResume records an interrupted stream and reports whether to resume it.
+func (r *resumption) canResume(stream *eventstream.Reader) bool {
 	if wait, given := stream.Retry(); given {
-		r.wait, r.given = wait, true
+		r.wait, r.hasWait = wait, true
 	}
 	id := stream.LastEventID()
-	if id != "" && id != r.lastEventID || time.Since(r.opened) >= patientStream {
-		r.fruitless = 0
+	if id != "" && id != r.lastEventID || time.Since(r.opened) >= minHealthyStream {
+		r.emptyAttempts = 0
 	} else {
-		r.fruitless++
+		r.emptyAttempts++
 	}
 	if id != "" {
 		r.lastEventID = id
 	}
-	return r.lastEventID != "" && r.fruitless <= fruitlessResumptions
+	return r.lastEventID != "" && r.emptyAttempts <= maxEmptyAttempts
 }
 
-// pause is how long to wait before the next attempt: what the server asked for,
-// else longer each time that nothing new came.
-func (r *resumption) pause() time.Duration {
+// delay returns the time before the next attempt: the server's retry value or resumeWait, doubled for each
+// empty attempt.
+func (r *resumption) delay() time.Duration {
 	wait := resumeWait
-	if r.given {
+	if r.hasWait {
 		wait = r.wait
 	}
-	return backoff.Exponential(wait, longestResumeWait, r.fruitless+1)
+	return backoff.Exponential(wait, maxResumeWait, r.emptyAttempts+1)
 }
 
-// resume asks for the rest of a stream until it is given or refused; nil then.
-func (s *streamable) resume(x *span, r *resumption, agreed *agreement, credential string) *http.Response {
-	for ; r.fruitless <= fruitlessResumptions; r.fruitless++ {
-		if !sleep(x.ctx, r.pause()) {
+// resume requests the rest of a stream and retries temporary failures. It returns nil if it fails.
+func (s *streamable) resume(x *httpExchange, r *resumption, agreed *agreement, credential string) *http.Response {
+	for ; r.emptyAttempts <= maxEmptyAttempts; r.emptyAttempts++ {
+		if backoff.Sleep(x.ctx, r.delay()) != nil {
 			return nil
 		}
-		x.ctx.EndAfter(s.IdleTimeout, s.stalled)
+		x.ctx.EndAfter(s.IdleTimeout, s.idleErr)
 		response, fault := x.send(http.MethodGet, s.target, agreed.streamHeader(r.lastEventID), nil, credential)
 		if fault == nil && response.StatusCode == http.StatusOK &&
 			mediaType(response.Header.Get(fieldContentType)) == mediaEventStream {
 			return response
 		}
 		if fault == nil {
-			fault = x.refusedStatus(response, 0)
+			fault = x.httpFault(response, 0)
 		}
 		s.Logger.Debug("cannot resume a response stream", zap.String("server", s.Server), zap.Error(fault))
-		if !passing(fault) {
+		if !isTemporary(fault) {
 			return nil
 		}
 	}
 	return nil
 }
 
-// passing says that a fault may be gone at the next attempt.
-func passing(fault *Fault) bool {
+// isTemporary reports whether a retry may succeed.
+func isTemporary(fault *Fault) bool {
 	switch fault.Status {
 	case 0:
 		return fault.Class == ClassUnsent || fault.Class == ClassBroken
@@ -92,16 +90,4 @@ func passing(fault *Fault) bool {
 		return true
 	}
 	return false
-}
-
-// sleep waits; false when ctx ends first.
-func sleep(ctx context.Context, wait time.Duration) bool {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

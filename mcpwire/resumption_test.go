@@ -16,9 +16,9 @@ func contains(text, part string) bool { return strings.Contains(text, part) }
 
 const primed = "id: e1\nretry: 30\ndata\n\n"
 
-// A stream that breaks off after an event id is taken up again where it broke, by
-// servers that can; else the call's outcome is unknown, and only that call's.
-func TestAnAnswersStreamIsTakenUpAgain(t *testing.T) {
+// A stream that breaks after an event ID is resumed from there. If the server cannot resume it, only that
+// call's outcome is unknown.
+func TestResumption_ResumesBrokenStream(t *testing.T) {
 	reply := func(p *peer) string {
 		return `{"jsonrpc":"2.0","id":` + id(p.seen("broken")[0]) + `,"result":` + okResult + `}`
 	}
@@ -26,7 +26,7 @@ func TestAnAnswersStreamIsTakenUpAgain(t *testing.T) {
 		name string
 		gets func(p *peer, n int) behaviour // the n-th GET, from 0
 		text string
-		most int // GETs
+		most int // the maximum number of GETs
 	}{
 		{"the rest comes", func(p *peer, _ int) behaviour { return events("id: e2\ndata: " + reply(p) + "\n\n") }, "ok", 1},
 		{"it is replayed from its beginning", func(p *peer, _ int) behaviour {
@@ -46,7 +46,7 @@ func TestAnAnswersStreamIsTakenUpAgain(t *testing.T) {
 		}, "ok", 2},
 		{"a reset once", func(p *peer, n int) behaviour {
 			if n == 0 {
-				return func(w http.ResponseWriter, _ *request) { cut(w, "") }
+				return func(w http.ResponseWriter, _ *request) { writeAndReset(w, "") }
 			}
 			return events("data: " + reply(p) + "\n\n")
 		}, "ok", 2},
@@ -54,61 +54,60 @@ func TestAnAnswersStreamIsTakenUpAgain(t *testing.T) {
 		{"404", func(*peer, int) behaviour { return raw(404, "-", "") }, "", 1},
 		{"400", func(*peer, int) behaviour { return raw(400, "-", "") }, "", 1},
 		{"a page", func(*peer, int) behaviour { return raw(200, "text/html", "<html>") }, "", 1},
-		{"nothing new, for ever", func(*peer, int) behaviour { return events(primed) }, "", 7},
+		{"never a new event", func(*peer, int) behaviour { return events(primed) }, "", 7},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			p := newPeer(t, legacy)
-			p.does("broken", events(primed))
-			p.does(http.MethodGet, func(w http.ResponseWriter, r *request) {
+			p.handle("broken", events(primed))
+			p.handle(http.MethodGet, func(w http.ResponseWriter, r *request) {
 				c.gets(p, len(p.seen(http.MethodGet))-1)(w, r)
 			})
 			s := connect(t, p)
-			settle := neighbours(t, p, s)
-			begun := time.Now()
+			finish := startOtherCalls(t, p, s)
+			started := time.Now()
 			text, err := call(t.Context(), s, "broken")
-			judge(t, fault{text: c.text, kind: map[bool]failure.Kind{true: failure.KindMcpServerUnreachable}[c.text == ""], ran: true}, text, err)
-			if waited := time.Since(begun); waited < 30*time.Millisecond {
-				t.Errorf("it did not wait as the server asked, but %s", waited)
+			checkOutcome(t, fault{text: c.text, kind: map[bool]failure.Kind{true: failure.KindMcpServerUnreachable}[c.text == ""], ran: true}, text, err)
+			if waited := time.Since(started); waited < 30*time.Millisecond {
+				t.Errorf("waited %s, less than the server's retry value", waited)
 			}
 			gets := p.seen(http.MethodGet)
 			if len(gets) == 0 || len(gets) > c.most {
-				t.Fatalf("asked %d times for the rest", len(gets))
+				t.Fatalf("resumed %d times", len(gets))
 			}
 			if got := gets[0].Header.Get("Last-Event-ID"); got != "e1" {
-				t.Errorf("resumed behind %q", got)
+				t.Errorf("resumed after %q", got)
 			}
 			if gets[0].Header.Get("Mcp-Session-Id") != "s1" {
 				t.Error("resumed outside its session")
 			}
-			settle()
+			finish()
 			if len(p.seen("broken")) != 1 || len(p.seen("initialize")) != 1 {
-				t.Error("the call was repeated, or the session given up")
+				t.Error("the call was repeated, or the session replaced")
 			}
 		})
 	}
 }
 
-// Revision 2026-07-28 has no resumption: the outcome is unknown at once.
-func TestAModernStreamIsNotTakenUpAgain(t *testing.T) {
+// Revision 2026-07-28 has no resumption, so the outcome is unknown immediately.
+func TestResumption_NotUsedInModernRevision(t *testing.T) {
 	p := newPeer(t, modern)
-	p.does("broken", events(primed))
+	p.handle("broken", events(primed))
 	s := connect(t, p)
 	if _, err := call(t.Context(), s, "broken"); failure.KindOf(err) != failure.KindMcpServerUnreachable || !maybeRan(err) {
 		t.Error(err)
 	}
 	if len(p.seen(http.MethodGet)) != 0 || len(p.seen("broken")) != 1 {
-		t.Error("it was taken up again or repeated")
+		t.Error("the call was resumed or repeated")
 	}
 }
 
-// A tool may say that it has begun, and nothing more for long: its caller's deadline is all
-// that bounds it.
-func TestAToolThatWorksInSilence(t *testing.T) {
+// A tool may be silent for a long time after its stream opens. Only the caller's deadline applies.
+func TestCallTool_NoIdleTimeoutWithDeadline(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		p := newPeer(t, version)
-		p.does("long", func(w http.ResponseWriter, r *request) {
+		p.handle("long", func(w http.ResponseWriter, r *request) {
 			events(": begun\n\n")(w, r)
 			time.Sleep(200 * time.Millisecond)
 			_, _ = io.WriteString(w, `data: {"jsonrpc":"2.0","id":`+id(r)+`,"result":`+okResult+"}\n\n")

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
-// connections are the addresses that requests came from.
+// connections counts the distinct client addresses.
 func (p *peer) connections() int {
 	from := make(map[string]bool)
 	for _, r := range p.seen("") {
@@ -21,8 +21,7 @@ func (p *peer) connections() int {
 	return len(from)
 }
 
-// An answer that is a stream leaves its connection usable, like any other.
-func TestCallsShareAConnection(t *testing.T) {
+func TestCallTool_ReusesConnection(t *testing.T) {
 	for name, b := range map[string]behaviour{
 		"JSON": raw(200, "application/json", "$REPLY"), "a stream": events("data: $REPLY\n\n"),
 		"202": raw(202, "-", ""), "an error's body": raw(500, "text/plain", "oops"),
@@ -33,24 +32,23 @@ func TestCallsShareAConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, modern)
-			p.does("x", b)
+			p.handle("x", b)
 			s := connect(t, p)
 			for range 10 {
 				ctx, cancel := context.WithCancel(t.Context())
 				_, _ = call(ctx, s, "x")
 				cancel()
-				time.Sleep(5 * time.Millisecond) // the rest of an answer is read away from the caller
+				time.Sleep(5 * time.Millisecond) // the rest of a response is drained in the background
 			}
-			if n := p.connections(); n > 5 { // on a busy machine some come before the rest is read
+			if n := p.connections(); n > 5 { // on a busy machine, some calls start before the drain ends
 				t.Errorf("10 calls took %d connections", n)
 			}
 		})
 	}
 }
 
-// With HTTP/2 one connection carries a session's calls, its watcher, and what
-// goes wrong with any of them.
-func TestOneConnectionCarriesEverything(t *testing.T) {
+// One HTTP/2 connection carries all calls and the notification stream, and survives their failures.
+func TestSession_UsesOneHTTP2Connection(t *testing.T) {
 	p := &peer{version: modern, release: make(chan struct{}), on: make(map[string]behaviour)}
 	p.Server = httptest.NewUnstartedServer(p)
 	p.Server.EnableHTTP2 = true
@@ -58,42 +56,42 @@ func TestOneConnectionCarriesEverything(t *testing.T) {
 	t.Cleanup(p.Server.Close)
 	s := connect(t, p, func(o *mcpwire.Options) {
 		o.Client = p.Server.Client()
-		o.MaxResponseBytes = func() int64 { return ceiling }
+		o.MaxResponseBytes = func() int64 { return sizeLimit }
 	})
-	p.does("subscriptions/listen", func(w http.ResponseWriter, r *request) {
+	p.handle("subscriptions/listen", func(w http.ResponseWriter, r *request) {
 		events(acknowledged)(w, r)
 		hangs(w, r)
 	})
-	p.does("endless", func(w http.ResponseWriter, r *request) {
+	p.handle("endless", func(w http.ResponseWriter, r *request) {
 		w.Header().Set("Content-Type", "application/json")
 		endless(w, r)
 	})
-	p.does("aborted", func(w http.ResponseWriter, _ *request) {
+	p.handle("aborted", func(w http.ResponseWriter, _ *request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, "{")
 		panic(http.ErrAbortHandler)
 	})
-	p.does("silent", hangs)
+	p.handle("silent", hangs)
 	ctx, leave := context.WithCancel(t.Context())
 	opened, left := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(left)
 		_, _ = s.Watch(ctx, "", func() { close(opened) }, func() {})
 	}()
-	soon(t, "the stream is opened", opened)
-	settle := neighbours(t, p, s)
+	waitClosed(t, "the stream is opened", opened)
+	finish := startOtherCalls(t, p, s)
 	for tool, kind := range map[string]failure.Kind{
 		"endless": failure.KindMcpResponseTooLarge, "aborted": failure.KindMcpServerUnreachable, "silent": failure.KindDeadlineExceeded,
 	} {
-		patience, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		if _, err := call(patience, s, tool); failure.KindOf(err) != kind || !maybeRan(err) {
+		timeout, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		if _, err := call(timeout, s, tool); failure.KindOf(err) != kind || !maybeRan(err) {
 			t.Errorf("%s: %v", tool, err)
 		}
 		cancel()
 	}
-	settle()
+	finish()
 	leave()
-	soon(t, "the watcher has left", left)
+	waitClosed(t, "the watcher has left", left)
 	for _, r := range p.seen("") {
 		if r.ProtoMajor != 2 {
 			t.Fatalf("%s came over %s", r.key(), r.Proto)

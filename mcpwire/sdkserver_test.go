@@ -42,9 +42,8 @@ func sdkServer() *mcp.Server {
 	return server
 }
 
-// What go-sdk's own server offers and answers, its bare client and a Session read
-// alike, and it takes the calls of both.
-func TestTheSDKsServerIsReadAsItsClientDoes(t *testing.T) {
+// A Session and go-sdk's client get the same tools and results from go-sdk's server.
+func TestSession_MatchesSDKClient(t *testing.T) {
 	calls := []struct{ tool, arguments string }{
 		{"echo", `{"text":"größe"}`}, {"structured", `{"text":"a","region":"b"}`}, {"fails", `{"text":"x"}`},
 		{"mirrored", `{"text":"x","region":"us-west1"}`}, {"mirrored", `{"region":"Zürich "}`}, {"mirrored", `{"region":null}`},

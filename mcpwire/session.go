@@ -15,12 +15,10 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// clientInfo is how this client calls itself.
 var clientInfo = &mcp.Implementation{Name: "psych-go", Version: "0.1.0"}
 
-// requestMeta is the metadata of each request in a modern revision (2026-07-28,
-// "Per-request protocol fields"): the revision, who asks, and which optional
-// capabilities are there.
+// requestMeta returns the _meta object that every request carries since 2026-07-28 ("Per-request protocol
+// fields"): revision, client info and capabilities.
 func requestMeta(version string, elicits bool, extensions ...string) []byte {
 	capabilities, declared := map[string]any{}, map[string]struct{}{}
 	for _, name := range extensions {
@@ -35,7 +33,7 @@ func requestMeta(version string, elicits bool, extensions ...string) []byte {
 		mcp.MetaKeyClientCapabilities: capabilities,
 	})
 	if err != nil {
-		panic(err) // of constants only
+		panic(err) // the input is constant
 	}
 	return meta
 }
@@ -47,14 +45,14 @@ type Session struct {
 	exchanger Exchanger
 	version   string
 	modern    bool
-	// meta is requestMeta in a modern revision, else nil.
+	// meta is the result of requestMeta, or nil before 2026-07-28.
 	meta         []byte
 	instructions string
-	tools        bool // the server says that it has tools
-	listChanged  bool // and that it tells when they change
+	tools        bool // the server declares the tools capability
+	listChanged  bool // the server sends tools/list_changed
 	params       paramTable
-	watched      atomic.Bool   // a stream of changes was opened before
-	listing      chan struct{} // has one place, for one refresh of params at a time
+	watched      atomic.Bool   // a notification stream has opened at least once
+	listing      chan struct{} // semaphore: one refresh of params at a time
 
 	// wire is the exchanger's, or nil if it has none.
 	wire *wire
@@ -71,12 +69,12 @@ type Session struct {
 	persistence persistence
 }
 
-// Connect negotiates with a server, within ctx and ConnectTimeout, and returns
-// the session. The credential is the NAME of the one to send along, "" for none.
-// It fails with failure.McpServerUnreachable, with
-// failure.McpUnsupportedProtocolVersionError where no revision is shared, with
-// failure.McpProtocolError where an answer makes no sense, or with what
-// Options.Authorize or the egress policy says.
+// Connect negotiates a session with a server, within ctx and ConnectTimeout. credential is the name of the
+// credential to send, not its value, or "" for none.
+//
+// It returns failure.McpServerUnreachable, failure.McpUnsupportedProtocolVersionError if there is no common
+// revision, failure.McpProtocolError for an invalid response, or an error of Options.Authorize or the egress
+// policy.
 func Connect(ctx context.Context, options Options, credential string) (*Session, error) {
 	o, target, err := options.withDefaults()
 	if err != nil {
@@ -89,7 +87,7 @@ func Connect(ctx context.Context, options Options, credential string) (*Session,
 		return connectSSE(ctx, o, target, credential)
 	}
 	first := o.KnownVersion
-	if !speaks(first) || first >= version20260728 {
+	if !isSupportedVersion(first) || first >= version20260728 {
 		return connectStreamable(ctx, o, target, credential, "")
 	}
 	session, err := connectStreamable(ctx, o, target, credential, version20251125)
@@ -101,25 +99,25 @@ func Connect(ctx context.Context, options Options, credential string) (*Session,
 
 func connectStreamable(ctx context.Context, o Options, target *url.URL, credential, version string) (*Session, error) {
 	session, err := negotiate(ctx, newStreamable(o, target), &o, credential, version, false)
-	if errors.Is(err, errHasty) {
+	if errors.Is(err, errRetryProbe) {
 		return negotiate(ctx, newStreamable(o, target), &o, credential, version, true)
 	}
 	return session, err
 }
 
-// errHasty says that the probe is worth being asked again, with more time.
-var errHasty = errors.New("the protocol probe timed out")
+// errRetryProbe means that the probe should be retried with a longer timeout.
+var errRetryProbe = errors.New("the protocol probe timed out")
 
 func connectSSE(ctx context.Context, o Options, target *url.URL, credential string) (*Session, error) {
 	exchanger, fault := openHTTPSSE(ctx, o, target, credential)
 	if fault != nil {
-		return nil, connecting(&o, fault)
+		return nil, connectError(&o, fault)
 	}
 	return negotiate(ctx, exchanger, &o, credential, version20251125, false)
 }
 
-// negotiate lets go-sdk's client find the revision, and lets go of the client:
-// no goroutine and no cache of it outlives the negotiation.
+// negotiate uses a go-sdk client to select the revision and then closes it, so that none of its goroutines or
+// caches outlive the negotiation.
 func negotiate(ctx context.Context, exchanger handshaker, o *Options, credential, version string, patient bool) (*Session, error) {
 	t := newTransport(ctx, exchanger, o, credential)
 	t.patient = patient
@@ -129,20 +127,20 @@ func negotiate(ctx context.Context, exchanger handshaker, o *Options, credential
 	}
 	client := mcp.NewClient(clientInfo, &mcp.ClientOptions{Capabilities: capabilities})
 	negotiated, err := client.Connect(context.WithoutCancel(ctx), t, &mcp.ClientSessionOptions{ProtocolVersion: version})
-	if err != nil || t.refuse != nil {
+	if err != nil || t.initFault != nil {
 		_ = t.Close()
 		if negotiated != nil {
 			_ = negotiated.Close()
 		}
 		exchanger.Close()
-		if t.hasty() && !patient && ctx.Err() == nil {
-			return nil, errHasty
+		if t.shouldRetryProbe() && !patient && ctx.Err() == nil {
+			return nil, errRetryProbe
 		}
-		fault := t.verdict()
+		fault := t.bestFault()
 		if fault == nil {
 			fault = o.malformed("returned an invalid initialize result", err)
 		}
-		return nil, connecting(o, fault)
+		return nil, connectError(o, fault)
 	}
 	result := negotiated.InitializeResult()
 	_ = negotiated.Close()
@@ -160,7 +158,7 @@ func negotiate(ctx context.Context, exchanger handshaker, o *Options, credential
 		if s.runMeta, s.noInputMeta = s.meta, requestMeta(s.version, false); s.tasks {
 			s.runMeta, s.noInputMeta = requestMeta(s.version, o.Elicits, extensionTasks), requestMeta(s.version, false, extensionTasks)
 		}
-		exchanger.settle(s.version, t.discovery)
+		exchanger.setModern(s.version, t.discovery)
 	}
 	if caps := result.Capabilities; caps != nil && caps.Tools != nil {
 		s.tools, s.listChanged = true, caps.Tools.ListChanged
@@ -168,25 +166,23 @@ func negotiate(ctx context.Context, exchanger handshaker, o *Options, credential
 	return s, nil
 }
 
-// connecting is a fault of a connection that was not made: where time ran out, the
-// server could not be reached.
-func connecting(o *Options, fault *Fault) error {
+// connectError converts a fault during connection setup. A missed deadline becomes an unreachable server.
+func connectError(o *Options, fault *Fault) error {
 	if fault.kind() == failure.KindDeadlineExceeded {
 		fault = o.timeout(fault.sent, "the connection timed out", fault)
 	}
 	return fault
 }
 
-// ProtocolVersion is the revision that was negotiated.
+// ProtocolVersion returns the negotiated revision.
 func (s *Session) ProtocolVersion() string { return s.version }
 
-// Instructions are the server's own words on how to use it, whole; "" for none.
+// Instructions returns the server's complete usage instructions, or "".
 func (s *Session) Instructions() string { return s.instructions }
 
-// Lost is done when the session cannot go on and another has to be connected: when an
-// HTTP+SSE stream is gone or its server knows the session no more, and when a server is
-// seen to speak another era of the protocol than it did. No other fault of a request ends
-// a session.
+// Lost returns a context that is done when the session is unusable and the caller must reconnect: its HTTP+SSE
+// stream or stdio process has ended, an HTTP+SSE server no longer knows it, or the server no longer supports
+// the negotiated revision. No other fault ends a session.
 func (s *Session) Lost() context.Context { return s.exchanger.Lost() }
 
 // Close cancels all requests and waits for them. It also ends the server's session, unless a Run
@@ -199,7 +195,7 @@ func (s *Session) Close() {
 	s.exchanger.Close()
 }
 
-// versionOf is the revision that a request's metadata states.
+// versionOf returns the revision in a request's _meta.
 func versionOf(params []byte) string {
 	var wire struct {
 		Meta map[string]json.RawMessage `json:"_meta"`

@@ -33,11 +33,11 @@ type stdio struct {
 	status           string
 
 	connected, pinging atomic.Bool
-	answers            atomic.Int32
+	responding         atomic.Int32
 	listener           atomic.Pointer[func(*inbound)]
 
 	mu      sync.Mutex
-	pending map[int64]chan found
+	pending map[int64]chan outcome
 	// inFlight counts requests other than subscriptions.
 	inFlight int
 	// retiring, if set, is the reason to stop when inFlight reaches 0.
@@ -47,13 +47,13 @@ type stdio struct {
 func newStdio(options Options, process Process) *stdio {
 	s := &stdio{
 		wire: newWire(options, nil), process: process, secrets: redact.New(process.Secrets()...), outbox: make(chan *outgoing),
-		drained: make(chan struct{}), stopped: make(chan struct{}), pending: map[int64]chan found{},
+		drained: make(chan struct{}), stopped: make(chan struct{}), pending: map[int64]chan outcome{},
 	}
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	output := s.share(s.running, process)
-	s.owned.Go(func() { s.readLoop(output) })
-	s.owned.Go(s.writeLoop)
-	s.owned.Go(s.supervise)
+	s.goroutines.Go(func() { s.readLoop(output) })
+	s.goroutines.Go(s.writeLoop)
+	s.goroutines.Go(s.supervise)
 	return s
 }
 
@@ -96,7 +96,7 @@ func (s *stdio) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 		if x.ctx.Err() != nil {
 			return Reply{}, s.interrupted(x.ctx, false)
 		}
-		return Reply{}, s.unauthorized(err)
+		return Reply{}, s.credentialFault(err)
 	}
 	reply, fault := s.request(x.ctx, m)
 	reply.Result = s.redactor().result(m.Method, reply.Result)
@@ -118,7 +118,7 @@ func (s *stdio) ping(ctx context.Context) {
 
 // request sends a request and waits for its response.
 func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
-	id, response := s.ids.Add(1), make(chan found, 1)
+	id, response := s.ids.Add(1), make(chan outcome, 1)
 	s.mu.Lock()
 	s.pending[id] = response
 	s.mu.Unlock()
@@ -139,12 +139,12 @@ func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
 		return s.unpack(ctx, f)
 	}
 	if fault.sent && ctx.Err() != nil && s.connected.Load() {
-		s.courtesy("cancellation", func(ctx context.Context) *Fault { return s.Notify(ctx, cancellation(id, "")) })
+		s.sendBestEffort("cancellation", func(ctx context.Context) *Fault { return s.Notify(ctx, cancellation(id, "")) })
 	}
 	return Reply{}, fault
 }
 
-func (s *stdio) unpack(ctx context.Context, f found) (Reply, *Fault) {
+func (s *stdio) unpack(ctx context.Context, f outcome) (Reply, *Fault) {
 	if f.fault != nil {
 		return Reply{}, f.fault
 	}
@@ -152,7 +152,7 @@ func (s *stdio) unpack(ctx context.Context, f found) (Reply, *Fault) {
 }
 
 // take removes a pending request and returns its channel, or nil.
-func (s *stdio) take(id int64) chan<- found {
+func (s *stdio) take(id int64) chan<- outcome {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	response := s.pending[id]
@@ -175,7 +175,7 @@ func (s *stdio) interrupted(ctx context.Context, sent bool) *Fault {
 	select {
 	case <-s.stopped:
 	default:
-		return s.ended(context.Cause(ctx), sent)
+		return s.contextFault(context.Cause(ctx), sent)
 	}
 	class := ClassUnsent
 	if sent {
@@ -220,13 +220,13 @@ func (s *stdio) Close() {
 	s.close()
 }
 
-func (s *stdio) shake(ctx context.Context, m *Message) (Reply, *Fault) {
+func (s *stdio) openSession(ctx context.Context, m *Message) (Reply, *Fault) {
 	reply, fault := s.Exchange(ctx, m)
 	if fault == nil {
-		_, fault = s.agree(reply)
+		_, fault = s.parseAgreement(reply)
 	}
 	s.connected.Store(fault == nil)
 	return reply, fault
 }
 
-func (s *stdio) settle(string, []byte) { s.connected.Store(true) }
+func (s *stdio) setModern(string, []byte) { s.connected.Store(true) }

@@ -43,13 +43,13 @@ func ConnectStdio(ctx context.Context, options Options, start func(context.Conte
 		return negotiate(ctx, newStdio(options, process), &options, "", version, patient)
 	}
 	version := ""
-	if speaks(options.KnownVersion) && options.KnownVersion < version20260728 {
+	if isSupportedVersion(options.KnownVersion) && options.KnownVersion < version20260728 {
 		version = version20251125
 	}
 	session, err := attempt(version, false)
 	fault, failed := errors.AsType[*Fault](err)
 	switch {
-	case errors.Is(err, errHasty), failed && version != "" && fault.Class == ClassRefused:
+	case errors.Is(err, errRetryProbe), failed && version != "" && fault.Class == ClassRefused:
 		return attempt("", true)
 	case failed && version == "" && ctx.Err() == nil && fault.kind() == failure.KindMcpServerUnreachable:
 		return attempt(version20251125, false) // some servers exit on any request before initialize

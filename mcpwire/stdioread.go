@@ -40,9 +40,9 @@ func (s *stdio) readLoop(output io.Reader) {
 	defer s.stop(errPipeClosed)
 	warned := false
 	for reader := bufio.NewReaderSize(output, chunk); ; {
-		line, end, err := readLine(reader, s.ceiling)
+		line, end, err := readLine(reader, s.responseLimit)
 		if end != nil {
-			s.respond(oversizedResponse(line, end), found{fault: s.tooLarge(s.ceiling(), nil)})
+			s.respond(oversizedResponse(line, end), outcome{fault: s.tooLarge(s.responseLimit(), nil)})
 		} else if !s.receiveLine(line) && !warned {
 			warned = true
 			s.Logger.Info("skipping output of a stdio server that is not JSON-RPC", zap.String("server", s.Server))
@@ -73,7 +73,7 @@ func oversizedResponse(start, end []byte) *inbound {
 		}
 		response = response && string(name) != "method"
 	}
-	if _ = rawjson.EachMember(start, visit); !m.addressed() {
+	if _ = rawjson.EachMember(start, visit); !m.hasID() {
 		rawjson.EachLastMember(end, visit)
 	}
 	if !response {
@@ -85,25 +85,25 @@ func oversizedResponse(start, end []byte) *inbound {
 func (s *stdio) receive(m *inbound) {
 	switch {
 	case s.inbox.deliver(m, nil, s.post, s.redactor):
-	case m.request():
-		s.answer(m)
+	case m.isRequest():
+		s.handleRequest(m)
 	case m.method != "":
 		if notify := s.listener.Load(); notify != nil {
 			(*notify)(m)
 		}
 	case m.fault != nil:
 		s.redactor().serverError(m.fault)
-		s.respond(m, found{fault: s.refused(m.fault)})
+		s.respond(m, outcome{fault: s.rpcFault(m.fault)})
 	case m.result != nil:
-		s.respond(m, found{reply: &Reply{Result: m.result}})
-	case m.foreign:
-		s.respond(m, found{fault: s.malformed("returned an error that is not valid JSON-RPC", nil)})
+		s.respond(m, outcome{reply: &Reply{Result: m.result}})
+	case m.nonRPCError:
+		s.respond(m, outcome{fault: s.malformed("returned an error that is not valid JSON-RPC", nil)})
 	}
 }
 
 // respond completes the pending request that m refers to, if there is one.
-func (s *stdio) respond(m *inbound, f found) {
-	if id, ok := m.number(); ok {
+func (s *stdio) respond(m *inbound, f outcome) {
+	if id, ok := m.numericID(); ok {
 		if response := s.take(id); response != nil {
 			s.shared.next(f.reply)
 			response <- f
@@ -111,15 +111,15 @@ func (s *stdio) respond(m *inbound, f found) {
 	}
 }
 
-// answer responds to a server's request without blocking the reader.
-func (s *stdio) answer(m *inbound) {
-	body := answerTo(m)
-	if body == nil || s.answers.Load() >= mostAnswers {
+// handleRequest responds to a server's request without blocking the reader.
+func (s *stdio) handleRequest(m *inbound) {
+	body := defaultResponse(m)
+	if body == nil || s.responding.Load() >= maxPendingResponses {
 		return
 	}
-	s.answers.Add(1)
-	s.courtesy("answer", func(ctx context.Context) *Fault {
-		defer s.answers.Add(-1)
+	s.responding.Add(1)
+	s.sendBestEffort("answer", func(ctx context.Context) *Fault {
+		defer s.responding.Add(-1)
 		return s.post(ctx, body)
 	})
 }

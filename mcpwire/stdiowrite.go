@@ -68,7 +68,7 @@ func (s *stdio) write(out *outgoing) {
 		// Let the reader deliver the responses that the process wrote before it exited.
 		select {
 		case <-s.running.Done():
-		case <-time.After(lateReply):
+		case <-time.After(lateReplyWait):
 			s.stop(errPipeClosed)
 		}
 	}

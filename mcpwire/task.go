@@ -32,7 +32,6 @@ const (
 	maxTaskID = 4096
 )
 
-// supportsTasks reads the result of initialize or server/discover.
 func supportsTasks(handshake []byte, modern bool) bool {
 	if modern {
 		return gjson.GetBytes(handshake, "capabilities.extensions."+gjson.Escape(extensionTasks)).IsObject()
@@ -47,7 +46,7 @@ func (s *Session) requestsTask(ctx context.Context, call *messages.CallTool) (bo
 		return false, nil
 	}
 	if s.taskSupport.Load() == nil {
-		if fault := s.rebind(ctx, call.GetTarget().GetCredential()); fault != nil {
+		if fault := s.refreshParams(ctx, call.GetTarget().GetCredential()); fault != nil {
 			unsent := *fault
 			unsent.sent = false
 			return false, &unsent
@@ -75,11 +74,11 @@ func (s *Session) readCallResult(ctx context.Context, call *messages.CallTool, r
 		return nil, s.options.malformed("created a task without a valid ID", nil)
 	}
 	s.saveTaskSession(ctx, call)
-	return working(ctx, id, created), nil
+	return workingResult(ctx, id, created), nil
 }
 
-// working returns the handle of an unfinished task, and reports its status as progress.
-func working(ctx context.Context, id string, state gjson.Result) *messages.ToolResult {
+// workingResult returns the handle of an unfinished task, and reports its status as progress.
+func workingResult(ctx context.Context, id string, state gjson.Result) *messages.ToolResult {
 	interval, _ := milliseconds([]byte(state.Get("pollIntervalMs").Raw))
 	legacyInterval, _ := milliseconds([]byte(state.Get("pollInterval").Raw))
 	task := &messages.Task{Id: id, PollIntervalMs: max(interval, legacyInterval), StatusMessage: excerpt(state.Get("statusMessage").Str)}
@@ -158,7 +157,7 @@ func (p *taskPoll) get(ctx context.Context) (*messages.ToolResult, error) {
 	message := excerpt(state.Get("statusMessage").Str)
 	switch status := state.Get("status").Str; {
 	case status == "working":
-		return working(ctx, p.id, state), nil
+		return workingResult(ctx, p.id, state), nil
 	case status == "cancelled":
 		return toolError("The server cancelled the task; it may have taken partial effect. " + message), nil
 	case status != "completed" && status != "failed" && status != "input_required":
@@ -169,7 +168,7 @@ func (p *taskPoll) get(ctx context.Context) (*messages.ToolResult, error) {
 		return p.final(p.readResult([]byte(state.Get("result").Raw), p.call.GetVerbatim())), nil
 	case status == "failed":
 		if cause := decodeServerError([]byte(state.Get("error").Raw)); cause != nil {
-			message = p.options.refused(cause).Error()
+			message = p.options.rpcFault(cause).Error()
 		}
 		return toolError("The task failed: " + message), nil
 	default:
@@ -219,7 +218,7 @@ func (p *taskPoll) resume(ctx context.Context, held *heldCall) (*messages.ToolRe
 // provideInput sends the answers that the task still lacks, or else returns its questions.
 // Keys are unique within a task, so an answer can safely be offered at every poll.
 func (p *taskPoll) provideInput(ctx context.Context, state gjson.Result) (*messages.ToolResult, error) {
-	requests, result := state.Get("inputRequests"), working(ctx, p.id, state)
+	requests, result := state.Get("inputRequests"), workingResult(ctx, p.id, state)
 	open := requests.Map()
 	var answers map[string]json.RawMessage
 	_ = json.Unmarshal(p.call.GetInputResponse().GetResponses(), &answers) // empty before the first answer
@@ -231,7 +230,7 @@ func (p *taskPoll) provideInput(ctx context.Context, state gjson.Result) (*messa
 			return p.failed(fault)
 		}
 	case len(open) > 0:
-		err := p.wants([]byte(requests.Raw), nil)
+		err := p.inputError([]byte(requests.Raw), nil)
 		needed, ok := errors.AsType[*messages.NeedsInput](err)
 		if !ok {
 			_ = p.cancel(ctx) // the task cannot continue either way
@@ -244,7 +243,7 @@ func (p *taskPoll) provideInput(ctx context.Context, state gjson.Result) (*messa
 
 // failed separates a server that has lost the task from one that is unavailable.
 func (p *taskPoll) failed(fault *Fault) (*messages.ToolResult, error) {
-	rejected := fault.Server != nil && fault.Server.Code != codeInternal && !fault.sent && (fault.Status == http.StatusOK || denies(fault))
+	rejected := fault.Server != nil && fault.Server.Code != codeInternal && !fault.sent && (fault.Status == http.StatusOK || isRejection(fault))
 	if rejected || fault.Class == ClassTooLarge {
 		return p.lost(fault.Error()), nil
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// readTool reads one tool of a valid listing. It fails, with why, on one that
-// nobody could call. The schema is a part of raw.
+// readTool parses one tool of a valid listing. It fails if the tool could not be called. The returned schema
+// aliases raw.
 func readTool(raw []byte) (*messages.Tool, error) {
 	tool, others := &messages.Tool{}, []byte{'{'}
 	var name, description, schema, annotations, meta []byte
@@ -61,8 +61,8 @@ func readTool(raw []byte) (*messages.Tool, error) {
 	return tool, nil
 }
 
-// readAnnotations reads a tool's hints. Hints that cannot be read count as not
-// given, but the annotations as there: so nothing odd makes a tool look harmless.
+// readAnnotations parses a tool's hints. A malformed hint counts as unset, but the annotations count as
+// present, so that malformed input never makes a tool look harmless.
 func readAnnotations(raw []byte) *narrow.Annotations {
 	if rawjson.Absent(raw) {
 		return nil

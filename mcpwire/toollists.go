@@ -8,24 +8,22 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// ToolLists keeps one copy of a tool list for all sessions that were sent the very
-// same bytes and told that these are public (MCP 2026-07-28, "Caching"). Each
-// session fetches its own list; only the memory is shared, and it is let go of
-// with the last session that uses it. The zero value is ready; it is safe for
-// concurrent use.
+// ToolLists keeps one copy of a tool list for all sessions that received identical bytes marked as public (MCP
+// 2026-07-28, "Caching"). Each session still fetches its own list. The copy is freed with the last session
+// that uses it. The zero value is ready, and it is safe for concurrent use.
 type ToolLists struct {
 	mu    sync.Mutex
-	known map[listName]weak.Pointer[toolList]
+	known map[listKey]weak.Pointer[toolList]
 }
 
-// listName names the bytes of a list and how they were read.
-type listName struct {
+// listKey identifies a list's bytes and how they were parsed.
+type listKey struct {
 	etag string
-	// modern says that tools with annotations which the revision forbids were left out.
+	// modern means that tools with invalid x-mcp-header annotations were omitted.
 	modern bool
 }
 
-// toolList is a list as it was read. It is never changed.
+// toolList is a parsed tool list. It is immutable.
 type toolList struct {
 	// etag identifies the definitions, regardless of order and formatting.
 	etag     string
@@ -33,12 +31,12 @@ type toolList struct {
 	bindings map[string][]paramBinding
 	// taskSupport has execution.taskSupport for the tools that can run as tasks.
 	taskSupport map[string]string
-	// moved says that a tool stands in two pages in the same words.
+	// moved means that an identical tool appeared on two pages.
 	moved bool
 }
 
-// find returns the list of that name, nil when nobody has it.
-func (l *ToolLists) find(name listName) *toolList {
+// find returns the shared list, or nil.
+func (l *ToolLists) find(name listKey) *toolList {
 	if l == nil {
 		return nil
 	}
@@ -47,9 +45,8 @@ func (l *ToolLists) find(name listName) *toolList {
 	return l.known[name].Value()
 }
 
-// join returns the list that all share: the given one, or an equal one that
-// another session was faster with.
-func (l *ToolLists) join(name listName, list *toolList) *toolList {
+// loadOrStore shares list and returns it, unless another session has already stored an equal one.
+func (l *ToolLists) loadOrStore(name listKey, list *toolList) *toolList {
 	if l == nil {
 		return list
 	}
@@ -59,15 +56,15 @@ func (l *ToolLists) join(name listName, list *toolList) *toolList {
 		return other
 	}
 	if l.known == nil {
-		l.known = make(map[listName]weak.Pointer[toolList])
+		l.known = make(map[listKey]weak.Pointer[toolList])
 	}
 	l.known[name] = weak.Make(list)
 	runtime.AddCleanup(list, l.forget, name)
 	return list
 }
 
-// forget drops a list that nobody uses, unless another of its name came meanwhile.
-func (l *ToolLists) forget(name listName) {
+// forget removes the entry of a collected list, unless it has been replaced.
+func (l *ToolLists) forget(name listKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.known[name].Value() == nil {

@@ -8,17 +8,16 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// TestASharedListIsLetGoOf watches the table itself: nothing else tells that a
-// list which nobody uses is gone.
-func TestASharedListIsLetGoOf(t *testing.T) {
+// The test inspects the map, because nothing else shows that an unused list was removed.
+func TestToolLists_ReleasesUnusedList(t *testing.T) {
 	var lists ToolLists
-	name := listName{"etag", true}
-	list := lists.join(name, &toolList{tools: []*messages.Tool{{Name: "a"}}})
-	if again := lists.join(name, &toolList{}); again != list || lists.find(name) != list {
+	name := listKey{"etag", true}
+	list := lists.loadOrStore(name, &toolList{tools: []*messages.Tool{{Name: "a"}}})
+	if again := lists.loadOrStore(name, &toolList{}); again != list || lists.find(name) != list {
 		t.Error("an equal list that came later is kept beside the first")
 	}
-	if lists.find(listName{"etag", false}) != nil {
-		t.Error("a list is shared between eras that read it differently")
+	if lists.find(listKey{"etag", false}) != nil {
+		t.Error("a list is shared between revisions that parse it differently")
 	}
 	runtime.KeepAlive(list)
 	count := func() int {
@@ -28,7 +27,7 @@ func TestASharedListIsLetGoOf(t *testing.T) {
 	}
 	for deadline := time.Now().Add(30 * time.Second); count() != 0; time.Sleep(time.Millisecond) {
 		if runtime.GC(); time.Now().After(deadline) {
-			t.Fatal("a list that nobody uses is kept")
+			t.Fatal("an unused list is retained")
 		}
 	}
 	if lists.find(name) != nil {

@@ -14,36 +14,34 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// handshaker is an [Exchanger] that can take note of what was negotiated.
+// handshaker is an [Exchanger] that records the result of negotiation.
 type handshaker interface {
 	Exchanger
-	// shake sends the request that opens a session and takes note of its result.
-	shake(ctx context.Context, m *Message) (Reply, *Fault)
-	// settle takes note that the server speaks a modern revision, and of the params
-	// with which it was asked.
-	settle(version string, discover []byte)
+	// openSession sends initialize and records its result.
+	openSession(ctx context.Context, m *Message) (Reply, *Fault)
+	// setModern records a revision from 2026-07-28 on, and the params of its server/discover request.
+	setModern(version string, discover []byte)
 }
 
-// transport is what go-sdk negotiates through. It gives its client every answer
-// as a JSON-RPC one, whatever the server did: so a server that answers the probe
-// in its own odd way is asked in the older era next, instead of being given up.
+// transport adapts an Exchanger to go-sdk for negotiation. It presents every failure as a JSON-RPC error, so
+// that go-sdk falls back to initialize after any unexpected response to the probe.
 type transport struct {
 	exchanger  handshaker
 	options    *Options
 	credential string
-	// ctx bounds the negotiation. The client's own contexts have no end, so that
-	// it never starts work of its own about a request that was called off.
+	// ctx limits the negotiation. go-sdk's own contexts are never cancelled, so that it starts no background
+	// work for a cancelled request.
 	ctx      context.Context
 	incoming chan jsonrpc.Message
 	done     chan struct{}
 	close    sync.Once
 
-	// patient gives the probe all the time there is.
-	patient   bool
-	discovery []byte // the params of the probe
-	handshake []byte // the latest result
-	probe     *Fault // what the question for 2026-07-28 met
-	refuse    *Fault // what opening a session met
+	// patient disables the probe's own timeout.
+	patient    bool
+	discovery  []byte // the params of the probe
+	handshake  []byte // the latest result
+	probeFault *Fault // the fault of server/discover
+	initFault  *Fault // the fault of the initialize handshake
 }
 
 func newTransport(ctx context.Context, exchanger handshaker, options *Options, credential string) *transport {
@@ -56,10 +54,10 @@ func newTransport(ctx context.Context, exchanger handshaker, options *Options, c
 // Connect is called once by go-sdk's client.
 func (t *transport) Connect(context.Context) (mcp.Connection, error) { return t, nil }
 
-// SessionID is not told: sessions are the exchanger's affair.
+// SessionID returns "", because the exchanger manages sessions.
 func (t *transport) SessionID() string { return "" }
 
-// Read hands over the answers that Write brought.
+// Read returns the responses that Write queued.
 func (t *transport) Read(context.Context) (jsonrpc.Message, error) {
 	select {
 	case m := <-t.incoming:
@@ -69,7 +67,7 @@ func (t *transport) Read(context.Context) (jsonrpc.Message, error) {
 	}
 }
 
-// Close ends Read. The exchanger lives on.
+// Close unblocks Read. It does not close the exchanger.
 func (t *transport) Close() error {
 	t.close.Do(func() { close(t.done) })
 	return nil
@@ -79,12 +77,12 @@ func (t *transport) Close() error {
 func (t *transport) Write(_ context.Context, message jsonrpc.Message) error {
 	request, ok := message.(*jsonrpc.Request)
 	if !ok {
-		return nil // an answer to a request that the exchanger has answered
+		return nil // a response; the exchanger has already responded to the server
 	}
 	m := &Message{Method: request.Method, Params: request.Params, Credential: t.credential}
 	if !request.IsCall() {
 		if fault := t.exchanger.Notify(t.ctx, m); fault != nil && fault.Class != ClassStatus {
-			t.refuse = fault
+			t.initFault = fault
 		}
 		return nil
 	}
@@ -110,8 +108,8 @@ func (t *transport) Write(_ context.Context, message jsonrpc.Message) error {
 	return nil
 }
 
-// discover asks whether the server speaks a modern revision, for no more than a
-// small part of the time there is unless it is patient.
+// discover probes for revision 2026-07-28 or later. Unless t is patient, it uses at most a quarter of the
+// remaining time.
 func (t *transport) discover(m *Message) (Reply, *Fault) {
 	ctx, cancel := t.ctx, context.CancelFunc(func() {})
 	if !t.patient {
@@ -127,71 +125,67 @@ func (t *transport) discover(m *Message) (Reply, *Fault) {
 	if fault == nil && !rawjson.IsObject(reply.Result) {
 		fault = t.options.malformed("returned an invalid server/discover result", nil)
 	}
-	t.probe = fault
+	t.probeFault = fault
 	return reply, fault
 }
 
-// initialize opens a session in the older era, unless the probe has shown that
-// there is nobody to open it with, or that a token has to be fetched before the
-// server says what it speaks.
+// initialize falls back to the older handshake, unless the probe showed that the server is unreachable or
+// needs a token first.
 func (t *transport) initialize(m *Message) (Reply, *Fault) {
-	if t.probe != nil && (t.probe.Class == ClassUnsent || t.lacksToken()) {
-		t.refuse = t.probe
-		return Reply{}, t.probe
+	if t.probeFault != nil && (t.probeFault.Class == ClassUnsent || t.lacksToken()) {
+		t.initFault = t.probeFault
+		return Reply{}, t.probeFault
 	}
-	reply, fault := t.exchanger.shake(t.ctx, m)
+	reply, fault := t.exchanger.openSession(t.ctx, m)
 	if fault == nil && !rawjson.IsObject(reply.Result) {
 		fault = t.options.malformed("returned an invalid initialize result", nil)
 	}
-	t.refuse = fault
+	t.initFault = fault
 	return reply, fault
 }
 
-// lacksToken reports whether the probe was refused because it carried no token of
-// the grant that there is. Were the server asked to initialize instead, one that
-// leaves that open to everybody would be taken for older than it is.
+// lacksToken reports whether the probe was rejected because the grant has no token yet. Falling back would
+// select too old a revision on a server that allows initialize without a token.
 func (t *transport) lacksToken() bool {
-	have, _, _, refused := t.probe.Refusal()
+	have, _, _, refused := t.probeFault.Refusal()
 	return t.options.Granted && refused && have == 0
 }
 
-// hasty reports whether the probe was given up on a server which then refused to
-// open a session: one of 2026-07-28 that was slow, or whose answer was lost or
-// another's on the way.
-func (t *transport) hasty() bool {
-	if t.probe == nil || t.refuse == nil || t.refuse.Server == nil || t.probe.Status == http.StatusUnauthorized {
+// shouldRetryProbe reports whether the probe was inconclusive and initialize was then rejected. That suggests
+// a 2026-07-28 server whose response was slow, lost or replaced by a proxy's.
+func (t *transport) shouldRetryProbe() bool {
+	if t.probeFault == nil || t.initFault == nil || t.initFault.Server == nil || t.probeFault.Status == http.StatusUnauthorized {
 		return false
 	}
-	return t.probe.Class == ClassTimeout || t.probe.Server == nil && t.refuse.Server.asksForModern()
+	return t.probeFault.Class == ClassTimeout || t.probeFault.Server == nil && t.initFault.Server.asksForModern()
 }
 
-// verdict is why the negotiation failed, told by the fault that says most.
-func (t *transport) verdict() *Fault {
-	if t.hasty() {
-		return t.probe
+// bestFault returns the most informative fault of a failed negotiation.
+func (t *transport) bestFault() *Fault {
+	if t.shouldRetryProbe() {
+		return t.probeFault
 	}
-	if t.probe == nil {
-		return t.refuse
+	if t.probeFault == nil {
+		return t.initFault
 	}
-	if t.probe.Server != nil && t.probe.Server.modernCode() != 0 {
-		return t.probe // a modern server's own words; what initialize met follows from it
+	if t.probeFault.Server != nil && t.probeFault.Server.modernCode() != 0 {
+		return t.probeFault // a 2026-07-28 error, which also explains why initialize failed
 	}
-	if t.probe.Status == http.StatusUnauthorized {
-		return t.probe // what initialize met may be a modern server that knows no such method
+	if t.probeFault.Status == http.StatusUnauthorized {
+		return t.probeFault // initialize may have failed only because a 2026-07-28 server lacks it
 	}
-	return t.refuse
+	return t.initFault
 }
 
-// wireError is a fault as the client understands it. What is no recognized error
-// of a modern server makes it fall back.
+// wireError converts a fault for go-sdk, which falls back to initialize on anything but a 2026-07-28 error.
 func wireError(fault *Fault) *jsonrpc.Error {
-	told := fault.Server
-	if told == nil {
+	rpcErr := fault.Server
+	if rpcErr == nil {
 		return &jsonrpc.Error{Code: codeMethodNotFound, Message: fault.Error()}
 	}
-	code := told.Code
-	if modern := told.modernCode(); modern != 0 {
+	code := rpcErr.Code
+	if modern := rpcErr.modernCode(); modern != 0 {
 		code = modern
 	}
-	return &jsonrpc.Error{Code: code, Message: told.Message, Data: told.Data}
+	return &jsonrpc.Error{Code: code, Message: rpcErr.Message, Data: rpcErr.Data}
 }

@@ -7,15 +7,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// Watch listens for changes of the server's tools, on one stream, until it ends.
-// opened is called when the server has opened it, changed for each notification;
-// what happened before opened is unknown, so the tools are listed again then.
-// changed may be called from other goroutines, and after Watch has returned, until
-// Close: servers before 2026-07-28 may tell of a change with the answer to a call.
+// Watch listens for tool list changes until the notification stream ends. It calls opened when the stream
+// opens; the caller should then list the tools again, because it may have missed changes. It calls changed for
+// each notification, possibly from other goroutines and after Watch has returned, until Close: servers before
+// 2026-07-28 may report a change on a call's response stream.
 //
-// again says that it is worth listening again, after a pause; false is for a
-// server that offers nothing to listen to. err is nil when the server ended the
-// stream in order, else a [Fault].
+// again reports whether to call Watch again after a delay. It is false if the server offers no notifications.
+// err is nil if the server closed the stream cleanly, and otherwise a [Fault].
 func (s *Session) Watch(ctx context.Context, credential string, opened, changed func()) (again bool, err error) {
 	defer s.watchTried.Cancel()
 	if !s.listChanged && !s.elicitsOnStream() {
@@ -26,7 +24,7 @@ func (s *Session) Watch(ctx context.Context, credential string, opened, changed 
 		m.Method, m.Params = methodListen, s.listenParams()
 	}
 	declined := false
-	begun := func() {
+	onOpen := func() {
 		s.watched.Store(true)
 		s.watchTried.Cancel()
 		opened()
@@ -34,7 +32,7 @@ func (s *Session) Watch(ctx context.Context, credential string, opened, changed 
 	fault := s.exchanger.Listen(ctx, m, Listener{
 		Opened: func() {
 			if !s.modern {
-				begun()
+				onOpen()
 			}
 		},
 		Notified: func(method string, params []byte) bool {
@@ -42,12 +40,12 @@ func (s *Session) Watch(ctx context.Context, credential string, opened, changed 
 			case method == methodListChanged:
 				changed()
 			case method == methodAcknowledged && s.modern:
-				if declined = !grants(params); declined {
+				if declined = !acknowledgesToolChanges(params); declined {
 					return false
 				}
-				begun()
+				onOpen()
 			case method == methodCancelled && s.modern:
-				return false // the server's word that nothing more will come
+				return false // the server has cancelled the subscription
 			}
 			return true
 		},
@@ -55,7 +53,7 @@ func (s *Session) Watch(ctx context.Context, credential string, opened, changed 
 	if fault == nil {
 		return !declined, nil
 	}
-	return s.offersMore(fault), fault
+	return s.shouldRetryWatch(fault), fault
 }
 
 func (s *Session) listenParams() []byte {
@@ -63,9 +61,8 @@ func (s *Session) listenParams() []byte {
 	return append(b, `,"notifications":{"toolsListChanged":true}}`...)
 }
 
-// grants reads an acknowledgement: whether changes of tools are among what the
-// server will tell.
-func grants(params []byte) bool {
+// acknowledgesToolChanges reports whether a subscription acknowledgement includes tool list changes.
+func acknowledgesToolChanges(params []byte) bool {
 	granted := false
 	_ = rawjson.EachMember(params, func(name, value []byte) {
 		if string(name) == "notifications" {
@@ -77,9 +74,9 @@ func grants(params []byte) bool {
 	return granted
 }
 
-// offersMore says whether a stream that failed is worth another attempt. A server
-// that has opened one before is asked again after nearly everything.
-func (s *Session) offersMore(fault *Fault) bool {
+// shouldRetryWatch reports whether to reopen a failed stream. If a stream has opened before, almost every
+// failure is retried.
+func (s *Session) shouldRetryWatch(fault *Fault) bool {
 	switch fault.Status {
 	case http.StatusMethodNotAllowed, http.StatusNotImplemented:
 		return false
@@ -88,7 +85,7 @@ func (s *Session) offersMore(fault *Fault) bool {
 	}
 	switch fault.Class {
 	case ClassMalformed:
-		return false // 202, a page, a reply: nothing to listen to
+		return false // a 202, a web page or a plain reply: the server has no stream
 	case ClassRefused:
 		return !fault.aboutRequest() || fault.Server.Code == codeInternal
 	}

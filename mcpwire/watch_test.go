@@ -18,7 +18,7 @@ const (
 	ended        = `data: {"jsonrpc":"2.0","id":$ID,"result":{"resultType":"complete"}}` + "\n\n"
 )
 
-// stream is the key under which a peer of a revision is asked for its stream.
+// stream returns the key of the request that opens a revision's notification stream.
 func stream(version string) string {
 	if version == modern {
 		return "subscriptions/listen"
@@ -26,7 +26,7 @@ func stream(version string) string {
 	return http.MethodGet
 }
 
-func TestWhatAStreamOfChangesTells(t *testing.T) {
+func TestWatch_Responses(t *testing.T) {
 	cases := []struct {
 		name            string
 		version         string
@@ -34,7 +34,7 @@ func TestWhatAStreamOfChangesTells(t *testing.T) {
 		opened, changed int32
 		again, failed   bool
 	}{
-		{"a change and an end in order", modern, events(acknowledged + changedOnce + ended), 1, 1, true, false},
+		{"a change and a final result", modern, events(acknowledged + changedOnce + ended), 1, 1, true, false},
 		{"a change and an end", modern, events(acknowledged + changedOnce + changedOnce), 1, 2, true, false},
 		{"an end that is announced", modern, func(w http.ResponseWriter, r *request) {
 			events(acknowledged+`data: {"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":$ID}}`+"\n\n")(w, r)
@@ -66,20 +66,20 @@ func TestWhatAStreamOfChangesTells(t *testing.T) {
 		{"429", legacy, raw(429, "-", ""), 0, 0, true, true},
 		{"401", legacy, challenge, 0, 0, true, true},
 		{"a page", legacy, raw(200, "text/html", "<html>"), 0, 0, false, true},
-		{"a reset", legacy, func(w http.ResponseWriter, _ *request) { cut(w, "") }, 0, 0, true, true},
+		{"a reset", legacy, func(w http.ResponseWriter, _ *request) { writeAndReset(w, "") }, 0, 0, true, true},
 		{"a header that never comes", legacy, hangs, 0, 0, true, true},
 	}
 	for _, c := range cases {
 		t.Run(c.version+" "+c.name, func(t *testing.T) {
 			t.Parallel()
 			p := newPeer(t, c.version)
-			p.does(stream(c.version), c.peer)
+			p.handle(stream(c.version), c.peer)
 			s := connect(t, p, func(o *mcpwire.Options) {
 				o.WatchHeaderTimeout = 2 * time.Second
-				o.Calls = nil // a kept connection would be free for the stream, and net/http asks again where one breaks
-				o.MaxResponseBytes = func() int64 { return ceiling }
+				o.Calls = nil // net/http would retry the request if it broke on a reused connection
+				o.MaxResponseBytes = func() int64 { return sizeLimit }
 			})
-			settle := neighbours(t, p, s)
+			finish := startOtherCalls(t, p, s)
 			var opened, changed atomic.Int32
 			again, err := s.Watch(t.Context(), "", func() { opened.Add(1) }, func() { changed.Add(1) })
 			if again != c.again || (err != nil) != c.failed {
@@ -89,17 +89,16 @@ func TestWhatAStreamOfChangesTells(t *testing.T) {
 				t.Errorf("opened %d times, changed %d times", opened.Load(), changed.Load())
 			}
 			if n := len(p.seen(stream(c.version))); n != 1 {
-				t.Errorf("the stream was asked for %d times", n)
+				t.Errorf("the stream was requested %d times", n)
 			}
-			settle()
+			finish()
 		})
 	}
 }
 
-// What is no stream is read as any answer is, and has to end in time.
-func TestWhatIsNoStreamHasToEnd(t *testing.T) {
+func TestWatch_NonStreamResponseTimesOut(t *testing.T) {
 	p := newPeer(t, modern)
-	p.does("subscriptions/listen", func(w http.ResponseWriter, r *request) {
+	p.handle("subscriptions/listen", func(w http.ResponseWriter, r *request) {
 		w.Header().Set("Content-Type", "application/json")
 		for r.Context().Err() == nil {
 			_, _ = io.WriteString(w, " ")
@@ -113,9 +112,8 @@ func TestWhatIsNoStreamHasToEnd(t *testing.T) {
 	}
 }
 
-// A stream that was open once is worth opening again after nearly everything,
-// and a session that is lost meanwhile is opened again.
-func TestAStreamThatWasOpenOnce(t *testing.T) {
+// A stream that has opened before is retried after almost any error, and a lost session is reopened.
+func TestWatch_RetriesPreviouslyOpenedStream(t *testing.T) {
 	for name, c := range map[string]struct {
 		next     behaviour
 		again    bool
@@ -128,12 +126,12 @@ func TestAStreamThatWasOpenOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, legacy)
-			p.does(http.MethodGet, events(""))
+			p.handle(http.MethodGet, events(""))
 			s := connect(t, p)
 			if again, err := s.Watch(t.Context(), "", func() {}, func() {}); !again || err != nil {
 				t.Fatal(again, err)
 			}
-			p.does(http.MethodGet, c.next)
+			p.handle(http.MethodGet, c.next)
 			if again, err := s.Watch(t.Context(), "", func() {}, func() {}); again != c.again || err == nil {
 				t.Error(again, err)
 			}
@@ -144,27 +142,26 @@ func TestAStreamThatWasOpenOnce(t *testing.T) {
 	}
 }
 
-func TestAServerThatTellsNothingIsNotAsked(t *testing.T) {
+func TestWatch_SkipsServerWithoutListChanged(t *testing.T) {
 	p := newPeer(t, modern)
-	p.does("server/discover", func(w http.ResponseWriter, r *request) {
-		answer(w, r, `{"supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}}`)
+	p.handle("server/discover", func(w http.ResponseWriter, r *request) {
+		respond(w, r, `{"supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}}`)
 	})
 	if again, err := connect(t, p).Watch(t.Context(), "", func() {}, func() {}); again || err != nil {
 		t.Error(again, err)
 	}
 	if len(p.seen("subscriptions/listen")) != 0 {
-		t.Error("it was asked all the same")
+		t.Error("subscriptions/listen was sent")
 	}
 }
 
-// Connecting does not wait for the stream, and the stream is silent for longer
-// than any answer may be.
-func TestASilentStreamStays(t *testing.T) {
+// The idle and request timeouts do not apply to the notification stream.
+func TestWatch_IdleStreamStaysOpen(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		t.Run(version, func(t *testing.T) {
 			p := newPeer(t, version)
 			more := make(chan struct{})
-			p.does(stream(version), func(w http.ResponseWriter, r *request) {
+			p.handle(stream(version), func(w http.ResponseWriter, r *request) {
 				events(acknowledged)(w, r)
 				<-more
 				_, _ = io.WriteString(w, changedOnce)
@@ -186,22 +183,22 @@ func TestASilentStreamStays(t *testing.T) {
 			<-changed
 			cancel()
 			if again := <-done; !again {
-				t.Error("a stream that its owner left is not refused")
+				t.Error("again = false after cancellation")
 			}
 		})
 	}
 }
 
-// Older servers may tell of a change with the answer to a call.
-func TestAChangeToldWithAnAnswer(t *testing.T) {
+// Older servers may report a change on a call's response stream.
+func TestWatch_ChangeOnResponseStream(t *testing.T) {
 	p := newPeer(t, legacy)
-	p.does("bootstrap", events(changedOnce+"data: $REPLY\n\n"))
+	p.handle("bootstrap", events(changedOnce+"data: $REPLY\n\n"))
 	s := connect(t, p)
 	var changed atomic.Int32
 	if again, _ := s.Watch(t.Context(), "", func() {}, func() { changed.Add(1) }); again {
 		t.Fatal("this peer has no stream")
 	}
 	if _, err := call(t.Context(), s, "bootstrap"); err != nil || changed.Load() != 1 {
-		t.Errorf("%v, told %d times", err, changed.Load())
+		t.Errorf("%v, notified %d times", err, changed.Load())
 	}
 }

@@ -11,17 +11,16 @@ import (
 	"go.uber.org/zap"
 )
 
-// wire is what both transports stand on: HTTP requests to one server, each with
-// its own context, and the goroutines that outlive a request. It has an end, and
-// everything that it began ends with it.
+// wire is the state that all transports share: options, request IDs and background goroutines for one server.
+// Closing it cancels everything that it started.
 type wire struct {
 	Options
 	target *url.URL
-	// streams and calls send the requests.
+	// streams sends long-lived requests, and calls sends ordinary ones.
 	streams, calls http.RoundTripper
-	// ids begins anywhere: a call that is made again in another process, with what its
-	// server asked for, must not have the id that it had (2026-07-28, Multi Round-Trip
-	// Requests). They have room in 32 bits, which some servers read.
+	// ids starts at a random value, because a call that another process repeats with the requested input must
+	// not reuse its ID (2026-07-28, Multi Round-Trip Requests). IDs fit in 32 bits, which some servers
+	// require.
 	ids   atomic.Int64
 	inbox inbox
 	// shared is set if one stream carries all responses.
@@ -30,20 +29,20 @@ type wire struct {
 	latest    atomic.Pointer[sentCredentials]
 	redactors redactorCache
 
-	// life ends with the wire, and every span with it.
-	life cancellable
-	// stalled is why an answer ends that brings nothing for IdleTimeout.
-	stalled error
-	owned   sync.WaitGroup
-	mu      sync.Mutex
-	// over says that nothing is owned any more that was not; it is guarded by mu.
-	over bool
+	// ctx is cancelled by close. It is the parent of every httpExchange.
+	ctx cancellable
+	// idleErr is the cancellation cause of a response that is idle for IdleTimeout.
+	idleErr    error
+	goroutines sync.WaitGroup
+	mu         sync.Mutex
+	// closed prevents new goroutines. It is guarded by mu.
+	closed bool
 }
 
 func newWire(options Options, target *url.URL) *wire {
 	w := &wire{
 		Options: options, target: target,
-		life: newCancellable(context.Background()), stalled: &idleError{after: options.IdleTimeout},
+		ctx: newCancellable(context.Background()), idleErr: &idleError{after: options.IdleTimeout},
 	}
 	w.ids.Store(rand.Int64N(1 << 30))
 	if options.Client != nil { // stdio has none
@@ -55,29 +54,29 @@ func newWire(options Options, target *url.URL) *wire {
 	return w
 }
 
-// spawn runs work that no caller waits for, until it returns or the wire ends.
-// It is not run on a wire that has ended.
+// spawn runs work in a goroutine that close cancels and waits for. It returns false if the wire is already
+// closed.
 func (w *wire) spawn(work func(ctx context.Context)) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over {
+	if w.closed {
 		return false
 	}
-	w.owned.Go(func() { work(w.life) })
+	w.goroutines.Go(func() { work(w.ctx) })
 	return true
 }
 
-// close ends everything that was begun and waits for it.
+// close cancels all exchanges and goroutines, and waits for the goroutines.
 func (w *wire) close() {
 	w.mu.Lock()
-	w.over = true
+	w.closed = true
 	w.mu.Unlock()
-	w.life.End(errClosed)
-	w.owned.Wait()
+	w.ctx.End(errClosed)
+	w.goroutines.Wait()
 }
 
-// courtesy sends what is for the server's sake alone, in its own time.
-func (w *wire) courtesy(what string, work func(ctx context.Context) *Fault) bool {
+// sendBestEffort runs work in the background, within CourtesyTimeout, and only logs a failure.
+func (w *wire) sendBestEffort(what string, work func(ctx context.Context) *Fault) bool {
 	return w.spawn(func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, w.CourtesyTimeout)
 		defer cancel()

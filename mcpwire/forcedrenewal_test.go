@@ -8,10 +8,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Some servers list their tools in any session, or a gateway does it for them. They are
-// not believed against a 404, nor for ever, and not overruled at each call. A gateway that
-// gives up slow tools is no reason.
-func TestASessionThatIsLostAndListsItsTools(t *testing.T) {
+// Some servers and gateways list tools in any session. The session is still replaced after a 404 or after
+// persistent failures, but not on every call, and not for gateway timeouts.
+func TestRenewal_ForcedDespiteSuccessfulProbe(t *testing.T) {
 	for status, sessions := range map[int][3]int{404: {2, 2, 3}, 400: {1, 2, 2}, 504: {1, 1, 1}} {
 		server := mcptest.NewServer(t, mcptest.Legacy(version20251125), mcptest.Tools(mcptest.Tool{Name: "echo"}))
 		s, err := Connect(t.Context(), Options{URL: server.URL(), Client: &http.Client{Transport: new(http.Transport)}}, "")
@@ -28,9 +27,9 @@ func TestASessionThatIsLostAndListsItsTools(t *testing.T) {
 			if opened := len(server.Requests("initialize")); opened != want {
 				t.Errorf("%d: after %d calls there were %d sessions", status, n+1, opened)
 			}
-			renewals.since, renewals.signs = renewals.since.Add(-2*stuckAfter), renewals.signs*stuckSigns
+			renewals.since, renewals.suspectCount = renewals.since.Add(-2*stuckAfter), renewals.suspectCount*minStuckFaults
 			if n == 1 {
-				renewals.overruled = renewals.overruled.Add(-2 * stuckAfter)
+				renewals.lastForced = renewals.lastForced.Add(-2 * stuckAfter)
 			}
 		}
 		if n := len(server.Requests(mcptest.CallOf("echo"))); n != len(sessions) {

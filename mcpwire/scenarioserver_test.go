@@ -13,33 +13,32 @@ import (
 	"testing"
 )
 
-// stage is a server of net/http on a network in memory. Two clients speak with it,
-// each at an address of its own, and to each it says the same.
-type stage struct {
-	scene *scene
-	conns chan net.Conn
-	ended chan struct{}
+// scenarioServer is a net/http server on an in-memory network. It gives the same responses to two clients,
+// each at its own path.
+type scenarioServer struct {
+	scenario *scenario
+	conns    chan net.Conn
+	ended    chan struct{}
 
-	mu     sync.Mutex
-	heard  map[string][]heard
-	called map[string]string      // the id of each client's last call
-	lines  map[string]chan string // with HTTP+SSE, what each client's stream brings next
-	next   string                 // the result of every call from now on; "" is the scene's answer
+	mu       sync.Mutex
+	received map[string][]receivedRequest
+	called   map[string]string      // the id of each client's last call
+	lines    map[string]chan string // with HTTP+SSE, each client's pending events
+	next     string                 // the result of all further calls; "" uses the scenario's response
 }
 
-// heard is a request as the server received it.
-type heard struct {
+type receivedRequest struct {
 	method, rpc string
 	header      http.Header
-	body        any // without the id, which is each client's own
+	body        any // without the ID, which differs between clients
 }
 
-func (h heard) String() string { return fmt.Sprintf("%s %v %v", h.method, h.header, h.body) }
+func (h receivedRequest) String() string { return fmt.Sprintf("%s %v %v", h.method, h.header, h.body) }
 
-func newStage(t *testing.T, s *scene) *stage {
-	st := &stage{
-		scene: s, conns: make(chan net.Conn), ended: make(chan struct{}),
-		heard: make(map[string][]heard), called: make(map[string]string), lines: make(map[string]chan string),
+func newScenarioServer(t *testing.T, s *scenario) *scenarioServer {
+	st := &scenarioServer{
+		scenario: s, conns: make(chan net.Conn), ended: make(chan struct{}),
+		received: make(map[string][]receivedRequest), called: make(map[string]string), lines: make(map[string]chan string),
 	}
 	server := &http.Server{Handler: st}
 	done := make(chan struct{})
@@ -48,8 +47,8 @@ func newStage(t *testing.T, s *scene) *stage {
 	return st
 }
 
-// Accept is the server's end of the network.
-func (st *stage) Accept() (net.Conn, error) {
+// Accept implements [net.Listener].
+func (st *scenarioServer) Accept() (net.Conn, error) {
 	select {
 	case conn := <-st.conns:
 		return conn, nil
@@ -58,11 +57,10 @@ func (st *stage) Accept() (net.Conn, error) {
 	}
 }
 
-func (st *stage) Close() error   { close(st.ended); return nil }
-func (st *stage) Addr() net.Addr { return &net.TCPAddr{} }
+func (st *scenarioServer) Close() error   { close(st.ended); return nil }
+func (st *scenarioServer) Addr() net.Addr { return &net.TCPAddr{} }
 
-// client is a client on this network.
-func (st *stage) client(t *testing.T) *http.Client {
+func (st *scenarioServer) client(t *testing.T) *http.Client {
 	transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 		near, far := net.Pipe()
 		select {
@@ -76,21 +74,21 @@ func (st *stage) client(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// requests are what the server received of a client.
-func (st *stage) requests(who string) []heard {
+// requests returns the requests received from one client.
+func (st *scenarioServer) requests(who string) []receivedRequest {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.heard[who]
+	return st.received[who]
 }
 
-// answerNext gives every call from now on the same result.
-func (st *stage) answerNext(result string) {
+// respondWith sets the result of all further calls.
+func (st *scenarioServer) respondWith(result string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.next = result
 }
 
-func (st *stage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (st *scenarioServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	who := r.URL.Path
 	body, _ := io.ReadAll(r.Body)
 	var m struct {
@@ -99,15 +97,15 @@ func (st *stage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	_ = json.Unmarshal(body, &m)
 	st.mu.Lock()
-	st.heard[who] = append(st.heard[who], heard{r.Method, m.Method, r.Header, canonical(body)})
+	st.received[who] = append(st.received[who], receivedRequest{r.Method, m.Method, r.Header, canonical(body)})
 	if m.Method == "tools/call" {
 		st.called[who] = string(m.ID)
 	}
 	id, next := st.called[who], st.next
 	st.mu.Unlock()
-	old := st.scene.version != modern
+	old := st.scenario.version != modern
 	switch {
-	case r.Method == http.MethodGet && st.scene.version == oldest:
+	case r.Method == http.MethodGet && st.scenario.version == oldest:
 		st.stream(w, r, who)
 	case r.Method == http.MethodGet && r.Header.Get("Last-Event-Id") != "":
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -119,47 +117,47 @@ func (st *stage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case m.Method == "server/discover":
 		st.reply(w, who, m.ID, `{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}}`)
 	case m.Method == "initialize":
-		if st.scene.version != oldest {
+		if st.scenario.version != oldest {
 			w.Header().Set("Mcp-Session-Id", "s1")
 		}
-		st.reply(w, who, m.ID, `{"protocolVersion":"`+st.scene.version+`","capabilities":{"tools":{}},"serverInfo":{"name":"peer","version":"1"}}`)
+		st.reply(w, who, m.ID, `{"protocolVersion":"`+st.scenario.version+`","capabilities":{"tools":{}},"serverInfo":{"name":"peer","version":"1"}}`)
 	case m.Method == "ping":
 		st.reply(w, who, m.ID, `{}`)
 	case m.Method == "tools/list":
-		name, _ := json.Marshal(st.scene.tool)
-		st.reply(w, who, m.ID, `{"resultType":"complete","tools":[{"name":`+string(name)+`,"inputSchema":`+st.scene.schema+`}]}`)
+		name, _ := json.Marshal(st.scenario.tool)
+		st.reply(w, who, m.ID, `{"resultType":"complete","tools":[{"name":`+string(name)+`,"inputSchema":`+st.scenario.schema+`}]}`)
 	case m.Method == "tools/call" && next != "":
 		st.reply(w, who, m.ID, next)
 	case m.Method == "tools/call":
-		st.play(w, who, m.ID)
+		st.respondToCall(w, who, m.ID)
 	default:
 		w.WriteHeader(http.StatusAccepted)
 	}
 }
 
-func (st *stage) reply(w http.ResponseWriter, who string, id json.RawMessage, result string) {
+func (st *scenarioServer) reply(w http.ResponseWriter, who string, id json.RawMessage, result string) {
 	message := `{"jsonrpc":"2.0","id":` + string(id) + `,"result":` + result + `}`
-	if st.scene.version == oldest {
-		st.tell(w, who, message)
+	if st.scenario.version == oldest {
+		st.sendEvent(w, who, message)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = io.WriteString(w, message)
 }
 
-// play answers a call as the scene says.
-func (st *stage) play(w http.ResponseWriter, who string, id json.RawMessage) {
-	answer := strings.ReplaceAll(st.scene.answer, "$ID", string(id))
-	if st.scene.version == oldest {
-		st.tell(w, who, answer)
+// respondToCall sends the scenario's response.
+func (st *scenarioServer) respondToCall(w http.ResponseWriter, who string, id json.RawMessage) {
+	answer := strings.ReplaceAll(st.scenario.answer, "$ID", string(id))
+	if st.scenario.version == oldest {
+		st.sendEvent(w, who, answer)
 		return
 	}
-	w.Header()["Content-Type"] = []string{st.scene.media}
-	if st.scene.media == "" {
+	w.Header()["Content-Type"] = []string{st.scenario.media}
+	if st.scenario.media == "" {
 		w.Header()["Content-Type"] = nil
 	}
-	w.WriteHeader(st.scene.status)
-	piece := len(answer)/(st.scene.cuts+1) + 1
+	w.WriteHeader(st.scenario.status)
+	piece := len(answer)/(st.scenario.cuts+1) + 1
 	for len(answer) > piece {
 		_, _ = io.WriteString(w, answer[:piece])
 		_ = http.NewResponseController(w).Flush()
@@ -168,8 +166,8 @@ func (st *stage) play(w http.ResponseWriter, who string, id json.RawMessage) {
 	_, _ = io.WriteString(w, answer)
 }
 
-// tell puts a message on the client's stream, as HTTP+SSE does.
-func (st *stage) tell(w http.ResponseWriter, who, message string) {
+// sendEvent puts a message on the client's HTTP+SSE stream.
+func (st *scenarioServer) sendEvent(w http.ResponseWriter, who, message string) {
 	w.WriteHeader(http.StatusAccepted)
 	st.mu.Lock()
 	line := st.lines[who]
@@ -177,7 +175,7 @@ func (st *stage) tell(w http.ResponseWriter, who, message string) {
 	line <- "event: message\ndata: " + strings.NewReplacer("\r\n", "\ndata: ", "\n", "\ndata: ", "\r", "\ndata: ").Replace(message) + "\n\n"
 }
 
-func (st *stage) stream(w http.ResponseWriter, r *http.Request, who string) {
+func (st *scenarioServer) stream(w http.ResponseWriter, r *http.Request, who string) {
 	line := make(chan string, 16)
 	line <- "event: endpoint\ndata: " + who + "\n\n"
 	st.mu.Lock()
@@ -195,8 +193,7 @@ func (st *stage) stream(w http.ResponseWriter, r *http.Request, who string) {
 	}
 }
 
-// canonical is a JSON text decoded, its numbers as they were written and its id gone;
-// what is none stays a text.
+// canonical decodes JSON, keeping numbers verbatim and removing the ID. It returns invalid JSON as a string.
 func canonical(text []byte) any {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()

@@ -13,15 +13,15 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// What may end as a lost session and is none leaves the session as it is.
-func TestASessionThatIsWellIsKept(t *testing.T) {
+// Errors that only resemble a lost session do not replace it.
+func TestRenewal_KeepsSessionDuringOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		refuses behaviour
-		answers int // from which request on the server answers again
+		answers int // how many requests are rejected
 		opens   behaviour
 	}{
-		"a limit of requests": {raw(429, "application/json", `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"Too many requests"}}`), 100, nil},
-		"too much to do":      {raw(503, "text/plain", "overloaded"), 3, nil},
+		"a rate limit": {raw(429, "application/json", `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"Too many requests"}}`), 100, nil},
+		"overload":     {raw(503, "text/plain", "overloaded"), 3, nil},
 		"an ingress without its server": {
 			raw(404, "text/plain", "default backend - 404"), 100, raw(404, "text/plain", "default backend - 404"),
 		},
@@ -39,27 +39,27 @@ func TestASessionThatIsWellIsKept(t *testing.T) {
 			var asked atomic.Int32
 			refuses := func(w http.ResponseWriter, r *request) {
 				if int(asked.Add(1)) > c.answers {
-					answer(w, r, okResult)
+					respond(w, r, okResult)
 					return
 				}
 				c.refuses(w, r)
 			}
-			p.does("echo", refuses)
-			p.does("tools/list", refuses)
-			p.does("initialize", c.opens)
+			p.handle("echo", refuses)
+			p.handle("tools/list", refuses)
+			p.handle("initialize", c.opens)
 			for range 3 {
 				_, _ = call(t.Context(), s, "echo")
 			}
 			select {
 			case <-s.Lost().Done():
-				t.Error("the session is given up, with all that is under way")
+				t.Error("the session is marked as lost")
 			case <-time.After(20 * time.Millisecond):
 			}
 			close(p.release)
 			if err := <-neighbour; err != nil {
 				t.Errorf("the other call: %v", err)
 			}
-			p.does("echo", nil)
+			p.handle("echo", nil)
 			_, _ = call(t.Context(), s, "echo")
 			if calls := p.seen("echo"); calls[len(calls)-1].Header.Get("Mcp-Session-Id") != "s1" {
 				t.Error("the session was replaced")
@@ -68,18 +68,18 @@ func TestASessionThatIsWellIsKept(t *testing.T) {
 	}
 }
 
-// A gateway says of a server that died over its calls what it says until the next session
-// is opened. The calls ran.
-func TestCallsThatAServerDiedOverAreNotSentAgain(t *testing.T) {
+// A gateway returns the same error for calls during which its backend died as for the probe. Those calls may
+// have run.
+func TestRenewal_DoesNotRepeatCallsAfterBackendCrash(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	dead := raw(200, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32000,"message":"Connection closed"}}`)
 	died := make(chan struct{})
-	p.does("pay", func(w http.ResponseWriter, r *request) {
+	p.handle("pay", func(w http.ResponseWriter, r *request) {
 		<-died
 		lostSession(dead)(p)(w, r)
 	})
-	p.does("tools/list", lostSession(dead)(p))
+	p.handle("tools/list", lostSession(dead)(p))
 	var calls sync.WaitGroup
 	for range 2 {
 		calls.Go(func() { _, _ = call(t.Context(), s, "pay") })
@@ -92,12 +92,12 @@ func TestCallsThatAServerDiedOverAreNotSentAgain(t *testing.T) {
 	}
 }
 
-// The page that comes with a 404 is another one each time where it tells the time.
-func TestALostSessionIsToldWithAnotherPageEachTime(t *testing.T) {
+// The body of a 404 may differ each time, for example by a timestamp.
+func TestRenewal_404WithVaryingBody(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	var pages atomic.Int32
-	p.loses(func(w http.ResponseWriter, r *request) {
+	p.loseSession(func(w http.ResponseWriter, r *request) {
 		raw(404, "application/json", fmt.Sprintf(`{"timestamp":%d,"status":404,"error":"Not Found"}`, pages.Add(1)))(w, r)
 	})
 	var calls sync.WaitGroup
@@ -111,9 +111,8 @@ func TestALostSessionIsToldWithAnotherPageEachTime(t *testing.T) {
 	calls.Wait()
 }
 
-// A server with a grant that refuses every token in a session has lost the session. The first
-// refusal says only that the token has run out.
-func TestASessionThatIsLostAsATokenIs(t *testing.T) {
+// One 401 suggests an expired token. A 401 for the next token too suggests a lost session.
+func TestRenewal_AfterTwoRejectedTokens(t *testing.T) {
 	p := newPeer(t, legacy)
 	var version atomic.Uint64
 	s := connect(t, p, func(o *mcpwire.Options) {
@@ -122,7 +121,7 @@ func TestASessionThatIsLostAsATokenIs(t *testing.T) {
 			return mcpwire.Token{Value: secret.NewText("token"), Version: version.Add(1)}, nil
 		}
 	})
-	p.loses(challenge)
+	p.loseSession(challenge)
 	if _, err := call(t.Context(), s, "echo"); err == nil || len(p.seen("initialize")) != 1 {
 		t.Errorf("the first refusal: %v, %d sessions", err, len(p.seen("initialize")))
 	}
@@ -131,11 +130,11 @@ func TestASessionThatIsLostAsATokenIs(t *testing.T) {
 	}
 }
 
-// A server that had no sessions may have some from its next release on.
-func TestAServerThatComesToHaveSessions(t *testing.T) {
+// A stateless server may start to require sessions after an upgrade.
+func TestRenewal_ServerStartsRequiringSessions(t *testing.T) {
 	p := newPeer(t, legacy)
-	p.does("initialize", func(w http.ResponseWriter, r *request) {
-		answer(w, r, `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"peer","version":"1"}}`)
+	p.handle("initialize", func(w http.ResponseWriter, r *request) {
+		respond(w, r, `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"peer","version":"1"}}`)
 	})
 	s := connect(t, p)
 	wants := func(w http.ResponseWriter, r *request) {
@@ -145,9 +144,9 @@ func TestAServerThatComesToHaveSessions(t *testing.T) {
 		}
 		p.standard(w, r)
 	}
-	p.does("echo", wants)
-	p.does("tools/list", wants)
-	p.does("initialize", nil)
+	p.handle("echo", wants)
+	p.handle("tools/list", wants)
+	p.handle("initialize", nil)
 	if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 		t.Errorf("%q, %v", text, err)
 	}

@@ -2,9 +2,9 @@ package mcpwire
 
 import "net/http"
 
-// suspects says whether a fault may mean that its session is lost, and whether in the words
-// that most servers have for it.
-func (f *Fault) suspects() (suspect, strong bool) {
+// suggestsLostSession reports whether the fault may mean a lost session. strong means that it is how most
+// servers report one.
+func (f *Fault) suggestsLostSession() (suspect, strong bool) {
 	switch f.Status {
 	case http.StatusTooManyRequests:
 		return false, false
@@ -16,10 +16,10 @@ func (f *Fault) suspects() (suspect, strong bool) {
 		strong = !f.aboutRequest() && f.version == 0
 	}
 	failed := f.Status == http.StatusForbidden || f.Status >= http.StatusInternalServerError
-	return strong || f.foreign || failed || f.Server != nil && !f.aboutRequest(), strong
+	return strong || f.nonRPCError || failed || f.Server != nil && !f.aboutRequest(), strong
 }
 
-// aboutRequest says that the server's error speaks of the request itself.
+// aboutRequest reports whether the server's error concerns the request rather than the session.
 func (f *Fault) aboutRequest() bool {
 	if f.Server == nil {
 		return false
@@ -27,17 +27,16 @@ func (f *Fault) aboutRequest() bool {
 	switch f.Server.Code {
 	case codeMethodNotFound, codeInvalidParams:
 		return true
-	case codeInternal: // with a status it is what servers say when anything fails
+	case codeInternal: // with an HTTP error status, servers use this code for any failure
 		return f.Status < http.StatusBadRequest
 	}
 	return f.Server.modernCode() != 0
 }
 
-// saysAs says that two refusals have the same words. A 404 is the protocol's own, whatever
-// page comes with it.
-func (f *Fault) saysAs(other *Fault) bool {
+// sameRejection reports whether two faults are the same error. Two 404s match regardless of their bodies.
+func (f *Fault) sameRejection(other *Fault) bool {
 	if f.Server != nil && other.Server != nil {
 		return f.Server.Code == other.Server.Code && f.Server.Message == other.Server.Message
 	}
-	return f.Server == other.Server && f.Status == other.Status && (f.said == other.said || f.Status == http.StatusNotFound)
+	return f.Server == other.Server && f.Status == other.Status && (f.bodyExcerpt == other.bodyExcerpt || f.Status == http.StatusNotFound)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/elicitation"
 )
 
-// Methods that this package sends or meets.
+// MCP method names.
 const (
 	methodCancelled    = "notifications/cancelled"
 	methodInitialize   = "initialize"
@@ -23,23 +23,23 @@ const (
 )
 
 const (
-	// mostAnswers bounds the answers that are under way to one server's requests;
-	// a server that asks faster than it listens goes without.
-	mostAnswers = 8
-	// longestID bounds, in bytes, the id of a server's request.
-	longestID = 256
+	// maxPendingResponses limits the responses in flight to one server's requests. Further requests get no
+	// response.
+	maxPendingResponses = 8
+	// maxIDLength limits the ID of a server's request, in bytes.
+	maxIDLength = 256
 )
 
-// meet takes a message of the server's own: a notification, or before 2026-07-28
-// a request, which is answered so that the server does not wait for ever.
-func (s *streamable) meet(x *span, m *inbound, agreed *agreement, credential string, origin *heldCall) {
+// handleMessage handles a notification or, before 2026-07-28, a request from the server. Requests get a
+// response so that the server does not wait forever.
+func (s *streamable) handleMessage(x *httpExchange, m *inbound, agreed *agreement, credential string, origin *heldCall) {
 	respond := func(ctx context.Context, body []byte) *Fault {
 		return s.post(ctx, agreed, &Message{Credential: credential}, body)
 	}
 	if s.inbox.deliver(m, origin, respond, x.redactor) {
 		return
 	}
-	if !m.request() {
+	if !m.isRequest() {
 		if changed := s.changed.Load(); changed != nil {
 			(*changed)(m.method)
 		}
@@ -48,22 +48,23 @@ func (s *streamable) meet(x *span, m *inbound, agreed *agreement, credential str
 	if agreed == nil || agreed.modern {
 		return
 	}
-	body := answerTo(m)
-	if body == nil || s.answering.Add(1) > mostAnswers {
-		s.answering.Add(-1)
+	body := defaultResponse(m)
+	if body == nil || s.responding.Add(1) > maxPendingResponses {
+		s.responding.Add(-1)
 		return
 	}
-	if !s.courtesy("answer", func(ctx context.Context) *Fault {
-		defer s.answering.Add(-1)
+	if !s.sendBestEffort("answer", func(ctx context.Context) *Fault {
+		defer s.responding.Add(-1)
 		return respond(ctx, body)
 	}) {
-		s.answering.Add(-1)
+		s.responding.Add(-1)
 	}
 }
 
-// answerTo is our answer to a server's request: we are there, and that is all.
-func answerTo(m *inbound) []byte {
-	if len(m.id) > longestID || !json.Valid(m.id) {
+// defaultResponse returns the response to a server's request: success for ping and an error for anything else.
+// It returns nil if the ID is invalid.
+func defaultResponse(m *inbound) []byte {
+	if len(m.id) > maxIDLength || !json.Valid(m.id) {
 		return nil
 	}
 	b := append([]byte(`{"jsonrpc":"2.0","id":`), m.id...)
@@ -77,14 +78,14 @@ func answerTo(m *inbound) []byte {
 	return append(b, `,"error":{"code":-32601,"message":"method not supported by this client"}}`...)
 }
 
-// cancelled tells an older server that nobody waits for a request any more; in
-// 2026-07-28 the end of the connection tells it.
-func (s *streamable) cancelled(fault *Fault, agreed *agreement, id int64, credential string) {
+// notifyCancelled sends notifications/cancelled for an abandoned request. Since 2026-07-28, closing the
+// connection has that effect instead.
+func (s *streamable) notifyCancelled(fault *Fault, agreed *agreement, id int64, credential string) {
 	if agreed == nil || agreed.modern || fault.Class != ClassCancelled && fault.Class != ClassTimeout {
 		return
 	}
 	m := cancellation(id, credential)
-	s.courtesy("cancellation", func(ctx context.Context) *Fault {
+	s.sendBestEffort("cancellation", func(ctx context.Context) *Fault {
 		return s.post(ctx, agreed, m, m.encode(0))
 	})
 }

@@ -18,20 +18,20 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Why this package itself ends an exchange's context.
+// Causes with which this package cancels an exchange.
 var (
-	errClosed   = errors.New("the session was closed")
-	errOvertime = errors.New("the request timed out")
+	errClosed         = errors.New("the session was closed")
+	errRequestTimeout = errors.New("the request timed out")
 )
 
-// idleError is an answer that stopped coming.
+// idleError means that a response stopped delivering data.
 type idleError struct{ after time.Duration }
 
 func (e *idleError) Error() string { return fmt.Sprintf("no data received for %s", e.after) }
 
-// outage explains an error of the HTTP client or of an answer's body. Texts of
-// errors are not shown: they hold URLs, and with them whatever a query holds.
-func (o *Options) outage(ctx context.Context, err error, sent bool) *Fault {
+// transportFault converts an error from the HTTP client or a response body. It omits the error's text, which
+// may contain a URL with secrets in its query.
+func (o *Options) transportFault(ctx context.Context, err error, sent bool) *Fault {
 	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
 	}
@@ -39,13 +39,13 @@ func (o *Options) outage(ctx context.Context, err error, sent bool) *Fault {
 		return o.tooLarge(large.Limit, err)
 	}
 	if large, ok := errors.AsType[*failure.McpResponseTooLarge](err); ok {
-		return o.tooLarge(o.ceiling(), large)
+		return o.tooLarge(o.responseLimit(), large)
 	}
 	if known, ok := errors.AsType[failure.Failure](err); ok {
 		return &Fault{Class: ClassUnsent, failure: failure.New(known.Kind(), known.Error(), err), sent: sent}
 	}
 	if ctx.Err() != nil {
-		return o.ended(context.Cause(ctx), sent)
+		return o.contextFault(context.Cause(ctx), sent)
 	}
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
 		return o.timeout(sent, "the connection timed out", err)
@@ -53,16 +53,15 @@ func (o *Options) outage(ctx context.Context, err error, sent bool) *Fault {
 	if sent {
 		return o.broken(err)
 	}
-	return o.fault(ClassUnsent, failure.KindMcpServerUnreachable, "could not be reached: "+outageReason(err), false, err)
+	return o.fault(ClassUnsent, failure.KindMcpServerUnreachable, "could not be reached: "+transportReason(err), false, err)
 }
 
-// ended explains an exchange whose context has ended.
-func (o *Options) ended(cause error, sent bool) *Fault {
+func (o *Options) contextFault(cause error, sent bool) *Fault {
 	idle, isIdle := errors.AsType[*idleError](cause)
 	switch {
 	case isIdle:
 		return o.timeout(sent, fmt.Sprintf("the connection timed out, no data received for %s", idle.after), cause)
-	case errors.Is(cause, errOvertime):
+	case errors.Is(cause, errRequestTimeout):
 		return o.timeout(sent, "the connection timed out", cause)
 	case errors.Is(cause, context.DeadlineExceeded):
 		return o.fault(ClassTimeout, failure.KindDeadlineExceeded, "did not respond before the deadline", sent, cause)
@@ -86,8 +85,8 @@ func (o *Options) tooLarge(limit int64, cause error) *Fault {
 	return fault
 }
 
-// unauthorized is a credential that could not be had; nothing was sent.
-func (o *Options) unauthorized(cause error) *Fault {
+// credentialFault converts a failure to resolve a credential. Nothing was sent.
+func (o *Options) credentialFault(cause error) *Fault {
 	if known, ok := errors.AsType[failure.Failure](cause); ok {
 		return &Fault{Class: ClassUnsent, failure: failure.New(known.Kind(), known.Error(), cause)}
 	}
@@ -97,8 +96,8 @@ func (o *Options) unauthorized(cause error) *Fault {
 	return o.fault(ClassUnsent, failure.KindInternal, "was not called: its credential could not be resolved", false, cause)
 }
 
-// outageReason names what failed, in words of ours.
-func outageReason(err error) string {
+// transportReason describes a network error without quoting its text.
+func transportReason(err error) string {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {
 			return "its host name does not exist"

@@ -19,9 +19,8 @@ import (
 	"github.com/psych-systems/psych-go/oauth"
 )
 
-// JSON-RPC error codes that have a meaning of their own (MCP 2026-07-28, "Error
-// Codes"). Drafts of that revision used the legacy numbers, which mean other
-// things to other servers: they count only where the error's shape agrees.
+// JSON-RPC error codes with a defined meaning (MCP 2026-07-28, "Error Codes"). Other servers use the draft
+// codes for other errors, so those count only if the message or data matches too.
 const (
 	codeParse                   = -32700
 	codeInvalidRequest          = -32600
@@ -36,12 +35,11 @@ const (
 	codeDraftUnsupportedVersion = -32004
 	codeURLElicitationRequired  = -32042
 
-	// longestServerText bounds, in runes, what a sentence repeats of a server's words.
-	longestServerText = 300
+	// maxExcerpt limits the server's text in an error message, in runes.
+	maxExcerpt = 300
 )
 
-// modernCode is the code of 2026-07-28 for an error, told by its number or, for a
-// draft's number, by its number and shape; 0 for any other error.
+// modernCode returns the error's 2026-07-28 code, translating draft codes, or 0 for any other error.
 func (e *ServerError) modernCode() int64 {
 	switch e.Code {
 	case codeHeaderMismatch, codeMissingCapability, codeUnsupportedVersion:
@@ -63,10 +61,10 @@ func (e *ServerError) modernCode() int64 {
 	return 0
 }
 
-// asksForModern says that the server wants a modern revision which is spoken here.
+// asksForModern reports whether the server demands a revision from 2026-07-28 on that this client supports.
 func (e *ServerError) asksForModern() bool {
-	return e.modernCode() == codeUnsupportedVersion && slices.ContainsFunc(supported(e.Data), func(version string) bool {
-		return version >= version20260728 && speaks(version)
+	return e.modernCode() == codeUnsupportedVersion && slices.ContainsFunc(supportedVersions(e.Data), func(version string) bool {
+		return version >= version20260728 && isSupportedVersion(version)
 	})
 }
 
@@ -78,9 +76,9 @@ func (e *ServerError) hasData(member string) bool {
 	return err == nil && found
 }
 
-// standard says that the code is JSON-RPC's own or MCP's for a request that is not carried
-// out. All others are anybody's, a gateway's among them.
-func (e *ServerError) standard() bool {
+// isStandard reports whether JSON-RPC or MCP defines the code as a request that was not executed. Any other
+// code may come from a gateway.
+func (e *ServerError) isStandard() bool {
 	switch e.Code {
 	case codeParse, codeInvalidRequest, codeMethodNotFound, codeInvalidParams:
 		return true
@@ -88,8 +86,8 @@ func (e *ServerError) standard() bool {
 	return e.modernCode() != 0
 }
 
-// refused is a JSON-RPC error as a fault.
-func (o *Options) refused(e *ServerError) *Fault {
+// rpcFault converts a JSON-RPC error to a fault.
+func (o *Options) rpcFault(e *ServerError) *Fault {
 	text := excerpt(e.Message)
 	kind, predicate := failure.KindMcpProtocolError, fmt.Sprintf("returned error %d: %s", e.Code, text)
 	if text == "" {
@@ -99,9 +97,9 @@ func (o *Options) refused(e *ServerError) *Fault {
 	case e.modernCode() == codeHeaderMismatch:
 		kind, predicate = failure.KindMcpHeaderMismatchError, "reported a mismatch between the request's headers and body: "+text
 	case e.modernCode() == codeMissingCapability:
-		kind, predicate = failure.KindMcpMissingClientCapabilityError, "needs "+capabilities(e.Data)+", which this client does not support"
+		kind, predicate = failure.KindMcpMissingClientCapabilityError, "needs "+describeCapabilities(e.Data)+", which this client does not support"
 	case e.modernCode() == codeUnsupportedVersion:
-		kind, predicate = failure.KindMcpUnsupportedProtocolVersion, "shares no protocol revision with this client"+revisions(e.Data)
+		kind, predicate = failure.KindMcpUnsupportedProtocolVersion, "shares no protocol revision with this client"+describeRevisions(e.Data)
 	case e.Code == codeURLElicitationRequired:
 		kind, predicate = failure.KindMcpInputRequiredError, e.consentRequest()
 	default:
@@ -112,7 +110,7 @@ func (o *Options) refused(e *ServerError) *Fault {
 	return fault
 }
 
-func capabilities(data []byte) string {
+func describeCapabilities(data []byte) string {
 	var wire struct {
 		RequiredCapabilities map[string]json.RawMessage `json:"requiredCapabilities"`
 	}
@@ -122,16 +120,16 @@ func capabilities(data []byte) string {
 	return "the capability " + excerpt(strings.Join(slices.Sorted(maps.Keys(wire.RequiredCapabilities)), ", "))
 }
 
-func revisions(data []byte) string {
-	spoken := supported(data)
-	if len(spoken) == 0 {
+func describeRevisions(data []byte) string {
+	versions := supportedVersions(data)
+	if len(versions) == 0 {
 		return ""
 	}
-	return "; it supports " + excerpt(strings.Join(spoken, ", "))
+	return "; it supports " + excerpt(strings.Join(versions, ", "))
 }
 
-// supported is the revisions in an error's data; none where it does not say.
-func supported(data []byte) []string {
+// supportedVersions returns the revisions listed in an error's data, if any.
+func supportedVersions(data []byte) []string {
 	var wire struct {
 		Supported []string `json:"supported"`
 	}
@@ -141,31 +139,29 @@ func supported(data []byte) []string {
 	return wire.Supported
 }
 
-// longestErrorBody bounds, in bytes, what is read of the body of a status that is
-// no success; a JSON-RPC error that is longer is not worth its reading.
-const longestErrorBody = 64 << 10
+// maxErrorBody limits the body of an HTTP error, in bytes. A longer body is ignored.
+const maxErrorBody = 64 << 10
 
-// beginning reads a response's body as far as an error needs it, and closes it.
-func (x *span) beginning(response *http.Response) []byte {
+// readErrorBody reads and closes the body. It returns nil if the body is too long or unreadable.
+func (x *httpExchange) readErrorBody(response *http.Response) []byte {
 	defer response.Body.Close() //nolint:errcheck // nothing was written to it
-	body, err := bounded.ReadAll(x.answering(response.Body), response.ContentLength, longestErrorBody)
+	body, err := bounded.ReadAll(x.withIdleTimeout(response.Body), response.ContentLength, maxErrorBody)
 	if err != nil {
 		return nil
 	}
 	return body
 }
 
-// refusedStatus is an HTTP status outside 200 to 299 as a fault, of a request with an id
-// or, with 0, of none that has one. The body may hold a JSON-RPC error.
-func (x *span) refusedStatus(response *http.Response, id int64) *Fault {
-	body := x.beginning(response)
+// httpFault converts a response with a status other than 2xx, whose body may hold a JSON-RPC error. id is the
+// request's JSON-RPC ID, or 0.
+func (x *httpExchange) httpFault(response *http.Response, id int64) *Fault {
+	body := x.readErrorBody(response)
 	status, o := response.StatusCode, x.wire
 	fault := o.statusFault(status, x.hasCredential())
-	fault.said = excerpt(string(body))
-	if told, answers := errorIn(body, id); told != nil && status != http.StatusUnauthorized {
-		fault = x.refused(told)
-		// A gateway that waited in vain for its server says so in these two words, or
-		// without the request's id.
+	fault.bodyExcerpt = excerpt(string(body))
+	if rpcErr, answers := errorIn(body, id); rpcErr != nil && status != http.StatusUnauthorized {
+		fault = x.rpcFault(rpcErr)
+		// A gateway whose backend did not respond returns 502 or 504, or another 5xx without the request's ID.
 		fault.sent = status == http.StatusBadGateway || status == http.StatusGatewayTimeout ||
 			status >= http.StatusInternalServerError && !answers
 	}
@@ -216,17 +212,16 @@ func (o *Options) statusFault(status int, authorized bool) *Fault {
 	return o.fault(ClassStatus, kind, strings.TrimSpace(predicate), sent, nil)
 }
 
-// errorIn is the JSON-RPC error that a body holds, whatever its content type says, nil for
-// none; answers says that it is the answer to the request with an id.
+// errorIn returns the JSON-RPC error in body, regardless of the content type, or nil. answers reports whether
+// it has the given ID.
 func errorIn(body []byte, id int64) (found *ServerError, answers bool) {
-	if decodeInbound(bytes.TrimSpace(body), func(m *inbound) { found, answers = m.fault, m.answers(id) }) != nil {
+	if decodeInbound(bytes.TrimSpace(body), func(m *inbound) { found, answers = m.fault, m.respondsTo(id) }) != nil {
 		return nil, false
 	}
 	return found, answers
 }
 
-// mediaType is a content type without parameters, in lower case; "" when there
-// is none or it cannot be read.
+// mediaType returns a content type in lower case and without parameters.
 func mediaType(contentType string) string {
 	switch contentType {
 	case mediaJSON, mediaEventStream, "":
@@ -239,6 +234,6 @@ func mediaType(contentType string) string {
 	return strings.TrimSpace(media)
 }
 
-// excerpt is a stranger's text, fit for a sentence: one line, bounded, without
-// control characters and without punctuation at its end that leads nowhere.
-func excerpt(text string) string { return truncate.Line(text, longestServerText) }
+// excerpt makes untrusted text safe for an error message: a single line of limited length, without control
+// characters or dangling punctuation.
+func excerpt(text string) string { return truncate.Line(text, maxExcerpt) }

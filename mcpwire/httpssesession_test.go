@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// A server that forgot its session, and left the stream of it open, is not asked in it for
-// ever. Whoever waits for a reply meanwhile has it first.
-func TestASessionThatWasForgottenBehindItsStreamIsLost(t *testing.T) {
+// A server may forget a session but leave its stream open. The session is then lost, once pending calls have
+// their replies.
+func TestSSE_UnknownSessionIsLost(t *testing.T) {
 	p := newSSEPeer(t)
 	var forgotten atomic.Bool
 	p.post = func(w http.ResponseWriter, _ string) bool {
@@ -30,14 +30,14 @@ func TestASessionThatWasForgottenBehindItsStreamIsLost(t *testing.T) {
 	}
 	p.result(id, okResult)
 	if err := <-slow; err != nil {
-		t.Errorf("the call that was under way got %v", err)
+		t.Errorf("the pending call got %v", err)
 	}
 	if _, err := call(t.Context(), s, "echo"); err == nil {
-		t.Error("a call was answered in a session that is none")
+		t.Error("a call succeeded in a forgotten session")
 	}
 	select {
 	case <-s.Lost().Done():
 	case <-time.After(5 * time.Second):
-		t.Error("nobody hears that the session is lost")
+		t.Error("Lost is not done")
 	}
 }

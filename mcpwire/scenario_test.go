@@ -23,12 +23,12 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// scene is one call with everything that strangers have a say in.
-type scene struct {
+// scenario is one call, with all its untrusted inputs.
+type scenario struct {
 	version                              string
 	tool, arguments, schema, traceParent string
-	// status, media and answer are what the server says to the call, in so many cuts;
-	// $ID in it stands for the request's id. With HTTP+SSE, answer comes as an event.
+	// status, media and answer are the server's response, split cuts times. $ID is replaced by the request's
+	// ID. With HTTP+SSE, answer is sent as an event.
 	status        int
 	media, answer string
 	cuts          int
@@ -38,42 +38,42 @@ type scene struct {
 const oldest = "2024-11-05"
 
 const (
-	atOurs   = "/ours"
-	atTheirs = "/theirs"
+	oursPath = "/ours"
+	sdkPath  = "/theirs"
 )
 
-// patience is more than any answer takes, in a time that passes when nobody works.
-const patience = 5 * time.Minute
+// callTimeout is in virtual time, and longer than any response takes.
+const callTimeout = 5 * time.Minute
 
-// valid says that the scene can be played: what leaves a Spec and a catalogue is JSON.
-func (s *scene) valid() bool {
-	return utf8.ValidString(s.tool) && s.tool != "" && utf8.ValidString(s.traceParent) && readable(s.arguments) && readable(s.schema) && len(s.answer) < 64<<10
+// valid reports whether the scenario could occur: arguments and schemas are always valid JSON.
+func (s *scenario) valid() bool {
+	return utf8.ValidString(s.tool) && s.tool != "" && utf8.ValidString(s.traceParent) && isJSONObject(s.arguments) && isJSONObject(s.schema) && len(s.answer) < 64<<10
 }
 
-func readable(text string) bool {
+func isJSONObject(text string) bool {
 	var object map[string]any
 	return json.Unmarshal([]byte(text), &object) == nil && object != nil
 }
 
-// told is what came of a call through go-sdk's client.
-type told struct {
+// sdkOutcome is the outcome of a call through go-sdk's client.
+type sdkOutcome struct {
 	result *mcp.CallToolResult
 	err    error
 }
 
-// play makes the call through go-sdk's client and through a Session, and compares
-// what the server received and what came back.
-func (s *scene) play(t *testing.T) {
+// run makes the call through go-sdk's client and through a Session, and compares the requests and the
+// outcomes.
+func (s *scenario) run(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer func() {
 			if t.Failed() {
-				t.Logf("the scene was %#v", *s)
+				t.Logf("scenario: %#v", *s)
 			}
 		}()
-		st := newStage(t, s)
-		theirs := s.throughTheSDK(t, st)
+		st := newScenarioServer(t, s)
+		theirs := s.runSDK(t, st)
 
-		o := mcpwire.Options{URL: "http://peer.example" + atOurs, Client: st.client(t)}
+		o := mcpwire.Options{URL: "http://peer.example" + oursPath, Client: st.client(t)}
 		if s.version == oldest {
 			o.Transport = messages.TransportSSE
 		}
@@ -86,7 +86,7 @@ func (s *scene) play(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 		defer cancel()
 		call := &messages.CallTool{Tool: s.tool, Arguments: []byte(s.arguments), TraceParent: s.traceParent}
 		got, err := session.CallTool(ctx, call)
@@ -95,27 +95,27 @@ func (s *scene) play(t *testing.T) {
 		}
 		s.sameRequests(t, st, len(listing.Tools) == 1)
 		again := s.sameOutcome(t, got, err, theirs)
-		st.answerNext(again)
+		st.respondWith(again)
 		repeated, err := session.CallTool(t.Context(), call)
 		if err != nil {
 			t.Fatalf("the next call failed: %v", err)
 		}
 		// go-sdk drops a payload in nonstandard fields. We show its JSON object as it was sent.
 		shownAsSent := strings.Count(got.GetText(), "{") > strings.Count(repeated.Text, "{")
-		if again != okResult && !shownAsSent && (plain(repeated.Text) != plain(got.Text) || repeated.IsError != got.IsError) {
-			t.Errorf("%q is handed on, and %q for %s", got, repeated, again)
+		if again != okResult && !shownAsSent && (validUTF8(repeated.Text) != validUTF8(got.Text) || repeated.IsError != got.IsError) {
+			t.Errorf("rendered %q, but %q for %s", got, repeated, again)
 		}
 	})
 }
 
-func (s *scene) throughTheSDK(t *testing.T, st *stage) told {
+func (s *scenario) runSDK(t *testing.T, st *scenarioServer) sdkOutcome {
 	client := mcp.NewClient(&mcp.Implementation{Name: "psych-go", Version: "0.1.0"}, &mcp.ClientOptions{
 		Capabilities: &mcp.ClientCapabilities{}, MultiRoundTrip: &mcp.MultiRoundTripOptions{Disabled: true},
 	})
-	var transport mcp.Transport = &mcp.StreamableClientTransport{Endpoint: "http://peer.example" + atTheirs, HTTPClient: st.client(t), DisableStandaloneSSE: true}
+	var transport mcp.Transport = &mcp.StreamableClientTransport{Endpoint: "http://peer.example" + sdkPath, HTTPClient: st.client(t), DisableStandaloneSSE: true}
 	options := &mcp.ClientSessionOptions{}
 	if s.version == oldest {
-		transport = &mcp.SSEClientTransport{Endpoint: "http://peer.example" + atTheirs, HTTPClient: st.client(t)}
+		transport = &mcp.SSEClientTransport{Endpoint: "http://peer.example" + sdkPath, HTTPClient: st.client(t)}
 		options.ProtocolVersion = legacy
 	}
 	session, err := client.Connect(t.Context(), transport, options)
@@ -126,17 +126,17 @@ func (s *scene) throughTheSDK(t *testing.T, st *stage) told {
 	if _, err := session.ListTools(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), callTimeout)
 	defer cancel()
 	params := &mcp.CallToolParams{Name: s.tool, Arguments: json.RawMessage(s.arguments)}
 	if s.traceParent != "" {
 		params.Meta = mcp.Meta{"traceparent": s.traceParent}
 	}
-	return toldBy(ctx, session, params)
+	return callSDK(ctx, session, params)
 }
 
-// toldBy is the call itself. go-sdk falls over some answers.
-func toldBy(ctx context.Context, session *mcp.ClientSession, params *mcp.CallToolParams) (outcome told) {
+// callSDK recovers from the panics that some responses cause in go-sdk.
+func callSDK(ctx context.Context, session *mcp.ClientSession, params *mcp.CallToolParams) (outcome sdkOutcome) {
 	defer func() {
 		if fallen := recover(); fallen != nil {
 			outcome.err = fmt.Errorf("panicked: %v", fallen)
@@ -147,8 +147,8 @@ func toldBy(ctx context.Context, session *mcp.ClientSession, params *mcp.CallToo
 }
 
 // sameRequests compares all requests up to the call.
-func (s *scene) sameRequests(t *testing.T, st *stage, offered bool) {
-	ours, theirs := upToTheCall(st.requests(atOurs)), upToTheCall(st.requests(atTheirs))
+func (s *scenario) sameRequests(t *testing.T, st *scenarioServer, offered bool) {
+	ours, theirs := upToTheCall(st.requests(oursPath)), upToTheCall(st.requests(sdkPath))
 	if len(theirs) == 0 {
 		return // the SDK could not write it
 	}
@@ -157,8 +157,8 @@ func (s *scene) sameRequests(t *testing.T, st *stage, offered bool) {
 	}
 	schema := canonical([]byte(s.schema))
 	for i := range ours {
-		one, other := s.owned(ours[i].header), s.owned(theirs[i].header)
-		if ours[i].rpc == "tools/call" && !(offered && typed(schema) && !ambiguous(s.schema)) {
+		one, other := s.mcpHeaders(ours[i].header), s.mcpHeaders(theirs[i].header)
+		if ours[i].rpc == "tools/call" && !(offered && sdkReadsAnnotations(schema) && !ambiguous(s.schema)) {
 			maps.DeleteFunc(one, isParam)
 			maps.DeleteFunc(other, isParam)
 		}
@@ -168,7 +168,7 @@ func (s *scene) sameRequests(t *testing.T, st *stage, offered bool) {
 	}
 }
 
-func upToTheCall(requests []heard) []heard {
+func upToTheCall(requests []receivedRequest) []receivedRequest {
 	for i, r := range requests {
 		if r.rpc == "tools/call" {
 			return requests[:i+1]
@@ -179,19 +179,19 @@ func upToTheCall(requests []heard) []heard {
 
 func isParam(field string, _ []string) bool { return strings.HasPrefix(field, "Mcp-Param-") }
 
-// owned are the headers that a client of MCP is answerable for.
-func (s *scene) owned(all http.Header) http.Header {
+// mcpHeaders returns the headers that MCP specifies.
+func (s *scenario) mcpHeaders(all http.Header) http.Header {
 	own := make(http.Header)
 	for field, values := range all {
 		switch field {
 		case "Content-Type":
 			own[field] = values
 		case "Accept", "Mcp-Protocol-Version":
-			if s.version != oldest { // it knows neither
+			if s.version != oldest { // 2024-11-05 specifies neither
 				own[field] = values
 			}
 		case "Mcp-Name":
-			own[field] = []string{s.named(values[0])}
+			own[field] = []string{s.decodeName(values[0])}
 		default:
 			if strings.HasPrefix(field, "Mcp-") {
 				own[field] = values
@@ -201,32 +201,31 @@ func (s *scene) owned(all http.Header) http.Header {
 	return own
 }
 
-// sameOutcome compares what came back, and returns a result that says the same in
-// other words, to be told next.
-func (s *scene) sameOutcome(t *testing.T, got *messages.ToolResult, err error, theirs told) string {
+// sameOutcome compares the outcomes. It returns an equivalent result for the server to send next.
+func (s *scenario) sameOutcome(t *testing.T, got *messages.ToolResult, err error, theirs sdkOutcome) string {
 	reply := s.reply()
 	switch {
-	case err == nil && theirs.err == nil && final(reply["result"]) && !ambiguous(s.answer):
+	case err == nil && theirs.err == nil && isFinalResult(reply["result"]) && !ambiguous(s.answer):
 		sameResult(t, got, theirs.result)
-		if !silent(theirs.result) {
-			return retold(t, theirs.result, got.Structured)
+		if !hasEmptyText(theirs.result) {
+			return reencode(t, theirs.result, got.Structured)
 		}
 	case err == nil && theirs.err != nil && !lenient(theirs.err, reply):
-		t.Errorf("%q is taken, which the SDK refuses: %v", got, theirs.err)
-	case err == nil && final(reply["result"]):
+		t.Errorf("accepted %q, which the SDK rejects: %v", got, theirs.err)
+	case err == nil && isFinalResult(reply["result"]):
 		return string(reply["result"])
 	case err == nil:
-	case theirs.err == nil && final(reply["result"]):
-		t.Errorf("refused with %q, and the SDK has %s", err, retold(t, theirs.result, nil))
-	case theirs.err != nil && coded(reply["error"]) && !ambiguous(s.answer):
+	case theirs.err == nil && isFinalResult(reply["result"]):
+		t.Errorf("refused with %q, and the SDK has %s", err, reencode(t, theirs.result, nil))
+	case theirs.err != nil && hasErrorCode(reply["error"]) && !ambiguous(s.answer):
 		sameError(t, err, theirs.err)
 	}
 	return okResult
 }
 
-// retold is what go-sdk made of a result, as a result. The structured value is the
-// one that was handed on, which stands in the text byte for byte.
-func retold(t *testing.T, result *mcp.CallToolResult, structured []byte) string {
+// reencode encodes go-sdk's parsed result as JSON. It uses the Session's structured value, because that
+// appears verbatim in the rendered text.
+func reencode(t *testing.T, result *mcp.CallToolResult, structured []byte) string {
 	content, err := json.Marshal(result.Content)
 	if err != nil {
 		t.Fatal(err)
@@ -246,7 +245,7 @@ func sameResult(t *testing.T, got *messages.ToolResult, want *mcp.CallToolResult
 		}
 	}
 	if got.IsError != want.IsError || !reflect.DeepEqual(structured, want.StructuredContent) {
-		t.Errorf("%q, the SDK has %s", got, retold(t, want, nil))
+		t.Errorf("%q, the SDK has %s", got, reencode(t, want, nil))
 	}
 	var texts []string
 	for _, block := range want.Content {
@@ -256,26 +255,26 @@ func sameResult(t *testing.T, got *messages.ToolResult, want *mcp.CallToolResult
 		}
 		texts = append(texts, text.Text)
 	}
-	if text := strings.Join(texts, "\n"); text != "" && !silent(want) && plain(text) != plain(got.Text) {
+	if text := strings.Join(texts, "\n"); text != "" && !hasEmptyText(want) && validUTF8(text) != validUTF8(got.Text) {
 		t.Errorf("the text %q, the SDK has %q", got.Text, text)
 	}
 }
 
-// sameError compares what a server's own error says.
+// sameError compares the JSON-RPC errors that the two clients report.
 func sameError(t *testing.T, err, theirs error) {
 	want, ok := errors.AsType[*jsonrpc.Error](theirs)
-	if !ok || own(want) {
+	if !ok || isSDKError(want) {
 		return
 	}
 	fault, _ := errors.AsType[*mcpwire.Fault](err)
 	if fault != nil && fault.Status == http.StatusUnauthorized {
-		return // it is about the credential, whatever it says besides
+		return // a 401 concerns the credential, whatever its body contains
 	}
 	if fault == nil || fault.Server == nil {
-		t.Errorf("%v, the SDK was told %+v", err, want)
+		t.Errorf("%v, the SDK got %+v", err, want)
 		return
 	}
-	if fault.Server.Code != want.Code || plain(fault.Server.Message) != plain(want.Message) || !reflect.DeepEqual(canonical(fault.Server.Data), canonical(want.Data)) {
-		t.Errorf("%+v, the SDK was told %+v", fault.Server, want)
+	if fault.Server.Code != want.Code || validUTF8(fault.Server.Message) != validUTF8(want.Message) || !reflect.DeepEqual(canonical(fault.Server.Data), canonical(want.Data)) {
+		t.Errorf("%+v, the SDK got %+v", fault.Server, want)
 	}
 }

@@ -7,14 +7,13 @@ import (
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
-// A server that was replaced by one of the other era ends the session, so that
-// another is connected; one odd tool does not.
-func TestAServerOfTheOtherEra(t *testing.T) {
+// The session is lost if the server is upgraded or downgraded across 2026-07-28, so that its owner reconnects.
+func TestReprobe_DetectsChangedRevision(t *testing.T) {
 	for name, c := range map[string]struct{ before, after, refusal string }{
-		"older":                    {modern, legacy, ""},
-		"newer":                    {legacy, modern, `"code":-32600,"message":"no metadata"`},
-		"newer, and says which":    {legacy, modern, `"code":-32022,"message":"x","data":{"supported":["2026-07-28"],"requested":"2025-11-25"}`},
-		"newer, in a draft's code": {legacy, modern, `"code":-32004,"message":"x","data":{"supported":["2026-07-28"]}`},
+		"older":                      {modern, legacy, ""},
+		"newer":                      {legacy, modern, `"code":-32600,"message":"no metadata"`},
+		"newer, lists its revisions": {legacy, modern, `"code":-32022,"message":"x","data":{"supported":["2026-07-28"],"requested":"2025-11-25"}`},
+		"newer, in a draft's code":   {legacy, modern, `"code":-32004,"message":"x","data":{"supported":["2026-07-28"]}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, c.before)
@@ -24,15 +23,15 @@ func TestAServerOfTheOtherEra(t *testing.T) {
 			p.mu.Unlock()
 			if c.refusal != "" {
 				refuses := raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{`+c.refusal+`}}`)
-				p.does("echo", refuses)
-				p.does("tools/list", refuses)
-				p.does("initialize", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"x"}}`))
+				p.handle("echo", refuses)
+				p.handle("tools/list", refuses)
+				p.handle("initialize", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"x"}}`))
 			}
 			if _, err := call(t.Context(), s, "echo"); err == nil || maybeRan(err) {
-				t.Errorf("the call that met it: %v", err)
+				t.Errorf("the first call after the change: %v", err)
 			}
-			soon(t, "the session is over", s.Lost().Done())
-			p.does("echo", nil)
+			waitClosed(t, "the session is lost", s.Lost().Done())
+			p.handle("echo", nil)
 			if text, err := call(t.Context(), connect(t, p, func(o *mcpwire.Options) { o.KnownVersion = c.before }), "echo"); err != nil || text != "ok" {
 				t.Errorf("on a new session: %q, %v", text, err)
 			}
@@ -40,7 +39,7 @@ func TestAServerOfTheOtherEra(t *testing.T) {
 	}
 }
 
-func TestAnOddToolDoesNotEndTheSession(t *testing.T) {
+func TestReprobe_ToolErrorKeepsSession(t *testing.T) {
 	relayed := raw(200, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32022,"message":"upstream","data":{"supported":["2026-07-28"]}}}`)
 	for _, c := range []struct {
 		version string
@@ -48,7 +47,7 @@ func TestAnOddToolDoesNotEndTheSession(t *testing.T) {
 	}{{modern, raw(400, "text/plain", "no")}, {legacy, raw(400, "text/plain", "no")}, {legacy, relayed}} {
 		version := c.version
 		p := newPeer(t, version)
-		p.does("odd", c.odd)
+		p.handle("odd", c.odd)
 		s := connect(t, p)
 		for range 4 {
 			if _, err := call(t.Context(), s, "odd"); err == nil {
@@ -56,15 +55,15 @@ func TestAnOddToolDoesNotEndTheSession(t *testing.T) {
 			}
 		}
 		if version == modern {
-			eventually(t, "the server is asked", func() bool { return len(p.seen("server/discover")) == 2 })
+			eventually(t, "the server is probed", func() bool { return len(p.seen("server/discover")) == 2 })
 		}
 		select {
 		case <-s.Lost().Done():
-			t.Error("the session is over")
+			t.Error("the session is lost")
 		case <-time.After(20 * time.Millisecond):
 		}
 		if n := len(p.seen("server/discover")); n > 2 {
-			t.Errorf("the server was asked %d times", n-1)
+			t.Errorf("the server was probed %d times", n-1)
 		}
 	}
 }

@@ -1,0 +1,246 @@
+package mcpwire
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/bounded"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/oauth"
+)
+
+// httpExchange is one HTTP request and its response. It is cancelled when the caller's context is done, the
+// wire closes, or the request or idle timeout expires.
+type httpExchange struct {
+	wire *wire
+	ctx  *exchangeContext
+	// until is the deadline for a caller that has none, and otherwise zero.
+	until time.Time
+	// sent is set once the transport starts to read the request body.
+	sent      atomic.Bool
+	transport http.RoundTripper
+	// jar is the wire's, unless the request is for a restored session.
+	jar http.CookieJar
+	// token is the credential's value, kept for redaction. version is that of an OAuth token.
+	token   string
+	version uint64
+	// headers and cookies are the other credentials of the latest request.
+	headers *Headers
+	// cookieMu guards cookies: an SSE POST may follow a redirect while its response is read.
+	cookieMu sync.Mutex
+	cookies  []*http.Cookie
+	// sendBy is the time, in Unix milliseconds, after which the first request is not sent; 0 is never.
+	sendBy int64
+}
+
+// beginStream returns an exchange that has no timeout of its own.
+func (w *wire) beginStream(ctx context.Context) *httpExchange {
+	return &httpExchange{wire: w, transport: w.streams, jar: w.Jar, ctx: newExchangeContext(ctx, w.ctx, waitClock{})}
+}
+
+// begin returns an exchange that RequestTimeout limits if ctx has no deadline.
+func (w *wire) begin(ctx context.Context) *httpExchange {
+	account := memory.From(ctx)
+	account.Reset() // the previous response is no longer used
+	x := &httpExchange{wire: w, transport: w.streams, jar: w.Jar, ctx: newExchangeContext(ctx, w.ctx, w.waitClock(account))}
+	if _, bounded := ctx.Deadline(); !bounded {
+		x.until = time.Now().Add(w.RequestTimeout)
+		x.ctx.EndAfter(w.RequestTimeout, errRequestTimeout)
+	}
+	return x
+}
+
+// finish cancels the exchange, which closes any unread response.
+func (x *httpExchange) finish() { x.ctx.Cancel() }
+
+// idleReader reads a response body and resets the idle timeout whenever data arrives.
+type idleReader struct {
+	exchange *httpExchange
+	body     io.ReadCloser
+}
+
+// withIdleTimeout starts the idle timeout and returns a reader for body.
+func (x *httpExchange) withIdleTimeout(body io.ReadCloser) *idleReader {
+	x.ctx.EndAfter(x.wire.IdleTimeout, x.wire.idleErr)
+	return &idleReader{exchange: x, body: body}
+}
+
+// streamReader returns the reader for a response stream. A tool may be silent for a long time, so there is no
+// idle timeout if the caller has a deadline.
+func (x *httpExchange) streamReader(body io.ReadCloser) io.Reader {
+	if x.until.IsZero() {
+		x.ctx.StopTimer()
+		return memory.Reader(x.ctx, body)
+	}
+	return x.withIdleTimeout(body).charged()
+}
+
+func (a *idleReader) Read(p []byte) (int, error) {
+	n, err := a.body.Read(p)
+	if n > 0 {
+		a.exchange.ctx.EndAfter(a.exchange.wire.IdleTimeout, a.exchange.wire.idleErr)
+		if until := a.exchange.until; !until.IsZero() && time.Now().After(until) {
+			a.exchange.ctx.End(errRequestTimeout)
+			return n, errRequestTimeout
+		}
+	}
+	return n, err
+}
+
+// charged returns a reader that waits for memory. The idle timeout runs only while it waits for the
+// server.
+func (a *idleReader) charged() io.Reader {
+	if memory.From(a.exchange.ctx) == nil {
+		return a
+	}
+	return memory.Reader(a.exchange.ctx, readerFunc(func(p []byte) (int, error) {
+		a.exchange.ctx.EndAfter(a.exchange.wire.IdleTimeout, a.exchange.wire.idleErr)
+		defer a.exchange.ctx.StopTimer()
+		return a.Read(p)
+	}))
+}
+
+type readerFunc func(p []byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+// readAll reads the whole body, up to the response size limit.
+func (a *idleReader) readAll(hint int64) ([]byte, *Fault) {
+	x, source := a.exchange, a.charged()
+	if hint > 0 && hint <= x.wire.responseLimit() { // ReadAll allocates all of it first
+		x.ctx.StopTimer()
+		if err := memory.Charge(x.ctx, hint*memory.Copies); err != nil {
+			return nil, x.transportFault(err)
+		}
+		source = x.withIdleTimeout(a.body)
+	}
+	body, err := bounded.ReadAll(source, hint, x.wire.responseLimit())
+	if err != nil {
+		return nil, a.exchange.transportFault(err)
+	}
+	return body, nil
+}
+
+func (x *httpExchange) transportFault(err error) *Fault {
+	return x.wire.transportFault(x.ctx, err, x.sent.Load())
+}
+
+// drainTimeout is how long to wait for the end of a response after its reply, so that the connection can be
+// reused.
+const drainTimeout = 250 * time.Millisecond
+
+// drain discards the rest of body in the background and finishes the exchange.
+func (x *httpExchange) drain(body io.ReadCloser) {
+	x.ctx.Detach() // callers cancel their context as soon as they have the reply
+	work := func(context.Context) {
+		x.ctx.EndAfter(drainTimeout, nil)
+		_, _ = io.CopyN(io.Discard, body, 4<<10)
+		_ = body.Close()
+		x.finish()
+	}
+	if !x.wire.spawn(work) {
+		_ = body.Close()
+		x.finish()
+	}
+}
+
+// send makes one HTTP request and returns its response, whatever its status.
+func (x *httpExchange) send(method string, target *url.URL, header header, body []byte, credential string) (*http.Response, *Fault) {
+	request, fault := x.prepare(method, target, header, body, credential)
+	if fault != nil {
+		return nil, fault
+	}
+	response, err := x.roundTrip(request)
+	if err != nil {
+		return nil, x.transportFault(err)
+	}
+	x.acceptUnlessRejected(response)
+	return response, nil
+}
+
+// acceptUnlessRejected calls accept unless the response is a 401 or its equivalent.
+func (x *httpExchange) acceptUnlessRejected(response *http.Response) {
+	status := response.StatusCode
+	if status == http.StatusForbidden {
+		status = x.standardStatus(status, oauth.ChallengeFields(response.Header))
+	}
+	if status != http.StatusUnauthorized {
+		x.accept()
+	}
+}
+
+func (x *httpExchange) accept() {
+	if x.version != 0 && x.wire.Accepted != nil {
+		x.wire.Accepted(x.version)
+	}
+}
+
+// prepare returns the next request, with its credentials. The exchange owns its header.
+func (x *httpExchange) prepare(method string, target *url.URL, header header, body []byte, credential string) (*http.Request, *Fault) {
+	if err := x.authorize(credential); err != nil {
+		if x.ctx.Err() != nil {
+			return nil, x.wire.contextFault(context.Cause(x.ctx), false)
+		}
+		return nil, x.wire.credentialFault(err)
+	}
+	if fault := x.wire.checkLease(x.sendBy); fault != nil {
+		return nil, fault
+	}
+	x.sendBy = 0 // resuming the response executes nothing
+	fields, err := x.appendCredentials(header.own)
+	if err != nil {
+		return nil, x.wire.credentialFault(err)
+	}
+	x.cookies, header.own = nil, fields
+	return x.request(method, target, header, body), nil
+}
+
+func (x *httpExchange) authorize(credential string) error {
+	if x.wire.Authorize == nil {
+		return nil
+	}
+	token, err := x.resolve(credential)
+	if err != nil {
+		return err
+	}
+	x.token, x.version, x.headers = "", 0, token.Headers
+	if !token.Value.IsZero() {
+		x.token, x.version = token.Value.Reveal(), token.Version
+	}
+	if last := x.wire.latest.Load(); last == nil || last.token != x.token || last.headers != x.headers {
+		x.wire.latest.Store(&sentCredentials{x.token, x.headers})
+	}
+	return nil
+}
+
+// resolve calls Authorize. It turns a panic into an error for this request, because Authorize is the
+// embedder's code and may run on a background goroutine.
+func (x *httpExchange) resolve(credential string) (token Token, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			x.wire.Logger.Error("resolving a credential panicked", zap.Any("reason", reason), zap.Stack("stack"))
+			err = errors.New("resolving the credential panicked")
+		}
+	}()
+	return x.wire.Authorize(x.ctx, credential)
+}
+
+// checkLease returns a fault if the time by which a call had to be sent has passed.
+func (w *wire) checkLease(sendBy int64) *Fault {
+	if sendBy != 0 && time.Now().UnixMilli() >= sendBy {
+		fault := w.fault(ClassUnsent, failure.KindMcpServerUnreachable, "was not called: the lease on the run had expired", false, messages.ErrOwnFault)
+		fault.hint.LeaseExpired = true
+		return fault
+	}
+	return nil
+}

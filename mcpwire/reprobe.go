@@ -1,0 +1,80 @@
+package mcpwire
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+// reprobe detects a server that no longer supports the negotiated revision. After an upgrade or downgrade
+// across 2026-07-28 it would reject every request (2026-07-28, Versioning: "re-probing if the cached
+// assumption later fails").
+type reprobe struct {
+	// discover holds the params of the successful server/discover request. It is nil for older revisions.
+	discover []byte
+	// lost is cancelled when the session is permanently lost.
+	lost cancellable
+
+	mu sync.Mutex
+	// next is the earliest time of the next probe.
+	next time.Time
+}
+
+// minReprobeInterval keeps one misbehaving tool from causing a probe on every call.
+const minReprobeInterval = 30 * time.Second
+
+// reprobeIfSuspect probes the server in the background if fault suggests that it has changed its revision. The
+// fault alone is not proof: it may come from a tool, or from one of several replicas.
+func (s *streamable) reprobeIfSuspect(agreed *agreement, fault *Fault, credential string) {
+	if agreed == nil {
+		return
+	}
+	probe := &Message{Method: methodListTools, Params: []byte("{}"), Credential: credential}
+	suspicious, replaced := wantsModern(fault), wantsModern
+	if agreed.modern {
+		probe.Method, probe.Params = methodDiscover, s.reprobe.discover
+		suspicious = isRejection(fault) && fault.Class != ClassMalformed && (!fault.aboutRequest() || isUnsupportedVersion(fault))
+		replaced = isRejection
+	}
+	if !suspicious {
+		return
+	}
+	s.reprobe.mu.Lock()
+	defer s.reprobe.mu.Unlock()
+	if time.Now().Before(s.reprobe.next) {
+		return
+	}
+	s.reprobe.next = time.Now().Add(minReprobeInterval)
+	s.spawn(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, s.ProbeTimeout)
+		defer cancel()
+		_, rejection := s.sendOnce(ctx, probe, agreed)
+		if rejection != nil && replaced(rejection) {
+			s.Logger.Info("the server changed its protocol revision", zap.String("server", s.Server))
+			s.reprobe.lost.Cancel()
+		}
+	})
+}
+
+// isRejection reports whether fault is a definite rejection of the kind that a server with another revision
+// would return.
+func isRejection(fault *Fault) bool {
+	switch fault.Status {
+	case 0:
+		return fault.Class == ClassRefused || fault.Class == ClassMalformed
+	case http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable,
+		http.StatusGone, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity, http.StatusNotImplemented:
+		return true
+	}
+	return false
+}
+
+// wantsModern reports whether the server demands revision 2026-07-28 or later.
+func wantsModern(fault *Fault) bool { return fault.Server != nil && fault.Server.asksForModern() }
+
+func isUnsupportedVersion(fault *Fault) bool {
+	return fault.Server != nil && fault.Server.modernCode() == codeUnsupportedVersion
+}
