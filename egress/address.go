@@ -6,13 +6,13 @@ import (
 	"code.dny.dev/ssrf"
 )
 
-// addressRules is which addresses a policy opens.
+// addressRules decides which IP addresses a policy allows.
 type addressRules struct{ guardian *ssrf.Guardian }
 
-// newAddressRules opens the networks, and beside them what is public.
-func newAddressRules(setting string, opened []netip.Prefix) (*addressRules, error) {
+// newAddressRules allows public addresses and the given networks.
+func newAddressRules(setting string, allowed []netip.Prefix) (*addressRules, error) {
 	var v4, v6 []netip.Prefix
-	for _, network := range opened {
+	for _, network := range allowed {
 		switch {
 		case !network.IsValid():
 			return nil, invalid("%s.allow_cidrs contains an invalid network", setting)
@@ -40,22 +40,22 @@ func newAddressRules(setting string, opened []netip.Prefix) (*addressRules, erro
 	)}, nil
 }
 
-// closed says what keeps an address closed: what it is and which setting opens
-// it, to stand behind "is". It is "" for an open address.
-func (r *addressRules) closed(address netip.Addr) string {
+// blockReason returns "" for an allowed address. Otherwise it returns a phrase, to follow "is", that describes
+// the address and the setting that would allow it.
+func (r *addressRules) blockReason(address netip.Addr) string {
 	address = plain(address)
 	if r.guardian.SafeAddr(address) != nil {
-		return class(address) + "; to allow it, add it to egress.allow_cidrs"
+		return describeAddress(address) + "; to allow it, add it to egress.allow_cidrs"
 	}
 	inner, form := embedded(address)
 	if inner.IsValid() && r.guardian.SafeAddr(inner) != nil {
-		return form + " for " + inner.String() + ", " + class(inner) + "; to allow it, add it to egress.allow_cidrs"
+		return form + " for " + inner.String() + ", " + describeAddress(inner) + "; to allow it, add it to egress.allow_cidrs"
 	}
 	return ""
 }
 
-// metadata is the addresses at which clouds tell a machine its secrets. Most lie
-// in networks that are closed anyway; Azure's 168.63.129.16 is a public address.
+// metadata lists the cloud metadata services, which hand out a machine's secrets. Most are in networks that
+// are blocked anyway, but Azure's 168.63.129.16 is public.
 var metadata = []netip.Addr{
 	netip.MustParseAddr("169.254.169.254"),
 	netip.MustParseAddr("168.63.129.16"),
@@ -66,25 +66,25 @@ var metadata = []netip.Addr{
 }
 
 var (
-	shared  = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598
-	sixFour = netip.MustParsePrefix("2002::/16")     // RFC 3056
+	carrierGradeNAT = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598
+	sixToFour       = netip.MustParsePrefix("2002::/16")     // RFC 3056
 )
 
-// embedded returns the IPv4 address that a gateway would pass a connection on
-// to, and what the form is called; the zero address for none.
+// embedded returns the IPv4 address inside a NAT64 or 6to4 address and the name of that form, or the zero
+// address.
 func embedded(address netip.Addr) (inner netip.Addr, form string) {
 	bytes := address.As16()
 	switch {
 	case ssrf.IPv6NAT64Prefix.Contains(address):
 		return netip.AddrFrom4([4]byte(bytes[12:16])), "a NAT64 address"
-	case sixFour.Contains(address):
+	case sixToFour.Contains(address):
 		return netip.AddrFrom4([4]byte(bytes[2:6])), "a 6to4 address"
 	}
 	return netip.Addr{}, ""
 }
 
-// class says what an address is, for a sentence. It decides nothing.
-func class(address netip.Addr) string {
+// describeAddress classifies an address for error messages only.
+func describeAddress(address netip.Addr) string {
 	for _, known := range metadata {
 		if address == known {
 			return "a cloud metadata address"
@@ -104,7 +104,7 @@ func class(address netip.Addr) string {
 		return "a multicast address"
 	case address.IsUnspecified():
 		return "the unspecified address"
-	case shared.Contains(address):
+	case carrierGradeNAT.Contains(address):
 		return "a carrier-grade NAT address"
 	}
 	return "a special-purpose address"

@@ -8,8 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 )
 
-// closedAddresses are what is closed by default, with what each is called.
-var closedAddresses = map[string]string{
+// blockedAddresses maps addresses that are blocked by default to their descriptions.
+var blockedAddresses = map[string]string{
 	"127.0.0.1":              "a loopback address",
 	"127.255.255.254":        "a loopback address",
 	"10.0.0.1":               "a private address",
@@ -55,7 +55,7 @@ var closedAddresses = map[string]string{
 	"0000:0000::ffff:c0a8:1": "a private address",
 }
 
-// inURL writes an address as a URL does.
+// inURL returns an https URL for an address.
 func inURL(address string) string {
 	if strings.Contains(address, ":") {
 		return (&url.URL{Scheme: "https", Host: "[" + address + "]", Path: "/"}).String()
@@ -63,9 +63,9 @@ func inURL(address string) string {
 	return "https://" + address + "/"
 }
 
-func TestSpecialAddressesAreClosed(t *testing.T) {
+func TestPolicy_BlocksSpecialAddresses(t *testing.T) {
 	out := open(t, egress.Options{})
-	for address, class := range closedAddresses {
+	for address, class := range blockedAddresses {
 		t.Run(address, func(t *testing.T) {
 			err := out.Judge("", inURL(address))
 			expectDenied(t, err, " is "+class+"; to allow it, add it to egress.allow_cidrs")
@@ -75,7 +75,7 @@ func TestSpecialAddressesAreClosed(t *testing.T) {
 	}
 }
 
-func TestPublicAddressesAreOpenOnAnyPort(t *testing.T) {
+func TestPolicy_AllowsPublicAddressesOnAnyPort(t *testing.T) {
 	out := open(t, egress.Options{})
 	for _, to := range []string{
 		"https://8.8.8.8/", "https://8.8.8.8:8443/mcp", "https://1.1.1.1:22/", "https://172.32.0.1/", "https://100.128.0.1/",
@@ -87,7 +87,7 @@ func TestPublicAddressesAreOpenOnAnyPort(t *testing.T) {
 	}
 }
 
-func TestNetworksOpenTheirAddressesAndNoOthers(t *testing.T) {
+func TestAllowCIDRs_AllowsOnlyListedNetworks(t *testing.T) {
 	for network, want := range map[string]struct{ opened, closed []string }{
 		"127.0.0.1/32":   {[]string{"127.0.0.1", "::ffff:127.0.0.1"}, []string{"127.0.0.2", "::1", "64:ff9b::127.0.0.1"}},
 		"10.1.2.3/8":     {[]string{"10.0.0.1", "::ffff:10.9.9.9"}, []string{"192.168.0.1", "2002:a00:1::"}},
@@ -110,14 +110,14 @@ func TestNetworksOpenTheirAddressesAndNoOthers(t *testing.T) {
 			}
 			for _, address := range want.closed {
 				if err := out.Judge("", inURL(address)); err == nil {
-					t.Errorf("%s is open", address)
+					t.Errorf("%s is allowed", address)
 				}
 			}
 		})
 	}
 }
 
-func TestWhatAGatewayWouldPassOnIsNamed(t *testing.T) {
+func TestPolicy_ErrorNamesEmbeddedIPv4Address(t *testing.T) {
 	out := open(t, egress.Options{Policy: egress.Policy{AllowCIDRs: prefixes("64:ff9b::/96", "2002::/16")}})
 	expectDenied(t, out.Judge("", "https://[64:ff9b::a9fe:a9fe]/"),
 		"64:ff9b::a9fe:a9fe is a NAT64 address for 169.254.169.254, a cloud metadata address; to allow it, add it to egress.allow_cidrs")

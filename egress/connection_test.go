@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// reused makes a request and reports whether it went over a kept connection.
+// reused makes a request and reports whether it used a pooled connection.
 func reused(t *testing.T, client *http.Client, target string) bool {
 	t.Helper()
 	var kept bool
@@ -30,7 +30,7 @@ func reused(t *testing.T, client *http.Client, target string) bool {
 	return kept
 }
 
-func TestConnectionsAreSharedUnderEqualPolicyOnly(t *testing.T) {
+func TestClient_SharesConnectionsOnlyForEqualPolicies(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	out := open(t, egress.Options{Policy: loopback, Tenants: map[string]egress.Policy{
@@ -67,14 +67,14 @@ func TestConnectionsAreSharedUnderEqualPolicyOnly(t *testing.T) {
 	}
 }
 
-// A kept connection is no way around a policy that came later.
-func TestANewPolicyHoldsForTheNextRequest(t *testing.T) {
+// A pooled connection does not bypass a newer policy.
+func TestSetTenants_AppliesToNextRequest(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	out := open(t, egress.Options{Policy: loopback})
 	acme, other := out.Client("acme"), out.Client("other")
 	if reused(t, acme, server.URL) || !reused(t, other, server.URL) {
-		t.Fatal("equal policies share")
+		t.Fatal("equal policies do not share connections")
 	}
 	if err := out.SetTenants(map[string]egress.Policy{"acme": {DenyHosts: []string{"127.0.0.1"}}}); err != nil {
 		t.Fatal(err)
@@ -95,15 +95,15 @@ func TestANewPolicyHoldsForTheNextRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !reused(t, acme, server.URL) {
-		t.Fatal("equal policies share again")
+		t.Fatal("equal policies do not share connections after the reset")
 	}
 	if requests.Load() != 4 {
 		t.Fatalf("%d requests came through", requests.Load())
 	}
 }
 
-// closings returns a server and a channel that tells of each connection that ended.
-func closings(t *testing.T) (*httptest.Server, <-chan struct{}) {
+// serverWithCloseEvents returns a server and a channel that receives a value for each closed connection.
+func serverWithCloseEvents(t *testing.T) (*httptest.Server, <-chan struct{}) {
 	t.Helper()
 	ended := make(chan struct{}, 16)
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
@@ -117,8 +117,8 @@ func closings(t *testing.T) (*httptest.Server, <-chan struct{}) {
 	return server, ended
 }
 
-func TestConnectionsEndWithTheirPolicy(t *testing.T) {
-	server, ended := closings(t)
+func TestSetTenants_ClosesConnectionsOfOldPolicy(t *testing.T) {
+	server, ended := serverWithCloseEvents(t)
 	out := open(t, egress.Options{Policy: loopback, Tenants: map[string]egress.Policy{"acme": {DenyHosts: []string{"a.com"}}}})
 	reused(t, out.Client("acme"), server.URL)
 	reused(t, out.Client(""), server.URL)
@@ -131,8 +131,8 @@ func TestConnectionsEndWithTheirPolicy(t *testing.T) {
 	}
 }
 
-func TestCloseEndsConnectionsAndTakesNoMoreRequests(t *testing.T) {
-	server, ended := closings(t)
+func TestClose_ClosesConnectionsAndRejectsRequests(t *testing.T) {
+	server, ended := serverWithCloseEvents(t)
 	out := open(t, egress.Options{Policy: loopback})
 	model, err := out.ModelClient(server.URL)
 	if err != nil {
@@ -147,22 +147,22 @@ func TestCloseEndsConnectionsAndTakesNoMoreRequests(t *testing.T) {
 	<-ended
 	for _, closed := range []*http.Client{client, model, out.Client("late")} {
 		if _, err := get(t, closed, server.URL); failure.KindOf(err) != failure.KindCancelled {
-			t.Errorf("a request after the end: %v", err)
+			t.Errorf("a request after Close: %v", err)
 		}
 	}
 	for _, err := range []error{out.Judge("", "https://example.com"), out.SetTenants(nil)} {
 		if failure.KindOf(err) != failure.KindCancelled {
-			t.Errorf("after the end: %v", err)
+			t.Errorf("after Close: %v", err)
 		}
 	}
 }
 
-func TestManyCallersKeepTheirConnections(t *testing.T) {
+func TestClient_ReusesConnectionsOfConcurrentCallers(t *testing.T) {
 	const callers = 64
 	var arrived sync.WaitGroup
 	server := serve(t, func(http.ResponseWriter, *http.Request) {
 		arrived.Done()
-		arrived.Wait() // no answer before all callers are here: each has a connection
+		arrived.Wait() // so that each caller needs its own connection
 	})
 	out := open(t, egress.Options{Policy: loopback})
 	client := out.Client("")
@@ -193,12 +193,12 @@ func TestManyCallersKeepTheirConnections(t *testing.T) {
 	}
 }
 
-func TestHTTP2IsSpokenWhereItIsOffered(t *testing.T) {
+func TestClient_UsesHTTP2IfOffered(t *testing.T) {
 	const callers = 16
 	var arrived sync.WaitGroup
 	server := secureServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor != 2 {
-			t.Errorf("spoken is %s", r.Proto)
+			t.Errorf("protocol = %s", r.Proto)
 		}
 		arrived.Done()
 		arrived.Wait()
@@ -206,21 +206,21 @@ func TestHTTP2IsSpokenWhereItIsOffered(t *testing.T) {
 	out := open(t, egress.Options{Policy: egress.Policy{AllowCIDRs: prefixes("127.0.0.1/32")}, RootCAs: authorityOf(server)})
 	arrived.Add(1)
 	if reused(t, out.Client("acme"), server.URL) {
-		t.Fatal("the first request has no kept connection")
+		t.Fatal("the first request reused a connection")
 	}
 	arrived.Add(callers)
 	var waiting sync.WaitGroup
 	for range callers {
 		waiting.Go(func() {
 			if !reused(t, out.Client("acme"), server.URL) {
-				t.Error("one connection is enough")
+				t.Error("a second connection was opened")
 			}
 		})
 	}
 	waiting.Wait()
 }
 
-func TestNoCookieComesBack(t *testing.T) {
+func TestClient_StoresNoCookies(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if len(r.Cookies()) > 0 {
 			t.Error("a cookie came back")

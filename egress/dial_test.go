@@ -21,8 +21,8 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// onceOnly makes a request whose connection is not kept.
-func onceOnly(t *testing.T, client *http.Client, target string) (string, error) {
+// getAndClose makes a request whose connection is not reused.
+func getAndClose(t *testing.T, client *http.Client, target string) (string, error) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, target, nil)
 	if err != nil {
@@ -32,11 +32,11 @@ func onceOnly(t *testing.T, client *http.Client, target string) (string, error) 
 	return read(client.Do(request))
 }
 
-func TestNamesAreJudgedByTheirAddresses(t *testing.T) {
-	for address, class := range closedAddresses {
+func TestDial_ChecksResolvedAddress(t *testing.T) {
+	for address, class := range blockedAddresses {
 		parsed := netip.MustParseAddr(address)
 		if parsed.Zone() != "" || parsed.Is4In6() {
-			continue // no answer of a name server has these forms
+			continue // DNS responses never have these forms
 		}
 		t.Run(address, func(t *testing.T) {
 			names := nameServerOf(t, always(parsed))
@@ -50,7 +50,7 @@ func TestNamesAreJudgedByTheirAddresses(t *testing.T) {
 	}
 }
 
-func TestOddFormsOfLoopbackAreJudgedAsWhatTheyResolveTo(t *testing.T) {
+func TestDial_BlocksAlternativeLoopbackNotations(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	names := nameServerOf(t, always(netip.MustParseAddr("127.0.0.1")))
@@ -69,10 +69,9 @@ func TestOddFormsOfLoopbackAreJudgedAsWhatTheyResolveTo(t *testing.T) {
 	}
 }
 
-// A name that is open the first time and closed the second is dialled the first
-// time only; and each dial asks once, so that nothing can change between the
-// judgement and the dial.
-func TestANameThatChangesItsAddress(t *testing.T) {
+// A name that resolves to an allowed address and then to a blocked one is dialed only the first time. Each
+// dial does one lookup, so the address cannot change after its check.
+func TestDial_BlocksDNSRebinding(t *testing.T) {
 	var inside, outside counter
 	opened := listenOn(t, "127.0.0.2:0", outside.ServeHTTP)
 	port := portOf(t, opened.URL)
@@ -88,20 +87,20 @@ func TestANameThatChangesItsAddress(t *testing.T) {
 		Resolver: names.resolver(),
 	})
 	target := "http://rebinding.example:" + port + "/"
-	if _, err := onceOnly(t, out.Client(""), target); err != nil {
+	if _, err := getAndClose(t, out.Client(""), target); err != nil {
 		t.Fatal(err)
 	}
-	if n := names.questions("rebinding.example"); n != 1 {
-		t.Fatalf("one dial asked %d times", n)
+	if n := names.queries("rebinding.example"); n != 1 {
+		t.Fatalf("one dial made %d lookups", n)
 	}
-	_, err := onceOnly(t, out.Client(""), target)
+	_, err := getAndClose(t, out.Client(""), target)
 	expectDenied(t, err, "the host rebinding.example resolves to 127.0.0.1, a loopback address")
 	if inside.Load() != 0 || outside.Load() != 1 {
 		t.Fatalf("%d requests came inside and %d outside", inside.Load(), outside.Load())
 	}
 }
 
-func TestANameWithOneOpenAddressGoesThere(t *testing.T) {
+func TestDial_SkipsBlockedAddresses(t *testing.T) {
 	var inside, outside counter
 	opened := listenOn(t, "127.0.0.2:0", outside.ServeHTTP)
 	port := portOf(t, opened.URL)
@@ -112,7 +111,7 @@ func TestANameWithOneOpenAddressGoesThere(t *testing.T) {
 		Resolver: names.resolver(),
 	})
 	for range 4 {
-		if _, err := onceOnly(t, out.Client(""), "http://both.example:"+port+"/"); err != nil {
+		if _, err := getAndClose(t, out.Client(""), "http://both.example:"+port+"/"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -121,7 +120,7 @@ func TestANameWithOneOpenAddressGoesThere(t *testing.T) {
 	}
 }
 
-func TestADeniedAddressIsClosedToNamesToo(t *testing.T) {
+func TestDenyHosts_AppliesToResolvedAddress(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	names := nameServerOf(t, always(netip.MustParseAddr("127.0.0.1")))
@@ -135,7 +134,7 @@ func TestADeniedAddressIsClosedToNamesToo(t *testing.T) {
 	}
 }
 
-func TestAHostOutsideASCIIIsAskedForAsItWasJudged(t *testing.T) {
+func TestClient_SendsCheckedPunycodeHost(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	names := nameServerOf(t, always(netip.MustParseAddr("127.0.0.1")))
@@ -147,13 +146,13 @@ func TestAHostOutsideASCIIIsAskedForAsItWasJudged(t *testing.T) {
 	if err != nil || body != "hello from xn--bcher-kva.example:"+port {
 		t.Fatal(body, err)
 	}
-	if n := names.questions("xn--bcher-kva.example"); n != 1 {
-		t.Fatalf("asked %d times", n)
+	if n := names.queries("xn--bcher-kva.example"); n != 1 {
+		t.Fatalf("%d lookups", n)
 	}
 }
 
-// The environment can name a proxy, which would then dial what it likes.
-func TestProxyVariablesAreIgnored(t *testing.T) {
+// A proxy from the environment would dial unchecked addresses.
+func TestClient_IgnoresProxyEnvironment(t *testing.T) {
 	var proxied, direct counter
 	proxy := serve(t, proxied.ServeHTTP)
 	server := serve(t, direct.ServeHTTP)
@@ -170,7 +169,7 @@ func TestProxyVariablesAreIgnored(t *testing.T) {
 	}
 }
 
-func TestTheHeaderNamesTheJudgedHost(t *testing.T) {
+func TestClient_RejectsDifferentHostHeader(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	out := open(t, egress.Options{Policy: loopback})
@@ -186,9 +185,9 @@ func TestTheHeaderNamesTheJudgedHost(t *testing.T) {
 	}
 }
 
-func TestARefusedRequestReleasesItsBody(t *testing.T) {
+func TestClient_ClosesBodyOfBlockedRequest(t *testing.T) {
 	out := open(t, egress.Options{})
-	body := &released{Reader: strings.NewReader("arguments")}
+	body := &trackedBody{Reader: strings.NewReader("arguments")}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://127.0.0.1/", body)
 	if err != nil {
 		t.Fatal(err)
@@ -200,18 +199,18 @@ func TestARefusedRequestReleasesItsBody(t *testing.T) {
 	}
 }
 
-type released struct {
+type trackedBody struct {
 	*strings.Reader
 	closed bool
 }
 
-func (r *released) Close() error {
+func (r *trackedBody) Close() error {
 	r.closed = true
 	return nil
 }
 
-// Operators are told of a refusal, and not of what a URL may hide.
-func TestARefusalIsLogged(t *testing.T) {
+// The log entry omits the URL's query, which may hold secrets.
+func TestClient_LogsBlockedRequest(t *testing.T) {
 	core, logged := observer.New(zap.InfoLevel)
 	names := nameServerOf(t, always(netip.MustParseAddr("10.0.0.1")))
 	out := open(t, egress.Options{
@@ -230,14 +229,14 @@ func TestARefusalIsLogged(t *testing.T) {
 	}
 }
 
-// What is wrong with a peer is not a denial, and keeps its type.
-func TestOtherFailuresStayWhatTheyAre(t *testing.T) {
-	stranger := httptest.NewUnstartedServer(http.NotFoundHandler())
-	stranger.Config.ErrorLog = log.New(io.Discard, "", 0) // the handshake that fails
-	stranger.StartTLS()
-	t.Cleanup(stranger.Close)
+// A TLS or network error is not a denial, and keeps its type.
+func TestClient_PreservesNetworkErrors(t *testing.T) {
+	untrusted := httptest.NewUnstartedServer(http.NotFoundHandler())
+	untrusted.Config.ErrorLog = log.New(io.Discard, "", 0) // silence the failed handshake
+	untrusted.StartTLS()
+	t.Cleanup(untrusted.Close)
 	out := open(t, egress.Options{Policy: egress.Policy{AllowCIDRs: prefixes("127.0.0.1/32")}})
-	_, err := get(t, out.Client(""), stranger.URL)
+	_, err := get(t, out.Client(""), untrusted.URL)
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); !ok {
 		t.Fatalf("an unknown authority: %v", err)
 	}

@@ -56,12 +56,12 @@ type Options struct {
 
 // Egress creates HTTP clients that enforce a policy. It is safe for concurrent use.
 type Egress struct {
-	options Options
-	proxy   *proxySettings
-	ceiling atomic.Int64
+	options       Options
+	proxy         *proxySettings
+	responseLimit atomic.Int64
 	// identities is the set of open *Identity values.
 	identities sync.Map
-	// origins caches the parsed URLs of Judge, but not its verdicts.
+	// origins caches the parsed URLs of Judge, but not its results.
 	origins *cache.Cache[string, origin]
 	// routes is nil once the egress is closed.
 	routes atomic.Pointer[routes]
@@ -72,12 +72,11 @@ type Egress struct {
 	models  map[origin]*route
 }
 
-// routes is the way of each tenant. It is never changed, only replaced.
+// routes maps tenants to their routes. It is immutable.
 type routes struct {
 	process *route
 	tenants map[string]*route
-	// byKey has one route for each effective policy. The rest of a policy is the
-	// process's and the same for all, so the host rules are the key.
+	// byKey has one route per effective policy. Tenants can change only host rules, so those are the key.
 	byKey map[string]*route
 }
 
@@ -100,7 +99,7 @@ func New(options Options) (*Egress, error) {
 	if err := e.SetMaxResponseBytes(options.MaxResponseBytes); err != nil {
 		return nil, err
 	}
-	planned, err := e.plan(process, options.Tenants, nil)
+	planned, err := e.buildRoutes(process, options.Tenants, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -108,16 +107,16 @@ func New(options Options) (*Egress, error) {
 	return e, nil
 }
 
-// plan makes the routes of all tenants. It keeps the connections of a route that
-// stays the same.
-func (e *Egress) plan(process *rules, tenants map[string]Policy, kept map[string]*route) (*routes, error) {
+// buildRoutes builds the routes of all tenants. It reuses the unchanged routes in kept, with their
+// connections.
+func (e *Egress) buildRoutes(process *rules, tenants map[string]Policy, kept map[string]*route) (*routes, error) {
 	planned := &routes{tenants: make(map[string]*route, len(tenants)), byKey: map[string]*route{}}
-	add := func(by *rules) *route {
-		key := by.hosts.key()
+	add := func(policy *rules) *route {
+		key := policy.hosts.key()
 		found, known := planned.byKey[key]
 		if !known {
 			if found, known = kept[key]; !known {
-				found = e.newRoute(by, nil)
+				found = e.newRoute(policy, nil)
 			}
 			planned.byKey[key] = found
 		}
@@ -146,16 +145,16 @@ func (e *Egress) SetTenants(tenants map[string]Policy) error {
 // SetPolicies is like SetTenants, but also replaces the process-wide policy. A model
 // client keeps the DenyHosts that it was created with.
 func (e *Egress) SetPolicies(process Policy, tenants map[string]Policy) error {
-	by, err := newRules("egress", process)
+	policy, err := newRules("egress", process)
 	if err != nil {
 		return err
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.replace(by, tenants)
+	return e.replace(policy, tenants)
 }
 
-// replace makes all routes anew; mu is held.
+// replace rebuilds all routes. The caller holds mu.
 func (e *Egress) replace(process *rules, tenants map[string]Policy) error {
 	before := e.routes.Load()
 	if before == nil {
@@ -163,9 +162,9 @@ func (e *Egress) replace(process *rules, tenants map[string]Policy) error {
 	}
 	kept := before.byKey
 	if process != e.process {
-		kept = nil // their connections were judged by other rules
+		kept = nil // their connections were checked against the old policy
 	}
-	planned, err := e.plan(process, tenants, kept)
+	planned, err := e.buildRoutes(process, tenants, kept)
 	if err != nil {
 		return err
 	}
@@ -179,7 +178,7 @@ func (e *Egress) replace(process *rules, tenants map[string]Policy) error {
 	return nil
 }
 
-// tenant is the route of a tenant as it is now; nil when closed.
+// tenant returns a tenant's current route, or nil after Close.
 func (e *Egress) tenant(name string) *route {
 	now := e.routes.Load()
 	if now == nil {
@@ -210,16 +209,16 @@ func (e *Egress) CallClient(tenant string) *http.Client { return e.Client(tenant
 func (e *Egress) ModelClient(baseURL string) (*http.Client, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	by, err := newEndpoint(baseURL, e.process.hosts.denied)
+	policy, err := newEndpoint(baseURL, e.process.hosts.denied)
 	if err != nil {
 		return nil, err
 	}
-	opened, known := e.models[by.origin]
+	r, known := e.models[policy.origin]
 	if !known {
-		opened = e.newRoute(by, nil)
-		e.models[by.origin] = opened
+		r = e.newRoute(policy, nil)
+		e.models[policy.origin] = r
 	}
-	return &http.Client{Transport: &guard{egress: e, model: opened, sessions: tls.NewLRUClientSessionCache(1)}}, nil
+	return &http.Client{Transport: &guard{egress: e, model: r, sessions: tls.NewLRUClientSessionCache(1)}}, nil
 }
 
 // Judge checks a URL's scheme, host and literal address against a tenant's policy, without
@@ -240,11 +239,11 @@ func (e *Egress) Judge(tenant, rawURL string) error {
 	if route == nil {
 		return errClosed
 	}
-	return route.judge.open(to)
+	return route.checker.checkOrigin(to)
 }
 
 // MaxResponseBytes returns the maximum response size.
-func (e *Egress) MaxResponseBytes() int64 { return e.ceiling.Load() }
+func (e *Egress) MaxResponseBytes() int64 { return e.responseLimit.Load() }
 
 // SetMaxResponseBytes sets the maximum size of subsequent responses. It fails with
 // [failure.SpecInvalid] unless the limit is from MinCeiling to MaxCeiling.
@@ -252,7 +251,7 @@ func (e *Egress) SetMaxResponseBytes(limit int64) error {
 	if limit < MinCeiling || limit > MaxCeiling {
 		return invalid("catalogue.max_response_bytes is %d, which is outside %d to %d", limit, MinCeiling, MaxCeiling)
 	}
-	e.ceiling.Store(limit)
+	e.responseLimit.Store(limit)
 	return nil
 }
 
@@ -265,13 +264,13 @@ func (e *Egress) Close() {
 	if before == nil {
 		return
 	}
-	for _, opened := range before.byKey {
-		opened.transport.CloseIdleConnections()
+	for _, r := range before.byKey {
+		r.transport.CloseIdleConnections()
 	}
 	for id := range e.identities.Range {
 		id.(*Identity).Close()
 	}
-	for _, opened := range e.models {
-		opened.transport.CloseIdleConnections()
+	for _, r := range e.models {
+		r.transport.CloseIdleConnections()
 	}
 }

@@ -7,11 +7,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// endpoint judges for the model: its own origin is open, whatever its addresses
-// are, and nothing else is.
+// endpoint is the checker of a model client. It allows only the model's origin, even at a private address.
 type endpoint struct {
 	origin origin
-	// denied is the process's, and wins here too.
+	// denied is the process-wide DenyHosts, which still applies.
 	denied hostSet
 }
 
@@ -21,7 +20,6 @@ func ValidEndpoint(baseURL string) bool {
 	return err == nil
 }
 
-// newEndpoint reads the base URL of a model.
 func newEndpoint(baseURL string, denials hostSet) (*endpoint, error) {
 	parsed, err := url.Parse(baseURL)
 	if err != nil {
@@ -37,16 +35,16 @@ func newEndpoint(baseURL string, denials hostSet) (*endpoint, error) {
 	return &endpoint{origin: at, denied: denials}, nil
 }
 
-// open implements [judge].
-func (e *endpoint) open(to origin) error {
+// checkOrigin implements [checker].
+func (e *endpoint) checkOrigin(to origin) error {
 	if to == e.origin {
 		return nil
 	}
 	return denied(nil, "%s is not %s, the only origin that this model client may use", to, e.origin)
 }
 
-// closed implements [judge].
-func (e *endpoint) closed(address netip.Addr) string {
+// blockReason implements [checker].
+func (e *endpoint) blockReason(address netip.Addr) string {
 	if e.denied.matches(hostname.FromAddr(address)) {
 		return deniedAddress
 	}

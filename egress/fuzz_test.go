@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// A host is its own canonical form, and its pattern matches it.
+// Parsing a host is idempotent, and the host matches its own pattern.
 func FuzzHost(f *testing.F) {
 	for _, seed := range []string{
 		"example.com", "EXAMPLE.com.", "１２７.0.0.1", "::ffff:10.0.0.1", "fe80::1%eth0", "2130706433", "0x7f.1", "größe.example", "a..", "*.a", "", ".", "[::1]", "xn--a", "1.2.3.4.", "%31", "a b", "\xff", "ⒶⒷ.example", "K.example",
@@ -33,7 +33,7 @@ func FuzzHost(f *testing.F) {
 	})
 }
 
-// A tenant only narrows: what two sets of rules open together, each of them opens.
+// Narrowed rules allow exactly the hosts that both rules allow.
 func FuzzNarrow(f *testing.F) {
 	f.Add("*.example.com", "a.example.com", "*.b.example.com", "10.0.0.1", "x.b.example.com")
 	f.Add("*.a", "*.a.a", "a", "*.a.a.a", "a.a.a.a")
@@ -51,9 +51,9 @@ func FuzzNarrow(f *testing.F) {
 		if err != nil {
 			return
 		}
-		open := func(r hostRules) bool { return (r.only == nil || r.only.matches(at)) && !r.denied.matches(at) }
-		one := hostRules{only: setOf(patterns[:2]), denied: setOf(patterns[3:])}
-		other := hostRules{only: setOf(patterns[1:3]), denied: setOf(patterns[:1])}
+		open := func(r hostRules) bool { return (r.allowed == nil || r.allowed.matches(at)) && !r.denied.matches(at) }
+		one := hostRules{allowed: setOf(patterns[:2]), denied: setOf(patterns[3:])}
+		other := hostRules{allowed: setOf(patterns[1:3]), denied: setOf(patterns[:1])}
 		for _, pair := range [][2]hostRules{{one, other}, {other, one}, {one, {}}, {{}, other}, {one, one}} {
 			both := pair[0].narrow(pair[1])
 			if open(both) != (open(pair[0]) && open(pair[1])) {
@@ -66,7 +66,7 @@ func FuzzNarrow(f *testing.F) {
 	})
 }
 
-// No address that is not public is open by itself, in whatever form it comes.
+// Special-purpose addresses are blocked by default, in every form.
 func FuzzAddress(f *testing.F) {
 	for _, seed := range []string{
 		"127.0.0.1", "10.1.2.3", "169.254.169.254", "168.63.129.16", "100.64.0.1", "0.0.0.0", "224.0.0.1", "::1", "fe80::1", "fd00::1", "::ffff:10.0.0.1", "64:ff9b::a00:1", "2002:a00:1::", "8.8.8.8", "2606:4700::1111",
@@ -84,16 +84,16 @@ func FuzzAddress(f *testing.F) {
 			return
 		}
 		inner := plain(address)
-		why := closedRules.closed(address)
-		if why != closedRules.closed(inner) {
-			t.Fatalf("%s and %s are judged as two", address, inner)
+		why := closedRules.blockReason(address)
+		if why != closedRules.blockReason(inner) {
+			t.Fatalf("%s and %s get different results", address, inner)
 		}
 		if embedded, form := embedded(inner); form != "" {
 			inner = embedded
 		}
-		special := inner.IsPrivate() || inner.IsLoopback() || inner.IsLinkLocalUnicast() || inner.IsMulticast() || inner.IsUnspecified() || shared.Contains(inner)
+		special := inner.IsPrivate() || inner.IsLoopback() || inner.IsLinkLocalUnicast() || inner.IsMulticast() || inner.IsUnspecified() || carrierGradeNAT.Contains(inner)
 		if special && why == "" {
-			t.Fatalf("%s is open, and stands for %s", address, inner)
+			t.Fatalf("%s is allowed, but represents %s", address, inner)
 		}
 	})
 }

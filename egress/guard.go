@@ -15,20 +15,17 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// maxRedirects is how many redirects in a row are followed.
 const maxRedirects = 5
 
-// errClosed is a request to an egress that was closed.
 var errClosed = failure.New(failure.KindCancelled, "egress client is closed", nil)
 
-// guard is the transport of a client. It judges a request before anything of it
-// is written and bounds what comes back. It holds for any http.Client that is
-// made with it, whatever that client's own rule for redirects is.
+// guard is a client's transport. It checks each request before any of it is written, and limits the response
+// size. The checks apply to any http.Client that uses it, regardless of the client's redirect policy.
 type guard struct {
 	egress *Egress
-	// tenant is whose requests these are; "" is the process.
+	// tenant selects the policy; "" is the process-wide one.
 	tenant string
-	// model is a model's own route, for its client; see also guard.ceilingOf.
+	// model is the route of a model client, and otherwise nil.
 	model *route
 	// sessions belongs to this client alone; nil disables TLS resumption.
 	sessions tls.ClientSessionCache
@@ -39,20 +36,20 @@ type guard struct {
 // RoundTrip implements http.RoundTripper.
 func (g *guard) RoundTrip(request *http.Request) (*http.Response, error) {
 	route := g.route()
-	to, err := admit(route, request)
+	to, err := checkRequest(route, request)
 	if err != nil {
-		g.refused(err)
+		g.logBlocked(err)
 		if request.Body != nil {
 			_ = request.Body.Close()
 		}
 		return nil, err
 	}
-	response, err := g.way(route).RoundTrip(written(request, to))
+	response, err := g.transportFor(route).RoundTrip(withASCIIHost(request, to))
 	if err != nil {
-		return nil, g.explained(request.Context(), err, to)
+		return nil, g.explainError(request.Context(), err, to)
 	}
-	response.Request = request // and not as it was written, with which a redirect would be compared
-	response.Body = g.bounded(response)
+	response.Request = request // redirects are compared with the original, not the rewritten request
+	response.Body = g.limitBody(response)
 	return response, nil
 }
 
@@ -62,17 +59,17 @@ func (g *guard) Post(ctx context.Context, p *http1.Post) ([]byte, *http.Response
 	return nil, response, err
 }
 
-// explained is an error of a request, which may be that the address was closed.
-func (g *guard) explained(ctx context.Context, err error, to origin) error {
+// explainError converts proxy, certificate and blocked-address errors to failures.
+func (g *guard) explainError(ctx context.Context, err error, to origin) error {
 	if reason := connectionProblem(err, to); reason != "" && g.model == nil && ctx.Err() == nil {
 		return failure.New(failure.KindMcpServerUnreachable, reason, err)
 	}
-	closed, ok := errors.AsType[*closedAddress](err)
+	blocked, ok := errors.AsType[*blockedAddressError](err)
 	if !ok {
 		return err
 	}
-	err = denied(err, "the host %s resolves to %s, %s", to.host, closed.address, closed.reason)
-	g.refused(err)
+	err = denied(err, "the host %s resolves to %s, %s", to.host, blocked.address, blocked.reason)
+	g.logBlocked(err)
 	return err
 }
 
@@ -89,7 +86,7 @@ func connectionProblem(err error, to origin) string {
 	return ""
 }
 
-// route is what holds now; nil when the egress was closed.
+// route returns the current route, or nil after Close.
 func (g *guard) route() *route {
 	current := g.egress.tenant(g.tenant)
 	if current == nil {
@@ -104,17 +101,16 @@ func (g *guard) route() *route {
 	return current
 }
 
-// way is what sends a request of a route.
-func (g *guard) way(route *route) http.RoundTripper {
-	way := route.transport.WithSessions(g.sessions)
+func (g *guard) transportFor(route *route) http.RoundTripper {
+	transport := route.transport.WithSessions(g.sessions)
 	if around := g.egress.options.Around; around != nil && g.model == nil {
-		return around(way)
+		return around(transport)
 	}
-	return way
+	return transport
 }
 
-// admit judges a request.
-func admit(route *route, request *http.Request) (origin, error) {
+// checkRequest validates a request against the route's policy and returns its origin.
+func checkRequest(route *route, request *http.Request) (origin, error) {
 	if route == nil {
 		return origin{}, errClosed
 	}
@@ -125,18 +121,18 @@ func admit(route *route, request *http.Request) (origin, error) {
 	if request.Host != "" && !strings.EqualFold(request.Host, request.URL.Host) {
 		return to, denied(nil, "the request for %s has a different Host header", to)
 	}
-	if err := follow(request, to); err != nil {
+	if err := checkRedirect(request, to); err != nil {
 		return to, err
 	}
-	return to, route.judge.open(to)
+	return to, route.checker.checkOrigin(to)
 }
 
-// follow judges a request that a redirect made: it stays on its origin, so that
-// no credential of any form leaves it, and does what was asked for, which a POST
-// that became a GET does not (RFC 9110 section 15.4).
-func follow(request *http.Request, to origin) error {
+// checkRedirect validates a request that results from a redirect. It must keep its origin, so that no
+// credential leaks, and its method: a POST that became a GET (RFC 9110 section 15.4) would not do what the
+// caller requested.
+func checkRedirect(request *http.Request, to origin) error {
 	hops := 0
-	for answer := request.Response; answer != nil && answer.Request != nil; answer = answer.Request.Response {
+	for response := request.Response; response != nil && response.Request != nil; response = response.Request.Response {
 		hops++
 	}
 	if hops == 0 {
@@ -165,10 +161,9 @@ func method(request *http.Request) string {
 	return request.Method
 }
 
-// written returns the request as it is sent. A host outside ASCII is sent in the
-// form in which it was judged: net/http's conversion is its own, and were it to
-// differ, another host would be asked than was judged.
-func written(request *http.Request, to origin) *http.Request {
+// withASCIIHost rewrites a non-ASCII host to the form that was checked. If net/http converted it differently,
+// the request would go to an unchecked host.
+func withASCIIHost(request *http.Request, to origin) *http.Request {
 	if isASCII(request.URL.Host) {
 		return request
 	}
@@ -178,7 +173,7 @@ func written(request *http.Request, to origin) *http.Request {
 	return &sent
 }
 
-func (g *guard) refused(err error) {
+func (g *guard) logBlocked(err error) {
 	if errors.Is(err, errClosed) {
 		return
 	}

@@ -9,59 +9,58 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// hostRules is which hosts a policy opens.
+// hostRules decides which hosts a policy allows.
 type hostRules struct {
-	// only is the hosts that are open; nil opens all, an empty set none.
-	only hostSet
-	// denied is closed whatever else is said.
+	// allowed lists the allowed hosts. nil allows all, and an empty set none.
+	allowed hostSet
+	// denied overrides allowed.
 	denied hostSet
 }
 
-// narrow returns the rules that open what both open.
+// narrow returns the rules that allow only what both allow.
 func (r hostRules) narrow(with hostRules) hostRules {
-	narrowed := hostRules{only: r.only, denied: r.denied.union(with.denied)}
+	narrowed := hostRules{allowed: r.allowed, denied: r.denied.union(with.denied)}
 	switch {
-	case r.only == nil:
-		narrowed.only = with.only
-	case with.only != nil:
-		narrowed.only = r.only.intersect(with.only)
+	case r.allowed == nil:
+		narrowed.allowed = with.allowed
+	case with.allowed != nil:
+		narrowed.allowed = r.allowed.intersect(with.allowed)
 	}
 	return narrowed
 }
 
-// key is the same for rules that open the same hosts, and differs for others. It
-// needs no escapes: a host holds neither space nor exclamation mark.
+// key is equal for exactly those rules that allow the same hosts. It needs no escaping, because a host
+// contains no space or exclamation mark.
 func (r hostRules) key() string {
-	only := "*"
-	if r.only != nil {
-		only = r.only.String()
+	allowed := "*"
+	if r.allowed != nil {
+		allowed = r.allowed.String()
 	}
-	return only + "!" + r.denied.String()
+	return allowed + "!" + r.denied.String()
 }
 
-// hostSet is hosts and, by names that begin with a dot, all the hosts beneath a
-// domain. None in it lies beneath another one in it.
+// hostSet is a set of hosts and wildcards. A name that starts with a dot matches all subdomains. No element is
+// covered by another.
 type hostSet map[host]struct{}
 
-// setOf returns the set that holds what the patterns match. Where one lies
-// beneath another it is left out, so that equal sets have equal elements.
+// setOf returns the set of patterns. It omits those that a wildcard covers, so that equivalent sets are equal.
 func setOf(patterns []host) hostSet {
 	set := make(hostSet, len(patterns))
 	for _, pattern := range patterns {
 		set[pattern] = struct{}{}
 	}
-	maps.DeleteFunc(set, func(pattern host, _ struct{}) bool { return set.beneath(pattern) })
+	maps.DeleteFunc(set, func(pattern host, _ struct{}) bool { return set.wildcardCovers(pattern) })
 	return set
 }
 
-// matches reports whether a host, or all that a wildcard stands for, is in the set.
+// matches reports whether the set includes a host, or every host of a wildcard.
 func (s hostSet) matches(h host) bool {
 	_, exact := s[h]
-	return exact || s.beneath(h)
+	return exact || s.wildcardCovers(h)
 }
 
-// beneath reports whether it lies beneath a wildcard of the set.
-func (s hostSet) beneath(h host) bool {
+// wildcardCovers reports whether h is a subdomain of one of the set's wildcards.
+func (s hostSet) wildcardCovers(h host) bool {
 	for i := 1; i < len(h.Name); i++ {
 		if h.Name[i] != '.' {
 			continue
@@ -92,7 +91,7 @@ func (s hostSet) intersect(other hostSet) hostSet {
 	return setOf(both)
 }
 
-// String lists the set in order.
+// String returns the sorted elements.
 func (s hostSet) String() string {
 	names := make([]string, 0, len(s))
 	for h := range s {
@@ -109,8 +108,7 @@ func ValidHost(text string) bool {
 	return err == nil
 }
 
-// patternOf reads a pattern of a host rule: a host name, an IP address with or
-// without brackets, or "*." and a domain.
+// patternOf parses a host pattern: a host name, an IP address with or without brackets, or "*." and a domain.
 func patternOf(text string) (host, error) {
 	domain, wildcard := strings.CutPrefix(text, "*.")
 	if strings.HasPrefix(domain, "[") && strings.HasSuffix(domain, "]") {
@@ -131,8 +129,8 @@ func patternOf(text string) (host, error) {
 	return pattern, nil
 }
 
-// isDomain reports whether a name can be one of the domain name system (RFC 1123
-// section 2.1), which an underscore may be part of in practice.
+// isDomain reports whether name is a valid DNS name (RFC 1123 section 2.1). It allows underscores, which occur
+// in practice.
 func isDomain(name string) bool {
 	for label := range strings.SplitSeq(name, ".") {
 		if label == "" || len(label) > 63 || strings.ContainsFunc(label, notInLabel) {

@@ -13,7 +13,7 @@ import (
 type Identity struct {
 	egress *Egress
 	load   func(context.Context) (*tls.Certificate, error)
-	life   context.Context
+	ctx    context.Context
 	cancel context.CancelFunc
 
 	mu sync.Mutex
@@ -25,7 +25,7 @@ type Identity struct {
 // It stays open until it or the Egress is closed.
 func (e *Egress) NewIdentity(load func(context.Context) (*tls.Certificate, error)) *Identity {
 	id := &Identity{egress: e, load: load}
-	id.life, id.cancel = context.WithCancel(context.Background())
+	id.ctx, id.cancel = context.WithCancel(context.Background())
 	e.identities.Store(id, nil)
 	return id
 }
@@ -54,14 +54,14 @@ func (id *Identity) Close() {
 func (id *Identity) routeFor(shared *route) *route {
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	if id.life.Err() != nil {
+	if id.ctx.Err() != nil {
 		return nil
 	}
 	if id.shared != shared {
 		if id.private != nil {
 			id.private.transport.CloseIdleConnections()
 		}
-		id.shared, id.private = shared, id.egress.newRoute(shared.judge, id)
+		id.shared, id.private = shared, id.egress.newRoute(shared.checker, id)
 	}
 	return id.private
 }
@@ -76,7 +76,7 @@ func (id *Identity) configure(t *http.Transport) {
 		if err != nil {
 			return nil, err
 		}
-		return &ownedConn{Conn: conn, release: context.AfterFunc(id.life, func() { _ = conn.Close() })}, nil
+		return &ownedConn{Conn: conn, release: context.AfterFunc(id.ctx, func() { _ = conn.Close() })}, nil
 	}
 }
 

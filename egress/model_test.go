@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-func TestAModelsAddressIsOpenToTheModelAlone(t *testing.T) {
+func TestModelClient_AllowsOnlyItsOrigin(t *testing.T) {
 	var requests, others counter
 	server, other := serve(t, requests.ServeHTTP), serve(t, others.ServeHTTP)
 	out := open(t, egress.Options{Policy: egress.Policy{AllowHosts: []string{"mcp.example.com"}}})
@@ -40,7 +40,7 @@ func TestAModelsAddressIsOpenToTheModelAlone(t *testing.T) {
 	}
 }
 
-func TestAModelsHostMayResolveToAPrivateAddress(t *testing.T) {
+func TestModelClient_AllowsPrivateAddress(t *testing.T) {
 	var requests counter
 	server := serve(t, requests.ServeHTTP)
 	names := nameServerOf(t, always(netip.MustParseAddr("127.0.0.1")))
@@ -57,7 +57,7 @@ func TestAModelsHostMayResolveToAPrivateAddress(t *testing.T) {
 	expectDenied(t, err, "the only origin that this model client may use")
 }
 
-func TestADenialHoldsForTheModelToo(t *testing.T) {
+func TestModelClient_HonorsDenyHosts(t *testing.T) {
 	names := nameServerOf(t, always(netip.MustParseAddr("127.0.0.1")))
 	out := open(t, egress.Options{
 		Policy: egress.Policy{DenyHosts: []string{"*.example.com", "127.0.0.1"}}, Resolver: names.resolver(),
@@ -74,7 +74,7 @@ func TestADenialHoldsForTheModelToo(t *testing.T) {
 	expectDenied(t, err, "the host alias.example.org resolves to 127.0.0.1, an address blocked by egress.deny_hosts")
 }
 
-func TestABaseURLThatCannotBeUsed(t *testing.T) {
+func TestModelClient_InvalidBaseURL(t *testing.T) {
 	out := open(t, egress.Options{})
 	for _, base := range []string{"", "api.example.com/v1", "ftp://api.example.com", "https://", "https://user:hidden@api.example.com", "https://api.example.com:hidden"} {
 		_, err := out.ModelClient(base)
@@ -84,9 +84,9 @@ func TestABaseURLThatCannotBeUsed(t *testing.T) {
 	}
 }
 
-func TestAModelsKeyStaysOnItsOrigin(t *testing.T) {
-	var strayed counter
-	foreign := serve(t, strayed.ServeHTTP)
+func TestModelClient_BlocksCrossOriginRedirect(t *testing.T) {
+	var leaked counter
+	foreign := serve(t, leaked.ServeHTTP)
 	server := serve(t, redirecting)
 	out := open(t, egress.Options{Policy: loopback})
 	model, err := out.ModelClient(server.URL)
@@ -95,7 +95,7 @@ func TestAModelsKeyStaysOnItsOrigin(t *testing.T) {
 	}
 	_, err = read(model.Do(authorized(t, http.MethodPost, from(server.URL, http.StatusTemporaryRedirect, foreign.URL))))
 	expectDenied(t, err, server.URL+" redirects to "+foreign.URL)
-	if strayed.Load() != 0 {
-		t.Fatal("the key strayed")
+	if leaked.Load() != 0 {
+		t.Fatal("the key reached another origin")
 	}
 }

@@ -24,8 +24,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// loopback opens this machine's own addresses over http, for the tests whose
-// subject is something else.
+// loopback allows plain http to loopback addresses, for tests that are not about the policy.
 var loopback = egress.Policy{AllowHTTP: true, AllowCIDRs: prefixes("127.0.0.0/8", "::1/128")}
 
 func prefixes(texts ...string) []netip.Prefix {
@@ -63,7 +62,7 @@ func serve(t *testing.T, handler http.HandlerFunc) *httptest.Server {
 	return server
 }
 
-// listenOn starts a server on a given address, which is one of loopback's.
+// listenOn starts a server on a given loopback address.
 func listenOn(t *testing.T, address string, handler http.HandlerFunc) *httptest.Server {
 	t.Helper()
 	listener, err := net.Listen("tcp", address)
@@ -78,7 +77,7 @@ func listenOn(t *testing.T, address string, handler http.HandlerFunc) *httptest.
 	return server
 }
 
-// authorityOf makes a pool of a test server's own certificate.
+// authorityOf returns a pool with a test server's certificate.
 func authorityOf(server *httptest.Server) *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(server.Certificate())
@@ -114,25 +113,24 @@ func read(response *http.Response, err error) (string, error) {
 	return string(body), errors.Join(err, response.Body.Close())
 }
 
-// expectDenied checks that an error is a denial whose sentence holds a text, and
-// nothing that a test calls hidden.
-func expectDenied(t *testing.T, err error, sentence string) {
+// expectDenied checks that err is an EgressDenied whose message contains want, and not "hidden", which tests
+// use for secrets.
+func expectDenied(t *testing.T, err error, want string) {
 	t.Helper()
 	refusal, ok := errors.AsType[*failure.EgressDenied](err)
 	if !ok {
 		t.Fatalf("not a denial: %v", err)
 	}
-	if !strings.Contains(refusal.Error(), sentence) || strings.HasSuffix(refusal.Error(), ":") ||
+	if !strings.Contains(refusal.Error(), want) || strings.HasSuffix(refusal.Error(), ":") ||
 		strings.Contains(refusal.Error(), "hidden") {
-		t.Fatalf("the sentence is %q and should hold %q", refusal, sentence)
+		t.Fatalf("error = %q, want it to contain %q", refusal, want)
 	}
 }
 
-// nameServer is a name server on loopback that answers as it is told.
+// nameServer is a scriptable DNS server on loopback.
 type nameServer struct {
 	socket net.PacketConn
-	// answer is asked for each question about IPv4 and IPv6 addresses. The count is
-	// how many questions of that type came before it.
+	// answer is called for each A and AAAA query. count is the number of earlier identical queries.
 	answer func(name string, count int) []netip.Addr
 
 	mu    sync.Mutex
@@ -160,15 +158,15 @@ func always(found ...netip.Addr) func(string, int) []netip.Addr {
 	return func(string, int) []netip.Addr { return found }
 }
 
-// resolver asks this server.
+// resolver returns a resolver that uses this server.
 func (s *nameServer) resolver() *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "udp", s.socket.LocalAddr().String())
 	}}
 }
 
-// questions is how often the IPv4 addresses of a name were asked for.
-func (s *nameServer) questions(name string) int {
+// queries counts the A queries for a name.
+func (s *nameServer) queries(name string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.asked[dnsmessage.Question{

@@ -6,8 +6,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// origin is where a request goes (RFC 6454 section 4), in canonical form; two
-// are the same where they are equal.
+// origin is a request's scheme, host and port (RFC 6454 section 4). It is canonical, so it can be compared
+// with ==.
 type origin struct {
 	// scheme is http or https.
 	scheme string
@@ -16,8 +16,8 @@ type origin struct {
 	port string
 }
 
-// originOf reads the origin of a request's URL. It fails with
-// [failure.EgressDenied] where the URL is not one that can be judged.
+// originOf returns the origin of a URL. It fails with [failure.EgressDenied] if the URL is invalid or
+// unsupported.
 func originOf(target *url.URL) (origin, error) {
 	to := origin{scheme: target.Scheme, port: hostname.Port(target)}
 	switch to.scheme {
@@ -31,15 +31,15 @@ func originOf(target *url.URL) (origin, error) {
 		return origin{}, denied(nil, "the URL contains a user name or a password; use a credential instead")
 	}
 	var err error
-	// An opaque part would be sent instead of what was judged.
+	// An opaque URL would be sent in place of the checked one.
 	if to.host, err = hostname.Parse(target.Hostname()); err != nil || target.Opaque != "" {
 		return origin{}, denied(err, "the URL has no valid host")
 	}
 	return to, nil
 }
 
-// String is the origin as a URL writes it, without a port that is its scheme's own.
+// String returns the origin in URL form, without a default port.
 func (o origin) String() string { return o.scheme + "://" + o.authority() }
 
-// authority is host and port as a URL writes them.
+// authority returns the host and port in URL form.
 func (o origin) authority() string { return o.host.Authority(o.scheme, o.port) }

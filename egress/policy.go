@@ -24,14 +24,14 @@ type Policy struct {
 	DenyHosts []string
 }
 
-// rules is a policy that was checked, for look-ups.
+// rules is a validated [Policy], indexed for lookups.
 type rules struct {
 	addresses *addressRules
 	allowHTTP bool
 	hosts     hostRules
 }
 
-// newRules checks the policy of the setting with that name.
+// newRules validates a policy. setting names it in errors.
 func newRules(setting string, policy Policy) (*rules, error) {
 	addresses, err := newAddressRules(setting, policy.AllowCIDRs)
 	if err != nil {
@@ -44,7 +44,7 @@ func newRules(setting string, policy Policy) (*rules, error) {
 	return &rules{addresses: addresses, allowHTTP: policy.AllowHTTP, hosts: hosts}, nil
 }
 
-// narrow returns the rules of a tenant: these, and its policy.
+// narrow returns r restricted by a tenant's policy.
 func (r *rules) narrow(tenant string, policy Policy) (*rules, error) {
 	setting := fmt.Sprintf("tenants.%s.egress", tenant)
 	if len(policy.AllowCIDRs) > 0 || policy.AllowHTTP {
@@ -64,13 +64,13 @@ func newHostRules(setting string, policy Policy) (hostRules, error) {
 	if err != nil {
 		return hostRules{}, err
 	}
-	only, err := readPatterns(setting+".allow_hosts", policy.AllowHosts)
+	allowed, err := readPatterns(setting+".allow_hosts", policy.AllowHosts)
 	if err != nil {
 		return hostRules{}, err
 	}
 	read := hostRules{denied: setOf(denied)}
-	if len(only) > 0 {
-		read.only = setOf(only)
+	if len(allowed) > 0 {
+		read.allowed = setOf(allowed)
 	}
 	return read, nil
 }
@@ -87,12 +87,12 @@ func readPatterns(setting string, texts []string) ([]host, error) {
 	return patterns, nil
 }
 
-// open implements [judge].
-func (r *rules) open(to origin) error {
+// checkOrigin implements [checker].
+func (r *rules) checkOrigin(to origin) error {
 	switch {
 	case r.hosts.denied.matches(to.host):
 		return denied(nil, "the host %s is blocked by egress.deny_hosts (process or tenant)", to.host)
-	case r.hosts.only != nil && !r.hosts.only.matches(to.host):
+	case r.hosts.allowed != nil && !r.hosts.allowed.matches(to.host):
 		return denied(nil, "the host %s is not listed in egress.allow_hosts (process or tenant)", to.host)
 	case to.scheme == "http" && !r.allowHTTP:
 		return denied(nil, "%s uses plain http; use https or set egress.allow_http", to)
@@ -100,21 +100,21 @@ func (r *rules) open(to origin) error {
 	if !to.host.Addr.IsValid() {
 		return nil
 	}
-	if reason := r.closed(to.host.Addr); reason != "" {
+	if reason := r.blockReason(to.host.Addr); reason != "" {
 		return denied(nil, "%s is %s", to.host, reason)
 	}
 	return nil
 }
 
-// closed implements [judge].
-func (r *rules) closed(address netip.Addr) string {
+// blockReason implements [checker].
+func (r *rules) blockReason(address netip.Addr) string {
 	if r.hosts.denied.matches(hostname.FromAddr(address)) {
 		return deniedAddress
 	}
-	return r.addresses.closed(address)
+	return r.addresses.blockReason(address)
 }
 
-// deniedAddress is an address that a host rule closes.
+// deniedAddress is the blockReason for an address in DenyHosts.
 const deniedAddress = "an address blocked by egress.deny_hosts"
 
 func denied(cause error, format string, args ...any) error {

@@ -15,9 +15,9 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-func TestSchemeAndFormOfAURL(t *testing.T) {
+func TestPolicy_RejectsInvalidURLsAndSchemes(t *testing.T) {
 	out := open(t, egress.Options{})
-	for raw, sentence := range map[string]string{
+	for raw, message := range map[string]string{
 		"http://example.com/":                    "http://example.com uses plain http; use https or set egress.allow_http",
 		"HTTP://Example.COM:8080/x":              "http://example.com:8080 uses plain http",
 		"http://[fd00::1]:80/":                   "http://[fd00::1] uses plain http",
@@ -37,12 +37,12 @@ func TestSchemeAndFormOfAURL(t *testing.T) {
 		"https://%31%32%37.0.0.1/":               "the URL is invalid",
 	} {
 		t.Run(raw, func(t *testing.T) {
-			expectDenied(t, out.Judge("", raw), sentence)
+			expectDenied(t, out.Judge("", raw), message)
 		})
 	}
 }
 
-func TestOpeningANetworkDoesNotOpenPlainHTTP(t *testing.T) {
+func TestAllowCIDRs_DoesNotAllowPlainHTTP(t *testing.T) {
 	closed := open(t, egress.Options{Policy: egress.Policy{AllowCIDRs: prefixes("127.0.0.1/32")}})
 	expectDenied(t, closed.Judge("", "http://127.0.0.1:8080/mcp"), "use https or set egress.allow_http")
 	if err := closed.Judge("", "https://127.0.0.1:8080/mcp"); err != nil {
@@ -58,8 +58,8 @@ func TestOpeningANetworkDoesNotOpenPlainHTTP(t *testing.T) {
 func TestHostRules(t *testing.T) {
 	everywhere := prefixes("0.0.0.0/0", "::/0")
 	for name, test := range map[string]struct {
-		policy       egress.Policy
-		open, closed []string
+		policy          egress.Policy
+		allowed, closed []string
 	}{
 		"an exact name": {
 			egress.Policy{AllowHosts: []string{"Example.com."}},
@@ -108,14 +108,14 @@ func TestHostRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := open(t, egress.Options{Policy: test.policy})
-			for _, host := range test.open {
+			for _, host := range test.allowed {
 				if err := out.Judge("", "https://"+host+"/"); err != nil {
 					t.Errorf("%s: %v", host, err)
 				}
 			}
 			for _, host := range test.closed {
 				if err := out.Judge("", "https://"+host+"/"); err == nil {
-					t.Errorf("%s is open", host)
+					t.Errorf("%s is allowed", host)
 				} else {
 					expectDenied(t, err, "_hosts")
 				}
@@ -124,7 +124,7 @@ func TestHostRules(t *testing.T) {
 	}
 }
 
-func TestATenantNarrows(t *testing.T) {
+func TestTenantPolicy_RestrictsHosts(t *testing.T) {
 	out := open(t, egress.Options{
 		Policy: egress.Policy{AllowHosts: []string{"*.example.com", "example.org"}, DenyHosts: []string{"bad.example.com"}},
 		Tenants: map[string]egress.Policy{
@@ -159,7 +159,7 @@ func TestATenantNarrows(t *testing.T) {
 	}
 }
 
-func TestPoliciesThatCannotBeUsed(t *testing.T) {
+func TestNew_InvalidOptions(t *testing.T) {
 	for name, test := range map[string]struct {
 		options  egress.Options
 		sentence string
@@ -172,7 +172,7 @@ func TestPoliciesThatCannotBeUsed(t *testing.T) {
 		"an empty domain":       {egress.Options{Policy: egress.Policy{DenyHosts: []string{"*."}}}, "egress.deny_hosts"},
 		"a star inside":         {egress.Options{Policy: egress.Policy{DenyHosts: []string{"a.*.com"}}}, "egress.deny_hosts"},
 		"a part of a label":     {egress.Options{Policy: egress.Policy{DenyHosts: []string{"*a.com"}}}, "egress.deny_hosts"},
-		"an address beneath":    {egress.Options{Policy: egress.Policy{DenyHosts: []string{"*.10.0.0.1"}}}, "egress.deny_hosts"},
+		"a wildcard address":    {egress.Options{Policy: egress.Policy{DenyHosts: []string{"*.10.0.0.1"}}}, "egress.deny_hosts"},
 		"an empty label":        {egress.Options{Policy: egress.Policy{DenyHosts: []string{"a..com"}}}, "egress.deny_hosts"},
 		"half a bracket":        {egress.Options{Policy: egress.Policy{DenyHosts: []string{"[::1"}}}, "egress.deny_hosts"},
 		"a space":               {egress.Options{Policy: egress.Policy{DenyHosts: []string{" a.com"}}}, "egress.deny_hosts"},
@@ -182,9 +182,9 @@ func TestPoliciesThatCannotBeUsed(t *testing.T) {
 		"a tenant's networks":   {egress.Options{Tenants: map[string]egress.Policy{"acme": {AllowCIDRs: prefixes("10.0.0.0/8")}}}, "tenants.acme.egress may only narrow"},
 		"a tenant's plain http": {egress.Options{Tenants: map[string]egress.Policy{"acme": {AllowHTTP: true}}}, "tenants.acme.egress may only narrow"},
 		"a tenant's host":       {egress.Options{Tenants: map[string]egress.Policy{"acme": {DenyHosts: []string{"a/b"}}}}, `tenants.acme.egress.deny_hosts contains "a/b"`},
-		"a tiny ceiling":        {egress.Options{MaxResponseBytes: 1023}, "max_response_bytes is 1023, which is outside 1024 to 1073741824"},
-		"a negative ceiling":    {egress.Options{MaxResponseBytes: -1}, "max_response_bytes is -1"},
-		"a huge ceiling":        {egress.Options{MaxResponseBytes: 1<<30 + 1}, "max_response_bytes"},
+		"a tiny size limit":     {egress.Options{MaxResponseBytes: 1023}, "max_response_bytes is 1023, which is outside 1024 to 1073741824"},
+		"a negative size limit": {egress.Options{MaxResponseBytes: -1}, "max_response_bytes is -1"},
+		"a huge size limit":     {egress.Options{MaxResponseBytes: 1<<30 + 1}, "max_response_bytes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := egress.New(test.options)
@@ -195,9 +195,8 @@ func TestPoliciesThatCannotBeUsed(t *testing.T) {
 	}
 }
 
-// Whatever a tenant's policy says, it opens a host exactly where the process's
-// policy and its own both do, each read in the plainest way.
-func TestNarrowingOpensNothing(t *testing.T) {
+// A tenant can reach a host exactly if a naive check of both policies allows it.
+func TestTenantPolicy_NeverWidensAccess(t *testing.T) {
 	name := rapid.Map(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 1, 4),
 		func(labels []string) string { return strings.Join(labels, ".") })
 	address := rapid.SampledFrom([]string{"8.8.8.8", "8.8.4.4", "2606:4700::1111"})
@@ -216,18 +215,18 @@ func TestNarrowingOpensNothing(t *testing.T) {
 		if strings.Contains(host, ":") {
 			url = "https://[" + host + "]"
 		}
-		want := plainly(process, host)
+		want := naiveAllows(process, host)
 		if got := out.Judge("", url) == nil; got != want {
 			t.Fatalf("the process: open is %v, want %v", got, want)
 		}
-		want = want && plainly(tenant, host)
+		want = want && naiveAllows(tenant, host)
 		if got := out.Judge("acme", url) == nil; got != want {
 			t.Fatalf("the tenant: open is %v, want %v", got, want)
 		}
 	})
 }
 
-func plainly(policy egress.Policy, host string) bool {
+func naiveAllows(policy egress.Policy, host string) bool {
 	matches := func(pattern string) bool {
 		domain, wildcard := strings.CutPrefix(pattern, "*")
 		return host == pattern || wildcard && strings.HasSuffix(host, domain)
@@ -236,8 +235,8 @@ func plainly(policy egress.Policy, host string) bool {
 		(len(policy.AllowHosts) == 0 || slices.ContainsFunc(policy.AllowHosts, matches))
 }
 
-// Of an allowed public name and two allowed loopback addresses that no network
-// opens, only the name can be open, however it is written.
+// AllowHosts lists a public name and two loopback addresses. Without AllowCIDRs only the name is allowed, in
+// any spelling.
 func FuzzJudge(f *testing.F) {
 	for _, raw := range []string{
 		"https://example.com", "https://127.0.0.1", "https://[::1]:80/x?y#z", "https://１２７.0.0.1",

@@ -12,8 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// A call in its quick form is judged, and its answer bounded, as every request is.
-func TestAQuickCallIsJudgedAsEveryRequest(t *testing.T) {
+func TestPost_AppliesPolicyAndSizeLimit(t *testing.T) {
 	var asked atomic.Int32
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		asked.Add(1)
@@ -46,28 +45,28 @@ func TestAQuickCallIsJudgedAsEveryRequest(t *testing.T) {
 		return read(answer, nil)
 	}
 	if text, err := post("acme", server.URL, 3); text != "111" || err != nil {
-		t.Errorf("an open server answers %q, %v", text, err)
+		t.Errorf("an allowed server: %q, %v", text, err)
 	}
 	if _, err := post("acme", server.URL, egress.MinCeiling+1); failure.KindOf(err) != failure.KindMcpResponseTooLarge {
-		t.Errorf("an answer above the ceiling: %v", err)
+		t.Errorf("a response above the limit: %v", err)
 	}
 	before := asked.Load()
 	for tenant, to := range map[string]string{"narrow": server.URL, "acme": "http://127.0.0.2:1/", "": "http://user:word@127.0.0.1/"} {
 		if _, err := post(tenant, to, 3); failure.KindOf(err) != failure.KindEgressDenied {
-			t.Errorf("%q may ask %s: %v", tenant, to, err)
+			t.Errorf("%q may reach %s: %v", tenant, to, err)
 		}
 	}
 	if asked.Load() != before {
-		t.Error("a closed server was asked")
+		t.Error("a blocked server received a request")
 	}
 	out.Close()
 	if _, err := post("acme", server.URL, 3); failure.KindOf(err) != failure.KindCancelled {
-		t.Errorf("a closed egress says %v", err)
+		t.Errorf("after Close: %v", err)
 	}
 }
 
-// Whoever follows a redirect compares it with what was asked for, in the caller's words.
-func TestAnAnswerKnowsTheRequestAsItWasMade(t *testing.T) {
+// Redirects are compared with Response.Request, so it must not have the rewritten host.
+func TestResponse_KeepsOriginalRequest(t *testing.T) {
 	server := serve(t, func(http.ResponseWriter, *http.Request) {})
 	client := open(t, egress.Options{Policy: egress.Policy{AllowHTTP: true, AllowCIDRs: prefixes("127.0.0.1/32")}}).Client("acme")
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, strings.Replace(server.URL, "127", "１２７", 1), nil)
@@ -80,6 +79,6 @@ func TestAnAnswerKnowsTheRequestAsItWasMade(t *testing.T) {
 	}
 	_ = answer.Body.Close()
 	if answer.Request != request {
-		t.Errorf("the answer is to %s", answer.Request.URL)
+		t.Errorf("Response.Request has the URL %s", answer.Request.URL)
 	}
 }

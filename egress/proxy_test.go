@@ -62,7 +62,7 @@ func TestProxy_ResolvesNamesOnRequest(t *testing.T) {
 	})
 	host := strings.Replace(server.Listener.Addr().String(), "127.0.0.1", "mcp.example", 1)
 	_, err := get(t, out.Client(""), "http://"+host)
-	if err != nil || names.questions("mcp.example") > 0 || !slices.Equal(proxy.Destinations(), []string{host}) {
+	if err != nil || names.queries("mcp.example") > 0 || !slices.Equal(proxy.Destinations(), []string{host}) {
 		t.Errorf("error %v, destinations %v", err, proxy.Destinations())
 	}
 }

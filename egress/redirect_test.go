@@ -13,8 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 )
 
-// redirecting answers /from with a redirect to where the request says, and
-// tells at /to what came.
+// redirecting redirects /from as its query specifies, and /again n times. Other paths echo the request.
 func redirecting(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/from":
@@ -53,7 +52,7 @@ func from(origin string, status int, to string) string {
 	return origin + "/from?status=" + strconv.Itoa(status) + "&to=" + to
 }
 
-func TestARedirectOnItsOriginIsFollowed(t *testing.T) {
+func TestRedirect_FollowsSameOrigin(t *testing.T) {
 	server := serve(t, redirecting)
 	client := open(t, egress.Options{Policy: loopback}).Client("acme")
 	for _, status := range []int{301, 302, 303, 307, 308} {
@@ -77,7 +76,7 @@ func TestARedirectOnItsOriginIsFollowed(t *testing.T) {
 	}
 }
 
-func TestAPostDoesNotBecomeAGet(t *testing.T) {
+func TestRedirect_BlocksMethodChange(t *testing.T) {
 	server := serve(t, redirecting)
 	client := open(t, egress.Options{Policy: loopback}).Client("acme")
 	for _, status := range []int{301, 302, 303} {
@@ -86,27 +85,27 @@ func TestAPostDoesNotBecomeAGet(t *testing.T) {
 	}
 }
 
-func TestNothingFollowsARedirectToAnotherOrigin(t *testing.T) {
-	var strayed counter
-	foreign := serve(t, strayed.ServeHTTP)
+func TestRedirect_BlocksOtherOrigin(t *testing.T) {
+	var leaked counter
+	foreign := serve(t, leaked.ServeHTTP)
 	server := serve(t, redirecting)
 	port, foreignPort := portOf(t, server.URL), portOf(t, foreign.URL)
 	names := nameServerOf(t, always(netip.MustParseAddr("127.0.0.1")))
 	out := open(t, egress.Options{Policy: loopback, Resolver: names.resolver()})
 	home := "http://mcp.example:" + port
-	// A client of somebody's own making is held to the same.
+	// A client with its own CheckRedirect is restricted too.
 	careless := out.Client("acme")
 	careless.CheckRedirect = func(*http.Request, []*http.Request) error { return nil }
 	for name, to := range map[string]string{
-		"another port":          "http://mcp.example:" + foreignPort + "/to?key=hidden",
-		"another host":          "http://other.example:" + port + "/to?key=hidden",
-		"a sub-domain":          "http://api.mcp.example:" + port + "/to?key=hidden",
-		"a parent":              "http://example:" + port + "/to?key=hidden",
-		"another scheme":        "https://mcp.example:" + port + "/to?key=hidden",
-		"the address itself":    "http://127.0.0.1:" + port + "/to?key=hidden",
-		"without a scheme":      "//other.example:" + foreignPort + "/to?key=hidden",
-		"a metadata address":    "http://169.254.169.254/latest?key=hidden",
-		"its port in its place": "http://mcp.example/to?key=hidden",
+		"another port":       "http://mcp.example:" + foreignPort + "/to?key=hidden",
+		"another host":       "http://other.example:" + port + "/to?key=hidden",
+		"a sub-domain":       "http://api.mcp.example:" + port + "/to?key=hidden",
+		"a parent":           "http://example:" + port + "/to?key=hidden",
+		"another scheme":     "https://mcp.example:" + port + "/to?key=hidden",
+		"the address itself": "http://127.0.0.1:" + port + "/to?key=hidden",
+		"without a scheme":   "//other.example:" + foreignPort + "/to?key=hidden",
+		"a metadata address": "http://169.254.169.254/latest?key=hidden",
+		"the default port":   "http://mcp.example/to?key=hidden",
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, status := range []int{301, 302, 303, 307, 308} {
@@ -119,15 +118,15 @@ func TestNothingFollowsARedirectToAnotherOrigin(t *testing.T) {
 			}
 		})
 	}
-	if strayed.Load() != 0 {
-		t.Fatalf("%d requests strayed", strayed.Load())
+	if leaked.Load() != 0 {
+		t.Fatalf("%d requests reached another origin", leaked.Load())
 	}
 }
 
-func TestARedirectToWhatIsNoOriginIsRefused(t *testing.T) {
+func TestRedirect_BlocksInvalidURL(t *testing.T) {
 	server := serve(t, redirecting)
 	client := open(t, egress.Options{Policy: loopback}).Client("acme")
-	for to, sentence := range map[string]string{
+	for to, message := range map[string]string{
 		"javascript:alert(1)":         `the scheme "javascript"`,
 		"file:///etc/passwd":          `the scheme "file"`,
 		"http://user:hidden@else/":    "a user name or a password",
@@ -135,11 +134,11 @@ func TestARedirectToWhatIsNoOriginIsRefused(t *testing.T) {
 		strings.Repeat("ftp://a/", 2): `the scheme "ftp"`,
 	} {
 		_, err := read(client.Do(authorized(t, http.MethodGet, from(server.URL, http.StatusFound, to))))
-		expectDenied(t, err, sentence)
+		expectDenied(t, err, message)
 	}
 }
 
-func TestASentenceAboutARedirectHoldsNoQuery(t *testing.T) {
+func TestRedirect_ErrorOmitsQuery(t *testing.T) {
 	foreign := serve(t, redirecting)
 	server := serve(t, redirecting)
 	client := open(t, egress.Options{Policy: loopback}).Client("acme")
@@ -147,7 +146,7 @@ func TestASentenceAboutARedirectHoldsNoQuery(t *testing.T) {
 	expectDenied(t, err, server.URL+" redirects to "+foreign.URL+"; only same-origin redirects are followed")
 }
 
-func TestHTTPSDoesNotFallBackToHTTP(t *testing.T) {
+func TestRedirect_BlocksHTTPSDowngrade(t *testing.T) {
 	var cleartext counter
 	plain := serve(t, cleartext.ServeHTTP)
 	secure := httptest.NewTLSServer(http.HandlerFunc(redirecting))
@@ -160,7 +159,7 @@ func TestHTTPSDoesNotFallBackToHTTP(t *testing.T) {
 	}
 }
 
-func TestRedirectsEnd(t *testing.T) {
+func TestRedirect_LimitsHops(t *testing.T) {
 	server := serve(t, redirecting)
 	client := open(t, egress.Options{Policy: loopback}).Client("acme")
 	if _, err := read(client.Do(authorized(t, http.MethodPost, server.URL+"/again?n=5"))); err != nil {
@@ -170,8 +169,8 @@ func TestRedirectsEnd(t *testing.T) {
 	expectDenied(t, err, "redirects more than 5 times in a row")
 }
 
-// Each hop of a redirect is judged anew: what was closed meanwhile stays closed.
-func TestEachHopIsJudged(t *testing.T) {
+// A policy change between two hops applies to the second.
+func TestRedirect_ChecksEachHop(t *testing.T) {
 	var out *egress.Egress
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if err := out.SetTenants(map[string]egress.Policy{"acme": {DenyHosts: []string{"127.0.0.1"}}}); err != nil {

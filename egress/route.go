@@ -13,40 +13,37 @@ import (
 )
 
 const (
-	dialTimeout = 10 * time.Second // the look-up of the name included
+	dialTimeout = 10 * time.Second // includes the DNS lookup
 	tlsTimeout  = 10 * time.Second
 	idleTimeout = 90 * time.Second
-	// idleConnections is how many connections to one host are kept, so that as
-	// many callers at once do not open new ones all the time.
-	idleConnections = 256
-	// headerBytes bounds the header of an answer.
-	headerBytes = 256 << 10
-	// pingAfter and pingTimeout find dead HTTP/2 connections, on which a stream
-	// that is silent by nature would wait for ever.
+	// maxIdlePerHost is high so that many concurrent callers do not keep opening new connections.
+	maxIdlePerHost = 256
+	// maxHeaderBytes limits the size of a response header.
+	maxHeaderBytes = 256 << 10
+	// pingAfter and pingTimeout detect dead HTTP/2 connections, on which an idle stream would otherwise wait
+	// forever.
 	pingAfter   = 30 * time.Second
 	pingTimeout = 15 * time.Second
 )
 
-// judge says what is open. The same judge answers at each request and at each
-// dial of a route.
-type judge interface {
-	// open returns nil for an origin that is open, as far as can be told without a
-	// look-up, and failure.EgressDenied otherwise.
-	open(origin) error
-	// closed says what keeps an address closed, to stand behind "is"; "" is open.
-	closed(netip.Addr) string
+// checker decides which destinations are allowed. A route uses the same checker for every request and dial.
+type checker interface {
+	// checkOrigin returns failure.EgressDenied if the origin is blocked. It does no DNS lookup.
+	checkOrigin(origin) error
+	// blockReason returns why an address is blocked, as a phrase to follow "is", or "" if it is allowed.
+	blockReason(netip.Addr) string
 }
 
-// route is a judge, and the connections that were opened under it. A connection
-// never serves a request that another judge decides.
+// route is a checker and the pool of connections that it allowed. A connection never serves a request under
+// another checker.
 type route struct {
-	judge     judge
+	checker   checker
 	transport *httppool.Transport
 }
 
 // newRoute returns a route whose connections present id, which may be nil.
-func (e *Egress) newRoute(by judge, id *Identity) *route {
-	dialer := &net.Dialer{Timeout: dialTimeout, Resolver: e.options.Resolver, Control: guardSocket(by)}
+func (e *Egress) newRoute(policy checker, id *Identity) *route {
+	dialer := &net.Dialer{Timeout: dialTimeout, Resolver: e.options.Resolver, Control: guardSocket(policy)}
 	dial := dialer.DialContext
 	if custom := e.options.Dial; custom != nil {
 		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -57,47 +54,47 @@ func (e *Egress) newRoute(by judge, id *Identity) *route {
 		}
 	}
 	if e.proxy != nil {
-		dial = (&proxyDialer{proxySettings: e.proxy, policy: by, direct: dialer, roots: e.options.RootCAs}).dial
+		dial = (&proxyDialer{proxySettings: e.proxy, policy: policy, direct: dialer, roots: e.options.RootCAs}).dial
 	}
 	base := &http.Transport{
 		Proxy:                  nil, // net/http would let the proxy resolve names; see proxyDialer
 		DialContext:            dial,
 		TLSClientConfig:        &tls.Config{RootCAs: e.options.RootCAs, MinVersion: tls.VersionTLS12},
 		TLSHandshakeTimeout:    tlsTimeout,
-		MaxIdleConnsPerHost:    idleConnections,
+		MaxIdleConnsPerHost:    maxIdlePerHost,
 		IdleConnTimeout:        idleTimeout,
-		MaxResponseHeaderBytes: headerBytes,
+		MaxResponseHeaderBytes: maxHeaderBytes,
 		ForceAttemptHTTP2:      true,
 		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
 	}
 	if id != nil {
 		id.configure(base)
 	}
-	return &route{judge: by, transport: httppool.New(base)}
+	return &route{checker: policy, transport: httppool.New(base)}
 }
 
-// guardSocket judges the address that a socket is about to be connected to.
-func guardSocket(by judge) func(network, address string, _ syscall.RawConn) error {
+// guardSocket returns a net.Dialer Control function that checks the address just before connecting.
+func guardSocket(policy checker) func(network, address string, _ syscall.RawConn) error {
 	return func(_, address string, _ syscall.RawConn) error {
 		to, err := netip.ParseAddrPort(address)
 		if err != nil {
 			return denied(err, "cannot dial an invalid address")
 		}
-		return checkAddress(by, to.Addr())
+		return checkAddress(policy, to.Addr())
 	}
 }
 
-func checkAddress(by judge, address netip.Addr) error {
-	if reason := by.closed(address); reason != "" {
-		return &closedAddress{address: plain(address), reason: reason}
+func checkAddress(policy checker, address netip.Addr) error {
+	if reason := policy.blockReason(address); reason != "" {
+		return &blockedAddressError{address: plain(address), reason: reason}
 	}
 	return nil
 }
 
-// closedAddress is an address that was not dialled.
-type closedAddress struct {
+// blockedAddressError reports an address that the policy did not allow to be dialed.
+type blockedAddressError struct {
 	address netip.Addr
 	reason  string
 }
 
-func (e *closedAddress) Error() string { return e.address.String() + " is " + e.reason }
+func (e *blockedAddressError) Error() string { return e.address.String() + " is " + e.reason }

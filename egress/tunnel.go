@@ -48,7 +48,7 @@ func (e *ProxyError) Unwrap() error { return e.cause }
 // proxyDialer opens the connections of one route through a proxy.
 type proxyDialer struct {
 	*proxySettings
-	policy judge
+	policy checker
 	// direct checks each address that it dials.
 	direct *net.Dialer
 	roots  *x509.CertPool
@@ -175,7 +175,7 @@ func (d *proxyDialer) connect(conn net.Conn, destination string) (status int, er
 		return 0, err
 	}
 	// The client writes first in HTTP and TLS, so the buffer holds no tunneled data.
-	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, headerBytes)), request) //nolint:bodyclose // the body is the tunnel
+	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHeaderBytes)), request) //nolint:bodyclose // the body is the tunnel
 	if err != nil || response.StatusCode == 0 {
 		return 0, errProxyResponse
 	}

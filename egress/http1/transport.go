@@ -25,14 +25,14 @@ const maxBody = 32 << 10
 type Transport struct {
 	// Dial opens a connection to host and port.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// TLS is how connections to https are secured, within HandshakeTimeout.
+	// TLS configures https connections, and HandshakeTimeout limits their handshake.
 	TLS              *tls.Config
 	HandshakeTimeout time.Duration
-	// MaxIdlePerHost is how many connections to one host are kept.
+	// MaxIdlePerHost limits the idle connections to one host.
 	MaxIdlePerHost int
-	// IdleTimeout is how long a connection is kept that nobody uses.
+	// IdleTimeout is how long an idle connection stays open.
 	IdleTimeout time.Duration
-	// MaxHeaderBytes bounds the header of an answer.
+	// MaxHeaderBytes limits the size of a response header.
 	MaxHeaderBytes int64
 
 	once sync.Once

@@ -35,8 +35,8 @@ func newTransport(t testing.TB) *http1.Transport {
 	return transport
 }
 
-// raw is a server that answers each request by what is written for it: the first answer
-// of a connection's list to its first request, and so on; then it closes the connection.
+// raw is a server with a list of raw responses for each connection. It sends one per request and then closes
+// the connection.
 type raw struct {
 	url                   string
 	connections, requests atomic.Int32
@@ -101,14 +101,14 @@ func (p posting) RoundTrip(request *http.Request) (*http.Response, error) {
 	return answer, err
 }
 
-// eachWay tells a story of a transport for both forms in which it takes a POST.
-func eachWay(t *testing.T, story func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper)) {
+// forBothAPIs runs a test with RoundTrip and with Post.
+func forBothAPIs(t *testing.T, test func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper)) {
 	t.Helper()
 	t.Run("request", func(t *testing.T) {
-		story(t, func(t testing.TB) http.RoundTripper { return newTransport(t) })
+		test(t, func(t testing.TB) http.RoundTripper { return newTransport(t) })
 	})
 	t.Run("post", func(t *testing.T) {
-		story(t, func(t testing.TB) http.RoundTripper { return posting{newTransport(t)} })
+		test(t, func(t testing.TB) http.RoundTripper { return posting{newTransport(t)} })
 	})
 }
 
@@ -130,8 +130,8 @@ func send(t testing.TB, by http.RoundTripper, method, url string) (string, error
 	return string(body), err
 }
 
-func TestOneConnectionServesAgainOnceItsAnswerWasRead(t *testing.T) {
-	eachWay(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
+func TestTransport_ReusesConnection(t *testing.T) {
+	forBothAPIs(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
 		server, transport := newRaw(t, []string{ok, "HTTP/1.1 100 Continue\r\n\r\n" + ok, ok}), newTransport(t)
 		for range 3 {
 			if body, err := send(t, transport, http.MethodPost, server.url); err != nil || body != "ok" {
@@ -144,14 +144,13 @@ func TestOneConnectionServesAgainOnceItsAnswerWasRead(t *testing.T) {
 	})
 }
 
-// What a connection brings after an answer belongs to nobody, and what one has left
-// unread to the request before.
-func TestAConnectionThatIsNotCleanServesNobodyElse(t *testing.T) {
-	eachWay(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
+// Excess or unread data must not become the next request's response.
+func TestTransport_DropsUnusableConnection(t *testing.T) {
+	forBothAPIs(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
 		for name, answer := range map[string]string{
-			"bytes behind the end": ok + "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nother",
-			"it says that it ends": "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok",
-			"HTTP/1.0":             "HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok",
+			"excess data":       ok + "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nother",
+			"Connection: close": "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok",
+			"HTTP/1.0":          "HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok",
 		} {
 			t.Run(name, func(t *testing.T) {
 				server, transport := newRaw(t, []string{answer}, []string{ok}), newTransport(t)
@@ -171,7 +170,7 @@ func TestAConnectionThatIsNotCleanServesNobodyElse(t *testing.T) {
 			}
 			_ = response.Body.Close()
 			if n, err := response.Body.Read(make([]byte, 2)); n != 0 || !errors.Is(err, http.ErrBodyReadAfterClose) {
-				t.Errorf("a closed answer reads as %d bytes, %v", n, err)
+				t.Errorf("Read after Close = %d, %v", n, err)
 			}
 			if body, err := send(t, transport, http.MethodPost, server.url); err != nil || body != "ok" {
 				t.Fatalf("%q, %v", body, err)
@@ -180,11 +179,11 @@ func TestAConnectionThatIsNotCleanServesNobodyElse(t *testing.T) {
 	})
 }
 
-// Some servers close without a word before it, and some close only their own direction, on
-// which a request is never refused and never answered.
-func TestAServerNeedNotSayThatItCloses(t *testing.T) {
-	eachWay(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
-		for name, leave := range map[string]func(*net.TCPConn) error{"both directions": (*net.TCPConn).Close, "its own": (*net.TCPConn).CloseWrite} {
+// Some servers close without "Connection: close". Some only half-close, so that a request is written but never
+// gets a response.
+func TestTransport_DetectsUnannouncedClose(t *testing.T) {
+	forBothAPIs(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
+		for name, leave := range map[string]func(*net.TCPConn) error{"both directions": (*net.TCPConn).Close, "write side only": (*net.TCPConn).CloseWrite} {
 			t.Run(name, func(t *testing.T) {
 				left := make(chan error)
 				url := serveEach(t, func(conn *net.TCPConn) {
@@ -208,7 +207,7 @@ func TestAServerNeedNotSayThatItCloses(t *testing.T) {
 	})
 }
 
-// serveEach calls a function with each connection, and closes it once the client has.
+// serveEach calls serve for each connection, and closes it once the client has.
 func serveEach(t testing.TB, serve func(*net.TCPConn)) (url string) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -233,9 +232,9 @@ func serveEach(t testing.TB, serve func(*net.TCPConn)) (url string) {
 	return "http://" + listener.Addr().String()
 }
 
-// A request that the server has read may have been carried out.
-func TestOnlyASafeRequestIsSentAgain(t *testing.T) {
-	eachWay(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
+// A request that the server has read may have been executed.
+func TestTransport_RetriesOnlySafeMethods(t *testing.T) {
+	forBothAPIs(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
 		for method, sent := range map[string]int32{http.MethodPost: 2, http.MethodGet: 3} {
 			server, transport := newRaw(t, []string{ok, ""}, []string{ok}), newTransport(t)
 			if _, err := send(t, transport, method, server.url); err != nil {
@@ -249,7 +248,7 @@ func TestOnlyASafeRequestIsSentAgain(t *testing.T) {
 	})
 }
 
-func TestWhoeverStopsWaitingIsToldWhy(t *testing.T) {
+func TestTransport_ReturnsCancellationCause(t *testing.T) {
 	enough := errors.New("enough")
 	for name, begun := range map[string]string{"for the header": "HTTP/1.1 200", "for the body": "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf"} {
 		t.Run(name, func(t *testing.T) {
@@ -269,7 +268,7 @@ func TestWhoeverStopsWaitingIsToldWhy(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatIsReadCanBeClosed(t *testing.T) {
+func TestBody_CloseUnblocksRead(t *testing.T) {
 	server, transport := newRaw(t, []string{"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", ""}), newTransport(t)
 	request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.url, nil)
 	response, err := transport.RoundTrip(request)
@@ -285,8 +284,8 @@ func TestAnAnswerThatIsReadCanBeClosed(t *testing.T) {
 	}
 }
 
-// The names of codings have no case (RFC 9110 section 8.4.1).
-func TestAPackedAnswerIsUnfoldedAndItsConnectionKept(t *testing.T) {
+// Content codings are case-insensitive (RFC 9110 section 8.4.1).
+func TestTransport_DecompressesGzipAndReusesConnection(t *testing.T) {
 	var packed strings.Builder
 	packer := gzip.NewWriter(&packed)
 	_, _ = io.WriteString(packer, "unfolded")
@@ -305,14 +304,14 @@ func TestAPackedAnswerIsUnfoldedAndItsConnectionKept(t *testing.T) {
 	}
 }
 
-func TestAHeaderIsBounded(t *testing.T) {
+func TestTransport_LimitsHeaderSize(t *testing.T) {
 	server, transport := newRaw(t, []string{"HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", 64<<10) + "\r\n\r\n"}), newTransport(t)
 	if _, err := send(t, transport, http.MethodGet, server.url); err == nil {
 		t.Error("a header of 64 KiB was read where 4 are allowed")
 	}
 }
 
-func TestConnectionsThatNobodyUsesEnd(t *testing.T) {
+func TestTransport_ClosesIdleConnections(t *testing.T) {
 	var open atomic.Int32
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
@@ -335,7 +334,7 @@ func TestConnectionsThatNobodyUsesEnd(t *testing.T) {
 	}
 }
 
-func TestAServerThatSpeaksHTTP2OnlyFailsTheHandshake(t *testing.T) {
+func TestTransport_HTTP2OnlyServerFailsHandshake(t *testing.T) {
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
 	server.EnableHTTP2, server.Config.Protocols = true, &http.Protocols{}
 	server.Config.Protocols.SetHTTP2(true)
@@ -349,10 +348,10 @@ func TestAServerThatSpeaksHTTP2OnlyFailsTheHandshake(t *testing.T) {
 	}
 }
 
-// A part of a request that holds a line's end would be read as another request.
-func TestNothingIsSentThatWouldBeReadAsMore(t *testing.T) {
+// A line break in any part of a request could inject a header or another request.
+func TestTransport_RejectsCRLFInjection(t *testing.T) {
 	const more = " HTTP/1.1\r\nX: "
-	for name, spoil := range map[string]func(*http.Request){
+	for name, modify := range map[string]func(*http.Request){
 		"the method":       func(r *http.Request) { r.Method = "GET /" + more },
 		"the query":        func(r *http.Request) { r.URL.RawQuery = "a" + more },
 		"an opaque URL":    func(r *http.Request) { r.URL.Opaque = "/" + more },
@@ -362,7 +361,7 @@ func TestNothingIsSentThatWouldBeReadAsMore(t *testing.T) {
 	} {
 		server, transport := newRaw(t, []string{ok}), newTransport(t)
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, server.url, nil)
-		spoil(request)
+		modify(request)
 		if response, err := transport.RoundTrip(request); err == nil {
 			_ = response.Body.Close()
 			t.Errorf("%s was sent", name)
@@ -370,8 +369,8 @@ func TestNothingIsSentThatWouldBeReadAsMore(t *testing.T) {
 	}
 }
 
-func TestWhatIsLargeOrUnusualIsNotTaken(t *testing.T) {
-	for name, spoil := range map[string]func(*http.Request){
+func TestTakes_RejectsLargeOrUnusualRequests(t *testing.T) {
+	for name, modify := range map[string]func(*http.Request){
 		"nothing":         func(*http.Request) {},
 		"a large body":    func(r *http.Request) { r.ContentLength = 1 << 20 },
 		"an unknown size": func(r *http.Request) { r.ContentLength = -1 },
@@ -379,16 +378,15 @@ func TestWhatIsLargeOrUnusualIsNotTaken(t *testing.T) {
 		"a trailer":       func(r *http.Request) { r.Trailer = http.Header{"X": nil} },
 	} {
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://example.com", strings.NewReader("question"))
-		spoil(request)
+		modify(request)
 		if taken := http1.Takes(request); taken != (name == "nothing") {
 			t.Errorf("%s: %t", name, taken)
 		}
 	}
 }
 
-// A request that nobody waits for any more is not sent, on a new connection or a kept one.
-func TestWhatWasCancelledBeforeIsNotSent(t *testing.T) {
-	eachWay(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
+func TestTransport_DoesNotSendCancelledRequest(t *testing.T) {
+	forBothAPIs(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
 		server, transport := newRaw(t, []string{ok, ok}), newTransport(t)
 		if _, err := send(t, transport, http.MethodPost, server.url); err != nil {
 			t.Fatal(err)

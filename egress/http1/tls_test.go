@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/egress/http1"
 )
 
-// corked holds back what is written while it is set, and sends it as one.
+// corked buffers writes while held is set, so that they can be sent together.
 type corked struct {
 	net.Conn
 
@@ -32,11 +32,11 @@ func (c *corked) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// What a secured connection brings behind an answer is taken off the socket together with it.
-func TestASecuredConnectionThatIsNotCleanServesNobodyElse(t *testing.T) {
+// Over TLS, excess data is read from the socket together with the response.
+func TestTransport_DropsTLSConnectionWithExcessData(t *testing.T) {
 	identity := httptest.NewTLSServer(nil)
 	defer identity.Close()
-	eachWay(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
+	forBothAPIs(t, func(t *testing.T, newTransport func(t testing.TB) http.RoundTripper) {
 		url := serveEach(t, func(socket *net.TCPConn) {
 			below := &corked{Conn: socket}
 			secured := tls.Server(below, identity.TLS)
@@ -63,9 +63,8 @@ func TestASecuredConnectionThatIsNotCleanServesNobodyElse(t *testing.T) {
 	})
 }
 
-// Who gives up on a server that reads no more is told at once. TLS would first wait five
-// seconds to say farewell.
-func TestAServerThatReadsNoMoreIsLeftWithoutAFarewell(t *testing.T) {
+// A timeout returns immediately, although TLS would wait five seconds to send close_notify.
+func TestTransport_TimeoutDoesNotWaitForCloseNotify(t *testing.T) {
 	identity := httptest.NewTLSServer(nil)
 	defer identity.Close()
 	roots := identity.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs
@@ -76,12 +75,12 @@ func TestAServerThatReadsNoMoreIsLeftWithoutAFarewell(t *testing.T) {
 		transport := newTransport(t)
 		transport.TLS.RootCAs = roots
 		transport.Dial = func(context.Context, string, string) (net.Conn, error) { return here, nil }
-		const patience = 300 * time.Millisecond
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		const timeout = 300 * time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "https://127.0.0.1/", strings.NewReader("question"))
 		began := time.Now()
-		if _, err := transport.RoundTrip(request); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != patience {
+		if _, err := transport.RoundTrip(request); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != timeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})

@@ -15,10 +15,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-const ceiling = 64 << 10
+const sizeLimit = 64 << 10
 
-// answering serves a body of a size in one of several ways.
-func answering(w http.ResponseWriter, r *http.Request) {
+// sizedBody serves a body of the requested size: with a Content-Length, gzipped or chunked.
+func sizedBody(w http.ResponseWriter, r *http.Request) {
 	size, _ := strconv.Atoi(r.URL.Query().Get("size"))
 	status, _ := strconv.Atoi(r.URL.Query().Get("status"))
 	body := bytes.Repeat([]byte("x"), size)
@@ -43,8 +43,7 @@ func answering(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// expectTooLarge checks that an error is an answer beyond the ceiling, and says
-// what was allowed.
+// expectTooLarge checks that err is a McpResponseTooLarge that names the limit.
 func expectTooLarge(t *testing.T, err error, allowed int) {
 	t.Helper()
 	large, ok := errors.AsType[*failure.McpResponseTooLarge](err)
@@ -53,22 +52,22 @@ func expectTooLarge(t *testing.T, err error, allowed int) {
 	}
 }
 
-func TestAnAnswerIsReadUpToTheCeiling(t *testing.T) {
-	cleartext := serve(t, answering)
-	secure := secureServer(t, answering)
-	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: ceiling, RootCAs: authorityOf(secure)})
+func TestResponse_ReadUpToLimit(t *testing.T) {
+	cleartext := serve(t, sizedBody)
+	secure := secureServer(t, sizedBody)
+	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: sizeLimit, RootCAs: authorityOf(secure)})
 	for _, origin := range []string{cleartext.URL, secure.URL} {
 		for _, path := range []string{"/length", "/chunked", "/gzip"} {
 			for _, status := range []string{"200", "401", "500"} {
 				t.Run(origin[:5]+path+status, func(t *testing.T) {
 					target := origin + path + "?status=" + status + "&size="
-					body, err := get(t, out.Client("acme"), target+strconv.Itoa(ceiling))
-					if err != nil || len(body) != ceiling {
-						t.Fatalf("exactly the ceiling: %d bytes, %v", len(body), err)
+					body, err := get(t, out.Client("acme"), target+strconv.Itoa(sizeLimit))
+					if err != nil || len(body) != sizeLimit {
+						t.Fatalf("exactly the limit: %d bytes, %v", len(body), err)
 					}
-					body, err = get(t, out.Client("acme"), target+strconv.Itoa(ceiling+1))
-					expectTooLarge(t, err, ceiling)
-					if len(body) > ceiling {
+					body, err = get(t, out.Client("acme"), target+strconv.Itoa(sizeLimit+1))
+					expectTooLarge(t, err, sizeLimit)
+					if len(body) > sizeLimit {
 						t.Fatalf("%d bytes were read", len(body))
 					}
 				})
@@ -77,22 +76,21 @@ func TestAnAnswerIsReadUpToTheCeiling(t *testing.T) {
 	}
 }
 
-// What came with the answer is known also where its body is refused: a 401 has
-// its challenge, however much text stands beneath it.
-func TestTheStatusOfAnOversizeAnswerIsKnown(t *testing.T) {
+// The status and headers are available even if the body is too large, so a 401 keeps its challenge.
+func TestResponse_OversizeKeepsStatus(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		w.Header().Set("Content-Length", strconv.Itoa(1<<40))
 		w.WriteHeader(http.StatusUnauthorized)
 	})
-	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: ceiling})
+	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: sizeLimit})
 	response, err := out.Client("").Get(server.URL)
 	if err != nil || response.StatusCode != http.StatusUnauthorized || response.Header.Get("WWW-Authenticate") != "Bearer" {
 		t.Fatal(response, err)
 	}
-	for range 2 { // the failure stays
+	for range 2 { // the error is sticky
 		n, err := response.Body.Read(make([]byte, 10))
-		expectTooLarge(t, err, ceiling)
+		expectTooLarge(t, err, sizeLimit)
 		if n != 0 {
 			t.Fatalf("%d bytes were read", n)
 		}
@@ -102,8 +100,8 @@ func TestTheStatusOfAnOversizeAnswerIsKnown(t *testing.T) {
 	}
 }
 
-// An endless answer is given up, so that its server is told.
-func TestTheRestOfAnOversizeAnswerIsNotRead(t *testing.T) {
+// An endless response is aborted, which the server notices.
+func TestResponse_OversizeIsAborted(t *testing.T) {
 	ended := make(chan struct{}, 1)
 	endless := func(w http.ResponseWriter, _ *http.Request) {
 		piece := bytes.Repeat([]byte("x"), 32<<10)
@@ -115,20 +113,20 @@ func TestTheRestOfAnOversizeAnswerIsNotRead(t *testing.T) {
 		ended <- struct{}{}
 	}
 	cleartext, secure := serve(t, endless), secureServer(t, endless)
-	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: ceiling, RootCAs: authorityOf(secure)})
+	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: sizeLimit, RootCAs: authorityOf(secure)})
 	for _, origin := range []string{cleartext.URL, secure.URL} {
 		response, err := out.Client("").Get(origin)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, err = io.Copy(io.Discard, response.Body)
-		expectTooLarge(t, err, ceiling)
-		<-ended // before the body is closed by its reader
+		expectTooLarge(t, err, sizeLimit)
+		<-ended // before the caller closes the body
 		_ = response.Body.Close()
 	}
 }
 
-func TestAGzipBombIsCountedAsItUnfolds(t *testing.T) {
+func TestResponse_CountedAfterDecompression(t *testing.T) {
 	var bomb bytes.Buffer
 	zipper := gzip.NewWriter(&bomb)
 	zeros := make([]byte, 1<<20)
@@ -144,18 +142,18 @@ func TestAGzipBombIsCountedAsItUnfolds(t *testing.T) {
 		w.Header().Set("Content-Encoding", "gzip")
 		_, _ = w.Write(bomb.Bytes())
 	})
-	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: ceiling})
-	if bomb.Len() > ceiling {
-		t.Fatal("the bomb is no bomb")
+	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: sizeLimit})
+	if bomb.Len() > sizeLimit {
+		t.Fatal("the compressed body already exceeds the limit")
 	}
 	body, err := get(t, out.Client(""), server.URL)
-	expectTooLarge(t, err, ceiling)
-	if len(body) > ceiling {
+	expectTooLarge(t, err, sizeLimit)
+	if len(body) > sizeLimit {
 		t.Fatalf("%d bytes were read", len(body))
 	}
 }
 
-func TestACodingThatWasNotAskedForIsRefused(t *testing.T) {
+func TestResponse_RejectsUnrequestedEncoding(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Content-Encoding"] = r.URL.Query()["coding"]
 		w.WriteHeader(http.StatusUnauthorized)
@@ -179,20 +177,20 @@ func TestACodingThatWasNotAskedForIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request.Header.Set("Accept-Encoding", "gzip") // nothing would count what it unfolds to
+	request.Header.Set("Accept-Encoding", "gzip") // the decompressed size would not be counted
 	_, err = read(out.Client("").Do(request))
 	if _, ok := errors.AsType[*failure.McpProtocolError](err); !ok {
 		t.Error(err)
 	}
 }
 
-func TestAHeadAnswerHasNoBodyToCount(t *testing.T) {
-	secure := secureServer(t, answering)
-	cleartext := serve(t, answering)
-	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: ceiling, RootCAs: authorityOf(secure)})
+func TestResponse_HEADIsNotLimited(t *testing.T) {
+	secure := secureServer(t, sizedBody)
+	cleartext := serve(t, sizedBody)
+	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: sizeLimit, RootCAs: authorityOf(secure)})
 	for _, origin := range []string{cleartext.URL, secure.URL} {
-		response, err := out.Client("").Head(origin + "/length?size=" + strconv.Itoa(2*ceiling))
-		if err != nil || response.ContentLength != 2*ceiling {
+		response, err := out.Client("").Head(origin + "/length?size=" + strconv.Itoa(2*sizeLimit))
+		if err != nil || response.ContentLength != 2*sizeLimit {
 			t.Fatal(response, err)
 		}
 		if _, err := read(response, nil); err != nil {
@@ -201,10 +199,10 @@ func TestAHeadAnswerHasNoBodyToCount(t *testing.T) {
 	}
 }
 
-func TestAnEventStreamIsLeftToWhoeverAskedForIt(t *testing.T) {
+func TestResponse_EventStreamLimits(t *testing.T) {
 	const events = "text/event-stream"
-	server := serve(t, answering)
-	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: ceiling})
+	server := serve(t, sizedBody)
+	out := open(t, egress.Options{Policy: loopback, MaxResponseBytes: sizeLimit})
 	model, err := out.ModelClient(server.URL)
 	if err != nil {
 		t.Fatal(err)
@@ -217,13 +215,13 @@ func TestAnEventStreamIsLeftToWhoeverAskedForIt(t *testing.T) {
 	}{
 		"asked for":                     {out.Client(""), "application/json, " + events, events, 200, 0},
 		"asked for, with a parameter":   {out.Client(""), events, "Text/Event-Stream; charset=utf-8", 200, 0},
-		"not asked for":                 {out.Client(""), "application/json", events, 200, ceiling},
-		"asked for anything":            {out.Client(""), "*/*", events, 200, ceiling},
-		"asked for, and something else": {out.Client(""), events, "application/json", 200, ceiling},
-		"asked for, and refused":        {out.Client(""), events, events, 500, ceiling},
-		"a model's":                     {model, "application/json", events, 200, 8 * ceiling},
-		"a model's, refused":            {model, events, events, 429, ceiling},
-		"a model's, not a stream":       {model, events, "application/json", 200, ceiling},
+		"not asked for":                 {out.Client(""), "application/json", events, 200, sizeLimit},
+		"asked for anything":            {out.Client(""), "*/*", events, 200, sizeLimit},
+		"asked for, and something else": {out.Client(""), events, "application/json", 200, sizeLimit},
+		"asked for, error status":       {out.Client(""), events, events, 500, sizeLimit},
+		"a model's":                     {model, "application/json", events, 200, 8 * sizeLimit},
+		"a model's, error status":       {model, events, events, 429, sizeLimit},
+		"a model's, not a stream":       {model, events, "application/json", 200, sizeLimit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ask := func(size int) (string, error) {
@@ -236,7 +234,7 @@ func TestAnEventStreamIsLeftToWhoeverAskedForIt(t *testing.T) {
 				return read(test.client.Do(request))
 			}
 			if test.allowed == 0 {
-				if body, err := ask(20 * ceiling); err != nil || len(body) != 20*ceiling {
+				if body, err := ask(20 * sizeLimit); err != nil || len(body) != 20*sizeLimit {
 					t.Fatalf("%d bytes, %v", len(body), err)
 				}
 				return
@@ -250,8 +248,8 @@ func TestAnEventStreamIsLeftToWhoeverAskedForIt(t *testing.T) {
 	}
 }
 
-func TestTheCeilingCanBeSet(t *testing.T) {
-	server := serve(t, answering)
+func TestSetMaxResponseBytes(t *testing.T) {
+	server := serve(t, sizedBody)
 	out := open(t, egress.Options{Policy: loopback})
 	client := out.Client("")
 	if out.MaxResponseBytes() != egress.DefaultCeiling {
@@ -268,7 +266,7 @@ func TestTheCeilingCanBeSet(t *testing.T) {
 	expectTooLarge(t, err, egress.MinCeiling)
 	for _, limit := range []int64{0, -1, egress.MinCeiling - 1, egress.MaxCeiling + 1} {
 		if _, ok := errors.AsType[*failure.SpecInvalid](out.SetMaxResponseBytes(limit)); !ok || out.MaxResponseBytes() != egress.MinCeiling {
-			t.Errorf("%d was taken", limit)
+			t.Errorf("%d was accepted", limit)
 		}
 	}
 	if err := out.SetMaxResponseBytes(egress.MaxCeiling); err != nil {
@@ -279,12 +277,12 @@ func TestTheCeilingCanBeSet(t *testing.T) {
 	}
 }
 
-func TestTheHeaderOfAnAnswerIsBounded(t *testing.T) {
+func TestResponse_LimitsHeaderSize(t *testing.T) {
 	server := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Mcp-Session-Id", strings.Repeat("x", 1<<20))
 	})
 	out := open(t, egress.Options{Policy: loopback})
 	if _, err := get(t, out.Client(""), server.URL); err == nil {
-		t.Fatal("a header of 1 MiB was taken")
+		t.Fatal("a header of 1 MiB was accepted")
 	}
 }

@@ -18,25 +18,24 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 )
 
-// speaker is a server that knows nothing of HTTP but where a request ends: to one for
-// /foreign it says the bytes that it was given, to any other its path.
-type speaker struct {
-	url   string
-	says  atomic.Pointer[[]byte]
-	asked atomic.Int32 // how often it was asked for /foreign
+// rawServer responds to /foreign with arbitrary bytes, and to any other request with its path.
+type rawServer struct {
+	url      string
+	response atomic.Pointer[[]byte]
+	requests atomic.Int32 // requests for /foreign
 }
 
-// patience is how long a speaker leaves a connection open on which nothing comes: who
-// waits for more of an answer meets its end then.
-const patience = 5 * time.Millisecond
+// rawIdleTimeout is when a rawServer closes an idle connection, which unblocks a client that waits for more of
+// a response.
+const rawIdleTimeout = 5 * time.Millisecond
 
-func newSpeaker(tb testing.TB) *speaker {
+func newRawServer(tb testing.TB) *rawServer {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { _ = listener.Close() })
-	s := &speaker{url: "http://" + listener.Addr().String()}
+	s := &rawServer{url: "http://" + listener.Addr().String()}
 	go func() {
 		for {
 			conn, err := listener.Accept()
@@ -49,7 +48,7 @@ func newSpeaker(tb testing.TB) *speaker {
 	return s
 }
 
-func (s *speaker) serve(conn net.Conn) {
+func (s *rawServer) serve(conn net.Conn) {
 	defer conn.Close()
 	in := bufio.NewReader(conn)
 	for {
@@ -58,28 +57,28 @@ func (s *speaker) serve(conn net.Conn) {
 			return
 		}
 		_, _ = io.Copy(io.Discard, request.Body)
-		said := []byte(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(request.URL.Path), request.URL.Path))
+		wire := []byte(fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s", len(request.URL.Path), request.URL.Path))
 		if request.URL.Path == "/foreign" {
-			s.asked.Add(1)
-			said = *s.says.Load()
+			s.requests.Add(1)
+			wire = *s.response.Load()
 		}
-		// In one piece: what stands behind an answer is there when the answer is.
-		if _, err := conn.Write(said); err != nil {
+		// One write, so that excess data arrives together with the response.
+		if _, err := conn.Write(wire); err != nil {
 			return
 		}
-		_ = conn.SetReadDeadline(time.Now().Add(patience))
+		_ = conn.SetReadDeadline(time.Now().Add(rawIdleTimeout))
 	}
 }
 
-// understood is what a client made of an answer.
-type understood struct {
+// parsedResponse is a response as a client parsed it.
+type parsedResponse struct {
 	status          int
 	header, trailer http.Header
 	body            string
-	failed          bool // before the header was whole, where status is 0
+	failed          bool // if status is 0, the header was incomplete
 }
 
-func (s *speaker) ask(t *testing.T, client *http.Client, method, path string) understood {
+func (s *rawServer) request(t *testing.T, client *http.Client, method, path string) parsedResponse {
 	var body io.Reader
 	if method == http.MethodPost {
 		body = strings.NewReader("{}")
@@ -92,24 +91,23 @@ func (s *speaker) ask(t *testing.T, client *http.Client, method, path string) un
 	own.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	response, err := own.Do(request)
 	if err != nil {
-		return understood{failed: true}
+		return parsedResponse{failed: true}
 	}
 	text, err := io.ReadAll(response.Body)
 	err = errors.Join(err, response.Body.Close())
-	return understood{response.StatusCode, response.Header, response.Trailer, string(text), err != nil}
+	return parsedResponse{response.StatusCode, response.Header, response.Trailer, string(text), err != nil}
 }
 
-// Whatever bytes a server answers with, a client of the egress understands what
-// net/http's own does; it sends no request twice that may have been carried out; and no
-// later request is answered with what was left of them.
-func FuzzRawAnswer(f *testing.F) {
+// For any response bytes, an egress client parses what net/http does. It never repeats a request that may have
+// run, and leftover bytes never become a later response.
+func FuzzRawResponse(f *testing.F) {
 	const ok = "HTTP/1.1 200 OK\r\n"
 	const whole = ok + "Content-Length: 2\r\n\r\nhi"
 	var packed bytes.Buffer
 	zipper := gzip.NewWriter(&packed)
 	_, _ = zipper.Write([]byte("hi"))
 	_ = zipper.Close()
-	for _, said := range []string{
+	for _, wire := range []string{
 		whole, whole + whole, whole + "x", whole + "\r\n", ok + "\r\nto the end", "HTTP/1.0 200 OK\r\n\r\nhi", "HTTP/1.0 200 OK\r\nConnection: keep-alive\r\nContent-Length: 2\r\n\r\nhi",
 		"HTTP/1.1 100 Continue\r\n\r\n" + whole, "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\nHTTP/1.1 102 Processing\r\n\r\n" + whole, strings.Repeat("HTTP/1.1 102 P\r\n\r\n", 9) + whole, "HTTP/1.1 100 Continue\r\n\r\n",
 		ok + "Transfer-Encoding: chunked\r\n\r\n1;a=b\r\nh\r\n1 \r\ni\r\n0\r\n\r\n", ok + "Trailer: A\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\nA: b\r\n\r\n", ok + "Transfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n" + whole,
@@ -121,55 +119,53 @@ func FuzzRawAnswer(f *testing.F) {
 		ok + "Content-Encoding: gzip\r\nContent-Length: " + fmt.Sprint(packed.Len()) + "\r\n\r\n" + packed.String(), ok + "Content-Encoding: gzip\r\nContent-Length: 2\r\n\r\nhi", "HTTP/1.1 408 Request Timeout\r\nConnection: close\r\n\r\n",
 	} {
 		for method := range uint8(3) {
-			f.Add([]byte(said), method)
+			f.Add([]byte(wire), method)
 		}
 	}
-	s := newSpeaker(f)
-	f.Fuzz(func(t *testing.T, said []byte, method uint8) {
-		s.says.Store(&said)
+	s := newRawServer(f)
+	f.Fuzz(func(t *testing.T, wire []byte, method uint8) {
+		s.response.Store(&wire)
 		asking := []string{http.MethodPost, http.MethodGet, http.MethodHead}[method%3]
-		want := s.ask(t, &http.Client{Transport: &http.Transport{MaxResponseHeaderBytes: 256 << 10, DisableKeepAlives: true}}, asking, "/foreign")
-		// The egress refuses a coding that was not asked for, and no more was another protocol.
+		want := s.request(t, &http.Client{Transport: &http.Transport{MaxResponseHeaderBytes: 256 << 10, DisableKeepAlives: true}}, asking, "/foreign")
+		// Expected differences: egress rejects unrequested content encodings and protocol upgrades.
 		own := want.header["Content-Encoding"] != nil || want.status == http.StatusSwitchingProtocols
 
 		client := open(t, egress.Options{Policy: loopback}).Client("acme")
-		if asking != http.MethodPost { // which fails on a kept connection that the speaker closes just then
-			s.ask(t, client, http.MethodGet, "/before")
+		if asking != http.MethodPost { // a POST would fail if the server closed the pooled connection just then
+			s.request(t, client, http.MethodGet, "/before")
 		}
-		s.asked.Store(0)
-		got := s.ask(t, client, asking, "/foreign")
+		s.requests.Store(0)
+		got := s.request(t, client, asking, "/foreign")
 		if !own && (got.status != want.status || got.failed != want.failed || !reflect.DeepEqual(got.header, want.header) ||
 			!got.failed && (got.body != want.body || !reflect.DeepEqual(got.trailer, want.trailer))) {
-			t.Errorf("%s answered with %.300q: %.300v, and net/http has %.300v", asking, said, got, want)
+			t.Errorf("%s answered with %.300q: %.300v, and net/http has %.300v", asking, wire, got, want)
 		}
-		if asked := s.asked.Load(); asking == http.MethodPost && asked > 1 {
+		if asked := s.requests.Load(); asking == http.MethodPost && asked > 1 {
 			t.Errorf("a POST was sent %d times", asked)
 		}
 		for _, path := range []string{"/one", "/two"} {
-			if next := s.ask(t, client, http.MethodGet, path); next.body != path {
-				t.Fatalf("after %s was answered with %.300q, %s is answered with %.300v", asking, said, path, next)
+			if next := s.request(t, client, http.MethodGet, path); next.body != path {
+				t.Fatalf("after %s was answered with %.300q, %s is answered with %.300v", asking, wire, path, next)
 			}
 		}
 	})
 }
 
-// A server closes a connection in the moment in which the next request comes: whoever
-// only reads is answered over another one, and what may have been carried out is not
-// sent again.
-func TestAConnectionClosedUnderARequest(t *testing.T) {
-	s := newSpeaker(t)
-	s.says.Store(&[]byte{})
+// If the server closes a connection as a request arrives, a POST is not sent again, because it may have run.
+func TestClient_DoesNotResendPOSTAfterClose(t *testing.T) {
+	s := newRawServer(t)
+	s.response.Store(&[]byte{})
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		client := open(t, egress.Options{Policy: loopback}).Client("")
 		for range 20 {
-			if first := s.ask(t, client, http.MethodGet, "/first"); first.body != "/first" {
+			if first := s.request(t, client, http.MethodGet, "/first"); first.body != "/first" {
 				t.Fatalf("%+v", first)
 			}
-			s.asked.Store(0)
-			if closed := s.ask(t, client, method, "/foreign"); !closed.failed {
-				t.Fatalf("nothing was answered, and %+v understood", closed)
+			s.requests.Store(0)
+			if closed := s.request(t, client, method, "/foreign"); !closed.failed {
+				t.Fatalf("parsed %+v from an empty response", closed)
 			}
-			if asked := s.asked.Load(); method == http.MethodPost && asked > 1 {
+			if asked := s.requests.Load(); method == http.MethodPost && asked > 1 {
 				t.Fatalf("a POST was sent %d times", asked)
 			}
 		}
