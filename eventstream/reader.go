@@ -11,47 +11,45 @@ import (
 
 // Event is one dispatched event.
 type Event struct {
-	// Name is the event's type; "" when the stream names none, which means "message".
+	// Name is the event's type, or "" for the default type "message".
 	Name string
 	// Data is the event's data lines, joined with LF. It is valid until the next
 	// call of [Reader.Next], unless it was taken with [Reader.Take].
 	Data []byte
-	// Oversize says that the event was larger than [Limits.Event] and that Data is
-	// only its beginning; see [Limits.SkipOversize]. End is then how it ended, else nil.
+	// Oversize means that the event exceeded [Limits.Event]; see [Limits.SkipOversize]. Data then holds only
+	// its first bytes, and End its last. Otherwise End is nil.
 	Oversize bool
 	End      []byte
 }
 
-// Limits bounds what a stream may cost. Zero fields mean no bound.
+// Limits restricts the size of a stream and its events. Zero means no limit.
 type Limits struct {
-	// Event is the most bytes that one event may hold.
+	// Event is the maximum size of an event's data, in bytes.
 	Event int64
-	// Changing is asked for Event anew when an event's data begins, for a stream that
-	// outlives its limit; nil leaves it.
+	// Changing, if not nil, is called when each event's data starts, and its result replaces Event. It lets
+	// the limit of a long-lived stream change.
 	Changing func() int64
-	// Total is the most bytes that may be read from the stream.
+	// Total is the maximum size of the stream, in bytes.
 	Total int64
-	// SkipOversize reads past an event that is larger than Event and reports its
-	// beginning and end, instead of ending the stream; so one stream may serve many
-	// requests and only one of them pays. An event that goes on for skippable times
-	// as long ends the stream all the same.
+	// SkipOversize skips an event larger than Event and reports its first and last bytes, instead of failing.
+	// On a stream that carries many responses, only one request then fails. An event that exceeds Event by
+	// more than eight times Event still ends the stream.
 	SkipOversize bool
 }
 
 const (
-	// longestField bounds what is kept of a field's name: enough for the longest
-	// known one behind a byte order mark, and to tell it from a longer one.
-	longestField = 12
-	// longestValue bounds the value of any field but data. An id beyond it is
-	// ignored, like an id with a NUL.
-	longestValue = 4096
-	// keptOversize is how much is reported of each end of an event that is skipped.
-	keptOversize = 4096
-	// skippable is how many times its limit an event may be read past.
-	skippable = 8
-	// smallData is the most capacity that is kept between events, so that a quiet
-	// stream does not hold on to the room that one large event needed.
-	smallData = 16 << 10
+	// maxFieldName limits the stored bytes of a field name. It fits a byte order mark and the longest known
+	// name, and distinguishes longer names.
+	maxFieldName = 12
+	// maxFieldValue limits the value of fields other than data. A longer id is ignored, like an id with a NUL.
+	maxFieldValue = 4096
+	// oversizeEdge is how many bytes are reported from each end of a skipped event.
+	oversizeEdge = 4096
+	// maxSkipFactor limits the skipped bytes of an event, as a multiple of its limit.
+	maxSkipFactor = 8
+	// maxRetainedData limits the buffer kept between events, so that an idle stream does not retain the memory
+	// of one large event.
+	maxRetainedData = 16 << 10
 )
 
 var lineFeed = []byte{'\n'}
@@ -61,47 +59,46 @@ type Reader struct {
 	source io.Reader
 	limits Limits
 	total  int64
-	chunk  []byte // what was read and is not yet parsed is chunk[start:end]
+	chunk  []byte // chunk[start:end] is not yet parsed
 	start  int
 	end    int
-	err    error // the source's, told when all that was read is parsed
+	err    error // the source's error, returned once the chunk is parsed
 
-	begun    bool // the byte order mark, if any, is behind
-	afterCR  bool // the last line ended with CR; an LF next belongs to it
-	line     bool // the current line has at least one byte
-	named    bool // the current line's colon is behind
-	spaced   bool // the value has begun, so a space is part of it
-	field    []byte
-	value    []byte
-	tooLong  bool // the current line's value is beyond longestValue
-	data     []byte
-	hasData  bool // a data field was seen, be it empty
-	oversize int64
-	skipped  []byte // the end of what was read past
-	told     bool   // the event was dispatched; the next call forgets it
-	name     string
-	id       string // of the event being read
-	lastID   string // of the last event that was dispatched
-	retry    time.Duration
-	hasRetry bool
+	pastBOM    bool // a byte order mark can no longer occur
+	afterCR    bool // the last line ended with CR; an LF next belongs to it
+	inLine     bool // the current line has at least one byte
+	pastColon  bool // the current line's colon has been read
+	inValue    bool // the value has started, so a space is part of it
+	field      []byte
+	value      []byte
+	tooLong    bool // the current line's value exceeds maxFieldValue
+	data       []byte
+	hasData    bool // a data field was seen, even an empty one
+	oversize   int64
+	skipped    []byte // the last skipped bytes
+	dispatched bool   // the next call must reset the event
+	name       string
+	id         string // of the event being read
+	lastID     string // of the last event that was dispatched
+	retry      time.Duration
+	hasRetry   bool
 }
 
-// NewReader returns a reader of the stream. It reads chunks of the given size in
-// bytes; a stream that is mostly silent needs no more than a few hundred.
+// NewReader returns a Reader that reads source in chunks of the given size in bytes. A few hundred are enough
+// for a mostly idle stream.
 func NewReader(source io.Reader, chunk int, limits Limits) *Reader {
 	return &Reader{source: source, limits: limits, chunk: make([]byte, max(chunk, 16))}
 }
 
-// LastEventID is the id with which a broken stream is resumed: the one that held
-// when the last complete event ended. It is "" when the server gave none.
+// LastEventID returns the ID from which to resume the stream: the one in effect at the last complete event, or
+// "".
 func (r *Reader) LastEventID() string { return r.lastID }
 
-// Retry is the reconnection time that the server asked for.
+// Retry returns the reconnection time that the server specified, if any.
 func (r *Reader) Retry() (wait time.Duration, given bool) { return r.retry, r.hasRetry }
 
-// Next returns the next event that has data. It fails with io.EOF at the
-// stream's end, with a [bounded.TooLargeError] beyond a limit, and else with the
-// source's own error.
+// Next returns the next event that has data. It returns io.EOF at the end of the stream, a
+// [bounded.TooLargeError] if a limit is exceeded, or the source's error.
 func (r *Reader) Next() (Event, error) {
 	r.endEvent()
 	for {
@@ -120,12 +117,12 @@ func (r *Reader) Next() (Event, error) {
 			}
 		}
 		end := lineEnd(rest)
-		piece := rest
+		part := rest
 		if end >= 0 {
-			piece = rest[:end]
+			part = rest[:end]
 		}
-		r.start += len(piece)
-		if err := r.take(piece); err != nil {
+		r.start += len(part)
+		if err := r.appendToLine(part); err != nil {
 			return Event{}, err
 		}
 		if end < 0 {
@@ -140,7 +137,7 @@ func (r *Reader) Next() (Event, error) {
 	}
 }
 
-// Take hands the last event's data over to the caller, for good.
+// Take returns the last event's data and transfers its ownership to the caller.
 func (r *Reader) Take() []byte {
 	taken := r.data
 	r.data = nil
@@ -164,7 +161,7 @@ func (r *Reader) fill() error {
 	return nil
 }
 
-// lineEnd is the index of the first CR or LF, -1 when there is none.
+// lineEnd returns the index of the first CR or LF, or -1.
 func lineEnd(b []byte) int {
 	lf := bytes.IndexByte(b, '\n')
 	if lf >= 0 {
@@ -176,51 +173,51 @@ func lineEnd(b []byte) int {
 	return lf
 }
 
-// take adds a piece of the current line.
-func (r *Reader) take(piece []byte) error {
-	if len(piece) == 0 {
+// appendToLine parses a part of the current line.
+func (r *Reader) appendToLine(part []byte) error {
+	if len(part) == 0 {
 		return nil
 	}
-	r.line = true
-	if !r.named {
-		colon := bytes.IndexByte(piece, ':')
-		name := piece
+	r.inLine = true
+	if !r.pastColon {
+		colon := bytes.IndexByte(part, ':')
+		name := part
 		if colon >= 0 {
-			name = piece[:colon]
+			name = part[:colon]
 		}
-		r.field = append(r.field, name[:min(len(name), longestField-len(r.field))]...)
+		r.field = append(r.field, name[:min(len(name), maxFieldName-len(r.field))]...)
 		if colon < 0 {
 			return nil
 		}
 		if err := r.startValue(); err != nil {
 			return err
 		}
-		piece = piece[colon+1:]
+		part = part[colon+1:]
 	}
-	if len(piece) > 0 && !r.spaced {
-		r.spaced = true
-		if piece[0] == ' ' {
-			piece = piece[1:]
+	if len(part) > 0 && !r.inValue {
+		r.inValue = true
+		if part[0] == ' ' {
+			part = part[1:]
 		}
 	}
 	switch string(r.field) {
 	case "data":
-		return r.addData(piece)
+		return r.addData(part)
 	case "event", "id", "retry":
-		if len(r.value)+len(piece) > longestValue {
+		if len(r.value)+len(part) > maxFieldValue {
 			r.tooLong = true
 			return nil
 		}
-		r.value = append(r.value, piece...)
+		r.value = append(r.value, part...)
 	}
 	return nil
 }
 
-// startValue is what happens at a line's colon, or at its end when it has none.
+// startValue is called at a line's colon, or at the end of a line without one.
 func (r *Reader) startValue() error {
-	r.named = true
-	if !r.begun {
-		r.begun = true
+	r.pastColon = true
+	if !r.pastBOM {
+		r.pastBOM = true
 		r.field = bytes.TrimPrefix(r.field, []byte("\uFEFF"))
 	}
 	if string(r.field) != "data" {
@@ -236,9 +233,9 @@ func (r *Reader) startValue() error {
 	return nil
 }
 
-func (r *Reader) addData(piece []byte) error {
+func (r *Reader) addData(part []byte) error {
 	if r.oversize == 0 {
-		grown, err := bounded.Append(r.data, piece, r.limits.Event)
+		grown, err := bounded.Append(r.data, part, r.limits.Event)
 		if err == nil {
 			r.data = grown
 			return nil
@@ -248,28 +245,27 @@ func (r *Reader) addData(piece []byte) error {
 	if !r.limits.SkipOversize {
 		return &bounded.TooLargeError{Limit: limit}
 	}
-	r.oversize += int64(len(piece))
-	if r.oversize > skippable*limit {
+	r.oversize += int64(len(part))
+	if r.oversize > maxSkipFactor*limit {
 		return &bounded.TooLargeError{Limit: limit}
 	}
-	if len(r.skipped)+len(piece) > 2*keptOversize {
-		r.skipped = append(r.skipped[:0], lastOf(r.skipped)...)
+	if len(r.skipped)+len(part) > 2*oversizeEdge {
+		r.skipped = append(r.skipped[:0], tail(r.skipped)...)
 	}
-	r.skipped = append(r.skipped, lastOf(piece)...)
+	r.skipped = append(r.skipped, tail(part)...)
 	return nil
 }
 
-// lastOf is as much of an end as is kept.
-func lastOf(b []byte) []byte { return b[max(0, len(b)-keptOversize):] }
+func tail(b []byte) []byte { return b[max(0, len(b)-oversizeEdge):] }
 
 // endLine processes the field of a line that is complete; a blank line
 // dispatches the event.
 func (r *Reader) endLine() (event Event, dispatched bool, err error) {
-	if !r.line {
+	if !r.inLine {
 		event, dispatched = r.dispatch()
 		return event, dispatched, nil
 	}
-	if !r.named {
+	if !r.pastColon {
 		if err := r.startValue(); err != nil {
 			return Event{}, false, err
 		}
@@ -286,42 +282,41 @@ func (r *Reader) endLine() (event Event, dispatched bool, err error) {
 			r.setRetry()
 		}
 	}
-	r.line, r.named, r.spaced, r.tooLong = false, false, false, false
+	r.inLine, r.pastColon, r.inValue, r.tooLong = false, false, false, false
 	r.field, r.value = r.field[:0], r.value[:0]
 	return Event{}, false, nil
 }
 
 func (r *Reader) dispatch() (Event, bool) {
-	r.begun = true
+	r.pastBOM = true
 	r.lastID = r.id
 	if !r.hasData {
 		r.name = ""
 		return Event{}, false
 	}
-	r.told = true
+	r.dispatched = true
 	event := Event{Name: r.name, Data: r.data, Oversize: r.oversize > 0}
 	if event.Oversize {
-		event.End = lastOf(append(bytes.Clone(lastOf(r.data)), r.skipped...))
-		event.Data = event.Data[:min(len(event.Data), keptOversize)]
+		event.End = tail(append(bytes.Clone(tail(r.data)), r.skipped...))
+		event.Data = event.Data[:min(len(event.Data), oversizeEdge)]
 	}
 	return event, true
 }
 
-// endEvent forgets the event that was dispatched last.
+// endEvent resets the state of the last dispatched event.
 func (r *Reader) endEvent() {
-	if !r.told {
+	if !r.dispatched {
 		return
 	}
-	r.told = false
+	r.dispatched = false
 	r.name, r.hasData, r.oversize, r.skipped = "", false, 0, nil
-	if cap(r.data) > smallData {
+	if cap(r.data) > maxRetainedData {
 		r.data = nil
 	}
 	r.data = r.data[:0]
 }
 
-// setRetry takes the reconnection time when it is only digits; the standard
-// ignores it otherwise.
+// setRetry parses the reconnection time. The standard ignores a value that is not all digits.
 func (r *Reader) setRetry() {
 	for _, c := range r.value {
 		if c < '0' || c > '9' {

@@ -13,53 +13,53 @@ import (
 	"github.com/psych-systems/psych-go/eventstream"
 )
 
-type told struct{ name, data string }
+type parsedEvent struct{ name, data string }
 
-func readAll(t *testing.T, r *eventstream.Reader) ([]told, error) {
+func readAll(t *testing.T, r *eventstream.Reader) ([]parsedEvent, error) {
 	t.Helper()
-	var events []told
+	var events []parsedEvent
 	for {
 		event, err := r.Next()
 		if err != nil {
 			return events, err
 		}
-		events = append(events, told{event.Name, string(event.Data)})
+		events = append(events, parsedEvent{event.Name, string(event.Data)})
 	}
 }
 
-func TestStreamsAreReadAsTheStandardSays(t *testing.T) {
+func TestReader_FollowsStandard(t *testing.T) {
 	cases := []struct {
 		name   string
 		stream string
-		want   []told
+		want   []parsedEvent
 		lastID string
 	}{
-		{"one event", "data: a\n\n", []told{{"", "a"}}, ""},
-		{"named message", "event: message\ndata: a\n\n", []told{{"", "a"}}, ""},
-		{"another name", "event: endpoint\ndata: /x\n\n", []told{{"endpoint", "/x"}}, ""},
-		{"a name holds for one event", "event: x\ndata: 1\n\ndata: 2\n\n", []told{{"x", "1"}, {"", "2"}}, ""},
-		{"a name without data is forgotten", "event: x\n\ndata: 2\n\n", []told{{"", "2"}}, ""},
-		{"CR LF", "data: a\r\n\r\ndata: b\r\n\r\n", []told{{"", "a"}, {"", "b"}}, ""},
-		{"lone CR", "data: a\r\rdata: b\r\r", []told{{"", "a"}, {"", "b"}}, ""},
-		{"line ends mixed", "data: a\rdata: b\ndata: c\r\n\r\n", []told{{"", "a\nb\nc"}}, ""},
-		{"comments", ": hi\n:\ndata: a\n: there\n\n", []told{{"", "a"}}, ""},
-		{"byte order mark", "\uFEFFdata: a\n\n", []told{{"", "a"}}, ""},
-		{"byte order mark before a long field", "\uFEFFretry: 5\ndata: a\n\n", []told{{"", "a"}}, ""},
-		{"a second mark is a field's name", "data: a\n\n\uFEFFdata: b\n\n", []told{{"", "a"}}, ""},
-		{"a mark within", "data: \uFEFFa\n\n", []told{{"", "\uFEFFa"}}, ""},
-		{"unknown bare line", "ping\ndata: a\n\n", []told{{"", "a"}}, ""},
-		{"bare data", "data\n\ndata\ndata\n\n", []told{{"", ""}, {"", "\n"}}, ""},
-		{"unknown fields", "datax: 1\ndat: 2\nfoo: 3\ndata: a\n\n", []told{{"", "a"}}, ""},
-		{"only one space goes", "data:  a \n\n", []told{{"", " a "}}, ""},
-		{"no space", "data:a\n\n", []told{{"", "a"}}, ""},
-		{"colons in the value", "data: a:b\n\n", []told{{"", "a:b"}}, ""},
-		{"cut off", "data: a\n\ndata: b\n", []told{{"", "a"}}, ""},
-		{"cut off within a line", "data: a\n\ndata: b", []told{{"", "a"}}, ""},
-		{"ids", "id: 1\ndata: a\n\ndata: b\n\n", []told{{"", "a"}, {"", "b"}}, "1"},
-		{"an id alone primes", "id: 7\ndata\n\n", []told{{"", ""}}, "7"},
+		{"one event", "data: a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"named message", "event: message\ndata: a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"another name", "event: endpoint\ndata: /x\n\n", []parsedEvent{{"endpoint", "/x"}}, ""},
+		{"a name holds for one event", "event: x\ndata: 1\n\ndata: 2\n\n", []parsedEvent{{"x", "1"}, {"", "2"}}, ""},
+		{"a name without data is forgotten", "event: x\n\ndata: 2\n\n", []parsedEvent{{"", "2"}}, ""},
+		{"CR LF", "data: a\r\n\r\ndata: b\r\n\r\n", []parsedEvent{{"", "a"}, {"", "b"}}, ""},
+		{"lone CR", "data: a\r\rdata: b\r\r", []parsedEvent{{"", "a"}, {"", "b"}}, ""},
+		{"line ends mixed", "data: a\rdata: b\ndata: c\r\n\r\n", []parsedEvent{{"", "a\nb\nc"}}, ""},
+		{"comments", ": hi\n:\ndata: a\n: there\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"byte order mark", "\uFEFFdata: a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"byte order mark before a long field", "\uFEFFretry: 5\ndata: a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"a second mark is a field's name", "data: a\n\n\uFEFFdata: b\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"a mark within", "data: \uFEFFa\n\n", []parsedEvent{{"", "\uFEFFa"}}, ""},
+		{"unknown bare line", "ping\ndata: a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"bare data", "data\n\ndata\ndata\n\n", []parsedEvent{{"", ""}, {"", "\n"}}, ""},
+		{"unknown fields", "datax: 1\ndat: 2\nfoo: 3\ndata: a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"only one space is removed", "data:  a \n\n", []parsedEvent{{"", " a "}}, ""},
+		{"no space", "data:a\n\n", []parsedEvent{{"", "a"}}, ""},
+		{"colons in the value", "data: a:b\n\n", []parsedEvent{{"", "a:b"}}, ""},
+		{"cut off", "data: a\n\ndata: b\n", []parsedEvent{{"", "a"}}, ""},
+		{"cut off within a line", "data: a\n\ndata: b", []parsedEvent{{"", "a"}}, ""},
+		{"ids", "id: 1\ndata: a\n\ndata: b\n\n", []parsedEvent{{"", "a"}, {"", "b"}}, "1"},
+		{"an id alone primes", "id: 7\ndata\n\n", []parsedEvent{{"", ""}}, "7"},
 		{"an id without data", "id: 7\n\n", nil, "7"},
 		{"an id that was cut off", "id: 1\n\nid: 2\n", nil, "1"},
-		{"an id is taken back", "id: 1\ndata: a\n\nid\n\n", []told{{"", "a"}}, ""},
+		{"an id is reset", "id: 1\ndata: a\n\nid\n\n", []parsedEvent{{"", "a"}}, ""},
 		{"an id with a NUL", "id: 1\n\nid: 2\x00\n\n", nil, "1"},
 		{"an endless id", "id: 1\n\nid: " + strings.Repeat("x", 5000) + "\n\n", nil, "1"},
 		{"nothing", "", nil, ""},
@@ -95,7 +95,7 @@ func TestStreamsAreReadAsTheStandardSays(t *testing.T) {
 	}
 }
 
-func TestRetryIsDigitsOnly(t *testing.T) {
+func TestRetry_AcceptsOnlyDigits(t *testing.T) {
 	for value, want := range map[string]time.Duration{
 		"50": 50 * time.Millisecond, "0": 0, "": -1, "5s": -1, "-5": -1, "99999999999999": -1,
 	} {
@@ -110,7 +110,7 @@ func TestRetryIsDigitsOnly(t *testing.T) {
 	}
 }
 
-func TestAnEventBeyondItsLimitEndsTheStream(t *testing.T) {
+func TestReader_FailsOnOversizeEvent(t *testing.T) {
 	for name, stream := range map[string]string{
 		"one line":       "data: " + strings.Repeat("x", 200) + "\n\n",
 		"many lines":     strings.Repeat("data: xxxxxxxxxxxxxxxxxxxx\n", 10) + "\n",
@@ -129,7 +129,7 @@ func TestAnEventBeyondItsLimitEndsTheStream(t *testing.T) {
 	}
 }
 
-func TestAnEventBeyondItsLimitCanBeSkipped(t *testing.T) {
+func TestReader_SkipOversize(t *testing.T) {
 	stream := "data: {\"id\":1," + strings.Repeat("x", 150) + "\n\ndata: ok\n\n"
 	r := eventstream.NewReader(strings.NewReader(stream), 32, eventstream.Limits{Event: 100, SkipOversize: true})
 	event, err := r.Next()
@@ -157,7 +157,7 @@ func TestAnEventBeyondItsLimitCanBeSkipped(t *testing.T) {
 	}
 }
 
-func TestAStreamBeyondItsLimitEnds(t *testing.T) {
+func TestReader_TotalLimit(t *testing.T) {
 	r := eventstream.NewReader(strings.NewReader(strings.Repeat(": hi\n", 100)), 64, eventstream.Limits{Total: 100})
 	_, err := r.Next()
 	if large, ok := errors.AsType[*bounded.TooLargeError](err); !ok || large.Limit != 100 {
@@ -165,7 +165,7 @@ func TestAStreamBeyondItsLimitEnds(t *testing.T) {
 	}
 }
 
-func TestTakenDataStays(t *testing.T) {
+func TestTake_DataSurvivesNext(t *testing.T) {
 	r := eventstream.NewReader(strings.NewReader("data: first\n\ndata: other\n\n"), 64, eventstream.Limits{})
 	if _, err := r.Next(); err != nil {
 		t.Fatal(err)
@@ -188,8 +188,7 @@ func (endlessReader) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// How the bytes arrive must not matter, nor may any byte make the reader fail,
-// loop or hold more than it was allowed.
+// For any input, the result does not depend on chunking, and the reader terminates and stays within its limit.
 func FuzzReader(f *testing.F) {
 	for _, seed := range []string{
 		"", "data: a\n\n", "\uFEFFid: 1\r\ndata\r\rdata: b\n\n", ":\n\nevent: x\ndata: {}\n\n", "retry: 5\n\ndata:\n\n",

@@ -9,9 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/eventstream"
 )
 
-// standard reads a whole stream by the letter of WHATWG HTML, "Interpreting an
-// event stream", without any bound.
-func standard(stream string) (events []told, lastID string) {
+// parseByStandard is a literal implementation of WHATWG HTML, "Interpreting an event stream", without limits.
+func parseByStandard(stream string) (events []parsedEvent, lastID string) {
 	stream = strings.TrimPrefix(stream, "\uFEFF")
 	stream = strings.ReplaceAll(strings.ReplaceAll(stream, "\r\n", "\n"), "\r", "\n")
 	lines := strings.Split(stream, "\n")
@@ -24,7 +23,7 @@ func standard(stream string) (events []told, lastID string) {
 				if name == "message" {
 					name = ""
 				}
-				events = append(events, told{name, strings.TrimSuffix(data.String(), "\n")})
+				events = append(events, parsedEvent{name, strings.TrimSuffix(data.String(), "\n")})
 			}
 			data.Reset()
 			name = ""
@@ -46,7 +45,7 @@ func standard(stream string) (events []told, lastID string) {
 	return events, lastID
 }
 
-// The reader says what the standard says, of any bytes that stay within its bounds.
+// Within its limits, the reader agrees with the standard on any input.
 func FuzzStandard(f *testing.F) {
 	for _, seed := range []string{
 		"data: a\n\n", "\uFEFFid: 1\r\ndata\r\rdata: b\n\n", ":\n\nevent: x\ndata: {}\n\n", "retry: 5\n\ndata:\n\n", "event: x\nevent\ndata: a\n\n", "data: a\r\n\ndata:  b\r\r\n",
@@ -58,7 +57,7 @@ func FuzzStandard(f *testing.F) {
 		if len(stream) > 4000 {
 			return
 		}
-		want, lastID := standard(stream)
+		want, lastID := parseByStandard(stream)
 		r := eventstream.NewReader(iotest.HalfReader(bytes.NewReader([]byte(stream))), int(chunk), eventstream.Limits{Event: 8000})
 		got, err := readAll(t, r)
 		if err == nil || len(got) != len(want) || r.LastEventID() != lastID {
