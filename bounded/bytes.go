@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// TooLargeError is what was sent beyond a limit. Reading stopped there.
+// TooLargeError reports that the input exceeded a limit. The rest was not read.
 type TooLargeError struct {
-	// Limit is what was allowed, in bytes.
+	// Limit is the allowed size in bytes.
 	Limit int64
 }
 
@@ -16,65 +16,61 @@ func (e *TooLargeError) Error() string {
 	return fmt.Sprintf("more than the %d bytes allowed", e.Limit)
 }
 
-// trusted is the most room made on a stranger's word alone, in bytes.
-const trusted = 4 << 20
+// maxTrustedHint is the largest size hint, in bytes, that is allocated before any data arrives.
+const maxTrustedHint = 4 << 20
 
-// Append adds piece to b, which the caller owns. It fails with a
-// [TooLargeError], and leaves b as it was, where the sum would pass the limit;
-// a limit of 0 is none.
+// Append appends piece to b, which the caller owns. If the result would exceed limit, it returns b unchanged
+// and a [TooLargeError]. A limit of 0 means no limit.
 //
-// The room doubles while that is cheap and then becomes the limit at once:
-// doubling on would hold almost twice the limit for the moment of the last copy.
+// The capacity doubles up to a quarter of the limit and then jumps to the limit. Further doubling would hold
+// almost twice the limit during the last copy.
 func Append(b, piece []byte, limit int64) ([]byte, error) {
 	need := int64(len(b)) + int64(len(piece))
 	if limit > 0 && need > limit {
 		return b, &TooLargeError{Limit: limit}
 	}
 	if need > int64(cap(b)) {
-		room := max(2*int64(cap(b)), need)
-		if limit > 0 && room > limit/4 {
-			room = limit
+		capacity := max(2*int64(cap(b)), need)
+		if limit > 0 && capacity > limit/4 {
+			capacity = limit
 		}
-		b = slices.Grow(b, int(room)-len(b))
+		b = slices.Grow(b, int(capacity)-len(b))
 	}
 	return append(b, piece...), nil
 }
 
-// ReadAll reads r to its end. It fails with a [TooLargeError] beyond the limit
-// and else with r's own error. The hint, in bytes, is how much r says it holds;
-// 0 or less is unknown.
+// ReadAll reads r until EOF. It returns a [TooLargeError] if r exceeds limit, or else r's error. hint is the
+// announced size in bytes, or 0 or less if unknown.
 //
-// What turns out to be small is held once, in its own size; for what is large, the
-// room that is allowed is made at once. So a reading never holds more than the
-// limit and a few megabytes, and copies those only.
+// A small input gets a buffer of its own size, and a large one a single buffer of the full allowed size.
+// ReadAll therefore holds at most the limit plus a few megabytes, and copies only those megabytes.
 func ReadAll(r io.Reader, hint, limit int64) ([]byte, error) {
 	if limit > 0 && hint > limit {
 		return nil, &TooLargeError{Limit: limit}
 	}
-	if hint > 0 && hint <= trusted {
-		return readOn(r, make([]byte, 0, hint+1), limit)
+	if hint > 0 && hint <= maxTrustedHint {
+		return readRest(r, make([]byte, 0, hint+1), limit)
 	}
 	b, whole, err := collect(r, limit)
 	if err != nil || whole {
 		return b, err
 	}
-	room := max(hint, limit, 2*int64(len(b)))
+	capacity := max(hint, limit, 2*int64(len(b)))
 	if hint > 0 {
-		room = max(hint, int64(len(b)))
+		capacity = max(hint, int64(len(b)))
 	}
-	return readOn(r, slices.Grow(b, int(room)+1-len(b)), limit)
+	return readRest(r, slices.Grow(b, int(capacity)+1-len(b)), limit)
 }
 
-// readOn reads on behind b. One byte of room beyond what is expected tells an end
-// from more.
-func readOn(r io.Reader, b []byte, limit int64) ([]byte, error) {
-	room := int64(0)
+// readRest appends the rest of r to b. One spare byte of capacity distinguishes EOF from excess data.
+func readRest(r io.Reader, b []byte, limit int64) ([]byte, error) {
+	capacity := int64(0)
 	if limit > 0 {
-		room = limit + 1
+		capacity = limit + 1
 	}
 	for {
 		if len(b) == cap(b) {
-			grown, err := Append(b, []byte{0}, room)
+			grown, err := Append(b, []byte{0}, capacity)
 			if err != nil {
 				return nil, &TooLargeError{Limit: limit}
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/bounded"
 )
 
-func TestReadAllReadsUpToItsLimit(t *testing.T) {
+func TestReadAll_ReadsUpToLimit(t *testing.T) {
 	const limit = 10_000
 	for name, hint := range map[string]int64{"no hint": -1, "right hint": limit, "wrong hint": 17} {
 		t.Run(name, func(t *testing.T) {
@@ -30,14 +30,14 @@ func TestReadAllReadsUpToItsLimit(t *testing.T) {
 	}
 }
 
-func TestReadAllRefusesAnAnnouncedSizeUnread(t *testing.T) {
+func TestReadAll_RejectsLargeHintWithoutReading(t *testing.T) {
 	_, err := bounded.ReadAll(iotest.ErrReader(errors.New("read")), 11, 10)
 	if _, ok := errors.AsType[*bounded.TooLargeError](err); !ok {
 		t.Fatal(err)
 	}
 }
 
-func TestReadAllTellsTheSourcesError(t *testing.T) {
+func TestReadAll_ReturnsReadError(t *testing.T) {
 	broken := errors.New("broken")
 	_, err := bounded.ReadAll(io.MultiReader(strings.NewReader("half"), iotest.ErrReader(broken)), 0, 0)
 	if !errors.Is(err, broken) {
@@ -45,11 +45,10 @@ func TestReadAllTellsTheSourcesError(t *testing.T) {
 	}
 }
 
-// The room that an endless source can make us hold is the limit and, for the
-// moment of the last copy, less than half of it again.
-func TestReadAllHoldsLittleMoreThanItsLimit(t *testing.T) {
+// During the last copy, the old and new buffers together hold at most 1.5 times the limit.
+func TestAppend_PeakMemory(t *testing.T) {
 	const limit = 1 << 20
-	var held, most int
+	var held, peak int
 	b := []byte(nil)
 	piece := bytes.Repeat([]byte{'x'}, 1000)
 	for {
@@ -59,18 +58,17 @@ func TestReadAllHoldsLittleMoreThanItsLimit(t *testing.T) {
 			break
 		}
 		if held = cap(grown); held != before {
-			most = max(most, before+held)
+			peak = max(peak, before+held)
 		}
 		b = grown
 	}
-	if most > limit*3/2 {
-		t.Fatalf("held %d bytes for a limit of %d", most, limit)
+	if peak > limit*3/2 {
+		t.Fatalf("held %d bytes for a limit of %d", peak, limit)
 	}
 }
 
-// However a source is cut and whatever it announces, what comes is what it sent, or
-// the limit's error.
-func TestReadAllOfAnySize(t *testing.T) {
+// For any chunking and size hint, ReadAll returns the input or a TooLargeError.
+func TestReadAll_SizesAndHints(t *testing.T) {
 	const limit = 4 << 20
 	for _, size := range []int{0, 1, 511, 512, 32 << 10, 32<<10 + 1, 3<<20 - 1, 3 << 20, 3<<20 + 1, limit, limit + 1} {
 		text := bytes.Repeat([]byte("0123456789abcdef!"), size/17+1)[:size]
@@ -90,14 +88,14 @@ func TestReadAllOfAnySize(t *testing.T) {
 	}
 }
 
-// A source that ends costs its own size, once the pieces are there.
-func TestReadAllCostsWhatItReturns(t *testing.T) {
+// With a warm chunk pool, ReadAll allocates little more than its result.
+func TestReadAll_AllocatesOnlyResult(t *testing.T) {
 	text := bytes.Repeat([]byte{'x'}, 2<<20)
 	if _, err := bounded.ReadAll(bytes.NewReader(text), -1, 16<<20); err != nil {
 		t.Fatal(err)
 	}
 	least := uint64(math.MaxUint64)
-	for range 10 { // a collection in between takes pieces away
+	for range 10 { // a garbage collection may empty the pool
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		_, _ = bounded.ReadAll(bytes.NewReader(text), -1, 16<<20)
