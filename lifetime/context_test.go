@@ -19,31 +19,30 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var errWhy = errors.New("why")
+var errCause = errors.New("why")
 
-// pair is a context of this package beside one of package context that is made, and ended,
-// in the same way.
+// pair is a context of this package and an equivalent standard context.
 type pair struct {
 	ours, theirs context.Context
-	// end ends both, where they can be.
+	// end cancels both, if they are cancellable.
 	end func(why error)
-	// called counts what was to be called at the end: ours and theirs.
+	// called counts the AfterFunc calls of ours and theirs.
 	called [2]atomic.Int32
 	stops  [2]func() bool
 }
 
-// grow makes a pair of another one, in one of all the ways in which contexts are mixed.
-func grow(from *pair, how string) *pair {
+// derive returns a child pair of the given kind.
+func derive(from *pair, how string) *pair {
 	switch how {
 	case "ours":
 		ours := lifetime.New(from.ours)
 		theirs, cancel := context.WithCancelCause(from.theirs)
 		return &pair{ours: ours, theirs: theirs, end: func(why error) { ours.End(why); cancel(why) }}
-	case "ours with a time":
+	case "ours with a timeout":
 		ours := lifetime.WithTimeout(from.ours, time.Minute)
 		theirs, cancel := context.WithTimeout(from.theirs, time.Minute)
 		return &pair{ours: ours, theirs: theirs, end: func(error) { ours.Cancel(); cancel() }}
-	case "the library's of ours":
+	case "standard":
 		ours, end := context.WithCancelCause(from.ours)
 		theirs, cancel := context.WithCancelCause(from.theirs)
 		return &pair{ours: ours, theirs: theirs, end: func(why error) { end(why); cancel(why) }}
@@ -53,20 +52,20 @@ func grow(from *pair, how string) *pair {
 	}
 }
 
-// step is one of what happens to contexts; at says to which, among those there are by then.
+// step is an action on the context at an index, modulo the number of contexts.
 type step struct {
 	do string
 	at int
 }
 
-// TestEndsAsTheLibrarysDo grows trees of contexts, ends some of them, lets time pass, and
-// compares each with its counterpart after every step.
-func TestEndsAsTheLibrarysDo(t *testing.T) {
+// The test builds trees of contexts, cancels some and advances time. After each step it compares every context
+// with its standard equivalent.
+func TestContext_MatchesStandardLibrary(t *testing.T) {
 	steps := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) step {
 		return step{
 			rapid.SampledFrom([]string{
-				"ours", "ours", "ours with a time", "the library's of ours", "a value",
-				"end", "end for a reason", "wait", "wait a minute", "await", "await no more",
+				"ours", "ours", "ours with a timeout", "standard", "a value",
+				"end", "end with a cause", "wait", "wait a minute", "await", "stop awaiting",
 			}).Draw(t, "do"),
 			rapid.IntRange(0, 30).Draw(t, "at"),
 		}
@@ -74,29 +73,28 @@ func TestEndsAsTheLibrarysDo(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		plan := steps.Draw(rt, "steps")
 		var differs error
-		synctest.Test(t, func(*testing.T) { differs = follow(plan) })
+		synctest.Test(t, func(*testing.T) { differs = runPlan(plan) })
 		if differs != nil {
 			rt.Fatal(differs)
 		}
 	})
 }
 
-// TestWhoeverEndsFirstIsTheCause has a context and one that it was made of end one after the
-// other, with one of the library's between them.
-func TestWhoeverEndsFirstIsTheCause(t *testing.T) {
+// A context and its ancestor are cancelled in turn, with a standard context between them.
+func TestContext_FirstCancellationSetsCause(t *testing.T) {
 	for name, plan := range map[string][]step{
-		"the library's, then ours": {{"ours", 0}, {"the library's of ours", 1}, {"end", 2}, {"end for a reason", 1}},
-		"ours, then the library's": {{"ours", 0}, {"the library's of ours", 1}, {"ours with a time", 2}, {"a value", 3}, {"wait a minute", 0}, {"end", 1}},
+		"standard, then ours": {{"ours", 0}, {"standard", 1}, {"end", 2}, {"end with a cause", 1}},
+		"ours, then standard": {{"ours", 0}, {"standard", 1}, {"ours with a timeout", 2}, {"a value", 3}, {"wait a minute", 0}, {"end", 1}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			if err := follow(plan); err != nil {
+			if err := runPlan(plan); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		})
 	}
 }
 
-func follow(plan []step) error {
+func runPlan(plan []step) error {
 	all := []*pair{{ours: context.Background(), theirs: context.Background(), end: func(error) {}}}
 	defer func() {
 		for _, p := range all {
@@ -108,8 +106,8 @@ func follow(plan []step) error {
 		switch next.do {
 		case "end":
 			p.end(nil)
-		case "end for a reason":
-			p.end(errWhy)
+		case "end with a cause":
+			p.end(errCause)
 		case "wait":
 			time.Sleep(time.Nanosecond)
 		case "wait a minute":
@@ -119,16 +117,16 @@ func follow(plan []step) error {
 				p.stops[0] = context.AfterFunc(p.ours, func() { p.called[0].Add(1) })
 				p.stops[1] = context.AfterFunc(p.theirs, func() { p.called[1].Add(1) })
 			}
-		case "await no more":
+		case "stop awaiting":
 			if p.stops[0] != nil && p.stops[0]() != p.stops[1]() {
-				return fmt.Errorf("step %d: one function was taken back and the other one was not", number)
+				return fmt.Errorf("step %d: the stop functions returned different results", number)
 			}
 		default:
-			all = append(all, grow(p, next.do))
+			all = append(all, derive(p, next.do))
 		}
 		synctest.Wait()
 		for i, p := range all {
-			if err := p.differ(); err != nil {
+			if err := p.compare(); err != nil {
 				return fmt.Errorf("step %d: context %d %w", number, i, err)
 			}
 		}
@@ -136,8 +134,8 @@ func follow(plan []step) error {
 	return nil
 }
 
-// differ says in what a context is not as its counterpart.
-func (p *pair) differ() error {
+// compare returns an error if ours differs from theirs.
+func (p *pair) compare() error {
 	if ours, theirs := p.ours.Err(), p.theirs.Err(); !errors.Is(ours, theirs) || (ours == nil) != (theirs == nil) {
 		return fmt.Errorf("ended with %w, and not with %w", ours, theirs)
 	}
@@ -168,10 +166,10 @@ func (p *pair) differ() error {
 	return nil
 }
 
-func TestEndsWithEither(t *testing.T) {
+func TestNewWithin_CancelledByEitherParent(t *testing.T) {
 	for name, first := range map[string]func(parent, other *lifetime.Context){
-		"parent": func(parent, _ *lifetime.Context) { parent.End(errWhy) },
-		"other":  func(_, other *lifetime.Context) { other.End(errWhy) },
+		"parent": func(parent, _ *lifetime.Context) { parent.End(errCause) },
+		"other":  func(_, other *lifetime.Context) { other.End(errCause) },
 	} {
 		for _, early := range []bool{true, false} {
 			parent, other := lifetime.New(t.Context()), lifetime.New(t.Context())
@@ -185,7 +183,7 @@ func TestEndsWithEither(t *testing.T) {
 				}
 				first(parent, other)
 			}
-			if !errors.Is(c.Err(), context.Canceled) || !errors.Is(context.Cause(c), errWhy) {
+			if !errors.Is(c.Err(), context.Canceled) || !errors.Is(context.Cause(c), errCause) {
 				t.Errorf("%s, early %v: it ended with %v because of %v", name, early, c.Err(), context.Cause(c))
 			}
 			parent.Cancel()
@@ -194,7 +192,7 @@ func TestEndsWithEither(t *testing.T) {
 	}
 }
 
-func TestOutlivesItsParent(t *testing.T) {
+func TestOutlive_DetachesFromParent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, ours := range []bool{true, false} {
 			parent, cancel := context.WithCancel(context.Background())
@@ -216,34 +214,32 @@ func TestOutlivesItsParent(t *testing.T) {
 	})
 }
 
-// TestEndsInTheEnd gives work its time anew while it gets on.
-func TestEndsInTheEnd(t *testing.T) {
+func TestEndAfter_ResetsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := lifetime.New(context.Background())
 		for range 3 {
-			c.EndAfter(time.Second, errWhy)
+			c.EndAfter(time.Second, errCause)
 			time.Sleep(time.Second - 1)
 			if c.Err() != nil {
-				t.Fatal("it ended although its time was set anew")
+				t.Fatal("it expired although its timeout was reset")
 			}
 		}
 		c.Stay()
 		time.Sleep(time.Hour)
 		if c.Err() != nil {
-			t.Fatal("it ended although its time was taken back")
+			t.Fatal("it expired after Stay")
 		}
-		c.EndAfter(time.Second, errWhy)
+		c.EndAfter(time.Second, errCause)
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if !errors.Is(c.Err(), context.Canceled) || !errors.Is(context.Cause(c), errWhy) {
+		if !errors.Is(c.Err(), context.Canceled) || !errors.Is(context.Cause(c), errCause) {
 			t.Errorf("it ended with %v because of %v", c.Err(), context.Cause(c))
 		}
 	})
 }
 
-// TestCostsNoGoroutine has the library make contexts of ours, which it does without one where
-// it finds what it looks for.
-func TestCostsNoGoroutine(t *testing.T) {
+// Package context needs a goroutine for each child of a custom context without an AfterFunc method.
+func TestContext_ChildrenNeedNoGoroutine(t *testing.T) {
 	c := lifetime.New(context.Background())
 	defer c.Cancel()
 	before := runtime.NumGoroutine()
@@ -252,12 +248,11 @@ func TestCostsNoGoroutine(t *testing.T) {
 		defer cancel()
 	}
 	if more := runtime.NumGoroutine() - before; more > 50 {
-		t.Errorf("100 contexts made of one cost %d goroutines", more)
+		t.Errorf("100 child contexts started %d goroutines", more)
 	}
 }
 
-// TestManyAtOnce ends contexts while others are tied to them.
-func TestManyAtOnce(t *testing.T) {
+func TestContext_ConcurrentCancellation(t *testing.T) {
 	for range 200 {
 		parent, other := lifetime.New(context.Background()), lifetime.New(context.Background())
 		var all sync.WaitGroup
@@ -266,13 +261,13 @@ func TestManyAtOnce(t *testing.T) {
 				for range 10 {
 					c := lifetime.NewWithin(parent, other)
 					stop := c.AfterFunc(func() {})
-					c.EndAfter(time.Microsecond, errWhy)
+					c.EndAfter(time.Microsecond, errCause)
 					stop()
 					c.Cancel()
 				}
 			})
 		}
-		all.Go(func() { parent.End(errWhy) })
+		all.Go(func() { parent.End(errCause) })
 		all.Go(func() { other.Cancel() })
 		all.Wait()
 		last := lifetime.NewWithin(parent, other)
