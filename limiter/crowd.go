@@ -6,24 +6,23 @@ import (
 )
 
 const (
-	// share is how much of the time each of a crowd has for itself.
-	share = 2 * time.Millisecond
-	// longest bounds the time of a crowd of any size.
-	longest = 10 * time.Second
+	// spreadPerMember is how much each additional member adds to the spread.
+	spreadPerMember = 2 * time.Millisecond
+	maxSpread       = 10 * time.Second
 )
 
-// Crowd counts those who may hear of something in the same moment, and do something then
-// for which nobody waits. The zero value is empty; it is safe for concurrent use.
+// Crowd counts the clients that may receive the same notification simultaneously, so that they can spread out
+// the background work that it triggers. The zero value is empty. It is safe for concurrent use.
 type Crowd struct{ members atomic.Int64 }
 
-// Join counts one more.
+// Join adds a member.
 func (c *Crowd) Join() { c.members.Add(1) }
 
-// Leave counts one less.
+// Leave removes a member.
 func (c *Crowd) Leave() { c.members.Add(-1) }
 
-// Spread is within what time they should do it, each at a random moment, so that they do
-// not all at once; one alone has nothing to wait for.
+// Spread returns the interval within which each member should pick a random start time. It is 0 for a single
+// member.
 func (c *Crowd) Spread() time.Duration {
-	return min(time.Duration(max(c.members.Load()-1, 0))*share, longest)
+	return min(time.Duration(max(c.members.Load()-1, 0))*spreadPerMember, maxSpread)
 }

@@ -6,117 +6,115 @@ import (
 	"time"
 )
 
-// What the connections of a process do at once, and how much of it at one server.
+// Concurrency limits for the connections of a process.
 const (
-	// Dials is how many sessions are opened.
+	// Dials limits the sessions that are being opened.
 	Dials = 512
-	// DialsPerServer is how many of them are at one server.
+	// DialsPerServer is like Dials, for one server.
 	DialsPerServer = 128
-	// Listings is how many tool lists are fetched: one may be large, and is read whole.
+	// Listings limits concurrent tool list fetches. A list may be large and is read into memory.
 	Listings = 256
-	// ListingsPerServer is how many of them come from one server.
+	// ListingsPerServer is like Listings, for one server.
 	ListingsPerServer = 128
 )
 
-// Patience is for how long work counts. What takes longer waits for a peer that does
-// not answer, and goes on without holding up the others.
+// Patience is how long work can hold a slot. Slower work is assumed to be waiting for an unresponsive peer,
+// and continues without blocking others.
 const Patience = 3 * time.Second
 
-// Limiter admits work. It is safe for concurrent use.
+// Limiter limits concurrent work. It is safe for concurrent use.
 type Limiter struct {
 	perServer int
 
 	mu      sync.Mutex
-	process line
-	// servers is those at which there is work, or that some waits for.
+	process fairQueue
+	// servers has an entry for each server with running or waiting work.
 	servers map[string]*server
 }
 
-// server is the line at one server.
 type server struct {
-	line
+	fairQueue
 
-	// visitors counts those who wait or have a place.
-	visitors int
+	// tickets counts waiting and running work.
+	tickets int
 }
 
-// New makes a limiter that admits so much work at once, and so much of it at one
-// server; both are at least 1.
+// New returns a Limiter with atOnce slots in total and perServer slots for each server. Both must be at least
+// 1.
 func New(atOnce, perServer int) *Limiter {
-	return &Limiter{perServer: perServer, process: line{free: atOnce}, servers: map[string]*server{}}
+	return &Limiter{perServer: perServer, process: fairQueue{free: atOnce}, servers: map[string]*server{}}
 }
 
-// Enter waits until there is room for a tenant's work at a server, and returns what
-// says that the work is done, which may be called more than once. Where there is room
-// it returns at once. It fails with ctx's error when that ends first.
+// Enter waits for a slot for a tenant's work at a server. It returns a function that releases the slot, which
+// may be called more than once, or ctx's error if ctx is done first.
 func (l *Limiter) Enter(ctx context.Context, tenant, server string) (leave func(), err error) {
-	v := &visitor{tenant: tenant, server: server, admitted: make(chan struct{})}
-	l.arrive(v)
+	v := &ticket{tenant: tenant, server: server, admitted: make(chan struct{})}
+	l.enqueue(v)
 	select {
 	case <-v.admitted:
 	case <-ctx.Done():
-		l.leave(v)
+		l.release(v)
 		return nil, ctx.Err()
 	}
-	overdue := time.AfterFunc(Patience, func() { l.leave(v) })
+	overdue := time.AfterFunc(Patience, func() { l.release(v) })
 	return func() {
 		overdue.Stop()
-		l.leave(v)
+		l.release(v)
 	}, nil
 }
 
-// arrive has a visitor wait at its server first, so that those who wait for one server
-// take no place from those who want another.
-func (l *Limiter) arrive(v *visitor) {
+// enqueue acquires the server's slot first, so that work waiting for a busy server holds no process slot that
+// other servers need.
+func (l *Limiter) enqueue(v *ticket) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at, known := l.servers[v.server]
+	srv, known := l.servers[v.server]
 	if !known {
-		at = &server{line: line{free: l.perServer}}
-		l.servers[v.server] = at
+		srv = &server{fairQueue: fairQueue{free: l.perServer}}
+		l.servers[v.server] = srv
 	}
-	at.visitors++
-	if at.enter(v) {
-		l.proceed(v)
+	srv.tickets++
+	if srv.acquire(v) {
+		l.acquireProcessSlot(v)
 	}
 }
 
-// proceed has a visitor go on who has a place at its server; nil is nobody.
-func (l *Limiter) proceed(v *visitor) {
+// acquireProcessSlot continues with a ticket that has its server slot. v may be nil.
+func (l *Limiter) acquireProcessSlot(v *ticket) {
 	if v == nil {
 		return
 	}
-	v.stage = proceeding
-	if l.process.enter(v) {
+	v.stage = waitingForProcess
+	if l.process.acquire(v) {
 		l.admit(v)
 	}
 }
 
-// admit lets a visitor in who has both places; nil is nobody.
-func (l *Limiter) admit(v *visitor) {
+// admit starts the work of a ticket that has both slots. v may be nil.
+func (l *Limiter) admit(v *ticket) {
 	if v != nil {
 		v.stage = admitted
 		close(v.admitted)
 	}
 }
 
-// leave hands on the places that a visitor has. One that has left stays so.
-func (l *Limiter) leave(v *visitor) {
+// release passes a ticket's slots to the next waiters. It is idempotent.
+func (l *Limiter) release(v *ticket) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	had := v.stage
-	if had == left {
+	previous := v.stage
+	if previous == released {
 		return
 	}
-	v.stage = left
-	if had == admitted {
-		l.admit(l.process.leave())
+	v.stage = released
+	if previous == admitted {
+		l.admit(l.process.release())
 	}
-	at := l.servers[v.server]
-	if had != waiting {
-		l.proceed(at.leave())
+	srv := l.servers[v.server]
+	if previous != waitingForServer {
+		l.acquireProcessSlot(srv.release())
 	}
-	if at.visitors--; at.visitors == 0 {
+	if srv.tickets--; srv.tickets == 0 {
 		delete(l.servers, v.server)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestWhatFindsRoomWaitsForNothing(t *testing.T) {
+func TestEnter_ReturnsImmediatelyWithFreeSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, began := New(2, 1), time.Now()
 		for _, server := range []string{"a", "b", "a"} {
@@ -24,7 +24,7 @@ func TestWhatFindsRoomWaitsForNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			if server == "b" {
-				continue // stays
+				continue // keep the slot
 			}
 			leave()
 			leave()
@@ -32,13 +32,12 @@ func TestWhatFindsRoomWaitsForNothing(t *testing.T) {
 		if waited := time.Since(began); waited != 0 {
 			t.Errorf("waited %s", waited)
 		}
-		time.Sleep(Patience) // and goes then
+		time.Sleep(Patience) // until it expires
 	})
 }
 
-// TestTenantsTakeTurns has one tenant want a hundred things before two others want one
-// each, at the same server and at another.
-func TestTenantsTakeTurns(t *testing.T) {
+// One tenant queues 100 requests before two others queue one each, at the same server and at another.
+func TestEnter_ServesTenantsRoundRobin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, done := New(2, 1), make(chan string, 102)
 		want := func(tenant, server string) {
@@ -73,7 +72,7 @@ func TestTenantsTakeTurns(t *testing.T) {
 	})
 }
 
-func TestAPeerThatDoesNotAnswerHoldsUpNobodyForLong(t *testing.T) {
+func TestEnter_SlotExpiresAfterPatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(1, 1)
 		late, err := l.Enter(t.Context(), "acme", "silent")
@@ -85,35 +84,34 @@ func TestAPeerThatDoesNotAnswerHoldsUpNobodyForLong(t *testing.T) {
 		if err != nil || time.Since(began) != Patience {
 			t.Fatalf("admitted after %s: %v", time.Since(began), err)
 		}
-		late() // has no place to give any more
+		late() // its slot has already expired
 		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := l.Enter(brief, "third", "other"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("beside one that is at work: %v", err)
+			t.Errorf("while the only slot is held: %v", err)
 		}
 		leave()
 	})
 }
 
-// TestAnyOrder has visitors come, go and give up in any order. Never are more admitted
-// than there is room for, and nobody waits where there is room.
-func TestAnyOrder(t *testing.T) {
+// In any order of arrivals and releases, the limits hold and no work waits while a slot is free.
+func TestLimiter_InvariantsInRandomOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		atOnce, perServer := rapid.IntRange(1, 5).Draw(t, "at once"), rapid.IntRange(1, 3).Draw(t, "per server")
 		l := New(atOnce, perServer)
-		var there []*visitor
+		var there []*ticket
 		for range rapid.IntRange(1, 80).Draw(t, "steps") {
 			if len(there) == 0 || rapid.IntRange(0, 2).Draw(t, "step") > 0 {
-				v := &visitor{
+				v := &ticket{
 					tenant: fmt.Sprint(rapid.IntRange(1, 3).Draw(t, "tenant")), server: fmt.Sprint(rapid.IntRange(1, 3).Draw(t, "server")),
 					admitted: make(chan struct{}),
 				}
 				there = append(there, v)
-				l.arrive(v)
+				l.enqueue(v)
 			} else {
 				at := rapid.IntRange(0, len(there)-1).Draw(t, "who")
-				l.leave(there[at])
-				l.leave(there[at])
+				l.release(there[at])
+				l.release(there[at])
 				there = slices.Delete(there, at, at+1)
 			}
 			inside, at := 0, map[string]int{}
@@ -121,24 +119,24 @@ func TestAnyOrder(t *testing.T) {
 				if v.stage == admitted {
 					inside++
 				}
-				if v.stage != waiting {
+				if v.stage != waitingForServer {
 					at[v.server]++
 				}
 			}
 			for _, v := range there {
-				if at[v.server] > perServer || v.stage == waiting && at[v.server] < perServer {
+				if at[v.server] > perServer || v.stage == waitingForServer && at[v.server] < perServer {
 					t.Fatalf("%d are at the server %s, and one is %d", at[v.server], v.server, v.stage)
 				}
-				if inside > atOnce || v.stage == proceeding && inside < atOnce {
+				if inside > atOnce || v.stage == waitingForProcess && inside < atOnce {
 					t.Fatalf("%d are admitted, and one is %d", inside, v.stage)
 				}
 			}
 		}
 		for _, v := range there {
-			l.leave(v)
+			l.release(v)
 		}
 		if l.process.free != atOnce || len(l.process.waiting)+len(l.process.turns)+len(l.servers) != 0 {
-			t.Fatalf("all have left, and there is %+v", l)
+			t.Fatalf("state after releasing everything: %+v", l)
 		}
 	})
 }
