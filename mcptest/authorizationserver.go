@@ -125,11 +125,7 @@ func (a *AuthorizationServer) Start() {
 	if a.running != nil {
 		return
 	}
-	listener, err := listen(a.address)
-	if err != nil {
-		a.tb.Fatalf("mcptest: the authorization server cannot listen: %v", err)
-	}
-	a.running = a.serve(listener)
+	a.running = a.serve(listen(a.tb, "authorization server", a.address))
 }
 
 // Stop closes the socket and every connection, and waits until each request has ended.

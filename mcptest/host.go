@@ -9,8 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-
-	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // Host is an origin that records every request. Use it as the target of a redirect that
@@ -39,8 +37,9 @@ func NewHost(tb testing.TB, handler http.Handler) *Host {
 			_, _ = io.WriteString(w, "{}")
 		})
 	}
-	h := &Host{tb: tb, address: testenv.LoopbackAddress(tb), handler: handler, streams: map[*context.CancelCauseFunc]struct{}{}}
-	h.Start()
+	listener := listenAt(tb, "host", "")
+	h := &Host{tb: tb, address: listener.Addr().String(), handler: handler, streams: map[*context.CancelCauseFunc]struct{}{}}
+	h.running = serve(listener, http.HandlerFunc(h.serve), nil)
 	tb.Cleanup(h.Stop)
 	return h
 }
@@ -61,12 +60,7 @@ func (h *Host) Start() {
 	if h.running != nil {
 		return
 	}
-	listener, err := listen(h.address)
-	if err != nil {
-		h.tb.Fatalf("mcptest: the host cannot listen: %v", err)
-	}
-	h.address = listener.Addr().String()
-	h.running = serve(listener, http.HandlerFunc(h.serve), nil)
+	h.running = serve(listen(h.tb, "host", h.address), http.HandlerFunc(h.serve), nil)
 }
 
 // Kill closes the socket and all connections, as a crash does, without waiting for

@@ -11,9 +11,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/net/http2"
+
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 // Server is an MCP tool server on a loopback socket. Its methods are safe for
@@ -90,22 +91,7 @@ func (s *Server) Start() {
 	if s.running != nil {
 		return
 	}
-	listener, err := listen(s.address)
-	if err != nil {
-		s.tb.Fatalf("mcptest: the server cannot listen: %v", err)
-	}
-	s.running = s.serve(listener)
-}
-
-// listen opens a socket again. Its port may be lent to an outgoing connection of
-// somebody else for the moment; that passes.
-func listen(address string) (net.Listener, error) {
-	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-		listener, err := net.Listen("tcp", address)
-		if err == nil || time.Now().After(deadline) {
-			return listener, err
-		}
-	}
+	s.running = s.serve(listen(s.tb, "server", s.address))
 }
 
 // Stop closes the socket and every connection, and waits until each request has
@@ -164,7 +150,10 @@ func serve(listener net.Listener, handler http.Handler, secured *tls.Config) *pr
 		Handler:     withProcess(p, handler),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    log.New(io.Discard, "", 0),
-		ConnState: func(_ net.Conn, state http.ConnState) {
+		ConnState: func(conn net.Conn, state http.ConnState) {
+			if inMemory, ok := conn.(*nettest.Conn); ok && state == http.StateHijacked {
+				inMemory.ResetOnClose() // only [Reset] hijacks a connection
+			}
 			switch state {
 			case http.StateNew:
 				p.work.Add(1)

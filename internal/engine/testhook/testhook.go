@@ -32,17 +32,23 @@ type Middleware struct {
 // nothing to the public API.
 type Hooks struct{ settings Settings }
 
-func (h *Hooks) set(settings Settings) { h.settings = settings }
+func (h *Hooks) ref() *Settings { return &h.settings }
+
+// pointer is a pointer to a struct that embeds Hooks.
+type pointer[O any] interface {
+	*O
+	ref() *Settings
+}
 
 // With returns a copy of options, a psych.Options, that uses the given settings. It is
 // generic because this package cannot import package psych.
-func With[O any, P interface {
-	*O
-	set(Settings)
-}](options O, settings Settings) O {
-	P(&options).set(settings)
+func With[O any, P pointer[O]](options O, settings Settings) O {
+	*P(&options).ref() = settings
 	return options
 }
+
+// Get returns the settings of options, a psych.Options.
+func Get[O any, P pointer[O]](options O) Settings { return *P(&options).ref() }
 
 // Combine returns the settings of hooks, with the middleware of a fault plan, which may be nil.
 func Combine(hooks Hooks, plan *faults.Plan) Settings {

@@ -1,4 +1,5 @@
-// Package nettest provides a forward proxy and client certificates for tests.
+// Package nettest provides an in-memory network, a forward proxy, a delaying relay and
+// client certificates for tests.
 package nettest
 
 import (

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -29,6 +31,8 @@ type Consent struct {
 	Patience time.Duration
 	// Thinking holds every person up until it is closed; nil holds up nobody.
 	Thinking <-chan struct{}
+	// Network, if not nil, is the in-memory network of a [Virtual] test.
+	Network *nettest.Network
 
 	mu       sync.Mutex
 	asked    []psych.Authorization
@@ -79,7 +83,7 @@ func (e *consentFlow) Callback(ctx context.Context) (url.Values, error) {
 			return nil, ctx.Err()
 		}
 	}
-	callback, err := e.person.Visit(ctx, e.page)
+	callback, err := e.visit(ctx)
 	if errors.Is(err, mcptest.ErrNotSentBack) {
 		<-ctx.Done() // nobody ever comes back
 		return nil, ctx.Err()
@@ -91,6 +95,28 @@ func (e *consentFlow) Callback(ctx context.Context) (url.Values, error) {
 	defer e.desk.mu.Unlock()
 	e.desk.came = append(e.desk.came, callback)
 	return callback, err
+}
+
+// visit opens the authorization page as the user and returns the query of its redirect.
+func (e *consentFlow) visit(ctx context.Context) (url.Values, error) {
+	if e.desk.Network == nil {
+		return e.person.Visit(ctx, e.page)
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, e.page, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.AddCookie(&http.Cookie{Name: "person", Value: url.QueryEscape(e.person.Name)}) //nolint:gosec // a request cookie has no attributes
+	response, err := (&http.Transport{DialContext: e.desk.Network.Dial, DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	_ = response.Body.Close()
+	redirect, err := response.Location()
+	if err != nil {
+		return nil, mcptest.ErrNotSentBack
+	}
+	return redirect.Query(), nil
 }
 
 // Finish implements [psych.Redirection].

@@ -10,6 +10,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -69,10 +71,16 @@ func (s Secrets) Resolve(_ context.Context, scope messages.Scope, name string) (
 	return secret.Credential{}, failure.New(failure.KindCredentialNotFound, "no credential named "+name, nil)
 }
 
-// Start returns a runtime that closes with the test.
+// Start returns a runtime that closes with the test. In a [Virtual] test it uses the in-memory
+// network.
 func Start(t testing.TB, options psych.Options) *psych.Runtime {
 	t.Helper()
 	options.Egress = Loopback
+	if network := nettest.FromContext(t.Context()); network != nil {
+		settings := testhook.Get(options)
+		settings.Dial = network.Dial
+		options = testhook.With(options, settings)
+	}
 	runtime, err := psych.New(options)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,9 @@
 package harness
 
 import (
+	"math/rand/v2"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -15,6 +18,20 @@ const (
 	// ChaosGrace allows for restart backoff before a Run records its end.
 	ChaosGrace = 15 * time.Second
 )
+
+// Seed returns the seed in the variable [ChaosSeed], or a random one. It logs the seed.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed := rand.Uint64()
+	if given := os.Getenv(ChaosSeed); given != "" {
+		var err error
+		if seed, err = strconv.ParseUint(given, 10, 64); err != nil {
+			t.Fatalf("invalid %s: %v", ChaosSeed, err)
+		}
+	}
+	t.Logf("%s=%d", ChaosSeed, seed)
+	return seed
+}
 
 // Eventually waits up to a minute for a condition and reports an error if it stays false.
 func Eventually(t testing.TB, what string, holds func() bool) {

@@ -1,0 +1,26 @@
+package harness
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+)
+
+// Virtual runs test in a testing/synctest bubble with its own in-memory network. The mcptest
+// servers and the runtimes from [Start] that are given its t use that network. Virtual fails
+// if a goroutine is still blocked after the cleanups.
+func Virtual(t *testing.T, test func(t testing.TB)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		test(virtualT{t, nettest.WithNetwork(t.Context(), new(nettest.Network))})
+	})
+}
+
+type virtualT struct {
+	*testing.T
+	ctx context.Context
+}
+
+func (t virtualT) Context() context.Context { return t.ctx }
