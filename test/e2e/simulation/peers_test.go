@@ -1,0 +1,151 @@
+package simulation_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// tokenLifetime is shorter than an episode, so tokens are also refreshed while Runs execute.
+const tokenLifetime = 30 * time.Second
+
+// peer is a server that the simulation restarts.
+type peer interface {
+	Start()
+	Stop()
+}
+
+// startPeers starts the servers and builds the Spec that uses them: "crm" requires OAuth,
+// "old" has sessions, and "sdk" is the official Go SDK.
+func (s *simulation) startPeers() {
+	tools := []mcptest.Tool{
+		{Name: toolRead, Annotations: `{"readOnlyHint":true}`}, {Name: toolDelete, Annotations: `{"destructiveHint":true}`},
+		{Name: toolWrite}, {Name: toolLost}, {Name: toolGarbled},
+	}
+	sdk := mcp.NewServer(&mcp.Implementation{Name: "sdk", Version: "1"}, nil)
+	for i := range tools {
+		tool := &tools[i]
+		tool.Annotations = harness.OrElse(tool.Annotations, `{"destructiveHint":false}`)
+		tool.Call = func(ctx context.Context, c mcptest.Call) mcptest.Result {
+			return mcptest.Text(s.execute(ctx, c.Arguments))
+		}
+		definition := &mcp.Tool{Name: tool.Name, InputSchema: json.RawMessage(`{"type":"object"}`)}
+		s.must(json.Unmarshal([]byte(tool.Annotations), &definition.Annotations))
+		sdk.AddTool(definition, func(ctx context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+			return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: s.execute(ctx, r.Params.Arguments)}}}, nil
+		})
+	}
+	s.authority = mcptest.NewAuthorizationServer(s.t, mcptest.Authority{Lifetime: tokenLifetime})
+	s.crm = mcptest.NewServer(s.t, mcptest.Tools(tools...), mcptest.Protected(s.authority, mcptest.Protection{}))
+	s.old = mcptest.NewServer(s.t, mcptest.Tools(tools...), mcptest.Legacy(mcptest.Version20251125))
+	s.sdk = mcptest.NewHost(s.t, mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return sdk }, &mcp.StreamableHTTPOptions{Stateless: true}))
+	s.peers = map[string]peer{"authority": s.authority, "crm": s.crm, "old": s.old, "sdk": s.sdk}
+	s.version = harness.Agent(s.t, func(agent *spec.Spec) { agent.Limits.Deadline = 5 * time.Minute },
+		spec.Server{Name: "crm", URL: s.crm.URL(), OAuth: harness.UserGrant},
+		spec.Server{Name: "old", URL: s.old.URL(), Credential: "key"},
+		spec.Server{Name: "sdk", URL: s.sdk.URL(), Credential: "key"})
+}
+
+// The ways in which the mock servers respond to toolLost and toolGarbled.
+var (
+	lostResponses    = []mcptest.Behaviour{mcptest.Reset(), mcptest.Close(), mcptest.Hang()}
+	garbledResponses = []mcptest.Behaviour{
+		mcptest.JSON("<<<"), mcptest.WrongID(), mcptest.CutHalfway(), mcptest.ResetHalfway(), mcptest.Body("text/html", "<p>Log in."),
+	}
+)
+
+// execute implements every tool. It takes time, so that faults occur while calls are in flight.
+func (s *simulation) execute(ctx context.Context, raw json.RawMessage) string {
+	var args arguments
+	if err := json.Unmarshal(raw, &args); err != nil {
+		s.t.Errorf("a tool received the arguments %s", raw)
+	}
+	s.mu.Lock()
+	s.history.executions[args.ID]++
+	s.mu.Unlock()
+	select {
+	case <-time.After(time.Duration(s.randomFor(args.ID).IntN(2000)) * time.Millisecond):
+	case <-ctx.Done():
+	}
+	return args.ID
+}
+
+// requests returns the tools/call requests that the servers received.
+func (s *simulation) requests() (all []request) {
+	for _, log := range [][]mcptest.Request{s.crm.Requests(mcptest.Any), s.old.Requests(mcptest.Any), s.sdk.Requests()} {
+		for _, r := range log {
+			if r.Method != "tools/call" {
+				continue
+			}
+			var params struct{ Arguments arguments }
+			s.must(json.Unmarshal(r.Params, &params))
+			owner := strings.TrimPrefix(r.Token(), "key-of-")
+			if issued, ok := s.authority.Owner(r.Token()); ok {
+				owner = issued.Subject
+			}
+			all = append(all, request{params.Arguments, owner})
+		}
+	}
+	return all
+}
+
+func nameOf(scope messages.Scope) string { return scope.Tenant + "/" + scope.Principal }
+
+// keys resolves a token that names its scope. All tokens have the same identity, so only the
+// scope keeps their connections apart.
+type keys struct{}
+
+func (keys) Resolve(_ context.Context, scope messages.Scope, _ string) (secret.Credential, error) {
+	return secret.Credential{Value: secret.NewText("key-of-" + nameOf(scope)), Identity: "1"}, nil
+}
+
+// consent signs users in as "tenant/principal", because tenants share principal names.
+type consent struct{ *harness.Consent }
+
+func (c consent) Begin(ctx context.Context, about psych.Authorization) (psych.Redirection, error) {
+	about.Scope.Principal = nameOf(about.Scope)
+	return c.Consent.Begin(ctx, about)
+}
+
+// Generate implements [model.Port]. The input of a Run is its caller and its number. A response
+// depends only on that input, the turn and the seed.
+func (s *simulation) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+	caller, run, _ := strings.Cut(request.Messages[0].Text, " ")
+	turn := 0
+	for _, message := range request.Messages {
+		if message.Role == model.RoleAssistant {
+			turn++
+		}
+	}
+	random := s.randomFor(fmt.Sprint(run, ".", turn))
+	if turn > random.IntN(4) {
+		return harness.Say("done"), nil
+	}
+	var response model.Response
+	for i := range 1 + random.IntN(4) {
+		server := pick(random, "crm", "crm", "old", "sdk")
+		tool := pick(random, toolRead, toolRead, toolWrite, toolWrite, toolWrite, toolWrite, toolDelete, toolLost, toolGarbled)
+		if server == "sdk" && (tool == toolLost || tool == toolGarbled) {
+			tool = toolWrite // the SDK always responds correctly
+		}
+		args := arguments{ID: fmt.Sprintf("%s.%d.%d", run, turn, i), Caller: caller}
+		response.ToolCalls = append(response.ToolCalls, harness.Call(args.ID, server+"__"+tool, jsonOf(args)))
+	}
+	return response, nil
+}
+
+func pick[T any](random *rand.Rand, from ...T) T { return from[random.IntN(len(from))] }

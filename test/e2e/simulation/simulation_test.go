@@ -1,0 +1,302 @@
+// Package simulation_test runs the whole runtime for simulated days under seeded faults, and
+// checks the guarantees in docs/architecture.md.
+package simulation_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+	tokensqlite "github.com/psych-systems/psych-go/tokenstore/sqlite"
+)
+
+const (
+	episodes        = 6 // with the pauses between them, about three days
+	stepsPerEpisode = 16
+	maxReported     = 20
+)
+
+// scopes reuse principal names, so that a key that omits the tenant causes a collision.
+var scopes = []messages.Scope{
+	{Tenant: "acme", Principal: "ann"}, {Tenant: "acme", Principal: "bob"},
+	{Tenant: "globex", Principal: "ann"}, {Tenant: "initech", Principal: "ann"}, {Tenant: "umbrella", Principal: "bob"},
+}
+
+// simulation is the state that outlives each runtime.
+type simulation struct {
+	t    testing.TB
+	seed uint64
+	// random draws the schedule. The number of draws must not depend on the runtime's behaviour.
+	random   *rand.Rand
+	schedule []string
+	counts   map[string]int
+	admitted int
+
+	options   psych.Options
+	version   spec.Version
+	authority *mcptest.AuthorizationServer
+	crm, old  *mcptest.Server
+	sdk       *mcptest.Host
+	peers     map[string]peer
+
+	mu      sync.Mutex // guards history.executions
+	history history
+}
+
+// The seed determines the workload and the fault schedule, but not the order in which goroutines
+// run. Reproducing a failure may therefore take several runs with its seed.
+func TestSimulation_KeepsGuarantees(t *testing.T) {
+	t.Parallel()
+	seed := harness.Seed(t)
+	harness.Virtual(t, func(t testing.TB) {
+		s := newSimulation(t, seed)
+		for i := range episodes {
+			s.runEpisode(i%3 != 2, i == episodes-1)
+			// No runtime exists between episodes, because idle polling would dominate the cost.
+			time.Sleep(4*time.Hour + s.duration(16*time.Hour))
+		}
+		s.check()
+	})
+}
+
+func newSimulation(t testing.TB, seed uint64) *simulation {
+	s := &simulation{
+		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{},
+		history: history{executions: map[string]int{}, approved: map[string]bool{}},
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("schedule of %s=%d:\n%s", harness.ChaosSeed, seed, strings.Join(s.schedule, "\n"))
+		}
+	})
+	tokens, err := tokensqlite.Open(t.Context(), filepath.Join(t.TempDir(), "tokens.db"))
+	s.must(err)
+	t.Cleanup(func() { _ = tokens.Close() })
+	s.options = psych.Options{
+		Model: psych.UseModel(s), Store: harness.NewStore(t), TrustAnnotations: true,
+		Approvals: approval.Rules{Selectors: []string{"@destructive"}},
+		MCP: &psych.MCP{
+			Secrets: keys{}, TokenStore: tokens, CallTimeout: 10 * time.Second,
+			Redirect: consent{&harness.Consent{Network: nettest.FromContext(t.Context())}},
+		},
+	}
+	s.startPeers()
+	return s
+}
+
+// runEpisode starts a runtime, admits Runs and closes the runtime. Unfinished Runs continue in
+// the next episode; the last one waits for all of them.
+func (s *simulation) runEpisode(faulty, last bool) {
+	options, start := s.options, time.Now()
+	if faulty {
+		options.Faults = s.newPlan()
+	}
+	lost, garbled := pick(s.random, lostResponses...), pick(s.random, garbledResponses...)
+	for _, server := range []*mcptest.Server{s.crm, s.old} {
+		server.On(mcptest.CallOf(toolLost), mcptest.Execute().Then(lost))
+		server.On(mcptest.CallOf(toolGarbled), mcptest.Execute().Then(garbled))
+	}
+	s.logf("start a runtime; bad responses: %s, %s", lost, garbled)
+	runtime := harness.Start(s.t, options)
+	ctx, stopServing := context.WithCancel(s.t.Context())
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = runtime.Serve(ctx) })
+	for range stepsPerEpisode {
+		s.admit(runtime)
+		if faulty {
+			s.disruptPeer()
+		}
+		time.Sleep(s.duration(6 * time.Second))
+		s.decideApprovals()
+	}
+	for deadline := time.Now().Add(time.Hour); last && len(s.list(journal.StatusRunning))+len(s.list(journal.StatusSuspended)) > 0; {
+		if time.Now().After(deadline) {
+			s.t.Errorf("runs did not finish without faults: %+v %+v", s.list(journal.StatusRunning), s.list(journal.StatusSuspended))
+			break
+		}
+		time.Sleep(10 * time.Second)
+		s.decideApprovals()
+	}
+	s.logf("close the runtime")
+	if !faulty {
+		s.history.calm = append(s.history.calm, [2]time.Time{start, time.Now()})
+	}
+	stopServing()
+	serving.Wait()
+	s.must(runtime.Close(s.t.Context()))
+	if faulty {
+		for _, hit := range options.Faults.Hits() {
+			s.counts["faults in "+hit.Fault.Where]++
+		}
+	}
+}
+
+// crashPoints names a message that each kind of actor receives in every episode.
+var crashPoints = map[string]string{
+	"scheduler": "tick", "runs": "Drive", "run": "CallDone", "pool": "CallTool",
+	"connection": "CallTool", "catalog": "GetCatalogue", "tokenrefresh": "NeedToken",
+}
+
+// newPlan crashes every kind of actor once and also at random, and causes two outages.
+func (s *simulation) newPlan() *faults.Plan {
+	options := []faults.Option{faults.Seed(s.random.Uint64())}
+	panics := func() faults.What { return pick(s.random, faults.PanicBefore, faults.PanicAfter) }
+	for _, actor := range faults.Actors {
+		options = append(options,
+			faults.Fault{What: panics(), Where: actor, On: crashPoints[actor], When: faults.Nth(1 + s.random.Uint64N(12))},
+			faults.Fault{What: panics(), Where: actor, On: faults.Any, When: faults.OneIn(200)})
+	}
+	for range 2 {
+		at := pick(s.random, [][2]string{
+			{"model", "Generate"}, {"network", "tools/call"}, {"secrets", "Resolve"}, {"tokens", "Load"}, {"journal", "Append"},
+		}...)
+		options = append(options, faults.Fault{
+			What: faults.Outage, Where: at[0], On: at[1], When: faults.Nth(1 + s.random.Uint64N(30)), For: s.duration(15 * time.Second),
+		})
+	}
+	options = append(options, faults.Fault{What: faults.ResetAfter, Where: faults.Network, On: faults.Any, When: faults.OneIn(40)})
+	plan := faults.New(s.t, options...)
+	s.logf("use the fault plan with %s", strings.ReplaceAll(plan.String(), "\n", "; "))
+	return plan
+}
+
+func (s *simulation) admit(runtime *psych.Runtime) {
+	scope := pick(s.random, scopes...)
+	s.admitted++
+	// Admit fails during an outage of the journal.
+	if _, err := runtime.Admit(s.t.Context(), scope, s.version, fmt.Sprint(nameOf(scope), " ", s.admitted)); err != nil {
+		s.counts["runs not admitted"]++
+	}
+}
+
+// disruptPeer occasionally restarts a server, or invalidates its tokens or sessions.
+func (s *simulation) disruptPeer() {
+	switch s.random.IntN(12) {
+	case 0:
+		s.logf("revoke the access tokens")
+		s.authority.RevokeTokens()
+	case 1:
+		s.logf("drop the sessions")
+		s.old.DropSessions()
+	case 2, 3:
+		name, downtime := pick(s.random, slices.Sorted(maps.Keys(s.peers))...), s.duration(8*time.Second)
+		s.logf("stop %s for %s", name, downtime)
+		s.peers[name].Stop()
+		time.Sleep(downtime)
+		s.peers[name].Start()
+	}
+}
+
+// decideApprovals approves most waiting calls and denies the others.
+func (s *simulation) decideApprovals() {
+	runs, ctx := psych.NewRuns(s.options.Store), s.t.Context()
+	for _, run := range s.list(journal.StatusSuspended) {
+		records, err := runs.Records(ctx, run.RunID, 0)
+		s.must(err)
+		for _, record := range records {
+			wait, ok := record.Entry.(journal.Suspended)
+			if !ok || wait.Reason != journal.ReasonApproval {
+				continue
+			}
+			var args arguments
+			s.must(json.Unmarshal(wait.Arguments, &args))
+			// Both decisions fail for a call that is no longer waiting.
+			if s.randomFor("approval "+args.ID).IntN(4) == 0 {
+				if runs.Deny(ctx, run.RunID, wait.CallID, "operator", "") == nil {
+					s.counts["denials"]++
+				}
+			} else if runs.Approve(ctx, run.RunID, wait.CallID, "operator") == nil {
+				s.history.approved[args.ID] = true
+				s.counts["approvals"]++
+			}
+		}
+	}
+}
+
+// check verifies the guarantees, and that enough happened for them to be tested.
+func (s *simulation) check() {
+	for _, run := range s.list("") {
+		records, err := s.options.Store.Read(s.t.Context(), run.RunID, 0)
+		s.must(err)
+		s.history.runs = append(s.history.runs, records)
+		s.counts["runs "+string(run.Status)]++
+		if end, ok := records[len(records)-1].Entry.(journal.RunFinished); ok && end.Error != nil {
+			s.counts["runs failed with "+string(end.Error.Kind)]++
+		}
+		for _, c := range callsOf(records) {
+			for _, finished := range c.outcomes {
+				s.counts["calls "+string(finished.Outcome)]++
+			}
+			if s.history.isCalm(c) {
+				s.counts["calls in calm episodes"]++
+			}
+		}
+	}
+	for _, r := range s.authority.Requests(mcptest.TokenEndpoint) {
+		if strings.Contains(string(r.Body), "grant_type=refresh_token") {
+			s.counts["token refreshes"]++
+		}
+	}
+	s.history.requests = s.requests()
+	violations := s.history.violations()
+	for _, violation := range violations[:min(len(violations), maxReported)] {
+		s.t.Error(violation)
+	}
+	required := []string{"runs completed", "calls ok", "calls unknown", "calls refused", "calls in calm episodes", "approvals", "token refreshes"}
+	for _, actor := range faults.Actors {
+		required = append(required, "faults in "+actor)
+	}
+	for _, what := range required {
+		if s.counts[what] == 0 {
+			s.t.Errorf("the simulation had no %s", what)
+		}
+	}
+	s.t.Logf("seed %d, until %s, %d violations: %v", s.seed, time.Now().UTC().Format(time.Stamp), len(violations), s.counts)
+}
+
+func (s *simulation) list(status journal.Status) []journal.Summary {
+	runs, err := s.options.Store.Runs(s.t.Context(), journal.Query{Status: status, Limit: -1})
+	s.must(err)
+	return runs
+}
+
+// randomFor returns a generator that depends only on the seed and key, for use in any order.
+func (s *simulation) randomFor(key string) *rand.Rand {
+	hash := fnv.New64a()
+	_, _ = hash.Write([]byte(key))
+	return rand.New(rand.NewPCG(s.seed, hash.Sum64()))
+}
+
+// duration draws a positive duration up to limit.
+func (s *simulation) duration(limit time.Duration) time.Duration {
+	return time.Duration(1+s.random.Int64N(limit.Milliseconds())) * time.Millisecond
+}
+
+func (s *simulation) logf(format string, values ...any) {
+	s.schedule = append(s.schedule, time.Now().UTC().Format(time.StampMilli)+" "+fmt.Sprintf(format, values...))
+}
+
+func (s *simulation) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
