@@ -108,7 +108,7 @@ func resultDigest[T string | []byte](content T) string {
 	return "result-" + hex.EncodeToString(hash.Sum(nil))
 }
 
-// fullText returns the document of the text that an excerpt stands for.
+// fullText returns the document that holds the text behind an excerpt.
 func fullText(full model.FullText, text string) Document {
 	return Document{Digest: full.Digest, Body: []byte(excerpt.Valid(text))}
 }

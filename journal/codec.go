@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// header is what every record has besides its entry.
+// header holds the fields that all records share.
 type header struct {
 	RunID string    `json:"run_id"`
 	Seq   int64     `json:"seq"`
@@ -99,7 +99,7 @@ func decode[E Entry](data []byte) (Entry, error) {
 	return entry, err
 }
 
-// requestedCall is a [RequestedCall] in JSON.
+// requestedCall is the JSON form of a [RequestedCall].
 type requestedCall struct {
 	CallID    string          `json:"call_id"`
 	Name      string          `json:"name"`
@@ -119,7 +119,7 @@ func (c RequestedCall) MarshalJSON() ([]byte, error) {
 	return append(b, '}'), nil
 }
 
-// UnmarshalJSON reads what [RequestedCall.MarshalJSON] wrote.
+// UnmarshalJSON decodes the output of [RequestedCall.MarshalJSON].
 func (c *RequestedCall) UnmarshalJSON(data []byte) error {
 	var call requestedCall
 	if err := json.Unmarshal(data, &call); err != nil {

@@ -15,8 +15,8 @@ import (
 
 func tokens(n int64) *int64 { return &n }
 
-// aRun is a Run with two turns, as its records tell it.
-func aRun() []journal.Record {
+// sampleRun returns the records of a Run with two turns.
+func sampleRun() []journal.Record {
 	return numbered(
 		journal.RunStarted{Spec: "support", Version: "ab12", Scope: messages.Scope{Tenant: "acme", Principal: "ann"}, Input: "help"},
 		journal.TurnStarted{
@@ -54,8 +54,8 @@ func numbered(entries ...journal.Entry) []journal.Record {
 	return records
 }
 
-func TestRecordsAreFlatObjectsThatReadBackEqual(t *testing.T) {
-	for _, record := range aRun() {
+func TestRecord_JSONIsFlatAndRoundTrips(t *testing.T) {
+	for _, record := range sampleRun() {
 		encoded, err := json.Marshal(record)
 		if err != nil {
 			t.Fatal(err)
@@ -79,7 +79,7 @@ func TestRecordsAreFlatObjectsThatReadBackEqual(t *testing.T) {
 	}
 }
 
-func TestArgumentsAreAnObjectWhereTheyAreOneAndElseText(t *testing.T) {
+func TestRequestedCall_EncodesNonObjectArgumentsAsString(t *testing.T) {
 	for arguments, want := range map[string]string{
 		`{"a":1}`: `"arguments":{"a":1}`,
 		`{"a":`:   `"arguments":"{\"a\":"`,
@@ -101,8 +101,8 @@ func TestArgumentsAreAnObjectWhereTheyAreOneAndElseText(t *testing.T) {
 	}
 }
 
-func TestUsageThatWasNotReportedIsAbsent(t *testing.T) {
-	encoded, err := json.Marshal(aRun()[2])
+func TestRecord_OmitsUnreportedUsage(t *testing.T) {
+	encoded, err := json.Marshal(sampleRun()[2])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestUsageThatWasNotReportedIsAbsent(t *testing.T) {
 	}
 }
 
-func TestARecordOfAnUnknownTypeIsNotRead(t *testing.T) {
+func TestRecord_RejectsUnknownType(t *testing.T) {
 	var record journal.Record
 	err := json.Unmarshal([]byte(`{"run_id":"r","seq":1,"at":"2026-01-02T03:04:05Z","type":"surprise"}`), &record)
 	if err == nil || !strings.Contains(err.Error(), "surprise") {

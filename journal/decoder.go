@@ -20,8 +20,8 @@ type Decoder struct {
 
 	offers   map[string]offered
 	binaries map[string][]byte
-	// unread is the store's error for a document. It does not mean that the log is corrupt.
-	unread error
+	// storeErr is the store's error from reading a document. It does not mean that the log is corrupt.
+	storeErr error
 }
 
 // StoredAt is a stored record with its sequence number.
@@ -51,8 +51,8 @@ func (d *Decoder) Log(runID string, after int64, stored []StoredAt) ([]Record, e
 // Decode decodes one record. It returns [*Contradiction] if the record is corrupt.
 func (d *Decoder) Decode(runID string, seq int64, stored Stored) (Record, error) {
 	record := Record{RunID: runID, Seq: seq, At: time.Unix(0, stored.At).UTC()}
-	if err := d.decode(&record, stored); d.unread != nil {
-		return Record{}, d.unread
+	if err := d.decode(&record, stored); d.storeErr != nil {
+		return Record{}, d.storeErr
 	} else if err != nil {
 		return Record{}, &Contradiction{RunID: runID, Seq: seq, Why: "it cannot be read: " + err.Error()}
 	}
@@ -82,13 +82,13 @@ func (d *Decoder) decode(record *Record, stored Stored) (err error) {
 
 func (d *Decoder) read(digest string) ([]byte, error) {
 	document, err := d.Document(digest)
-	return document, d.note(err)
+	return document, d.noteStoreErr(err)
 }
 
-// note remembers an error of the store, as opposed to a missing document.
-func (d *Decoder) note(err error) error {
+// noteStoreErr remembers err, unless it only reports a missing document, and returns it.
+func (d *Decoder) noteStoreErr(err error) error {
 	if err != nil && !isMissing(err) {
-		d.unread = err
+		d.storeErr = err
 	}
 	return err
 }

@@ -8,10 +8,9 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// A record that can be read is written the same each time that it is read back,
-// and a log is folded or refused.
+// A record that decodes must encode to the same bytes after a round trip.
 func FuzzRecord(f *testing.F) {
-	for _, record := range aRun() {
+	for _, record := range sampleRun() {
 		encoded, err := json.Marshal(record)
 		if err != nil {
 			f.Fatal(err)
@@ -41,8 +40,7 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// Arguments of any form are told by the record as they came, but for the space
-// between the parts of an object.
+// Any arguments survive a round trip, except for white space within an object.
 func FuzzArguments(f *testing.F) {
 	for _, seed := range []string{``, `{}`, `{"a":1}`, `{"a":`, `null`, `"x"`, ` {"a":"<&>"}`, "{\"a\":\"\u2028\"}", `{"a":1}{"a":2}`, `"\ud800"`, "\t"} {
 		f.Add(seed)
@@ -59,13 +57,13 @@ func FuzzArguments(f *testing.F) {
 		var one, other any
 		errOne, errOther := json.Unmarshal([]byte(arguments), &one), json.Unmarshal([]byte(back.Arguments), &other)
 		if (errOne == nil) != (errOther == nil) {
-			t.Fatalf("%q is told as %q", arguments, back.Arguments)
+			t.Fatalf("%q round-trips as %q", arguments, back.Arguments)
 		}
 		if errOne == nil {
 			first, _ := json.Marshal(one)
 			second, _ := json.Marshal(other)
 			if !bytes.Equal(first, second) {
-				t.Fatalf("%q is told as %q", arguments, back.Arguments)
+				t.Fatalf("%q round-trips as %q", arguments, back.Arguments)
 			}
 		}
 	})

@@ -47,7 +47,7 @@ func (s *storedStart) storeHistory(documents *[]Document) error {
 	return nil
 }
 
-// loadMessage gives a stored message the decoder's detail.
+// loadMessage expands or abridges a stored message as d.Detail requires.
 //
 // An abridged history refers to content of the Run that it continues. If that Run was deleted at the
 // moment when the follow-up started, the content is missing, and its excerpt or placeholder remains.
@@ -61,7 +61,7 @@ func (d *Decoder) loadMessage(message *model.Message) error {
 	case d.Detail == DetailAbridged && message.Full == nil:
 		whole := message.Text
 		if *message = abridgeMessage(*message); message.Full != nil {
-			return d.note(d.Keep(fullText(*message.Full, whole)))
+			return d.noteStoreErr(d.Keep(fullText(*message.Full, whole)))
 		}
 	case d.Detail == DetailWhole && message.Full != nil:
 		text, err := d.read(message.Full.Digest)

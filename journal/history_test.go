@@ -8,8 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Twenty Runs, each of which goes on with the one before, keep what was said once.
-func TestALongTextOfAConversationIsKeptOnce(t *testing.T) {
+// Twenty Runs that each continue the previous one store each message once.
+func TestEncoder_StoresSharedHistoryOnce(t *testing.T) {
 	const length, runs = 100_000, 20
 	var encoder journal.Encoder
 	var history []model.Message

@@ -77,7 +77,7 @@ func (d *Decoder) loadPart(part *model.Part) (err error) {
 	}
 	if d.Detail == DetailAbridged {
 		part.StoredBytes, err = d.Size(part.Digest)
-		return d.note(err)
+		return d.noteStoreErr(err)
 	}
 	if part.Data = d.binaries[part.Digest]; part.Data != nil {
 		return nil

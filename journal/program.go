@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// own returns the call of that id that the model itself asked for, nil where there is
-// none.
-func (s *State) own(id string) *Call {
+// modelCall returns the call with the given ID that the model requested directly, or nil.
+func (s *State) modelCall(id string) *Call {
 	for i := range s.Calls {
 		if s.Calls[i].CallID == id {
 			return &s.Calls[i]
@@ -17,24 +16,24 @@ func (s *State) own(id string) *Call {
 	return nil
 }
 
-// beneath returns a call of a program, nil before its first record, and the call that
-// runs the program; or why there can be none. A program's call starts after that one, and
-// finishes before.
-func (s *State) beneath(parent, id string) (call, program *Call, why string) {
-	switch program = s.own(parent); {
+// programCall returns a program's call (nil before its first record) and the parent call that runs the
+// program, or the reason why the pair is invalid. A program's call must start after its parent starts and
+// finish before it finishes.
+func (s *State) programCall(parent, id string) (call, program *Call, why string) {
+	switch program = s.modelCall(parent); {
 	case program == nil:
 		return nil, nil, fmt.Sprintf("parent call %s was not requested", parent)
 	case program.Started == nil:
 		return nil, nil, fmt.Sprintf("parent call %s has not started", parent)
 	case program.Finished != nil:
 		return nil, nil, fmt.Sprintf("parent call %s has already finished", parent)
-	case s.own(id) != nil:
+	case s.modelCall(id) != nil:
 		return nil, nil, fmt.Sprintf("call %s was requested by the model, not by a program", id)
 	}
 	return program.nested(id), program, ""
 }
 
-// nested is the call of that id of a call's program, nil for none.
+// nested returns the call with the given ID that c's program made, or nil.
 func (c *Call) nested(id string) *Call {
 	for i := range c.Nested {
 		if c.Nested[i].CallID == id {
@@ -60,13 +59,13 @@ func (c *Call) Resumable() bool {
 	return waits
 }
 
-// open reports whether a call of a program has no outcome yet.
-func (c *Call) open() bool {
+// hasOpenNested reports whether c's program has a call without an outcome.
+func (c *Call) hasOpenNested() bool {
 	return slices.ContainsFunc(c.Nested, func(call Call) bool { return call.Finished == nil })
 }
 
 func (s *State) startNested(seq int64, entry ToolCallStarted) string {
-	call, program, why := s.beneath(entry.ParentCallID, entry.CallID)
+	call, program, why := s.programCall(entry.ParentCallID, entry.CallID)
 	switch {
 	case why != "":
 		return why
@@ -88,7 +87,7 @@ func (s *State) startNested(seq int64, entry ToolCallStarted) string {
 }
 
 func (s *State) finishNested(seq int64, entry ToolCallFinished) string {
-	call, program, why := s.beneath(entry.ParentCallID, entry.CallID)
+	call, program, why := s.programCall(entry.ParentCallID, entry.CallID)
 	switch {
 	case why != "":
 		return why
@@ -106,9 +105,9 @@ func (s *State) finishNested(seq int64, entry ToolCallFinished) string {
 	return ""
 }
 
-// suspendNested notes that a program waits for somebody's word on one of its calls.
+// suspendNested records that a program's call waits for approval.
 func (s *State) suspendNested(seq int64, entry Suspended) string {
-	call, program, why := s.beneath(entry.ParentCallID, entry.CallID)
+	call, program, why := s.programCall(entry.ParentCallID, entry.CallID)
 	switch {
 	case why != "":
 		return why

@@ -12,7 +12,7 @@ import (
 // Type identifies the kind of a record. The values are stable.
 type Type string
 
-// The record types, each the name of the [Entry] that carries it.
+// The record types. Each is named after its [Entry] type.
 const (
 	TypeRunStarted         Type = "run_started"
 	TypeTurnStarted        Type = "turn_started"
@@ -75,12 +75,12 @@ type RunStarted struct {
 	TraceState  string `json:"tracestate,omitempty"`
 	// Guard is the guard.Rules value that applies for the whole Run.
 	Guard int `json:"guard,omitempty"`
-	// History is the conversation of the Run that is followed or retried. Stores keep it apart.
+	// History is the conversation of the Run that is followed or retried. Stores save it separately.
 	History []model.Message `json:"-"`
 	// Compaction is how History was compacted.
 	Compaction Compaction `json:"compaction,omitzero"`
-	// Definition is the canonical form of the Spec, of which Version is the digest.
-	// Stores keep it apart, once for all Runs.
+	// Definition is the canonical form of the Spec, of which Version is the digest. Stores save one copy for
+	// all Runs.
 	Definition []byte `json:"-"`
 	// Webhooks holds the names of the tenant's webhooks, separated by spaces, so that a process
 	// without the tenant's policy can report the Run's end.

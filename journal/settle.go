@@ -15,7 +15,7 @@ func settleOpen(state *State, why *Error) []Entry {
 			continue
 		}
 		entries = append(entries, SettlePrograms(call, why)...)
-		entries = append(entries, unanswered(call, why))
+		entries = append(entries, finalOutcome(call, why))
 	}
 	return entries
 }
@@ -25,13 +25,13 @@ func SettlePrograms(call Call, why *Error) []Entry {
 	var entries []Entry
 	for _, nested := range call.Nested {
 		if nested.Finished == nil {
-			entries = append(entries, unanswered(nested, why))
+			entries = append(entries, finalOutcome(nested, why))
 		}
 	}
 	return entries
 }
 
-func unanswered(call Call, why *Error) Entry {
+func finalOutcome(call Call, why *Error) Entry {
 	finished := ToolCallFinished{CallID: call.CallID, ParentCallID: call.ParentCallID, Name: call.Name, Error: why}
 	switch {
 	case call.Started == nil:

@@ -6,8 +6,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// A Run has something done for it until it waits for somebody or has ended.
-func TestWhichRunsRestAndWhichHaveEnded(t *testing.T) {
+func TestStatus_RestsAndEnded(t *testing.T) {
 	for status, want := range map[journal.Status]struct{ rests, ended bool }{
 		"":                                     {},
 		journal.StatusRunning:                  {},
@@ -19,7 +18,7 @@ func TestWhichRunsRestAndWhichHaveEnded(t *testing.T) {
 		journal.Status(journal.StateAbandoned): {rests: true, ended: true},
 	} {
 		if status.Rests() != want.rests || status.Ended() != want.ended {
-			t.Errorf("%q: it rests %v, it has ended %v", status, status.Rests(), status.Ended())
+			t.Errorf("%q: Rests = %v, Ended = %v", status, status.Rests(), status.Ended())
 		}
 	}
 }

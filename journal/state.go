@@ -62,7 +62,7 @@ type State struct {
 	// decided on, cancelled or finished.
 	Retry *RetryScheduled
 
-	// restingSince is when the present rest began; zero outside of one.
+	// restingSince is when the current suspension started; zero if there is none.
 	restingSince time.Time
 	// webhooks is the latest recorded list of webhooks.
 	webhooks string
@@ -132,7 +132,7 @@ func (s *State) Apply(record Record) error {
 	return nil
 }
 
-// apply returns why the record contradicts the state, or "" once it is added.
+// apply applies the record and returns "", or returns why the record contradicts the state.
 func (s *State) apply(record Record) string {
 	switch {
 	case record.Seq != s.Seq+1:
@@ -156,7 +156,7 @@ func (s *State) apply(record Record) string {
 	case CancelRequested:
 		return s.cancel(entry)
 	case RunContinued:
-		return s.goOn(record.At, entry)
+		return s.continueRun(record.At, entry)
 	case TakeoverStarted:
 		s.Owner, s.Takeovers = entry.Owner, s.Takeovers+1
 		return ""
@@ -177,7 +177,7 @@ func (s *State) apply(record Record) string {
 	case TurnStarted:
 		return s.startTurn(entry)
 	case ModelCallFinished:
-		return s.answer(entry)
+		return s.addResponse(entry)
 	case ContextCompacted:
 		return s.compact(entry)
 	case OutputRejected:
@@ -220,7 +220,7 @@ func (s *State) startTurn(entry TurnStarted) string {
 	return ""
 }
 
-func (s *State) answer(entry ModelCallFinished) string {
+func (s *State) addResponse(entry ModelCallFinished) string {
 	switch {
 	case entry.Turn != s.Turn || s.Turn == 0:
 		return fmt.Sprintf("it responds to turn %d during turn %d", entry.Turn, s.Turn)
@@ -228,7 +228,7 @@ func (s *State) answer(entry ModelCallFinished) string {
 		return "the turn already has a response"
 	}
 	calls := make([]Call, len(entry.ToolCalls))
-	asked := make([]model.ToolCall, len(entry.ToolCalls))
+	requested := make([]model.ToolCall, len(entry.ToolCalls))
 	seen := make(map[string]bool, len(entry.ToolCalls))
 	for i, call := range entry.ToolCalls {
 		if seen[call.CallID] {
@@ -236,12 +236,12 @@ func (s *State) answer(entry ModelCallFinished) string {
 		}
 		seen[call.CallID] = true
 		calls[i] = Call{CallID: call.CallID, Name: call.Name, Arguments: call.Arguments}
-		asked[i] = model.ToolCall{ID: call.CallID, Name: call.Name, Arguments: call.Arguments}
+		requested[i] = model.ToolCall{ID: call.CallID, Name: call.Name, Arguments: call.Arguments}
 	}
 	s.Answered, s.Calls, s.Cut = true, calls, entry.Cut
 	s.addUsage(entry.Usage, entry.Cost)
 	s.Conversation = append(s.Conversation,
-		model.Message{Role: model.RoleAssistant, Text: entry.Text, Parts: entry.Parts, ToolCalls: asked})
+		model.Message{Role: model.RoleAssistant, Text: entry.Text, Parts: entry.Parts, ToolCalls: requested})
 	return ""
 }
 
@@ -249,7 +249,7 @@ func (s *State) startCall(seq int64, entry ToolCallStarted) string {
 	if entry.ParentCallID != "" {
 		return s.startNested(seq, entry)
 	}
-	call := s.own(entry.CallID)
+	call := s.modelCall(entry.CallID)
 	switch {
 	case call == nil:
 		return fmt.Sprintf("call %s was not requested", entry.CallID)
@@ -268,7 +268,7 @@ func (s *State) finishCall(seq int64, entry ToolCallFinished) string {
 	if entry.ParentCallID != "" {
 		return s.finishNested(seq, entry)
 	}
-	call := s.own(entry.CallID)
+	call := s.modelCall(entry.CallID)
 	switch {
 	case call == nil:
 		return fmt.Sprintf("call %s was not requested", entry.CallID)
@@ -276,18 +276,18 @@ func (s *State) finishCall(seq int64, entry ToolCallFinished) string {
 		return fmt.Sprintf("call %s has already finished", entry.CallID)
 	case call.Started == nil && entry.Outcome != OutcomeRefused:
 		return fmt.Sprintf("call %s has not started", entry.CallID)
-	case call.open():
+	case call.hasOpenNested():
 		return fmt.Sprintf("a call of the program of call %s has not finished", entry.CallID)
 	}
 	call.Finished, call.Wait = &entry, nil
 	if s.Settled() {
-		s.tellResults()
+		s.appendResults()
 	}
 	return ""
 }
 
-// tellResults adds the results of a settled answer to the conversation.
-func (s *State) tellResults() {
+// appendResults adds the results of the current calls, which have all finished, to the conversation.
+func (s *State) appendResults() {
 	dispatched := false
 	for _, call := range s.Calls {
 		dispatched = dispatched || call.Started != nil
@@ -322,7 +322,7 @@ func (s *State) Settled() bool {
 
 // Call returns the current turn's call with the given ID, including programs' calls, or nil.
 func (s *State) Call(id string) *Call {
-	if call := s.own(id); call != nil {
+	if call := s.modelCall(id); call != nil {
 		return call
 	}
 	for i := range s.Calls {

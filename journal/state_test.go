@@ -13,26 +13,26 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-func TestTheFoldTellsTheConversationInTheOrderInWhichTheModelAsked(t *testing.T) {
-	state, err := journal.Fold(slices.Values(aRun()))
+func TestFold_OrdersResultsByRequest(t *testing.T) {
+	state, err := journal.Fold(slices.Values(sampleRun()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var told []string
+	var got []string
 	for _, message := range state.Conversation {
-		told = append(told, string(message.Role)+" "+message.CallID+" "+message.Text)
+		got = append(got, string(message.Role)+" "+message.CallID+" "+message.Text)
 	}
 	want := []string{"user  help", "assistant  Let me look.", "tool a found", "tool b no such tool", "assistant  Done."}
-	if !slices.Equal(told, want) {
-		t.Errorf("conversation is %q", told)
+	if !slices.Equal(got, want) {
+		t.Errorf("conversation is %q", got)
 	}
 	if state.Finished == nil || state.Turn != 2 || state.Seq != 9 {
 		t.Errorf("state is %+v", state)
 	}
 }
 
-func TestALogThatContradictsItselfIsToldWithItsRecord(t *testing.T) {
-	run := aRun()
+func TestFold_ReportsContradictingRecord(t *testing.T) {
+	run := sampleRun()
 	without := func(i int) []journal.Record {
 		var entries []journal.Entry
 		for j, record := range run {
@@ -60,21 +60,21 @@ func TestALogThatContradictsItselfIsToldWithItsRecord(t *testing.T) {
 		records []journal.Record
 		seq     int64
 	}{
-		"no start":               {without(0), 1},
-		"no turn":                {without(1), 2},
-		"no answer":              {without(2), 3},
-		"a result of no call":    {without(4), 5},
-		"an open call":           {without(5), 6},
-		"two starts":             {twice(0), 2},
-		"a turn twice":           {twice(1), 3},
-		"two answers":            {twice(2), 4},
-		"two refusals":           {twice(3), 5},
-		"a call started twice":   {twice(4), 6},
-		"a call finished twice":  {twice(5), 7},
-		"two ends":               {twice(8), 10},
-		"a gap":                  {gap, 5},
-		"a record of another":    {foreign, 3},
-		"an answer asking twice": {askingTwice(), 3},
+		"no start":              {without(0), 1},
+		"no turn":               {without(1), 2},
+		"no response":           {without(2), 3},
+		"a result of no call":   {without(4), 5},
+		"an open call":          {without(5), 6},
+		"two starts":            {twice(0), 2},
+		"a turn twice":          {twice(1), 3},
+		"two responses":         {twice(2), 4},
+		"two refusals":          {twice(3), 5},
+		"a call started twice":  {twice(4), 6},
+		"a call finished twice": {twice(5), 7},
+		"two ends":              {twice(8), 10},
+		"a gap":                 {gap, 5},
+		"another Run's record":  {foreign, 3},
+		"duplicate call ID":     {withDuplicateCallID(), 3},
 	} {
 		_, err := journal.Fold(slices.Values(test.records))
 		var contradiction *journal.Contradiction
@@ -84,17 +84,16 @@ func TestALogThatContradictsItselfIsToldWithItsRecord(t *testing.T) {
 	}
 }
 
-func askingTwice() []journal.Record {
-	run := aRun()
+func withDuplicateCallID() []journal.Record {
+	run := sampleRun()
 	answer := run[2].Entry.(journal.ModelCallFinished)
 	answer.ToolCalls = []journal.RequestedCall{{CallID: "a"}, {CallID: "a"}}
 	run[2].Entry = answer
 	return run
 }
 
-// TestSettlingAnyPrefixEndsTheRunWithOneOutcomeForEachCall cuts Runs anywhere,
-// settles them, and reads what came out.
-func TestSettlingAnyPrefixEndsTheRunWithOneOutcomeForEachCall(t *testing.T) {
+// Settling any prefix of a log must yield a consistent log.
+func TestSettle_GivesEachCallOneOutcome(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		entries := entriesOf(drawRun(t))
 		cut := rapid.IntRange(1, len(entries)).Draw(t, "cut")
@@ -157,7 +156,7 @@ func entriesOf(records []journal.Record) []journal.Entry {
 	return entries
 }
 
-// drawProgram makes the calls of a program, of which some are refused.
+// drawProgram generates the calls of a program, some of which are refused.
 func drawProgram(t *rapid.T, parent string) (entries []journal.Entry) {
 	for n := range rapid.IntRange(0, 3).Draw(t, "calls of a program") {
 		id := parent + "/" + string(rune('1'+n))
@@ -171,7 +170,7 @@ func drawProgram(t *rapid.T, parent string) (entries []journal.Entry) {
 	return entries
 }
 
-// drawRun makes a whole Run whose calls start and finish in any order.
+// drawRun generates a complete Run whose calls start and finish in any order.
 func drawRun(t *rapid.T) []journal.Record {
 	entries := []journal.Entry{journal.RunStarted{Spec: "s", Input: "in"}}
 	turns := rapid.IntRange(1, 4).Draw(t, "turns")

@@ -20,8 +20,8 @@ type Stored struct {
 	Documents []Document
 }
 
-// Document is bytes named by their SHA-256, in hexadecimal digits. The digest of an image
-// or file also covers its tenant, so that tenants never share one.
+// Document is content that is identified by its SHA-256 in hexadecimal. The digest of an image or file also
+// covers its tenant, so that tenants never share one.
 type Document struct {
 	Digest string
 	Body   []byte
@@ -34,7 +34,7 @@ func documentOf(body []byte) Document {
 	return Document{Digest: hex.EncodeToString(sum[:]), Body: body}
 }
 
-// storedStart is a [RunStarted] as it is kept.
+// storedStart is the stored form of a [RunStarted].
 type storedStart struct {
 	RunStarted
 
@@ -46,29 +46,29 @@ type storedStart struct {
 	Excerpts bool `json:"excerpts,omitempty"`
 }
 
-// storedTurn is a [TurnStarted] as it is kept.
+// storedTurn is the stored form of a [TurnStarted].
 type storedTurn struct {
 	Turn int `json:"turn"`
 	// Offer is the digest of the tools and the servers.
 	Offer string `json:"offer"`
 }
 
-// offered is the document of a turn.
+// offered is the document that lists a turn's tools and servers.
 type offered struct {
 	Tools   []OfferedTool   `json:"tools"`
 	Servers []OfferedServer `json:"servers"`
 }
 
-// Encoder writes records for durable stores. It is safe for concurrent use; its zero
-// value is ready.
+// Encoder encodes records for durable stores. It is safe for concurrent use, and the zero value is ready to
+// use.
 type Encoder struct {
 	mu sync.Mutex
-	// offers is the documents of offers that turns had, by where their lists lie: a
-	// Run in which nothing changed has the very same lists in each turn.
+	// offers caches encoded offers by the addresses of their slices. A Run whose tools do not change passes
+	// the same slices in each turn.
 	offers map[offerKey]Document
 }
 
-// offerKey is two lists. It holds them, so that nothing else can come to lie there.
+// offerKey identifies two slices. Its pointers keep them alive, so their addresses are not reused.
 type offerKey struct {
 	tools   *OfferedTool
 	servers *OfferedServer
@@ -76,16 +76,16 @@ type offerKey struct {
 	nServer int
 }
 
-// mostOffers bounds what an [Encoder] remembers.
-const mostOffers = 1024
+// maxCachedOffers limits the size of an [Encoder]'s cache.
+const maxCachedOffers = 1024
 
-// Encode writes one record.
+// Encode returns the stored form of a record.
 func (e *Encoder) Encode(record Record) (Stored, error) {
 	if record.Entry == nil {
 		return Stored{}, fmt.Errorf("record %d of run %s has no entry", record.Seq, record.RunID)
 	}
 	stored := Stored{Type: record.Entry.Type(), At: record.At.UnixNano()}
-	var kept any = record.Entry
+	var body any = record.Entry
 	switch entry := record.Entry.(type) {
 	case RunStarted:
 		if len(entry.Definition) > 0 {
@@ -93,19 +93,19 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 		}
 		if len(entry.Attachments) > 0 {
 			entry.Attachments = storeParts(entry.Attachments, &stored.Documents)
-			kept = entry
+			body = entry
 		}
 		if len(entry.History) > 0 {
 			start := storedStart{RunStarted: entry}
 			if err := start.storeHistory(&stored.Documents); err != nil {
 				return Stored{}, err
 			}
-			kept = start
+			body = start
 		}
 	case ModelCallFinished:
 		if len(entry.Parts) > 0 {
 			entry.Parts = storeParts(entry.Parts, &stored.Documents)
-			kept = entry
+			body = entry
 		}
 	case ToolCallFinished:
 		var err error
@@ -117,10 +117,10 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 			return Stored{}, err
 		}
 		stored.Documents = []Document{document}
-		kept = storedTurn{Turn: entry.Turn, Offer: document.Digest}
+		body = storedTurn{Turn: entry.Turn, Offer: document.Digest}
 	}
 	var err error
-	stored.Body, err = json.Marshal(kept)
+	stored.Body, err = json.Marshal(body)
 	return stored, err
 }
 
@@ -144,7 +144,7 @@ func (e *Encoder) offer(entry TurnStarted) (Document, error) {
 	}
 	document := documentOf(body)
 	if cached {
-		if e.offers == nil || len(e.offers) >= mostOffers {
+		if e.offers == nil || len(e.offers) >= maxCachedOffers {
 			e.offers = map[offerKey]Document{}
 		}
 		e.offers[key] = document

@@ -8,23 +8,23 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// shelf is the documents of a store.
-type shelf map[string][]byte
+// documentMap is an in-memory document store.
+type documentMap map[string][]byte
 
-func (s shelf) read(digest string) ([]byte, error) {
+func (s documentMap) read(digest string) ([]byte, error) {
 	if body, found := s[digest]; found {
 		return body, nil
 	}
 	return nil, &journal.UnknownDocument{Digest: digest}
 }
 
-func TestWhatIsStoredReadsBackEqual(t *testing.T) {
-	records := append(aRun()[:8:8], numbered(aWaitingRun()...)...)
+func TestEncoder_RoundTrip(t *testing.T) {
+	records := append(sampleRun()[:8:8], numbered(suspendedRun()...)...)
 	started := records[0].Entry.(journal.RunStarted)
 	started.Definition = []byte(`{"name":"support"}`)
 	records[0].Entry = started
 	var encoder journal.Encoder
-	documents := shelf{}
+	documents := documentMap{}
 	decoder := journal.Decoder{Document: documents.read}
 	for _, record := range records {
 		stored, err := encoder.Encode(record)
@@ -35,7 +35,7 @@ func TestWhatIsStoredReadsBackEqual(t *testing.T) {
 			documents[document.Digest] = document.Body
 		}
 		if record.Seq == 1 && record.Entry.(journal.RunStarted).Definition == nil {
-			continue // a Run of a Spec that nobody knows is not read
+			continue // a start without its Spec cannot be decoded
 		}
 		back, err := decoder.Decode(record.RunID, record.Seq, stored)
 		if err != nil || !reflect.DeepEqual(back, record) {
@@ -44,7 +44,7 @@ func TestWhatIsStoredReadsBackEqual(t *testing.T) {
 	}
 }
 
-func TestAnOfferIsStoredOnceForAllTurns(t *testing.T) {
+func TestEncoder_StoresUnchangedOfferOnce(t *testing.T) {
 	entry := journal.TurnStarted{Turn: 1, Tools: make([]journal.OfferedTool, 200), Servers: []journal.OfferedServer{{Name: "crm"}}}
 	for i := range entry.Tools {
 		entry.Tools[i].Name = fmt.Sprint("crm__", i)

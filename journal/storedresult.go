@@ -62,7 +62,7 @@ func encodeResult(entry ToolCallFinished) ([]byte, error) {
 	return slices.Concat(body[:len(body)-1], []byte(`,"raw":`), raw, []byte("}")), nil
 }
 
-// result decodes a tool result with the decoder's detail.
+// result decodes a tool result as d.Detail requires.
 func (d *Decoder) result(body []byte) (Entry, error) {
 	if d.Detail == DetailOutline {
 		return outlineOf(body)
@@ -78,7 +78,7 @@ func (d *Decoder) result(body []byte) (Entry, error) {
 	case !entry.Abridged:
 		whole := entry.Result
 		if entry, _ = abridgeResult(entry); entry.Full != nil {
-			err = d.note(d.Keep(fullText(*entry.Full, whole)))
+			err = d.noteStoreErr(d.Keep(fullText(*entry.Full, whole)))
 		}
 	}
 	if err != nil {

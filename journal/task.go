@@ -25,7 +25,7 @@ type Task struct {
 }
 
 func (s *State) startTask(at time.Time, entry TaskStarted) string {
-	call := s.own(entry.CallID)
+	call := s.modelCall(entry.CallID)
 	if call == nil || call.Started == nil || call.Finished != nil {
 		return fmt.Sprintf("call %s is not in progress", entry.CallID)
 	}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// suspend notes one thing that the Run waits for. A wait may be told again: with each
-// rest the Run tells all that is still open.
+// suspend records one wait. A wait may be recorded more than once, because each suspension lists all waits
+// that are still open.
 func (s *State) suspend(record Record, entry Suspended) string {
 	webhooks := entry.Webhooks
 	entry.Webhooks = "" // a change of webhooks must not make the wait a new one
@@ -31,7 +31,7 @@ func (s *State) suspendCall(seq int64, entry Suspended) string {
 	if entry.ParentCallID != "" {
 		return s.suspendNested(seq, entry)
 	}
-	call := s.own(entry.CallID)
+	call := s.modelCall(entry.CallID)
 	switch {
 	case call == nil:
 		return fmt.Sprintf("call %s was not requested", entry.CallID)
@@ -46,7 +46,7 @@ func (s *State) suspendCall(seq int64, entry Suspended) string {
 	return ""
 }
 
-// wait has a call wait; what it waits for may be told again.
+// wait suspends the call. Repeating an identical wait keeps its WaitSeq.
 func (c *Call) wait(seq int64, entry Suspended) {
 	if c.Wait == nil || !reflect.DeepEqual(*c.Wait, entry) {
 		c.WaitSeq = seq
@@ -54,7 +54,7 @@ func (c *Call) wait(seq int64, entry Suspended) {
 	c.Wait, c.Decision = &entry, nil
 }
 
-// decide takes the word on a wait.
+// decide records the decision on a wait.
 func (s *State) decide(entry Resumed) string {
 	call := s.Call(entry.CallID)
 	switch {
@@ -75,10 +75,10 @@ func (s *State) cancel(entry CancelRequested) string {
 	return ""
 }
 
-// goOn ends a rest, which a Run that was only admitted has had since then. What waited for
-// a consent, or has its input, is tried again; if that is lost, it is as with any call
-// that had started. A program that waited is run again.
-func (s *State) goOn(at time.Time, entry RunContinued) string {
+// continueRun ends a suspension, or the time that a new Run spent queued. A call that waited for consent, or
+// has received its input, is retried and then counts as any other started call. A suspended program is
+// replayed.
+func (s *State) continueRun(at time.Time, entry RunContinued) string {
 	switch {
 	case !s.restingSince.IsZero():
 		s.Rested += at.Sub(s.restingSince)
@@ -90,7 +90,7 @@ func (s *State) goOn(at time.Time, entry RunContinued) string {
 	s.Resting, s.restingSince, s.Wait = false, time.Time{}, nil
 	for i := range s.Calls {
 		switch call := &s.Calls[i]; {
-		case call.Wait != nil && call.Wait.goesOn(call.Decision):
+		case call.Wait != nil && call.Wait.retriesOnContinue(call.Decision):
 			call.Wait = nil
 		case call.Unsent:
 			call.Unsent = false
@@ -102,9 +102,8 @@ func (s *State) goOn(at time.Time, entry RunContinued) string {
 	return ""
 }
 
-// goesOn reports whether a continued Run tries the waiting call again without another
-// record.
-func (w *Suspended) goesOn(decision *Resumed) bool {
+// retriesOnContinue reports whether a continued Run retries the waiting call without writing another record.
+func (w *Suspended) retriesOnContinue(decision *Resumed) bool {
 	return w.Reason == ReasonAuthorization || w.Reason == ReasonInput && decision != nil
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// aWaitingRun asks for a free call and two that are held, runs the free one and rests.
-func aWaitingRun() []journal.Entry {
+// suspendedRun requests three calls, executes one, and suspends for approval of the other two.
+func suspendedRun() []journal.Entry {
 	expires := time.Date(2026, 1, 3, 3, 4, 5, 0, time.UTC)
 	return []journal.Entry{
 		journal.RunStarted{Spec: "s", Input: "in"},
@@ -28,8 +28,8 @@ func approve(id string) journal.Entry {
 	return journal.Resumed{Reason: journal.ReasonApproval, CallID: id, Approved: true, By: "ann"}
 }
 
-func TestARunThatWaitsGoesOnInTheOrderInWhichTheModelAsked(t *testing.T) {
-	entries := append(aWaitingRun(), approve("c"), journal.RunContinued{Owner: "p"},
+func TestFold_KeepsRequestOrderAcrossSuspensions(t *testing.T) {
+	entries := append(suspendedRun(), approve("c"), journal.RunContinued{Owner: "p"},
 		journal.ToolCallStarted{CallID: "c"}, journal.ToolCallFinished{CallID: "c", Outcome: journal.OutcomeOK, Result: "approved"},
 		journal.Suspended{Reason: journal.ReasonApproval, CallID: "a"},
 		journal.Resumed{Reason: journal.ReasonApproval, CallID: "a", By: "ann"}, journal.RunContinued{Owner: "q"},
@@ -38,69 +38,68 @@ func TestARunThatWaitsGoesOnInTheOrderInWhichTheModelAsked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var told []string
+	var got []string
 	for _, message := range state.Conversation[2:] {
-		told = append(told, message.CallID+" "+message.Text)
+		got = append(got, message.CallID+" "+message.Text)
 	}
-	if want := []string{"a denied", "b free", "c approved"}; !slices.Equal(told, want) || state.Continued != 2 || len(state.Waiting()) > 0 {
-		t.Errorf("told %q, continued %d times, waiting %v", told, state.Continued, state.Waiting())
+	if want := []string{"a denied", "b free", "c approved"}; !slices.Equal(got, want) || state.Continued != 2 || len(state.Waiting()) > 0 {
+		t.Errorf("got %q, continued %d times, waiting %v", got, state.Continued, state.Waiting())
 	}
 }
 
-// A Run that was admitted begins its time when somebody drives it, however many stand
-// before it; one whose process was lost does not get that time back.
-func TestTimeInWhichAnAdmittedRunQueuesIsNotItsOwn(t *testing.T) {
+// The deadline excludes time in the queue, but not time during which the Run's owner was dead.
+func TestDeadline_ExcludesQueueTime(t *testing.T) {
 	for name, test := range map[string]struct {
 		owner string
 		want  time.Duration
 	}{
-		"admitted":                {want: time.Hour},
-		"begun by a lost process": {owner: "p"},
+		"admitted":                  {want: time.Hour},
+		"started by a dead process": {owner: "p"},
 	} {
 		records := numbered(journal.RunStarted{Owner: test.owner}, journal.RunContinued{Owner: "q"}, journal.RunContinued{Owner: "r"})
 		began := records[0].At
 		records[1].At, records[2].At = began.Add(time.Hour), began.Add(3*time.Hour)
 		state, err := journal.Fold(slices.Values(records))
 		if err != nil || state.Rested != test.want || !state.Deadline(time.Minute).Equal(began.Add(test.want+time.Minute)) {
-			t.Errorf("%s: it rested %s (%v)", name, state.Rested, err)
+			t.Errorf("%s: Rested = %s (%v)", name, state.Rested, err)
 		}
 	}
 }
 
-func TestTimeInWhichARunRestsIsNotItsOwn(t *testing.T) {
-	records := numbered(append(aWaitingRun(), approve("a"), journal.RunContinued{}, approve("c"))...)
+func TestDeadline_ExcludesSuspendedTime(t *testing.T) {
+	records := numbered(append(suspendedRun(), approve("a"), journal.RunContinued{}, approve("c"))...)
 	began := records[0].At
 	for i := range records[7:] {
 		records[7+i].At = began.Add(time.Duration(i+1) * time.Hour)
 	}
 	state, err := journal.Fold(slices.Values(records))
 	if err != nil || state.Rested != 2*time.Hour || !state.Deadline(time.Minute).Equal(began.Add(2*time.Hour+time.Minute)) {
-		t.Errorf("it rested %s, until its deadline at %s (%v)", state.Rested, state.Deadline(time.Minute), err)
+		t.Errorf("Rested = %s, Deadline = %s (%v)", state.Rested, state.Deadline(time.Minute), err)
 	}
 	first := records[5].Entry.(journal.Suspended).ExpiresAt
 	resting, _ := journal.Fold(slices.Values(records[:7]))
 	if early, late := resting.Expired(first.Add(-1)), resting.Expired(first); early != nil || late == nil || late.CallID != "a" {
-		t.Errorf("before its time %v has expired, at it %v", early, late)
+		t.Errorf("Expired = %v before the expiry and %v at it", early, late)
 	}
 }
 
-func TestALogOfWaitsThatContradictsItselfIsToldWithItsRecord(t *testing.T) {
-	waiting := aWaitingRun()
+func TestFold_RejectsInconsistentWaits(t *testing.T) {
+	waiting := suspendedRun()
 	for name, more := range map[string][]journal.Entry{
-		"a call that goes on without a word": {journal.RunContinued{}, journal.ToolCallStarted{CallID: "a"}},
-		"a call that goes on though it is denied": {
+		"start without a decision": {journal.RunContinued{}, journal.ToolCallStarted{CallID: "a"}},
+		"start after a denial": {
 			journal.Resumed{Reason: journal.ReasonApproval, CallID: "a"}, journal.RunContinued{}, journal.ToolCallStarted{CallID: "a"},
 		},
-		"a step of a Run that rests":     {journal.ToolCallStarted{CallID: "a"}},
-		"two words on one call":          {approve("a"), approve("a")},
-		"a word on a call that is free":  {approve("b")},
-		"a word on a call of nobody":     {approve("z")},
-		"a word of another kind":         {journal.Resumed{Reason: journal.ReasonInput, CallID: "a"}},
-		"a wait of a call that is over":  {journal.Suspended{Reason: journal.ReasonApproval, CallID: "b"}},
-		"a wait of nobody's call":        {journal.Suspended{Reason: journal.ReasonApproval, CallID: "z"}},
-		"a wait for approval of no call": {journal.Suspended{Reason: journal.ReasonApproval}},
-		"input before a start":           {journal.Suspended{Reason: journal.ReasonInput, CallID: "a"}},
-		"called off twice":               {journal.CancelRequested{}, journal.CancelRequested{}},
+		"start while suspended":             {journal.ToolCallStarted{CallID: "a"}},
+		"two decisions on one call":         {approve("a"), approve("a")},
+		"decision on a call without a wait": {approve("b")},
+		"decision on an unknown call":       {approve("z")},
+		"decision with another reason":      {journal.Resumed{Reason: journal.ReasonInput, CallID: "a"}},
+		"wait of a finished call":           {journal.Suspended{Reason: journal.ReasonApproval, CallID: "b"}},
+		"wait of an unknown call":           {journal.Suspended{Reason: journal.ReasonApproval, CallID: "z"}},
+		"a wait for approval of no call":    {journal.Suspended{Reason: journal.ReasonApproval}},
+		"input before a start":              {journal.Suspended{Reason: journal.ReasonInput, CallID: "a"}},
+		"cancelled twice":                   {journal.CancelRequested{}, journal.CancelRequested{}},
 		"a decision after the end": {
 			journal.ToolCallFinished{CallID: "a", Outcome: journal.OutcomeRefused}, journal.ToolCallFinished{CallID: "c", Outcome: journal.OutcomeRefused},
 			journal.RunFinished{State: journal.StateAbandoned}, approve("a"),
@@ -115,8 +114,8 @@ func TestALogOfWaitsThatContradictsItselfIsToldWithItsRecord(t *testing.T) {
 	}
 }
 
-func TestWhatWaitsIsSettledAsNotDone(t *testing.T) {
-	entries := append(aWaitingRun(), approve("c"), journal.RunContinued{}, journal.ToolCallStarted{CallID: "c"},
+func TestSettle_MarksSuspendedCallsNotExecuted(t *testing.T) {
+	entries := append(suspendedRun(), approve("c"), journal.RunContinued{}, journal.ToolCallStarted{CallID: "c"},
 		journal.Suspended{Reason: journal.ReasonInput, CallID: "c", Input: &journal.Input{Requests: json.RawMessage(`{}`)}})
 	state, err := journal.Fold(slices.Values(numbered(entries...)))
 	if err != nil {
@@ -133,11 +132,11 @@ func TestWhatWaitsIsSettledAsNotDone(t *testing.T) {
 	}
 }
 
-func TestStandings(t *testing.T) {
-	waiting := numbered(aWaitingRun()...)
+func TestStanding_After(t *testing.T) {
+	waiting := numbered(suspendedRun()...)
 	expires := waiting[5].Entry.(journal.Suspended).ExpiresAt
 	suspended := journal.Standing{Status: journal.StatusSuspended, Reason: journal.ReasonApproval, ExpiresAt: expires}
-	driven := journal.Standing{Status: journal.StatusRunning, Owner: "p"}
+	owned := journal.Standing{Status: journal.StatusRunning, Owner: "p"}
 	for name, test := range map[string]struct {
 		before  journal.Standing
 		entries []journal.Entry
@@ -145,14 +144,14 @@ func TestStandings(t *testing.T) {
 		changed bool
 	}{
 		"admitted":     {entries: []journal.Entry{journal.RunStarted{}}, want: journal.Standing{Status: journal.StatusRunning}, changed: true},
-		"started":      {entries: []journal.Entry{journal.RunStarted{Owner: "p"}}, want: driven, changed: true},
-		"at work":      {before: driven, entries: []journal.Entry{journal.TurnStarted{}}, want: driven},
-		"suspended":    {before: driven, entries: aWaitingRun()[4:], want: suspended, changed: true},
-		"the earliest": {before: driven, entries: []journal.Entry{aWaitingRun()[6], aWaitingRun()[5]}, want: suspended, changed: true},
+		"started":      {entries: []journal.Entry{journal.RunStarted{Owner: "p"}}, want: owned, changed: true},
+		"at work":      {before: owned, entries: []journal.Entry{journal.TurnStarted{}}, want: owned},
+		"suspended":    {before: owned, entries: suspendedRun()[4:], want: suspended, changed: true},
+		"the earliest": {before: owned, entries: []journal.Entry{suspendedRun()[6], suspendedRun()[5]}, want: suspended, changed: true},
 		"decided":      {before: suspended, entries: []journal.Entry{approve("a")}, want: journal.Standing{Status: journal.StatusRunning}, changed: true},
-		"continued":    {before: suspended, entries: []journal.Entry{journal.RunContinued{Owner: "p"}}, want: driven, changed: true},
-		"called off":   {before: driven, entries: []journal.Entry{journal.CancelRequested{}}, want: journal.Standing{Status: journal.StatusCancelling, Owner: "p"}, changed: true},
-		"ended":        {before: driven, entries: []journal.Entry{journal.RunFinished{State: journal.StateFailed}}, want: journal.Standing{Status: "failed"}, changed: true},
+		"continued":    {before: suspended, entries: []journal.Entry{journal.RunContinued{Owner: "p"}}, want: owned, changed: true},
+		"cancelled":    {before: owned, entries: []journal.Entry{journal.CancelRequested{}}, want: journal.Standing{Status: journal.StatusCancelling, Owner: "p"}, changed: true},
+		"ended":        {before: owned, entries: []journal.Entry{journal.RunFinished{State: journal.StateFailed}}, want: journal.Standing{Status: "failed"}, changed: true},
 	} {
 		if got, changed := test.before.After(numbered(test.entries...)); got != test.want || changed != test.changed {
 			t.Errorf("%s: %+v, %v; want %+v, %v", name, got, changed, test.want, test.changed)

@@ -7,26 +7,26 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Append is records of one Run that wait to be written, all of them or none.
+// Append is a batch of one Run's records that is queued to be written atomically.
 type Append struct {
 	RunID string
 	// Expected is the last sequence number that the log must have.
 	Expected int64
-	// Records are never none.
+	// Records is never empty.
 	Records []journal.Stored
 	// Types has the type of each record, tagged with its format; see docs/upgrading.md.
 	Types []string
-	// First is the Run's start where the append begins the log, nil elsewhere.
+	// First is the Run's first entry if this append starts the log, and nil otherwise.
 	First *journal.RunStarted
-	// Standing is what the Run stands at afterwards; it holds only where Changed.
+	// Standing is the Run's scheduling state after the append. It is valid only if Changed is set.
 	Standing journal.Standing
 	Changed  bool
-	// KeepsOwner says that who drives the Run stays as it is.
+	// KeepsOwner reports that the append does not change the Run's owner.
 	KeepsOwner bool
 
-	// done takes the one answer, and never blocks.
+	// done receives the result. It is buffered, so the send never blocks.
 	done chan error
-	// tenant selects the append's turn when one commit cannot hold all that wait.
+	// tenant and turn order the appends fairly when one commit cannot hold all of them.
 	tenant string
 	turn   int
 	// abandoned returns an error once the caller has stopped waiting.
@@ -52,22 +52,21 @@ func newAppend(encoder *journal.Encoder, runID string, expected int64, records [
 	return one, nil
 }
 
-// Last is the sequence number of the last record.
+// Last returns the sequence number of the last record.
 func (a *Append) Last() int64 { return a.Expected + int64(len(a.Records)) }
 
-// ChangedAt is the time of the last record, in nanoseconds of Unix time.
+// ChangedAt returns the time of the last record, in nanoseconds of Unix time.
 func (a *Append) ChangedAt() int64 { return a.Records[len(a.Records)-1].At }
 
-// Rests reports whether nothing is done for the Run afterwards until somebody decides, or
-// ever.
+// Rests reports whether the append suspends or finishes the Run.
 func (a *Append) Rests() bool { return a.Changed && a.Standing.Status.Rests() }
 
-// Conflict is that the log stands elsewhere.
+// Conflict returns the error for a log whose last sequence number is actual instead of Expected.
 func (a *Append) Conflict(actual int64) *journal.Conflict {
 	return &journal.Conflict{RunID: a.RunID, Expected: a.Expected, Actual: actual}
 }
 
-// Nanoseconds is a time in nanoseconds of Unix time, 0 for none.
+// Nanoseconds returns at in nanoseconds of Unix time, or 0 for the zero time.
 func Nanoseconds(at time.Time) int64 {
 	if at.IsZero() {
 		return 0

@@ -1,6 +1,6 @@
 // Package group implements group commit: concurrent appends share one transaction, and
 // each gets its own result.
 //
-// It is the half of a durable store that has no database in it: [Queue] collects what
-// many Runs append and hands it to the store's writer a group at a time.
+// It is the database-independent part of a durable store: [Queue] collects the appends of many Runs and passes
+// them to the store's writer in groups.
 package group

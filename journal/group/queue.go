@@ -12,47 +12,44 @@ import (
 )
 
 const (
-	// Most is how many appends share one commit at most.
+	// Most is the maximum number of appends in one commit.
 	Most = 512
-	// mostYields is how often in a row others are let run while nobody comes of those who
-	// may. It costs a few microseconds where nobody wants to, and a commit takes hundreds.
-	mostYields = 64
+	// maxYields limits consecutive yields while the queue waits for more appends. The yields cost a few
+	// microseconds on an idle system, whereas a commit takes hundreds.
+	maxYields = 64
 )
 
-// Commit writes a group in one transaction. It returns for each append why it was
-// refused, nil for one that was written; or an error where none was. An append that is
-// refused leaves no trace, and none on its neighbours.
+// Commit writes a group in one transaction. It returns each append's error, which is nil if the append was
+// written, or err if nothing was written. A rejected append writes nothing and does not affect the others.
 type Commit func(group []*Append) (refused []error, err error)
 
-// Queue hands appends to a commit, a group at a time. It is safe for concurrent use.
+// Queue collects appends and commits them in groups. It is safe for concurrent use.
 type Queue struct {
 	encoder journal.Encoder
 	commit  Commit
 	waiting chan *Append
-	ended   chan struct{}
+	done    chan struct{}
 	// replies holds empty channels for Append.done.
 	replies sync.Pool
-	// likely is how many may come soon: those who were answered just now, and those who
-	// waited already.
-	likely int
+	// expected estimates the size of the next group: the callers of the last group plus those that were
+	// already queued.
+	expected int
 
-	// using is held while an append is queued, so that none comes after the end.
-	using  sync.RWMutex
-	closed bool
+	// closeMu is read-locked while an append is queued, so that none is sent after Close.
+	closeMu sync.RWMutex
+	closed  bool
 }
 
-// NewQueue begins to hand groups to commit, in one goroutine that ends with
-// [Queue.Close].
+// NewQueue starts a goroutine that passes groups to commit until [Queue.Close] is called.
 func NewQueue(commit Commit) *Queue {
-	q := &Queue{commit: commit, waiting: make(chan *Append, Most), ended: make(chan struct{})}
+	q := &Queue{commit: commit, waiting: make(chan *Append, Most), done: make(chan struct{})}
 	q.replies.New = func() any { return make(chan error, 1) }
 	go q.work()
 	return q
 }
 
-// Append has records written, which must be the next ones of the Run's log. One whose
-// context ends may be written all the same. After [Queue.Close] it fails with
-// [journal.ErrClosed].
+// Append writes records, which must be the next ones in the Run's log. They may be written even if ctx is
+// cancelled. After [Queue.Close] it fails with [journal.ErrClosed].
 func (q *Queue) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -75,8 +72,8 @@ func (q *Queue) Append(ctx context.Context, runID string, expected int64, record
 }
 
 func (q *Queue) enqueue(ctx context.Context, one *Append) error {
-	q.using.RLock()
-	defer q.using.RUnlock()
+	q.closeMu.RLock()
+	defer q.closeMu.RUnlock()
 	if q.closed {
 		return journal.ErrClosed
 	}
@@ -88,21 +85,21 @@ func (q *Queue) enqueue(ctx context.Context, one *Append) error {
 	}
 }
 
-// Close takes nothing more, has what waits written and returns when it is; first is
-// false where another call came before.
+// Close stops accepting appends and waits until the queued ones are written. It reports whether this was the
+// first call.
 func (q *Queue) Close() (first bool) {
-	q.using.Lock()
+	q.closeMu.Lock()
 	first, q.closed = !q.closed, true
-	q.using.Unlock()
+	q.closeMu.Unlock()
 	if first {
 		close(q.waiting)
 	}
-	<-q.ended
+	<-q.done
 	return first
 }
 
 func (q *Queue) work() {
-	defer close(q.ended)
+	defer close(q.done)
 	backlog := make([]*Append, 0, Most)
 	for {
 		if len(backlog) == 0 {
@@ -119,7 +116,7 @@ func (q *Queue) work() {
 		}
 		group := nextGroup(backlog)
 		refused, err := q.commit(group)
-		q.likely = min(len(backlog)+len(q.waiting), Most)
+		q.expected = min(len(backlog)+len(q.waiting), Most)
 		for i, one := range group {
 			if err != nil {
 				one.done <- err
@@ -146,8 +143,8 @@ func nextGroup(backlog []*Append) []*Append {
 	return backlog[:Most:Most]
 }
 
-// gather adds what waits to a group. Those who were answered together come back
-// together, a moment after each other, and are let come.
+// gather adds the queued appends to group. Callers that shared a commit tend to append again at almost the
+// same time, so gather yields briefly to let them join.
 func (q *Queue) gather(group []*Append) []*Append {
 	for yields := 0; ; {
 		select {
@@ -158,7 +155,7 @@ func (q *Queue) gather(group []*Append) []*Append {
 			group = append(group, next)
 			yields = 0
 		default:
-			if yields == mostYields || len(group) >= q.likely {
+			if yields == maxYields || len(group) >= q.expected {
 				return group
 			}
 			yields++

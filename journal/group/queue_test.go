@@ -15,26 +15,26 @@ import (
 	"github.com/psych-systems/psych-go/journal/group"
 )
 
-func begins(id string) []journal.Record {
+func startRecords(id string) []journal.Record {
 	return []journal.Record{{RunID: id, Seq: 1, At: time.Unix(1, 0), Entry: journal.RunStarted{Owner: "p"}}}
 }
 
-// disk commits slowly, as a disk does, and notes the sizes of its groups.
+// disk simulates slow commits and records their group sizes.
 type disk struct {
 	groups []int
-	answer func([]*group.Append) ([]error, error)
+	result func([]*group.Append) ([]error, error)
 }
 
 func (d *disk) commit(appends []*group.Append) ([]error, error) {
 	time.Sleep(5 * time.Millisecond)
 	d.groups = append(d.groups, len(appends))
-	if d.answer == nil {
+	if d.result == nil {
 		return make([]error, len(appends)), nil
 	}
-	return d.answer(appends)
+	return d.result(appends)
 }
 
-func TestManyAppendsShareACommit(t *testing.T) {
+func TestQueue_BatchesConcurrentAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &disk{}
 		queue := group.NewQueue(disk.commit)
@@ -43,7 +43,7 @@ func TestManyAppendsShareACommit(t *testing.T) {
 			appending.Go(func() {
 				for i := range 10 {
 					id := fmt.Sprint(run, "-", i)
-					if err := queue.Append(t.Context(), id, 0, begins(id)); err != nil {
+					if err := queue.Append(t.Context(), id, 0, startRecords(id)); err != nil {
 						t.Error(err)
 					}
 				}
@@ -51,7 +51,7 @@ func TestManyAppendsShareACommit(t *testing.T) {
 		}
 		appending.Wait()
 		if !queue.Close() || queue.Close() {
-			t.Error("a queue ends more than once")
+			t.Error("Close must return true exactly once")
 		}
 		if len(disk.groups) > 20 {
 			t.Errorf("640 appends took %d commits: %v", len(disk.groups), disk.groups)
@@ -59,43 +59,43 @@ func TestManyAppendsShareACommit(t *testing.T) {
 	})
 }
 
-func TestEachAppendHasItsOwnAnswer(t *testing.T) {
+func TestQueue_ReturnsResultPerAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := errors.New("the disk is broken")
-		whole := false
-		disk := &disk{answer: func(appends []*group.Append) ([]error, error) {
+		failAll := false
+		disk := &disk{result: func(appends []*group.Append) ([]error, error) {
 			refused := make([]error, len(appends))
 			for i, one := range appends {
-				if one.RunID == "taken" {
+				if one.RunID == "conflicting" {
 					refused[i] = one.Conflict(7)
 				}
 			}
-			if whole {
+			if failAll {
 				return nil, broken
 			}
 			return refused, nil
 		}}
 		queue := group.NewQueue(disk.commit)
 		defer queue.Close()
-		answers := func() (taken, other error) {
-			var asking sync.WaitGroup
-			asking.Go(func() { taken = queue.Append(t.Context(), "taken", 0, begins("taken")) })
-			asking.Go(func() { other = queue.Append(t.Context(), "other", 0, begins("other")) })
-			asking.Wait()
-			return taken, other
+		results := func() (conflicting, other error) {
+			var callers sync.WaitGroup
+			callers.Go(func() { conflicting = queue.Append(t.Context(), "conflicting", 0, startRecords("conflicting")) })
+			callers.Go(func() { other = queue.Append(t.Context(), "other", 0, startRecords("other")) })
+			callers.Wait()
+			return conflicting, other
 		}
-		taken, other := answers()
-		if conflict, ok := errors.AsType[*journal.Conflict](taken); !ok || conflict.Actual != 7 || other != nil {
-			t.Errorf("the answers are %v and %v", taken, other)
+		conflicting, other := results()
+		if conflict, ok := errors.AsType[*journal.Conflict](conflicting); !ok || conflict.Actual != 7 || other != nil {
+			t.Errorf("Append returned %v and %v", conflicting, other)
 		}
-		whole = true
-		if taken, other := answers(); !errors.Is(taken, broken) || !errors.Is(other, broken) {
-			t.Errorf("the answers of a commit that failed are %v and %v", taken, other)
+		failAll = true
+		if conflicting, other := results(); !errors.Is(conflicting, broken) || !errors.Is(other, broken) {
+			t.Errorf("the results of a commit that failed are %v and %v", conflicting, other)
 		}
 	})
 }
 
-func TestWhatWaitsIsWrittenBeforeTheEndAndNothingAfterIt(t *testing.T) {
+func TestClose_FlushesQueueAndRejectsLaterAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &disk{}
 		queue := group.NewQueue(disk.commit)
@@ -103,7 +103,7 @@ func TestWhatWaitsIsWrittenBeforeTheEndAndNothingAfterIt(t *testing.T) {
 		for i := range 10 {
 			appending.Go(func() {
 				id := fmt.Sprint(i)
-				if err := queue.Append(t.Context(), id, 0, begins(id)); err != nil {
+				if err := queue.Append(t.Context(), id, 0, startRecords(id)); err != nil {
 					t.Error(err)
 				}
 			})
@@ -111,14 +111,14 @@ func TestWhatWaitsIsWrittenBeforeTheEndAndNothingAfterIt(t *testing.T) {
 		synctest.Wait()
 		queue.Close()
 		appending.Wait()
-		if err := queue.Append(t.Context(), "late", 0, begins("late")); !errors.Is(err, journal.ErrClosed) {
-			t.Errorf("an append after the end got %v", err)
+		if err := queue.Append(t.Context(), "late", 0, startRecords("late")); !errors.Is(err, journal.ErrClosed) {
+			t.Errorf("an append after Close got %v", err)
 		}
 	})
 }
 
-// One that waits no longer has its answer at once, whatever becomes of what it gave.
-func TestAnAppendEndsWithItsContext(t *testing.T) {
+// Append returns as soon as its context is done, even if the records are still written.
+func TestAppend_ReturnsWhenContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &disk{}
 		queue := group.NewQueue(disk.commit)
@@ -126,14 +126,14 @@ func TestAnAppendEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		began := time.Now()
-		if err := queue.Append(ctx, "run", 0, begins("run")); !errors.Is(err, context.DeadlineExceeded) {
+		if err := queue.Append(ctx, "run", 0, startRecords("run")); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("it got %v", err)
 		}
 		if waited := time.Since(began); waited != time.Millisecond {
 			t.Errorf("it waited %v", waited)
 		}
-		if err := queue.Append(ctx, "run", 0, begins("run")); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("one that is over before it begins got %v", err)
+		if err := queue.Append(ctx, "run", 0, startRecords("run")); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("an expired context got %v", err)
 		}
 	})
 }
@@ -141,7 +141,7 @@ func TestAnAppendEndsWithItsContext(t *testing.T) {
 func TestAppend_TenantsTakeTurnsWhenTheQueueIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		commits, globexCommit := 0, 0
-		queue := group.NewQueue((&disk{answer: func(appends []*group.Append) ([]error, error) {
+		queue := group.NewQueue((&disk{result: func(appends []*group.Append) ([]error, error) {
 			if commits++; slices.ContainsFunc(appends, func(one *group.Append) bool { return one.RunID == "globex" }) {
 				globexCommit = commits
 			}
@@ -149,7 +149,7 @@ func TestAppend_TenantsTakeTurnsWhenTheQueueIsFull(t *testing.T) {
 		}}).commit)
 		var callers sync.WaitGroup
 		add := func(tenant string) {
-			if err := queue.Append(fair.WithTenant(t.Context(), tenant), tenant, 0, begins(tenant)); err != nil {
+			if err := queue.Append(fair.WithTenant(t.Context(), tenant), tenant, 0, startRecords(tenant)); err != nil {
 				t.Error(err)
 			}
 		}

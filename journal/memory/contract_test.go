@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/journal/storetest"
 )
 
-func TestAStoreInMemoryKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) journal.Store { return memory.New(0) })
 }
 

@@ -11,30 +11,29 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// defaultKept is how many finished Runs a store keeps.
+// defaultKept is the default number of finished Runs that a store retains.
 const defaultKept = 1000
 
-// Store is a [journal.Store] in memory.
+// Store is an in-memory [journal.Store].
 type Store struct {
 	kept int
 
 	mu   sync.Mutex
 	runs map[string]*log
-	// finished is the ids of the finished Runs in runs, oldest first; never more
-	// than kept.
+	// finished holds the IDs of the finished Runs, oldest first. Its length is at most kept.
 	finished []string
-	// owners is until when each counts as living.
+	// owners maps each owner to the expiry of its lease.
 	owners map[string]time.Time
-	// admitted counts Runs, so that those of one moment have an order.
+	// admitted counts Runs, to order those with the same start time.
 	admitted int64
 }
 
-// log is one Run.
+// log holds the records of one Run.
 type log struct {
 	records   []journal.Record
 	standing  journal.Standing
 	changedAt time.Time
-	// nth is the Run's place in the order of admission.
+	// nth is the Run's position in admission order.
 	nth          int64
 	conversation string
 	// totals covers the first counted records.
@@ -79,14 +78,14 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 	if standing, changed := run.standing.After(records); changed {
 		run.standing, run.changedAt = standing, records[len(records)-1].At
 		if standing.Status.Ended() {
-			s.forgetBeyond(runID)
+			s.retainFinished(runID)
 		}
 	}
 	return nil
 }
 
-// forgetBeyond notes a finished Run and drops the oldest beyond the limit.
-func (s *Store) forgetBeyond(runID string) {
+// retainFinished adds a finished Run and evicts the oldest one if the limit is exceeded.
+func (s *Store) retainFinished(runID string) {
 	s.finished = append(s.finished, runID)
 	if len(s.finished) > s.kept {
 		delete(s.runs, s.finished[0])
@@ -130,7 +129,7 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 	defer s.mu.Unlock()
 	var found []journal.Orphan
 	for id, run := range s.runs {
-		if tenant := run.started().Scope.Tenant; s.wantsDriver(run.standing, now) && !slices.Contains(except, tenant) {
+		if tenant := run.started().Scope.Tenant; s.claimable(run.standing, now) && !slices.Contains(except, tenant) {
 			found = append(found, journal.Orphan{RunID: id, Tenant: tenant})
 		}
 	}
@@ -144,8 +143,8 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 	return found[:min(len(found), max(limit, 0))], nil
 }
 
-// wantsDriver reports whether a Run is to be driven and no living process does.
-func (s *Store) wantsDriver(at journal.Standing, now time.Time) bool {
+// claimable reports whether a Run needs an owner and has none with a valid lease.
+func (s *Store) claimable(at journal.Standing, now time.Time) bool {
 	switch at.Status {
 	case journal.StatusRunning, journal.StatusCancelling:
 		return !at.RetryAt.After(now) && !time.Now().Before(s.owners[at.Owner])

@@ -15,7 +15,7 @@ func record(run string, seq int64, entry journal.Entry) journal.Record {
 	return journal.Record{RunID: run, Seq: seq, Entry: entry}
 }
 
-func TestOnlyTheExpectedNextRecordIsTaken(t *testing.T) {
+func TestAppend_AcceptsOnlyNextRecord(t *testing.T) {
 	ctx, store := context.Background(), memory.New(0)
 	if err := store.Append(ctx, "r", 0, []journal.Record{record("r", 1, journal.RunStarted{})}); err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestOnlyTheExpectedNextRecordIsTaken(t *testing.T) {
 	}
 }
 
-func TestOfManyOwnersOneWins(t *testing.T) {
+func TestAppend_OneConcurrentWriterWins(t *testing.T) {
 	ctx, store := context.Background(), memory.New(0)
 	var won, lost int
 	var mu sync.Mutex
@@ -60,7 +60,7 @@ func TestOfManyOwnersOneWins(t *testing.T) {
 	}
 }
 
-func TestFinishedRunsAreForgottenBeyondTheLimitAndOthersAreNot(t *testing.T) {
+func TestStore_EvictsOnlyFinishedRuns(t *testing.T) {
 	ctx, store := context.Background(), memory.New(2)
 	if err := store.Append(ctx, "open", 0, []journal.Record{record("open", 1, journal.RunStarted{})}); err != nil {
 		t.Fatal(err)

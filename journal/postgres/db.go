@@ -53,7 +53,7 @@ func (s *session) result(err error) error {
 	if s.returned != nil && !errors.Is(s.returned, s.failed) {
 		return s.returned
 	}
-	return told(err)
+	return journalError(err)
 }
 
 func (s *session) Query(ctx context.Context, each func(sqljournal.Row) error, query string, args ...any) error {

@@ -29,7 +29,7 @@ func (s *Store) Renew(ctx context.Context, owner string, lease time.Duration) (c
 		}
 		return err
 	})
-	return cancelled, told(err)
+	return cancelled, journalError(err)
 }
 
 func cancellations(ctx context.Context, pool *pgxpool.Pool, owner string) (ids []string, err error) {
@@ -61,7 +61,7 @@ func (s *Store) Living(ctx context.Context, owner string) (living bool, err erro
 
 // Leave implements [journal.Store].
 func (s *Store) Leave(ctx context.Context, owner string) error {
-	return told(s.leases.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
+	return journalError(s.leases.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) error {
 		_, err := pool.Exec(ctx, `DELETE FROM psych_journal.owners WHERE owner = $1`, owner)
 		return err
 	}))

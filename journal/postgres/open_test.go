@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-// What cannot be the journal is refused with a sentence, in which no password stands.
-func TestADatabaseThatCannotBeTheJournalIsRefused(t *testing.T) {
+// The error must explain the problem without revealing the password.
+func TestOpen_RejectsUnusableDatabase(t *testing.T) {
 	server := start(t)
 	good := server.Database()
 	later := server.Database()
@@ -32,30 +32,30 @@ func TestADatabaseThatCannotBeTheJournalIsRefused(t *testing.T) {
 	for name, test := range map[string]struct {
 		url  string
 		kind failure.Kind
-		says string
+		want string
 	}{
-		"a later layout":           {later, failure.KindSpecInvalid, "a newer version of this program has changed its tables"},
-		"one that is only read":    {reading, failure.KindSpecInvalid, "it is read-only for this user"},
-		"a wrong password":         {with(postgrestest.User+":sesame-shut", good), failure.KindSpecInvalid, "password authentication failed"},
-		"a user who may not":       {with("guest:open", closed), failure.KindSpecInvalid, "permission denied for database"},
-		"a database that is none":  {good + "none", failure.KindSpecInvalid, "does not exist"},
-		"a port that nobody has":   {with(escaped, "postgres://"+escaped+"@127.0.0.1:1/test"), failure.KindInternal, "connection refused"},
-		"no database":              {withoutDatabase(t, good), failure.KindSpecInvalid, fmt.Sprintf("the database %q at ", postgrestest.User)},
-		"a server without TLS":     {good + "?sslmode=require", failure.KindInternal, "cannot be reached: server refused TLS connection"},
-		"a port that is none":      {"postgres://" + escaped + "@127.0.0.1:port/test", failure.KindSpecInvalid, "write postgres://"},
-		"an unfinished escape":     {"postgres://keeper:sesame%@127.0.0.1/test", failure.KindSpecInvalid, "write postgres://"},
-		"a parameter that is none": {good + "?sslmode=perhaps", failure.KindSpecInvalid, "write postgres://"},
-		"another kind of URL":      {"mysql://" + escaped + "@127.0.0.1/test", failure.KindSpecInvalid, "write postgres://"},
-		"words":                    {"host=127.0.0.1 password=sesame", failure.KindSpecInvalid, "write postgres://"},
-		"nothing":                  {"", failure.KindSpecInvalid, "write postgres://"},
+		"newer schema":         {later, failure.KindSpecInvalid, "a newer version of this program has changed its tables"},
+		"read-only database":   {reading, failure.KindSpecInvalid, "it is read-only for this user"},
+		"a wrong password":     {with(postgrestest.User+":sesame-shut", good), failure.KindSpecInvalid, "password authentication failed"},
+		"no permission":        {with("guest:open", closed), failure.KindSpecInvalid, "permission denied for database"},
+		"unknown database":     {good + "none", failure.KindSpecInvalid, "does not exist"},
+		"closed port":          {with(escaped, "postgres://"+escaped+"@127.0.0.1:1/test"), failure.KindInternal, "connection refused"},
+		"no database":          {withoutDatabase(t, good), failure.KindSpecInvalid, fmt.Sprintf("the database %q at ", postgrestest.User)},
+		"a server without TLS": {good + "?sslmode=require", failure.KindInternal, "cannot be reached: server refused TLS connection"},
+		"invalid port":         {"postgres://" + escaped + "@127.0.0.1:port/test", failure.KindSpecInvalid, "write postgres://"},
+		"an unfinished escape": {"postgres://keeper:sesame%@127.0.0.1/test", failure.KindSpecInvalid, "write postgres://"},
+		"invalid parameter":    {good + "?sslmode=perhaps", failure.KindSpecInvalid, "write postgres://"},
+		"another kind of URL":  {"mysql://" + escaped + "@127.0.0.1/test", failure.KindSpecInvalid, "write postgres://"},
+		"keyword syntax":       {"host=127.0.0.1 password=sesame", failure.KindSpecInvalid, "write postgres://"},
+		"nothing":              {"", failure.KindSpecInvalid, "write postgres://"},
 	} {
 		_, err := postgres.Open(t.Context(), test.url)
-		if failure.KindOf(err) != test.kind || !strings.Contains(err.Error(), test.says) {
+		if failure.KindOf(err) != test.kind || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 		for cause := err; cause != nil; cause = errors.Unwrap(cause) {
 			if text := fmt.Sprintf("%+v", cause); strings.Contains(text, "sesame") {
-				t.Errorf("%s: the password stands in %q", name, text)
+				t.Errorf("%s: the password appears in %q", name, text)
 			}
 		}
 	}
@@ -71,8 +71,8 @@ func withoutDatabase(t *testing.T, address string) string {
 	return parsed.String()
 }
 
-// A user who may not make the schema can be given it.
-func TestAUserWithASchemaOfItsOwnIsEnough(t *testing.T) {
+// A user who cannot create schemas can use one that it owns.
+func TestOpen_UsesExistingSchema(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	server.Do(databaseOf(url), `CREATE ROLE guest LOGIN PASSWORD 'open'; CREATE SCHEMA psych_journal AUTHORIZATION guest`)

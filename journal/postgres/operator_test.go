@@ -12,9 +12,9 @@ import (
 	"github.com/psych-systems/psych-go/journal/storetest"
 )
 
-// What an operator has set for the user costs no record: one connection for all, short
-// limits on statements and locks while somebody holds the tables.
-func TestWhatAnOperatorLimitsIsWaitedFor(t *testing.T) {
+// No append fails with a single connection and short statement or lock timeouts, even while the tables are
+// locked.
+func TestAppend_RetriesStatementAndLockTimeouts(t *testing.T) {
 	server := start(t)
 	address := server.Database()
 	open(t, address)

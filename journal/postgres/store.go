@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
-// Store is a [journal.Store] in a database.
+// Store is a [journal.Store] backed by PostgreSQL.
 type Store struct {
 	*features
 
@@ -51,13 +51,12 @@ func Open(ctx context.Context, url string) (*Store, error) {
 	}, nil
 }
 
-// read makes a query.
 func (s *Store) read(ctx context.Context, query func(context.Context, *pgxpool.Pool) error) error {
-	return told(s.database.Do(ctx, "read", query))
+	return journalError(s.database.Do(ctx, "read", query))
 }
 
-// told puts the port's own error in the place of the database's.
-func told(err error) error {
+// journalError converts the database's ErrClosed to [journal.ErrClosed].
+func journalError(err error) error {
 	if errors.Is(err, pgdatabase.ErrClosed) {
 		return journal.ErrClosed
 	}
@@ -76,7 +75,7 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 	return s.appends.Append(ctx, runID, expected, records)
 }
 
-// checkSeq finds that a log stands where it is expected to.
+// checkSeq returns [*journal.Conflict] unless the log's last sequence number is expected.
 func (s *Store) checkSeq(ctx context.Context, runID string, expected int64) error {
 	var seq int64
 	err := s.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
@@ -99,8 +98,8 @@ func (s *Store) Runs(ctx context.Context, query journal.Query) ([]journal.Summar
 	return sqljournal.Runs(ctx, s.features, query)
 }
 
-// query collects the rows of a query. Text that the database cannot hold, such as a
-// name with a zero byte, is in no row.
+// query collects the rows of a query. An argument that PostgreSQL cannot store, such as a string with a NUL
+// byte, matches no rows.
 func query[T any](ctx context.Context, store *Store, scan pgx.RowToFunc[T], text string, arguments ...any) (found []T, err error) {
 	for _, argument := range arguments {
 		if text, ok := argument.(string); ok && (!utf8.ValidString(text) || strings.Contains(text, "\x00")) {
@@ -123,9 +122,9 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 	return query(ctx, s, pgx.RowToStructByPos[journal.Orphan], selectOrphans, now.UnixNano(), max(limit, 0), append([]string{}, except...), journalformat.Current)
 }
 
-// selectOrphans looks at the oldest Runs of each tenant, and at none of the many that wait
-// behind them. Between a tenant and itself there is one index that has the order; for those
-// that are equal to it, the database would go through all Runs by their ids.
+// selectOrphans reads only the oldest Runs of each tenant, however many are queued behind them. It compares
+// the tenant with BETWEEN so that only one index provides the order. With "=", PostgreSQL would scan all Runs
+// by ID.
 const selectOrphans = `WITH RECURSIVE tenants (tenant) AS (
 		SELECT min(tenant) FROM psych_journal.runs WHERE status IN ('running', 'cancelling')
 		UNION ALL

@@ -31,14 +31,14 @@ func open(t testing.TB, url string) *postgres.Store {
 	return store
 }
 
-// start starts a server, after the end of which nothing may run on.
+// start starts a server, and checks for leaked goroutines after it stops.
 func start(t *testing.T) *postgrestest.Server {
 	t.Helper()
 	t.Cleanup(func() { goleak.VerifyNone(t) })
 	return postgrestest.Start(t)
 }
 
-func TestAStoreInADatabaseKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	server := start(t)
 	t.Run("alone", func(t *testing.T) {
 		storetest.Run(t, func(t *testing.T) journal.Store { return open(t, server.Database()) })
@@ -54,8 +54,7 @@ func TestAStoreInADatabaseKeepsTheContract(t *testing.T) {
 	})
 }
 
-// Two that start on an empty database make its tables once.
-func TestManyProcessesMigrateOnce(t *testing.T) {
+func TestOpen_ConcurrentProcessesMigrateOnce(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	var starting sync.WaitGroup
@@ -85,8 +84,7 @@ func started(owner string) journal.RunStarted {
 	return journal.RunStarted{Spec: "s", Version: "v", Input: "go", Owner: owner, Definition: []byte("{}")}
 }
 
-// A log that somebody has changed is refused with the record that is wrong.
-func TestALogThatWasChangedIsRefused(t *testing.T) {
+func TestRead_ReportsCorruptRecord(t *testing.T) {
 	server := start(t)
 	for name, test := range map[string]struct {
 		change string
@@ -94,8 +92,8 @@ func TestALogThatWasChangedIsRefused(t *testing.T) {
 	}{
 		"a record is missing":         {`DELETE FROM psych_journal.records WHERE seq = 2`, 3},
 		"the first record is missing": {`DELETE FROM psych_journal.records WHERE seq = 1`, 2},
-		"a type of nobody":            {`UPDATE psych_journal.records SET type = 'surprise' WHERE seq = 3`, 3},
-		"a body that is no JSON":      {`UPDATE psych_journal.records SET body = '{' WHERE seq = 2`, 2},
+		"unknown type":                {`UPDATE psych_journal.records SET type = 'surprise' WHERE seq = 3`, 3},
+		"invalid JSON":                {`UPDATE psych_journal.records SET body = '{' WHERE seq = 2`, 2},
 		"an offer that is missing":    {`DELETE FROM psych_journal.run_documents; DELETE FROM psych_journal.documents WHERE digest <> 'v'`, 2},
 		"a Spec that is missing":      {`DELETE FROM psych_journal.run_documents; DELETE FROM psych_journal.documents WHERE digest = 'v'`, 1},
 	} {
@@ -110,7 +108,7 @@ func TestALogThatWasChangedIsRefused(t *testing.T) {
 			_, err := store.Read(t.Context(), "run", 0)
 			var contradiction *journal.Contradiction
 			if !errors.As(err, &contradiction) || contradiction.Seq != test.seq || contradiction.RunID != "run" {
-				t.Errorf("it is read: %v", err)
+				t.Errorf("Read = %v", err)
 			}
 		})
 	}
@@ -118,8 +116,7 @@ func TestALogThatWasChangedIsRefused(t *testing.T) {
 
 func databaseOf(url string) string { return url[strings.LastIndex(url, "/")+1:] }
 
-// An append that the database cannot take costs its neighbours nothing.
-func TestAnAppendThatIsRefusedCostsNoOther(t *testing.T) {
+func TestAppend_RejectionDoesNotFailOthers(t *testing.T) {
 	server := start(t)
 	store := open(t, server.Database())
 	var appending sync.WaitGroup
@@ -138,23 +135,23 @@ func TestAnAppendThatIsRefusedCostsNoOther(t *testing.T) {
 	}
 	appending.Wait()
 	if records, err := store.Read(t.Context(), "zero\x00", 0); err != nil || len(records) > 0 {
-		t.Errorf("a name that cannot be has %d records (%v)", len(records), err)
+		t.Errorf("an ID with NUL has %d records (%v)", len(records), err)
 	}
 }
 
-func TestAStoreThatIsClosedSaysSo(t *testing.T) {
+func TestStore_ReturnsErrClosed(t *testing.T) {
 	server := start(t)
 	store := open(t, server.Database())
 	if err := errors.Join(store.Close(), store.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if err := store.Append(t.Context(), "run", 0, storetest.Numbered("run", 0, started("p"))); !errors.Is(err, journal.ErrClosed) {
-		t.Errorf("it appends: %v", err)
+		t.Errorf("Append = %v", err)
 	}
 	if _, err := store.Read(t.Context(), "run", 0); !errors.Is(err, journal.ErrClosed) {
-		t.Errorf("it reads: %v", err)
+		t.Errorf("Read = %v", err)
 	}
 	if _, err := store.Renew(t.Context(), "p", time.Second); !errors.Is(err, journal.ErrClosed) {
-		t.Errorf("it renews: %v", err)
+		t.Errorf("Renew = %v", err)
 	}
 }

@@ -17,16 +17,15 @@ import (
 )
 
 const (
-	// mostTaken is how often a group is made anew because another process has written in
-	// the meantime; each time leaves fewer appends.
-	mostTaken = 10
-	// mostKnown bounds what is remembered of Runs and documents.
-	mostKnown = 1 << 16
+	// maxStaleRetries limits how often a group is rebuilt because another process wrote first. Each retry has
+	// fewer appends.
+	maxStaleRetries = 10
+	// maxCached limits the writer's caches of Runs and documents.
+	maxCached = 1 << 16
 )
 
-// The statements of a commit, in the order in which they are made: all processes take
-// their locks in that order, and within a statement by name, so that none waits in a
-// circle.
+// The statements of a commit, in execution order. All processes take their locks in this order, and sorted by
+// name within a statement, to avoid deadlocks.
 const (
 	addRuns = `INSERT INTO psych_journal.runs (format, expires_at, ` + standingColumns + `, tenant, principal, spec, version, started_at,
 			` + sqljournal.StartColumns + `)
@@ -49,7 +48,7 @@ const (
 		WHERE runs.run_id = changed.run_id COLLATE "C"`
 )
 
-// findSeqs is where the logs of Runs stand; a Run that is not there is left out.
+// findSeqs selects the last sequence number of each given Run that exists.
 const findSeqs = `SELECT run_id, (SELECT coalesce(max(seq), 0) FROM psych_journal.records WHERE run = runs.id)
 	FROM psych_journal.runs WHERE run_id = ANY($1::text[])`
 
@@ -61,8 +60,8 @@ type writer struct {
 	database *pgdatabase.Database
 	features *features
 
-	// seqs is where logs stand, by all that this process has seen: others may have
-	// written since. Documents is what the database has. Both are cut when they grow.
+	// seqs caches the last sequence number of each log; other processes may have appended since. documents
+	// caches the digests that are stored. Both are cleared when they exceed maxCached.
 	seqs      map[string]int64
 	documents map[string]bool
 }
@@ -71,77 +70,76 @@ func newWriter(database *pgdatabase.Database) *writer {
 	return &writer{database: database, features: sqljournal.New(adapter{database}), seqs: map[string]int64{}, documents: map[string]bool{}}
 }
 
-// commit is the store's [group.Commit]. An append that the server refuses costs none of
-// its neighbours.
+// commit is the store's [group.Commit]. An append that the server rejects does not fail the others.
 func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
-	// unanswered marks what was sent and not answered: it may have been written, and may
-	// still be.
-	unanswered := make([]bool, len(appends))
-	refused, err = w.together(appends, unanswered)
+	// inDoubt marks the appends that were sent without a response. They may have been written, or may still
+	// be.
+	inDoubt := make([]bool, len(appends))
+	refused, err = w.writeGroup(appends, inDoubt)
 	if err == nil || pgdatabase.IsAway(err) || len(appends) == 1 {
-		return refused, told(w.database.Told(context.Background(), "written", err))
+		return refused, journalError(w.database.Told(context.Background(), "written", err))
 	}
 	refused = make([]error, len(appends))
 	for i := range appends {
-		if pgdatabase.IsAway(err) { // its patience is over for the rest as well
+		if pgdatabase.IsAway(err) { // the retries timed out, so the remaining appends fail too
 			refused[i] = refused[i-1]
 			continue
 		}
 		var alone []error
-		alone, err = w.together(appends[i:i+1], unanswered[i:i+1])
-		if refused[i] = told(w.database.Told(context.Background(), "written", err)); err == nil {
+		alone, err = w.writeGroup(appends[i:i+1], inDoubt[i:i+1])
+		if refused[i] = journalError(w.database.Told(context.Background(), "written", err)); err == nil {
 			refused[i] = alone[0]
 		}
 	}
 	return refused, nil
 }
 
-// together writes a group in one transaction, or nothing of it.
-func (w *writer) together(appends []*group.Append, unanswered []bool) (refused []error, err error) {
-	taken := 0
+// writeGroup writes a group atomically, with retries.
+func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []error, err error) {
+	retries := 0
 	err = w.database.Patiently(context.Background(), func(ctx context.Context) error {
 		for {
-			refused, err = w.try(ctx, appends, unanswered)
-			if !isStale(err) || taken == mostTaken {
+			refused, err = w.try(ctx, appends, inDoubt)
+			if !isStale(err) || retries == maxStaleRetries {
 				return err
 			}
-			taken++
+			retries++
 		}
 	})
 	return refused, err
 }
 
-func (w *writer) try(ctx context.Context, appends []*group.Append, unanswered []bool) (refused []error, err error) {
+func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []bool) (refused []error, err error) {
 	defer func() {
-		if err != nil || len(w.seqs) > mostKnown || len(w.documents) > mostKnown {
-			// What was remembered on the way may not have been written.
+		if err != nil || len(w.seqs) > maxCached || len(w.documents) > maxCached {
+			// After an error, the caches may describe rows that were never written.
 			clear(w.seqs)
 			clear(w.documents)
 		}
 	}()
-	if err := w.look(ctx, appends); err != nil {
+	if err := w.loadSeqs(ctx, appends); err != nil {
 		return nil, err
 	}
 	refused = make([]error, len(appends))
-	var taken []int
+	var accepted []int
 	for i, one := range appends {
 		switch at := w.seqs[one.RunID]; {
 		case at == one.Expected:
 			w.seqs[one.RunID] = one.Last()
-			taken = append(taken, i)
-		case unanswered[i] && at >= one.Last():
-			if refused[i], err = w.recognise(ctx, one, at); err != nil {
+			accepted = append(accepted, i)
+		case inDoubt[i] && at >= one.Last():
+			if refused[i], err = w.checkWritten(ctx, one, at); err != nil {
 				return nil, err
 			}
 		default:
 			refused[i] = one.Conflict(at)
 		}
 	}
-	if len(taken) == 0 {
+	if len(accepted) == 0 {
 		return refused, nil
 	}
 	rows := newRows(w.documents)
-	for _, i := range taken {
+	for _, i := range accepted {
 		rows.add(appends[i])
 	}
 	batch := rows.batch(w.database.Batch())
@@ -149,25 +147,25 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, unanswered []
 		batch.Queue(statement.SQL, statement.Args...)
 	}
 	if err := w.database.Pool().SendBatch(ctx, batch).Close(); err != nil {
-		for _, i := range taken {
-			// An answer to this attempt says nothing of one before it.
-			unanswered[i] = unanswered[i] || !pgdatabase.IsRefusal(err)
+		for _, i := range accepted {
+			// A rejection of this attempt does not settle an earlier one.
+			inDoubt[i] = inDoubt[i] || !pgdatabase.IsRefusal(err)
 		}
 		return nil, err
 	}
 	for _, digest := range rows.digests {
 		w.documents[digest] = true
 	}
-	for _, i := range taken {
+	for _, i := range accepted {
 		if appends[i].Rests() {
-			delete(w.seqs, appends[i].RunID) // it may wait for days, and is then looked up
+			delete(w.seqs, appends[i].RunID) // it may be suspended for days, and is looked up again then
 		}
 	}
 	return refused, nil
 }
 
-// look finds out where logs stand of which it is not known, or seems to be elsewhere.
-func (w *writer) look(ctx context.Context, appends []*group.Append) error {
+// loadSeqs queries the last sequence number of each log that is not cached or that appears to conflict.
+func (w *writer) loadSeqs(ctx context.Context, appends []*group.Append) error {
 	at := make(map[string]int64, len(appends))
 	var unknown []string
 	for _, one := range appends {
@@ -199,9 +197,9 @@ func (w *writer) look(ctx context.Context, appends []*group.Append) error {
 	return err
 }
 
-// recognise finds whether what stands in a log is what was sent there, by a commit of
-// which the answer was lost.
-func (w *writer) recognise(ctx context.Context, one *group.Append, at int64) (refused, err error) {
+// checkWritten compares the log with an append whose commit got no response. It returns a conflict if the
+// stored records differ.
+func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) (refused, err error) {
 	rows, err := w.database.Pool().Query(ctx, findRecords, one.RunID, one.Expected, one.Last())
 	if err != nil {
 		return nil, err
@@ -221,7 +219,7 @@ func (w *writer) recognise(ctx context.Context, one *group.Append, at int64) (re
 	return nil, nil
 }
 
-// rows are what a commit writes.
+// rows holds what one commit writes.
 type rows struct {
 	known     map[string]bool
 	first     []*group.Append
@@ -231,12 +229,12 @@ type rows struct {
 	standings map[string]standing
 }
 
-// standing is what a Run stands at after a commit.
+// standing is a Run's scheduling state after a commit.
 type standing struct {
 	journal.Standing
 
 	runID string
-	// owner is nil where it stays as it is.
+	// owner is nil if it does not change.
 	owner     *string
 	changedAt int64
 }
@@ -268,7 +266,7 @@ func (r *rows) add(one *group.Append) {
 	}
 }
 
-// batch is one transaction in one round trip.
+// batch queues the whole transaction, so that it takes one round trip.
 func (r *rows) batch(batch *pgx.Batch) *pgx.Batch {
 	slices.SortStableFunc(r.records, func(a, b *group.Append) int { return cmp.Compare(a.RunID, b.RunID) })
 	if len(r.first) > 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/journal/storetest"
 )
 
-// do changes a file behind the back of its store.
-func do(t *testing.T, path, statements string) {
+// execSQL modifies a file directly, bypassing its store.
+func execSQL(t *testing.T, path, statements string) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
 	if err != nil {
@@ -25,22 +25,22 @@ func do(t *testing.T, path, statements string) {
 	}
 }
 
-// Whoever serves looks for Runs twice a second, and whenever one is admitted. What that
-// costs is not for the many to decide that wait.
-func TestALookForRunsPassesOverThoseThatWait(t *testing.T) {
-	few, many := looks(t, 1000), looks(t, 20_000)
+// The scheduler calls Orphans twice a second and on each admission, so its cost must not grow with the
+// backlog.
+func TestOrphans_CostIsIndependentOfBacklog(t *testing.T) {
+	few, many := timeOrphans(t, 1000), timeOrphans(t, 20_000)
 	for name, took := range many {
-		if t.Logf("a look %s takes %s, and %s where many wait", name, few[name], took); took > 10*few[name]+10*time.Millisecond {
-			t.Errorf("a look %s takes %s, and %s where many wait", name, few[name], took)
+		if t.Logf("Orphans %s took %s, and %s with a large backlog", name, few[name], took); took > 10*few[name]+10*time.Millisecond {
+			t.Errorf("Orphans %s took %s, and %s with a large backlog", name, few[name], took)
 		}
 	}
 }
 
-// looks is how long each kind of look takes where so many Runs of a tenant wait.
-func looks(t *testing.T, waiting int) map[string]time.Duration {
+// timeOrphans measures Orphans when one tenant has the given number of queued Runs.
+func timeOrphans(t *testing.T, waiting int) map[string]time.Duration {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	store := open(t, path)
-	do(t, path, fmt.Sprintf(`INSERT INTO runs (run_id, tenant, principal, spec, version, status, reason, expires_at, owner, started_at, changed_at)
+	execSQL(t, path, fmt.Sprintf(`INSERT INTO runs (run_id, tenant, principal, spec, version, status, reason, expires_at, owner, started_at, changed_at)
 		WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
 		SELECT 'flood' || i, 'flood', '', 's', 'v', 'running', '', 0, '', 0, 0 FROM n`, waiting))
 	if err := store.Append(t.Context(), "late", 0, storetest.Numbered("late", 0, started(""))); err != nil {
@@ -54,21 +54,20 @@ func looks(t *testing.T, waiting int) map[string]time.Duration {
 		}
 	}
 	took := map[string]time.Duration{}
-	for name, look := range map[string]func(){"for all": orphans(100, 100), "for others": orphans(1, 4000, "flood")} {
+	for name, poll := range map[string]func(){"for all": orphans(100, 100), "for others": orphans(1, 4000, "flood")} {
 		took[name] = time.Hour
 		for range 5 {
 			began := time.Now()
-			look()
+			poll()
 			took[name] = min(took[name], time.Since(began))
 		}
 	}
 	return took
 }
 
-// A file of the first layout is brought up to this one, and has what it had.
-func TestAFileOfTheFirstLayoutIsBroughtUp(t *testing.T) {
+func TestOpen_MigratesSchema1(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "psych.db")
-	do(t, path, sqlite.FirstLayout+`UPDATE journal_schema SET version = 1;
+	execSQL(t, path, sqlite.FirstLayout+`UPDATE journal_schema SET version = 1;
 		INSERT INTO runs VALUES (1, 'run', '', '', 's', 'v', 'running', '', 0, '', 0, 0)`)
 	found, err := open(t, path).Orphans(t.Context(), time.Now(), 10)
 	if err != nil || len(found) != 1 || found[0] != (journal.Orphan{RunID: "run"}) {

@@ -9,8 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
-// layouts makes each layout of the file from the one before; the first from an empty
-// file. A file of a later one than the last is refused.
+// layouts holds the migration to each schema version from the previous one, starting from an empty file.
 var layouts = []string{`
 CREATE TABLE journal_schema (version INTEGER NOT NULL) STRICT;
 INSERT INTO journal_schema VALUES (0);
@@ -32,8 +31,8 @@ CREATE TABLE runs (
 
 CREATE INDEX runs_that_work ON runs (id) WHERE status IN ('running', 'cancelling');
 CREATE INDEX runs_that_wait ON runs (expires_at) WHERE status = 'suspended';
--- Records lie in the order in which they came, so that a commit of many Runs' touches
--- few pages; the index, whose entries are small, has them in the order of a Run.
+-- Records are stored in arrival order, so that a commit for many Runs touches few pages.
+-- The index, whose entries are small, orders them by Run.
 CREATE TABLE records (
 	run INTEGER NOT NULL,
 	seq INTEGER NOT NULL,
@@ -46,8 +45,8 @@ CREATE TABLE documents (digest TEXT PRIMARY KEY, body BLOB NOT NULL) STRICT;
 -- until is in milliseconds of Unix time.
 CREATE TABLE owners (owner TEXT PRIMARY KEY, until INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 `, `
--- Runs that want to be driven are found by tenant, so that those of one who has a hundred
--- thousand are passed over at once.
+-- Claimable Runs are indexed by tenant, so that a query can skip a tenant with a large
+-- backlog.
 DROP INDEX runs_that_work;
 CREATE INDEX runs_that_work ON runs (tenant, id) WHERE status IN ('running', 'cancelling');
 CREATE INDEX runs_called_off ON runs (owner) WHERE status = 'cancelling';
@@ -66,8 +65,7 @@ CREATE INDEX runs_by_expiry ON runs ((CASE owner WHEN 'newer-version' THEN suspe
 INSERT INTO owners (owner, until) VALUES ('newer-version', 9223372036854775807);
 `, sqljournal.Schema4(sqljournal.SQLite)}
 
-// migrate makes the tables in a new file, brings those of an old one up to the last
-// layout, and finds that a later one is not known.
+// migrate creates or upgrades the tables. It rejects a file with a newer schema version.
 func migrate(ctx context.Context, tx *sql.Tx) error {
 	var tables, version int
 	if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'journal_schema'`).Scan(&tables); err != nil {

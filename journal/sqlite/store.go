@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
-// Store is a [journal.Store] in a file.
+// Store is a [journal.Store] backed by a SQLite file.
 type Store struct {
 	*features
 
@@ -52,7 +52,7 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 	return s.appends.Append(ctx, runID, expected, records)
 }
 
-// checkSeq finds that a log stands where it is expected to.
+// checkSeq returns [*journal.Conflict] unless the log's last sequence number is expected.
 func (s *Store) checkSeq(ctx context.Context, runID string, expected int64) error {
 	var seq int64
 	err := s.file.Read(ctx, func(ctx context.Context, db *sql.DB) error {
@@ -61,11 +61,11 @@ func (s *Store) checkSeq(ctx context.Context, runID string, expected int64) erro
 	if err == nil && seq != expected {
 		return &journal.Conflict{RunID: runID, Expected: expected, Actual: seq}
 	}
-	return told(err)
+	return journalError(err)
 }
 
-// told puts the port's own error in the place of the file's.
-func told(err error) error {
+// journalError converts the file's ErrClosed to [journal.ErrClosed].
+func journalError(err error) error {
 	if errors.Is(err, sqlitefile.ErrClosed) {
 		return journal.ErrClosed
 	}
@@ -104,14 +104,13 @@ func scanOrphan(rows *sql.Rows) (one journal.Orphan, err error) {
 }
 
 const (
-	// nextOrphan is the tenant's next Run, behind the one before, that works and that no
-	// living process drives.
+	// nextOrphan selects the tenant's next active Run, after the row "before", that has no owner with a valid
+	// lease.
 	nextOrphan = `(SELECT id FROM runs WHERE tenant = before.tenant AND id > before.id AND status IN ('running', 'cancelling')
 		AND retry_at <= ?2 AND format <= ?5
 		AND NOT EXISTS (SELECT 1 FROM owners WHERE owners.owner = ` + journalformat.Owner + ` AND until > ?1) ORDER BY id LIMIT 1)`
-	// selectOrphans goes from Run to Run of those that it tells, tenant by tenant and turn by
-	// turn, and through none of the many that wait behind them. It adds those of which a wait
-	// has expired, which are few, and counts the turns of all.
+	// selectOrphans visits the tenants round-robin and reads only the Runs that it returns, however many are
+	// queued behind them. It adds the few Runs with an expired wait, then orders all of them by turn.
 	selectOrphans = `WITH RECURSIVE
 		tenants (tenant, id) AS (
 			SELECT min(tenant), 0 FROM runs WHERE status IN ('running', 'cancelling')
@@ -148,7 +147,7 @@ func (s *Store) Renew(ctx context.Context, owner string, lease time.Duration) ([
 		return err
 	})
 	if err != nil {
-		return nil, told(err)
+		return nil, journalError(err)
 	}
 	return rowsOf(ctx, s, func(rows *sql.Rows) (id string, err error) {
 		err = rows.Scan(&id)
@@ -163,12 +162,12 @@ func (s *Store) Living(ctx context.Context, owner string) (living bool, err erro
 	err = s.file.Read(ctx, func(ctx context.Context, db *sql.DB) error {
 		return db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM owners WHERE owner = ? AND until > ?)`, owner, time.Now().UnixMilli()).Scan(&living)
 	})
-	return living, told(err)
+	return living, journalError(err)
 }
 
 // Leave implements [journal.Store].
 func (s *Store) Leave(ctx context.Context, owner string) error {
-	return told(s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
+	return journalError(s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, `DELETE FROM owners WHERE owner = ?`, owner)
 		return err
 	}))
@@ -193,7 +192,7 @@ func rowsOf[T any](ctx context.Context, s *Store, scan func(*sql.Rows) (T, error
 		}
 		return rows.Err()
 	})
-	return found, told(err)
+	return found, journalError(err)
 }
 
 // Durable returns true.

@@ -31,7 +31,7 @@ func open(t testing.TB, path string) *sqlite.Store {
 	return store
 }
 
-func TestAStoreInAFileKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	t.Run("alone", func(t *testing.T) {
 		storetest.Run(t, func(t *testing.T) journal.Store { return open(t, filepath.Join(t.TempDir(), "psych.db")) })
@@ -47,8 +47,8 @@ func TestAStoreInAFileKeepsTheContract(t *testing.T) {
 	})
 }
 
-// two is two stores on one file, as two processes have it, used in turn.
-type two struct {
+// storePair is two stores on one file, as two processes would have.
+type storePair struct {
 	journal.Store
 	other journal.Store
 }
@@ -57,10 +57,10 @@ func started(owner string) journal.RunStarted {
 	return journal.RunStarted{Spec: "s", Version: "v", Input: "go", Owner: owner, Definition: []byte("{}")}
 }
 
-func TestWhatWasAppendedIsThereForOthersAndAfterwards(t *testing.T) {
+func TestAppend_IsVisibleToOtherStoresAndAfterReopen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	first, second := open(t, path), open(t, path)
-	both := two{first, second}
+	both := storePair{first, second}
 	for seq := range int64(40) {
 		entry := journal.Entry(journal.RunContinued{Owner: "p"})
 		if seq == 0 {
@@ -93,9 +93,8 @@ func TestWhatWasAppendedIsThereForOthersAndAfterwards(t *testing.T) {
 	}
 }
 
-// Of Runs that append at once, those whose log another process has moved on meanwhile are
-// refused, and the others that share their commit are written as if nothing were.
-func TestWhoComesTooLateCostsNeighboursNothing(t *testing.T) {
+// An append that conflicts with another process does not affect the others in its commit.
+func TestAppend_ConflictDoesNotFailOthers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	store, other := open(t, path), open(t, path)
 	const runs, rounds = 48, 12
@@ -130,16 +129,15 @@ func TestWhoComesTooLateCostsNeighboursNothing(t *testing.T) {
 	}
 }
 
-// A log that somebody has changed is refused with the record that is wrong.
-func TestALogThatWasChangedIsRefused(t *testing.T) {
+func TestRead_ReportsCorruptRecord(t *testing.T) {
 	for name, test := range map[string]struct {
 		change string
 		seq    int64
 	}{
 		"a record is missing":         {`DELETE FROM records WHERE seq = 2`, 3},
 		"the first record is missing": {`DELETE FROM records WHERE seq = 1`, 2},
-		"a type of nobody":            {`UPDATE records SET type = 'surprise' WHERE seq = 3`, 3},
-		"a body that is no JSON":      {`UPDATE records SET body = x'7b' WHERE seq = 2`, 2},
+		"unknown type":                {`UPDATE records SET type = 'surprise' WHERE seq = 3`, 3},
+		"invalid JSON":                {`UPDATE records SET body = x'7b' WHERE seq = 2`, 2},
 		"an offer that is missing":    {`DELETE FROM documents WHERE digest <> 'v'`, 2},
 		"a Spec that is missing":      {`DELETE FROM documents WHERE digest = 'v'`, 1},
 	} {
@@ -161,13 +159,13 @@ func TestALogThatWasChangedIsRefused(t *testing.T) {
 			_, err = store.Read(t.Context(), "run", 0)
 			var contradiction *journal.Contradiction
 			if !errors.As(err, &contradiction) || contradiction.Seq != test.seq || contradiction.RunID != "run" {
-				t.Errorf("it is read: %v", err)
+				t.Errorf("Read = %v", err)
 			}
 		})
 	}
 }
 
-func TestAFileOfALaterLayoutAndOneOfAnotherKindAreRefused(t *testing.T) {
+func TestOpen_RejectsNewerSchemaAndInvalidPath(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	if err := open(t, path).Close(); err != nil {
 		t.Fatal(err)
@@ -182,15 +180,15 @@ func TestAFileOfALaterLayoutAndOneOfAnotherKindAreRefused(t *testing.T) {
 	}
 	_, err = sqlite.Open(t.Context(), path)
 	if failure.KindOf(err) != failure.KindSpecInvalid || !strings.Contains(err.Error(), "cannot be used as the journal: a newer version of this program wrote it") {
-		t.Errorf("a later layout: %v", err)
+		t.Errorf("newer schema: %v", err)
 	}
 	if _, err := sqlite.Open(t.Context(), filepath.Join(path, "nowhere")); failure.KindOf(err) != failure.KindSpecInvalid {
-		t.Errorf("a path that is none: %v", err)
+		t.Errorf("invalid path: %v", err)
 	}
 }
 
-// A turn with one call takes little room: what is the same in each turn is kept once.
-func TestATurnTakesLittleRoom(t *testing.T) {
+// Content that repeats in each turn is stored once.
+func TestAppend_BytesPerTurn(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	store := open(t, path)
 	tools := make([]journal.OfferedTool, 300)

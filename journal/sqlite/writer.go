@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
-// mostKnown bounds what is remembered of Runs and documents.
-const mostKnown = 1 << 16
+// maxCached limits the writer's caches of Runs and documents.
+const maxCached = 1 << 16
 
 const (
 	addRun = `INSERT OR FAIL INTO runs (run_id, tenant, principal, spec, version, started_at, expires_at, ` + standingColumns + `, ` + sqljournal.StartColumns + `)
@@ -36,9 +36,8 @@ const (
 // appendContext keeps records out of the disk reserve, which they would soon exhaust.
 var appendContext = diskreserve.WithoutGrowth(context.Background())
 
-// known is where a Run's log stands at least, by all that this process has seen:
-// others may have written since.
-type known struct {
+// cachedRun holds a Run's row ID and last known sequence number. Other processes may have appended since.
+type cachedRun struct {
 	id  int64
 	seq int64
 	// agent is true if the Run is known not to be a gateway call.
@@ -56,7 +55,7 @@ type writer struct {
 
 	// runs and documents cache what the file has. They are valid while journal_schema.deletions
 	// equals deletions, and are cleared when they grow.
-	runs      map[string]known
+	runs      map[string]cachedRun
 	documents map[string]bool
 	deletions int64
 }
@@ -64,7 +63,7 @@ type writer struct {
 func newWriter(file *sqlitefile.File) *writer {
 	db := database{file}
 	return &writer{
-		database: db, features: sqljournal.New(db), runs: map[string]known{}, documents: map[string]bool{},
+		database: db, features: sqljournal.New(db), runs: map[string]cachedRun{}, documents: map[string]bool{},
 		// A failure rolls back the whole transaction, so OR FAIL spares SQLite a statement journal.
 		records:    newBulkInsert(`INSERT OR FAIL INTO records (run, seq, at, type, body, tracked)`, `(?, ?, ?, ?, ?, 1)`),
 		references: newBulkInsert(`INSERT OR IGNORE INTO run_documents`, `(?, ?)`),
@@ -76,19 +75,19 @@ func newWriter(file *sqlitefile.File) *writer {
 func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
 	refused, err = w.try(appends)
 	if sqlitefile.IsConstraint(err) {
-		// Another process has written since this one looked: look again.
+		// Another process made the cache stale. Retry with an empty cache.
 		refused, err = w.try(appends)
 	}
 	return refused, err
 }
 
-// try writes a group in one transaction, or nothing.
+// try writes a group atomically.
 func (w *writer) try(appends []*group.Append) (refused []error, err error) {
-	// Nothing ends a commit: the driver would watch each statement for that. A file that
-	// another process has locked is waited for within bounds all the same.
+	// The context cannot be cancelled, because the driver would otherwise watch it for each statement. Waiting
+	// for another process's lock still times out.
 	ctx := appendContext
-	if len(w.runs) > mostKnown || len(w.documents) > mostKnown {
-		w.forget()
+	if len(w.runs) > maxCached || len(w.documents) > maxCached {
+		w.clearCaches()
 	}
 	refused = make([]error, len(appends))
 	again := false
@@ -99,7 +98,7 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 			return err
 		}
 		if again || deletions != w.deletions {
-			w.forget()
+			w.clearCaches()
 		}
 		again = true
 		inserts := [...]*bulkInsert{&w.records, &w.references, &w.links}
@@ -124,25 +123,25 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 		return sqljournal.ExecAll(ctx, tx, append(sqljournal.IndexStatements(accepted), sqljournal.AppendStatements(w.features, accepted)...))
 	})
 	if err != nil {
-		w.forget() // what was remembered on the way was never written
+		w.clearCaches() // the caches describe rows that were rolled back
 		return refused, err
 	}
 	for _, one := range appends {
 		if one.Rests() {
-			delete(w.runs, one.RunID) // it may wait for days, and is then looked up
+			delete(w.runs, one.RunID) // it may be suspended for days, and is looked up again then
 		}
 	}
 	return refused, nil
 }
 
-func (w *writer) forget() {
+func (w *writer) clearCaches() {
 	clear(w.runs)
 	clear(w.documents)
 }
 
-// append prepares one append, or fails with [*journal.Conflict] and leaves no trace.
+// append prepares one append, or fails with [*journal.Conflict] and changes nothing.
 func (w *writer) append(ctx context.Context, tx *session, one *group.Append) error {
-	at, err := w.stand(ctx, tx, one)
+	at, err := w.findOrAddRun(ctx, tx, one)
 	if err != nil {
 		return err
 	}
@@ -168,11 +167,11 @@ func (w *writer) addRecord(ctx context.Context, tx *session, run, seq int64, tag
 	for _, digest := range sqljournal.Roots(record) {
 		w.references.add(run, digest)
 	}
-	return w.keep(ctx, tx, record.Documents)
+	return w.addDocuments(ctx, tx, record.Documents)
 }
 
-// stand is where the Run's log stands: a new Run is entered.
-func (w *writer) stand(ctx context.Context, tx *session, one *group.Append) (known, error) {
+// findOrAddRun returns the Run's row ID and last sequence number. It inserts a new Run.
+func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Append) (cachedRun, error) {
 	seen, found := w.runs[one.RunID]
 	if found && seen.seq == one.Expected {
 		return seen, nil
@@ -186,21 +185,21 @@ func (w *writer) stand(ctx context.Context, tx *session, one *group.Append) (kno
 		}
 		added, err := tx.conn.ExecContext(ctx, addRun, values...)
 		if err != nil {
-			return known{}, err
+			return cachedRun{}, err
 		}
 		if rows, err := added.RowsAffected(); err != nil || rows == 1 {
 			id, idErr := added.LastInsertId()
-			return known{id: id, agent: f.Client == ""}, errors.Join(err, idErr)
+			return cachedRun{id: id, agent: f.Client == ""}, errors.Join(err, idErr)
 		}
 	}
-	var at known
+	var at cachedRun
 	err := tx.Query(ctx, func(row sqljournal.Row) error { return row.Scan(&at.id, &at.seq) }, findRun, one.RunID)
-	// What this transaction adds is not in the table yet.
+	// This transaction's records are still buffered.
 	at.seq = max(at.seq, seen.seq)
 	return at, err
 }
 
-func (w *writer) keep(ctx context.Context, tx *session, documents []journal.Document) error {
+func (w *writer) addDocuments(ctx context.Context, tx *session, documents []journal.Document) error {
 	for _, document := range documents {
 		if w.documents[document.Digest] {
 			continue
@@ -217,7 +216,7 @@ func (w *writer) keep(ctx context.Context, tx *session, documents []journal.Docu
 }
 
 // update writes the Run's standing and totals with at most one statement.
-func (w *writer) update(ctx context.Context, tx *session, one *group.Append, at known) (err error) {
+func (w *writer) update(ctx context.Context, tx *session, one *group.Append, at cachedRun) (err error) {
 	var totals runindex.Totals
 	totals.Add(one.Records...)
 	if at.agent {

@@ -21,17 +21,17 @@ import (
 // Run tests a store. Each call of open must return an empty store, which the test closes.
 func Run(t *testing.T, open func(t *testing.T) journal.Store) {
 	runEach(t, open, map[string]func(*testing.T, journal.Store){
-		"records read back equal":           readsBackEqual,
-		"only the expected append is taken": takesTheExpected,
-		"of many owners one wins":           oneWins,
-		"many runs at once":                 manyRuns,
-		"what is cancelled":                 cancelled,
-		"runs are listed":                   lists,
-		"standings":                         standings,
-		"orphans and owners":                orphans,
-		"tenants take turns":                takeTurns,
-		"a run that follows another":        follows,
-		"anything in any order":             func(t *testing.T, store journal.Store) { runModel(t, store) },
+		"records read back equal":           testRoundTrip,
+		"append checks the sequence number": testExpectedSeq,
+		"one racing append wins":            testRacingAppends,
+		"concurrent runs":                   testConcurrentRuns,
+		"cancelled context":                 testCancelledContext,
+		"runs are listed":                   testListing,
+		"standings":                         testStandings,
+		"orphans and owners":                testOrphans,
+		"tenants take turns":                testOrphanFairness,
+		"follow-up history":                 testHistory,
+		"random operations":                 func(t *testing.T, store journal.Store) { runModel(t, store) },
 	})
 }
 
@@ -74,7 +74,7 @@ func Numbered(run string, after int64, entries ...journal.Entry) []journal.Recor
 	return records
 }
 
-// append appends entries to a Run's log, which must be taken.
+// write appends entries to a Run's log and fails the test on error.
 func write(t *testing.T, store journal.Store, run string, after int64, entries ...journal.Entry) {
 	t.Helper()
 	if err := store.Append(t.Context(), run, after, Numbered(run, after, entries...)); err != nil {
@@ -84,7 +84,7 @@ func write(t *testing.T, store journal.Store, run string, after int64, entries .
 
 func tokens(n int64) *int64 { return &n }
 
-// everyEntry is a log with an entry of each type, and odd text.
+// everyEntry returns a log with an entry of each basic type and unusual characters.
 func everyEntry() []journal.Entry {
 	state, odd := "opaque\x00\xff{}", "a\x00b \u2028 \U0001F9F8 <&> "+strings.Repeat("long", 50_000)
 	tools := []journal.OfferedTool{{Name: "crm__find", Server: "crm", Tool: "find", Class: "read-only"}}
@@ -114,7 +114,7 @@ func everyEntry() []journal.Entry {
 	}
 }
 
-func readsBackEqual(t *testing.T, store journal.Store) {
+func testRoundTrip(t *testing.T, store journal.Store) {
 	want := Numbered("run", 0, everyEntry()...)
 	for i, record := range want {
 		if err := store.Append(t.Context(), "run", int64(i), []journal.Record{record}); err != nil {
@@ -138,7 +138,7 @@ func readsBackEqual(t *testing.T, store journal.Store) {
 	}
 }
 
-func takesTheExpected(t *testing.T, store journal.Store) {
+func testExpectedSeq(t *testing.T, store journal.Store) {
 	write(t, store, "run", 0, started(""), journal.TurnStarted{Turn: 1})
 	for name, test := range map[string]struct {
 		expected int64
@@ -152,7 +152,7 @@ func takesTheExpected(t *testing.T, store journal.Store) {
 		"nothing at an older one":   {1, nil, true},
 		"a gap":                     {2, Numbered("run", 3, journal.TurnStarted{Turn: 2}), false},
 		"a gap within":              {2, append(Numbered("run", 2, journal.RunContinued{}), Numbered("run", 4, journal.RunContinued{})...), false},
-		"a new run's without start": {0, Numbered("other", 0, journal.TurnStarted{Turn: 1}), false},
+		"a new run without a start": {0, Numbered("other", 0, journal.TurnStarted{Turn: 1}), false},
 		"another run's record":      {2, Numbered("other", 2, journal.TurnStarted{Turn: 2}), false},
 	} {
 		run := "run"
@@ -170,7 +170,7 @@ func takesTheExpected(t *testing.T, store journal.Store) {
 		}
 	}
 	if err := store.Append(t.Context(), "run", 2, nil); err != nil {
-		t.Errorf("nothing at the right place: %v", err)
+		t.Errorf("empty append: %v", err)
 	}
 	if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) != 2 {
 		t.Errorf("the log has %d records (%v)", len(got), err)
@@ -178,7 +178,7 @@ func takesTheExpected(t *testing.T, store journal.Store) {
 	write(t, store, "run", 2, journal.RunContinued{}, journal.RunContinued{})
 }
 
-func oneWins(t *testing.T, store journal.Store) {
+func testRacingAppends(t *testing.T, store journal.Store) {
 	const owners, rounds = 16, 10
 	for round := range int64(rounds) {
 		var won, lost int
@@ -214,7 +214,7 @@ func oneWins(t *testing.T, store journal.Store) {
 	}
 }
 
-func manyRuns(t *testing.T, store journal.Store) {
+func testConcurrentRuns(t *testing.T, store journal.Store) {
 	const runs, records = 64, 20
 	var writing sync.WaitGroup
 	for run := range runs {
@@ -228,7 +228,7 @@ func manyRuns(t *testing.T, store journal.Store) {
 				if err := store.Append(t.Context(), id, seq, Numbered(id, seq, entry)); err != nil {
 					t.Error(err)
 				}
-				// Another's attempt at the same place costs nobody else anything.
+				// A conflicting append must not affect the other Runs.
 				var conflict *journal.Conflict
 				if err := store.Append(t.Context(), id, seq, Numbered(id, seq, entry)); !errors.As(err, &conflict) {
 					t.Errorf("a second append at %d: %v", seq, err)
@@ -245,7 +245,7 @@ func manyRuns(t *testing.T, store journal.Store) {
 	}
 }
 
-func cancelled(t *testing.T, store journal.Store) {
+func testCancelledContext(t *testing.T, store journal.Store) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := store.Append(ctx, "run", 0, Numbered("run", 0, started(""))); !errors.Is(err, context.Canceled) {
@@ -257,7 +257,7 @@ func cancelled(t *testing.T, store journal.Store) {
 	if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) > 0 {
 		t.Errorf("the log has %d records (%v)", len(got), err)
 	}
-	// An append whose context ends while it is made is whole or is not.
+	// An append that is cancelled in flight writes all of its records or none.
 	for i := range 50 {
 		ctx, cancel := context.WithCancel(t.Context())
 		id := fmt.Sprint("run", i)
@@ -278,7 +278,7 @@ func idsOf(summaries []journal.Summary) []string {
 	return ids
 }
 
-func lists(t *testing.T, store journal.Store) {
+func testListing(t *testing.T, store journal.Store) {
 	for i, scope := range []messages.Scope{ann, {Tenant: "acme", Principal: "bob"}, {Tenant: "globex", Principal: "ann"}, ann} {
 		first := started("p")
 		first.Scope = scope
@@ -289,18 +289,18 @@ func lists(t *testing.T, store journal.Store) {
 		query journal.Query
 		want  []string
 	}{
-		"all, newest first": {journal.Query{}, []string{"r3", "r2", "r1", "r0"}},
-		"of a tenant":       {journal.Query{Tenant: "acme"}, []string{"r3", "r1", "r0"}},
-		"of a principal":    {journal.Query{Tenant: "acme", Principal: "ann"}, []string{"r3", "r0"}},
-		"by status":         {journal.Query{Status: journal.StatusRunning, Tenant: "acme"}, []string{"r1", "r0"}},
-		"that ended":        {journal.Query{Status: "failed"}, []string{"r3"}},
-		"the newest two":    {journal.Query{Limit: 2}, []string{"r3", "r2"}},
-		"the page after":    {journal.Query{Limit: 2, Before: "r2"}, []string{"r1", "r0"}},
-		"after the last":    {journal.Query{Before: "r0"}, []string{}},
-		"before nobody":     {journal.Query{Before: "nobody"}, []string{}},
-		"of nobody":         {journal.Query{Tenant: "nobody"}, []string{}},
-		"one":               {journal.Query{RunID: "r2"}, []string{"r2"}},
-		"one of another":    {journal.Query{RunID: "r2", Tenant: "acme"}, []string{}},
+		"all, newest first":     {journal.Query{}, []string{"r3", "r2", "r1", "r0"}},
+		"of a tenant":           {journal.Query{Tenant: "acme"}, []string{"r3", "r1", "r0"}},
+		"of a principal":        {journal.Query{Tenant: "acme", Principal: "ann"}, []string{"r3", "r0"}},
+		"by status":             {journal.Query{Status: journal.StatusRunning, Tenant: "acme"}, []string{"r1", "r0"}},
+		"that ended":            {journal.Query{Status: "failed"}, []string{"r3"}},
+		"the newest two":        {journal.Query{Limit: 2}, []string{"r3", "r2"}},
+		"the page after":        {journal.Query{Limit: 2, Before: "r2"}, []string{"r1", "r0"}},
+		"after the last":        {journal.Query{Before: "r0"}, []string{}},
+		"before an unknown run": {journal.Query{Before: "nobody"}, []string{}},
+		"unknown tenant":        {journal.Query{Tenant: "nobody"}, []string{}},
+		"one":                   {journal.Query{RunID: "r2"}, []string{"r2"}},
+		"another tenant's run":  {journal.Query{RunID: "r2", Tenant: "acme"}, []string{}},
 	} {
 		got, err := store.Runs(t.Context(), test.query)
 		if ids := idsOf(got); err != nil || !slices.Equal(ids, test.want) {
@@ -313,11 +313,11 @@ func lists(t *testing.T, store journal.Store) {
 		StartedAt: noon.Add(time.Second), ChangedAt: noon.Add(2 * time.Second),
 	}
 	if err != nil || len(got) != 1 || got[0] != want {
-		t.Errorf("it is %+v (%v), want %+v", got, err, want)
+		t.Errorf("got %+v (%v), want %+v", got, err, want)
 	}
 }
 
-func standings(t *testing.T, store journal.Store) {
+func testStandings(t *testing.T, store journal.Store) {
 	expires := noon.Add(time.Hour)
 	seq := int64(0)
 	for _, step := range []struct {
@@ -332,38 +332,38 @@ func standings(t *testing.T, store journal.Store) {
 			journal.Suspended{Reason: journal.ReasonInput, CallID: "b", ExpiresAt: expires},
 		}, journal.Standing{Status: journal.StatusSuspended, Reason: journal.ReasonApproval, ExpiresAt: expires}},
 		{"decided", []journal.Entry{journal.Resumed{CallID: "a"}}, journal.Standing{Status: journal.StatusRunning}},
-		{"taken up", []journal.Entry{journal.RunContinued{Owner: "q"}}, journal.Standing{Status: journal.StatusRunning, Owner: "q"}},
+		{"claimed", []journal.Entry{journal.RunContinued{Owner: "q"}}, journal.Standing{Status: journal.StatusRunning, Owner: "q"}},
 		{"decided meanwhile", []journal.Entry{journal.Resumed{CallID: "b"}}, journal.Standing{Status: journal.StatusRunning, Owner: "q"}},
-		{"called off", []journal.Entry{journal.CancelRequested{}}, journal.Standing{Status: journal.StatusCancelling, Owner: "q"}},
+		{"cancelled", []journal.Entry{journal.CancelRequested{}}, journal.Standing{Status: journal.StatusCancelling, Owner: "q"}},
 		{"ended", []journal.Entry{journal.RunFinished{State: journal.StateAborted}}, journal.Standing{Status: "aborted"}},
 	} {
 		write(t, store, "run", seq, step.entries...)
 		seq += int64(len(step.entries))
 		got, err := store.Runs(t.Context(), journal.Query{})
 		if err != nil || len(got) != 1 || got[0].Standing != step.want {
-			t.Errorf("%s: it is %+v (%v), want %+v", step.name, got, err, step.want)
+			t.Errorf("%s: got %+v (%v), want %+v", step.name, got, err, step.want)
 		}
 	}
 }
 
-func orphans(t *testing.T, store journal.Store) {
-	wants := func(story string, now time.Time, want ...string) {
+func testOrphans(t *testing.T, store journal.Store) {
+	wants := func(name string, now time.Time, want ...string) {
 		t.Helper()
 		found, err := store.Orphans(t.Context(), now, 100)
 		if got := orphansOf(found); err != nil || !slices.Equal(got, append([]string(nil), want...)) {
-			t.Errorf("%s: %v (%v), want %v", story, got, err, want)
+			t.Errorf("%s: %v (%v), want %v", name, got, err, want)
 		}
 	}
 	living := func(owner string, want bool) {
 		t.Helper()
 		if got, err := store.Living(t.Context(), owner); err != nil || got != want {
-			t.Errorf("%s lives: %v (%v)", owner, got, err)
+			t.Errorf("Living(%s) = %v (%v)", owner, got, err)
 		}
 	}
 	renew := func(owner string, lease time.Duration, want ...string) {
 		t.Helper()
 		if got, err := store.Renew(t.Context(), owner, lease); err != nil || !slices.Equal(got, append([]string(nil), want...)) {
-			t.Errorf("%s is told of %v (%v), want %v", owner, got, err, want)
+			t.Errorf("Renew(%s) = %v (%v), want %v", owner, got, err, want)
 		}
 	}
 	renew("p", time.Hour)
@@ -375,8 +375,8 @@ func orphans(t *testing.T, store journal.Store) {
 	write(t, store, "waits", 0, started("p"), journal.TurnStarted{Turn: 1})
 	write(t, store, "waits", 2, journal.Suspended{Reason: journal.ReasonAuthorization, ExpiresAt: noon})
 	write(t, store, "ended", 0, started(""), journal.RunFinished{State: journal.StateCompleted})
-	wants("before its time", noon.Add(-1), "admitted", "gone")
-	wants("at its time", noon, "admitted", "gone", "waits")
+	wants("before the expiry", noon.Add(-1), "admitted", "gone")
+	wants("at the expiry", noon, "admitted", "gone", "waits")
 	if got, err := store.Orphans(t.Context(), noon, 1); err != nil || !slices.Equal(got, []journal.Orphan{{RunID: "admitted", Tenant: "acme"}}) {
 		t.Errorf("the oldest is %v (%v)", got, err)
 	}
@@ -385,7 +385,7 @@ func orphans(t *testing.T, store journal.Store) {
 	write(t, store, "admitted", 1, journal.CancelRequested{By: "ann"})
 	renew("p", time.Hour)
 	renew("q", time.Hour, "qs")
-	wants("one was taken up", noon.Add(-1), "admitted")
+	wants("one was claimed", noon.Add(-1), "admitted")
 	living("q", true)
 	living("nobody", false)
 	if err := store.Leave(t.Context(), "q"); err != nil {
@@ -396,12 +396,12 @@ func orphans(t *testing.T, store journal.Store) {
 	renew("p", time.Nanosecond)
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
 		if got, err := store.Living(t.Context(), "p"); err != nil || time.Now().After(deadline) {
-			t.Fatalf("a lease does not end (%v)", err)
+			t.Fatalf("the lease did not expire (%v)", err)
 		} else if !got {
 			break
 		}
 	}
-	wants("a lease is over", noon.Add(-1), "admitted", "ps", "qs", "gone")
+	wants("a lease expired", noon.Add(-1), "admitted", "ps", "qs", "gone")
 }
 
 func orphansOf(found []journal.Orphan) (ids []string) {
@@ -411,8 +411,8 @@ func orphansOf(found []journal.Orphan) (ids []string) {
 	return ids
 }
 
-// The many Runs of one tenant do not stand before the few of the others.
-func takeTurns(t *testing.T, store journal.Store) {
+// A tenant with many orphans must not delay those of other tenants.
+func testOrphanFairness(t *testing.T, store journal.Store) {
 	for _, id := range []string{"a1", "a2", "a3", "a4", "b1", "c1", "b2", "b3"} {
 		first := started("")
 		first.Scope.Tenant = id[:1]
@@ -436,8 +436,8 @@ func takeTurns(t *testing.T, store journal.Store) {
 	}
 }
 
-// The conversation that a Run goes on with is kept with it.
-func follows(t *testing.T, store journal.Store) {
+// A follow-up Run stores the history that it continues.
+func testHistory(t *testing.T, store journal.Store) {
 	first, long := started("p"), strings.Repeat("long \x00", 10_000)
 	first.Follows, first.History = "before", []model.Message{
 		{Role: model.RoleUser, Text: "go"},
@@ -449,7 +449,7 @@ func follows(t *testing.T, store journal.Store) {
 	write(t, store, "after", 0, first)
 	got, err := store.Read(t.Context(), "after", 0)
 	if want := Numbered("after", 0, first); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("it is %+v (%v), want %+v", got, err, want)
+		t.Errorf("got %+v (%v), want %+v", got, err, want)
 	}
 	state, err := journal.Fold(slices.Values(got))
 	if err != nil || len(state.Conversation) != 6 || state.Conversation[5].Text != "go" {

@@ -12,35 +12,35 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// runModel has a store do what it may be asked for in any order, beside a map that
-// does the same. Runs of one check do not meet those of another.
+// runModel applies random operations to the stores and compares them with an in-memory model. Each check uses
+// its own Run IDs.
 func runModel(t *testing.T, stores ...journal.Store) {
 	check := 0
 	rapid.Check(t, func(t *rapid.T) {
 		check++
-		m := &modelled{stores: stores, prefix: fmt.Sprint("check", check, "-"), logs: map[string][]journal.Record{}}
+		m := &storeModel{stores: stores, prefix: fmt.Sprint("check", check, "-"), logs: map[string][]journal.Record{}}
 		t.Repeat(map[string]func(*rapid.T){"append": m.append, "read": m.read, "list": m.list})
 	})
 }
 
-// modelled is stores on the same records, and what they must hold.
-type modelled struct {
+// storeModel holds stores that share a database, and the records that they must contain.
+type storeModel struct {
 	stores []journal.Store
 	prefix string
 	logs   map[string][]journal.Record
-	// admitted is the Runs, oldest first.
+	// admitted lists the Run IDs, oldest first.
 	admitted []string
 }
 
-func (m *modelled) store(t *rapid.T) journal.Store {
+func (m *storeModel) store(t *rapid.T) journal.Store {
 	return rapid.SampledFrom(m.stores).Draw(t, "store")
 }
 
-func (m *modelled) run(t *rapid.T) string {
+func (m *storeModel) run(t *rapid.T) string {
 	return m.prefix + rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "run")
 }
 
-func (m *modelled) append(t *rapid.T) {
+func (m *storeModel) append(t *rapid.T) {
 	id := m.run(t)
 	at := int64(len(m.logs[id]))
 	expected := rapid.Int64Range(0, at+1).Draw(t, "expected")
@@ -49,7 +49,7 @@ func (m *modelled) append(t *rapid.T) {
 		if expected == 0 && i == 0 {
 			entries = append(entries, started("p"))
 		} else {
-			entries = append(entries, rapid.SampledFrom(middle).Draw(t, "entry"))
+			entries = append(entries, rapid.SampledFrom(laterEntries).Draw(t, "entry"))
 		}
 	}
 	records := Numbered(id, expected, entries...)
@@ -67,9 +67,8 @@ func (m *modelled) append(t *rapid.T) {
 	}
 }
 
-// middle is entries that a store takes anywhere: whether a log makes sense is the
-// fold's matter.
-var middle = []journal.Entry{
+// laterEntries may follow the first record in any order. Only [journal.Fold] checks consistency.
+var laterEntries = []journal.Entry{
 	journal.RunContinued{Owner: "q"},
 	journal.TurnStarted{Turn: 1, Tools: []journal.OfferedTool{{Name: "a"}}, Servers: []journal.OfferedServer{}},
 	journal.Suspended{Reason: journal.ReasonApproval, CallID: "a", ExpiresAt: noon},
@@ -78,7 +77,7 @@ var middle = []journal.Entry{
 	journal.RunFinished{State: journal.StateFailed},
 }
 
-func (m *modelled) read(t *rapid.T) {
+func (m *storeModel) read(t *rapid.T) {
 	id := m.run(t)
 	after := rapid.Int64Range(-1, int64(len(m.logs[id]))+1).Draw(t, "after")
 	got, err := m.store(t).Read(t.Context(), id, after)
@@ -91,7 +90,7 @@ func (m *modelled) read(t *rapid.T) {
 	}
 }
 
-func (m *modelled) list(t *rapid.T) {
+func (m *storeModel) list(t *rapid.T) {
 	status := rapid.SampledFrom([]journal.Status{"", journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling, "failed"}).Draw(t, "status")
 	found, err := m.store(t).Runs(t.Context(), journal.Query{Status: status, Limit: 1 << 30})
 	if err != nil {

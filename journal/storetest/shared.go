@@ -15,9 +15,9 @@ import (
 // open must return two stores on a new, empty database. The test closes them.
 func RunShared(t *testing.T, open func(t *testing.T) (first, second journal.Store)) {
 	for name, test := range map[string]func(t *testing.T, first, second journal.Store){
-		"each sees what the other wrote":    inTurns,
-		"of two that race for runs one won": race,
-		"anything in any order":             func(t *testing.T, first, second journal.Store) { runModel(t, first, second) },
+		"each sees what the other wrote": testAlternatingWriters,
+		"one racing claim wins":          testRacingClaims,
+		"random operations":              func(t *testing.T, first, second journal.Store) { runModel(t, first, second) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -32,9 +32,8 @@ func RunShared(t *testing.T, open func(t *testing.T) (first, second journal.Stor
 	}
 }
 
-// inTurns has two processes drive one Run after each other, for stretches of any
-// length.
-func inTurns(t *testing.T, first, second journal.Store) {
+// testAlternatingWriters lets two stores take turns appending to one Run.
+func testAlternatingWriters(t *testing.T, first, second journal.Store) {
 	stores := []journal.Store{first, second}
 	write(t, first, "run", 0, started("p"))
 	for seq := int64(1); seq < 60; {
@@ -59,9 +58,8 @@ func inTurns(t *testing.T, first, second journal.Store) {
 	}
 }
 
-// race has two processes, each with many at once, take up the same Runs in an order of
-// their own, again and again.
-func race(t *testing.T, first, second journal.Store) {
+// testRacingClaims lets two stores claim the same Runs concurrently, in random order, for several rounds.
+func testRacingClaims(t *testing.T, first, second journal.Store) {
 	const runs, rounds = 200, 3
 	ids := make([]string, runs)
 	for i := range ids {
@@ -86,7 +84,7 @@ func race(t *testing.T, first, second journal.Store) {
 			case ok && conflict.Actual == 2*round+2:
 				lost[id]++
 			default:
-				t.Errorf("%s takes %s up, which %q had: %v", owner, id, won[id], err)
+				t.Errorf("%s claiming %s from %q: %v", owner, id, won[id], err)
 			}
 		}
 		var racing sync.WaitGroup

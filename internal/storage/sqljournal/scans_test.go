@@ -112,7 +112,7 @@ func TestSearch_BacklogOfOneTenantDelaysNoOther(t *testing.T) {
 	})
 }
 
-func TestBackfill_FailureIsRetriedAndSparesListings(t *testing.T) {
+func TestBackfill_FailureIsRetriedAndDoesNotFailListings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &slowDB{backlog: true, writeErr: errors.New("the disk is full")}
 		s := New(db)

@@ -18,9 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/journal/storetest"
 )
 
-// The server goes away and comes back while many Runs write. Nobody is told of it, each
-// record is there once, and none is missing.
-func TestAServerThatIsRestartedUnderLoadCostsNothing(t *testing.T) {
+// The server restarts while many Runs write. No append fails, and each record is stored exactly once.
+func TestAppend_SurvivesServerRestarts(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	first, second := open(t, url), open(t, url)
@@ -52,7 +51,7 @@ func TestAServerThatIsRestartedUnderLoadCostsNothing(t *testing.T) {
 		})
 	}
 	for range restarts {
-		time.Sleep(200 * time.Millisecond) // what is under way is at any point
+		time.Sleep(200 * time.Millisecond) // let the crash interrupt a commit at a random point
 		server.Crash()
 		server.Resume()
 	}
@@ -67,26 +66,26 @@ func TestAServerThatIsRestartedUnderLoadCostsNothing(t *testing.T) {
 	}
 }
 
-// wire stands between a store and its server. Once it is told to, it lets the next
-// commit through and loses the answer, with the connection.
-type wire struct {
+// lossyProxy sits between a store and its server. On request, it forwards the next commit and then drops the
+// response and the connection.
+type lossyProxy struct {
 	listener net.Listener
 	server   string
-	lose     atomic.Int64 // how many answers it is still to lose
+	lose     atomic.Int64 // responses still to drop
 	lost     atomic.Int64
 }
 
-func (w *wire) serve() {
+func (w *lossyProxy) serve() {
 	for {
 		client, err := w.listener.Accept()
 		if err != nil {
 			return
 		}
-		go w.carry(client)
+		go w.forward(client)
 	}
 }
 
-func (w *wire) carry(client net.Conn) {
+func (w *lossyProxy) forward(client net.Conn) {
 	defer client.Close()
 	server, err := net.Dial("tcp", w.server)
 	if err != nil {
@@ -99,7 +98,7 @@ func (w *wire) carry(client net.Conn) {
 		buffer := make([]byte, 1<<16)
 		for {
 			n, err := client.Read(buffer)
-			// Statements are known by number after their first use, rows by their text.
+			// Prepared statements are sent by number, so match the row's text instead.
 			if bytes.Contains(buffer[:n], []byte("run_continued")) && w.lose.Load() > 0 {
 				committing.Store(true)
 			}
@@ -113,7 +112,7 @@ func (w *wire) carry(client net.Conn) {
 		n, err := server.Read(buffer)
 		if committing.Load() && w.lose.Add(-1) >= 0 {
 			w.lost.Add(1)
-			return // what it read is the answer to the commit
+			return // drop the response to the commit
 		}
 		if _, writeErr := client.Write(buffer[:n]); err != nil || writeErr != nil {
 			return
@@ -121,9 +120,8 @@ func (w *wire) carry(client net.Conn) {
 	}
 }
 
-// A commit that was made although its answer was lost is found, not made twice and not
-// taken for another owner's.
-func TestACommitWhoseAnswerIsLostIsRecognised(t *testing.T) {
+// A commit whose response was lost is detected. It is neither repeated nor reported as a conflict.
+func TestAppend_DetectsCommitWithLostResponse(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	address, err := neturl.Parse(url)
@@ -134,9 +132,9 @@ func TestACommitWhoseAnswerIsLostIsRecognised(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	between := &wire{listener: listener, server: address.Host}
+	proxy := &lossyProxy{listener: listener, server: address.Host}
 	var serving sync.WaitGroup
-	serving.Go(between.serve)
+	serving.Go(proxy.serve)
 	address.Host = listener.Addr().String()
 	store := open(t, address.String())
 	t.Cleanup(func() {
@@ -152,7 +150,7 @@ func TestACommitWhoseAnswerIsLostIsRecognised(t *testing.T) {
 		}
 	}
 	for round := range int64(20) {
-		between.lose.Store(1 + round%2)
+		proxy.lose.Store(1 + round%2)
 		var appending sync.WaitGroup
 		for run := range runs {
 			appending.Go(func() {
@@ -163,14 +161,14 @@ func TestACommitWhoseAnswerIsLostIsRecognised(t *testing.T) {
 				}
 				var conflict *journal.Conflict
 				if err := store.Append(t.Context(), id, 1+2*round, records); !errors.As(err, &conflict) {
-					t.Errorf("the same again got %v", err)
+					t.Errorf("a duplicate append got %v", err)
 				}
 			})
 		}
 		appending.Wait()
 	}
-	if between.lost.Load() < 20 {
-		t.Errorf("%d answers were lost, too few to show anything", between.lost.Load())
+	if proxy.lost.Load() < 20 {
+		t.Errorf("only %d responses were dropped", proxy.lost.Load())
 	}
 	for run := range runs {
 		if got, err := store.Read(t.Context(), fmt.Sprint("run", run), 0); err != nil || len(got) != 41 {
@@ -179,9 +177,9 @@ func TestACommitWhoseAnswerIsLostIsRecognised(t *testing.T) {
 	}
 }
 
-// A commit that is still under way when its connection breaks, and is made behind the back
-// of the attempt that follows it, is the store's own.
-func TestACommitThatEndsAfterItsConnectionIsRecognised(t *testing.T) {
+// A commit that is in flight when its connection breaks may complete during the retry. The store must
+// recognize it as its own.
+func TestAppend_DetectsCommitThatOutlivesConnection(t *testing.T) {
 	server := start(t)
 	address, err := neturl.Parse(server.Database())
 	if err != nil {
@@ -192,15 +190,15 @@ func TestACommitThatEndsAfterItsConnectionIsRecognised(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	parted := &parting{listener: listener, server: address.Host}
+	proxy := &partitionProxy{listener: listener, server: address.Host}
 	var serving sync.WaitGroup
-	serving.Go(parted.serve)
+	serving.Go(proxy.serve)
 	address.Host = listener.Addr().String()
 	store := open(t, address.String())
 	t.Cleanup(func() {
 		_ = store.Close()
 		_ = listener.Close()
-		parted.cut(true)
+		proxy.cut(true)
 		serving.Wait()
 	})
 	write := func(id string, seq int64, entry journal.Entry) error {
@@ -209,7 +207,7 @@ func TestACommitThatEndsAfterItsConnectionIsRecognised(t *testing.T) {
 	if err := errors.Join(write("a", 0, started("p")), write("b", 0, started("p"))); err != nil {
 		t.Fatal(err)
 	}
-	// A standing that cannot be written yet holds the commit up, after its records.
+	// A lock on the runs table blocks the commit after it has inserted its records.
 	held, release := make(chan struct{}), make(chan struct{})
 	var holding sync.WaitGroup
 	holding.Go(func() { server.Hold(database, `SELECT 1 FROM psych_journal.runs FOR UPDATE`, held, release) })
@@ -224,7 +222,7 @@ func TestACommitThatEndsAfterItsConnectionIsRecognised(t *testing.T) {
 		}
 	}
 	until(t, "the commit waits", waiting(1))
-	parted.cut(false)
+	proxy.cut(false)
 	until(t, "the next attempt waits for it", waiting(2))
 	close(release)
 	holding.Wait()
@@ -244,14 +242,14 @@ func until(t *testing.T, what string, so func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); !so(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("it never comes to pass that %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// parting stands between a store and its server. When it is cut, the store's side of each
-// connection ends and the server's does not, as in a partition.
-type parting struct {
+// partitionProxy sits between a store and its server. It can close the store's side of each connection while
+// the server's stays open, as in a network partition.
+type partitionProxy struct {
 	listener net.Listener
 	server   string
 
@@ -260,7 +258,7 @@ type parting struct {
 	servers []net.Conn
 }
 
-func (p *parting) serve() {
+func (p *partitionProxy) serve() {
 	var carrying sync.WaitGroup
 	defer carrying.Wait()
 	for {
@@ -268,15 +266,14 @@ func (p *parting) serve() {
 		if err != nil {
 			return
 		}
-		carrying.Go(func() { p.carry(client) })
+		carrying.Go(func() { p.forward(client) })
 	}
 }
 
-func (p *parting) carry(client net.Conn) {
+func (p *partitionProxy) forward(client net.Conn) {
 	first := make([]byte, 1<<16)
 	n, err := client.Read(first)
-	// What a store sends on a connection of its own to cancel a statement has 16 bytes
-	// (PostgreSQL, "Message Formats"); it is lost.
+	// Drop cancel requests, which have 16 bytes and their own connection (PostgreSQL, "Message Formats").
 	if err != nil || n == 16 {
 		_ = client.Close()
 		return
@@ -296,8 +293,8 @@ func (p *parting) carry(client net.Conn) {
 	back.Wait()
 }
 
-// cut ends the clients' sides, and the servers' as well where it is whole.
-func (p *parting) cut(whole bool) {
+// cut closes the client side of each connection, and also the server side if whole is set.
+func (p *partitionProxy) cut(whole bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ends := p.clients
@@ -309,9 +306,8 @@ func (p *parting) cut(whole bool) {
 	}
 }
 
-// A server that stays away is told of in a sentence, and the store goes on when it is
-// back.
-func TestAServerThatStaysAwayIsTold(t *testing.T) {
+// Operations time out during an outage, and the store recovers afterwards.
+func TestStore_TimesOutDuringOutageAndRecovers(t *testing.T) {
 	server := start(t)
 	store := open(t, server.Database())
 	server.Crash()
@@ -328,11 +324,11 @@ func TestAServerThatStaysAwayIsTold(t *testing.T) {
 		t.Error(err)
 	}
 	server.Crash()
-	// One that is closed waits no longer.
+	// Close stops the wait.
 	failed := make(chan error, 1)
 	go func() { failed <- store.Append(t.Context(), "last", 0, storetest.Numbered("last", 0, started("p"))) }()
 	go func() { _ = store.Close() }()
 	if err := <-failed; err == nil {
-		t.Error("an append to a server that is away was acknowledged")
+		t.Error("an append to an unavailable server was acknowledged")
 	}
 }
