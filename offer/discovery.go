@@ -12,11 +12,11 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// listed is how many tools one list_tools answer holds at most, and
-// listedDescription how many characters of each description.
+// listPageSize limits the tools in one list_tools result, and maxListedChars the characters of each
+// description.
 const (
-	listed            = 50
-	listedDescription = 120
+	listPageSize   = 50
+	maxListedChars = 120
 )
 
 // The built-ins' texts are short because every request of a Run with a deferred
@@ -39,8 +39,8 @@ var builtIns = []Tool{
 	},
 }
 
-// listTools answers list_tools: one line a tool, narrowed as a call would be. Programs
-// read public names, and of those tools that they may call.
+// listTools implements list_tools. It returns one line for each callable tool. A program sees public names,
+// and only the tools that it may call.
 func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program bool) (string, error) {
 	var query struct {
 		Server, Search string
@@ -57,7 +57,7 @@ func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program
 		if tool.Server == "" || query.Server != "" && tool.Server != query.Server || program && !o.code.Binds(tool.Public) {
 			continue
 		}
-		if o.permitted(tool, tenant) == "" {
+		if o.removedBy(tool, tenant) == "" {
 			found = append(found, tool)
 		}
 	}
@@ -68,14 +68,14 @@ func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program
 		return "No tool matches.", nil
 	}
 	first := min(max(query.Offset, 0), len(found))
-	last := min(first+listed, len(found))
+	last := min(first+listPageSize, len(found))
 	var out strings.Builder
 	for _, tool := range found[first:last] {
 		name := tool.Server + " " + tool.Name
 		if program {
 			name = tool.Public + parameters(tool.InputSchema)
 		}
-		fmt.Fprintf(&out, "%s: %s\n", name, shorten(tool.Description, listedDescription))
+		fmt.Fprintf(&out, "%s: %s\n", name, shorten(tool.Description, maxListedChars))
 	}
 	if last < len(found) || first > 0 {
 		fmt.Fprintf(&out, "Tools %d to %d of %d; search, or continue with offset %d.\n", min(first+1, last), last, len(found), last)
@@ -83,7 +83,7 @@ func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program
 	return out.String(), nil
 }
 
-// getToolInfo answers get_tool_info.
+// getToolInfo implements get_tool_info.
 func (o *Offer) getToolInfo(arguments json.RawMessage, tenant TenantPlane) (string, error) {
 	var query struct{ Server, Tool string }
 	if err := json.Unmarshal(arguments, &query); err != nil {
@@ -93,11 +93,11 @@ func (o *Offer) getToolInfo(arguments json.RawMessage, tenant TenantPlane) (stri
 	if err != nil {
 		return "", err
 	}
-	return about(tool.Name, tool), nil
+	return describeTool(tool.Name, tool), nil
 }
 
-// about tells of a tool by the name by which whoever reads it calls it.
-func about(name string, tool Tool) string {
+// describeTool describes a tool under the name that the caller must use.
+func describeTool(name string, tool Tool) string {
 	of := ""
 	if tool.Server != "" {
 		of = " of server " + tool.Server
@@ -105,21 +105,20 @@ func about(name string, tool Tool) string {
 	return fmt.Sprintf("%s%s (%s)\n%s\nInput schema: %s\n", name, of, tool.Class, tool.Description, schemaText(tool.InputSchema))
 }
 
-// parameters tells the arguments of a tool in a line, as Python writes them: those that
-// may be left out have a default.
+// parameters formats a tool's arguments as a Python parameter list. Optional ones have a default.
 func parameters(schema json.RawMessage) string {
 	var form struct {
 		Properties map[string]json.RawMessage
 		Required   []string
 	}
-	_ = json.Unmarshal(schema, &form) // one of another form has no names to tell
+	_ = json.Unmarshal(schema, &form) // a schema of another shape lists no parameters
 	names := slices.Clone(form.Required)
 	for _, name := range slices.Sorted(maps.Keys(form.Properties)) {
 		if !slices.Contains(form.Required, name) {
 			names = append(names, name+"=...")
 		}
 	}
-	return "(" + shorten(strings.Join(names, ", "), listedDescription) + ")"
+	return "(" + shorten(strings.Join(names, ", "), maxListedChars) + ")"
 }
 
 func schemaText(schema json.RawMessage) string {

@@ -14,14 +14,12 @@ type Explained struct {
 	Class    string `json:"class"`
 	Deferred bool   `json:"deferred"`
 	Callable bool   `json:"callable"`
-	// ExcludedBy is the plane that took the tool away; "" while it is callable.
+	// ExcludedBy is the plane that removed the tool; empty if it is callable.
 	ExcludedBy narrow.Plane `json:"excluded_by"`
 }
 
-// Explain tells of each tool whether it is callable and, if not, which plane
-// took it away: the callable ones first, in the order in which the model sees
-// them. Of a server that cannot be reached, only the tools that the Spec names
-// exactly are known.
+// Explain lists the callable tools in the order that the model sees, then the excluded ones with the plane
+// that removed each. For an unreachable server, it lists only the tools that the Spec names exactly.
 func (o *Offer) Explain() []Explained {
 	var callable, excluded []Explained
 	for _, tool := range o.table.All() {

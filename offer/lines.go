@@ -8,10 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// description is how many characters of a server's description reach the model.
-const description = 2048
+// maxDescriptionChars limits the server description that the model receives.
+const maxDescriptionChars = 2048
 
-// lines tells the model about its servers, one line each.
+// lines describes the servers to the model, one per line.
 func lines(servers []Server, offered []journal.OfferedServer) string {
 	if len(servers) == 0 {
 		return ""
@@ -19,20 +19,20 @@ func lines(servers []Server, offered []journal.OfferedServer) string {
 	var out strings.Builder
 	out.WriteString("Tool servers:\n")
 	for i, server := range servers {
-		fmt.Fprintf(&out, "- %s%s\n", server.Alias, aboutServer(server, offered[i]))
+		fmt.Fprintf(&out, "- %s%s\n", server.Alias, describeServer(server, offered[i]))
 	}
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-func aboutServer(server Server, offered journal.OfferedServer) string {
+func describeServer(server Server, offered journal.OfferedServer) string {
 	if !offered.Reachable {
-		return ": unavailable, its tools cannot be used now: " + shorten(offered.Reason, description)
+		return ": unavailable, its tools cannot be used now: " + shorten(offered.Reason, maxDescriptionChars)
 	}
 	about := server.Description
 	if about == "" {
 		about = server.Snapshot.GetInstructions()
 	}
-	about = shorten(about, description)
+	about = shorten(about, maxDescriptionChars)
 	if about != "" {
 		about = ": " + about
 	}
@@ -42,7 +42,7 @@ func aboutServer(server Server, offered journal.OfferedServer) string {
 	return about
 }
 
-// shorten makes one line of a text, of at most limit characters.
+// shorten collapses text to one line of at most limit characters.
 func shorten(text string, limit int) string {
 	return truncate.Fit(strings.Join(strings.Fields(text), " "), limit)
 }

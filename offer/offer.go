@@ -13,24 +13,23 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Server is a server of a Spec as a turn found it.
+// Server is the state of one of a Spec's servers at the start of a turn.
 type Server struct {
 	// Alias is the Spec's name of the server.
 	Alias string
-	// Snapshot is its catalogue; nil while it cannot be reached.
+	// Snapshot is the server's tool catalog; nil if the server is unreachable.
 	Snapshot *messages.Snapshot
-	// Unreachable says why there is no snapshot; nil when there is one.
+	// Unreachable is the reason why Snapshot is nil.
 	Unreachable error
-	// Tenant and Spec are the two planes that configuration decides.
+	// Tenant and Spec are the tools that the tenant's policy and the Spec permit.
 	Tenant, Spec narrow.Grant
-	// Preload is the Spec's wish for disclosure; nil decides by size.
+	// Preload is the Spec's preload setting; nil decides by size.
 	Preload *bool
-	// Description is the deployment's line for this scope and server; "" leaves it
-	// to the server's own instructions.
+	// Description is the configured description for this scope and server. If it is empty, the server's own
+	// instructions are used.
 	Description string
 }
 
-// planes are the server's planes for [narrow.Callable].
 func (s Server) planes() narrow.Planes {
 	return narrow.Planes{Tenant: s.Tenant, Spec: s.Spec, Reachable: s.Snapshot != nil}
 }
@@ -41,59 +40,57 @@ type HostTool struct {
 	Description string
 	InputSchema json.RawMessage
 	Class       narrow.Class
-	// Uninterruptible says that a call of it is waited for when its Run is called off.
+	// Uninterruptible makes a cancelled Run wait for a call in flight.
 	Uninterruptible bool
 }
 
 // Tool is a tool that may be called in a turn.
 type Tool struct {
-	// Public is its public name.
+	// Public is the name by which the model knows the tool.
 	Public string
 	// Server is its server's alias; "" for host tools and built-ins.
 	Server string
-	// Name is the server's own name of it, byte for byte.
+	// Name is the server's verbatim name for the tool.
 	Name        string
 	Description string
 	InputSchema json.RawMessage
 	Class       narrow.Class
-	// Idempotent says that the server's annotations promise it.
+	// Idempotent reports that the server's annotations mark the tool as idempotent.
 	Idempotent bool
-	// Uninterruptible says that a call of it is waited for when its Run is called off.
+	// Uninterruptible is as in [HostTool].
 	Uninterruptible bool
-	// Deferred says that the model reaches it through call_tool only.
+	// Deferred reports that the model can call the tool only through call_tool.
 	Deferred bool
 }
 
-// Offer is what a turn offers. It is immutable, and shared between turns in
-// which nothing changed.
+// Offer is the set of tools available in a turn. It is immutable, and shared between turns in which nothing
+// changed.
 type Offer struct {
-	// Shown is what the model is shown, in a stable order: the servers' tools in
-	// the Spec's order, the host tools, the built-ins, run_code, read_tool_output the last.
+	// Shown lists the tools that the model sees, in a stable order: the servers' tools in the Spec's order,
+	// the host tools, the built-ins, run_code, and read_tool_output.
 	Shown []model.Tool
-	// Recorded is the same list as records tell it.
+	// Recorded is Shown in the journal's form.
 	Recorded []journal.OfferedTool
-	// Servers is the Spec's servers, in its order.
+	// Servers lists the Spec's servers in order.
 	Servers []journal.OfferedServer
-	// Lines tells the model about its servers; "" when it has none.
+	// Lines describes the servers to the model; empty if there are none.
 	Lines string
 
 	servers []Server
 	hosts   []HostTool
 	budget  int
-	// code is how programs are run; nil where run_code is not offered, which is not in
-	// the table.
+	// code configures run_code; nil if it is not offered. run_code is not in the table.
 	code *spec.CodeExecution
-	// outputs says that read_tool_output is offered. It is not in the table.
+	// outputs reports that read_tool_output is offered. It is not in the table.
 	outputs bool
 	// table holds every callable tool, the deferred ones too; public names are
 	// unique in it.
 	table *narrow.Table[Tool]
 }
 
-// Resolve computes a turn's offer. When nothing changed since previous (nil for
-// none), it returns previous itself. It fails with [failure.NameConflict] when
-// two tools share a public name, naming both, or a host tool has a built-in's,
-// whether that is offered in this turn or in a later one.
+// Resolve computes a turn's offer. If nothing changed, it returns previous, which may be nil in the first
+// turn. It fails with [failure.NameConflict] if two tools share a public name, or if a host tool has the name
+// of a built-in, even one that is not offered yet.
 func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*Offer, error) {
 	if previous.same(servers, budget) {
 		return previous, nil
@@ -146,8 +143,7 @@ func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*
 	return o, nil
 }
 
-// same reports whether the inputs of a turn are those that o was made from.
-// Snapshots are immutable and told apart by their etag.
+// same reports whether o was made from the same inputs. Snapshots are immutable and compared by etag.
 func (o *Offer) same(servers []Server, budget int) bool {
 	if o == nil || o.budget != budget || len(o.servers) != len(servers) {
 		return false
@@ -177,7 +173,7 @@ func resolveServer(server Server, budget int) (journal.OfferedServer, []Tool) {
 	chars := 0
 	for _, tool := range server.Snapshot.GetTools() {
 		if ok, _ := narrow.Callable(tool.GetName(), server.planes()); !ok || tool.GetNarrowed() {
-			continue // what was taken away before it travelled is whole in the next turn
+			continue // a narrowed tool lacks its definition; the next turn fetches it
 		}
 		chars += int(tool.GetChars())
 		callable = append(callable, toolOf(server, tool))
@@ -188,17 +184,16 @@ func resolveServer(server Server, budget int) (journal.OfferedServer, []Tool) {
 }
 
 const (
-	// mostShown is how many tools OpenAI's API takes in one request. Only servers that a Spec
-	// wants shown whole bring more.
-	mostShown = 128
-	// joining is how many tools may join an offer: run_code and read_tool_output.
-	joining = 2
+	// maxShown is the most tools that OpenAI's API accepts in one request. Only servers that a Spec preloads
+	// can exceed it.
+	maxShown = 128
+	// reservedSlots leaves capacity for run_code and read_tool_output, which may be added later.
+	reservedSlots = 2
 )
 
-// deferMore defers the largest servers for which the Spec has no wish, until few enough tools
-// are shown beside the host's.
+// deferMore defers the largest servers without a preload setting until the shown tools fit maxShown.
 func (o *Offer) deferMore(callable [][]Tool, hosts int) {
-	for o.countShown(callable)+hosts+joining > mostShown {
+	for o.countShown(callable)+hosts+reservedSlots > maxShown {
 		largest := -1
 		for i, tools := range callable {
 			open := o.servers[i].Preload == nil && !o.Servers[i].Deferred && len(tools) > 0
@@ -213,8 +208,7 @@ func (o *Offer) deferMore(callable [][]Tool, hosts int) {
 	}
 }
 
-// countShown counts the servers' tools that are shown, and those by which the others are
-// reached.
+// countShown counts the shown server tools, plus the built-ins if any server is deferred.
 func (o *Offer) countShown(callable [][]Tool) (count int) {
 	reached := 0
 	for i, tools := range callable {

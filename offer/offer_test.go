@@ -29,7 +29,7 @@ func server(alias string, of *messages.Snapshot) offer.Server {
 	return offer.Server{Alias: alias, Snapshot: of, Tenant: narrow.All(), Spec: narrow.All()}
 }
 
-func TestATurnInWhichNothingChangedIsTheSameOfferAndAllocatesNothingForIt(t *testing.T) {
+func TestResolve_ReusesUnchangedOffer(t *testing.T) {
 	var names []string
 	for i := range 351 {
 		names = append(names, fmt.Sprint("tool", i))
@@ -76,12 +76,12 @@ func TestLines_LimitDescriptionsTo2048Characters(t *testing.T) {
 	lines := strings.Split(made.Lines, "\n")
 	if len(lines) != 4 || len([]rune(lines[1])) != len("- a: ")+2048 || lines[2] != "- b: From the server." ||
 		lines[3] != "- c: unavailable, its tools cannot be used now: it is away" {
-		t.Errorf("the model is told %q", lines)
+		t.Errorf("Lines = %q", lines)
 	}
 }
 
-// Many small servers are more tools than an API takes, though each is small enough.
-func TestNoMoreToolsAreShownThanAnAPITakes(t *testing.T) {
+// Servers that each fit the budget may together exceed the API's tool limit.
+func TestResolve_DefersServersAboveToolLimit(t *testing.T) {
 	of := func(alias string, count int) offer.Server {
 		names := make([]string, count)
 		for i := range names {
@@ -96,11 +96,11 @@ func TestNoMoreToolsAreShownThanAnAPITakes(t *testing.T) {
 		shown    int
 		deferred []string
 	}{
-		"as many as there may be": {[]offer.Server{of("a", 100), of("b", 25)}, 126, nil},
-		"one more":                {[]offer.Server{of("a", 100), of("b", 26)}, 30, []string{"a"}},
-		"several":                 {[]offer.Server{of("a", 50), of("b", 51), of("c", 52), of("d", 70)}, 105, []string{"c", "d"}},
-		"one that is wanted":      {[]offer.Server{pinned, of("a", 50), of("b", 49)}, 113, []string{"a"}},
-		"two that are wanted":     {[]offer.Server{pinned, {Alias: "again", Snapshot: of("again", 90).Snapshot, Tenant: narrow.All(), Spec: narrow.All(), Preload: new(true)}}, 151, nil},
+		"at the limit":  {[]offer.Server{of("a", 100), of("b", 25)}, 126, nil},
+		"one more":      {[]offer.Server{of("a", 100), of("b", 26)}, 30, []string{"a"}},
+		"several":       {[]offer.Server{of("a", 50), of("b", 51), of("c", 52), of("d", 70)}, 105, []string{"c", "d"}},
+		"one preloaded": {[]offer.Server{pinned, of("a", 50), of("b", 49)}, 113, []string{"a"}},
+		"two preloaded": {[]offer.Server{pinned, {Alias: "again", Snapshot: of("again", 90).Snapshot, Tenant: narrow.All(), Spec: narrow.All(), Preload: new(true)}}, 151, nil},
 	} {
 		made, err := offer.Resolve(nil, test.servers, []offer.HostTool{{Name: "host"}}, 20_000)
 		if err != nil {
@@ -118,7 +118,7 @@ func TestNoMoreToolsAreShownThanAnAPITakes(t *testing.T) {
 	}
 }
 
-func TestBuiltInNamesAreReservedAcrossHostToolsAndServers(t *testing.T) {
+func TestResolve_RejectsNameConflicts(t *testing.T) {
 	_, err := offer.Resolve(nil, []offer.Server{server("a", snapshot("1", "x"))},
 		[]offer.HostTool{{Name: "a__x"}}, 1000)
 	if failure.KindOf(err) != failure.KindNameConflict || !strings.Contains(err.Error(), `"x" of server "a" and "a__x" of a host tool`) {
@@ -134,9 +134,8 @@ func TestBuiltInNamesAreReservedAcrossHostToolsAndServers(t *testing.T) {
 	}
 }
 
-// TestWhatIsRoutedIsWhatNarrowingPermits holds showing, listing and calling
-// against the one function, for any planes.
-func TestWhatIsRoutedIsWhatNarrowingPermits(t *testing.T) {
+// Showing, listing and calling must all agree with narrow.Callable.
+func TestRoute_AgreesWithCallable(t *testing.T) {
 	names := []string{"find", "list_all", "list_own", "drop", "größe", ""}
 	patterns := rapid.SliceOf(rapid.SampledFrom([]string{"find", "list_*", "drop", "*", "g*"}))
 	rapid.Check(t, func(t *rapid.T) {
@@ -163,9 +162,9 @@ func TestWhatIsRoutedIsWhatNarrowingPermits(t *testing.T) {
 			if *one.Preload {
 				continue
 			}
-			door := fmt.Sprintf(`{"server":"crm","tool":%q}`, name)
+			target := fmt.Sprintf(`{"server":"crm","tool":%q}`, name)
 			for _, built := range []string{narrow.CallTool, narrow.GetToolInfo} {
-				_, err := made.Route(built, door, tenant)
+				_, err := made.Route(built, target, tenant)
 				if callable := before && after; (err == nil) != callable {
 					t.Fatalf("%s of %q, callable %v: %v", built, name, callable, err)
 				}
@@ -174,7 +173,7 @@ func TestWhatIsRoutedIsWhatNarrowingPermits(t *testing.T) {
 	})
 }
 
-func TestArgumentsOfBuiltInsAreChecked(t *testing.T) {
+func TestRoute_ValidatesBuiltInArguments(t *testing.T) {
 	one := server("crm", snapshot("1", "find"))
 	one.Preload = new(false)
 	made, err := offer.Resolve(nil, []offer.Server{one}, nil, 1000)
@@ -212,7 +211,7 @@ func FuzzRouteNeverPanics(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, arguments string) {
 		route, err := made.Route(name, arguments, all)
 		if err != nil && len(err.Error()) > 4000 {
-			t.Fatalf("the echo is not bounded: %d", len(err.Error()))
+			t.Fatalf("the error is too long: %d", len(err.Error()))
 		}
 		if asked := route.Output != nil; asked != (err == nil && name == narrow.ReadToolOutput) || asked && (!route.BuiltIn || route.Output.Check() != nil) {
 			t.Fatalf("%q with %q is routed to %+v (%v)", name, arguments, route, err)
@@ -220,10 +219,9 @@ func FuzzRouteNeverPanics(f *testing.F) {
 	})
 }
 
-// TestAToolThatWasTakenAwayBeforeItTravelledIsNotOffered has the planes widen between the
-// question for the tools and their answer: what came without its schema is offered in the
-// next turn.
-func TestAToolThatWasTakenAwayBeforeItTravelledIsNotOffered(t *testing.T) {
+// If the policy widens while a listing is in flight, a tool can arrive without its schema. It is offered in
+// the next turn.
+func TestResolve_OmitsToolListedWithoutSchema(t *testing.T) {
 	listed := snapshot("1", "x", "y")
 	listed.Tools[1] = &messages.Tool{Name: "y", Class: "read-only", Narrowed: true}
 	made, err := offer.Resolve(nil, []offer.Server{server("a", listed)}, nil, 1000)

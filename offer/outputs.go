@@ -10,19 +10,16 @@ import (
 	"github.com/psych-systems/psych-go/output"
 )
 
-// readToolOutput is offered only to a Run that has a result which was cut, so
-// that no other pays for its words.
+// readToolOutput is offered only to a Run that has a truncated result, to save tokens in other Runs.
 var readToolOutput = Tool{
 	Public: narrow.ReadToolOutput, Name: narrow.ReadToolOutput, Class: narrow.ReadOnly,
 	Description: "Read a truncated tool result: a byte range, or the lines that match a regular expression (RE2). Offset and limit are in bytes.",
 	InputSchema: json.RawMessage(`{"type":"object","properties":{"handle":{"type":"string"},"offset":{"type":"integer","minimum":0},"limit":{"type":"integer","minimum":0},"grep":{"type":"string"}},"required":["handle"],"additionalProperties":false}`),
 }
 
-// WithOutputs is the offer with read_tool_output, for a Run that has shown the
-// model a result cut; it is o itself where that is offered already. The tool
-// stands behind all others, so that what an endpoint keeps of the list before it
-// stays good. Give what this returns to [Resolve] at the next turn: it is the
-// same offer again where nothing changed.
+// WithOutputs returns the offer with read_tool_output added, or o if it has the tool already. The tool comes
+// last, so that an endpoint's prompt cache stays valid for the others. Pass the result to [Resolve] in the
+// next turn.
 func (o *Offer) WithOutputs() *Offer {
 	if o.outputs {
 		return o
@@ -38,8 +35,7 @@ func (o *Offer) WithOutputs() *Offer {
 	return &with
 }
 
-// routeReadToolOutput reads what the model wants to read. The answer is not made
-// here, because the whole result is in the journal.
+// routeReadToolOutput only parses the request. The caller responds, because the full result is in the journal.
 func routeReadToolOutput(arguments string) (Route, error) {
 	parsed, err := parseArguments(readToolOutput.Public, arguments)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/output"
 )
 
-func TestReadToolOutputIsOfferedBehindAllOthersOnceThereIsSomethingToRead(t *testing.T) {
+func TestWithOutputs_AppendsReadToolOutput(t *testing.T) {
 	deferred, whole := server("a", snapshot("1", "x", "y")), server("b", snapshot("2", "x"))
 	deferred.Preload = new(false)
 	servers, hosts := []offer.Server{deferred, whole}, []offer.HostTool{{Name: "host"}}
@@ -42,7 +42,7 @@ func TestReadToolOutputIsOfferedBehindAllOthersOnceThereIsSomethingToRead(t *tes
 	}
 }
 
-func TestWhatIsToBeReadIsChecked(t *testing.T) {
+func TestRoute_ValidatesReadToolOutput(t *testing.T) {
 	plain, err := offer.Resolve(nil, []offer.Server{server("a", snapshot("1", "x"))}, nil, 1000)
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestWhatIsToBeReadIsChecked(t *testing.T) {
 		string(route.Arguments) != `{"handle":"call 1","offset":8190,"limit":100,"grep":"^a"}` {
 		t.Errorf("it is routed to %+v (%v)", route, err)
 	}
-	for arguments, says := range map[string]string{
+	for arguments, message := range map[string]string{
 		``:                             "the handle is missing",
 		`{"handle":""}`:                "the handle is missing",
 		`{"handle":7}`:                 "do not match its input schema",
@@ -68,7 +68,7 @@ func TestWhatIsToBeReadIsChecked(t *testing.T) {
 		`["h"]`:                        "they must be a JSON object",
 	} {
 		route, err := made.Route("read_tool_output", arguments, all)
-		if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), says) || route.Output != nil {
+		if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), message) || route.Output != nil {
 			t.Errorf("%s: got %v", arguments, err)
 		}
 	}

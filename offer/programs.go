@@ -13,17 +13,17 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Program is what run_code is to run.
+// Program is the Python code of a run_code call.
 type Program struct {
 	Code string
-	// Bindings are the public names that it may call at this moment, sorted.
+	// Bindings lists the public names that the program may currently call, sorted.
 	Bindings []string
 	// Unavailable are the names that the Spec binds and that cannot be called now,
 	// sorted.
 	Unavailable []string
 }
 
-const aboutRunCode = "Run a Python 3 program that makes many tool calls in one turn. " +
+const runCodeDescription = "Run a Python 3 program that makes many tool calls in one turn. " +
 	"await NAME(argument=value) calls a listed tool, or a deferred one named SERVER__TOOL; await call_tool(\"NAME\", {...}) also accepts names that are not identifiers. " +
 	"A call returns the structured result if there is one, otherwise text. A failed call raises ToolError with kind and message. " +
 	"await list_tools(search=\"...\") returns names and arguments, and await get_tool_info(\"NAME\") a schema, both as text. " +
@@ -31,13 +31,12 @@ const aboutRunCode = "Run a Python 3 program that makes many tool calls in one t
 	"Only the standard library is available, with no host files or network."
 
 var runCode = Tool{
-	Public: narrow.RunCode, Name: narrow.RunCode, Class: narrow.ReadOnly, Description: aboutRunCode,
+	Public: narrow.RunCode, Name: narrow.RunCode, Class: narrow.ReadOnly, Description: runCodeDescription,
 	InputSchema: json.RawMessage(`{"type":"object","properties":{"code":{"type":"string"}},"required":["code"],"additionalProperties":false}`),
 }
 
-// WithPrograms is the offer with run_code; it is o itself where that is offered already,
-// or code is nil. Use it before [Offer.WithOutputs], and give what it returns to
-// [Resolve] at the next turn.
+// WithPrograms returns the offer with run_code added, or o if it has the tool already or code is nil. Call it
+// before [Offer.WithOutputs], and pass the result to [Resolve] in the next turn.
 func (o *Offer) WithPrograms(code *spec.CodeExecution) *Offer {
 	if code == nil || o.code != nil {
 		return o
@@ -53,7 +52,7 @@ func (o *Offer) WithPrograms(code *spec.CodeExecution) *Offer {
 	return &with
 }
 
-// routeRunCode reads a program.
+// routeRunCode parses the arguments of run_code.
 func (o *Offer) routeRunCode(arguments string) (Route, error) {
 	parsed, err := parseArguments(runCode.Public, arguments)
 	if err != nil {
@@ -68,11 +67,11 @@ func (o *Offer) routeRunCode(arguments string) (Route, error) {
 	return Route{Tool: runCode, Arguments: parsed, BuiltIn: true, Program: &Program{Code: *asked.Code}}, nil
 }
 
-// Bind resolves what a program may call, with the tenant's plane of this moment.
+// Bind fills in the tools that a program may call under the tenant's current policy.
 func (o *Offer) Bind(program Program, tenant TenantPlane) Program {
 	callable := map[string]bool{}
 	for _, tool := range o.table.All() {
-		if tool.bindable() && o.code.Binds(tool.Public) && (tool.Server == "" || o.permitted(tool, tenant) == "") {
+		if tool.bindable() && o.code.Binds(tool.Public) && (tool.Server == "" || o.removedBy(tool, tenant) == "") {
 			callable[tool.Public] = true
 			program.Bindings = append(program.Bindings, tool.Public)
 		}
@@ -89,17 +88,17 @@ func (o *Offer) Bind(program Program, tenant TenantPlane) Program {
 	return program
 }
 
-// bindable reports whether a tool is a server's or the host's own.
+// bindable reports whether t is a server or host tool.
 func (t Tool) bindable() bool { return !isBuiltInTool(t) }
 
-// ReadOnly reports whether a call of a public name is known to change nothing.
+// ReadOnly reports whether the tool with this public name is known to have no side effects.
 func (o *Offer) ReadOnly(name string) bool {
 	tool, known := o.table.Lookup(name)
 	return narrow.Reserved(name) || known && tool.Class == narrow.ReadOnly
 }
 
-// RouteBinding finds the target of a call that a program makes, by a public name, as
-// [Offer.Route] does for the model. Tools on demand have one like all others.
+// RouteBinding is like [Offer.Route] for a program's call. A program calls deferred tools by their public
+// names too.
 func (o *Offer) RouteBinding(name, arguments string, tenant TenantPlane) (Route, error) {
 	switch {
 	case name == narrow.ListTools, name == narrow.GetToolInfo:
@@ -126,7 +125,7 @@ func (o *Offer) RouteBinding(name, arguments string, tenant TenantPlane) (Route,
 	return Route{Tool: tool, Arguments: parsed}, nil
 }
 
-// routeDiscovery answers what a program asks of the tools that it may call.
+// routeDiscovery handles a program's list_tools and get_tool_info calls.
 func (o *Offer) routeDiscovery(name, arguments string, tenant TenantPlane) (Route, error) {
 	parsed, err := parseArguments(name, arguments)
 	if err != nil {
@@ -152,6 +151,6 @@ func (o *Offer) routeDiscovery(name, arguments string, tenant TenantPlane) (Rout
 	if err == nil && target.BuiltIn {
 		err = failure.New(failure.KindUnknownTool, fmt.Sprintf("%s is not a server or host tool", query.Name), nil)
 	}
-	route.Answer = about(target.Tool.Public, target.Tool)
+	route.Answer = describeTool(target.Tool.Public, target.Tool)
 	return route, err
 }

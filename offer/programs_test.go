@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// offered is an offer of a deferred server a and a whole one b, each with x and y-z.
+// offered returns an offer of a deferred server a and a preloaded server b, each with tools x and y-z.
 func offered(t *testing.T, code *spec.CodeExecution) *offer.Offer {
 	t.Helper()
 	deferred, whole := server("a", snapshot("1", "x", "y-z")), server("b", snapshot("2", "x", "y-z"))
@@ -23,7 +23,7 @@ func offered(t *testing.T, code *spec.CodeExecution) *offer.Offer {
 	return resolved.WithPrograms(code)
 }
 
-func TestRunCodeIsOfferedWhereTheSpecHasIt(t *testing.T) {
+func TestWithPrograms_OffersRunCodeIfEnabled(t *testing.T) {
 	if without := offered(t, nil); slices.ContainsFunc(without.Explain(), func(one offer.Explained) bool { return one.Name == "run_code" }) {
 		t.Error("run_code is offered without code_execution")
 	} else if _, err := without.Route("run_code", `{"code":""}`, all); failure.KindOf(err) != failure.KindUnknownTool {
@@ -47,7 +47,7 @@ func TestRunCodeIsOfferedWhereTheSpecHasIt(t *testing.T) {
 	}
 }
 
-func TestWhatAProgramMayCallIsNarrowed(t *testing.T) {
+func TestBind_NarrowsProgramTools(t *testing.T) {
 	tenant := func(alias string) narrow.Grant {
 		if alias == "b" {
 			return narrow.Of("x")
@@ -76,8 +76,8 @@ func TestWhatAProgramMayCallIsNarrowed(t *testing.T) {
 	}
 }
 
-// A program that asks for tools can be followed by one that calls them.
-func TestAProgramReadsTheArgumentsOfTools(t *testing.T) {
+// list_tools must show enough for the next program to call the tools.
+func TestRouteBinding_ListToolsShowsParameters(t *testing.T) {
 	for schema, line := range map[string]string{
 		"": "a__x(): Does x\n",
 		`{"type":"object","properties":{"limit":{},"owner":{},"after":{}},"required":["owner"]}`: "a__x(owner, after=..., limit=...): Does x\n",
@@ -95,7 +95,7 @@ func TestAProgramReadsTheArgumentsOfTools(t *testing.T) {
 	}
 }
 
-func TestAProgramReadsOfToolsByTheirPublicNames(t *testing.T) {
+func TestRouteBinding_DiscoveryUsesPublicNames(t *testing.T) {
 	of := offered(t, &spec.CodeExecution{Bindings: []string{"a__*"}})
 	route, err := of.RouteBinding("list_tools", `{}`, all)
 	if err != nil || strings.Contains(route.Answer, "b__") || !strings.HasPrefix(route.Answer, "a__x(") {

@@ -14,37 +14,33 @@ import (
 	"github.com/psych-systems/psych-go/output"
 )
 
-// argumentsLimit is how many bytes of arguments a model may send in one call.
-const argumentsLimit = 1 << 20
+// maxArgumentBytes limits the arguments of one call.
+const maxArgumentBytes = 1 << 20
 
-// TenantPlane returns what the tenant permits of a server at this moment.
+// TenantPlane returns the tools of a server that the tenant currently permits.
 type TenantPlane func(alias string) narrow.Grant
 
-// Route is what becomes of a call that a model asked for.
+// Route is the resolved target of a requested call.
 type Route struct {
-	// Tool is the target: for call_tool the tool that it names.
+	// Tool is the target. For call_tool, it is the tool named in the arguments.
 	Tool Tool
 	// Arguments is the target's arguments, a JSON object.
 	Arguments json.RawMessage
-	// Answer is a built-in's answer, complete, unless Output is set; meaningless
-	// for other tools.
+	// Answer is the result of a built-in tool, unless Output or Program is set.
 	Answer string
-	// BuiltIn says that nothing is to be called: the result is Answer, or what
-	// Output asks for.
+	// BuiltIn reports that the runtime handles the call itself; see Answer, Output and Program.
 	BuiltIn bool
-	// Output is what read_tool_output is to read, and has been checked; nil for
-	// every other tool. [output.Read] answers it, from the Run's own result that it
-	// names.
+	// Output is the validated request of read_tool_output; nil for other tools. Pass it to [output.Read] with
+	// the Run's result that it names.
 	Output *output.Request
-	// Program is what run_code is to run; nil for every other tool.
+	// Program is the code of run_code; nil for other tools.
 	Program *Program
 }
 
-// Route finds the target of a call, narrowing again with the tenant's plane of
-// this moment. It never looks into a name: the table decides. A call_tool that
-// fails still has its target's public name where its server is known. It fails with
-// [failure.UnknownTool] (the sentence offers close names), [failure.AccessDenied]
-// (the sentence names the plane) or [failure.InvalidArguments].
+// Route resolves the target of a call and checks it against the tenant's current policy. Names are looked up,
+// never parsed. If call_tool fails for a known server, the Route still has the target's public name. Route
+// fails with [failure.UnknownTool], which suggests similar names, [failure.AccessDenied], which names the
+// plane, or [failure.InvalidArguments].
 func (o *Offer) Route(name, arguments string, tenant TenantPlane) (Route, error) {
 	switch {
 	case o.outputs && name == narrow.ReadToolOutput:
@@ -82,13 +78,13 @@ func (o *Offer) Route(name, arguments string, tenant TenantPlane) (Route, error)
 func isBuiltInTool(tool Tool) bool { return tool.Server == "" && narrow.Reserved(tool.Public) }
 
 func (o *Offer) routeServer(tool Tool, arguments json.RawMessage, tenant TenantPlane) (Route, error) {
-	if plane := o.permitted(tool, tenant); plane != "" {
+	if plane := o.removedBy(tool, tenant); plane != "" {
 		return Route{}, denied(tool.Public, plane)
 	}
 	return Route{Tool: tool, Arguments: arguments}, nil
 }
 
-// routeCallTool resolves call_tool to its target: a door, not a bypass.
+// routeCallTool resolves call_tool to its target, with the same checks as a direct call.
 func (o *Offer) routeCallTool(arguments json.RawMessage, tenant TenantPlane) (Route, error) {
 	var call struct {
 		Server, Tool string
@@ -120,15 +116,14 @@ func (o *Offer) serverTool(alias, name string, tenant TenantPlane) (Tool, error)
 	if !known || tool.Server != alias || tool.Name != name {
 		return Tool{}, o.missing(*server, name, public, tenant)
 	}
-	if plane := o.permitted(tool, tenant); plane != "" {
+	if plane := o.removedBy(tool, tenant); plane != "" {
 		return Tool{}, denied(public, plane)
 	}
 	return tool, nil
 }
 
-// permitted narrows a server's tool now: "" permits it, else the plane that
-// took it away.
-func (o *Offer) permitted(tool Tool, tenant TenantPlane) narrow.Plane {
+// removedBy returns the plane that currently removes a server's tool, or "" if it is callable.
+func (o *Offer) removedBy(tool Tool, tenant TenantPlane) narrow.Plane {
 	server := *o.server(tool.Server)
 	server.Tenant = tenant(tool.Server)
 	if ok, plane := narrow.Callable(tool.Name, server.planes()); !ok {
@@ -146,8 +141,8 @@ func (o *Offer) server(alias string) *Server {
 	return nil
 }
 
-// unknownTool tells apart a tool that a plane took away from a name that is no
-// tool.
+// unknownTool returns the error for a name that is not in the table. It distinguishes removed tools from
+// nonexistent ones.
 func (o *Offer) unknownTool(name string, tenant TenantPlane) error {
 	for _, server := range o.servers {
 		for _, tool := range server.Snapshot.GetTools() {
@@ -162,7 +157,7 @@ func (o *Offer) unknownTool(name string, tenant TenantPlane) error {
 	return failure.New(failure.KindUnknownTool, o.noTool(name), nil)
 }
 
-// missing says why a server's tool is not in the table.
+// missing returns the error for a server's tool that is not in the table.
 func (o *Offer) missing(server Server, name, public string, tenant TenantPlane) error {
 	for _, tool := range server.Snapshot.GetTools() {
 		if tool.GetName() != name {
@@ -188,11 +183,11 @@ func unavailable(server Server) error {
 }
 
 func (o *Offer) noTool(name string) string {
-	sentence := fmt.Sprintf("the tool %q does not exist", shorten(name, 80))
+	message := fmt.Sprintf("the tool %q does not exist", shorten(name, 80))
 	if near := o.table.Near(name, 3); len(near) > 0 {
-		sentence += "; similar names: " + strings.Join(near, ", ")
+		message += "; similar names: " + strings.Join(near, ", ")
 	}
-	return sentence
+	return message
 }
 
 func (o *Offer) unknownServer(alias string) error {
@@ -214,15 +209,14 @@ func denied(public string, plane narrow.Plane) error {
 	return failure.New(failure.KindAccessDenied, fmt.Sprintf("%s may not be called: %s", public, why), nil)
 }
 
-// parseArguments reads a call's arguments. Empty ones mean {}; broken ones are
-// never taken for {}.
+// parseArguments validates a call's arguments. Empty arguments mean {}, but invalid ones are an error.
 func parseArguments(tool, arguments string) (json.RawMessage, error) {
 	text := strings.TrimSpace(arguments)
 	if text == "" {
 		return json.RawMessage(`{}`), nil
 	}
-	if len(text) > argumentsLimit {
-		return nil, invalidArguments(tool, fmt.Sprintf("%d bytes exceed the limit of %d", len(text), argumentsLimit), nil)
+	if len(text) > maxArgumentBytes {
+		return nil, invalidArguments(tool, fmt.Sprintf("%d bytes exceed the limit of %d", len(text), maxArgumentBytes), nil)
 	}
 	data := []byte(text)
 	if data[0] == '{' && rawjson.Valid(data) {
