@@ -1,6 +1,6 @@
 package narrow
 
-// Class grades what a tool may do.
+// Class describes the side effects that a tool may have.
 type Class string
 
 // The classes.
@@ -16,9 +16,9 @@ type Annotations struct {
 	ReadOnly, Destructive, Idempotent *bool
 }
 
-// ClassOf grades a tool by its annotations; nil means that it has none, which
-// makes it a writing tool. A tool with annotations is destructive unless they
-// say otherwise, because that is the default that MCP gives destructiveHint.
+// ClassOf classifies a tool by its annotations. A tool without annotations (nil) is [Write]. A tool with
+// annotations is [Destructive] unless they specify otherwise, because that is MCP's default for
+// destructiveHint.
 func ClassOf(annotations *Annotations) Class {
 	switch {
 	case annotations == nil:
@@ -32,8 +32,7 @@ func ClassOf(annotations *Annotations) Class {
 	}
 }
 
-// Repeatable reports whether the annotations promise that calling twice does no
-// more than calling once.
+// Repeatable reports whether the annotations mark the tool as read-only or idempotent.
 func (a *Annotations) Repeatable() bool {
 	return a != nil && (isTrue(a.ReadOnly) || isTrue(a.Idempotent))
 }

@@ -1,9 +1,8 @@
 package narrow
 
-// Defer decides whether a server's tools are disclosed on demand instead of
-// whole. A wish for preloading decides; without one (nil), a server whose tools
-// have more characters than the budget is deferred. Characters, not tokens: a
-// token count needs a tokenizer, and every provider has another one.
+// Defer reports whether a server's tools are disclosed on demand instead of in every request. A non-nil
+// preload decides. Otherwise a server is deferred if its tools have more characters than budget. The unit is
+// characters because each provider has a different tokenizer.
 func Defer(preload *bool, chars, budget int) bool {
 	if preload != nil {
 		return !*preload

@@ -1,10 +1,9 @@
 // Package narrow computes which tools may be called. Each layer can only remove tools: the
 // server's list, the tenant's policy, the Spec, and current availability.
 //
-// [Callable] is the one function that computes this intersection; checking,
-// resolution and the call itself all ask it. The package also names tools for
-// the model ([PublicName], [Table]), decides how a server is disclosed
-// ([Defer]) and grades tools ([ClassOf]).
+// [Callable] computes this intersection for validation, resolution and the call itself. The package also names
+// tools for the model ([PublicName], [Table]), decides how a server's tools are disclosed ([Defer]) and
+// classifies tools ([ClassOf]).
 //
-// The package is pure and imports nothing of this module.
+// The package does no I/O.
 package narrow

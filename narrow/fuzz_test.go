@@ -11,8 +11,7 @@ import (
 
 var public = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,64}$`)
 
-// A public name is one that every model's endpoint takes, always the same, and
-// two tools of one server have one each.
+// Public names are valid for every model endpoint, deterministic, and unique within a server.
 func FuzzPublicName(f *testing.F) {
 	for _, tool := range []string{
 		"calendar.create", "a/b", "Get File", "größe", "\U0001F600", "", "__proto__", strings.Repeat("x", 65), strings.Repeat("x", 128), "a_b", "a__b", "\xff", "\x00", "list_tools",
@@ -45,8 +44,7 @@ func FuzzPublicName(f *testing.F) {
 	})
 }
 
-// A grant lets through what one of its patterns matches, in whatever order they
-// are written and however often.
+// A grant permits what any of its patterns matches, regardless of order and duplicates.
 func FuzzGrant(f *testing.F) {
 	f.Add("search_*", "list", "search_issues")
 	f.Add("*", "", "x")

@@ -5,22 +5,21 @@ import (
 	"strings"
 )
 
-// Grant is a set of tool names that one plane lets through. Its zero value lets
-// nothing through.
+// Grant is the set of tool names that one plane permits. The zero value permits none.
 type Grant struct {
 	all bool
 	// patterns is sorted and without duplicates.
 	patterns []string
 }
 
-// All lets every tool through.
+// All returns a grant that permits every tool.
 func All() Grant { return Grant{all: true} }
 
-// None lets no tool through.
+// None returns a grant that permits no tool.
 func None() Grant { return Grant{} }
 
-// Of lets through the names that match one of the patterns: exactly, or up to a
-// trailing "*". Without patterns it lets nothing through.
+// Of returns a grant that permits the names that [Match] one of the patterns. Without patterns it permits
+// none.
 func Of(patterns ...string) Grant {
 	sorted := slices.Clone(patterns)
 	slices.Sort(sorted)
@@ -43,8 +42,7 @@ func (g Grant) Equal(other Grant) bool {
 	return g.all == other.all && slices.Equal(g.patterns, other.patterns)
 }
 
-// Match reports whether a name matches a pattern: exactly, or by its beginning
-// when the pattern ends in "*".
+// Match reports whether name equals pattern or, if pattern ends in "*", has the rest of it as a prefix.
 func Match(pattern, name string) bool {
 	if prefix, open := strings.CutSuffix(pattern, "*"); open {
 		return strings.HasPrefix(name, prefix)
@@ -52,8 +50,7 @@ func Match(pattern, name string) bool {
 	return pattern == name
 }
 
-// ValidPattern reports whether a pattern is one that [Match] takes as meant: not
-// empty, with at most one "*", at its end.
+// ValidPattern reports whether a pattern is non-empty and has no "*" except at its end.
 func ValidPattern(pattern string) bool {
 	return pattern != "" && !strings.Contains(strings.TrimSuffix(pattern, "*"), "*")
 }

@@ -20,14 +20,14 @@ func TestClassOf(t *testing.T) {
 		annotations *narrow.Annotations
 		want        narrow.Class
 	}{
-		"none":                       {nil, narrow.Write},
-		"present and empty":          {&narrow.Annotations{}, narrow.Destructive},
-		"read-only":                  {&narrow.Annotations{ReadOnly: yes()}, narrow.ReadOnly},
-		"read-only and destructive":  {&narrow.Annotations{ReadOnly: yes(), Destructive: yes()}, narrow.ReadOnly},
-		"not read-only":              {&narrow.Annotations{ReadOnly: no()}, narrow.Destructive},
-		"not destructive":            {&narrow.Annotations{Destructive: no()}, narrow.Write},
-		"destructive":                {&narrow.Annotations{Destructive: yes()}, narrow.Destructive},
-		"idempotent, silent on harm": {&narrow.Annotations{Idempotent: yes()}, narrow.Destructive},
+		"none":                      {nil, narrow.Write},
+		"present and empty":         {&narrow.Annotations{}, narrow.Destructive},
+		"read-only":                 {&narrow.Annotations{ReadOnly: yes()}, narrow.ReadOnly},
+		"read-only and destructive": {&narrow.Annotations{ReadOnly: yes(), Destructive: yes()}, narrow.ReadOnly},
+		"not read-only":             {&narrow.Annotations{ReadOnly: no()}, narrow.Destructive},
+		"not destructive":           {&narrow.Annotations{Destructive: no()}, narrow.Write},
+		"destructive":               {&narrow.Annotations{Destructive: yes()}, narrow.Destructive},
+		"only idempotent":           {&narrow.Annotations{Idempotent: yes()}, narrow.Destructive},
 	} {
 		if got := narrow.ClassOf(test.annotations); got != test.want {
 			t.Errorf("%s is %s, want %s", name, got, test.want)
@@ -35,7 +35,7 @@ func TestClassOf(t *testing.T) {
 	}
 }
 
-func TestTheWidestPlaneThatTakesAToolAwayIsNamed(t *testing.T) {
+func TestCallable_ReportsWidestRemovingPlane(t *testing.T) {
 	open := narrow.Planes{Tenant: narrow.All(), Spec: narrow.Of("find", "list_*"), Reachable: true}
 	closed, unreachable, withheld := open, open, open
 	closed.Tenant = narrow.None()
@@ -88,7 +88,7 @@ func alias() *rapid.Generator[string] {
 	})
 }
 
-func TestPublicNamesAreLegalStableAndUnique(t *testing.T) {
+func TestPublicName_IsValidStableAndUnique(t *testing.T) {
 	legal := regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 	rapid.Check(t, func(t *rapid.T) {
 		type tool struct{ server, name string }
@@ -99,13 +99,13 @@ func TestPublicNamesAreLegalStableAndUnique(t *testing.T) {
 				rapid.StringMatching(`[ab._-]{0,3}`), rapid.StringMatching(`[a-z]{60,130}`)).Draw(t, "name")}
 			public := narrow.PublicName(one.server, one.name)
 			if !legal.MatchString(public) || !narrow.Legal(public) {
-				t.Fatalf("%q is no legal name", public)
+				t.Fatalf("%q is not a valid name", public)
 			}
 			if public != narrow.PublicName(one.server, one.name) {
 				t.Fatalf("%+v has two names", one)
 			}
 			if !narrow.CanBeOf(public, one.server) || narrow.CanBeOf(public, "x"+one.server) && len(one.server) < 24 {
-				t.Fatalf("it cannot be told whose %q is", public)
+				t.Fatalf("CanBeOf is wrong for %q", public)
 			}
 			if other, taken := names[public]; taken && other != one {
 				t.Fatalf("%+v and %+v share the name %q", one, other, public)
@@ -115,7 +115,7 @@ func TestPublicNamesAreLegalStableAndUnique(t *testing.T) {
 	})
 }
 
-func TestNarrowingNeverAddsAndNeverWidens(t *testing.T) {
+func TestCallable_SmallerPlaneNeverAddsTools(t *testing.T) {
 	names := rapid.StringMatching(`[ab]{0,4}`)
 	grant := rapid.Custom(func(t *rapid.T) narrow.Grant {
 		if rapid.IntRange(0, 3).Draw(t, "all") == 0 {
@@ -160,7 +160,7 @@ func TestNarrowingNeverAddsAndNeverWidens(t *testing.T) {
 	})
 }
 
-// without is a grant less its first pattern.
+// without returns grant minus its first pattern.
 func without(grant narrow.Grant) narrow.Grant {
 	if patterns := grant.Patterns(); len(patterns) > 0 {
 		return narrow.Of(patterns[1:]...)
@@ -168,7 +168,7 @@ func without(grant narrow.Grant) narrow.Grant {
 	return narrow.None()
 }
 
-func TestATableNamesBothToolsOfAConflict(t *testing.T) {
+func TestNewTable_ConflictNamesBothTools(t *testing.T) {
 	_, err := narrow.NewTable([]narrow.Entry[int]{
 		{Public: "a__x", Owner: `server "a"`, Raw: "x"},
 		{Public: "a__x", Owner: "a host tool", Raw: "a__x"},
@@ -179,7 +179,7 @@ func TestATableNamesBothToolsOfAConflict(t *testing.T) {
 	}
 }
 
-func TestNearNames(t *testing.T) {
+func TestTable_NearSuggestsSimilarNames(t *testing.T) {
 	table, err := narrow.NewTable([]narrow.Entry[int]{
 		{Public: "github__search_issues"}, {Public: "github__search_users"}, {Public: "crm__find"},
 	})
@@ -187,10 +187,10 @@ func TestNearNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if near := table.Near("github_search_issue", 3); !slices.Equal(near, []string{"github__search_issues", "github__search_users"}) {
-		t.Errorf("near are %q", near)
+		t.Errorf("Near = %q", near)
 	}
 	if near := table.Near(strings.Repeat("z", 10_000), 3); near != nil {
-		t.Errorf("near are %q", near)
+		t.Errorf("Near = %q", near)
 	}
 }
 

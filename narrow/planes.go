@@ -1,6 +1,6 @@
 package narrow
 
-// Plane is one of the layers that take tools away.
+// Plane is a layer of tool access. Each plane can only remove tools.
 type Plane string
 
 // The planes, from the widest to the narrowest.
@@ -11,21 +11,20 @@ const (
 	PlaneWithheld    Plane = "withheld"
 )
 
-// Planes is what decides over the tools of one server. Its zero value lets
-// nothing through.
+// Planes holds the access layers for one server's tools. The zero value permits none.
 type Planes struct {
-	// Tenant is what the tenant permits of the server.
+	// Tenant is the set of tools that the tenant's policy permits.
 	Tenant Grant
 	// Spec is what the Spec grants; a Spec that lists nothing grants [All].
 	Spec Grant
-	// Reachable says that the server can be asked now.
+	// Reachable reports whether the server is currently available.
 	Reachable bool
-	// Withheld is the tools that are kept back for now.
+	// Withheld is the set of tools that are temporarily disabled.
 	Withheld Grant
 }
 
-// Callable reports whether a tool, by its server's own name for it, may be
-// called, and if not, the widest plane that takes it away.
+// Callable reports whether the tool with this server-side name may be called. If not, it returns the widest
+// plane that removes the tool.
 func Callable(tool string, planes Planes) (bool, Plane) {
 	switch {
 	case !planes.Tenant.Permits(tool):

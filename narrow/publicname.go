@@ -8,53 +8,54 @@ import (
 )
 
 const (
-	// MaxName is how many characters a public name has at most.
+	// MaxName is the maximum length of a public name.
 	MaxName = 64
-	// separator stands between server and tool. No alias holds it, so that no
-	// prefix of one server begins another's.
+	// separator joins server and tool. An alias cannot contain it, so no server's prefix is a prefix of
+	// another's.
 	separator = "__"
-	// digits is how many hexadecimal digits tell changed names apart.
-	digits = 10
-	// serverRoom is how much of a name that is cut the server's part keeps.
-	serverRoom = 24
+	// digestDigits is the length of the hexadecimal suffix that keeps altered names distinct.
+	digestDigits = 10
+	// maxServerChars limits the server's part of a truncated name.
+	maxServerChars = 24
 )
 
-// PublicName is the name by which the model knows a server's tool:
-// server__tool. It depends on nothing but the two, so that no other server
-// renames it. It has at most [MaxName] characters of [A-Za-z0-9_-]; where a
-// character had to be replaced or the name cut, a digest of the whole tells it
-// from others that look alike then. It is never parsed back.
+// PublicName returns the name by which the model knows a server's tool: server__tool. It depends only on its
+// arguments, so other servers cannot change it. It has at most [MaxName] characters from [A-Za-z0-9_-]. If a
+// character is replaced or the name is truncated, a digest suffix keeps it distinct. Public names are never
+// parsed.
 func PublicName(server, tool string) string {
-	name := Prefix(server) + legal(tool)
-	if tool != "" && len(name) <= MaxName && legal(server) == server && legal(tool) == tool {
+	name := Prefix(server) + sanitize(tool)
+	if tool != "" && len(name) <= MaxName && sanitize(server) == server && sanitize(tool) == tool {
 		return name
 	}
 	suffix := "_" + digest(server, tool)
 	if len(name) > MaxName-len(suffix) {
-		name = cutPrefix(server) + legal(tool)
+		name = truncatedPrefix(server) + sanitize(tool)
 	}
 	return name[:min(len(name), MaxName-len(suffix))] + suffix
 }
 
-// Prefix is how the public names of a server's tools begin, unless they are cut.
-func Prefix(server string) string { return legal(server) + separator }
+// Prefix returns the prefix of a server's public names, unless they are truncated.
+func Prefix(server string) string { return sanitize(server) + separator }
 
-// CanBeOf reports whether a public name can be that of a tool of a server's. Those of
-// servers whose names begin alike can be either's.
+// CanBeOf reports whether a public name may belong to one of a server's tools. A truncated name can match
+// several servers whose aliases share a prefix.
 func CanBeOf(public, server string) bool {
-	return strings.HasPrefix(public, Prefix(server)) || strings.HasPrefix(public, cutPrefix(server))
+	return strings.HasPrefix(public, Prefix(server)) || strings.HasPrefix(public, truncatedPrefix(server))
 }
 
-// cutPrefix is how the names of a server's tools begin that are cut.
-func cutPrefix(server string) string { return legal(server)[:min(len(server), serverRoom)] + separator }
+// truncatedPrefix returns the prefix of a server's truncated public names.
+func truncatedPrefix(server string) string {
+	return sanitize(server)[:min(len(server), maxServerChars)] + separator
+}
 
-// Legal reports whether a name can be public as it is.
+// Legal reports whether name is a valid public name.
 func Legal(name string) bool {
-	return name != "" && len(name) <= MaxName && legal(name) == name
+	return name != "" && len(name) <= MaxName && sanitize(name) == name
 }
 
-// legal replaces every byte that a public name may not have.
-func legal(name string) string {
+// sanitize replaces each byte that is invalid in a public name with an underscore.
+func sanitize(name string) string {
 	var replaced []byte
 	for i := range len(name) {
 		if c := name[i]; 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_' || c == '-' {
@@ -73,12 +74,11 @@ func legal(name string) string {
 
 func digest(server, tool string) string {
 	sum := sha256.Sum256([]byte(strconv.Itoa(len(server)) + ":" + server + tool))
-	return hex.EncodeToString(sum[:])[:digits]
+	return hex.EncodeToString(sum[:])[:digestDigits]
 }
 
-// The built-in tools: those through which a model reaches deferred servers, the one with
-// which it reads a result that was too large to be shown whole, and the one that runs a
-// program.
+// The names of the built-in tools. The first three give access to deferred servers, ReadToolOutput reads a
+// truncated result, and RunCode runs a program.
 const (
 	ListTools      = "list_tools"
 	GetToolInfo    = "get_tool_info"

@@ -10,11 +10,11 @@ import (
 
 // Entry is one tool of a [Table].
 type Entry[T any] struct {
-	// Public is its public name.
+	// Public is the tool's public name.
 	Public string
-	// Owner says whose tool it is, for people.
+	// Owner describes the tool's provider in error messages.
 	Owner string
-	// Raw is the owner's own name for it.
+	// Raw is the owner's name for the tool.
 	Raw string
 	// Payload is what the table routes to.
 	Payload T
@@ -26,7 +26,7 @@ type Table[T any] struct {
 	byName map[string]int
 }
 
-// Conflict is one public name for two tools.
+// Conflict is the error for two tools with the same public name.
 type Conflict struct {
 	Name string
 	// First and Second name the tools and their owners.
@@ -54,7 +54,7 @@ func described[T any](entry Entry[T]) string {
 	return fmt.Sprintf("%q of %s", entry.Raw, entry.Owner)
 }
 
-// Lookup finds what a public name routes to.
+// Lookup returns the payload for a public name.
 func (t *Table[T]) Lookup(public string) (T, bool) {
 	i, known := t.byName[public]
 	if !known {
@@ -75,8 +75,7 @@ func (t *Table[T]) All() iter.Seq2[int, T] {
 	}
 }
 
-// Near returns up to limit public names that look like a name, the closest
-// first; none when nothing is close.
+// Near returns up to limit public names that are similar to name, closest first.
 func (t *Table[T]) Near(name string, limit int) []string {
 	if len(name) > 2*MaxName {
 		return nil
