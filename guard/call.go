@@ -13,10 +13,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// Outcome is how a call ended, in the words of the records.
+// Outcome is how a call ended. The values match the journal's.
 type Outcome string
 
-// The outcomes. Unknown is a call that was sent and never answered.
+// The outcomes. Unknown means that the call was sent but got no response.
 const (
 	OK      Outcome = "ok"
 	Error   Outcome = "error"
@@ -24,25 +24,22 @@ const (
 	Unknown Outcome = "unknown"
 )
 
-// Call is a call that has ended, as the records tell it.
+// Call is a finished call as the journal records it.
 type Call struct {
-	// Name is the public name under which its end is recorded: for call_tool the
-	// target's.
+	// Name is the tool's public name. For call_tool, it is the name of the target.
 	Name string
-	// Arguments is what the model sent, byte for byte; it may be no JSON at all.
-	// Empty is the same as {}.
+	// Arguments is verbatim from the model and may be invalid JSON. Empty means {}.
 	Arguments string
-	// Outcome is how it ended.
-	Outcome Outcome
-	// Kind and Error are its failure; "" for none.
+	Outcome   Outcome
+	// Kind and Error describe the failure; both are empty if there is none.
 	Kind  failure.Kind
 	Error string
-	// Result is the whole of what is recorded for the model, without a note.
+	// Result is the complete recorded result, without any note from this package.
 	Result string
 }
 
-// failed reports whether the call says that its tool does not work as it is used. A
-// program that fails says nothing of what runs it.
+// failed reports whether the call counts as a failure of its tool. A failed program is not a failure of
+// run_code.
 func (c Call) failed() bool {
 	return c.Outcome == Error && c.Kind != failure.KindProgramError || c.Outcome == Unknown || c.Outcome == Refused && c.Kind == failure.KindInvalidArguments
 }
@@ -56,15 +53,15 @@ func (c Call) cause() digest {
 	return digestOf(canonical(c.Arguments), string(c.Kind), c.Result)
 }
 
-// answer tells what came of a call from what came of others.
-func (c Call) answer() digest {
+// resultDigest is equal for calls with the same outcome and result.
+func (c Call) resultDigest() digest {
 	return digestOf(string(c.Outcome), string(c.Kind), c.Result)
 }
 
-// digest stands for a text of any length.
+// digest is a fixed-size key for text of any length.
 type digest [sha256.Size]byte
 
-// digestOf keeps the borders between the parts.
+// digestOf prefixes each part with its length, so that different splits have different digests.
 func digestOf(parts ...string) digest {
 	hash := sha256.New()
 	for _, part := range parts {
@@ -76,14 +73,13 @@ func digestOf(parts ...string) digest {
 	return digest(hash.Sum(nil))
 }
 
-// identity tells a call from others by its tool and its arguments.
-func identity(name, arguments string) digest {
+// callDigest is equal for calls with the same tool and equivalent arguments.
+func callDigest(name, arguments string) digest {
 	return digestOf(name, canonical(arguments))
 }
 
-// canonical writes arguments in one form: sorted keys, no white space, one kind
-// of escapes, and numbers as they came, because a large one has no other form
-// that is its own. What is no JSON stands for itself.
+// canonical normalizes the key order, white space and escapes of arguments. Numbers stay verbatim, because a
+// large one would lose precision. Invalid JSON is only trimmed.
 func canonical(arguments string) string {
 	text := strings.TrimSpace(arguments)
 	if text == "" {

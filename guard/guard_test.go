@@ -13,48 +13,48 @@ import (
 	"github.com/psych-systems/psych-go/guard"
 )
 
-// made is a call of a tool that never has the same arguments twice.
-func made(name string, outcome guard.Outcome) guard.Call {
-	unlike++
-	call := guard.Call{Name: name, Arguments: fmt.Sprintf(`{"n":%d}`, unlike), Outcome: outcome, Result: "fine"}
+// uniqueCall returns a call with arguments that no other call has.
+func uniqueCall(name string, outcome guard.Outcome) guard.Call {
+	callCounter++
+	call := guard.Call{Name: name, Arguments: fmt.Sprintf(`{"n":%d}`, callCounter), Outcome: outcome, Result: "fine"}
 	if outcome != guard.OK {
 		call.Kind, call.Error, call.Result = failure.KindMcpToolError, "no such\n record.", "no such\n record."
 	}
 	return call
 }
 
-var unlike int
+var callCounter int
 
 func refusedFor(name string, kind failure.Kind) guard.Call {
-	call := made(name, guard.Refused)
+	call := uniqueCall(name, guard.Refused)
 	call.Kind = kind
 	return call
 }
 
-func TestATool(t *testing.T) {
+func TestLedger_WithholdsFailingTool(t *testing.T) {
 	const ok, failed, unknown, turn = "ok", "error", "unknown", "|"
 	for name, test := range map[string]struct {
 		calls               []string
 		withheld, exhausted bool
 	}{
-		"two failures":                         {[]string{failed, turn, failed}, false, false},
-		"three failures":                       {[]string{failed, turn, failed, turn, failed}, true, false},
-		"three side by side":                   {[]string{failed, failed, failed}, true, false},
-		"a success between":                    {[]string{failed, turn, failed, turn, ok, turn, failed}, false, false},
-		"a success behind them, side by side":  {[]string{failed, failed, failed, ok}, false, false},
-		"a success before them, side by side":  {[]string{ok, failed, failed, failed}, true, false},
-		"arguments that do not fit":            {[]string{"InvalidArguments", turn, failed, turn, "InvalidArguments"}, true, false},
-		"outcomes that nobody knows":           {[]string{unknown, turn, unknown, turn, unknown}, true, false},
-		"a person who says no":                 {[]string{"ApprovalDenied", turn, "ApprovalDenied", turn, "ApprovalDenied", turn, "ApprovalDenied"}, false, false},
-		"names that are no tool":               {[]string{"UnknownTool", turn, "UnknownTool", turn, "UnknownTool"}, false, false},
-		"a no between failures":                {[]string{failed, turn, failed, turn, "AccessDenied", turn, failed}, true, false},
-		"programs that fail":                   {[]string{"ProgramError", turn, "ProgramError", turn, "ProgramError"}, false, false},
-		"one more":                             {[]string{failed, failed, failed, turn, "AccessDenied"}, true, false},
-		"two more":                             {[]string{failed, failed, failed, turn, "AccessDenied", turn, "AccessDenied"}, true, true},
-		"two more at once":                     {[]string{failed, failed, failed, turn, "AccessDenied", "AccessDenied"}, true, true},
-		"two more that were not told of it":    {[]string{failed, failed, failed, failed, failed}, true, false},
-		"two more that were sent all the same": {[]string{failed, failed, failed, turn, failed, turn, ok, turn, unknown}, true, true},
-		"a success that came all the same":     {[]string{failed, failed, failed, turn, ok}, true, false},
+		"two failures":                   {[]string{failed, turn, failed}, false, false},
+		"three failures":                 {[]string{failed, turn, failed, turn, failed}, true, false},
+		"three in one turn":              {[]string{failed, failed, failed}, true, false},
+		"a success between":              {[]string{failed, turn, failed, turn, ok, turn, failed}, false, false},
+		"success last in the turn":       {[]string{failed, failed, failed, ok}, false, false},
+		"success first in the turn":      {[]string{ok, failed, failed, failed}, true, false},
+		"invalid arguments":              {[]string{"InvalidArguments", turn, failed, turn, "InvalidArguments"}, true, false},
+		"unknown outcomes":               {[]string{unknown, turn, unknown, turn, unknown}, true, false},
+		"denied approvals":               {[]string{"ApprovalDenied", turn, "ApprovalDenied", turn, "ApprovalDenied", turn, "ApprovalDenied"}, false, false},
+		"unknown tools":                  {[]string{"UnknownTool", turn, "UnknownTool", turn, "UnknownTool"}, false, false},
+		"denial between failures":        {[]string{failed, turn, failed, turn, "AccessDenied", turn, failed}, true, false},
+		"programs that fail":             {[]string{"ProgramError", turn, "ProgramError", turn, "ProgramError"}, false, false},
+		"one call after withholding":     {[]string{failed, failed, failed, turn, "AccessDenied"}, true, false},
+		"two calls after withholding":    {[]string{failed, failed, failed, turn, "AccessDenied", turn, "AccessDenied"}, true, true},
+		"two calls in one later turn":    {[]string{failed, failed, failed, turn, "AccessDenied", "AccessDenied"}, true, true},
+		"five failures in one turn":      {[]string{failed, failed, failed, failed, failed}, true, false},
+		"two failures after withholding": {[]string{failed, failed, failed, turn, failed, turn, ok, turn, unknown}, true, true},
+		"success after withholding":      {[]string{failed, failed, failed, turn, ok}, true, false},
 	} {
 		var ledger guard.Ledger
 		var calls []guard.Call
@@ -64,9 +64,9 @@ func TestATool(t *testing.T) {
 				ledger.Settled(calls)
 				calls = nil
 			case ok, failed, unknown:
-				calls = append(calls, made("crm__find", guard.Outcome(step)))
+				calls = append(calls, uniqueCall("crm__find", guard.Outcome(step)))
 			case "ProgramError":
-				call := made("crm__find", guard.Error)
+				call := uniqueCall("crm__find", guard.Error)
 				call.Kind = failure.KindProgramError
 				calls = append(calls, call)
 			default:
@@ -83,18 +83,18 @@ func TestATool(t *testing.T) {
 	}
 }
 
-func TestWhatTheModelIsToldOfAToolThatKeepsFailing(t *testing.T) {
+func TestLedger_WithheldNoteText(t *testing.T) {
 	var ledger guard.Ledger
-	ledger.Settled([]guard.Call{made("crm__find", guard.Error), made("crm__find", guard.Error)})
-	away := made("crm__find", guard.Error)
+	ledger.Settled([]guard.Call{uniqueCall("crm__find", guard.Error), uniqueCall("crm__find", guard.Error)})
+	away := uniqueCall("crm__find", guard.Error)
 	away.Kind, away.Error = failure.KindMcpServerUnreachable, "the server\n\"crm\" is away: "
-	notes := ledger.Settled([]guard.Call{made("other", guard.OK), away, made("other", guard.OK)})
-	const says = `crm__find failed 3 times in a row and is withheld for the rest of this run, so do not call it again but use ` +
+	notes := ledger.Settled([]guard.Call{uniqueCall("other", guard.OK), away, uniqueCall("other", guard.OK)})
+	const want = `crm__find failed 3 times in a row and is withheld for the rest of this run, so do not call it again but use ` +
 		`another tool, or say what cannot be done; the last failure was: the server "crm" is away`
-	if !slices.Equal(notes, []string{"", says, ""}) {
+	if !slices.Equal(notes, []string{"", want, ""}) {
 		t.Errorf("the notes are %q", notes)
 	}
-	if why, withheld := ledger.Withheld("crm__find"); !withheld || why != says {
+	if why, withheld := ledger.Withheld("crm__find"); !withheld || why != want {
 		t.Errorf("a call is refused with %q", why)
 	}
 	for range 2 {
@@ -109,28 +109,28 @@ func TestWhatTheModelIsToldOfAToolThatKeepsFailing(t *testing.T) {
 	}
 }
 
-func TestAToolsOwnWordsStayShort(t *testing.T) {
+func TestLedger_TruncatesToolErrorInNote(t *testing.T) {
 	var ledger guard.Ledger
-	for _, words := range []string{"", strings.Repeat("ä ", 1<<20), "\xff\xfe"} {
-		call := made("x", guard.Error)
-		call.Error, call.Result = words, words
+	for _, text := range []string{"", strings.Repeat("ä ", 1<<20), "\xff\xfe"} {
+		call := uniqueCall("x", guard.Error)
+		call.Error, call.Result = text, text
 		var note string
 		for range 3 {
 			note = ledger.Settled([]guard.Call{call})[0]
 		}
-		if len(note) > 800 || words == "" && !strings.HasSuffix(note, "it did not say why") {
-			t.Errorf("%.20q is told as %q", words, note)
+		if len(note) > 800 || text == "" && !strings.HasSuffix(note, "it did not say why") {
+			t.Errorf("%.20q yields the note %q", text, note)
 		}
 		ledger = guard.Ledger{}
 	}
 }
 
-// poll is a call whose arguments are always the same.
+// poll returns a call with fixed arguments.
 func poll(result string) guard.Call {
 	return guard.Call{Name: "jobs__status", Arguments: `{"id":7,"deep":{"a":1,"b":[]}}`, Outcome: guard.OK, Result: result}
 }
 
-func TestARepeatedCall(t *testing.T) {
+func TestLedger_DetectsRepeatedCall(t *testing.T) {
 	var ledger guard.Ledger
 	same := poll("pending")
 	same.Arguments = " {\"deep\": {\"b\":[ ],\"\\u0061\":1},\n\"id\":7} "
@@ -142,12 +142,12 @@ func TestARepeatedCall(t *testing.T) {
 	}
 	settle(refusedFor("none", failure.KindUnknownTool))
 	if settle(same) == "" {
-		t.Error("a call that never ran is taken for something new")
+		t.Error("a refused call reset the count")
 	}
 	if _, withheld := ledger.Withheld("jobs__status"); withheld || ledger.Exhausted() != nil {
 		t.Error("a tool that works is withheld")
 	}
-	settle(made("jobs__wake", guard.OK))
+	settle(uniqueCall("jobs__wake", guard.OK))
 	for i := range 3 {
 		if note := settle(poll("pending")); (note != "") != (i == 2) {
 			t.Errorf("after something new, call %d has the note %q", i+1, note)
@@ -155,21 +155,21 @@ func TestARepeatedCall(t *testing.T) {
 	}
 }
 
-func TestWhatTheModelIsToldOfARepeatedCall(t *testing.T) {
+func TestLedger_RepeatNoteText(t *testing.T) {
 	var ledger guard.Ledger
 	notes := ledger.Settled(slices.Repeat([]guard.Call{poll("pending")}, 4))
-	const says = `jobs__status was called 3 times in a row with the same arguments and answered the same each time; use this answer, ` +
+	const want = `jobs__status was called 3 times in a row with the same arguments and answered the same each time; use this answer, ` +
 		`call it with other arguments, or go on in another way`
-	if notes[0] != "" || notes[1] != "" || notes[2] != says || !strings.Contains(notes[3], "called 4 times in a row") {
+	if notes[0] != "" || notes[1] != "" || notes[2] != want || !strings.Contains(notes[3], "called 4 times in a row") {
 		t.Errorf("the notes are %q", notes)
 	}
 }
 
-func TestWhatIsNoRepetition(t *testing.T) {
+func TestLedger_IgnoresDistinctCalls(t *testing.T) {
 	for name, call := range map[string]func(i int) []guard.Call{
-		"an answer that changes": func(i int) []guard.Call { return []guard.Call{poll(fmt.Sprint(i, "%"))} },
+		"changing result": func(i int) []guard.Call { return []guard.Call{poll(fmt.Sprint(i, "%"))} },
 		"a test after each change": func(int) []guard.Call {
-			return []guard.Call{made("edit", guard.OK), poll("2 tests fail")}
+			return []guard.Call{uniqueCall("edit", guard.OK), poll("2 tests fail")}
 		},
 		"a large number": func(i int) []guard.Call {
 			call := poll("same")
@@ -186,7 +186,7 @@ func TestWhatIsNoRepetition(t *testing.T) {
 			call.Name = fmt.Sprint("tool", i)
 			return []guard.Call{call}
 		},
-		"arguments that are no JSON": func(i int) []guard.Call {
+		"arguments with invalid JSON": func(i int) []guard.Call {
 			call := poll("same")
 			call.Arguments = `{"a":` + strings.Repeat(" ", i) + "\xff"
 			return []guard.Call{call}
@@ -202,7 +202,7 @@ func TestWhatIsNoRepetition(t *testing.T) {
 	}
 }
 
-func TestCallsThatTakeTurnsAndBringNothingNewAreARepetition(t *testing.T) {
+func TestLedger_DetectsCallCycles(t *testing.T) {
 	for _, turns := range []int{2, 5, 32} {
 		var ledger guard.Ledger
 		noticed := 0
@@ -223,8 +223,8 @@ func TestCallsThatTakeTurnsAndBringNothingNewAreARepetition(t *testing.T) {
 	}
 }
 
-// aTurn is the calls of one turn, few enough tools and arguments for rows of all kinds.
-var aTurn = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) guard.Call {
+// turnCalls generates the calls of one turn. It uses few tools and arguments, so that streaks are common.
+var turnCalls = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) guard.Call {
 	call := guard.Call{
 		Name:      rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name"),
 		Arguments: rapid.SampledFrom([]string{"", "{}", `{"x":1}`, `{"x":`}).Draw(t, "arguments"),
@@ -239,8 +239,8 @@ var aTurn = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) guard.Call {
 	return call
 }), 0, 4)
 
-// said is all that a ledger answers.
-func said(ledger *guard.Ledger) string {
+// decisions formats everything that a ledger reports.
+func decisions(ledger *guard.Ledger) string {
 	var out strings.Builder
 	for _, name := range []string{"a", "b", "c"} {
 		why, _ := ledger.Withheld(name)
@@ -249,13 +249,11 @@ func said(ledger *guard.Ledger) string {
 	return fmt.Sprint(out.String(), ledger.Exhausted())
 }
 
-// A Run that is recovered decides as it did: nothing but the calls decides, and
-// what was said in between changes nothing. A tool is withheld only behind three
-// failures of it with no success among them, and stays so; and a Run ends only when a
-// tool was withheld.
-func TestOnlyTheCallsDecide(t *testing.T) {
+// A recovered Run must reach the same decisions, and queries must not change them. A tool is withheld only
+// after three consecutive failures, and stays withheld. A Run fails only if a tool is withheld.
+func TestLedger_IsDeterministic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		turns := rapid.SliceOfN(aTurn, 0, 12).Draw(t, "turns")
+		turns := rapid.SliceOfN(turnCalls, 0, 12).Draw(t, "turns")
 		var live, again guard.Ledger
 		var notes []string
 		inARow, asked, withheld := map[string]int{}, map[string]int{}, map[string]bool{}
@@ -277,7 +275,7 @@ func TestOnlyTheCallsDecide(t *testing.T) {
 				}
 				withheld[name] = now
 			}
-			said(&live)
+			decisions(&live)
 		}
 		if live.Exhausted() != nil && !withheld["a"] && !withheld["b"] && !withheld["c"] {
 			t.Fatalf("the Run ends, and no tool is withheld: %v", live.Exhausted())
@@ -286,14 +284,13 @@ func TestOnlyTheCallsDecide(t *testing.T) {
 		for _, calls := range turns {
 			repeatedNotes = append(repeatedNotes, again.Settled(calls)...)
 		}
-		if !slices.Equal(notes, repeatedNotes) || said(&live) != said(&again) {
-			t.Fatalf("%q and %q\n%s\n%s", notes, repeatedNotes, said(&live), said(&again))
+		if !slices.Equal(notes, repeatedNotes) || decisions(&live) != decisions(&again) {
+			t.Fatalf("%q and %q\n%s\n%s", notes, repeatedNotes, decisions(&live), decisions(&again))
 		}
 	})
 }
 
-// However many calls there are, nothing of their results or arguments is kept.
-func TestALedgerStaysSmall(t *testing.T) {
+func TestLedger_RetainsNoResults(t *testing.T) {
 	var ledger guard.Ledger
 	held := func() uint64 {
 		runtime.GC()
@@ -303,7 +300,7 @@ func TestALedgerStaysSmall(t *testing.T) {
 	}
 	before := held()
 	for i := range 300 {
-		call := made(fmt.Sprint("tool", i%100), []guard.Outcome{guard.OK, guard.Error}[i%2])
+		call := uniqueCall(fmt.Sprint("tool", i%100), []guard.Outcome{guard.OK, guard.Error}[i%2])
 		call.Result = strings.Repeat("x", 1<<14) + fmt.Sprint(i)
 		call.Error, call.Arguments = call.Result, fmt.Sprintf(`{"x":%q}`, call.Result)
 		ledger.Settled([]guard.Call{call})

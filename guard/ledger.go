@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// failures is how many failures in a row withhold a tool.
-	failures = 3
-	// further is how many calls of a withheld tool end the Run.
-	further = 2
+	// maxFailures is the number of consecutive failures at which a tool is withheld.
+	maxFailures = 3
+	// maxWithheldCalls is the number of calls to a withheld tool at which the Run fails.
+	maxWithheldCalls = 2
 )
 
 // Rules selects how failures are counted and how notes are worded. A Run keeps the rules that
@@ -25,10 +25,9 @@ const (
 	CountRepeats
 )
 
-// Ledger is what the ended calls of one Run say about its next ones. Its zero
-// value is that of a Run that has made no call. It belongs to one goroutine. It
-// keeps no result, and grows with the number of tools that fail, not with the
-// number of calls.
+// Ledger tracks the failures and repeats among one Run's finished calls. The zero value is ready to use. A
+// Ledger is not safe for concurrent use. It stores no results, and grows with the number of failing tools
+// rather than the number of calls.
 type Ledger struct {
 	// Rules must be set before the first call of Settled.
 	Rules Rules
@@ -38,20 +37,18 @@ type Ledger struct {
 	exhausted failure.Failure
 }
 
-// streak is a tool's failures in a row. Nothing of it changes once the tool is
-// withheld but the number of calls that came all the same.
+// streak counts a tool's consecutive failures. Once the tool is withheld, only withheldCalls changes.
 type streak struct {
-	failures int
-	cause    digest
-	kind     failure.Kind
-	reason   string
-	withheld bool
-	further  int
+	failures      int
+	cause         digest
+	kind          failure.Kind
+	reason        string
+	withheld      bool
+	withheldCalls int
 }
 
-// Settled takes the calls of one turn, in the order in which the model asked for
-// them, once all of them have ended. It returns a note for each of them, to be
-// appended to what the model reads as its result; "" for none.
+// Settled adds the calls of one turn, in request order, after all of them have finished. For each call it
+// returns a note to append to the result that the model reads, or "".
 func (l *Ledger) Settled(calls []Call) []string {
 	held := l.heldBack(calls)
 	notes := make([]string, len(calls))
@@ -60,7 +57,7 @@ func (l *Ledger) Settled(calls []Call) []string {
 		if held[i] {
 			continue
 		}
-		if times := l.recent.add(call); times >= noticed {
+		if times := l.recent.add(call); times >= repeatThreshold {
 			notes[i] = l.Rules.repeatNote(call.Name, times)
 		}
 		l.count(call)
@@ -69,7 +66,7 @@ func (l *Ledger) Settled(calls []Call) []string {
 		}
 	}
 	for name, i := range last {
-		if tool := l.failing[name]; tool != nil && !tool.withheld && tool.failures >= failures {
+		if tool := l.failing[name]; tool != nil && !tool.withheld && tool.failures >= maxFailures {
 			tool.withheld = true
 			notes[i] = l.Rules.withheldNote(name, tool)
 		}
@@ -77,21 +74,21 @@ func (l *Ledger) Settled(calls []Call) []string {
 	return notes
 }
 
-// heldBack finds the calls of a turn that this ledger kept from being sent, by
-// what it said before the turn, and counts those of tools that were withheld.
+// heldBack reports which calls were refused because their tool was withheld before the turn. It also counts
+// the calls to withheld tools.
 func (l *Ledger) heldBack(calls []Call) []bool {
 	held := make([]bool, len(calls))
 	for i, call := range calls {
 		_, withheld := l.Withheld(call.Name)
 		held[i] = call.Outcome == Refused && withheld
 		if withheld && call.Outcome != OK {
-			l.insist(call.Name)
+			l.countWithheldCall(call.Name)
 		}
 	}
 	return held
 }
 
-// count adds a call to its tool's failures, or ends them.
+// count extends or resets the failure streak of a call's tool.
 func (l *Ledger) count(call Call) {
 	tool := l.failing[call.Name]
 	switch {
@@ -114,20 +111,19 @@ func (l *Ledger) count(call Call) {
 	}
 }
 
-// insist counts a call of a tool that was withheld.
-func (l *Ledger) insist(name string) {
+// countWithheldCall counts a call to a withheld tool, and fails the Run at the limit.
+func (l *Ledger) countWithheldCall(name string) {
 	tool := l.failing[name]
-	tool.further++
-	if tool.further >= further && l.exhausted == nil {
+	tool.withheldCalls++
+	if tool.withheldCalls >= maxWithheldCalls && l.exhausted == nil {
 		l.exhausted = failure.New(cmp.Or(tool.kind, failure.KindMcpToolError), fmt.Sprintf(
 			"%s failed %d times in a row and was withheld, but the model called it %d more times; the last failure was: %s",
-			name, tool.failures, tool.further, tool.reason), nil)
+			name, tool.failures, tool.withheldCalls, tool.reason), nil)
 	}
 }
 
-// Withheld reports whether a tool, by its public name, is withheld for the rest
-// of the Run, and says why to the model. A call of it is to be refused and not
-// sent.
+// Withheld reports whether the tool with this public name is withheld for the rest of the Run, and returns the
+// explanation for the model. The caller must refuse calls to such a tool.
 func (l *Ledger) Withheld(name string) (why string, withheld bool) {
 	tool := l.failing[name]
 	if tool == nil || !tool.withheld {
@@ -136,8 +132,8 @@ func (l *Ledger) Withheld(name string) (why string, withheld bool) {
 	return l.Rules.withheldNote(name, tool), true
 }
 
-// Exhausted returns why the Run is to be ended; nil while it may go on. The
-// failure is of the kind of the tool's own last one.
+// Exhausted returns the error that must fail the Run, or nil if it may continue. The error has the kind of the
+// tool's last failure.
 func (l *Ledger) Exhausted() error {
 	if l.exhausted == nil {
 		return nil

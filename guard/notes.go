@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// longestReason is how many characters of a tool's own words a sentence has.
-	longestReason = 200
-	// longestName bounds a name that is no tool's.
-	longestName = 80
+	// maxReasonChars limits the tool's error text in a note.
+	maxReasonChars = 200
+	// maxNameChars limits a tool name in a note, because the model may invent one.
+	maxNameChars = 80
 )
 
 // withheldNote tells the model why a tool is withheld. Notes are regenerated on replay, so the
@@ -29,16 +29,16 @@ func (r Rules) withheldNote(name string, s *streak) string {
 func (r Rules) repeatNote(name string, times int) string {
 	if r != CountAll {
 		return fmt.Sprintf("%s was called %d times in a row with the same arguments and returned the same result. "+
-			"Use this result, change the arguments, or try another approach.", truncate.Fit(name, longestName), times)
+			"Use this result, change the arguments, or try another approach.", truncate.Fit(name, maxNameChars), times)
 	}
 	return fmt.Sprintf("%s was called %d times in a row with the same arguments and answered the same each time; use this answer, "+
-		"call it with other arguments, or go on in another way", truncate.Fit(name, longestName), times)
+		"call it with other arguments, or go on in another way", truncate.Fit(name, maxNameChars), times)
 }
 
-// oneLine makes one short line of a tool's own words.
-func oneLine(words string) string {
-	words = strings.ToValidUTF8(truncate.Bytes(words, 16*longestReason), "")
-	line := strings.TrimRight(truncate.Fit(strings.Join(strings.Fields(words), " "), longestReason), " .:;,")
+// oneLine shortens a tool's error text to one line.
+func oneLine(text string) string {
+	text = strings.ToValidUTF8(truncate.Bytes(text, 16*maxReasonChars), "")
+	line := strings.TrimRight(truncate.Fit(strings.Join(strings.Fields(text), " "), maxReasonChars), " .:;,")
 	if line == "" {
 		return "it did not say why"
 	}

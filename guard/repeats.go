@@ -3,44 +3,42 @@ package guard
 import "slices"
 
 const (
-	// noticed is from which call of a row on the model is told.
-	noticed = 3
-	// remembered is how many different calls are known again: a row of calls that
-	// take turns may be as long.
-	remembered = 32
+	// repeatThreshold is the number of identical calls at which the model starts to receive a note.
+	repeatThreshold = 3
+	// maxRecentCalls limits the distinct calls that are tracked, and thus the longest detectable cycle.
+	maxRecentCalls = 32
 )
 
-// repeats is the last calls that differ, the newest at the end.
+// repeats holds the most recent distinct calls, oldest first.
 type repeats []repeat
 
-// repeat is a call and what last came of it. How often counts since something
-// new was last learnt; it is zero where that was later.
+// repeat is a call and its latest result. count is how often the pair has occurred since the last new call or
+// result.
 type repeat struct {
-	call, answer digest
-	often        int
+	call, result digest
+	count        int
 }
 
-// add takes a call that has ended, and returns how often in a row it has been
-// answered so.
+// add records a finished call and returns its count.
 func (r *repeats) add(call Call) int {
-	now := repeat{call: identity(call.Name, call.Arguments), answer: call.answer(), often: 1}
+	now := repeat{call: callDigest(call.Name, call.Arguments), result: call.resultDigest(), count: 1}
 	known := r.index(now.call)
 	switch {
-	case known >= 0 && (*r)[known].answer == now.answer:
-		now.often = (*r)[known].often + 1
+	case known >= 0 && (*r)[known].result == now.result:
+		now.count = (*r)[known].count + 1
 	case call.Outcome != Refused:
 		for i := range *r {
-			(*r)[i].often = 0
+			(*r)[i].count = 0
 		}
 	}
-	if known < 0 && len(*r) == remembered {
+	if known < 0 && len(*r) == maxRecentCalls {
 		known = 0
 	}
 	if known >= 0 {
 		*r = slices.Delete(*r, known, known+1)
 	}
 	*r = append(*r, now)
-	return now.often
+	return now.count
 }
 
 func (r repeats) index(call digest) int {
