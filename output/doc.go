@@ -1,12 +1,10 @@
 // Package output truncates large tool results. The model sees the start and the end, with
 // a note on what was omitted, and can read the rest on demand.
 //
-// [Show] cuts a result, and names the handle by which read_tool_output knows it.
-// [Read] answers that tool: a piece from an offset, or the lines that match a
-// pattern. Offsets count bytes of the whole result in its recorded form, in which
-// every byte that is not of UTF-8 is U+FFFD; nothing here ends or begins within a
-// character.
+// [Show] truncates a result and names the handle for read_tool_output. [Read] implements that tool: it returns
+// a byte range, or the lines that match a pattern. Offsets count bytes of the recorded result, in which
+// invalid UTF-8 is replaced with U+FFFD. Characters are never split.
 //
-// The package is pure: whoever calls it fetches the whole result, and sees to it
-// that a handle leads to nothing but the Run's own results.
+// The package does no I/O. The caller loads the full result, and must ensure that a handle refers only to the
+// Run's own results.
 package output

@@ -14,10 +14,10 @@ import (
 	"github.com/psych-systems/psych-go/output"
 )
 
-// recorded is a text as JSON has it, with which offsets count.
+// recorded replaces invalid UTF-8 as the journal does. Offsets refer to this form.
 func recorded(text string) string { return string([]rune(text)) }
 
-func TestALargeResultIsShownByItsBeginningAndItsEnd(t *testing.T) {
+func TestShow_KeepsHeadAndTail(t *testing.T) {
 	var text strings.Builder
 	for i := range 5000 {
 		fmt.Fprintf(&text, "line %04d\n", i)
@@ -34,7 +34,7 @@ func TestALargeResultIsShownByItsBeginningAndItsEnd(t *testing.T) {
 	}
 }
 
-func TestAResultIsShownWholeWhereCuttingSavesNothing(t *testing.T) {
+func TestShow_KeepsShortResultWhole(t *testing.T) {
 	for _, text := range []string{"", "short", strings.Repeat("x", 32<<10), strings.Repeat("\n", 32<<10)} {
 		if shown, cut := output.Show(text, "h", output.Limits{}); cut || shown != text {
 			t.Errorf("of %d bytes %d are shown", len(text), len(shown))
@@ -49,13 +49,13 @@ func TestAResultIsShownWholeWhereCuttingSavesNothing(t *testing.T) {
 	}
 }
 
-// anyText is texts of short lines, of long ones, of wide characters and of none.
+// anyText generates text with short and long lines, multibyte characters and invalid UTF-8.
 var anyText = rapid.Map(rapid.SliceOf(rapid.OneOf(
 	rapid.String(),
 	rapid.SampledFrom([]string{"\n", "\r\n", "\xff", "\xe4\xb8", "\U0001F50E", strings.Repeat("x", 700), strings.Repeat("工", 300), "needle"}),
 )), func(parts []string) string { return strings.Join(parts, "") })
 
-func TestWhatIsShownIsBoundedAndIsTheTextsOwn(t *testing.T) {
+func TestShow_ExcerptIsBoundedAndVerbatim(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := recorded(anyText.Draw(t, "text"))
 		limits := output.Limits{
@@ -73,8 +73,8 @@ func TestWhatIsShownIsBoundedAndIsTheTextsOwn(t *testing.T) {
 			}
 			return
 		}
-		told := regexp.MustCompile(`\n?\[(\d+) of (\d+) bytes in \d+ lines? are left out here; .*, from offset (\d+) on\]\n`)
-		for _, place := range told.FindAllStringSubmatchIndex(shown, -1) {
+		marker := regexp.MustCompile(`\n?\[(\d+) of (\d+) bytes in \d+ lines? are left out here; .*, from offset (\d+) on\]\n`)
+		for _, place := range marker.FindAllStringSubmatchIndex(shown, -1) {
 			number := func(group int) int { n, _ := strconv.Atoi(shown[place[2*group]:place[2*group+1]]); return n }
 			left, size, offset := number(1), number(2), number(3)
 			head, tail := shown[:place[0]], shown[place[1]:]
@@ -86,14 +86,14 @@ func TestWhatIsShownIsBoundedAndIsTheTextsOwn(t *testing.T) {
 	})
 }
 
-// first is the line that opens every answer.
-var first = regexp.MustCompile(`^\[.*; (?:this is the end|continue with offset (\d+))\]\n`)
+// header matches the first line of a response.
+var header = regexp.MustCompile(`^\[.*; (?:this is the end|continue with offset (\d+))\]\n`)
 
-// onward parts an answer: what it says, and from where to go on; negative at the end.
-func onward(t interface{ Fatalf(string, ...any) }, answer string) (says string, next int) {
-	parts := first.FindStringSubmatch(answer)
+// splitResponse returns a response's body and the next offset, which is negative at the end.
+func splitResponse(t interface{ Fatalf(string, ...any) }, answer string) (text string, next int) {
+	parts := header.FindStringSubmatch(answer)
 	if parts == nil {
-		t.Fatalf("the answer does not say how to go on: %.200q", answer)
+		t.Fatalf("the response has no header: %.200q", answer)
 	}
 	next = -1
 	if parts[1] != "" {
@@ -102,7 +102,7 @@ func onward(t interface{ Fatalf(string, ...any) }, answer string) (says string, 
 	return answer[len(parts[0]):], next
 }
 
-func TestReadingOnGivesBackTheWhole(t *testing.T) {
+func TestRead_PagingReturnsWholeResult(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		whole := anyText.Draw(t, "whole")
 		limit := rapid.IntRange(0, 900).Draw(t, "limit")
@@ -112,11 +112,11 @@ func TestReadingOnGivesBackTheWhole(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			says, next := onward(t, answer)
-			if limit >= utf8.UTFMax && len(says) > limit || len(says) > 16<<10 || !utf8.ValidString(says) || next >= 0 && next <= offset {
-				t.Fatalf("from %d on %d bytes are read, to %d", offset, len(says), next)
+			text, next := splitResponse(t, answer)
+			if limit >= utf8.UTFMax && len(text) > limit || len(text) > 16<<10 || !utf8.ValidString(text) || next >= 0 && next <= offset {
+				t.Fatalf("from %d on %d bytes are read, to %d", offset, len(text), next)
 			}
-			read.WriteString(says)
+			read.WriteString(text)
 			offset = next
 		}
 		if read.String() != recorded(whole) {
@@ -125,7 +125,7 @@ func TestReadingOnGivesBackTheWhole(t *testing.T) {
 	})
 }
 
-func TestSearchingOnFindsEachLineOnce(t *testing.T) {
+func TestRead_GrepPagingFindsEachLineOnce(t *testing.T) {
 	word := rapid.SampledFrom([]string{"needle", "hay", "工", "", " ", "needle needle"})
 	rapid.Check(t, func(t *rapid.T) {
 		lines := rapid.SliceOf(rapid.Map(rapid.SliceOfN(word, 0, 12), func(words []string) string { return strings.Join(words, " ") })).Draw(t, "lines")
@@ -143,11 +143,11 @@ func TestSearchingOnFindsEachLineOnce(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			says, next := onward(t, answer)
+			text, next := splitResponse(t, answer)
 			if next >= 0 && next <= offset {
 				t.Fatalf("from %d on is searched to %d", offset, next)
 			}
-			for _, line := range regexp.MustCompile(`(?m)^(\d+) @(\d+): (.*)$`).FindAllStringSubmatch(says, -1) {
+			for _, line := range regexp.MustCompile(`(?m)^(\d+) @(\d+): (.*)$`).FindAllStringSubmatch(text, -1) {
 				if at, _ := strconv.Atoi(line[2]); !strings.HasPrefix(whole[at:], line[3]) || at > 0 && whole[at-1] != '\n' {
 					t.Fatalf("%q is not at %d", line[3], at)
 				}
@@ -161,38 +161,38 @@ func TestSearchingOnFindsEachLineOnce(t *testing.T) {
 	})
 }
 
-func TestSearching(t *testing.T) {
+func TestRead_Grep(t *testing.T) {
 	var rows strings.Builder
 	for i := range 1000 {
 		fmt.Fprintf(&rows, "row %d\n", i)
 	}
 	long := strings.Repeat("x", 1000) + "needle" + strings.Repeat("ä", 1000) + "needle"
 	for name, test := range map[string]struct {
-		whole   string
-		request output.Request
-		says    []string
-		hides   string
+		whole    string
+		request  output.Request
+		contains []string
+		hides    string
 	}{
 		"numbers and offsets": {"alpha\nbeta\r\ngamma\n", output.Request{Grep: "^[bg].*a$"}, []string{
 			"[2 lines, each with its number and @offset, match between offset 0 and 18 of 18; this is the end]\n2 @6: beta\n3 @12: gamma\n",
 		}, "alpha"},
-		"from an offset on":    {"alpha\nbeta\ngamma\n", output.Request{Grep: "a", Offset: 6}, []string{"2 @6: beta\n3 @11: gamma\n"}, "alpha"},
-		"from within a line":   {"alpha\nbeta\n", output.Request{Grep: "a", Offset: 7}, []string{"2 @7: eta\n"}, "beta"},
-		"nothing":              {"alpha\n", output.Request{Grep: "b"}, []string{"[no line matches between offset 0 and 6 of 6; this is the end]\n"}, "alpha"},
-		"at the end":           {"alpha", output.Request{Grep: "a", Offset: 5}, []string{"[no line matches between offset 5 and 5 of 5; this is the end]\n"}, "alpha"},
-		"an empty result":      {"", output.Request{Grep: "^$"}, []string{"this is the end"}, "@"},
-		"a hundred lines":      {rows.String(), output.Request{Grep: "row"}, []string{"[100 lines", "100 @683: row 99\n", "continue with offset 690]"}, "row 100"},
-		"as many as there fit": {rows.String(), output.Request{Grep: "row", Limit: 30}, []string{"[2 lines", "2 @6: row 1\n", "continue with offset 12]"}, "row 2"},
-		"one at least":         {rows.String(), output.Request{Grep: "row", Limit: 1}, []string{"[1 line,", "continue with offset 6]"}, "row 1"},
-		"parts of a long line": {long, output.Request{Grep: "needle"}, []string{"[2 lines", "1 @872: …xxx", "1 @2878: …ä", "xneedleä", "äneedle\n"}, "@0"},
-		"capitals by a flag":   {"ALPHA\n", output.Request{Grep: "(?i)alpha"}, []string{"1 @0: ALPHA"}, "no line"},
+		"from an offset on":     {"alpha\nbeta\ngamma\n", output.Request{Grep: "a", Offset: 6}, []string{"2 @6: beta\n3 @11: gamma\n"}, "alpha"},
+		"from within a line":    {"alpha\nbeta\n", output.Request{Grep: "a", Offset: 7}, []string{"2 @7: eta\n"}, "beta"},
+		"nothing":               {"alpha\n", output.Request{Grep: "b"}, []string{"[no line matches between offset 0 and 6 of 6; this is the end]\n"}, "alpha"},
+		"at the end":            {"alpha", output.Request{Grep: "a", Offset: 5}, []string{"[no line matches between offset 5 and 5 of 5; this is the end]\n"}, "alpha"},
+		"an empty result":       {"", output.Request{Grep: "^$"}, []string{"this is the end"}, "@"},
+		"a hundred lines":       {rows.String(), output.Request{Grep: "row"}, []string{"[100 lines", "100 @683: row 99\n", "continue with offset 690]"}, "row 100"},
+		"byte limit":            {rows.String(), output.Request{Grep: "row", Limit: 30}, []string{"[2 lines", "2 @6: row 1\n", "continue with offset 12]"}, "row 2"},
+		"one at least":          {rows.String(), output.Request{Grep: "row", Limit: 1}, []string{"[1 line,", "continue with offset 6]"}, "row 1"},
+		"parts of a long line":  {long, output.Request{Grep: "needle"}, []string{"[2 lines", "1 @872: …xxx", "1 @2878: …ä", "xneedleä", "äneedle\n"}, "@0"},
+		"case-insensitive flag": {"ALPHA\n", output.Request{Grep: "(?i)alpha"}, []string{"1 @0: ALPHA"}, "no line"},
 	} {
 		test.request.Handle = "h"
 		answer, err := output.Read(test.whole, test.request)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, part := range test.says {
+		for _, part := range test.contains {
 			if !strings.Contains(answer, part) {
 				t.Errorf("%s: %q is not in %q", name, part, answer)
 			}
@@ -203,7 +203,7 @@ func TestSearching(t *testing.T) {
 	}
 }
 
-func TestASearchThatIsMuchWorkIsDoneInParts(t *testing.T) {
+func TestRead_SplitsExpensiveSearch(t *testing.T) {
 	whole := strings.Repeat("x", 300_000) + "\nneedle\n"
 	for _, grep := range []string{"needle|z.{900}y", "^needle$|z(.{30}){30}y"} {
 		parts, found := 0, false
@@ -212,9 +212,9 @@ func TestASearchThatIsMuchWorkIsDoneInParts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var says string
-			says, offset = onward(t, answer)
-			found = found || says == "2 @300001: needle\n"
+			var text string
+			text, offset = splitResponse(t, answer)
+			found = found || text == "2 @300001: needle\n"
 		}
 		if parts < 3 || parts > 9 || !found {
 			t.Errorf("%s is searched for in %d parts; it is found: %v", grep, parts, found)
@@ -222,15 +222,15 @@ func TestASearchThatIsMuchWorkIsDoneInParts(t *testing.T) {
 	}
 }
 
-func TestReading(t *testing.T) {
+func TestRead_Ranges(t *testing.T) {
 	whole := "alpha\nbeta\n" + strings.Repeat("x", 99_989)
 	for name, test := range map[string]struct {
 		request output.Request
-		says    string
+		text    string
 		read    int
 	}{
 		"without a limit":        {output.Request{}, "[bytes 0 to 16384 of 100000; continue with offset 16384]\n", 16384},
-		"with too high a one":    {output.Request{Limit: 1 << 40}, "[bytes 0 to 32512 of 100000; continue with offset 32512]\n", 32512},
+		"limit above maximum":    {output.Request{Limit: 1 << 40}, "[bytes 0 to 32512 of 100000; continue with offset 32512]\n", 32512},
 		"to a line's end":        {output.Request{Limit: 12}, "[bytes 0 to 11 of 100000; continue with offset 11]\n", 11},
 		"to the end":             {output.Request{Offset: 99_990}, "[bytes 99990 to 100000 of 100000; this is the end]\n", 10},
 		"at the end":             {output.Request{Offset: 100_000}, "[bytes 100000 to 100000 of 100000; this is the end]\n", 0},
@@ -238,7 +238,7 @@ func TestReading(t *testing.T) {
 	} {
 		test.request.Handle = "h"
 		answer, err := output.Read(whole, test.request)
-		if err != nil || !strings.HasPrefix(answer, test.says) || len(answer) != len(test.says)+test.read {
+		if err != nil || !strings.HasPrefix(answer, test.text) || len(answer) != len(test.text)+test.read {
 			t.Errorf("%s: %.100q, %d bytes (%v)", name, answer, len(answer), err)
 		}
 	}
@@ -247,10 +247,10 @@ func TestReading(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeReadIsTold(t *testing.T) {
+func TestRead_RejectsInvalidRequests(t *testing.T) {
 	for _, test := range []struct {
 		request output.Request
-		says    string
+		text    string
 	}{
 		{output.Request{}, "the handle is missing"},
 		{output.Request{Handle: "h", Offset: -1}, "the offset -1 is negative"},
@@ -264,7 +264,7 @@ func TestWhatCannotBeReadIsTold(t *testing.T) {
 	} {
 		_, err := output.Read("alpha", test.request)
 		if failure.KindOf(err) != failure.KindInvalidArguments || !strings.HasPrefix(err.Error(), "invalid arguments for read_tool_output: ") ||
-			!strings.Contains(err.Error(), test.says) || strings.Contains(err.Error(), "\n") || len(err.Error()) > 2000 {
+			!strings.Contains(err.Error(), test.text) || strings.Contains(err.Error(), "\n") || len(err.Error()) > 2000 {
 			t.Errorf("%.100v: %v", test.request, err)
 		}
 	}
@@ -285,10 +285,10 @@ func FuzzRead(f *testing.F) {
 			}
 			return
 		}
-		says, next := onward(t, answer)
+		text, next := splitResponse(t, answer)
 		size := len(recorded(whole))
 		if _, cut := output.Show(answer, "h", output.Limits{}); cut || !utf8.ValidString(answer) || next >= 0 && (next < offset || next >= size) {
-			t.Fatalf("from %d on %d bytes are read, to %d of %d", offset, len(says), next, size)
+			t.Fatalf("from %d on %d bytes are read, to %d of %d", offset, len(text), next, size)
 		}
 		if next == offset {
 			t.Fatalf("nothing is read from %d on", offset)

@@ -11,37 +11,35 @@ import (
 )
 
 const (
-	// defaultLimit and highestLimit are how many bytes of a result one answer has.
-	// With its first line an answer is never too large to be shown whole itself.
+	// defaultLimit and maxLimit limit the result bytes in one response. maxLimit leaves space for the header
+	// line, so that a response is never truncated itself.
 	defaultLimit = 16 << 10
-	highestLimit = excerpt.MaxWhole - 256
-	// longestPattern is how many bytes a pattern has at most, and largestProgram
-	// how many instructions it may become: (.{99}){9} is short and is much work.
-	longestPattern = 512
-	largestProgram = 2000
+	maxLimit     = excerpt.MaxWhole - 256
+	// maxPatternBytes limits a pattern, and maxInstructions its compiled form, because a short pattern such as
+	// (.{99}){9} can be expensive.
+	maxPatternBytes = 512
+	maxInstructions = 2000
 )
 
-// Request is what a model asks read_tool_output for.
+// Request holds the arguments of read_tool_output.
 type Request struct {
-	// Handle names the result, as [Show] told it.
+	// Handle identifies the result; see [Show].
 	Handle string `json:"handle"`
-	// Offset is where to begin, in bytes of the whole result.
+	// Offset is the start, in bytes of the full result.
 	Offset int `json:"offset"`
-	// Limit is how many bytes of the result, or of its lines, are answered at most;
-	// 0 is 16 KiB. However high it is, an answer has at most 32 KiB.
+	// Limit is the maximum number of bytes to return; 0 means 16 KiB. A response never exceeds 32 KiB.
 	Limit int `json:"limit"`
-	// Grep asks for the lines that match this pattern (RE2); "" for all there is.
+	// Grep, if set, selects the lines that match this RE2 pattern.
 	Grep string `json:"grep"`
 }
 
-// Check reports as [failure.InvalidArguments] what is wrong with a request,
-// whatever result it is for.
+// Check returns [failure.InvalidArguments] if the request is invalid for any result.
 func (r Request) Check() error {
 	_, err := r.check()
 	return err
 }
 
-// check returns what a line has to match; nil without a pattern.
+// check validates the request and returns its compiled pattern, if any.
 func (r Request) check() (*pattern, error) {
 	switch {
 	case r.Handle == "":
@@ -56,43 +54,42 @@ func (r Request) check() (*pattern, error) {
 	return compile(r.Grep)
 }
 
-// limit is how many bytes are to be answered.
 func (r Request) limit() int {
 	if r.Limit == 0 {
 		return defaultLimit
 	}
-	return min(r.Limit, highestLimit)
+	return min(r.Limit, maxLimit)
 }
 
-// pattern is a compiled pattern and what each byte may cost with it.
+// pattern is a compiled pattern. Its instruction count is the worst-case cost per byte.
 type pattern struct {
 	*regexp.Regexp
 	instructions int
 }
 
 func compile(grep string) (*pattern, error) {
-	if len(grep) > longestPattern {
-		return nil, invalid(fmt.Sprintf("the pattern has %d bytes; the limit is %d", len(grep), longestPattern), nil)
+	if len(grep) > maxPatternBytes {
+		return nil, invalid(fmt.Sprintf("the pattern has %d bytes; the limit is %d", len(grep), maxPatternBytes), nil)
 	}
 	parsed, err := syntax.Parse(grep, syntax.Perl)
 	if err != nil {
-		return nil, unusable(grep, err)
+		return nil, invalidPattern(grep, err)
 	}
 	program, err := syntax.Compile(parsed.Simplify())
 	if err != nil {
-		return nil, unusable(grep, err)
+		return nil, invalidPattern(grep, err)
 	}
-	if len(program.Inst) > largestProgram {
+	if len(program.Inst) > maxInstructions {
 		return nil, invalid(fmt.Sprintf("the pattern %q is too complex: use fewer or smaller repetitions", grep), nil)
 	}
 	compiled, err := regexp.Compile(grep)
 	if err != nil {
-		return nil, unusable(grep, err)
+		return nil, invalidPattern(grep, err)
 	}
 	return &pattern{Regexp: compiled, instructions: len(program.Inst)}, nil
 }
 
-func unusable(grep string, err error) error {
+func invalidPattern(grep string, err error) error {
 	return invalid(fmt.Sprintf("the pattern %q is not a valid RE2 regular expression (%v)", grep, err), err)
 }
 

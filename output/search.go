@@ -8,29 +8,27 @@ import (
 )
 
 const (
-	// mostLines is how many lines one answer has at most.
-	mostLines = 100
-	// longestLine is how many bytes of a line are shown at once, and before is how
-	// many of them stand in front of what matches.
-	longestLine = 512
-	before      = 128
-	// work is how many bytes, times the instructions of the pattern, one search may
-	// look at: what is beyond is searched when the model goes on.
-	work = 1 << 26
+	// maxLines limits the lines in one response.
+	maxLines = 100
+	// maxLineBytes limits the shown part of a line. contextBytes of it precede the match.
+	maxLineBytes = 512
+	contextBytes = 128
+	// maxWork limits one search, in bytes scanned times pattern instructions. The model can continue with
+	// another request.
+	maxWork = 1 << 26
 )
 
-// found is the lines that match.
-type found struct {
+// matches collects the matching lines.
+type matches struct {
 	lines strings.Builder
 	count int
 	limit int
 }
 
-// add takes a line, unless there are enough. The first is always taken, so that
-// whoever goes on comes to the end.
-func (f *found) add(number, offset int, text string) bool {
+// add appends a line unless the response is full. The first line always fits, so that paging makes progress.
+func (f *matches) add(number, offset int, text string) bool {
 	line := fmt.Sprintf("%d @%d: %s\n", number, offset, text)
-	if f.count == mostLines || f.count > 0 && f.lines.Len()+len(line) > f.limit {
+	if f.count == maxLines || f.count > 0 && f.lines.Len()+len(line) > f.limit {
 		return false
 	}
 	f.lines.WriteString(line)
@@ -38,44 +36,42 @@ func (f *found) add(number, offset int, text string) bool {
 	return true
 }
 
-// search answers a request with a pattern: each line that matches, with its
-// number and its offset. Of a long line the parts are shown in which something
-// matches, each with its own offset. A search that begins or ends within a line
-// takes what it has of it for a line.
+// search handles a request with a pattern. It returns each matching line with its number and offset. For a
+// long line it returns each matching part. If the search starts or ends within a line, that fragment counts as
+// a line.
 func search(whole string, start, limit int, pattern *pattern) string {
-	lines := found{limit: limit}
+	lines := matches{limit: limit}
 	number := 1 + strings.Count(whole[:start], "\n")
-	next, last := start, excerpt.RuneStart(whole, min(len(whole), start+work/pattern.instructions))
-	for spent := 0; next < last && spent < work; {
-		end, behind := lineEnd(whole, next)
-		if behind > last {
-			// It is left whole to the next search, unless it is one of those that are
-			// too long for any, or this search has nothing else.
+	next, last := start, excerpt.RuneStart(whole, min(len(whole), start+maxWork/pattern.instructions))
+	for spent := 0; next < last && spent < maxWork; {
+		end, nextLine := lineEnd(whole, next)
+		if nextLine > last {
+			// Leave the line to the next search, unless this search started with it or within it.
 			if next > start && whole[next-1] == '\n' {
 				break
 			}
-			end, behind = last, last
+			end, nextLine = last, last
 		}
 		from, to, read := match(whole, next, end, pattern)
 		spent += read * pattern.instructions
-		if from >= 0 && !lines.add(number, from, shown(whole, next, from, to, end)) {
+		if from >= 0 && !lines.add(number, from, withEllipses(whole, next, from, to, end)) {
 			break
 		}
 		if from >= 0 && to < end {
 			next = to
 			continue
 		}
-		next = behind
+		next = nextLine
 		if whole[next-1] == '\n' {
 			number++
 		}
 	}
 	return fmt.Sprintf("[%s between offset %d and %d of %d; %s]\n%s",
-		matching(lines.count), start, next, len(whole), onward(whole, next), lines.lines.String())
+		describeMatches(lines.count), start, next, len(whole), continuation(whole, next), lines.lines.String())
 }
 
-// lineEnd is where the line at an offset ends, and where the next one begins.
-func lineEnd(whole string, at int) (end, behind int) {
+// lineEnd returns the end of the line that contains an offset, and the start of the next line.
+func lineEnd(whole string, at int) (end, nextLine int) {
 	newline := strings.IndexByte(whole[at:], '\n')
 	if newline < 0 {
 		return len(whole), len(whole)
@@ -87,10 +83,10 @@ func lineEnd(whole string, at int) (end, behind int) {
 	return end, at + newline + 1
 }
 
-// match is the part of a line that is to be shown, all of it where it is short,
-// and how many bytes were looked at. from is negative where nothing matches.
+// match returns the part of a line to show, which is all of a short line, and the number of bytes scanned.
+// from is negative if nothing matches.
 func match(whole string, start, end int, pattern *pattern) (from, to, read int) {
-	if end-start <= longestLine {
+	if end-start <= maxLineBytes {
 		if !pattern.MatchString(whole[start:end]) {
 			return -1, -1, end - start
 		}
@@ -102,13 +98,13 @@ func match(whole string, start, end int, pattern *pattern) (from, to, read int) 
 	if place == nil {
 		return -1, -1, read
 	}
-	from = max(start, excerpt.RuneStart(whole, start+max(0, place[0]-before)))
-	to = min(end, excerpt.RuneStart(whole, from+longestLine))
+	from = max(start, excerpt.RuneStart(whole, start+max(0, place[0]-contextBytes)))
+	to = min(end, excerpt.RuneStart(whole, from+maxLineBytes))
 	return from, to, read
 }
 
-// shown is a part of a line, marked where there is more of it.
-func shown(whole string, start, from, to, end int) string {
+// withEllipses returns part of a line, with an ellipsis where text is omitted.
+func withEllipses(whole string, start, from, to, end int) string {
 	text := whole[from:to]
 	if from > start {
 		text = "…" + text
@@ -119,7 +115,7 @@ func shown(whole string, start, from, to, end int) string {
 	return text
 }
 
-func matching(lines int) string {
+func describeMatches(lines int) string {
 	switch lines {
 	case 0:
 		return "no line matches"
