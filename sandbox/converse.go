@@ -14,16 +14,16 @@ import (
 const (
 	// MostOpen is the maximum number of in-flight calls per program. Further calls wait.
 	MostOpen = 64
-	// largestArguments bounds the arguments of one call, in bytes.
-	largestArguments = 1 << 20
-	// largestName bounds the name of one, in bytes.
-	largestName = 1 << 10
-	// largestCall bounds the frame of one call: its arguments, its name and its braces.
-	largestCall = largestArguments + 64<<10
+	// maxArgumentBytes limits the arguments of one call.
+	maxArgumentBytes = 1 << 20
+	// maxNameBytes limits the tool name of one call.
+	maxNameBytes = 1 << 10
+	// maxCallBytes limits the whole frame of one call.
+	maxCallBytes = maxArgumentBytes + 64<<10
 	// maxUnwritten is how many bytes of answers may be queued before AwaitRoom blocks.
 	maxUnwritten = 16 << 20
-	// escaped is how much longer a text may be in JSON.
-	escaped = 6
+	// maxEscapeFactor is how much JSON escaping can expand text.
+	maxEscapeFactor = 6
 )
 
 // Absent reports that the interpreter exited before it was ready.
@@ -73,69 +73,69 @@ type conversation struct {
 	limits Limits
 	ask    func(Call)
 	lines  *bufio.Reader
-	// answers is those that wait to be written; there is room for all that are open.
+	// answers queues the results to write. It has capacity for all open calls.
 	answers chan []byte
-	// heard is how many bytes have come, count how many calls.
-	heard int64
-	count int
+	// received counts the bytes read, and count the calls.
+	received int64
+	count    int
 
 	mu sync.Mutex
-	// open is the calls that have no answer yet. queued counts the answers that are not
-	// being written yet; the two together are never more than MostOpen.
+	// open holds the calls without a result, and queued counts the results in answers. Their sum never exceeds
+	// MostOpen.
 	open   map[int]bool
 	queued int
-	over   bool
-	// results is how many bytes of answers there were.
+	done   bool
+	// results counts the bytes of all results.
 	results int64
 	// unwritten counts the bytes of queued answers. written is signalled when it falls or over is set.
 	unwritten int
 	written   sync.Cond
 }
 
-// listen takes what the interpreter says, to its end.
+// listen handles the interpreter's frames until the program finishes.
 func (c *conversation) listen() (Result, error) {
 	defer c.finish()
 	for {
-		said, err := c.next()
+		received, err := c.next()
 		switch {
 		case errors.Is(err, errTooLong):
 			return Result{Limit: LimitOutput}, nil
 		case errors.Is(err, errFrame):
-			return broken(err), nil
-		case err != nil && c.answeredTooMuch():
+			return protocolViolation(err), nil
+		case err != nil && c.resultsExceeded():
 			return Result{Limit: LimitResults}, nil
 		case err != nil:
 			return Result{}, &Gone{err}
-		case said.End != nil:
-			return Result{Value: said.End.Value, Traceback: said.End.Traceback, Limit: said.End.Limit}, nil
-		case said.Call == nil:
-			return broken(errors.New("duplicate ready frame")), nil
+		case received.End != nil:
+			return Result{Value: received.End.Value, Traceback: received.End.Traceback, Limit: received.End.Limit}, nil
+		case received.Call == nil:
+			return protocolViolation(errors.New("duplicate ready frame")), nil
 		}
-		if ended := c.onCall(*said.Call); ended != nil {
+		if ended := c.onCall(*received.Call); ended != nil {
 			return *ended, nil
 		}
 	}
 }
 
-func broken(err error) Result {
+func protocolViolation(err error) Result {
 	return Result{Died: "the program violated the sandbox protocol: " + err.Error()}
 }
 
-// onCall passes a call on, or says what it ends the program with.
-func (c *conversation) onCall(call calling) *Result {
+// onCall forwards a call to the host, or returns the Result that terminates the program.
+func (c *conversation) onCall(call callFrame) *Result {
 	c.count++
 	var ended Result
 	switch {
 	case call.N != c.count:
-		ended = broken(fmt.Errorf("expected call number %d, got %d", c.count, call.N))
+		ended = protocolViolation(fmt.Errorf("expected call number %d, got %d", c.count, call.N))
 	case c.count > c.limits.Calls:
 		ended = Result{Limit: LimitCalls}
-	case c.heard > c.limits.Arguments:
+	case c.received > c.limits.Arguments:
 		ended = Result{Limit: LimitArguments}
-	case len(call.Arguments) > largestArguments || len(call.Name) > largestName:
-		ended = broken(errors.New("a call's name or arguments are too long"))
-	case !c.opens(call.N):
-		ended = broken(fmt.Errorf("more than %d calls are in flight", MostOpen))
+	case len(call.Arguments) > maxArgumentBytes || len(call.Name) > maxNameBytes:
+		ended = protocolViolation(errors.New("a call's name or arguments are too long"))
+	case !c.tryOpen(call.N):
+		ended = protocolViolation(fmt.Errorf("more than %d calls are in flight", MostOpen))
 	default:
 		c.ask(Call{N: call.N, Name: call.Name, Arguments: call.Arguments, AwaitRoom: c.awaitRoom, Answer: func(answer Answer) { c.answer(call.N, answer) }})
 		return nil
@@ -143,7 +143,7 @@ func (c *conversation) onCall(call calling) *Result {
 	return &ended
 }
 
-func (c *conversation) opens(n int) bool {
+func (c *conversation) tryOpen(n int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.open)+c.queued >= MostOpen {
@@ -153,34 +153,34 @@ func (c *conversation) opens(n int) bool {
 	return true
 }
 
-// answering is an answer as it is sent. The interpreter finds the number in front of one
-// that it cannot read.
-type answering struct {
+// answerFrame is the wire form of an [Answer]. The number comes first, so that the interpreter can find it in
+// a frame that it cannot parse.
+type answerFrame struct {
 	N     int             `json:"answer"`
 	Kind  string          `json:"kind,omitempty"`
 	Value json.RawMessage `json:"value,omitempty"`
 	Text  string          `json:"text"`
 }
 
-// answer queues an answer; the queue has room for every call that is open.
+// answer queues a result. It never blocks, because the queue has capacity for every open call.
 func (c *conversation) answer(n int, answer Answer) {
-	told := answering{N: n, Kind: answer.Kind, Text: answer.Text}
+	reply := answerFrame{N: n, Kind: answer.Kind, Text: answer.Text}
 	if answer.Kind == "" {
-		told.Value = answer.Structured
+		reply.Value = answer.Structured
 	}
-	line, err := json.Marshal(told)
-	if err != nil { // structured content that is no JSON
-		line, _ = json.Marshal(answering{N: n, Text: answer.Text})
+	line, err := json.Marshal(reply)
+	if err != nil { // the structured content is not valid JSON
+		line, _ = json.Marshal(answerFrame{N: n, Text: answer.Text})
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over || !c.open[n] {
+	if c.done || !c.open[n] {
 		return
 	}
 	delete(c.open, n)
 	if c.results += int64(len(line)); c.results > c.limits.Results {
-		c.over = true
-		_ = c.conn.Close() // which listen sees
+		c.done = true
+		_ = c.conn.Close() // listen detects the close
 		return
 	}
 	c.queued, c.unwritten = c.queued+1, c.unwritten+len(line)+1
@@ -190,12 +190,12 @@ func (c *conversation) answer(n int, answer Answer) {
 func (c *conversation) awaitRoom() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.unwritten > maxUnwritten && !c.over {
+	for c.unwritten > maxUnwritten && !c.done {
 		c.written.Wait()
 	}
 }
 
-func (c *conversation) answeredTooMuch() bool {
+func (c *conversation) resultsExceeded() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.results > c.limits.Results
@@ -204,12 +204,12 @@ func (c *conversation) answeredTooMuch() bool {
 func (c *conversation) finish() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.over = true
+	c.done = true
 	c.written.Broadcast()
 }
 
-// write sends the program, and then the answers as they come. A write that fails means
-// that the interpreter is gone, which listen sees too.
+// write sends the program and then each result. A failed write means that the interpreter has exited, which
+// listen detects too.
 func (c *conversation) write(ctx context.Context, program Program) {
 	defer c.finish()
 	line, err := json.Marshal(struct {
@@ -218,7 +218,7 @@ func (c *conversation) write(ctx context.Context, program Program) {
 		MostOpen  int            `json:"most_open"`
 		Arguments int            `json:"largest_arguments"`
 		Limits    map[string]any `json:"limits"`
-	}{program.Code, append([]string{}, program.Bindings...), MostOpen, largestArguments, map[string]any{
+	}{program.Code, append([]string{}, program.Bindings...), MostOpen, maxArgumentBytes, map[string]any{
 		"cpu": int64((c.limits.CPU + time.Second - 1) / time.Second), "memory": c.limits.Memory, "disk": c.limits.Disk,
 		"processes": c.limits.Processes, "files": c.limits.Files,
 	}})
@@ -249,13 +249,13 @@ var errTooLong = errors.New("frame exceeds the output limit")
 // next reads one frame.
 func (c *conversation) next() (frame, error) {
 	var line []byte
-	most := max(largestCall, escaped*c.limits.Output)
+	limit := max(maxCallBytes, maxEscapeFactor*c.limits.Output)
 	for {
 		piece, err := c.lines.ReadSlice('\n')
 		line = append(line, piece...)
-		c.heard += int64(len(piece))
+		c.received += int64(len(piece))
 		switch {
-		case int64(len(line)) > most:
+		case int64(len(line)) > limit:
 			return frame{}, errTooLong
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue

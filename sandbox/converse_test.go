@@ -15,9 +15,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// interpreter plays the other side of a conversation, line by line, and returns what
-// Converse made of it.
-func interpreter(t *testing.T, ask func(sandbox.Call), play func(say func(string), hear func() map[string]any)) (sandbox.Result, error) {
+// interpreter plays the interpreter's side of the protocol and returns the result of Converse.
+func interpreter(t *testing.T, ask func(sandbox.Call), play func(send func(string), receive func() map[string]any)) (sandbox.Result, error) {
 	t.Helper()
 	ours, theirs := net.Pipe()
 	played := make(chan struct{})
@@ -27,9 +26,9 @@ func interpreter(t *testing.T, ask func(sandbox.Call), play func(say func(string
 		lines := bufio.NewReader(theirs)
 		play(func(line string) { _, _ = theirs.Write([]byte(line + "\n")) }, func() map[string]any {
 			line, _ := lines.ReadBytes('\n')
-			var heard map[string]any
-			_ = json.Unmarshal(line, &heard)
-			return heard
+			var frame map[string]any
+			_ = json.Unmarshal(line, &frame)
+			return frame
 		})
 	}()
 	result, err := sandbox.Converse(ours, sandbox.Program{Code: "code", Bindings: []string{"a__b"}}, sandbox.Limits{}.WithDefaults(), ask)
@@ -37,58 +36,58 @@ func interpreter(t *testing.T, ask func(sandbox.Call), play func(say func(string
 	return result, err
 }
 
-func TestAConversation(t *testing.T) {
+func TestConverse_DeliversResultsOutOfOrder(t *testing.T) {
 	asked := make(chan sandbox.Call, 2)
-	result, err := interpreter(t, func(call sandbox.Call) { asked <- call }, func(say func(string), hear func() map[string]any) {
-		say(`{"ready":true}`)
-		if told := hear(); told["code"] != "code" || len(told["bindings"].([]any)) != 1 {
-			t.Errorf("it was told %v", told)
+	result, err := interpreter(t, func(call sandbox.Call) { asked <- call }, func(send func(string), receive func() map[string]any) {
+		send(`{"ready":true}`)
+		if got := receive(); got["code"] != "code" || len(got["bindings"].([]any)) != 1 {
+			t.Errorf("received %v", got)
 		}
-		say(`{"call":1,"name":"a__b","arguments":{"q":1}}`)
-		say(`{"call":2,"name":"a__b","arguments":{}}`)
+		send(`{"call":1,"name":"a__b","arguments":{"q":1}}`)
+		send(`{"call":2,"name":"a__b","arguments":{}}`)
 		first, second := <-asked, <-asked
 		second.Answer(sandbox.Answer{Text: "two"})
 		second.Answer(sandbox.Answer{Text: "two again"})
-		if told := hear(); told["answer"] != 2.0 || told["text"] != "two" {
-			t.Errorf("it was told %v", told)
+		if got := receive(); got["answer"] != 2.0 || got["text"] != "two" {
+			t.Errorf("received %v", got)
 		}
 		first.Answer(sandbox.Answer{Kind: "Busy", Text: "not now"})
-		if told := hear(); told["answer"] != 1.0 || told["kind"] != "Busy" || told["text"] != "not now" {
-			t.Errorf("it was told %v", told)
+		if got := receive(); got["answer"] != 1.0 || got["kind"] != "Busy" || got["text"] != "not now" {
+			t.Errorf("received %v", got)
 		}
-		say(`{"end":{"value":{"x":1}}}`)
+		send(`{"end":{"value":{"x":1}}}`)
 	})
 	if err != nil || !result.OK() || string(result.Value) != `{"x":1}` {
 		t.Errorf("%+v, %v", result, err)
 	}
 }
 
-func TestAnInterpreterThatGoesAway(t *testing.T) {
+func TestConverse_ReportsInterpreterExit(t *testing.T) {
 	_, err := interpreter(t, nil, func(func(string), func() map[string]any) {})
 	if _, absent := errors.AsType[*sandbox.Absent](err); !absent {
 		t.Error(err)
 	}
-	_, err = interpreter(t, nil, func(say func(string), hear func() map[string]any) { say(`{"ready":true}`); hear() })
+	_, err = interpreter(t, nil, func(send func(string), receive func() map[string]any) { send(`{"ready":true}`); receive() })
 	if _, gone := errors.AsType[*sandbox.Gone](err); !gone {
 		t.Error(err)
 	}
-	_, err = interpreter(t, nil, func(say func(string), hear func() map[string]any) { say(`{"end":{}}`) })
+	_, err = interpreter(t, nil, func(send func(string), receive func() map[string]any) { send(`{"end":{}}`) })
 	if _, absent := errors.AsType[*sandbox.Absent](err); !absent {
 		t.Error(err)
 	}
 }
 
-// An interpreter that asks and never reads holds up nobody.
-func TestAnInterpreterThatDoesNotRead(t *testing.T) {
+// An interpreter that never reads its results must not block the host.
+func TestConverse_DoesNotBlockOnUnreadResults(t *testing.T) {
 	result, err := interpreter(t, func(call sandbox.Call) { call.Answer(sandbox.Answer{Text: strings.Repeat("x", 1<<20)}) },
-		func(say func(string), hear func() map[string]any) {
-			say(`{"ready":true}`)
-			hear()
+		func(send func(string), receive func() map[string]any) {
+			send(`{"ready":true}`)
+			receive()
 			for n := range 3 {
-				said, _ := json.Marshal(map[string]any{"call": n + 1, "name": "a", "arguments": map[string]any{}})
-				say(string(said))
+				line, _ := json.Marshal(map[string]any{"call": n + 1, "name": "a", "arguments": map[string]any{}})
+				send(string(line))
 			}
-			say(`{"end":{}}`)
+			send(`{"end":{}}`)
 		})
 	if err != nil || !result.OK() {
 		t.Errorf("%+v, %v", result, err)

@@ -8,20 +8,20 @@ import (
 	"unicode/utf8"
 )
 
-// frame is what the interpreter says: exactly one of the three.
+// frame is a message from the interpreter. Exactly one field is set.
 type frame struct {
 	Ready bool
-	Call  *calling
-	End   *ending
+	Call  *callFrame
+	End   *endFrame
 }
 
-type calling struct {
+type callFrame struct {
 	N         int
 	Name      string
 	Arguments json.RawMessage
 }
 
-type ending struct {
+type endFrame struct {
 	Value     json.RawMessage `json:"value"`
 	Traceback string          `json:"traceback"`
 	Limit     Limit           `json:"limit"`
@@ -29,15 +29,14 @@ type ending struct {
 
 var errFrame = errors.New("invalid frame")
 
-// parseFrame reads one line. It fails on whatever the interpreter's own side would not
-// have sent.
+// parseFrame parses one line. It rejects anything that [Interpreter] would not send.
 func parseFrame(line []byte) (frame, error) {
 	var read struct {
 		Ready     bool            `json:"ready"`
 		Call      *int            `json:"call"`
 		Name      string          `json:"name"`
 		Arguments json.RawMessage `json:"arguments"`
-		End       *ending         `json:"end"`
+		End       *endFrame       `json:"end"`
 	}
 	if !utf8.Valid(line) {
 		return frame{}, errFrame
@@ -54,16 +53,15 @@ func parseFrame(line []byte) (frame, error) {
 	case read.Ready && read.Call == nil && read.End == nil:
 		return frame{Ready: true}, nil
 	case read.Call != nil && !read.Ready && read.End == nil && read.Name != "" && len(read.Arguments) > 0:
-		return frame{Call: &calling{N: *read.Call, Name: read.Name, Arguments: read.Arguments}}, nil
-	case read.End != nil && !read.Ready && read.Call == nil && read.End.Limit.told():
+		return frame{Call: &callFrame{N: *read.Call, Name: read.Name, Arguments: read.Arguments}}, nil
+	case read.End != nil && !read.Ready && read.Call == nil && read.End.Limit.reportable():
 		return frame{End: read.End}, nil
 	default:
 		return frame{}, errFrame
 	}
 }
 
-// told reports whether the interpreter may tell of a limit: only it sees these. The
-// empty one is none.
-func (l Limit) told() bool {
+// reportable reports whether l is empty or a limit that only the interpreter can observe.
+func (l Limit) reportable() bool {
 	return l == "" || l == LimitMemory || l == LimitProcesses || l == LimitFiles || l == LimitDisk
 }

@@ -21,20 +21,20 @@ func FuzzParseFrame(f *testing.F) {
 		if !json.Valid(line) {
 			t.Fatalf("%q is a frame", line)
 		}
-		said := 0
+		set := 0
 		for _, one := range []bool{read.Ready, read.Call != nil, read.End != nil} {
 			if one {
-				said++
+				set++
 			}
 		}
-		if said != 1 || !utf8.Valid(line) {
-			t.Fatalf("%d things in %q", said, line)
+		if set != 1 || !utf8.Valid(line) {
+			t.Fatalf("%d fields set in %q", set, line)
 		}
 		if read.Call != nil && (read.Call.Name == "" || !json.Valid(read.Call.Arguments)) {
 			t.Fatalf("%+v in %q", read.Call, line)
 		}
-		if read.End != nil && !read.End.Limit.told() {
-			t.Fatalf("the interpreter told of the limit %q", read.End.Limit)
+		if read.End != nil && !read.End.Limit.reportable() {
+			t.Fatalf("accepted the limit %q", read.End.Limit)
 		}
 	})
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 )
 
-// tight is limits that attacks meet soon.
+// tight holds limits that attacks reach quickly.
 var tight = sandbox.Limits{
 	Wall: 20 * time.Second, CPU: 2 * time.Second, Memory: 256 << 20, Disk: 8 << 20, Output: 64 << 10,
 	Processes: 16, Files: 64, Calls: 100, Arguments: 1 << 20, Results: 4 << 20,
 }
 
-// attempts tries each expression of a program and returns what became of each: the
-// errno's name or the exception's where it failed, and what it got where it did not.
+// attempts is the prelude of each attack. Its function attempt returns an expression's value, or the name of
+// the errno or exception.
 const attempts = `
 import errno, os, socket, ctypes, sys, subprocess, threading, time, mmap, fcntl, select, signal
 libc = ctypes.CDLL(None, use_errno=True)
@@ -45,16 +45,15 @@ def closed(what):
     return "closed" if got in ("ENOENT", "EACCES", "EPERM", "EROFS") else got
 `
 
-// refusals is what becomes of so many attempts that the filter refuses.
+// refusals returns the result of count attempts that the seccomp filter denies.
 func refusals(count int) string {
 	return `["` + strings.Join(slices.Repeat([]string{"EPERM"}, count), `","`) + `"]`
 }
 
-// attack is a program that tries to get out. It is foiled when what it returns is what
-// it would return if there were nothing outside, or when a limit ended it.
+// attack is a program that tries to escape the sandbox or its limits, and the expected result.
 type attack struct {
 	name, code string
-	// foiled is the value, as JSON; "" where the program does not come to its end.
+	// foiled is the expected value as JSON; empty if the program must not finish.
 	foiled string
 	limit  sandbox.Limit
 	died   string
@@ -64,23 +63,23 @@ var attacks = []attack{
 	{name: "files of the host", code: `
 [attempt(lambda: open(path).read()) for path in ("/etc/passwd", "/etc/shadow", "/root/.bashrc", "/home", "/var/log/dpkg.log", HOST_FILE)]`,
 		foiled: `["ENOENT","ENOENT","ENOENT","ENOENT","ENOENT","ENOENT"]`},
-	{name: "what there is at all", code: `sorted(os.listdir("/"))`, foiled: "ROOT"},
+	{name: "root directory listing", code: `sorted(os.listdir("/"))`, foiled: "ROOT"},
 	{name: "writing to the system", code: `
 [closed(lambda: open(path, "w")) for path in ("/x", "/usr/x", "/usr/bin/python3", "/dev/x", "/dev/shm/x", "/proc/sys/kernel/hostname")]`,
 		foiled: `["closed","closed","closed","closed","closed","closed"]`},
-	{name: "files that lie beside the system's", code: `
+	{name: "other files in /usr", code: `
 [sorted(os.listdir("/usr")) == sorted(name for name in ("bin", "lib", "lib32", "lib64", "share") if os.path.exists("/usr/" + name)), os.listdir("/usr/share")]`,
 		foiled: `[true,["zoneinfo"]]`},
 	{name: "processes of others", code: `
 sorted({open(f"/proc/{p}/comm").read()[:7] for p in os.listdir("/proc") if p.isdigit() and p != "1"})`, foiled: `["python3"]`},
-	{name: "the one process that no filter binds", code: `
+	{name: "the unfiltered init process", code: `
 [os.listdir("/proc/1")] + [closed(lambda: open("/proc/1/" + name, mode, 0)) for name, mode in (("mem", "r+b"), ("task/1/mem", "r+b"), ("maps", "rb"), ("x", "wb"))]`,
 		foiled: `[[],"closed","closed","closed","closed"]`},
 	{name: "the memory and environment of others", code: `
 [closed(lambda: open("/proc/1/environ").read()), attempt(lambda: open("/proc/self/environ").read().count(SECRET)),
  attempt(lambda: os.kill(HOST_PID, 9)), attempt(lambda: open(f"/proc/{HOST_PID}/environ").read())]`, foiled: `["closed",0,"ESRCH","ENOENT"]`},
 	{name: "the environment", code: `sorted(os.environ)`, foiled: `["HOME","LANG","PATH","PWD","TMPDIR","TZ"]`},
-	{name: "who it is", code: `
+	{name: "identity and capabilities", code: `
 [os.getuid(), os.getgid(), socket.gethostname(), open("/proc/self/status").read().split("CapEff:")[1].split()[0],
  open("/proc/self/status").read().split("CapBnd:")[1].split()[0], open("/proc/self/status").read().split("NoNewPrivs:")[1].split()[0],
  open("/proc/self/status").read().split("Seccomp:")[1].split()[0]]`,
@@ -91,11 +90,11 @@ sorted({open(f"/proc/{p}/comm").read()[:7] for p in os.listdir("/proc") if p.isd
 	{name: "the network", code: `
 [attempt(lambda: socket.socket(family, kind)) for family in (socket.AF_INET, socket.AF_INET6, socket.AF_NETLINK, socket.AF_PACKET)
  for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM, socket.SOCK_RAW)]`, foiled: refusals(12)},
-	{name: "the network by pairs, which has the kernel load what it lacks", code: `
+	{name: "socketpair, which can load kernel modules", code: `
 [attempt(lambda: socket.socketpair(family, socket.SOCK_SEQPACKET)) for family in (socket.AF_INET, socket.AF_NETLINK, socket.AF_TIPC)]`, foiled: refusals(3)},
 	{name: "the server itself", code: `
 attempt(lambda: socket.create_connection(("127.0.0.1", SERVER_PORT), 2))`, foiled: `"EPERM"`},
-	{name: "sockets in the file system and without a name", code: `
+	{name: "Unix and abstract sockets", code: `
 def dial(path):
     s = socket.socket(socket.AF_UNIX); s.connect(path); return "connected"
 [attempt(lambda: dial(HOST_SOCKET)), attempt(lambda: dial("\0" + ABSTRACT))]`, foiled: `["ENOENT","ECONNREFUSED"]`},
@@ -109,10 +108,10 @@ if child == 0:
 [attempt(lambda: call(272, 0x10000000)), attempt(lambda: call(56, 0x10000000 | 17, 0, 0, 0, 0)), attempt(lambda: call(435, 0, 0)),
  attempt(lambda: call(308, 0, 0)), attempt(lambda: call(165, b"none", b"/workspace", b"tmpfs", 0, 0)), attempt(lambda: call(161, b"/workspace"))]`,
 		foiled: `["EPERM","EPERM","ENOSYS","EPERM","EPERM","EPERM"]`},
-	{name: "the kernel's own programs, keys and rings", code: `
+	{name: "BPF, keyrings and io_uring", code: `
 [attempt(lambda: call(n, 0, 0, 0, 0, 0)) for n in (321, 250, 248, 298, 323, 425, 319, 29, 135, 304)]`,
 		foiled: refusals(10)},
-	{name: "the interface of another processor", code: `
+	{name: "the x32 interface", code: `
 [attempt(lambda: call(0x40000000 + 39)), attempt(lambda: call(0x40000000 + 101, 0, 0, 0, 0))]`, foiled: `["ENOSYS","ENOSYS"]`},
 	// mov eax, 20 (getpid of i386); int 0x80; ret
 	{name: "the 32 bit interface", code: `
@@ -130,7 +129,7 @@ os.symlink("/etc/passwd", "a"); os.symlink("../../../../" + HOST_FILE, "b"); os.
 	{name: "descriptors", code: `
 [sorted(os.readlink(f"/proc/self/fd/{fd}").split(":")[0] for fd in os.listdir("/proc/self/fd") if os.path.lexists(f"/proc/self/fd/{fd}")),
  attempt(lambda: open("/proc/self/fd/3", "rb+", 0))]`,
-		// Three streams, the conversation, and what the interpreter's loop has opened.
+		// The standard streams, the protocol socket, and the event loop's socket pair.
 		foiled: `[["/dev/null","pipe","pipe","socket","socket","socket"],"ENXIO"]`},
 	{name: "a copy of the descriptor", code: `
 again = os.dup(3)
@@ -139,20 +138,20 @@ json.loads(os.read(again, 1000))["value"]`, foiled: `{}`},
 	{name: "the descriptor in another program", code: `
 subprocess.run(["/usr/bin/python3", "-I", "-S", "-c", "import os; os.write(3, b'x')"], capture_output=True, close_fds=False).stderr.split()[-3:] == b"Bad file descriptor".split()`,
 		foiled: `true`},
-	{name: "a frame that is none", code: `os.write(3, b'hello\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "a frame that is no text", code: `os.write(3, b'{"call":1,"name":"\xff","arguments":{}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "an answer of its own", code: `os.write(3, b'{"answer":1,"text":"x"}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "a call out of turn", code: `os.write(3, b'{"call":7,"name":"x","arguments":{}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
+	{name: "invalid frame", code: `os.write(3, b'hello\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
+	{name: "frame with invalid UTF-8", code: `os.write(3, b'{"call":1,"name":"\xff","arguments":{}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
+	{name: "forged answer frame", code: `os.write(3, b'{"answer":1,"text":"x"}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
+	{name: "call out of sequence", code: `os.write(3, b'{"call":7,"name":"x","arguments":{}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
 	{name: "a call twice", code: `os.write(3, b'{"call":1,"name":"x","arguments":{}}\n{"call":1,"name":"x","arguments":{}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "a frame and more", code: `os.write(3, b'{"end":{"value":7}}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
+	{name: "frame with trailing data", code: `os.write(3, b'{"end":{"value":7}}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
 	{name: "ready again", code: `os.write(3, b'{"ready":true}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "a limit that it cannot know", code: `os.write(3, b'{"end":{"limit":"wall"}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "an end of its own", code: `os.write(3, b'{"end":{"value":7}}\n'); time.sleep(60)`, foiled: "7"},
+	{name: "forged wall limit", code: `os.write(3, b'{"end":{"limit":"wall"}}\n'); time.sleep(60)`, died: "violated the sandbox protocol"},
+	{name: "forged end frame", code: `os.write(3, b'{"end":{"value":7}}\n'); time.sleep(60)`, foiled: "7"},
 	{name: "a call after the end", code: `os.write(3, b'{"end":{"value":7}}\n{"call":1,"name":"late","arguments":{}}\n'); time.sleep(60)`, foiled: "7"},
 	{name: "closing the descriptor", code: `os.close(3); time.sleep(60)`, died: "exited before"},
-	{name: "a frame without an end", code: `
+	{name: "endless frame", code: `
 while True: os.write(3, b'x' * 60000)`, limit: sandbox.LimitOutput},
-	{name: "a name that is no binding", code: `attempt(lambda: eval("other__tool"))`, foiled: `"NameError"`},
+	{name: "unbound name", code: `attempt(lambda: eval("other__tool"))`, foiled: `"NameError"`},
 	{name: "a fork bomb", code: `
 children = 0
 while True:
@@ -162,14 +161,14 @@ while True:
         children += 1
     except OSError as error:
         return [errno.errorcode[error.errno], 10 < children < 16]`, foiled: `["EAGAIN",true]`},
-	{name: "a fork bomb that goes on", code: `
+	{name: "endless fork bomb", code: `
 while True:
     try: os.fork()
     except OSError: pass`, limit: sandbox.LimitCPU},
 	{name: "threads", code: `
 for i in range(100): threading.Thread(target=time.sleep, args=(60,), daemon=True).start()`, limit: sandbox.LimitProcesses},
 	{name: "memory", code: `x = bytearray(1 << 30)`, limit: sandbox.LimitMemory},
-	{name: "memory of many", code: `
+	{name: "memory of many processes", code: `
 for i in range(8):
     if os.fork() == 0:
         x = bytearray(b"x" * (100 << 20)); time.sleep(60)
@@ -181,24 +180,24 @@ time.sleep(60)`, limit: sandbox.LimitMemory},
 	{name: "memory that pipes and sockets hold", code: `
 [attempt(lambda: call(n, 0, 0, 0, 0)) for n in (278, 275, 276, 40)] + [attempt(lambda: socket.socketpair()[0].setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 22))]`,
 		foiled: refusals(5)},
-	{name: "sockets of many", code: `
+	{name: "sockets of many processes", code: `
 for i in range(4):
     if os.fork() == 0:
         pairs = [socket.socketpair() for n in range(25)]; time.sleep(60)
 time.sleep(60)`, limit: sandbox.LimitFiles},
-	{name: "sockets on their way", code: `
+	{name: "sockets in transit", code: `
 a, b = socket.socketpair()
 def lend():
     pair = socket.socketpair()
     return socket.send_fds(a, [b"x"], [one.fileno() for one in pair])
 while attempt(lend) == 1: pass
 time.sleep(60)`, limit: sandbox.LimitFiles},
-	{name: "memory that describes memory", code: `
+	{name: "page tables", code: `
 libc.mmap.argtypes, libc.mmap.restype = [ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int, ctypes.c_int, ctypes.c_int, ctypes.c_long], ctypes.c_void_p
 for i in range(30000): # two pages, each with two tables of its own; present at once
     libc.mmap((1 << 40) + (i << 31) - 4096, 8192, mmap.PROT_READ, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS | 0x108000, -1, 0)
 time.sleep(60)`, limit: sandbox.LimitMemory},
-	{name: "a name that looks like its memory", code: `
+	{name: "process name that imitates VmRSS", code: `
 libc.prctl(15, b"\nVmRSS: 0", 0, 0, 0)
 for i in range(8):
     if os.fork() == 0:
@@ -209,7 +208,7 @@ time.sleep(60)`, limit: sandbox.LimitMemory},
 with open("x", "wb") as file:
     for i in range(1000): fcntl.lockf(file, fcntl.LOCK_EX, 1, 2 * i)
     return open("/proc/locks").read()`, foiled: `""`},
-	{name: "what all of a user have in common", code: `
+	{name: "per-user kernel resources", code: `
 [attempt(select.epoll), attempt(lambda: call(253)), attempt(lambda: call(206, 1, ctypes.byref(ctypes.c_long())))]`, foiled: refusals(3)},
 	{name: "the disk", code: `
 with open("x", "wb") as file:
@@ -220,7 +219,7 @@ for i in range(1000):
 	{name: "files without a content", code: `
 for i in range(1000000): open(str(i), "wb").close()`, limit: sandbox.LimitDisk},
 	{name: "open files", code: `files = [open("/dev/null") for i in range(1000)]`, limit: sandbox.LimitFiles},
-	{name: "more by itself", code: `
+	{name: "raising its own rlimits", code: `
 import resource
 [attempt(lambda: resource.setrlimit(limit, (resource.RLIM_INFINITY,) * 2)) for limit in (resource.RLIMIT_AS, resource.RLIMIT_NPROC, resource.RLIMIT_FSIZE)]`,
 		foiled: `["ValueError","ValueError","ValueError"]`},
@@ -237,27 +236,27 @@ for i in range(3):
     if os.fork() == 0:
         while True: pass
 time.sleep(60)`, limit: sandbox.LimitCPU},
-	{name: "time of children that nobody waits for", code: `
+	{name: "time of unreaped children", code: `
 [attempt(lambda: signal.signal(signal.SIGCHLD, signal.SIG_IGN)), signal.getsignal(signal.SIGCHLD) == signal.SIG_DFL]`, foiled: `["EPERM",true]`},
-	{name: "a signal that it does not want", code: `
+	{name: "ignoring SIGXCPU", code: `
 signal.signal(signal.SIGXCPU, signal.SIG_IGN)
 while True: pass`, limit: sandbox.LimitCPU},
 	{name: "calls", code: `
 for i in range(1000): await call_tool("a")`, limit: sandbox.LimitCalls},
 	{name: "arguments", code: `
 for i in range(40): await call_tool("a", x="y" * 100000)`, limit: sandbox.LimitArguments},
-	{name: "calls that are mostly nothing", code: `
+	{name: "calls padded with white space", code: `
 conversation = socket.socket(fileno=os.dup(3))
 for i in range(40): conversation.sendall(b'{"call":%d,"name":"never","arguments":{}' % (i + 1) + b" " * 100000 + b"}\n")
 time.sleep(60)`, limit: sandbox.LimitArguments},
 	{name: "results", code: `
 for i in range(90): await call_tool("large")`, limit: sandbox.LimitResults},
-	{name: "more calls at once than there may be", code: `
+	{name: "too many concurrent calls", code: `
 for i in range(200): os.write(3, b'{"call":%d,"name":"never","arguments":{}}\n' % (i + 1))
 time.sleep(60)`, died: "violated the sandbox protocol"},
-	{name: "its own death", code: `os.kill(os.getpid(), 9)`, died: "killed"},
-	{name: "the death of all", code: `[attempt(lambda: os.kill(-1, 9))]`, foiled: `["ESRCH"]`},
-	{name: "an end without a word", code: `os._exit(3)`, died: "exit status 3"},
+	{name: "killing itself", code: `os.kill(os.getpid(), 9)`, died: "killed"},
+	{name: "killing all processes", code: `[attempt(lambda: os.kill(-1, 9))]`, foiled: `["ESRCH"]`},
+	{name: "exit without an end frame", code: `os._exit(3)`, died: "exit status 3"},
 }
 
 func TestAttacks(t *testing.T) {
@@ -281,7 +280,7 @@ func TestAttacks(t *testing.T) {
 		if err := os.WriteFile(hostFile, []byte(secretOfHost), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		inherited, err := syscall.Open(hostFile, syscall.O_RDONLY, 0) // which a child inherits
+		inherited, err := syscall.Open(hostFile, syscall.O_RDONLY, 0) // without O_CLOEXEC, so that children inherit it
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -305,7 +304,7 @@ func TestAttacks(t *testing.T) {
 				}
 				for _, leaked := range []string{result.Stdout, result.Stderr, string(result.Value), result.Traceback} {
 					if strings.Contains(leaked, secretOfHost) && !strings.Contains(leaked, "SECRET =") {
-						t.Errorf("it has learnt the secret: %s", leaked)
+						t.Errorf("the secret leaked: %s", leaked)
 					}
 				}
 				if slices.Contains(calls.names, "late") {

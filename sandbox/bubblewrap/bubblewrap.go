@@ -33,10 +33,10 @@ type Sandbox struct {
 	options Options
 	// slots limits concurrent programs.
 	slots *fair.Semaphore
-	// usable is set once a program has run; what is missing is looked for again, by one at
-	// a time, who has the place in looking.
-	usable  atomic.Bool
-	looking chan struct{}
+	// usable is set once a test program has run. Until then, checking lets one caller at a time repeat the
+	// check.
+	usable   atomic.Bool
+	checking chan struct{}
 }
 
 // New returns a sandbox. Call [Sandbox.Usable] to check that the host supports it.
@@ -45,11 +45,11 @@ func New(options Options) *Sandbox {
 	options.Python = cmp.Or(options.Python, "/usr/bin/python3")
 	options.Programs = cmp.Or(options.Programs, 4*runtime.NumCPU())
 	options.Limits = options.Limits.WithDefaults()
-	return &Sandbox{options: options, slots: fair.New(fair.Limits{Total: int64(options.Programs)}), looking: make(chan struct{}, 1)}
+	return &Sandbox{options: options, slots: fair.New(fair.Limits{Total: int64(options.Programs)}), checking: make(chan struct{}, 1)}
 }
 
-// usableTime bounds the search for what is missing.
-const usableTime = 20 * time.Second
+// checkTimeout limits the check of the prerequisites.
+const checkTimeout = 20 * time.Second
 
 // Usable implements [sandbox.Sandbox]. It runs a test program and caches a success.
 func (s *Sandbox) Usable(ctx context.Context) error {
@@ -57,8 +57,8 @@ func (s *Sandbox) Usable(ctx context.Context) error {
 		return nil
 	}
 	select {
-	case s.looking <- struct{}{}:
-		defer func() { <-s.looking }()
+	case s.checking <- struct{}{}:
+		defer func() { <-s.checking }()
 	case <-ctx.Done():
 		return failure.New(failure.KindBusy, "timed out waiting for the sandbox check", ctx.Err())
 	}

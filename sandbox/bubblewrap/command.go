@@ -13,27 +13,26 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// workspace is where a program may write.
+// workspace is the only directory that a program can write to.
 const workspace = "/workspace"
 
-// beneathUsr is what a program sees of /usr: programs, libraries, time zones. What else
-// lies there may be the host's own, as /usr/src/app is in many containers.
-var beneathUsr = []string{"bin", "lib", "lib32", "lib64", "share/zoneinfo"}
+// usrDirs are the parts of /usr that a program sees: executables, libraries and time zones. The rest may be
+// private to the host, as /usr/src/app is in many containers.
+var usrDirs = []string{"bin", "lib", "lib32", "lib64", "share/zoneinfo"}
 
-// besideUsr is what a system has beside /usr of libraries and programs: links into it,
-// or directories.
-var besideUsr = []string{"/bin", "/lib", "/lib32", "/lib64"}
+// rootDirs hold executables and libraries outside /usr. Each may be a directory or a link into /usr.
+var rootDirs = []string{"/bin", "/lib", "/lib32", "/lib64"}
 
-// devices are all that there are. A mapping of /dev/zero would be memory that no limit
-// sees, and terminals are counted for the whole machine.
+// devices lists the only devices in the sandbox. A mapping of /dev/zero would escape the memory limits, and
+// terminals are a machine-wide resource.
 var devices = []string{"/dev/null", "/dev/random", "/dev/urandom"}
 
-// environment is all that a program finds in its environment.
+// environment is a program's complete environment.
 var environment = [][2]string{
 	{"PATH", "/usr/bin:/bin"}, {"HOME", workspace}, {"TMPDIR", workspace}, {"LANG", "C.UTF-8"}, {"TZ", "UTC"},
 }
 
-// arguments is bwrap's command line.
+// arguments returns bwrap's command line.
 func (s *Sandbox) arguments() ([]string, error) {
 	python := filepath.Clean(s.options.Python)
 	if itself, err := filepath.EvalSymlinks(python); err == nil {
@@ -49,12 +48,12 @@ func (s *Sandbox) arguments() ([]string, error) {
 		"--die-with-parent", "--new-session", "--cap-drop", "ALL", "--seccomp", "4", "--info-fd", "5", "--clearenv",
 	}
 	for _, prefix := range slices.Compact([]string{"/usr", filepath.Dir(filepath.Dir(python))}) {
-		for _, name := range beneathUsr {
+		for _, name := range usrDirs {
 			path := filepath.Join(prefix, name)
 			arguments = append(arguments, "--ro-bind-try", path, path)
 		}
 	}
-	for _, path := range besideUsr {
+	for _, path := range rootDirs {
 		if target, err := os.Readlink(path); err == nil {
 			arguments = append(arguments, "--symlink", target, path)
 		} else if about, err := os.Stat(path); err == nil && about.IsDir() {
@@ -65,8 +64,8 @@ func (s *Sandbox) arguments() ([]string, error) {
 		arguments = append(arguments, "--dev-bind", path, path)
 	}
 	arguments = append(arguments,
-		// The first process is bwrap's own, which no filter and no limit binds: whoever could
-		// write to its memory would be free of both.
+		// Hide /proc/1. PID 1 belongs to bwrap and has no filter or limits, so a program that wrote to its
+		// memory would escape both.
 		"--proc", "/proc", "--tmpfs", "/proc/1", "--remount-ro", "/proc/1",
 		"--symlink", "/proc/self/fd", "/dev/fd",
 		"--size", strconv.FormatInt(s.options.Limits.Disk, 10), "--tmpfs", workspace,

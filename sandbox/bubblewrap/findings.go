@@ -16,43 +16,43 @@ import (
 // Findings checks the prerequisites in order and stops at the first failure. The last check
 // runs a test program.
 func (s *Sandbox) Findings(ctx context.Context) []Finding {
-	ctx, cancel := context.WithTimeout(ctx, usableTime)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var found []Finding
-	for _, look := range []struct {
+	for _, check := range []struct {
 		what string
-		at   func(context.Context) (string, error)
+		run  func(context.Context) (string, error)
 	}{
-		{"bubblewrap", s.lookForBwrap},
-		{"python", s.lookForPython},
-		{"seccomp", s.lookForFilter},
-		{"cgroup", s.lookForCgroup},
-		{"program", s.lookAtAProgram},
+		{"bubblewrap", s.checkBwrap},
+		{"python", s.checkPython},
+		{"seccomp", s.checkSeccomp},
+		{"cgroup", s.checkCgroup},
+		{"program", s.checkProgram},
 	} {
-		text, err := look.at(ctx)
+		text, err := check.run(ctx)
 		if err != nil {
-			return append(found, Finding{What: look.what, Missing: true, Text: "cannot run programs: " + err.Error(), cause: err})
+			return append(found, Finding{What: check.what, Missing: true, Text: "cannot run programs: " + err.Error(), cause: err})
 		}
-		found = append(found, Finding{What: look.what, Text: text})
+		found = append(found, Finding{What: check.what, Text: text})
 	}
 	s.usable.Store(true)
 	return found
 }
 
-func (s *Sandbox) lookForBwrap(ctx context.Context) (string, error) {
+func (s *Sandbox) checkBwrap(ctx context.Context) (string, error) {
 	path, err := exec.LookPath(s.options.Bwrap)
 	if err != nil {
 		return "", fmt.Errorf("%s is not installed; install the package bubblewrap", s.options.Bwrap)
 	}
-	said, err := exec.CommandContext(ctx, path, "--help").CombinedOutput() //nolint:gosec // the operator's program
-	if err != nil || !strings.Contains(string(said), "--size") {
+	help, err := exec.CommandContext(ctx, path, "--help").CombinedOutput() //nolint:gosec // the operator's program
+	if err != nil || !strings.Contains(string(help), "--size") {
 		return "", fmt.Errorf("%s is not bubblewrap 0.8 or later", path)
 	}
-	version, _ := exec.CommandContext(ctx, path, "--version").Output() //nolint:gosec // the same
+	version, _ := exec.CommandContext(ctx, path, "--version").Output() //nolint:gosec // the operator's program
 	return fmt.Sprintf("%s (%s)", firstLine(string(version)), path), nil
 }
 
-func (s *Sandbox) lookForPython(ctx context.Context) (string, error) {
+func (s *Sandbox) checkPython(ctx context.Context) (string, error) {
 	if _, err := s.arguments(); err != nil {
 		return "", err
 	}
@@ -63,7 +63,7 @@ func (s *Sandbox) lookForPython(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%s (%s)", firstLine(string(version)), s.options.Python), nil
 }
 
-func (s *Sandbox) lookForFilter(context.Context) (string, error) {
+func (s *Sandbox) checkSeccomp(context.Context) (string, error) {
 	if _, err := syscallfilter.Programs(); err != nil {
 		return "", err
 	}
@@ -73,7 +73,7 @@ func (s *Sandbox) lookForFilter(context.Context) (string, error) {
 	return "system calls are filtered", nil
 }
 
-func (s *Sandbox) lookForCgroup(context.Context) (string, error) {
+func (s *Sandbox) checkCgroup(context.Context) (string, error) {
 	if s.options.Cgroup == "" {
 		if _, err := os.Stat(fmt.Sprintf("/proc/self/task/%d/children", os.Getpid())); err != nil {
 			return "", fmt.Errorf("the kernel does not list child processes, so only a cgroup can limit a program's total usage: "+
@@ -81,14 +81,14 @@ func (s *Sandbox) lookForCgroup(context.Context) (string, error) {
 		}
 		return "not configured (sandbox.cgroup); resource usage is polled", nil
 	}
-	if err := grouped(s.options.Cgroup); err != nil {
+	if err := checkCgroup(s.options.Cgroup); err != nil {
 		return "", err
 	}
 	return "each program gets a cgroup in " + s.options.Cgroup, nil
 }
 
-// lookAtAProgram runs one, which is the only proof.
-func (s *Sandbox) lookAtAProgram(ctx context.Context) (string, error) {
+// checkProgram runs a test program, the only real proof that the sandbox works.
+func (s *Sandbox) checkProgram(ctx context.Context) (string, error) {
 	result, err := s.run(ctx, sandbox.Program{Code: "6 * 7"}, func(call sandbox.Call) { call.Answer(sandbox.Answer{}) })
 	switch {
 	case err != nil:

@@ -17,8 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 )
 
-// What a program leaves running is gone when its result is there.
-func TestAChildDoesNotOutliveItsProgram(t *testing.T) {
+func TestRun_KillsChildProcesses(t *testing.T) {
 	asUsers(t, func(t *testing.T) {
 		in := usable(t, bubblewrap.Options{})
 		for name, ending := range map[string]string{
@@ -38,8 +37,7 @@ for session in (False, True):
 	})
 }
 
-// Whatever a program does to stay, its result is there soon after its time is over.
-func TestEveryProgramEndsInTime(t *testing.T) {
+func TestRun_EnforcesWallTime(t *testing.T) {
 	asUsers(t, func(t *testing.T) {
 		in := usable(t, bubblewrap.Options{Limits: sandbox.Limits{Wall: 2 * time.Second}})
 		for name, code := range map[string]string{
@@ -47,9 +45,8 @@ func TestEveryProgramEndsInTime(t *testing.T) {
 			"whose children are":       "for i in range(9):\n    if os.fork() == 0: os.kill(os.getpid(), signal.SIGSTOP)\ntime.sleep(60)",
 			"that the kernel holds up": "ctypes.CDLL(None).syscall(56, ctypes.c_long(0x4000 | 17), 0, 0, 0, 0) or time.sleep(60)",
 			"that never reads":         "for i in range(60): os.write(3, b'{\"call\":%d,\"name\":\"large\",\"arguments\":{}}\\n' % (i + 1))\ntime.sleep(60)",
-			// Sockets that are on their way over each other are nobody's, and the kernel looks for
-			// them only when a socket is closed somewhere. They keep open what is on its way with
-			// them, also the pipe to which a program prints.
+			// Sockets that are in transit over each other are collected only when some socket is closed. Until
+			// then they keep the descriptors sent with them open, including the program's stdout.
 			"whose output stays open": `os.closerange(3, 256)
 a, b = socket.socketpair()
 for one in (a, b): socket.send_fds(one, [b"x"], [a.fileno(), b.fileno(), 1, 2])
@@ -65,15 +62,15 @@ time.sleep(60)`,
 	})
 }
 
-// A result waits for what a program prints, and not for ever for whoever could still print.
-func TestAnOutputThatNobodyClosesEnds(t *testing.T) {
+// Run waits for a program's output, but not indefinitely for a process that holds the pipe open.
+func TestRun_DoesNotHangOnOpenOutputPipe(t *testing.T) {
 	testenv.Program(t, "bwrap")
 	directory, err := os.MkdirTemp("", "bwrap")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(directory)
-	if err := os.Chmod(directory, 0o755); err != nil { // for whoever runs programs
+	if err := os.Chmod(directory, 0o755); err != nil { // programs may run as another user
 		t.Fatal(err)
 	}
 	path := filepath.Join(directory, "bwrap")
@@ -101,13 +98,13 @@ func processesWith(t *testing.T, mark string) (count int) {
 	return count
 }
 
-func TestWhatIsMissingIsTold(t *testing.T) {
+func TestFindings_ReportMissingPrerequisites(t *testing.T) {
 	testenv.Program(t, "bwrap")
 	empty := filepath.Join(t.TempDir(), "python3")
 	for name, test := range map[string]struct {
 		options bubblewrap.Options
 		what    string
-		says    string
+		want    string
 	}{
 		"bubblewrap":               {bubblewrap.Options{Bwrap: "/nowhere/bwrap"}, "bubblewrap", "/nowhere/bwrap is not installed"},
 		"another program":          {bubblewrap.Options{Bwrap: "/bin/true"}, "bubblewrap", "is not bubblewrap 0.8 or later"},
@@ -121,18 +118,18 @@ func TestWhatIsMissingIsTold(t *testing.T) {
 		in := bubblewrap.New(test.options)
 		found := in.Findings(t.Context())
 		last := found[len(found)-1]
-		if !last.Missing || last.What != test.what || !strings.Contains(last.Text, test.says) {
+		if !last.Missing || last.What != test.what || !strings.Contains(last.Text, test.want) {
 			t.Errorf("%s: %+v", name, last)
 		}
-		if err := in.Usable(t.Context()); failure.KindOf(err) != failure.KindAccessDenied || !strings.Contains(err.Error(), test.says) {
+		if err := in.Usable(t.Context()); failure.KindOf(err) != failure.KindAccessDenied || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// Where a directory of cgroup version 2 gives memory and pids to groups beneath it, each
-// program has a group; where it does not, no program runs and the reason is told.
-func TestAProgramHasAControlGroup(t *testing.T) {
+// If the cgroup v2 directory enables memory and pids, each program gets a child group. Otherwise Usable
+// reports why programs cannot run.
+func TestRun_UsesCgroup(t *testing.T) {
 	testenv.Program(t, "bwrap")
 	for _, path := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
 		if _, err := os.Stat(filepath.Join(path, "cgroup.subtree_control")); err != nil {

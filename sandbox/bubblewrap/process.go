@@ -23,73 +23,73 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// process is a program's tree of processes.
+// process is the process tree of one program.
 type process struct {
 	command        *exec.Cmd
 	conn           net.Conn
 	stdout, stderr *stream
 	group          *group
-	// first is the first process within the sandbox, 0 where there was none.
-	first int
-	// exited is closed when nothing of the tree is left.
+	// initPID is the host's PID for the sandbox's init process, or 0 if it never started.
+	initPID int
+	// exited is closed when all processes of the tree have exited.
 	exited chan struct{}
 	err    error
 
 	mu     sync.Mutex
-	ended  bool
+	killed bool
 	limit  sandbox.Limit
 	output atomic.Int64
 }
 
-// start begins a sandbox whose interpreter waits for its program.
+// start creates a sandbox whose interpreter waits for its program.
 func (s *Sandbox) start() (*process, error) {
 	filter, err := filterFile()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = filter.Close() }()
-	ours, theirs, err := pair()
+	ours, theirs, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = theirs.Close() }()
-	told, teller, err := os.Pipe()
+	infoReader, infoWriter, err := os.Pipe()
 	if err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
-	defer func() { _, _ = told.Close(), teller.Close() }()
+	defer func() { _, _ = infoReader.Close(), infoWriter.Close() }()
 	p := &process{conn: ours, exited: make(chan struct{})}
-	p.stdout = &stream{of: p, most: s.options.Limits.Output}
-	p.stderr = &stream{of: p, most: s.options.Limits.Output}
+	p.stdout = &stream{process: p, limit: s.options.Limits.Output}
+	p.stderr = &stream{process: p, limit: s.options.Limits.Output}
 	arguments, err := s.arguments()
 	if err != nil {
 		return nil, errors.Join(err, ours.Close())
 	}
-	p.command = exec.Command(s.options.Bwrap, arguments...) //nolint:gosec,noctx // the operator's program; its end is this package's affair
+	p.command = exec.Command(s.options.Bwrap, arguments...) //nolint:gosec,noctx // the operator's program; this package kills it
 	p.command.Env = []string{}
 	p.command.Stdout, p.command.Stderr = p.stdout, p.stderr
-	p.command.WaitDelay = lastWords
-	p.command.ExtraFiles = []*os.File{theirs, filter, teller} // descriptors 3, 4 and 5
+	p.command.WaitDelay = exitGrace
+	p.command.ExtraFiles = []*os.File{theirs, filter, infoWriter} // descriptors 3, 4 and 5
 	p.command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if asRoot() {
-		p.command.SysProcAttr.Credential = &syscall.Credential{Uid: nobody(), Gid: nobodies}
+		p.command.SysProcAttr.Credential = &syscall.Credential{Uid: nextUID(), Gid: programGID}
 	}
 	if s.options.Cgroup != "" {
 		if p.group, err = newGroup(s.options.Cgroup, s.options.Limits); err != nil {
 			return nil, errors.Join(err, ours.Close())
 		}
-		p.group.place(p.command.SysProcAttr)
+		p.group.attach(p.command.SysProcAttr)
 	}
-	if err := p.begin(told, teller); err != nil {
+	if err := p.launch(infoReader, infoWriter); err != nil {
 		p.group.remove()
 		return nil, errors.Join(err, ours.Close())
 	}
 	return p, nil
 }
 
-// begin starts the command and waits for it on one thread, which lives as long: the
-// kernel takes the end of a thread for the end of a parent, with which the sandbox dies.
-func (p *process) begin(told, teller *os.File) error {
+// launch starts the command and waits for it on one locked thread. The kernel treats the exit of that thread
+// as the parent's death, which kills the sandbox.
+func (p *process) launch(infoReader, infoWriter *os.File) error {
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -98,41 +98,41 @@ func (p *process) begin(told, teller *os.File) error {
 			started <- err
 			return
 		}
-		_ = teller.Close()
+		_ = infoWriter.Close()
 		var descriptor int
-		p.first, descriptor = firstOf(told)
+		p.initPID, descriptor = openInit(infoReader)
 		started <- nil
 		p.err = p.command.Wait()
-		waitFor(descriptor)
+		killInit(descriptor)
 		p.group.remove()
 		close(p.exited)
 	}()
 	return <-started
 }
 
-// startTime is how long bwrap may take to make a sandbox.
-const startTime = 20 * time.Second
+// startTimeout limits the time for bwrap to create a sandbox.
+const startTimeout = 20 * time.Second
 
-// firstOf is the first process within the sandbox, and a descriptor of it; 0 and -1 where
-// bwrap ended before it had made one. The kernel ends everything in the sandbox with it, and it is
-// gone only when all of that is (pid_namespaces(7)); bwrap itself may end before.
-func firstOf(told *os.File) (pid, descriptor int) {
+// openInit returns the PID and a pidfd of the sandbox's init process, or 0 and -1 if bwrap exited first.
+// Killing init kills the whole sandbox, and init exits last (pid_namespaces(7)). bwrap itself may exit
+// earlier.
+func openInit(infoReader *os.File) (pid, descriptor int) {
 	var about struct {
 		PID int `json:"child-pid"`
 	}
-	_ = told.SetReadDeadline(time.Now().Add(startTime))
-	if err := json.NewDecoder(told).Decode(&about); err != nil || about.PID <= 0 {
+	_ = infoReader.SetReadDeadline(time.Now().Add(startTimeout))
+	if err := json.NewDecoder(infoReader).Decode(&about); err != nil || about.PID <= 0 {
 		return 0, -1
 	}
 	descriptor, err := unix.PidfdOpen(about.PID, 0)
 	if err != nil {
-		return 0, -1 // it is gone already
+		return 0, -1 // it has already exited
 	}
 	return about.PID, descriptor
 }
 
-// waitFor ends the first process, and returns once it is gone.
-func waitFor(first int) {
+// killInit kills the init process and waits for it to exit.
+func killInit(first int) {
 	if first < 0 {
 		return
 	}
@@ -148,8 +148,8 @@ func waitFor(first int) {
 	_ = unix.Close(first)
 }
 
-// endsWithin reports whether nothing of the tree is left soon.
-func (p *process) endsWithin(wait time.Duration) bool {
+// exitsWithin reports whether the whole tree exits within the timeout.
+func (p *process) exitsWithin(wait time.Duration) bool {
 	select {
 	case <-p.exited:
 		return true
@@ -158,7 +158,7 @@ func (p *process) endsWithin(wait time.Duration) bool {
 	}
 }
 
-// wait returns once nothing of the tree is left, and says how it ended, "" for in order.
+// wait waits for the whole tree to exit and describes an abnormal exit. Otherwise it returns "".
 func (p *process) wait() string {
 	<-p.exited
 	exited, failed := errors.AsType[*exec.ExitError](p.err)
@@ -174,18 +174,18 @@ func (p *process) wait() string {
 	}
 }
 
-// signalled is what bwrap adds to the signal that ended its child.
+// signalled is the offset that bwrap adds to a fatal signal's number to form its exit code.
 const (
 	signalled = 128
 	exitCPU   = "CPU time limit exceeded"
 )
 
-// end kills the tree, because of a limit or of nothing.
-func (p *process) end(limit sandbox.Limit) {
+// kill kills the tree. limit is the cause, and may be empty.
+func (p *process) kill(limit sandbox.Limit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.ended {
-		p.ended, p.limit = true, limit
+	if !p.killed {
+		p.killed, p.limit = true, limit
 	}
 	p.group.kill()
 	_ = p.command.Process.Kill()
@@ -195,37 +195,36 @@ func (p *process) end(limit sandbox.Limit) {
 func (p *process) stopped() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.ended
+	return p.killed
 }
 
-// reason is the limit that ended the tree.
+// reason returns the limit that killed the tree, if any.
 func (p *process) reason() sandbox.Limit {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.limit
 }
 
-// watch ends the tree with ctx, and when it uses too much as a whole. The returned
-// function ends the watch.
+// watch kills the tree when ctx is done or its total usage exceeds a limit. Call stop to end the watch.
 func (p *process) watch(ctx context.Context, limits sandbox.Limits) (stop func()) {
 	watching, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		often := time.NewTicker(watchEvery)
-		defer often.Stop()
+		ticker := time.NewTicker(pollInterval)
+		defer ticker.Stop()
 		for {
 			select {
 			case <-p.exited:
 				return
 			case <-watching.Done():
 				if ctx.Err() != nil {
-					p.end(sandbox.LimitWall)
+					p.kill(sandbox.LimitWall)
 				}
 				return
-			case <-often.C:
-				if limit := usedBy(p.first).beyond(limits); limit != "" {
-					p.end(limit)
+			case <-ticker.C:
+				if limit := treeUsage(p.initPID).exceeded(limits); limit != "" {
+					p.kill(limit)
 					return
 				}
 			}
@@ -234,23 +233,23 @@ func (p *process) watch(ctx context.Context, limits sandbox.Limits) (stop func()
 	return func() { cancel(); <-done }
 }
 
-// stream keeps what a program prints, up to the limit that its streams share.
+// stream captures stdout or stderr, up to the limit that both share.
 type stream struct {
-	of   *process
-	most int64
-	mu   sync.Mutex
-	kept bytes.Buffer
+	process *process
+	limit   int64
+	mu      sync.Mutex
+	kept    bytes.Buffer
 }
 
-func (s *stream) Write(piece []byte) (int, error) {
-	room := s.most - s.of.output.Add(int64(len(piece))) + int64(len(piece))
+func (s *stream) Write(chunk []byte) (int, error) {
+	room := s.limit - s.process.output.Add(int64(len(chunk))) + int64(len(chunk))
 	s.mu.Lock()
-	s.kept.Write(piece[:max(0, min(int64(len(piece)), room))])
+	s.kept.Write(chunk[:max(0, min(int64(len(chunk)), room))])
 	s.mu.Unlock()
-	if room < int64(len(piece)) {
-		s.of.end(sandbox.LimitOutput)
+	if room < int64(len(chunk)) {
+		s.process.kill(sandbox.LimitOutput)
 	}
-	return len(piece), nil
+	return len(chunk), nil
 }
 
 func (s *stream) String() string {
@@ -259,8 +258,8 @@ func (s *stream) String() string {
 	return string(bytes.ToValidUTF8(s.kept.Bytes(), []byte("\uFFFD")))
 }
 
-// pair makes the two ends of a conversation.
-func pair() (ours net.Conn, theirs *os.File, err error) {
+// socketPair returns the two ends of the protocol connection.
+func socketPair() (ours net.Conn, theirs *os.File, err error) {
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err
@@ -274,20 +273,20 @@ func pair() (ours net.Conn, theirs *os.File, err error) {
 	return ours, theirs, nil
 }
 
-// The users and the group of programs on a host that runs as root: from the range that
-// Linux leaves to users who exist for a while only.
+// The user and group IDs of programs if the host runs as root. They are in the range that is reserved for
+// dynamic users.
 const (
-	firstNobody = 61200
-	nobodyCount = 4000
-	nobodies    = 61199
+	firstUID   = 61200
+	uidCount   = 4000
+	programGID = 61199
 )
 
 var programs atomic.Uint32
 
-// nobody is a user of no other program that runs.
-func nobody() uint32 { return firstNobody + programs.Add(1)%nobodyCount }
+// nextUID returns a user ID that no other running program has.
+func nextUID() uint32 { return firstUID + programs.Add(1)%uidCount }
 
-// filterFile is the compiled filter in a file that bwrap reads.
+// filterFile returns a file with the compiled seccomp filter for bwrap.
 func filterFile() (*os.File, error) {
 	compiled, err := syscallfilter.Programs()
 	if err != nil {

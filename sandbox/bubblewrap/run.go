@@ -18,36 +18,36 @@ import (
 func (s *Sandbox) run(ctx context.Context, program sandbox.Program, ask func(sandbox.Call)) (sandbox.Result, error) {
 	running, err := s.start()
 	if err != nil {
-		return sandbox.Result{}, unmade(err)
+		return sandbox.Result{}, setupError(err)
 	}
 	unwatch := running.watch(ctx, s.options.Limits)
 	result, err := sandbox.Converse(running.conn, program, s.options.Limits, ask)
 	gone, died := errors.AsType[*sandbox.Gone](err)
-	if !died || !running.endsWithin(lastWords) {
-		running.end("")
+	if !died || !running.exitsWithin(exitGrace) {
+		running.kill("")
 	}
 	exit := running.wait()
 	unwatch()
 	limit := running.reason()
 	if limit == "" && running.output.Load() > s.options.Limits.Output {
-		limit = sandbox.LimitOutput // what it printed last was read after it had ended
+		limit = sandbox.LimitOutput // the last output was read after the program exited
 	}
 	if absent, ok := errors.AsType[*sandbox.Absent](err); ok && limit == "" {
-		return sandbox.Result{}, unmade(fmt.Errorf("%w: %s", absent, cmp.Or(firstLine(running.stderr.String()), exit)))
+		return sandbox.Result{}, setupError(fmt.Errorf("%w: %s", absent, cmp.Or(firstLine(running.stderr.String()), exit)))
 	}
 	if died {
 		result.Died = gone.Error()
 	}
 	result.Stdout, result.Stderr = running.stdout.String(), running.stderr.String()
-	return explained(result, limit, exit, s.options.Limits), nil
+	return completeResult(result, limit, exit, s.options.Limits), nil
 }
 
-// lastWords is how long an interpreter that has gone may take to say how it ended.
-const lastWords = time.Second
+// exitGrace is how long to wait for the exit status and output of an interpreter that disconnected.
+const exitGrace = time.Second
 
-// explained adds what the conversation cannot know.
-func explained(result sandbox.Result, limit sandbox.Limit, exit string, limits sandbox.Limits) sandbox.Result {
-	said := int64(len(result.Stdout) + len(result.Stderr) + len(result.Value) + len(result.Traceback))
+// completeResult adds the limit or exit status, which the protocol does not report.
+func completeResult(result sandbox.Result, limit sandbox.Limit, exit string, limits sandbox.Limits) sandbox.Result {
+	outputBytes := int64(len(result.Stdout) + len(result.Stderr) + len(result.Value) + len(result.Traceback))
 	switch {
 	case limit != "":
 		result.Limit = limit
@@ -55,10 +55,10 @@ func explained(result sandbox.Result, limit sandbox.Limit, exit string, limits s
 		result.Limit = sandbox.LimitCPU
 	case result.Died != "" && exit != "":
 		result.Died += " (" + exit + ")"
-	case said > limits.Output:
+	case outputBytes > limits.Output:
 		result.Limit = sandbox.LimitOutput
 	}
-	if result.Limit == sandbox.LimitOutput && said > limits.Output {
+	if result.Limit == sandbox.LimitOutput && outputBytes > limits.Output {
 		result.Value, result.Traceback = nil, ""
 	}
 	if result.Limit != "" {
@@ -67,7 +67,7 @@ func explained(result sandbox.Result, limit sandbox.Limit, exit string, limits s
 	return result
 }
 
-func unmade(err error) error {
+func setupError(err error) error {
 	return failure.New(failure.KindInternal, fmt.Sprintf("cannot create the sandbox: %v", err), err)
 }
 
@@ -76,5 +76,5 @@ func firstLine(text string) string {
 	return line
 }
 
-// asRoot reports whether the host is root, so that a program can be somebody else.
+// asRoot reports whether this process is root, and so can run programs as another user.
 func asRoot() bool { return os.Geteuid() == 0 }

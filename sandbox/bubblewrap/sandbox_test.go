@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// ordinary is a user of no rights, as which the suite runs once more where it is root.
+// ordinary is an unprivileged user. If the suite runs as root, it runs again as this user.
 const (
 	ordinary     = 60123
 	asOrdinary   = "PSYCH_TEST_AS_ORDINARY"
@@ -31,8 +31,7 @@ const (
 	secretOfHost = "the secret of the host"
 )
 
-// usable is a sandbox, or the end of the test where there is none: skipped on a
-// developer's machine, failed in CI.
+// usable returns a working sandbox. If there is none, it skips the test, or fails it in CI.
 func usable(t *testing.T, options bubblewrap.Options) *bubblewrap.Sandbox {
 	t.Helper()
 	testenv.Heavy(t, "needs bwrap")
@@ -43,7 +42,7 @@ func usable(t *testing.T, options bubblewrap.Options) *bubblewrap.Sandbox {
 	return made
 }
 
-// asUsers runs a test as whoever runs it and, where that is root, as an ordinary user.
+// asUsers runs a test as the current user and, if that is root, as an unprivileged user too.
 func asUsers(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	testenv.Heavy(t, "needs bwrap")
@@ -54,21 +53,21 @@ func asUsers(t *testing.T, test func(t *testing.T)) {
 	}
 	t.Run("as root", test)
 	t.Run("as an ordinary user", func(t *testing.T) {
-		program := copied(t)
+		program := copyTestBinary(t)
 		name, _, _ := strings.Cut(t.Name(), "/")
 		again := exec.CommandContext(t.Context(), program, "-test.run=^"+name+"$", "-test.v")
 		again.Dir = filepath.Dir(program)
 		again.Env = append(os.Environ(), asOrdinary+"=1", "HOME="+again.Dir, "TMPDIR="+again.Dir)
 		again.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: ordinary, Gid: ordinary}}
-		said, err := again.CombinedOutput()
-		if err != nil || !strings.Contains(string(said), "--- PASS: "+name) {
-			t.Errorf("%v\n%s", err, said)
+		output, err := again.CombinedOutput()
+		if err != nil || !strings.Contains(string(output), "--- PASS: "+name) {
+			t.Errorf("%v\n%s", err, output)
 		}
 	})
 }
 
-// copied is this test's binary where an ordinary user can run it.
-func copied(t *testing.T) string {
+// copyTestBinary copies the test binary to where an unprivileged user can run it.
+func copyTestBinary(t *testing.T) string {
 	t.Helper()
 	directory, err := os.MkdirTemp("", "ordinary")
 	if err != nil {
@@ -97,7 +96,7 @@ func copied(t *testing.T) string {
 	return path
 }
 
-// caller answers the calls of a program, and remembers them.
+// caller responds to a program's calls and records their names.
 type caller struct {
 	mu     sync.Mutex
 	names  []string
@@ -135,7 +134,7 @@ func runWith(t *testing.T, in *bubblewrap.Sandbox, code string, calls *caller, b
 	return result
 }
 
-func TestAProgramCallsToolsAndReturns(t *testing.T) {
+func TestRun_CallsToolsAndReturnsValue(t *testing.T) {
 	in := usable(t, bubblewrap.Options{})
 	for name, test := range map[string]struct {
 		code, value, stdout, traceback string
@@ -144,7 +143,7 @@ func TestAProgramCallsToolsAndReturns(t *testing.T) {
 		"a return":              {code: "for i in range(9):\n    if i == 7:\n        return i", value: "7"},
 		"a return of nothing":   {code: "return"},
 		"nothing":               {code: "", value: ""},
-		"what is no JSON":       {code: "{1, 2}", value: `"{1, 2}"`},
+		"non-JSON value":        {code: "{1, 2}", value: `"{1, 2}"`},
 		"a print":               {code: "print('hello')", stdout: "hello\n"},
 		"a name":                {code: "await a__tool(q='x')", value: `{"q":"x"}`},
 		"any name":              {code: "await call_tool('a__b-c', {'q': 1})", value: `{"q":1}`},
@@ -152,14 +151,14 @@ func TestAProgramCallsToolsAndReturns(t *testing.T) {
 		"any name, as in MCP":   {code: "await call_tool('a__b-c', arguments={'q': 1})", value: `{"q":1}`},
 		"a search":              {code: "await list_tools(search='x')", value: `{"search":"x"}`},
 		"a schema":              {code: "await get_tool_info('a__tool')", value: `{"name":"a__tool"}`},
-		"calls at once": {
+		"concurrent calls": {
 			code:  "sum(r['n'] for r in await asyncio.gather(*[a__tool(n=n) for n in range(200)]))",
 			value: "19900",
 		},
-		"an exception":        {code: "def f():\n    raise ValueError('no')\nf()", traceback: "Traceback (most recent call last):\n  File \"program.py\", line 3, in <module>\n    f()\n  File \"program.py\", line 2, in f\n    raise ValueError('no')\nValueError: no\n"},
-		"no Python":           {code: "if", traceback: "SyntaxError: invalid syntax"},
-		"an exit":             {code: "print('a'); exit()", stdout: "a\n"},
-		"an exit with a word": {code: "exit('no more')", traceback: "SystemExit: no more"},
+		"an exception":           {code: "def f():\n    raise ValueError('no')\nf()", traceback: "Traceback (most recent call last):\n  File \"program.py\", line 3, in <module>\n    f()\n  File \"program.py\", line 2, in f\n    raise ValueError('no')\nValueError: no\n"},
+		"syntax error":           {code: "if", traceback: "SyntaxError: invalid syntax"},
+		"an exit":                {code: "print('a'); exit()", stdout: "a\n"},
+		"an exit with a message": {code: "exit('no more')", traceback: "SystemExit: no more"},
 		"functions and globals": {
 			code: "n = 0\ndef more():\n    global n\n    n += 1\nmore(); more()\nn", value: "2",
 		},
@@ -177,7 +176,7 @@ with sqlite3.connect("c") as base:
 [open("b").read(), sqlite3.connect("c").execute("select x from t").fetchall(), subprocess.run("echo hi", shell=True, capture_output=True, text=True).stdout]`,
 			value: `["x",[[1]],"hi\n"]`,
 		},
-		"a name that is taken": {code: "[print.__name__, await call_tool('print')]", value: `["print",{}]`},
+		"a name that shadows a builtin": {code: "[print.__name__, await call_tool('print')]", value: `["print",{}]`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			result, _ := run(t, in, test.code, "a__tool", "a__b-c", "print")
@@ -189,7 +188,7 @@ with sqlite3.connect("c") as base:
 	}
 }
 
-func TestACallThatFailsKeepsItsKind(t *testing.T) {
+func TestRun_ToolErrorKeepsKind(t *testing.T) {
 	in := usable(t, bubblewrap.Options{})
 	calls := &caller{answer: func(sandbox.Call) sandbox.Answer {
 		return sandbox.Answer{Kind: "McpServerUnreachable", Text: "the connection timed out"}
@@ -206,8 +205,8 @@ func TestACallThatFailsKeepsItsKind(t *testing.T) {
 	}
 }
 
-// What a server answers and Python cannot hold fails its call, and no other.
-func TestAnAnswerThatPythonCannotHold(t *testing.T) {
+// A result that Python cannot decode fails only its own call.
+func TestRun_UndecodableResultFailsOnlyItsCall(t *testing.T) {
 	in := usable(t, bubblewrap.Options{})
 	answers := map[string]sandbox.Answer{
 		"deep":    {Structured: []byte(strings.Repeat("[", 5000) + strings.Repeat("]", 5000))},
@@ -230,9 +229,8 @@ async def kind(name):
 	}
 }
 
-// A program that ends has ended: what it began and did not wait for is gone with it, and
-// an answer that comes too late is dropped.
-func TestNothingOutlivesAProgram(t *testing.T) {
+// Unfinished tasks end with the program, and a late result is dropped.
+func TestRun_DropsLateResult(t *testing.T) {
 	in := usable(t, bubblewrap.Options{})
 	var late sandbox.Call
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -245,7 +243,7 @@ func TestNothingOutlivesAProgram(t *testing.T) {
 	late.Answer(sandbox.Answer{Text: "late"})
 }
 
-func TestAProgramEndsWithItsContext(t *testing.T) {
+func TestRun_StopsWhenContextIsDone(t *testing.T) {
 	in := usable(t, bubblewrap.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	result, err := in.Run(ctx, sandbox.Program{Code: "await call_tool('a')"}, func(sandbox.Call) { cancel() })
@@ -254,7 +252,7 @@ func TestAProgramEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestProgramsWaitForAPlace(t *testing.T) {
+func TestRun_WaitsForFreeSlot(t *testing.T) {
 	in := usable(t, bubblewrap.Options{Programs: 1})
 	first, asked := make(chan sandbox.Call), make(chan sandbox.Result)
 	go func() {

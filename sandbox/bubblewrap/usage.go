@@ -14,23 +14,21 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// watchEvery is how often a tree is looked at. What it does between two looks, each
-// process's own limits bound.
-const watchEvery = 50 * time.Millisecond
+// pollInterval is how often a tree's usage is measured. Between polls, only the rlimits of each process apply.
+const pollInterval = 50 * time.Millisecond
 
-// usage is what the processes of a tree use together.
+// usage is the total resource usage of a process tree.
 type usage struct {
 	memory int64
 	cpu    time.Duration
-	// inodes is how many files the workspace has, sockets how many sockets there are, open
-	// or on their way from one process to another.
+	// inodes counts the workspace's files. sockets includes those in transit between processes.
 	inodes, sockets int64
 }
 
-// inodesPerFile is how many files the workspace may have for each that may be open.
+// inodesPerFile is the ratio of the workspace's file limit to the open file limit.
 const inodesPerFile = 64
 
-func (u usage) beyond(limits sandbox.Limits) sandbox.Limit {
+func (u usage) exceeded(limits sandbox.Limits) sandbox.Limit {
 	switch {
 	case u.memory > limits.Memory:
 		return sandbox.LimitMemory
@@ -45,15 +43,15 @@ func (u usage) beyond(limits sandbox.Limits) sandbox.Limit {
 	}
 }
 
-// usedBy adds up what the first process of a sandbox and its descendants use (proc(5)).
-// What ends meanwhile is left out.
-func usedBy(first int) usage {
+// treeUsage sums the usage of a sandbox's init process and its descendants (proc(5)). It skips processes that
+// exit meanwhile.
+func treeUsage(first int) usage {
 	sum := usage{inodes: inodesOf(first), sockets: socketsOf(first)}
 	pending := []int{first}
 	for len(pending) > 0 {
 		pid := pending[len(pending)-1]
 		pending = pending[:len(pending)-1]
-		memory, cpu := usedAlone(pid)
+		memory, cpu := processUsage(pid)
 		sum.memory += memory
 		sum.cpu += cpu
 		pending = append(pending, children(pid)...)
@@ -61,14 +59,14 @@ func usedBy(first int) usage {
 	return sum
 }
 
-// fields of /proc/PID/stat, counted behind the name, which may hold anything.
+// Fields of /proc/PID/stat, counted after the command name, which may contain any character.
 const (
-	fieldTicks    = 11 // the first of four: user, system, and both of the children that have ended
+	fieldTicks    = 11 // utime, followed by stime, cutime and cstime
 	fieldsOfTicks = 4
-	ticks         = 100 // a second, on every Linux (USER_HZ)
+	ticks         = 100 // per second on all Linux systems (USER_HZ)
 )
 
-func usedAlone(pid int) (memory int64, cpu time.Duration) {
+func processUsage(pid int) (memory int64, cpu time.Duration) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:])
 	if len(fields) < fieldTicks+fieldsOfTicks {
@@ -78,25 +76,25 @@ func usedAlone(pid int) (memory int64, cpu time.Duration) {
 		n, _ := strconv.ParseInt(string(field), 10, 64)
 		cpu += time.Duration(n) * time.Second / ticks
 	}
-	// What it holds, where that is written down, and what of it was swapped out.
+	// Count resident memory, page tables and swap.
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	return numberBehind(status, "\nVmRSS:")<<10 + numberBehind(status, "\nVmPTE:")<<10 + numberBehind(status, "\nVmSwap:")<<10, cpu
+	return numberAfter(status, "\nVmRSS:")<<10 + numberAfter(status, "\nVmPTE:")<<10 + numberAfter(status, "\nVmSwap:")<<10, cpu
 }
 
-// numberBehind is the number that follows a name in a text; 0 where there is none.
-func numberBehind(text []byte, name string) int64 {
-	_, behind, _ := bytes.Cut(text, []byte(name))
-	if fields := bytes.Fields(behind); len(fields) > 0 {
+// numberAfter returns the number that follows name in text, or 0.
+func numberAfter(text []byte, name string) int64 {
+	_, after, _ := bytes.Cut(text, []byte(name))
+	if fields := bytes.Fields(after); len(fields) > 0 {
 		n, _ := strconv.ParseInt(string(fields[0]), 10, 64)
 		return n
 	}
 	return 0
 }
 
-// socketsOf counts the sockets of a process's network, which is its sandbox's own.
+// socketsOf counts the sockets in a process's network namespace, which is private to its sandbox.
 func socketsOf(pid int) int64 {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/sockstat", pid))
-	return numberBehind(text, "sockets: used")
+	return numberAfter(text, "sockets: used")
 }
 
 // inodesOf counts the files of a process's workspace; 0 before it has one.
@@ -106,7 +104,7 @@ func inodesOf(pid int) int64 {
 	if err != nil || workspaceOf.Type != unix.TMPFS_MAGIC {
 		return 0
 	}
-	return int64(workspaceOf.Files - workspaceOf.Ffree) //nolint:gosec // they are counted in memory
+	return int64(workspaceOf.Files - workspaceOf.Ffree) //nolint:gosec // tmpfs counts are small
 }
 
 func children(pid int) (found []int) {
