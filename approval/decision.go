@@ -49,7 +49,7 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 	}, nil
 }
 
-// find is the waiting call that is meant.
+// find returns the waiting call that decision applies to.
 func find(state *journal.State, decision Decision) (journal.Call, error) {
 	var waiting []journal.Call
 	var names []string
@@ -69,7 +69,7 @@ func find(state *journal.State, decision Decision) (journal.Call, error) {
 			return call, nil
 		}
 	}
-	what := what(decision.Reason)
+	what := describeReason(decision.Reason)
 	switch call := state.Call(decision.CallID); {
 	case decision.CallID == "" && len(waiting) > 1:
 		return journal.Call{}, notWaiting("several calls of run %s are waiting for %s; specify a call ID: %s",
@@ -80,7 +80,7 @@ func find(state *journal.State, decision Decision) (journal.Call, error) {
 		return journal.Call{}, notWaiting("call %s was already %s by %s", call.CallID, verb(*call.Decision), call.Decision.By)
 	case call != nil && call.Finished != nil:
 		return journal.Call{}, notWaiting("call %s has already finished (%s)", call.CallID, call.Finished.Outcome)
-	case call == nil && asked(state, decision.CallID):
+	case call == nil && wasRequested(state, decision.CallID):
 		return journal.Call{}, notWaiting("call %s belongs to an earlier turn of run %s", decision.CallID, state.RunID)
 	case call == nil:
 		return journal.Call{}, notWaiting("the run %s has no call %s", state.RunID, decision.CallID)
@@ -89,8 +89,8 @@ func find(state *journal.State, decision Decision) (journal.Call, error) {
 	}
 }
 
-// asked reports whether the model ever asked for a call of that id.
-func asked(state *journal.State, id string) bool {
+// wasRequested reports whether the model requested a call with this ID in any turn.
+func wasRequested(state *journal.State, id string) bool {
 	for _, message := range state.Conversation {
 		for _, call := range message.ToolCalls {
 			if call.ID == id {
@@ -101,7 +101,7 @@ func asked(state *journal.State, id string) bool {
 	return false
 }
 
-func what(reason journal.Reason) string {
+func describeReason(reason journal.Reason) string {
 	switch reason {
 	case journal.ReasonApproval:
 		return "an approval"
@@ -125,11 +125,11 @@ func verb(decision journal.Resumed) string {
 
 // NotWaiting means that no pending request matches a decision. Its kind is
 // [failure.KindInvalidArguments].
-type NotWaiting struct{ sentence string }
+type NotWaiting struct{ message string }
 
 func notWaiting(format string, args ...any) error { return &NotWaiting{fmt.Sprintf(format, args...)} }
 
-func (n *NotWaiting) Error() string { return n.sentence }
+func (n *NotWaiting) Error() string { return n.message }
 
 // Kind returns [failure.KindInvalidArguments].
 func (n *NotWaiting) Kind() failure.Kind { return failure.KindInvalidArguments }
@@ -145,7 +145,7 @@ type Expired struct {
 
 func (e *Expired) Error() string {
 	return fmt.Sprintf("run %s is abandoned: its wait for %s expired at %s",
-		e.RunID, what(e.Wait.Reason), e.Wait.ExpiresAt.UTC().Format(time.RFC3339))
+		e.RunID, describeReason(e.Wait.Reason), e.Wait.ExpiresAt.UTC().Format(time.RFC3339))
 }
 
 // Kind returns [failure.KindDeadlineExceeded].
@@ -156,8 +156,8 @@ func (e *Expired) Unwrap() error { return nil }
 
 // Abandon returns the entries that finish a Run whose wait has expired.
 func Abandon(state *journal.State, expired journal.Suspended) []journal.Entry {
-	sentence := (&Expired{RunID: state.RunID, Wait: expired}).Error()
+	message := (&Expired{RunID: state.RunID, Wait: expired}).Error()
 	return journal.Settle(state, journal.RunFinished{State: journal.StateAbandoned, Error: &journal.Error{
-		Kind: failure.KindDeadlineExceeded, Message: sentence,
+		Kind: failure.KindDeadlineExceeded, Message: message,
 	}})
 }

@@ -10,22 +10,22 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// says is a policy that does one thing.
-type says func() (approval.Verdict, error)
+// policyFunc adapts a function to [approval.Policy].
+type policyFunc func() (approval.Verdict, error)
 
-func (s says) Decide(context.Context, approval.Call) (approval.Verdict, error) { return s() }
+func (s policyFunc) Decide(context.Context, approval.Call) (approval.Verdict, error) { return s() }
 
-func TestAPolicyThatFailsDenies(t *testing.T) {
+func TestJudge_DeniesWhenPolicyFails(t *testing.T) {
 	for name, test := range map[string]struct {
 		policy approval.Policy
 		want   approval.Action
 	}{
 		"none":            {nil, approval.ByRules},
-		"silence":         {says(func() (approval.Verdict, error) { return approval.Verdict{}, nil }), approval.ByRules},
-		"leave":           {says(func() (approval.Verdict, error) { return approval.Verdict{Action: approval.Allow}, nil }), approval.Allow},
-		"an error":        {says(func() (approval.Verdict, error) { return approval.Verdict{Action: approval.Allow}, errors.New("no") }), approval.Deny},
-		"a panic":         {says(func() (approval.Verdict, error) { panic("no") }), approval.Deny},
-		"no known action": {says(func() (approval.Verdict, error) { return approval.Verdict{Action: 9}, nil }), approval.Deny},
+		"no verdict":      {policyFunc(func() (approval.Verdict, error) { return approval.Verdict{}, nil }), approval.ByRules},
+		"allow":           {policyFunc(func() (approval.Verdict, error) { return approval.Verdict{Action: approval.Allow}, nil }), approval.Allow},
+		"an error":        {policyFunc(func() (approval.Verdict, error) { return approval.Verdict{Action: approval.Allow}, errors.New("no") }), approval.Deny},
+		"a panic":         {policyFunc(func() (approval.Verdict, error) { panic("no") }), approval.Deny},
+		"no known action": {policyFunc(func() (approval.Verdict, error) { return approval.Verdict{Action: 9}, nil }), approval.Deny},
 	} {
 		got := approval.Judge(t.Context(), test.policy, approval.Call{Name: "crm__drop"})
 		if got.Action != test.want || got.Action == approval.Deny && !strings.Contains(got.Reason, "crm__drop") {
@@ -46,12 +46,12 @@ func TestGate(t *testing.T) {
 		because string
 	}{
 		{"the rules hold", approval.Rules{}, narrow.Write, approval.Verdict{}, approval.Ask, "the selector @write"},
-		{"the rules let go", approval.Rules{}, narrow.ReadOnly, approval.Verdict{}, approval.Allow, ""},
-		{"a policy lets go what the rules hold", approval.Rules{}, narrow.Write, verdict(approval.Allow), approval.Allow, ""},
-		{"but not what is always asked", always, narrow.ReadOnly, verdict(approval.Allow), approval.Ask, "the rule always: a__*"},
+		{"the rules allow", approval.Rules{}, narrow.ReadOnly, approval.Verdict{}, approval.Allow, ""},
+		{"Allow overrides selectors", approval.Rules{}, narrow.Write, verdict(approval.Allow), approval.Allow, ""},
+		{"Always overrides Allow", always, narrow.ReadOnly, verdict(approval.Allow), approval.Ask, "the rule always: a__*"},
 		{"a policy asks", approval.Rules{}, narrow.ReadOnly, verdict(approval.Ask), approval.Ask, "so"},
-		{"but not about what is never asked", never, narrow.Destructive, verdict(approval.Ask), approval.Allow, ""},
-		{"a policy denies what is never asked", never, narrow.ReadOnly, verdict(approval.Deny), approval.Deny, "so"},
+		{"Never overrides Ask", never, narrow.Destructive, verdict(approval.Ask), approval.Allow, ""},
+		{"Deny overrides Never", never, narrow.ReadOnly, verdict(approval.Deny), approval.Deny, "so"},
 		{"a policy denies without a reason", approval.Rules{}, narrow.ReadOnly, approval.Verdict{Action: approval.Deny}, approval.Deny, "the policy denies it"},
 		{"a policy asks without a reason", approval.Rules{}, narrow.ReadOnly, approval.Verdict{Action: approval.Ask}, approval.Ask, "the policy"},
 	} {

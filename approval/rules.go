@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// defaultSelectors hold every call that may change something.
+// defaultSelectors require approval for every call that may have side effects.
 var defaultSelectors = []string{"@write", "@destructive"}
 
 var classes = map[string]narrow.Class{
@@ -67,14 +67,14 @@ func (r Rules) Hold(public string, class narrow.Class) (held bool, because strin
 		selectors = defaultSelectors
 	}
 	for _, selector := range selectors {
-		if classes[selector] == known(class) {
+		if classes[selector] == knownClass(class) {
 			return true, "the selector " + selector
 		}
 	}
 	return false, ""
 }
 
-func known(class narrow.Class) narrow.Class {
+func knownClass(class narrow.Class) narrow.Class {
 	switch class {
 	case narrow.ReadOnly, narrow.Write:
 		return class

@@ -24,8 +24,8 @@ func TestHold(t *testing.T) {
 		{"an unknown class is destructive", approval.Rules{}, "a__x", "odd", "the selector @destructive"},
 		{"no class is destructive", approval.Rules{Selectors: []string{"@destructive"}}, "a__x", "", "the selector @destructive"},
 		{"empty selectors hold nothing", approval.Rules{Selectors: []string{}}, "a__x", narrow.Destructive, ""},
-		{"always holds the harmless", approval.Rules{Always: []string{"a__*"}}, "a__x", narrow.ReadOnly, "the rule always: a__*"},
-		{"never has the last word", approval.Rules{Always: []string{"a__x"}, Never: []string{"a__*"}}, "a__x", narrow.Destructive, ""},
+		{"Always holds read-only tools", approval.Rules{Always: []string{"a__*"}}, "a__x", narrow.ReadOnly, "the rule always: a__*"},
+		{"Never overrides Always", approval.Rules{Always: []string{"a__x"}, Never: []string{"a__*"}}, "a__x", narrow.Destructive, ""},
 	} {
 		held, because := test.rules.Hold(test.public, test.class)
 		if because != test.because || held != (because != "") {
@@ -34,7 +34,7 @@ func TestHold(t *testing.T) {
 	}
 }
 
-func TestBadRulesAreTold(t *testing.T) {
+func TestRules_CheckRejectsInvalidRules(t *testing.T) {
 	for _, rules := range []approval.Rules{
 		{Selectors: []string{"@all"}}, {Always: []string{""}}, {Never: []string{"a*b"}}, {Always: []string{"run_code"}},
 	} {
@@ -47,7 +47,7 @@ func TestBadRulesAreTold(t *testing.T) {
 	}
 }
 
-func TestTheZeroValueHoldsAllThatIsNotReadOnly(t *testing.T) {
+func TestRules_ZeroValueHoldsAllButReadOnlyTools(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		public, class := rapid.String().Draw(t, "name"), narrow.Class(rapid.String().Draw(t, "class"))
 		if held, _ := (approval.Rules{}).Hold(public, class); held != (class != narrow.ReadOnly) {
