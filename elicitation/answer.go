@@ -14,10 +14,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// mostAnswer bounds an answer.
-const mostAnswer = 1 << 20
+// maxAnswerBytes limits the size of an answer.
+const maxAnswerBytes = 1 << 20
 
-// action is what a person did about a request.
+// action is the user's response to a request.
 type action string
 
 const (
@@ -30,24 +30,24 @@ const (
 // "content": {…}}, or to the action "decline" or "cancel" without content. It fails with
 // failure.InvalidArguments, naming the field and the reason.
 func Check(requests []Request, answer []byte) error {
-	if len(answer) > mostAnswer || !utf8.Valid(answer) {
-		return wrong("it is not UTF-8, or has more than %d bytes", mostAnswer)
+	if len(answer) > maxAnswerBytes || !utf8.Valid(answer) {
+		return invalidAnswer("it is not UTF-8, or has more than %d bytes", maxAnswerBytes)
 	}
 	members, err := membersOf(answer)
 	if err != nil {
-		return wrong("%v", err)
+		return invalidAnswer("%v", err)
 	}
 	given := map[string]json.RawMessage{}
 	for _, one := range members {
 		if !slices.ContainsFunc(requests, func(request Request) bool { return request.Key == one.name }) {
-			return wrong("%q was not requested; the keys are %s", one.name, keys(requests))
+			return invalidAnswer("%q was not requested; the keys are %s", one.name, keys(requests))
 		}
 		given[one.name] = one.value
 	}
 	for _, request := range requests {
 		raw, there := given[request.Key]
 		if !there {
-			return wrong("%q is missing; it needs an action: accept, decline or cancel", request.Key)
+			return invalidAnswer("%q is missing; it needs an action: accept, decline or cancel", request.Key)
 		}
 		if err := request.check(raw); err != nil {
 			return err
@@ -56,7 +56,7 @@ func Check(requests []Request, answer []byte) error {
 	return nil
 }
 
-// Refusal answers each request with "decline".
+// Refusal returns an answer that declines every request.
 func Refusal(requests []Request) json.RawMessage {
 	answers := map[string]map[string]action{}
 	for _, request := range requests {
@@ -64,12 +64,12 @@ func Refusal(requests []Request) json.RawMessage {
 	}
 	written, err := json.Marshal(answers)
 	if err != nil {
-		panic(err) // of strings
+		panic(err) // a map of strings always encodes
 	}
 	return written
 }
 
-func wrong(format string, args ...any) error {
+func invalidAnswer(format string, args ...any) error {
 	return failure.New(failure.KindInvalidArguments, "invalid answer: "+fmt.Sprintf(format, args...), nil)
 }
 
@@ -84,78 +84,78 @@ func keys(requests []Request) string {
 func (r Request) check(raw json.RawMessage) error {
 	members, err := membersOf(raw)
 	if err != nil {
-		return wrong("at %q, %v", r.Key, err)
+		return invalidAnswer("at %q, %v", r.Key, err)
 	}
-	var did action
+	var chosen action
 	var content json.RawMessage
 	for _, one := range members {
 		switch {
-		case one.name == "action" && json.Unmarshal(one.value, &did) == nil:
+		case one.name == "action" && json.Unmarshal(one.value, &chosen) == nil:
 		case one.name == "content":
 			content = one.value
 		default:
-			return wrong("%q has %q, which is not part of an answer", r.Key, one.name)
+			return invalidAnswer("%q has %q, which is not part of an answer", r.Key, one.name)
 		}
 	}
 	switch {
-	case did != accept && did != decline && did != cancel:
-		return wrong("the action of %q must be accept, decline or cancel", r.Key)
-	case (did != accept || r.URL != nil) && content != nil:
-		return wrong("%q takes no content with that action", r.Key)
-	case did != accept || r.URL != nil:
+	case chosen != accept && chosen != decline && chosen != cancel:
+		return invalidAnswer("the action of %q must be accept, decline or cancel", r.Key)
+	case (chosen != accept || r.URL != nil) && content != nil:
+		return invalidAnswer("%q takes no content with that action", r.Key)
+	case chosen != accept || r.URL != nil:
 		return nil
 	case content == nil:
-		return wrong("%q is accepted without content", r.Key)
+		return invalidAnswer("%q is accepted without content", r.Key)
 	}
 	return r.checkContent(content)
 }
 
-// checkContent holds a form's content against its fields.
+// checkContent validates a form's content against its fields.
 func (r Request) checkContent(content json.RawMessage) error {
 	members, err := membersOf(content)
 	if err != nil {
-		return wrong("the content of %q cannot be read: %v", r.Key, err)
+		return invalidAnswer("the content of %q cannot be read: %v", r.Key, err)
 	}
 	for _, one := range members {
 		at := slices.IndexFunc(r.Fields, func(field Field) bool { return field.Name == one.name })
 		if at < 0 {
-			return wrong("%q has no field %q", r.Key, one.name)
+			return invalidAnswer("%q has no field %q", r.Key, one.name)
 		}
-		if why := r.Fields[at].refuse(one.value); why != "" {
-			return wrong("the field %q of %q %s", one.name, r.Key, why)
+		if why := r.Fields[at].validate(one.value); why != "" {
+			return invalidAnswer("the field %q of %q %s", one.name, r.Key, why)
 		}
 	}
 	for _, field := range r.Fields {
 		if field.Required && !slices.ContainsFunc(members, func(one member) bool { return one.name == field.Name }) {
-			return wrong("the field %q of %q is missing", field.Name, r.Key)
+			return invalidAnswer("the field %q of %q is missing", field.Name, r.Key)
 		}
 	}
 	return nil
 }
 
-// refuse says why a value is none for the field; "" for one that is.
-func (f Field) refuse(raw json.RawMessage) string {
+// validate returns why a value is invalid for the field, or "".
+func (f Field) validate(raw json.RawMessage) string {
 	switch f.Type {
 	case Text:
-		return f.refuseText(raw)
+		return f.validateText(raw)
 	case Choice:
 		var value string
-		if isNull(raw) || json.Unmarshal(raw, &value) != nil || !f.offers(value) {
-			return "must be one of " + f.offered()
+		if isNull(raw) || json.Unmarshal(raw, &value) != nil || !f.hasOption(value) {
+			return "must be one of " + f.listOptions()
 		}
 	case Choices:
-		return f.refuseChoices(raw)
+		return f.validateChoices(raw)
 	case Boolean:
 		if text := string(raw); text != "true" && text != "false" {
 			return "must be true or false"
 		}
 	default:
-		return f.refuseNumber(raw)
+		return f.validateNumber(raw)
 	}
 	return ""
 }
 
-func (f Field) refuseText(raw json.RawMessage) string {
+func (f Field) validateText(raw json.RawMessage) string {
 	var value string
 	if isNull(raw) || json.Unmarshal(raw, &value) != nil {
 		return "must be a string"
@@ -178,38 +178,38 @@ func (f Field) refuseText(raw json.RawMessage) string {
 	if !fits {
 		return "must have the format " + f.Format
 	}
-	return f.outOf(float64(utf8.RuneCountInString(value)), " characters")
+	return f.checkRange(float64(utf8.RuneCountInString(value)), " characters")
 }
 
-func (f Field) refuseNumber(raw json.RawMessage) string {
+func (f Field) validateNumber(raw json.RawMessage) string {
 	var value float64
 	if isNull(raw) || json.Unmarshal(raw, &value) != nil {
 		return "must be a number"
 	}
-	if f.Type == Integer && !whole(value) {
+	if f.Type == Integer && !isInteger(value) {
 		return "must be an integer"
 	}
-	return f.outOf(value, "")
+	return f.checkRange(value, "")
 }
 
-func (f Field) refuseChoices(raw json.RawMessage) string {
+func (f Field) validateChoices(raw json.RawMessage) string {
 	var values []string
 	if isNull(raw) || json.Unmarshal(raw, &values) != nil {
 		return "must be an array of strings"
 	}
 	for i, value := range values {
-		if !f.offers(value) {
-			return "may contain only " + f.offered()
+		if !f.hasOption(value) {
+			return "may contain only " + f.listOptions()
 		}
 		if slices.Contains(values[:i], value) {
 			return fmt.Sprintf("has %q twice", value)
 		}
 	}
-	return f.outOf(float64(len(values)), " choices")
+	return f.checkRange(float64(len(values)), " choices")
 }
 
-// outOf says which bound a size is out of.
-func (f Field) outOf(size float64, unit string) string {
+// checkRange returns which limit size violates, or "".
+func (f Field) checkRange(size float64, unit string) string {
 	switch {
 	case f.AtLeast != nil && size < *f.AtLeast:
 		return fmt.Sprintf("must be at least %v%s", *f.AtLeast, unit)
@@ -220,18 +220,18 @@ func (f Field) outOf(size float64, unit string) string {
 	}
 }
 
-func (f Field) offers(value string) bool {
+func (f Field) hasOption(value string) bool {
 	return slices.ContainsFunc(f.Options, func(option Option) bool { return option.Value == value })
 }
 
-// offered lists the choices, as many as a sentence takes.
-func (f Field) offered() string {
-	const most = 12
-	names := make([]string, 0, most)
-	for _, option := range f.Options[:min(len(f.Options), most)] {
+// listOptions formats the first few options for an error message.
+func (f Field) listOptions() string {
+	const maxListed = 12
+	names := make([]string, 0, maxListed)
+	for _, option := range f.Options[:min(len(f.Options), maxListed)] {
 		names = append(names, strconv.Quote(option.Value))
 	}
-	if len(f.Options) > most {
+	if len(f.Options) > maxListed {
 		names = append(names, "…")
 	}
 	return strings.Join(names, ", ")

@@ -16,7 +16,7 @@ func WithDefaults(requests []Request, answer json.RawMessage) json.RawMessage {
 	for _, request := range requests {
 		content := responses[request.Key].Content
 		for _, field := range request.Fields {
-			if content != nil && content[field.Name] == nil && field.Default != nil && field.refuse(field.Default) == "" {
+			if content != nil && content[field.Name] == nil && field.Default != nil && field.validate(field.Default) == "" {
 				content[field.Name], changed = field.Default, true
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// form asks for fields under the key "who".
+// form returns a form request with the key "who".
 func form(properties string, required ...string) string {
 	names, _ := json.Marshal(append([]string{}, required...))
 	return `{"who":{"method":"elicitation/create","params":{"message":"Who?","requestedSchema":{"type":"object","properties":` +
@@ -33,7 +33,7 @@ func parse(t *testing.T, raw string) []elicitation.Request {
 	return requests
 }
 
-func TestAFormIsReadInTheServersOrder(t *testing.T) {
+func TestParse_KeepsFieldOrder(t *testing.T) {
 	requests := parse(t, form(`{
 		"name":{"type":"string","title":"Name","description":"In full","minLength":2,"maxLength":50,"default":"Ann"},
 		"mail":{"type":"string","format":"email"},
@@ -45,13 +45,13 @@ func TestAFormIsReadInTheServersOrder(t *testing.T) {
 		"extras":{"type":"array","minItems":1,"maxItems":2,"items":{"type":"string","enum":["a","b","c"]}},
 		"days":{"type":"array","items":{"anyOf":[{"const":"mo","title":"Monday"}]}}
 	}`, "name", "color"))
-	var told []string
+	var fields []string
 	for _, field := range requests[0].Fields {
-		told = append(told, fmt.Sprintf("%s:%s%v", field.Name, field.Type, field.Options))
+		fields = append(fields, fmt.Sprintf("%s:%s%v", field.Name, field.Type, field.Options))
 	}
 	want := "name:text[] mail:text[] age:integer[] share:number[] agreed:boolean[] color:choice[{r Red} {g }] " +
 		"size:choice[{s Small} {l Large}] extras:choices[{a } {b } {c }] days:choices[{mo Monday}]"
-	if got := strings.Join(told, " "); got != want {
+	if got := strings.Join(fields, " "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	name := requests[0].Fields[0]
@@ -63,7 +63,7 @@ func TestAFormIsReadInTheServersOrder(t *testing.T) {
 	}
 }
 
-func TestAPageIsHTTPSOrOnLoopbackAndNamesNoUser(t *testing.T) {
+func TestParse_ValidatesURL(t *testing.T) {
 	for url, right := range map[string]bool{
 		"https://mcp.example.com/ui/key?a=b#c": true,
 		"http://127.0.0.1:8080/x":              true,
@@ -88,16 +88,15 @@ func TestAPageIsHTTPSOrOnLoopbackAndNamesNoUser(t *testing.T) {
 	}
 	for _, host := range []string{"xn--pple-43d.com", "\u0430pple.com", "%D0%B0pple.com", "ap\u200bple.com"} {
 		if !parse(t, page("https://"+host+"/"))[0].Punycode() {
-			t.Errorf("%q is taken for a host that a person can read", host)
+			t.Errorf("%q is not reported as Punycode", host)
 		}
 	}
 	if parse(t, page("https://apple.com/xn--"))[0].Punycode() {
-		t.Error("hosts in other scripts are not told apart")
+		t.Error("Punycode matched the path")
 	}
 }
 
-// What makes no sense is refused whole, and says where.
-func TestWhatMakesNoSenseIsRefused(t *testing.T) {
+func TestParse_RejectsMalformedRequests(t *testing.T) {
 	many := func(n int, one string) string {
 		var all []string
 		for i := range n {
@@ -105,50 +104,50 @@ func TestWhatMakesNoSenseIsRefused(t *testing.T) {
 		}
 		return "{" + strings.Join(all, ",") + "}"
 	}
-	for name, test := range map[string]struct{ raw, says string }{
-		"no JSON":               {`{`, "not an object"},
-		"a list":                {`[]`, "not an object"},
-		"null":                  {`null`, "not an object"},
-		"more behind":           {page("https://a.example/") + `{}`, "not an object"},
-		"nothing":               {`{}`, "there are no requests"},
-		"a key twice":           {`{"a":{},"a":{}}`, `"a" twice`},
-		"too many":              {many(33, `"k%d":{}`), "more than 32"},
-		"too much":              {`{"a":"` + strings.Repeat("x", 300<<10) + `"}`, "more than 262144 bytes"},
-		"not UTF-8":             {"{\"a\":\"\xff\"}", "not UTF-8"},
-		"no request":            {`{"a":7}`, `the request "a" cannot be read`},
-		"an unknown kind":       {`{"a":{"method":"tools/list"}}`, "unknown method"},
-		"an unknown mode":       {`{"a":{"method":"elicitation/create","params":{"mode":"voice"}}}`, "unknown mode"},
-		"a form without schema": {`{"a":{"method":"elicitation/create","params":{"message":"x"}}}`, "no valid form schema"},
-		"a schema of no object": {`{"a":{"method":"elicitation/create","params":{"requestedSchema":{"type":"string"}}}}`, "no valid form schema"},
-		"fields in a list":      {form(`[]`), "invalid fields"},
-		"a field twice":         {form(`{"a":{"type":"string"},"a":{"type":"string"}}`), `"a" twice`},
-		"too many fields":       {form(many(129, `"f%d":{"type":"string"}`)), "more than 128 fields"},
-		"a field of objects":    {form(`{"a":{"type":"object"}}`), `has a field "a" that is not a string`},
-		"a list of anything":    {form(`{"a":{"type":"array"}}`), "array without an item schema"},
-		"nothing to choose":     {form(`{"a":{"type":"array","items":{"type":"string"}}}`), "no choices"},
-		"an empty choice":       {form(`{"a":{"type":"string","enum":[]}}`), "no choices"},
-		"a choice of nothing":   {form(`{"a":{"type":"string","oneOf":[{"title":"x"}]}}`), "without a value"},
-		"a choice of numbers":   {form(`{"a":{"type":"string","enum":[1]}}`), "cannot be read"},
-		"bounds of nothing":     {form(`{"a":{"type":"number","minimum":3,"maximum":2}}`), "minimum greater than"},
-		"what is not there":     {form(`{}`, "ghost"), `requires a field "ghost"`},
+	for name, test := range map[string]struct{ raw, want string }{
+		"no JSON":                {`{`, "not an object"},
+		"a list":                 {`[]`, "not an object"},
+		"null":                   {`null`, "not an object"},
+		"trailing data":          {page("https://a.example/") + `{}`, "not an object"},
+		"nothing":                {`{}`, "there are no requests"},
+		"a key twice":            {`{"a":{},"a":{}}`, `"a" twice`},
+		"too many":               {many(33, `"k%d":{}`), "more than 32"},
+		"too much":               {`{"a":"` + strings.Repeat("x", 300<<10) + `"}`, "more than 262144 bytes"},
+		"not UTF-8":              {"{\"a\":\"\xff\"}", "not UTF-8"},
+		"no request":             {`{"a":7}`, `the request "a" cannot be read`},
+		"an unknown kind":        {`{"a":{"method":"tools/list"}}`, "unknown method"},
+		"an unknown mode":        {`{"a":{"method":"elicitation/create","params":{"mode":"voice"}}}`, "unknown mode"},
+		"a form without schema":  {`{"a":{"method":"elicitation/create","params":{"message":"x"}}}`, "no valid form schema"},
+		"a schema of no object":  {`{"a":{"method":"elicitation/create","params":{"requestedSchema":{"type":"string"}}}}`, "no valid form schema"},
+		"fields in a list":       {form(`[]`), "invalid fields"},
+		"a field twice":          {form(`{"a":{"type":"string"},"a":{"type":"string"}}`), `"a" twice`},
+		"too many fields":        {form(many(129, `"f%d":{"type":"string"}`)), "more than 128 fields"},
+		"a field of objects":     {form(`{"a":{"type":"object"}}`), `has a field "a" that is not a string`},
+		"a list of anything":     {form(`{"a":{"type":"array"}}`), "array without an item schema"},
+		"nothing to choose":      {form(`{"a":{"type":"array","items":{"type":"string"}}}`), "no choices"},
+		"an empty choice":        {form(`{"a":{"type":"string","enum":[]}}`), "no choices"},
+		"choice without value":   {form(`{"a":{"type":"string","oneOf":[{"title":"x"}]}}`), "without a value"},
+		"a choice of numbers":    {form(`{"a":{"type":"string","enum":[1]}}`), "cannot be read"},
+		"empty range":            {form(`{"a":{"type":"number","minimum":3,"maximum":2}}`), "minimum greater than"},
+		"unknown required field": {form(`{}`, "ghost"), `requires a field "ghost"`},
 	} {
 		_, err := elicitation.Parse([]byte(test.raw))
 		var malformed *elicitation.Malformed
-		if !errors.As(err, &malformed) || !strings.Contains(err.Error(), test.says) {
+		if !errors.As(err, &malformed) || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-func TestWhatNoPersonAnswersIsTold(t *testing.T) {
+func TestParse_ReportsUnsupportedMethods(t *testing.T) {
 	_, err := elicitation.Parse([]byte(`{"a":{"method":"sampling/createMessage"},"b":{"method":"roots/list"},"c":{"method":"roots/list"}}`))
 	var unsupported *elicitation.Unsupported
 	if !errors.As(err, &unsupported) || strings.Join(unsupported.Methods, " ") != "roots/list sampling/createMessage" {
-		t.Errorf("it is told as %v", err)
+		t.Errorf("Parse = %v", err)
 	}
 }
 
-func TestAnAnswerFitsOrSaysWhyNot(t *testing.T) {
+func TestCheck_ExplainsInvalidAnswers(t *testing.T) {
 	asked := `{
 		"who":{"method":"elicitation/create","params":{"requestedSchema":{"type":"object","required":["name"],"properties":{
 			"name":{"type":"string","minLength":2,"maxLength":5},"mail":{"type":"string","format":"email"},"when":{"type":"string","format":"date"},
@@ -161,7 +160,7 @@ func TestAnAnswerFitsOrSaysWhyNot(t *testing.T) {
 	who := func(content string) string {
 		return `{"who":{"action":"accept","content":` + content + `},"go":{"action":"accept"}}`
 	}
-	for answer, says := range map[string]string{
+	for answer, want := range map[string]string{
 		who(`{"name":"Ann"}`): "",
 		who(`{"name":"éééää","mail":"a@b.example","when":"2026-02-28","at":"2026-02-28T10:00:00Z","site":"https://x.example","age":18,"agreed":true,"color":"g","extras":["a","c"]}`): "",
 		`{"who":{"action":"decline"},"go":{"action":"cancel"}}`: "",
@@ -204,18 +203,17 @@ func TestAnAnswerFitsOrSaysWhyNot(t *testing.T) {
 		who(`{"name":"Ann","extras":"a"}`):               "array of strings",
 	} {
 		err := elicitation.Check(requests, []byte(answer))
-		if says == "" && err != nil || says != "" && (failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), says)) {
-			t.Errorf("%s: %v, want %q", answer, err, says)
+		if want == "" && err != nil || want != "" && (failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%s: %v, want %q", answer, err, want)
 		}
 	}
 	if err := elicitation.Check(requests, elicitation.Refusal(requests)); err != nil {
-		t.Errorf("a refusal does not fit: %v", err)
+		t.Errorf("Refusal is invalid: %v", err)
 	}
 }
 
-// Whatever form a server makes, an answer that is made from its fields fits, and does not
-// without one that is required.
-func TestAnAnswerMadeFromTheFieldsFits(t *testing.T) {
+// An answer generated from any form's fields is valid, unless a required field is removed.
+func TestCheck_AcceptsGeneratedAnswers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		properties, content := map[string]any{}, map[string]any{}
 		var required []string

@@ -48,7 +48,7 @@ type Option struct {
 
 var errNoObject = errors.New("it is not a JSON object")
 
-// schema is a field's as a server writes it.
+// schema is the JSON Schema of a field.
 type schema struct {
 	Type        string          `json:"type"`
 	Title       string          `json:"title"`
@@ -73,7 +73,7 @@ type option struct {
 	Title string  `json:"title"`
 }
 
-// parseSchema reads the fields of a form, or says why they make no sense.
+// parseSchema returns the fields of a form, or why its schema is invalid.
 func parseSchema(raw json.RawMessage) (fields []Field, why string) {
 	var wire struct {
 		Type       string          `json:"type"`
@@ -90,8 +90,8 @@ func parseSchema(raw json.RawMessage) (fields []Field, why string) {
 			return nil, "has invalid fields: " + err.Error()
 		}
 	}
-	if len(members) > mostFields {
-		return nil, fmt.Sprintf("has more than %d fields", mostFields)
+	if len(members) > maxFields {
+		return nil, fmt.Sprintf("has more than %d fields", maxFields)
 	}
 	for _, one := range members {
 		field, why := parseField(one)
@@ -112,25 +112,25 @@ func parseSchema(raw json.RawMessage) (fields []Field, why string) {
 func parseField(one member) (Field, string) {
 	var s schema
 	if err := json.Unmarshal(one.value, &s); err != nil {
-		return Field{}, "cannot be read: " + plain(err)
+		return Field{}, "cannot be read: " + describeJSONError(err)
 	}
 	field := Field{Name: one.name, Title: s.Title, Description: s.Description}
 	if len(s.Default) > 0 && string(s.Default) != "null" {
 		field.Default = s.Default
 	}
-	why := field.be(s)
+	why := field.setType(s)
 	switch {
 	case why != "":
 	case field.AtLeast != nil && field.AtMost != nil && *field.AtLeast > *field.AtMost:
 		why = "has a minimum greater than its maximum"
-	case len(field.Options) > mostChoices:
-		why = fmt.Sprintf("has more than %d choices", mostChoices)
+	case len(field.Options) > maxChoices:
+		why = fmt.Sprintf("has more than %d choices", maxChoices)
 	}
 	return field, why
 }
 
-// be takes on the type of a schema, or says why it is none.
-func (f *Field) be(s schema) (why string) {
+// setType sets the field's type and constraints from s, or returns why s is unsupported.
+func (f *Field) setType(s schema) (why string) {
 	switch s.Type {
 	case "string":
 		f.Type, f.Format, f.AtLeast, f.AtMost = Text, s.Format, s.MinLength, s.MaxLength
@@ -179,13 +179,12 @@ func choicesOf(values, titles []string, titled []option) (options []Option, why 
 	return options, ""
 }
 
-// plain is a JSON error without the names of this program's types.
-func plain(err error) string {
+// describeJSONError describes err without naming Go types.
+func describeJSONError(err error) string {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return fmt.Sprintf("%s cannot be a %s", wrong.Field, wrong.Value)
 	}
 	return "invalid JSON"
 }
 
-// whole reports a number without a fraction.
-func whole(number float64) bool { return number == math.Trunc(number) && !math.IsInf(number, 0) }
+func isInteger(number float64) bool { return number == math.Trunc(number) && !math.IsInf(number, 0) }

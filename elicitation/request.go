@@ -15,10 +15,10 @@ import (
 
 // Limits on the input that one call may request.
 const (
-	mostBytes    = 256 << 10
-	mostRequests = 32
-	mostFields   = 128
-	mostChoices  = 1024
+	maxRequestBytes = 256 << 10
+	maxRequests     = 32
+	maxFields       = 128
+	maxChoices      = 1024
 )
 
 // Method is the JSON-RPC method of an elicitation request.
@@ -74,8 +74,8 @@ func (u *Unsupported) Error() string {
 // Parse parses an inputRequests object, keeping the server's order. It fails with [*Malformed],
 // or with [*Unsupported] if all requests are valid but one is not an elicitation.
 func Parse(raw []byte) ([]Request, error) {
-	if len(raw) > mostBytes {
-		return nil, &Malformed{Why: fmt.Sprintf("the requests have more than %d bytes", mostBytes)}
+	if len(raw) > maxRequestBytes {
+		return nil, &Malformed{Why: fmt.Sprintf("the requests have more than %d bytes", maxRequestBytes)}
 	}
 	if !utf8.Valid(raw) {
 		return nil, &Malformed{Why: "the requests are not UTF-8"}
@@ -86,8 +86,8 @@ func Parse(raw []byte) ([]Request, error) {
 		return nil, &Malformed{Why: "the requests are not an object: " + err.Error()}
 	case len(members) == 0:
 		return nil, &Malformed{Why: "there are no requests"}
-	case len(members) > mostRequests:
-		return nil, &Malformed{Why: fmt.Sprintf("there are more than %d requests", mostRequests)}
+	case len(members) > maxRequests:
+		return nil, &Malformed{Why: fmt.Sprintf("there are more than %d requests", maxRequests)}
 	}
 	var requests []Request
 	var others []string
@@ -121,7 +121,7 @@ func parseRequest(one member) (Request, string, error) {
 		} `json:"params"`
 	}
 	if err := json.Unmarshal(one.value, &wire); err != nil {
-		return malformed("cannot be read: " + plain(err))
+		return malformed("cannot be read: " + describeJSONError(err))
 	}
 	switch wire.Method {
 	case Method:
@@ -159,13 +159,13 @@ func parseURL(text string) (*url.URL, string) {
 	return page, ""
 }
 
-// member is one of an object's.
+// member is a name and value in a JSON object.
 type member struct {
 	name  string
 	value json.RawMessage
 }
 
-// membersOf is an object's members in their order, each name once.
+// membersOf returns an object's members in order. It rejects duplicate names.
 func membersOf(raw []byte) ([]member, error) {
 	decoder := json.NewDecoder(bytes.NewReader(raw))
 	if opening, err := decoder.Token(); err != nil || opening != json.Delim('{') {
@@ -178,7 +178,7 @@ func membersOf(raw []byte) ([]member, error) {
 		if err != nil {
 			return nil, errNoObject
 		}
-		one := member{name: name.(string)} // the decoder takes nothing else there
+		one := member{name: name.(string)} // the decoder guarantees that a key is a string
 		if err := decoder.Decode(&one.value); err != nil {
 			return nil, errNoObject
 		}
