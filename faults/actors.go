@@ -30,32 +30,32 @@ func (p *Plan) Receive(kind string) []actor.ReceiverMiddleware {
 	}
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			p.take(kind, next, ctx.(actor.Context), envelope)
+			p.handle(kind, next, ctx.(actor.Context), envelope)
 		}
 	}}
 }
 
-// lateMessage is a message that an actor is sent again, by its address.
-type lateMessage struct {
+// resentMessage identifies a delayed or duplicated message and its recipient.
+type resentMessage struct {
 	to      string
 	message proto.Message
 }
 
 func (p *Plan) deliver(kind string, next actor.ReceiverFunc, ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-	message, travels := traveller(envelope.Message)
-	again := lateMessage{ctx.Self().GetId(), message}
-	if !travels || p.isLate(again) {
+	message, ok := asActorMessage(envelope.Message)
+	again := resentMessage{ctx.Self().GetId(), message}
+	if !ok || p.consumeResent(again) {
 		next(ctx, envelope)
 		return
 	}
-	fault, hit := p.happens(delivery, kind, nameOf(message), What.isOfDelivery)
+	fault, hit := p.happens(delivery, kind, nameOf(message), What.affectsDelivery)
 	if !hit {
 		next(ctx, envelope)
 		return
 	}
 	root, self, sender := ctx.ActorSystem().Root, ctx.Self(), envelope.Sender
 	send := func() {
-		p.noteLate(again)
+		p.markResent(again)
 		if sender == nil {
 			root.Send(self, message)
 			return
@@ -68,40 +68,40 @@ func (p *Plan) deliver(kind string, next actor.ReceiverFunc, ctx actor.ReceiverC
 	case Duplicate:
 		next(ctx, envelope)
 		send()
-	default: // a Drop
+	default: // Drop
 	}
 }
 
-func (w What) isOfDelivery() bool { return w == Delay || w == Drop || w == Duplicate }
+func (w What) affectsDelivery() bool { return w == Delay || w == Drop || w == Duplicate }
 
-func (w What) isOfTaking() bool {
+func (w What) affectsHandling() bool {
 	return w == PanicBefore || w == PanicAfter || w == Restart || w == KillChild
 }
 
-func (p *Plan) noteLate(message lateMessage) {
+func (p *Plan) markResent(message resentMessage) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.late[message]++
+	p.resent[message]++
 }
 
-func (p *Plan) isLate(message lateMessage) bool {
+func (p *Plan) consumeResent(message resentMessage) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.late[message] == 0 {
+	if p.resent[message] == 0 {
 		return false
 	}
-	if p.late[message]--; p.late[message] == 0 {
-		delete(p.late, message)
+	if p.resent[message]--; p.resent[message] == 0 {
+		delete(p.resent, message)
 	}
 	return true
 }
 
-func (p *Plan) take(kind string, next actor.ReceiverFunc, ctx actor.Context, envelope *actor.MessageEnvelope) {
-	if isEnd(envelope.Message) {
+func (p *Plan) handle(kind string, next actor.ReceiverFunc, ctx actor.Context, envelope *actor.MessageEnvelope) {
+	if isShutdown(envelope.Message) {
 		next(ctx, envelope)
 		return
 	}
-	fault, hit := p.happens(taking, kind, nameOf(envelope.Message), What.isOfTaking)
+	fault, hit := p.happens(taking, kind, nameOf(envelope.Message), What.affectsHandling)
 	if hit && fault.What == PanicBefore {
 		panic(fmt.Sprintf("faults: %s", fault))
 	}
@@ -114,7 +114,7 @@ func (p *Plan) take(kind string, next actor.ReceiverFunc, ctx actor.Context, env
 		panic(fmt.Sprintf("faults: %s", fault))
 	case Restart:
 		ctx.(actor.Supervisor).RestartChildren(ctx.Self())
-	default: // a KillChild
+	default: // KillChild
 		for _, child := range ctx.Children() {
 			if isOfKind(child, fault.Child) {
 				ctx.Stop(child)
@@ -123,21 +123,21 @@ func (p *Plan) take(kind string, next actor.ReceiverFunc, ctx actor.Context, env
 	}
 }
 
-// isOfKind reads the kind of an actor off its name, …/catalog$7 or …/run/<id>.
+// isOfKind derives an actor's kind from its name, such as …/catalog$7 or …/run/<id>.
 func isOfKind(child *actor.PID, kind string) bool {
 	parts := strings.Split(child.GetId(), "/")
 	last := parts[len(parts)-1]
 	return strings.HasPrefix(last, kind+"$") || len(parts) > 1 && parts[len(parts)-2] == kind
 }
 
-// traveller reports whether a message is one that actors send each other.
-func traveller(message any) (proto.Message, bool) {
-	travels, ok := message.(proto.Message)
-	return travels, ok && strings.HasPrefix(string(travels.ProtoReflect().Descriptor().FullName()), "psych.messages.")
+// asActorMessage reports whether message is one that actors send to each other.
+func asActorMessage(message any) (proto.Message, bool) {
+	typed, ok := message.(proto.Message)
+	return typed, ok && strings.HasPrefix(string(typed.ProtoReflect().Descriptor().FullName()), "psych.messages.")
 }
 
-// isEnd reports whether a message is the end of an actor, or of its incarnation.
-func isEnd(message any) bool {
+// isShutdown reports whether a message announces that the actor stops or restarts.
+func isShutdown(message any) bool {
 	switch message.(type) {
 	case *actor.Restarting, *actor.Stopping, *actor.Stopped:
 		return true
@@ -146,8 +146,8 @@ func isEnd(message any) bool {
 	}
 }
 
-// nameOf is the name of a message's type. One that carries another, which an actor
-// tells itself, has that one's name.
+// nameOf returns the name of a message's type. For a wrapper that an actor sends to itself, it returns the
+// name of the wrapped message.
 func nameOf(message any) string {
 	if carrier, ok := message.(interface{ Carried() any }); ok {
 		message = carrier.Carried()

@@ -35,8 +35,8 @@ const (
 	ResetAfter  What = "reset-after"
 	// EndStream closes a response body early.
 	EndStream What = "end-stream"
-	// Outage makes a dependency unavailable for a duration. The operation that it hits
-	// fails, and so does every operation at that place until the outage ends.
+	// Outage makes a dependency unavailable for a duration. The operation that triggers it fails, and so does
+	// every operation at that location until the outage ends.
 	Outage What = "outage"
 )
 
@@ -73,8 +73,8 @@ type Fault struct {
 	// On is a message type (CallTool), an operation, or [Any].
 	On   string
 	When When
-	// For is how long a Delay, an Outage, a Slow operation and a stream before its EndStream last,
-	// and by how much the clock jumps; 0 for the others.
+	// For is the duration of a Delay, Outage or Slow, the time until an EndStream, or the size of a Jump. It
+	// is 0 for other faults.
 	For time.Duration
 	// Child is the kind of the children that KillChild stops; "" for the others.
 	Child string
@@ -108,7 +108,7 @@ func parseWhen(text string) (When, error) {
 	return When{}, fmt.Errorf("%q is not a trigger such as #3 or 1/10", text)
 }
 
-// String is the fault's line in a plan.
+// String formats the fault as a line of a plan.
 func (f Fault) String() string {
 	line := fmt.Sprintf("%s %s %s %s", f.What, f.Where, f.On, f.When)
 	if f.For != 0 {
@@ -146,8 +146,8 @@ func ParseFault(line string) (Fault, error) {
 	return parsed, parsed.check()
 }
 
-// places is where each thing can go wrong.
-func (w What) places() []string {
+// locations returns where this type of fault can be injected.
+func (w What) locations() []string {
 	switch w {
 	case PanicBefore, PanicAfter, Restart:
 		return Actors
@@ -166,18 +166,18 @@ func (w What) places() []string {
 	}
 }
 
-// check says why a fault can never hit; nil when it can.
+// check returns an error if the fault is invalid or could never trigger.
 func (f Fault) check() error {
 	lasts := f.What == Delay || f.What == Slow || f.What == Jump || f.What == Outage
 	known := false
-	for _, place := range f.What.places() {
+	for _, place := range f.What.locations() {
 		known = known || place == f.Where
 	}
 	switch {
-	case f.What.places() == nil:
+	case f.What.locations() == nil:
 		return fmt.Errorf("%q: unknown fault %q", f, f.What)
 	case !known:
-		return fmt.Errorf("%q: this fault applies only to %v", f, f.What.places())
+		return fmt.Errorf("%q: this fault applies only to %v", f, f.What.locations())
 	case f.On == "" || strings.ContainsAny(f.On, " \n"):
 		return fmt.Errorf("%q has no message type or operation", f)
 	case f.When == When{}:

@@ -16,28 +16,28 @@ func (p *Plan) Transport(next http.RoundTripper) http.RoundTripper {
 	if !p.faulty(Network) {
 		return next
 	}
-	return &broken{next: next, plan: p}
+	return &faultyTransport{next: next, plan: p}
 }
 
-type broken struct {
+type faultyTransport struct {
 	next http.RoundTripper
 	plan *Plan
 }
 
 // RoundTrip implements [http.RoundTripper].
-func (b *broken) RoundTrip(request *http.Request) (*http.Response, error) {
+func (b *faultyTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	fault, hit := b.plan.happens(taking, Network, methodOf(request), func(What) bool { return true })
 	if b.plan.isDown(Network) {
-		shut(request.Body)
+		closeBody(request.Body)
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	}
 	if hit && fault.What == ResetBefore {
-		shut(request.Body)
+		closeBody(request.Body)
 		return nil, reset("write")
 	}
 	if hit && fault.What == Slow {
 		if err := rest(request.Context(), fault.For); err != nil {
-			shut(request.Body)
+			closeBody(request.Body)
 			return nil, err
 		}
 	}
@@ -47,7 +47,7 @@ func (b *broken) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	switch fault.What {
 	case ResetAfter:
-		shut(response.Body)
+		closeBody(response.Body)
 		return nil, reset("read")
 	case EndStream:
 		response.Body = endAfter(response.Body, fault.For)
@@ -55,22 +55,22 @@ func (b *broken) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-func shut(body io.Closer) {
+func closeBody(body io.Closer) {
 	if body != nil {
 		_ = body.Close()
 	}
 }
 
-// reset is what the network says of a connection that the other side has reset.
+// reset returns the error of a connection that the peer has reset.
 func reset(operation string) error {
 	return &net.OpError{Op: operation, Net: "tcp", Err: syscall.ECONNRESET}
 }
 
-// methodOf is what a request is for.
+// methodOf returns a request's operation name; see [Network].
 func methodOf(request *http.Request) string {
 	method := request.Header.Get("Mcp-Method")
 	if method == "" && request.GetBody != nil && strings.HasPrefix(request.Header.Get("Content-Type"), "application/json") {
-		method = methodIn(request)
+		method = methodInBody(request)
 	}
 	streams := strings.Contains(request.Header.Get("Accept"), "text/event-stream")
 	switch {
@@ -83,13 +83,13 @@ func methodOf(request *http.Request) string {
 	}
 }
 
-// methodIn reads the method that older revisions have in the body only.
-func methodIn(request *http.Request) string {
+// methodInBody reads the JSON-RPC method from the body, because older revisions have no header for it.
+func methodInBody(request *http.Request) string {
 	body, err := request.GetBody()
 	if err != nil {
 		return ""
 	}
-	defer shut(body)
+	defer closeBody(body)
 	var message struct {
 		Method string `json:"method"`
 	}
@@ -99,15 +99,15 @@ func methodIn(request *http.Request) string {
 	return message.Method
 }
 
-// ending is a body that ends early, as when a server or a proxy closes the stream.
-type ending struct {
+// truncatedBody ends early, as when a server or a proxy closes the stream.
+type truncatedBody struct {
 	io.ReadCloser
 	over  atomic.Bool
 	timer *time.Timer
 }
 
 func endAfter(body io.ReadCloser, wait time.Duration) io.ReadCloser {
-	e := &ending{ReadCloser: body}
+	e := &truncatedBody{ReadCloser: body}
 	e.timer = time.AfterFunc(wait, func() {
 		e.over.Store(true)
 		_ = body.Close()
@@ -116,7 +116,7 @@ func endAfter(body io.ReadCloser, wait time.Duration) io.ReadCloser {
 }
 
 // Read implements [io.Reader].
-func (e *ending) Read(buffer []byte) (int, error) {
+func (e *truncatedBody) Read(buffer []byte) (int, error) {
 	n, err := e.ReadCloser.Read(buffer)
 	if err != nil && e.over.Load() {
 		err = io.EOF
@@ -125,7 +125,7 @@ func (e *ending) Read(buffer []byte) (int, error) {
 }
 
 // Close implements [io.Closer].
-func (e *ending) Close() error {
+func (e *truncatedBody) Close() error {
 	e.timer.Stop()
 	return e.ReadCloser.Close()
 }

@@ -14,7 +14,7 @@ import (
 
 var errOutage = errors.New("faults: injected outage")
 
-// isDown reports whether a place has an [Outage] now.
+// isDown reports whether a location currently has an [Outage].
 func (p *Plan) isDown(where string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

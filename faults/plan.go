@@ -25,20 +25,20 @@ type Plan struct {
 	script script
 
 	mu sync.Mutex
-	// held says that nothing is counted.
+	// held pauses injection and counting.
 	held bool
-	// happened counts what has happened, by layer, place and kind.
-	happened map[counted]uint64
+	// happened counts occurrences.
+	happened map[counterKey]uint64
 	hits     []Hit
-	// late is the messages that are to pass when they come again.
-	late map[lateMessage]int
-	// downUntil is when the outage of each place ends.
+	// resent counts the delayed and duplicated messages in flight, which trigger no further fault.
+	resent map[resentMessage]int
+	// downUntil is when the outage of each location ends.
 	downUntil map[string]time.Time
 }
 
-// counted is a kind of happening. A message happens to an actor twice: when it is
-// delivered, and when it is taken.
-type counted struct {
+// counterKey identifies a type of occurrence. A message is counted twice: when it is delivered and when it is
+// handled.
+type counterKey struct {
 	layer     layer
 	where, on string
 }
@@ -67,24 +67,24 @@ type Option interface{ plan(*script) error }
 // Seed seeds the plan's random choices; 0 picks a seed.
 type Seed uint64
 
-func (s Seed) plan(made *script) error { //nolint:unparam // it is an Option
-	made.seed = uint64(s)
+func (seed Seed) plan(s *script) error { //nolint:unparam // implements Option
+	s.seed = uint64(seed)
 	return nil
 }
 
 // Replay is a printed plan. It replaces all other options.
 type Replay string
 
-func (r Replay) plan(made *script) error {
+func (r Replay) plan(s *script) error {
 	read, err := parse(string(r))
 	if err == nil {
-		*made = read
+		*s = read
 	}
 	return err
 }
 
-func (f Fault) plan(made *script) error {
-	made.faults = append(made.faults, f)
+func (f Fault) plan(s *script) error {
+	s.faults = append(s.faults, f)
 	return f.check()
 }
 
@@ -92,16 +92,16 @@ func (f Fault) plan(made *script) error {
 // plan is logged with its hits, in the format of [Replay]. The default seed is random.
 func New(t TB, options ...Option) *Plan {
 	t.Helper()
-	made := script{}
+	s := script{}
 	for _, option := range options {
-		if err := option.plan(&made); err != nil {
+		if err := option.plan(&s); err != nil {
 			t.Fatalf("faults: %v", err)
 		}
 	}
-	for made.seed == 0 {
-		made.seed = rand.Uint64()
+	for s.seed == 0 {
+		s.seed = rand.Uint64()
 	}
-	p := &Plan{script: made, happened: map[counted]uint64{}, late: map[lateMessage]int{}, downUntil: map[string]time.Time{}}
+	p := &Plan{script: s, happened: map[counterKey]uint64{}, resent: map[resentMessage]int{}, downUntil: map[string]time.Time{}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("%s", p.report())
@@ -164,7 +164,7 @@ func (p *Plan) Happened() []Happened {
 	return all
 }
 
-// faulty reports whether anything can go wrong at a place.
+// faulty reports whether the plan has any fault for a location.
 func (p *Plan) faulty(where string) bool {
 	if p == nil {
 		return false
@@ -177,19 +177,18 @@ func (p *Plan) faulty(where string) bool {
 	return false
 }
 
-// happens counts what happens and returns the first fault, of those that may be, which
-// hits it.
-func (p *Plan) happens(at layer, where, on string, may func(What) bool) (Fault, bool) {
+// happens counts an occurrence and returns the first fault that it triggers and that applies accepts.
+func (p *Plan) happens(at layer, where, on string, applies func(What) bool) (Fault, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.held {
 		return Fault{}, false
 	}
-	kind := counted{at, where, on}
+	kind := counterKey{at, where, on}
 	p.happened[kind]++
-	what := happening{where: where, on: on, n: p.happened[kind]}
+	what := occurrence{where: where, on: on, n: p.happened[kind]}
 	for _, fault := range p.script.decide(what) {
-		if may(fault.What) {
+		if applies(fault.What) {
 			p.hits = append(p.hits, Hit{Fault: fault, On: on, N: what.n})
 			if until := time.Now().Add(fault.For); fault.What == Outage && until.After(p.downUntil[where]) {
 				p.downUntil[where] = until

@@ -26,35 +26,35 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// failing is a test that can fail without failing this one.
-type failing struct {
+// fakeTB records failures without failing the real test.
+type fakeTB struct {
 	failed   bool
 	cleanups []func()
 	lines    []string
 	fatal    string
 }
 
-func (f *failing) Helper()             {}
-func (f *failing) Cleanup(call func()) { f.cleanups = append(f.cleanups, call) }
-func (f *failing) Failed() bool        { return f.failed }
-func (f *failing) Logf(format string, values ...any) {
+func (f *fakeTB) Helper()             {}
+func (f *fakeTB) Cleanup(call func()) { f.cleanups = append(f.cleanups, call) }
+func (f *fakeTB) Failed() bool        { return f.failed }
+func (f *fakeTB) Logf(format string, values ...any) {
 	f.lines = append(f.lines, fmt.Sprintf(format, values...))
 }
-func (f *failing) Fatalf(format string, values ...any) {
+func (f *fakeTB) Fatalf(format string, values ...any) {
 	if f.fatal == "" {
 		f.fatal = fmt.Sprintf(format, values...)
 	}
 }
 
-func (f *failing) end() string {
+func (f *fakeTB) end() string {
 	for _, call := range f.cleanups {
 		call()
 	}
 	return strings.Join(f.lines, "\n")
 }
 
-// drawn is any fault that can come true.
-func drawn(t *rapid.T) faults.Fault {
+// drawFault generates a valid fault.
+func drawFault(t *rapid.T) faults.Fault {
 	when := rapid.Custom(func(t *rapid.T) faults.When {
 		n := rapid.Uint64Range(1, 20).Draw(t, "n")
 		if rapid.Bool().Draw(t, "nth") {
@@ -80,13 +80,13 @@ func drawn(t *rapid.T) faults.Fault {
 	}).Draw(t, "fault")
 }
 
-func TestAPrintedPlanIsReadAsWhatItWas(t *testing.T) {
+func TestReplay_RoundTripsPrintedPlan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		options := []faults.Option{faults.Seed(rapid.Uint64().Draw(t, "seed"))}
 		for range rapid.IntRange(0, 6).Draw(t, "faults") {
-			options = append(options, drawn(t))
+			options = append(options, drawFault(t))
 		}
-		quiet := &failing{}
+		quiet := &fakeTB{}
 		printed := faults.New(quiet, options...).String()
 		again := faults.New(quiet, faults.Replay("\n\t "+strings.ReplaceAll(printed, "\n", "\n\t ")+"\n"))
 		if again.String() != printed || quiet.fatal != "" {
@@ -95,7 +95,7 @@ func TestAPrintedPlanIsReadAsWhatItWas(t *testing.T) {
 	})
 }
 
-func TestAFaultThatCanNeverComeTrueEndsTheTest(t *testing.T) {
+func TestNew_FailsTestOnInvalidFault(t *testing.T) {
 	for want, option := range map[string]faults.Option{
 		"this fault applies only to": faults.Fault{What: faults.Drop, Where: "runs", On: "Drive", When: faults.Nth(1)},
 		"unknown fault":              faults.Fault{What: "flood", Where: "pool", On: "CallTool", When: faults.Nth(1)},
@@ -111,7 +111,7 @@ func TestAFaultThatCanNeverComeTrueEndsTheTest(t *testing.T) {
 		"has too many fields":        faults.Replay("seed 1\ndelay pool CallTool #3 1s 2s"),
 		"invalid duration":           faults.Replay("seed 1\ndelay pool CallTool #3 soon"),
 	} {
-		ended := &failing{}
+		ended := &fakeTB{}
 		faults.New(ended, option)
 		if !strings.Contains(ended.fatal, want) {
 			t.Errorf("%v ended the test with %q, want %q", option, ended.fatal, want)
@@ -119,33 +119,33 @@ func TestAFaultThatCanNeverComeTrueEndsTheTest(t *testing.T) {
 	}
 }
 
-// echoing answers each question with its failure.
-type echoing struct{ ledger *supervision.Ledger }
+// failingActor responds to each request with an error.
+type failingActor struct{ ledger *supervision.Ledger }
 
-func (e *echoing) End(actor.Context) {}
+func (e *failingActor) End(actor.Context) {}
 
-func (e *echoing) Receive(ctx actor.Context) {
-	if question, ok := ctx.Message().(*messages.ListConnections); ok {
-		e.ledger.Fail(ctx, supervision.NameOf(ctx.Sender(), question), errors.New("nothing to list"))
+func (e *failingActor) Receive(ctx actor.Context) {
+	if request, ok := ctx.Message().(*messages.ListConnections); ok {
+		e.ledger.Fail(ctx, supervision.NameOf(ctx.Sender(), request), errors.New("nothing to list"))
 	}
 }
 
-// answered has many goroutines ask one actor under a plan, and returns how many
-// questions came to an answer before their deadline.
-func answered(t *testing.T, plan *faults.Plan, questions int, patience time.Duration) int {
+// countResponses sends concurrent requests to one actor under a plan, and returns how many got a response
+// before the timeout.
+func countResponses(t *testing.T, plan *faults.Plan, requests int, timeout time.Duration) int {
 	t.Helper()
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
 	pid := system.Root.Spawn(supervision.Answering(zap.NewNop(), plan.Delivery("pool"),
-		func(ledger *supervision.Ledger) supervision.Answerer { return &echoing{ledger} },
+		func(ledger *supervision.Ledger) supervision.Answerer { return &failingActor{ledger} },
 		actor.WithGuardian(supervision.Guardian(supervision.Pool, supervision.Watch{Logger: zap.NewNop()})),
 		actor.WithReceiverMiddleware(plan.Receive("pool")...)))
-	var asking sync.WaitGroup
+	var callers sync.WaitGroup
 	var mu sync.Mutex
 	count := 0
-	for i := range questions {
-		asking.Go(func() {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+	for i := range requests {
+		callers.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			answer, err := supervision.Ask(ctx, system.Root, pid, &messages.ListConnections{RequestId: fmt.Sprint(i)})
 			mu.Lock()
@@ -155,20 +155,20 @@ func answered(t *testing.T, plan *faults.Plan, questions int, patience time.Dura
 			}
 		})
 	}
-	asking.Wait()
+	callers.Wait()
 	_ = system.Root.StopFuture(pid).Wait()
 	return count
 }
 
-// Many ask at once, in whatever order the goroutines run; what the plan hits is the
-// same in each run of it, and another seed hits others.
-func TestInterleavingChangesNotWhatIsHit(t *testing.T) {
-	const questions, oneIn = 200, 10
+// The same seed affects the same occurrences regardless of goroutine order. Another seed affects different
+// ones.
+func TestPlan_HitsAreIndependentOfScheduling(t *testing.T) {
+	const requests, oneIn = 200, 10
 	lost := func(seed faults.Seed) (numbers string) {
 		plan := faults.New(t, seed, faults.Fault{What: faults.Drop, Where: "pool", On: "ListConnections", When: faults.OneIn(oneIn)})
-		got := answered(t, plan, questions, 200*time.Millisecond)
-		if hits := len(plan.Hits()); hits == 0 || hits > questions/2 || got != questions-hits {
-			t.Errorf("%d of %d were answered, and %d lost", got, questions, hits)
+		got := countResponses(t, plan, requests, 200*time.Millisecond)
+		if hits := len(plan.Hits()); hits == 0 || hits > requests/2 || got != requests-hits {
+			t.Errorf("%d of %d were answered, and %d lost", got, requests, hits)
 		}
 		for _, hit := range plan.Hits() {
 			numbers += fmt.Sprint(" ", hit.N)
@@ -180,7 +180,7 @@ func TestInterleavingChangesNotWhatIsHit(t *testing.T) {
 	}
 }
 
-func TestWhatIsDelayedDoubledOrPanickedOnHasItsOneAnswer(t *testing.T) {
+func TestPlan_RequestsSurviveDelayDuplicateAndPanic(t *testing.T) {
 	plan := faults.New(t,
 		faults.Fault{What: faults.Delay, Where: "pool", On: faults.Any, When: faults.OneIn(3), For: 10 * time.Millisecond},
 		faults.Fault{What: faults.Duplicate, Where: "pool", On: faults.Any, When: faults.OneIn(3)},
@@ -188,7 +188,7 @@ func TestWhatIsDelayedDoubledOrPanickedOnHasItsOneAnswer(t *testing.T) {
 		faults.Fault{What: faults.PanicAfter, Where: "pool", On: "ListConnections", When: faults.Nth(9)},
 		faults.Fault{What: faults.Restart, Where: "pool", On: "ListConnections", When: faults.Nth(12)},
 	)
-	if got := answered(t, plan, 60, time.Minute); got != 60 {
+	if got := countResponses(t, plan, 60, time.Minute); got != 60 {
 		t.Errorf("%d of 60 were answered", got)
 	}
 	seen := map[faults.What]bool{}
@@ -200,8 +200,8 @@ func TestWhatIsDelayedDoubledOrPanickedOnHasItsOneAnswer(t *testing.T) {
 	}
 }
 
-func TestAFailedTestPrintsWhatPlaysItAgain(t *testing.T) {
-	failed := &failing{failed: true}
+func TestNew_LogsPlanWhenTestFails(t *testing.T) {
+	failed := &fakeTB{failed: true}
 	plan := faults.New(failed, faults.Fault{What: faults.Slow, Where: faults.Journal, On: "Living", When: faults.Nth(2), For: time.Nanosecond})
 	store := plan.Journal(memory.New(0))
 	plan.Hold()
@@ -216,12 +216,12 @@ func TestAFailedTestPrintsWhatPlaysItAgain(t *testing.T) {
 	if !strings.Contains(printed, plan.String()) || !strings.Contains(printed, "slow journal Living #2 1ns: Living, number 2") || len(plan.Hits()) != 1 {
 		t.Errorf("printed was\n%s", printed)
 	}
-	if passed := (&failing{}); faults.New(passed) == nil || passed.end() != "" {
+	if passed := (&fakeTB{}); faults.New(passed) == nil || passed.end() != "" {
 		t.Error("a test that passed printed its plan")
 	}
 }
 
-func TestASlowStoreIsWaitedForNoLongerThanItsCallerDoes(t *testing.T) {
+func TestSlow_HonorsContext(t *testing.T) {
 	plan := faults.New(t, faults.Fault{What: faults.Slow, Where: faults.Journal, On: faults.Any, When: faults.OneIn(1), For: time.Hour})
 	store := plan.Journal(memory.New(0))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -231,7 +231,7 @@ func TestASlowStoreIsWaitedForNoLongerThanItsCallerDoes(t *testing.T) {
 	}
 }
 
-func TestAClockJumpsAndStaysThere(t *testing.T) {
+func TestJump_ShiftsClockPermanently(t *testing.T) {
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	now := faults.New(t, faults.Fault{What: faults.Jump, Where: faults.Clock, On: "Now", When: faults.Nth(2), For: time.Hour}).
 		Now(func() time.Time { return at })
@@ -242,7 +242,7 @@ func TestAClockJumpsAndStaysThere(t *testing.T) {
 	}
 }
 
-func TestConnectionsAreResetAndStreamsEnd(t *testing.T) {
+func TestTransport_ResetsConnectionsAndEndsStreams(t *testing.T) {
 	served := map[string]int{}
 	var mu sync.Mutex
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -298,11 +298,11 @@ func TestConnectionsAreResetAndStreamsEnd(t *testing.T) {
 	}
 }
 
-func TestNoPlanBreaksNothing(t *testing.T) {
+func TestPlan_NilInjectsNothing(t *testing.T) {
 	var none *faults.Plan
 	store := memory.New(0)
 	if none.Journal(store) != store || none.Tokens(nil) != nil || none.Transport(http.DefaultTransport) != http.DefaultTransport ||
 		none.Delivery("pool") != nil || none.Receive("pool") != nil || none.Now(nil)().IsZero() {
-		t.Error("there is something")
+		t.Error("a nil plan added a wrapper")
 	}
 }

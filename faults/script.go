@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// script is a plan as data.
+// script is the immutable part of a [Plan].
 type script struct {
 	seed   uint64
 	faults []Fault
 }
 
-// String is the script's text, which [parse] reads: its seed, then a fault a line.
+// String formats the script for [parse]: its seed, then one fault per line.
 func (s script) String() string {
 	lines := []string{fmt.Sprintf("seed %d", s.seed)}
 	for _, fault := range s.faults {
