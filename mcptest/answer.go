@@ -21,10 +21,10 @@ const (
 	codeUnsupportedVersion = -32022
 )
 
-// answer makes the ordinary answer to a request; a tools/call runs its tool.
+// answer computes the normal response to a request. For tools/call it runs the tool.
 func (s *Server) answer(x *Exchange) reply {
-	if besides := s.besides(x); besides != nil {
-		return *besides
+	if response := s.answerOAuth(x); response != nil {
+		return *response
 	}
 	tools, refusal := s.admit(x.Request)
 	switch {
@@ -39,10 +39,9 @@ func (s *Server) answer(x *Exchange) reply {
 	}
 }
 
-// admit judges a request by its HTTP side alone, and returns the tools that its
-// token opens.
+// admit validates a request's HTTP headers and returns the tools that its token may use.
 func (s *Server) admit(r Request) (tools []Tool, refusal *reply) {
-	if refusal := s.denies(r); refusal != nil {
+	if refusal := s.checkToken(r); refusal != nil {
 		return nil, refusal
 	}
 	tools, ok := s.authorized(r)
@@ -54,15 +53,14 @@ func (s *Server) admit(r Request) (tools []Tool, refusal *reply) {
 	if origin := r.Header.Get("Origin"); origin != "" && origin != s.Origin() {
 		return nil, &reply{status: http.StatusForbidden}
 	}
-	if status := s.unacceptable(r); status != 0 {
+	if status := s.checkMediaTypes(r); status != 0 {
 		return nil, &reply{status: status}
 	}
 	return tools, nil
 }
 
-// unacceptable is the status for a request whose media types are not what the
-// transport demands of clients; 0 for nothing.
-func (s *Server) unacceptable(r Request) int {
+// checkMediaTypes returns the error status for an invalid Content-Type or Accept header, or 0.
+func (s *Server) checkMediaTypes(r Request) int {
 	if r.HTTPMethod == http.MethodPost && !isMedia(r.Header.Get("Content-Type"), "application/json") {
 		return http.StatusUnsupportedMediaType
 	}
@@ -87,7 +85,7 @@ func isMedia(value, media string) bool {
 	return err == nil && (got == media || got == "*/*")
 }
 
-// authorized returns the tools that a request's token opens.
+// authorized returns the tools that a request's token may use.
 func (s *Server) authorized(r Request) (tools []Tool, ok bool) {
 	if s.authenticate == nil {
 		return s.currentTools(), true
@@ -108,7 +106,7 @@ func (x *Exchange) failure(status, code int, message string) reply {
 		fmt.Sprintf(`{"code":%d,"message":%s}}`, code, quote(message))}
 }
 
-// list answers tools/list: a page, and the cursor of the next one.
+// list returns the result of tools/list: one page and the next cursor.
 func (s *Server) list(x *Exchange, tools []Tool) (result string, found bool) {
 	var params struct {
 		Cursor string `json:"cursor"`
@@ -136,7 +134,7 @@ func (s *Server) list(x *Exchange, tools []Tool) (result string, found bool) {
 	return result + `}`, true
 }
 
-// rawArray joins raw values as they are; encoding/json would compact them.
+// rawArray joins raw values verbatim; encoding/json would compact them.
 func rawArray(values []json.RawMessage) string {
 	text := []byte{'['}
 	for i, v := range values {
@@ -148,7 +146,7 @@ func rawArray(values []json.RawMessage) string {
 	return string(append(text, ']'))
 }
 
-// call answers tools/call.
+// call runs a tool and returns the result of tools/call.
 func (s *Server) call(x *Exchange, tools []Tool) (result string, found bool) {
 	for _, t := range tools {
 		if t.Name != x.Request.Tool {
@@ -173,7 +171,7 @@ func (s *Server) call(x *Exchange, tools []Tool) (result string, found bool) {
 	return "", false
 }
 
-// lifecycle answers what the older revisions share: everything but the transport.
+// lifecycle handles the methods of revisions before 2026-07-28, on any transport.
 func (s *Server) lifecycle(x *Exchange, version string, tools []Tool) reply {
 	switch x.Request.Method {
 	case "initialize":
@@ -195,7 +193,7 @@ func (s *Server) lifecycle(x *Exchange, version string, tools []Tool) reply {
 	}
 }
 
-// initialized is the result of initialize.
+// initialized returns the result of initialize.
 func (s *Server) initialized(version string) string {
 	return fmt.Sprintf(`{"protocolVersion":%q,"capabilities":%s,"serverInfo":%s%s}`,
 		version, s.capabilities(), serverInfo, s.instructionsMember())

@@ -22,7 +22,7 @@ type Authority struct {
 	// Clients lists the preregistered clients.
 	Clients []Client
 	// Registration modifies a registration response. The client is stored as modified.
-	Registration func(asked, answer map[string]any)
+	Registration func(requested, answer map[string]any)
 	// DocumentClients enables client IDs that are URLs of client metadata documents.
 	DocumentClients bool
 	// Callback modifies the query of the authorization response. [Deny] is an example.
@@ -33,7 +33,7 @@ type Authority struct {
 	// negative, tokens never expire and expires_in is omitted.
 	Lifetime time.Duration
 	// Grant selects which of the requested scopes are granted. If nil, all are.
-	Grant func(asked []string) []string
+	Grant func(requested []string) []string
 	// Resource validates the resource parameter of token and authorization requests, which is ""
 	// if absent. If nil, the parameter is required.
 	Resource func(resource string, scopes []string) bool
@@ -78,7 +78,7 @@ func (c Client) method() string {
 	}
 }
 
-// Deny is an [Authority.Callback] that refuses (RFC 6749 section 4.1.2.1).
+// Deny returns an [Authority.Callback] that denies the authorization (RFC 6749 section 4.1.2.1).
 func Deny(code, description string) func(query map[string]string) {
 	return func(query map[string]string) {
 		delete(query, "code")
@@ -86,14 +86,14 @@ func Deny(code, description string) func(query map[string]string) {
 	}
 }
 
-// Only is an [Authority.Grant] of the scopes named.
-func Only(scopes ...string) func(asked []string) []string {
-	return func(asked []string) []string {
-		return slices.DeleteFunc(slices.Clone(asked), func(scope string) bool { return !slices.Contains(scopes, scope) })
+// Only returns an [Authority.Grant] that grants only the given scopes.
+func Only(scopes ...string) func(requested []string) []string {
+	return func(requested []string) []string {
+		return slices.DeleteFunc(slices.Clone(requested), func(scope string) bool { return !slices.Contains(scopes, scope) })
 	}
 }
 
-// lifetime is how long an access token lives; 0 is for ever.
+// lifetime returns the access token lifetime; 0 means no expiry.
 func (a Authority) lifetime() time.Duration {
 	switch {
 	case a.Lifetime == 0:
@@ -105,14 +105,14 @@ func (a Authority) lifetime() time.Duration {
 	}
 }
 
-func (a Authority) granted(asked []string) []string {
+func (a Authority) granted(requested []string) []string {
 	if a.Grant == nil {
-		return asked
+		return requested
 	}
-	return a.Grant(asked)
+	return a.Grant(requested)
 }
 
-func (a Authority) takes(resource string, scopes []string) bool {
+func (a Authority) acceptsResource(resource string, scopes []string) bool {
 	if a.Resource == nil {
 		return resource != ""
 	}

@@ -24,7 +24,7 @@ import (
 
 const back = "http://127.0.0.1:7777/callback"
 
-// config is a client of others: x/oauth2's own.
+// config returns the configuration of an independent client, x/oauth2.
 func config(a *mcptest.AuthorizationServer, client mcptest.Client, style oauth2.AuthStyle) *oauth2.Config {
 	return &oauth2.Config{
 		ClientID: client.ID, ClientSecret: client.Secret, RedirectURL: back, Scopes: []string{"read"},
@@ -32,12 +32,12 @@ func config(a *mcptest.AuthorizationServer, client mcptest.Client, style oauth2.
 	}
 }
 
-// withClient is a context in which x/oauth2 uses a client that keeps no connection.
+// withClient returns a context that makes x/oauth2 use the test's HTTP client.
 func withClient(t *testing.T) context.Context {
 	return context.WithValue(t.Context(), oauth2.HTTPClient, newClient(t, ""))
 }
 
-// consent takes a person through the authorization endpoint.
+// consent visits the authorization endpoint as a user.
 func consent(t *testing.T, c *oauth2.Config, resource string) (callback url.Values, verifier string) {
 	t.Helper()
 	verifier = oauth2.GenerateVerifier()
@@ -49,7 +49,7 @@ func consent(t *testing.T, c *oauth2.Config, resource string) (callback url.Valu
 	return callback, verifier
 }
 
-func TestAPersonsConsentBecomesATokenThatTheServerTakes(t *testing.T) {
+func TestAuthorizationServer_CodeFlowYieldsAcceptedToken(t *testing.T) {
 	client := mcptest.Client{ID: "app", Secret: "s", RedirectURIs: []string{"http://127.0.0.1/callback"}}
 	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{Clients: []mcptest.Client{client}})
 	server := mcptest.NewServer(t, mcptest.Protected(as, mcptest.Protection{Scopes: map[string][]string{mcptest.Any: {"read"}}}))
@@ -88,7 +88,7 @@ func jsonText(value any) string {
 	return string(encoded)
 }
 
-// post sends a form and returns the status and the answer.
+// post sends a form and returns the status and the decoded response.
 func post(t *testing.T, where string, form url.Values, basic ...string) (int, map[string]any) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, where, strings.NewReader(form.Encode()))
@@ -108,7 +108,7 @@ func post(t *testing.T, where string, form url.Values, basic ...string) (int, ma
 	return got.status, answer
 }
 
-func TestTheTokenEndpointIsStrict(t *testing.T) {
+func TestTokenEndpoint_RejectsInvalidRequests(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -151,10 +151,10 @@ func TestTheTokenEndpointIsStrict(t *testing.T) {
 		{"a wrong secret", form(), []string{"basic", "t"}, 401, "invalid_client"},
 		{"the other method", form(), []string{"post", "s"}, 401, "invalid_client"},
 		{"two methods", form("client_id", "basic", "client_secret", "s"), []string{"basic", "s"}, 400, "invalid_request"},
-		{"another id beside", form("client_id", "post"), []string{"basic", "s"}, 401, "invalid_client"},
+		{"conflicting client_id", form("client_id", "post"), []string{"basic", "s"}, 401, "invalid_client"},
 		{"a public client with an empty password", form(), []string{"public", ""}, 401, "invalid_client"},
 		{"a public client", form("client_id", "public"), nil, 400, "unauthorized_client"},
-		{"nobody", form(), nil, 401, "invalid_client"},
+		{"no client", form(), nil, 401, "invalid_client"},
 		{"two resources", form("resource", "q"), []string{"basic", "s"}, 400, "invalid_target"},
 		{"no resource", url.Values{"grant_type": {"client_credentials"}}, []string{"basic", "s"}, 400, "invalid_target"},
 		{"two grants", form("grant_type", "password"), []string{"basic", "s"}, 400, "invalid_request"},
@@ -170,7 +170,7 @@ func TestTheTokenEndpointIsStrict(t *testing.T) {
 	}
 }
 
-// grantedTo is a public client with a grant.
+// grantedTo starts a server and completes a public client's authorization.
 func grantedTo(t *testing.T, authority mcptest.Authority) (as *mcptest.AuthorizationServer, exchange url.Values, token map[string]any) {
 	t.Helper()
 	authority.Clients = []mcptest.Client{{ID: "app", RedirectURIs: []string{back}}}
@@ -187,7 +187,7 @@ func grantedTo(t *testing.T, authority mcptest.Authority) (as *mcptest.Authoriza
 	return as, exchange, token
 }
 
-func TestACodeIsGoodOnceAndARefreshTokenTooAndThenTheWholeGrantEnds(t *testing.T) {
+func TestTokenEndpoint_ReuseRevokesGrant(t *testing.T) {
 	for name, again := range map[string]func(as *mcptest.AuthorizationServer, exchange, refresh url.Values) url.Values{
 		"the code":          func(_ *mcptest.AuthorizationServer, exchange, _ url.Values) url.Values { return exchange },
 		"the refresh token": func(_ *mcptest.AuthorizationServer, _, refresh url.Values) url.Values { return refresh },
@@ -220,7 +220,7 @@ func TestACodeIsGoodOnceAndARefreshTokenTooAndThenTheWholeGrantEnds(t *testing.T
 	}
 }
 
-func TestWhatATestTakesAwayIsGone(t *testing.T) {
+func TestAuthorizationServer_ForgetsClientsAndRevokesGrants(t *testing.T) {
 	as, _, token := grantedTo(t, mcptest.Authority{WithoutRotation: true})
 	refresh := url.Values{"grant_type": {"refresh_token"}, "client_id": {"app"}, "refresh_token": {token["refresh_token"].(string)}, "resource": {"r"}}
 	code := func() string {
@@ -237,7 +237,7 @@ func TestWhatATestTakesAwayIsGone(t *testing.T) {
 	}
 	as.ForgetClients()
 	if got := code(); got != "invalid_client" {
-		t.Errorf("a forgotten client is told %q", got)
+		t.Errorf("a deleted client got %q", got)
 	}
 	as.Change(func(a *mcptest.Authority) { a.Clients = []mcptest.Client{{ID: "app"}} })
 	as.On("refresh_token", mcptest.Status(503, "text/html", "<p>").Once())
@@ -246,14 +246,14 @@ func TestWhatATestTakesAwayIsGone(t *testing.T) {
 	}
 	as.RevokeGrants()
 	if got := code(); got != "invalid_grant" {
-		t.Errorf("a revoked grant is told %q", got)
+		t.Errorf("a revoked grant got %q", got)
 	}
 	if status, _ := post(t, as.Origin()+mcptest.RevokeEndpoint, url.Values{"client_id": {"app"}, "token": {"unknown"}}); status != http.StatusOK {
 		t.Errorf("revoking what is not known is answered %d", status)
 	}
 }
 
-func TestARegisteredClientIsWhatTheAnswerSays(t *testing.T) {
+func TestRegistration_StoresClientAsReturned(t *testing.T) {
 	for name, test := range map[string]struct {
 		asked  string
 		change func(asked, answer map[string]any)
@@ -261,7 +261,7 @@ func TestARegisteredClientIsWhatTheAnswerSays(t *testing.T) {
 	}{
 		"by default":  {`{"redirect_uris":["` + back + `"]}`, nil, "client_secret_basic"},
 		"as it asked": {`{"redirect_uris":["` + back + `"],"token_endpoint_auth_method":"none"}`, nil, "none"},
-		"to its surprise": {`{"redirect_uris":["` + back + `"],"token_endpoint_auth_method":"none"}`, func(_, answer map[string]any) {
+		"changed by the server": {`{"redirect_uris":["` + back + `"],"token_endpoint_auth_method":"none"}`, func(_, answer map[string]any) {
 			answer["token_endpoint_auth_method"] = "client_secret_post"
 			answer["client_secret"] = "s"
 		}, "client_secret_post"},
@@ -291,14 +291,14 @@ func TestARegisteredClientIsWhatTheAnswerSays(t *testing.T) {
 		default:
 			form.Set("client_id", id)
 		}
-		status, told := post(t, as.Origin()+mcptest.TokenEndpoint, form, basic...)
-		if test.method == "none" && told["error"] != "unauthorized_client" || test.method != "none" && status != http.StatusOK {
-			t.Errorf("%s: the client is answered %d and %v", name, status, told)
+		status, decoded := post(t, as.Origin()+mcptest.TokenEndpoint, form, basic...)
+		if test.method == "none" && decoded["error"] != "unauthorized_client" || test.method != "none" && status != http.StatusOK {
+			t.Errorf("%s: the client is answered %d and %v", name, status, decoded)
 		}
 	}
 }
 
-func TestAPersonIsSentBackOrNowhere(t *testing.T) {
+func TestAuthorize_RedirectsOnlyToRegisteredURI(t *testing.T) {
 	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{TLS: true, Clients: []mcptest.Client{{ID: "app", RedirectURIs: []string{back}}}})
 	page := func(changes ...string) string {
 		query := url.Values{
@@ -312,17 +312,17 @@ func TestAPersonIsSentBackOrNowhere(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		page string
-		code string // of the error; "-" where nobody is sent back
+		code string // the error code; "-" if there is no redirect
 	}{
-		"all is well":               {page(), ""},
-		"another port":              {page("redirect_uri", "http://127.0.0.1:1/callback"), ""},
-		"another client":            {page("client_id", "x"), "-"},
-		"another place":             {page("redirect_uri", "https://evil.example/callback"), "-"},
-		"another path":              {page("redirect_uri", "http://127.0.0.1:7777/"), "-"},
-		"another response":          {page("response_type", "token"), "unsupported_response_type"},
-		"a plain challenge":         {page("code_challenge_method", "plain"), "invalid_request"},
-		"no resource":               {page("resource", ""), "invalid_target"},
-		"a parameter that is twice": {page() + "&state=t", "-"},
+		"all is well":         {page(), ""},
+		"another port":        {page("redirect_uri", "http://127.0.0.1:1/callback"), ""},
+		"another client":      {page("client_id", "x"), "-"},
+		"another host":        {page("redirect_uri", "https://evil.example/callback"), "-"},
+		"another path":        {page("redirect_uri", "http://127.0.0.1:7777/"), "-"},
+		"another response":    {page("response_type", "token"), "unsupported_response_type"},
+		"a plain challenge":   {page("code_challenge_method", "plain"), "invalid_request"},
+		"no resource":         {page("resource", ""), "invalid_target"},
+		"duplicate parameter": {page() + "&state=t", "-"},
 	} {
 		callback, err := mcptest.Person{}.Visit(t.Context(), test.page)
 		switch {
@@ -336,11 +336,11 @@ func TestAPersonIsSentBackOrNowhere(t *testing.T) {
 	}
 	as.Change(func(a *mcptest.Authority) { a.Callback = mcptest.Deny("access_denied", "No.") })
 	if callback, err := (mcptest.Person{}).Visit(t.Context(), page()); err != nil || callback.Get("error") != "access_denied" || callback.Has("code") || !callback.Has("iss") {
-		t.Errorf("who is denied comes back with %v (%v)", callback, err)
+		t.Errorf("the denial redirected with %v (%v)", callback, err)
 	}
 }
 
-func TestTheMetadataIsWhereTheSpecificationsSay(t *testing.T) {
+func TestAuthorizationServer_ServesMetadataAtWellKnownPaths(t *testing.T) {
 	for path, want := range map[string][]string{
 		"":    {"/.well-known/oauth-authorization-server", "/.well-known/openid-configuration"},
 		"/":   {"/.well-known/oauth-authorization-server", "/.well-known/openid-configuration"},
@@ -349,18 +349,18 @@ func TestTheMetadataIsWhereTheSpecificationsSay(t *testing.T) {
 	} {
 		as := mcptest.NewAuthorizationServer(t, mcptest.Authority{Path: path})
 		if got := as.Locations(); !slices.Equal(got, want) {
-			t.Errorf("an issuer with the path %q is told of at %v", path, got)
+			t.Errorf("Locations for path %q = %v", path, got)
 		}
 		for _, location := range as.Locations() {
-			told, err := oauthex.GetAuthServerMeta(t.Context(), as.Origin()+location, as.Issuer(), newClient(t, ""))
-			if err != nil || told == nil || told.Issuer != as.Origin()+path {
-				t.Errorf("%s tells of %+v (%v)", location, told, err)
+			decoded, err := oauthex.GetAuthServerMeta(t.Context(), as.Origin()+location, as.Issuer(), newClient(t, ""))
+			if err != nil || decoded == nil || decoded.Issuer != as.Origin()+path {
+				t.Errorf("metadata at %s = %+v (%v)", location, decoded, err)
 			}
 		}
 	}
 }
 
-func TestAProtectedServerSaysWhatItWants(t *testing.T) {
+func TestProtected_SendsChallenges(t *testing.T) {
 	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{Clients: []mcptest.Client{{ID: "app", Secret: "s"}}})
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "run"}), mcptest.Protected(as, mcptest.Protection{
 		Scopes: map[string][]string{"tools/call": {"read", "write"}, mcptest.Any: {"read"}}, Open: []string{"server/discover"},
@@ -378,8 +378,8 @@ func TestAProtectedServerSaysWhatItWants(t *testing.T) {
 		"a good token":              {issue(server.URL(), "read"), "tools/list", 200, ""},
 		"no token where it is open": {"", "server/discover", 200, ""},
 		"no token":                  {"", "tools/list", 401, `Bearer ` + where + `, scope="read"`},
-		"a token of nobody":         {"x", "tools/list", 401, `Bearer error="invalid_token", ` + where + `, scope="read"`},
-		"a token for another":       {issue(server.URL()+"/", "read"), "tools/list", 401, `Bearer error="invalid_token", ` + where + `, scope="read"`},
+		"unknown token":             {"x", "tools/list", 401, `Bearer error="invalid_token", ` + where + `, scope="read"`},
+		"another audience":          {issue(server.URL()+"/", "read"), "tools/list", 401, `Bearer error="invalid_token", ` + where + `, scope="read"`},
 		"a token without the scope": {issue(server.URL(), "read"), "tools/call", 403, `Bearer error="insufficient_scope", ` + where + `, scope="write"`},
 		"a token with both":         {issue(server.URL(), "read write"), "tools/call", 200, ""},
 	} {
@@ -392,9 +392,9 @@ func TestAProtectedServerSaysWhatItWants(t *testing.T) {
 			t.Errorf("%s: got %d and %q", name, got.status, got.header.Get("WWW-Authenticate"))
 		}
 	}
-	told, err := oauthex.GetProtectedResourceMetadata(t.Context(), server.MetadataURL(), server.URL(), newClient(t, ""))
-	if err != nil || !slices.Equal(told.AuthorizationServers, []string{as.Issuer()}) || !slices.Equal(told.ScopesSupported, []string{"read", "write"}) {
-		t.Errorf("the server says of itself %+v (%v)", told, err)
+	decoded, err := oauthex.GetProtectedResourceMetadata(t.Context(), server.MetadataURL(), server.URL(), newClient(t, ""))
+	if err != nil || !slices.Equal(decoded.AuthorizationServers, []string{as.Issuer()}) || !slices.Equal(decoded.ScopesSupported, []string{"read", "write"}) {
+		t.Errorf("resource metadata = %+v (%v)", decoded, err)
 	}
 	live := issue(server.URL(), "read")
 	as.RevokeTokens()

@@ -9,58 +9,57 @@ import (
 	"strings"
 )
 
-// authorizationCode is what a person's consent has led to.
+// authorizationCode is the state of an issued authorization code.
 type authorizationCode struct {
 	owner                  Owner
 	redirectURI, challenge string
 	used                   bool
-	// family is what the code was exchanged for.
+	// family holds the tokens that the code was exchanged for.
 	family *family
 }
 
-// authorize answers as the authorization endpoint, for a person who consents at once
-// (RFC 6749 section 4.1.1). Before the client and its redirect URI are known nobody is
-// sent anywhere.
+// authorize implements the authorization endpoint for a user who consents immediately (RFC 6749 section
+// 4.1.1). It redirects only after validating the client and its redirect URI.
 func (a *AuthorizationServer) authorize(x *Exchange) reply {
-	asked := x.Request.Form()
-	client, known := a.client(x, asked.Get("client_id"))
+	requested := x.Request.Form()
+	client, known := a.client(x, requested.Get("client_id"))
 	switch {
-	case repeated(asked) != "":
-		return refused(http.StatusBadRequest, "invalid_request", repeated(asked)+" is there twice")
+	case repeated(requested) != "":
+		return refused(http.StatusBadRequest, "invalid_request", repeated(requested)+" is there twice")
 	case !known:
 		return refused(http.StatusBadRequest, "invalid_client", "the client is not known")
-	case !redirectsTo(client, asked.Get("redirect_uri")):
+	case !redirectsTo(client, requested.Get("redirect_uri")):
 		return refused(http.StatusBadRequest, "invalid_request", "the redirect URI is not the client's")
 	}
-	back := map[string]string{}
-	if state := asked.Get("state"); state != "" {
-		back["state"] = state
+	callback := map[string]string{}
+	if state := requested.Get("state"); state != "" {
+		callback["state"] = state
 	}
 	authority := a.present()
 	if !authority.WithoutIss {
-		back["iss"] = a.Issuer()
+		callback["iss"] = a.Issuer()
 	}
-	scopes := strings.Fields(asked.Get("scope"))
+	scopes := strings.Fields(requested.Get("scope"))
 	switch {
-	case asked.Get("response_type") != "code":
-		back["error"] = "unsupported_response_type"
-	case asked.Get("code_challenge") == "" || asked.Get("code_challenge_method") != "S256":
-		back["error"], back["error_description"] = "invalid_request", "PKCE with S256 is required"
-	case !authority.takes(asked.Get("resource"), scopes):
-		back["error"] = "invalid_target"
+	case requested.Get("response_type") != "code":
+		callback["error"] = "unsupported_response_type"
+	case requested.Get("code_challenge") == "" || requested.Get("code_challenge_method") != "S256":
+		callback["error"], callback["error_description"] = "invalid_request", "PKCE with S256 is required"
+	case !authority.acceptsResource(requested.Get("resource"), scopes):
+		callback["error"] = "invalid_target"
 	default:
 		owner := Owner{
 			Client: client.ID, Subject: x.personName(), Grant: "authorization_code",
-			Resource: asked.Get("resource"), Scopes: authority.granted(scopes),
+			Resource: requested.Get("resource"), Scopes: authority.granted(scopes),
 		}
-		back["code"] = a.newCode(&authorizationCode{
-			owner: owner, redirectURI: asked.Get("redirect_uri"), challenge: asked.Get("code_challenge"),
+		callback["code"] = a.newCode(&authorizationCode{
+			owner: owner, redirectURI: requested.Get("redirect_uri"), challenge: requested.Get("code_challenge"),
 		})
 	}
 	if authority.Callback != nil {
-		authority.Callback(back)
+		authority.Callback(callback)
 	}
-	return reply{status: http.StatusFound, header: map[string]string{"Location": withQuery(asked.Get("redirect_uri"), back)}}
+	return reply{status: http.StatusFound, header: map[string]string{"Location": withQuery(requested.Get("redirect_uri"), callback)}}
 }
 
 func (a *AuthorizationServer) newCode(code *authorizationCode) string {
@@ -85,8 +84,8 @@ func withQuery(raw string, added map[string]string) string {
 	return parsed.String()
 }
 
-// repeated is a parameter that is there more than once, which none may be but
-// resource (RFC 6749 section 3.1, RFC 8707 section 2).
+// repeated returns the name of a duplicate parameter, or "". Only resource may repeat (RFC 6749 section 3.1,
+// RFC 8707 section 2).
 func repeated(form url.Values) string {
 	for name, values := range form {
 		if len(values) > 1 && name != "resource" {
@@ -102,7 +101,7 @@ func redirectsTo(client Client, uri string) bool {
 	})
 }
 
-// withoutPort is a redirect URI on loopback without its port; "" for any other.
+// withoutPort returns a loopback redirect URI without its port, or "" for any other URI.
 func withoutPort(uri string) string {
 	parsed, err := url.Parse(uri)
 	if err != nil || parsed.Scheme != "http" {

@@ -20,7 +20,7 @@ import (
 
 const metadata = `"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}`
 
-// request is a request of 2026-07-28 as a client must make it.
+// request returns a valid request of revision 2026-07-28.
 func request(t *testing.T, s *mcptest.Server, method, params string) *http.Request {
 	t.Helper()
 	body := fmt.Sprintf(`{"jsonrpc":"2.0","id":7,"method":%q,"params":{%s"_meta":{%s}}}`, method, params, metadata)
@@ -42,97 +42,97 @@ func callRequest(t *testing.T, s *mcptest.Server, tool string) *http.Request {
 	return r
 }
 
-// seen is what a client saw of an answer.
-type seen struct {
+// received is what a client observed of a response.
+type received struct {
 	status int
 	header http.Header
 	body   string
 	err    error // of the request, or of reading the body
-	sent   bool  // the answer had begun
+	sent   bool  // the response headers arrived
 }
 
-func send(client *http.Client, r *http.Request) seen {
+func send(client *http.Client, r *http.Request) received {
 	response, err := client.Do(r)
 	if err != nil {
-		return seen{err: err}
+		return received{err: err}
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(response.Body)
-	return seen{response.StatusCode, response.Header, string(body), err, true}
+	return received{response.StatusCode, response.Header, string(body), err, true}
 }
 
 const good = `{"jsonrpc":"2.0","id":7,"result":{"resultType":"complete","_meta":{"io.modelcontextprotocol/serverInfo":{"name":"mcptest","version":"1"}},"content":[{"type":"text","text":"ran"}]}}`
 
-func TestEachBehaviourDoesWhatItIsNamedFor(t *testing.T) {
-	body := func(want string) func(seen) bool {
-		return func(got seen) bool { return got.err == nil && got.status == 200 && got.body == want }
+func TestBehaviours_ProduceExpectedResponses(t *testing.T) {
+	body := func(want string) func(received) bool {
+		return func(got received) bool { return got.err == nil && got.status == 200 && got.body == want }
 	}
-	status := func(want int) func(seen) bool {
-		return func(got seen) bool { return got.err == nil && got.status == want }
+	status := func(want int) func(received) bool {
+		return func(got received) bool { return got.err == nil && got.status == want }
 	}
-	short := func(got seen) bool { return got.sent && errors.Is(got.err, io.ErrUnexpectedEOF) }
-	ends := func(suffix string, bytes int) func(seen) bool {
-		return func(got seen) bool {
+	short := func(got received) bool { return got.sent && errors.Is(got.err, io.ErrUnexpectedEOF) }
+	ends := func(suffix string, bytes int) func(received) bool {
+		return func(got received) bool {
 			return got.err == nil && len(got.body) >= bytes && strings.HasSuffix(got.body, suffix)
 		}
 	}
 	for _, test := range []struct {
 		behaviour mcptest.Behaviour
 		runs      int32 // how often the tool runs
-		holds     func(seen) bool
+		holds     func(received) bool
 	}{
 		{mcptest.Ordinary(), 1, body(good)},
 		{mcptest.Delay(time.Millisecond), 1, body(good)},
 		{mcptest.Execute(), 1, body(good)},
 		{mcptest.Execute().Then(mcptest.Execute(), mcptest.Ordinary()), 1, body(good)},
 		{mcptest.Execute().Then(mcptest.Status(502, "text/html", "<p>")), 1, status(502)},
-		{mcptest.Status(418, "", "no"), 0, func(got seen) bool {
+		{mcptest.Status(418, "", "no"), 0, func(got received) bool {
 			return got.status == 418 && got.body == "no" && got.header["Content-Type"] == nil
 		}},
 		{mcptest.Body("text/plain", "$ID: $REPLY"), 1, body("7: " + good)},
 		{mcptest.JSON(""), 0, body("")},
 		{mcptest.Accepted(), 0, status(202)},
-		{mcptest.Unauthorized(`Bearer scope="a"`), 0, func(got seen) bool {
+		{mcptest.Unauthorized(`Bearer scope="a"`), 0, func(got received) bool {
 			return got.status == 401 && got.header.Get("WWW-Authenticate") == `Bearer scope="a"`
 		}},
-		{mcptest.Forbidden(""), 0, func(got seen) bool { return got.status == 403 && got.header["Www-Authenticate"] == nil }},
-		{mcptest.TooMany("3"), 0, func(got seen) bool { return got.status == 429 && got.header.Get("Retry-After") == "3" }},
-		{mcptest.Redirect(307, "http://127.0.0.1:1/x"), 0, func(got seen) bool {
+		{mcptest.Forbidden(""), 0, func(got received) bool { return got.status == 403 && got.header["Www-Authenticate"] == nil }},
+		{mcptest.TooMany("3"), 0, func(got received) bool { return got.status == 429 && got.header.Get("Retry-After") == "3" }},
+		{mcptest.Redirect(307, "http://127.0.0.1:1/x"), 0, func(got received) bool {
 			return got.status == 307 && got.header.Get("Location") == "http://127.0.0.1:1/x"
 		}},
-		{mcptest.Reset(), 0, func(got seen) bool { return !got.sent && errors.Is(got.err, syscall.ECONNRESET) }},
-		{mcptest.Close(), 0, func(got seen) bool { return !got.sent && errors.Is(got.err, io.EOF) }},
+		{mcptest.Reset(), 0, func(got received) bool { return !got.sent && errors.Is(got.err, syscall.ECONNRESET) }},
+		{mcptest.Close(), 0, func(got received) bool { return !got.sent && errors.Is(got.err, io.EOF) }},
 		{mcptest.End(), 0, body("")},
 		{mcptest.CutHalfway(), 1, short},
-		{mcptest.ResetHalfway(), 1, func(got seen) bool { return got.err != nil }},
+		{mcptest.ResetHalfway(), 1, func(got received) bool { return got.err != nil }},
 		{mcptest.Headers(200, "application/json").Then(mcptest.Write("{"), mcptest.Close()), 0, short},
 		{mcptest.Events(": hi\n\ndata: x\n\n"), 0, body(": hi\n\ndata: x\n\n")},
 		{mcptest.ReplyAfter("ping\n\n"), 1, body("ping\n\nevent: message\ndata: " + good + "\n\n")},
 		{mcptest.ReplyLines("\r"), 1, body("event: message\rdata: {\"jsonrpc\":\rdata: " + strings.TrimPrefix(good, `{"jsonrpc":`) + "\r\r")},
-		{mcptest.CutEvent(), 1, func(got seen) bool { return got.err == nil && !strings.Contains(got.body, "\n\n") }},
+		{mcptest.CutEvent(), 1, func(got received) bool { return got.err == nil && !strings.Contains(got.body, "\n\n") }},
 		{mcptest.Prime(time.Second), 1, body("id: event-1\nretry: 1000\ndata:\n\n")},
 		{mcptest.Progress(1000), 1, ends("data: "+good+"\n\n", 100_000)},
 		{mcptest.Message(`{"a":$ID}`), 0, body(`{"a":7}`)},
 		{mcptest.Answer(`{"x":1}`), 0, body(`{"jsonrpc":"2.0","id":7,"result":{"x":1}}`)},
 		{mcptest.Error(-32042, "odd", `{"a":1}`), 0, body(`{"jsonrpc":"2.0","id":7,"error":{"code":-32042,"message":"odd","data":{"a":1}}}`)},
 		{mcptest.InputRequired(`{}`), 0, body(`{"jsonrpc":"2.0","id":7,"result":{"resultType":"input_required","inputRequests":{}}}`)},
-		{mcptest.WrongID(), 1, func(got seen) bool { return strings.Contains(got.body, `"id":"nobody asked"`) }},
-		{mcptest.NullID(), 1, func(got seen) bool { return strings.Contains(got.body, `"id":null`) }},
+		{mcptest.WrongID(), 1, func(got received) bool { return strings.Contains(got.body, `"id":"nobody asked"`) }},
+		{mcptest.NullID(), 1, func(got received) bool { return strings.Contains(got.body, `"id":null`) }},
 		{mcptest.TextError("gone"), 0, body(`{"error":"gone"}`)},
 		{mcptest.Batch(), 1, body("[" + good + "]")},
 		{mcptest.Nested(20_000), 0, ends("]]]]}}", 40_000)},
 		{mcptest.Huge(1 << 20), 1, ends(good, 1<<20)},
-		{mcptest.HugeStatus(500, 1<<20), 0, func(got seen) bool { return got.status == 500 && len(got.body) == 1<<20 }},
+		{mcptest.HugeStatus(500, 1<<20), 0, func(got received) bool { return got.status == 500 && len(got.body) == 1<<20 }},
 		{mcptest.HugeEvent(1 << 20), 1, ends(good+"\n\n", 1<<20)},
 		{mcptest.GzipBomb(1 << 20), 1, ends(good, 1<<20)},
-		{mcptest.Bomb(1<<20, "gzip", "gzip"), 1, func(got seen) bool {
+		{mcptest.Bomb(1<<20, "gzip", "gzip"), 1, func(got received) bool {
 			return got.header.Get("Content-Encoding") == "gzip, gzip" && len(got.body) > 0 && len(got.body) < 10_000
 		}},
-		{mcptest.Bomb(1<<20, "deflate"), 1, func(got seen) bool {
+		{mcptest.Bomb(1<<20, "deflate"), 1, func(got received) bool {
 			return got.header.Get("Content-Encoding") == "deflate" && len(got.body) > 0 && len(got.body) < 10_000
 		}},
 		{mcptest.Bomb(1<<20, "br"), 1, ends(good, 1<<20)},
-		{mcptest.HugeHeader(1 << 20), 1, func(got seen) bool { return len(got.header.Get("X-Padding")) == 1<<20 && got.body == good }},
+		{mcptest.HugeHeader(1 << 20), 1, func(got received) bool { return len(got.header.Get("X-Padding")) == 1<<20 && got.body == good }},
 	} {
 		t.Run(test.behaviour.String(), func(t *testing.T) {
 			t.Parallel()
@@ -155,10 +155,10 @@ func TestEachBehaviourDoesWhatItIsNamedFor(t *testing.T) {
 	}
 }
 
-func TestSomeBehavioursNeverEnd(t *testing.T) {
+func TestBehaviours_StallUntilCancelled(t *testing.T) {
 	for _, test := range []struct {
 		behaviour mcptest.Behaviour
-		begins    string // what comes; "" where not even headers do
+		begins    string // the start of the body; "" if not even headers arrive
 	}{
 		{mcptest.Hang(), ""},
 		{mcptest.Headers(200, "text/event-stream").Then(mcptest.Write(":"), mcptest.Hang()), ":"},
@@ -198,7 +198,7 @@ func TestSomeBehavioursNeverEnd(t *testing.T) {
 	}
 }
 
-func TestEveryFaultEndsAndIsOver(t *testing.T) {
+func TestFaults_AffectOnlyOneRequest(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "bad"}, mcptest.Tool{Name: "good"}))
 	client := newClient(t, "")
 	names := make(map[string]bool)
@@ -211,7 +211,7 @@ func TestEveryFaultEndsAndIsOver(t *testing.T) {
 		got := send(client, callRequest(t, s, "bad"))
 		if got.err == nil && got.status == 200 && strings.TrimSpace(got.body) == strings.ReplaceAll(good, "ran", "ok") &&
 			!strings.HasPrefix(fault.String(), "a reply") && len(got.body) < 100_000 {
-			t.Errorf("%s is no fault", fault)
+			t.Errorf("%s produced a valid response", fault)
 		}
 		if got := send(client, callRequest(t, s, "good")); got.status != 200 {
 			t.Errorf("after %s a good call is answered %+v", fault, got)
@@ -232,7 +232,7 @@ func TestEveryFaultEndsAndIsOver(t *testing.T) {
 	t.Log(len(names), "faults")
 }
 
-func TestAnIdleConnectionIsClosedUnderItsClient(t *testing.T) {
+func TestCloseIdle_ClosesKeepAliveConnection(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "run"}))
 	connection, err := net.Dial("tcp", strings.TrimPrefix(s.Origin(), "http://"))
 	if err != nil {
@@ -250,7 +250,7 @@ func TestAnIdleConnectionIsClosedUnderItsClient(t *testing.T) {
 	if _, err := io.Copy(io.Discard, response.Body); err != nil {
 		t.Fatal(err)
 	}
-	for { // the server calls a connection idle a moment after its answer has come
+	for { // the server marks a connection idle shortly after the response
 		s.CloseIdle()
 		_ = connection.SetReadDeadline(time.Now().Add(5 * time.Millisecond))
 		if _, err := reader.ReadByte(); errors.Is(err, io.EOF) {
@@ -259,7 +259,7 @@ func TestAnIdleConnectionIsClosedUnderItsClient(t *testing.T) {
 	}
 }
 
-func TestAScriptIsPlayedInOrderAndTheNarrowestCounts(t *testing.T) {
+func TestOn_PlaysMostSpecificScriptInOrder(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "a"}, mcptest.Tool{Name: "b"}))
 	s.On(mcptest.CallOf("a"), mcptest.Status(501, "", "").Times(2), mcptest.Status(502, "", "").Once())
 	s.On("tools/call", mcptest.Status(503, "", "").Once())
@@ -288,7 +288,7 @@ func TestAScriptIsPlayedInOrderAndTheNarrowestCounts(t *testing.T) {
 	}
 }
 
-func TestAModernServerRefusesMetadataThatDoesNotFit(t *testing.T) {
+func TestModern_RejectsMismatchedHeaders(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Tools(echo, mcptest.Tool{Name: "größe"}))
 	const arguments = `"name":"echo","arguments":{"text":"ü","in":{"n":42}},`
 	for name, test := range map[string]struct {
@@ -312,7 +312,7 @@ func TestAModernServerRefusesMetadataThatDoesNotFit(t *testing.T) {
 		"another content":       {func(r *http.Request) { r.Header.Set("Content-Type", "text/plain") }, arguments, 415, 0},
 		"another site's script": {func(r *http.Request) { r.Header.Set("Origin", "https://evil.example") }, arguments, 403, 0},
 		"a GET":                 {func(r *http.Request) { r.Method = http.MethodGet }, arguments, 405, 0},
-		"a method that is none": {func(r *http.Request) { r.Header.Set("Mcp-Method", "x") }, "", 404, -32601},
+		"unknown method":        {func(r *http.Request) { r.Header.Set("Mcp-Method", "x") }, "", 404, -32601},
 	} {
 		method := "tools/call"
 		if test.params == "" {
@@ -342,11 +342,11 @@ func TestAModernServerRefusesMetadataThatDoesNotFit(t *testing.T) {
 	}
 }
 
-func TestAListThatWasHeldBackIsTheOldOne(t *testing.T) {
+func TestExecute_DelayedReplyKeepsOldToolList(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "old"}))
 	made, released := make(chan struct{}), make(chan struct{})
 	s.On("tools/list", mcptest.Execute().Then(mcptest.Tell(made), mcptest.Until(released)).Once())
-	answer := make(chan seen)
+	answer := make(chan received)
 	go func() { answer <- send(newClient(t, ""), request(t, s, "tools/list", "")) }()
 	<-made
 	s.SetTools(mcptest.Tool{Name: "new"})
@@ -359,7 +359,7 @@ func TestAListThatWasHeldBackIsTheOldOne(t *testing.T) {
 	}
 }
 
-func TestAStreamOfEventsCanBeReadLineByLine(t *testing.T) {
+func TestSubscription_DeliversEventsInOrder(t *testing.T) {
 	s := mcptest.NewServer(t)
 	response, err := newClient(t, "").Do(request(t, s, "subscriptions/listen", `"notifications":{"toolsListChanged":true},`))
 	if err != nil {

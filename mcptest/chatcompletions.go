@@ -9,7 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// chatCompletions is the form of OpenAI and of the many endpoints like it.
+// chatCompletions is OpenAI's Chat Completions API, which many other endpoints implement.
 type chatCompletions struct{}
 
 func (chatCompletions) parse(r *ModelRequest, body []byte) (invalid string) {
@@ -47,7 +47,7 @@ func (chatCompletions) parse(r *ModelRequest, body []byte) (invalid string) {
 	r.Model, r.Stream, r.IncludeUsage, r.MaxTokens = wire.Model, wire.Stream, wire.StreamOptions.IncludeUsage, cmp.Or(wire.MaxTokens, wire.OldMaxTokens)
 	for _, m := range wire.Messages {
 		message := ModelMessage{Role: m.Role, Content: string(m.Content), ToolCallID: m.ToolCallID}
-		_ = json.Unmarshal(m.Content, &message.Content) // else it stays raw
+		_ = json.Unmarshal(m.Content, &message.Content) // other content stays raw
 		if content := gjson.ParseBytes(m.Content); content.IsArray() {
 			for _, url := range content.Get("#.image_url.url").Array() {
 				r.Images++
@@ -87,13 +87,13 @@ func (c chatCompletions) chunks(a ModelAnswer, request ModelRequest) (chunks []s
 	return chunks, end + c.event("[DONE]")
 }
 
-// deltas are the pieces of a streamed answer, before its finish reason.
+// deltas returns the deltas of a streamed response, without the finish reason.
 func (a ModelAnswer) deltas() []object {
 	deltas := append([]object{{"role": "assistant", "content": ""}}, a.reasoningDeltas()...)
-	for _, piece := range pieces(a.text) {
+	for _, piece := range splitText(a.text) {
 		deltas = append(deltas, object{"content": piece})
 	}
-	for _, piece := range pieces(a.refusal) {
+	for _, piece := range splitText(a.refusal) {
 		deltas = append(deltas, object{"refusal": piece})
 	}
 	for i, c := range a.calls {

@@ -12,18 +12,18 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// authenticated is the client that a request is from. It must authenticate in its own
-// way, and in that alone (RFC 6749 section 2.3).
+// authenticated returns the client that sent a request. The client must use its registered method and no other
+// (RFC 6749 section 2.3).
 func (a *AuthorizationServer) authenticated(x *Exchange, form url.Values) (Client, *reply) {
-	shown := shownMethods(x.Request, form)
-	if len(shown) > 1 {
-		answer := refused(http.StatusBadRequest, "invalid_request", "the client authenticates as "+strings.Join(shown, " and as "))
+	methods := authMethods(x.Request, form)
+	if len(methods) > 1 {
+		answer := refused(http.StatusBadRequest, "invalid_request", "the client authenticates as "+strings.Join(methods, " and as "))
 		return Client{}, &answer
 	}
-	id, proof := claimed(x.Request, form)
+	id, proof := credentialsOf(x.Request, form)
 	client, known := a.client(x, id)
-	if !known || client.method() != shown[0] || !a.proves(client, proof) {
-		answer := refused(http.StatusUnauthorized, "invalid_client", "the client is not known, or not by "+shown[0])
+	if !known || client.method() != methods[0] || !a.checkCredential(client, proof) {
+		answer := refused(http.StatusUnauthorized, "invalid_client", "the client is not known, or not by "+methods[0])
 		if x.Request.Header.Get("Authorization") != "" {
 			answer.header = map[string]string{"WWW-Authenticate": "Basic"}
 		}
@@ -32,28 +32,27 @@ func (a *AuthorizationServer) authenticated(x *Exchange, form url.Values) (Clien
 	return client, nil
 }
 
-// AuthenticationMethod is how a client authenticated with a request; several ways are
-// joined by a plus.
-func (r Request) AuthenticationMethod() string { return strings.Join(shownMethods(r, r.Form()), "+") }
+// AuthenticationMethod returns the request's client authentication method. Several methods are joined by "+".
+func (r Request) AuthenticationMethod() string { return strings.Join(authMethods(r, r.Form()), "+") }
 
-func shownMethods(r Request, form url.Values) (shown []string) {
+func authMethods(r Request, form url.Values) (methods []string) {
 	if len(r.Header.Values("Authorization")) > 0 {
-		shown = append(shown, "client_secret_basic")
+		methods = append(methods, "client_secret_basic")
 	}
 	if form.Has("client_secret") {
-		shown = append(shown, "client_secret_post")
+		methods = append(methods, "client_secret_post")
 	}
 	if form.Has("client_assertion") || form.Has("client_assertion_type") {
-		shown = append(shown, "private_key_jwt")
+		methods = append(methods, "private_key_jwt")
 	}
-	if shown == nil {
-		shown = []string{"none"}
+	if methods == nil {
+		methods = []string{"none"}
 	}
-	return shown
+	return methods
 }
 
-// claimed is the client that a request names, and what it shows for that.
-func claimed(r Request, form url.Values) (id, proof string) {
+// credentialsOf returns the client ID of a request and its secret or assertion.
+func credentialsOf(r Request, form url.Values) (id, proof string) {
 	scheme, encoded, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "basic") {
 		return form.Get("client_id"), form.Get("client_secret") + form.Get("client_assertion")
@@ -68,10 +67,10 @@ func claimed(r Request, form url.Values) (id, proof string) {
 	return id, proof
 }
 
-func (a *AuthorizationServer) proves(client Client, proof string) bool {
+func (a *AuthorizationServer) checkCredential(client Client, proof string) bool {
 	switch client.method() {
 	case "private_key_jwt":
-		return a.asserts(client, proof)
+		return a.checkAssertion(client, proof)
 	case "none":
 		return true
 	default:
@@ -79,8 +78,8 @@ func (a *AuthorizationServer) proves(client Client, proof string) bool {
 	}
 }
 
-// asserts checks an assertion (RFC 7523 section 3), which is good once.
-func (a *AuthorizationServer) asserts(client Client, text string) bool {
+// checkAssertion validates a single-use client assertion (RFC 7523 section 3).
+func (a *AuthorizationServer) checkAssertion(client Client, text string) bool {
 	parsed, err := jwt.ParseSigned(text, []jose.SignatureAlgorithm{jose.ES256, jose.RS256})
 	if err != nil {
 		return false
@@ -98,8 +97,7 @@ func (a *AuthorizationServer) asserts(client Client, text string) bool {
 	return !used
 }
 
-// client finds a client: one that is known, or one whose id is the URL of its
-// document.
+// client returns a registered client, or one whose ID is the URL of its metadata document.
 func (a *AuthorizationServer) client(x *Exchange, id string) (Client, bool) {
 	a.mu.Lock()
 	client, known := a.clients[id]
@@ -108,12 +106,11 @@ func (a *AuthorizationServer) client(x *Exchange, id string) (Client, bool) {
 	if known || !documents || !strings.Contains(id, "://") {
 		return client, known
 	}
-	return documented(x, id)
+	return fetchClientDocument(x, id)
 }
 
-// documented reads a client's metadata document
-// (draft-ietf-oauth-client-id-metadata-document).
-func documented(x *Exchange, id string) (Client, bool) {
+// fetchClientDocument reads a client's metadata document (draft-ietf-oauth-client-id-metadata-document).
+func fetchClientDocument(x *Exchange, id string) (Client, bool) {
 	request, err := http.NewRequestWithContext(x.Context(), http.MethodGet, id, nil)
 	if err != nil {
 		return Client{}, false

@@ -11,7 +11,7 @@ func (x *Exchange) reset() {
 	x.answered, x.over = true, true
 	connection, _, err := http.NewResponseController(x.writer).Hijack()
 	if err != nil {
-		panic(http.ErrAbortHandler) // HTTP/2: a stream is reset, not its connection
+		panic(http.ErrAbortHandler) // HTTP/2 resets only the stream
 	}
 	if tcp, ok := connection.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
@@ -19,7 +19,7 @@ func (x *Exchange) reset() {
 	_ = connection.Close()
 }
 
-// hang holds the request until the client hangs up or the server stops.
+// hang blocks until the client disconnects or the server stops.
 func (x *Exchange) hang() {
 	x.answered, x.over = true, true
 	<-x.Context().Done()
@@ -28,8 +28,7 @@ func (x *Exchange) hang() {
 // Hang never responds, not even with a status line.
 func Hang() Behaviour { return Do("no answer", (*Exchange).hang) }
 
-// Headers sends a status line and headers, and nothing more by itself; an empty
-// contentType sends none.
+// Headers sends only a status line and headers. An empty contentType omits Content-Type.
 func Headers(status int, contentType string) Behaviour {
 	return Status(status, contentType, "").Named("headers")
 }

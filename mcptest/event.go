@@ -17,8 +17,8 @@ func ReplyAfter(raw string) Behaviour {
 	return Events(raw + event("$REPLY")).Named(fmt.Sprintf("a reply after %.30q", raw))
 }
 
-// ReplyLines writes the ordinary reply as one event with those line ends ("\n",
-// "\r\n" or "\r"), its data split over several lines.
+// ReplyLines writes the ordinary reply as one event with several data lines and the given
+// line ending: "\n", "\r\n" or "\r".
 func ReplyLines(end string) Behaviour {
 	return Do(fmt.Sprintf("a reply with line ends %q", end), func(x *Exchange) {
 		reply := x.Reply()
@@ -41,7 +41,7 @@ func CutEvent() Behaviour {
 // Resumability and Redelivery). Script Resume to handle that request differently.
 func Prime(retry time.Duration) Behaviour {
 	return Do("an event id, then the end", func(x *Exchange) {
-		text := "id: " + x.server.keep(x.Reply()) + "\n"
+		text := "id: " + x.server.saveForResume(x.Reply()) + "\n"
 		if retry > 0 {
 			text += fmt.Sprintf("retry: %d\n", retry.Milliseconds())
 		}

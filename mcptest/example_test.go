@@ -11,10 +11,10 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// A test asks how its own client takes two busy answers and a lost one.
+// This example tests how a client handles two 503 responses and a lost one.
 func Example() {
 	// In a test, t is the test's own *testing.T.
-	story := func(t testing.TB) {
+	test := func(t testing.TB) {
 		server := mcptest.NewServer(t,
 			mcptest.Legacy(mcptest.Version20251125), mcptest.Stateless(),
 			mcptest.Tools(mcptest.Tool{Name: "greet"}))
@@ -38,7 +38,7 @@ func Example() {
 		}
 		fmt.Println(len(server.Requests(mcptest.CallOf("greet"))), "calls reached the server")
 	}
-	run(story)
+	run(test)
 	// Output:
 	// 503 busy
 	// 503 busy
@@ -47,15 +47,15 @@ func Example() {
 	// 4 calls reached the server
 }
 
-// run stands in for a test, which an example has not got.
-func run(story func(testing.TB)) {
+// run provides a testing.TB, which an example lacks.
+func run(test func(testing.TB)) {
 	t := new(exampleTB)
 	defer func() {
 		for _, cleanup := range slices.Backward(t.cleanups) {
 			cleanup()
 		}
 	}()
-	story(t)
+	test(t)
 	http.DefaultClient.CloseIdleConnections()
 }
 

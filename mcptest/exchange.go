@@ -14,25 +14,25 @@ type Exchange struct {
 	http   *http.Request
 	writer http.ResponseWriter
 	server *Server
-	// ordinary makes the ordinary answer.
+	// ordinary computes the normal response.
 	ordinary func(*Exchange) reply
-	// reply is the ordinary answer, once it has been made: a tool runs once a request.
+	// reply caches the normal response, so that a tool runs once per request.
 	reply    *reply
-	answered bool // something was written, or the client is to get nothing
-	over     bool // nothing more can be done: the connection is gone
+	answered bool // a response has started, or none must be sent
+	over     bool // the connection is closed, so later steps are skipped
 
 	mu        sync.Mutex // guards writer while a tool notifies
-	streaming bool       // an event stream has begun
+	streaming bool       // an event stream has started
 }
 
-// reply is the answer of an ordinary server.
+// reply is a normal response.
 type reply struct {
 	status  int // 0 is 200
 	header  map[string]string
 	message string // a JSON-RPC message; "" for an empty body
-	// open is the stream that the answer is; nil for most.
+	// open is set if the response is a long-lived stream.
 	open *stream
-	// last says that the open stream ends after its greeting.
+	// last ends the stream after its first event.
 	last bool
 }
 
@@ -83,8 +83,8 @@ func (x *Exchange) Ordinary() {
 	}
 }
 
-// Send sends one JSON-RPC message in place of the reply, the way the server
-// replies: as a body, as an event, or on the stream of an [HTTPSSE] session.
+// Send sends one JSON-RPC message instead of the reply: as a body, as an event, or on the stream of an
+// [HTTPSSE] session, depending on the server.
 func (x *Exchange) Send(message string) {
 	x.answered = true
 	x.reply = &reply{message: message}
@@ -117,7 +117,7 @@ func (x *Exchange) isStreaming() bool {
 	return x.streaming
 }
 
-// fill replaces $ID by the request's id and $REPLY by the ordinary reply in a text.
+// fill expands $ID to the request's ID and $REPLY to the ordinary reply.
 func (x *Exchange) fill(text string) string {
 	if strings.Contains(text, "$REPLY") {
 		text = strings.ReplaceAll(text, "$REPLY", x.Reply())

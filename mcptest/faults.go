@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Faults returns a table of named, finite, malformed responses, for testing that a fault
-// affects only one request. Oversized ones are twice the client's size limit. A client may
+// Faults returns a table of named, finite, malformed responses, for testing that a fault affects only one
+// request. ceiling is the client's maximum response size; oversized responses are twice as large. A client may
 // still find the valid reply in some.
 func Faults(ceiling int64) []Behaviour {
 	return slices.Concat(wrongStatus(), wrongBody(), wrongMessage(), wrongEvents(), cuts(), floods(2*ceiling))

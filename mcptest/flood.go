@@ -12,8 +12,7 @@ import (
 	"time"
 )
 
-// flood is a body of n bytes that is a good reply in the end: blanks in front,
-// which JSON allows.
+// flood writes n spaces, which JSON allows before a value.
 func (x *Exchange) flood(n int64) {
 	blanks := bytes.Repeat([]byte{' '}, 64<<10)
 	for ; n > 0 && x.Context().Err() == nil; n -= int64(len(blanks)) {
@@ -85,7 +84,7 @@ func Bomb(n int64, codings ...string) Behaviour {
 	})
 }
 
-// HugeHeader responds ordinarily under a header of n bytes.
+// HugeHeader sends the ordinary response with an extra header of n bytes.
 func HugeHeader(n int) Behaviour {
 	return Header("X-Padding", strings.Repeat("x", n)).Then(Ordinary()).Named(fmt.Sprintf("a reply under a header of %d bytes", n))
 }
@@ -107,7 +106,7 @@ func Drip(contentType string, pause time.Duration) Behaviour {
 	})).Named("a drip")
 }
 
-// Endless responds with headers and then blanks as fast as they go, forever.
+// Endless responds with headers and then an endless stream of spaces.
 func Endless(contentType string) Behaviour {
 	return Headers(http.StatusOK, contentType).Then(Do("", func(x *Exchange) {
 		x.over = true

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// decodeHeader undoes the encoding of mirrored values (2026-07-28, Streamable
-// HTTP, Value Encoding); false for a value that is not encoded as it must be.
+// decodeHeader decodes a mirrored value (2026-07-28, Streamable HTTP, Value Encoding). It reports false for an
+// invalid encoding.
 func decodeHeader(value string) (string, bool) {
 	inner, isEncoded := strings.CutPrefix(value, "=?base64?")
 	inner, closed := strings.CutSuffix(inner, "?=")
@@ -25,23 +25,22 @@ func decodeHeader(value string) (string, bool) {
 	return value, true
 }
 
-// oddParamHeader says what is wrong with the Mcp-Param headers of a call; "" for
-// nothing.
-func oddParamHeader(r Request, tools []Tool) string {
+// checkParamHeaders describes an error in a call's Mcp-Param headers, or returns "".
+func checkParamHeaders(r Request, tools []Tool) string {
 	var params struct {
 		Arguments json.RawMessage `json:"arguments"`
 	}
 	_ = json.Unmarshal(r.Params, &params)
 	for _, t := range tools {
 		if t.Name == r.Tool {
-			return oddParamIn(r, json.RawMessage(t.schema()), params.Arguments)
+			return checkNestedParams(r, json.RawMessage(t.schema()), params.Arguments)
 		}
 	}
 	return ""
 }
 
-// oddParamIn follows a schema's properties and the arguments side by side.
-func oddParamIn(r Request, schema, value json.RawMessage) string {
+// checkNestedParams walks a schema's properties and the arguments together.
+func checkNestedParams(r Request, schema, value json.RawMessage) string {
 	var object struct {
 		Properties map[string]json.RawMessage `json:"properties"`
 	}
@@ -54,18 +53,18 @@ func oddParamIn(r Request, schema, value json.RawMessage) string {
 		}
 		_ = json.Unmarshal(property, &annotation)
 		if annotation.Header != "" {
-			if odd := oddParam(r, "Mcp-Param-"+annotation.Header, members[name]); odd != "" {
-				return odd
+			if problem := checkParam(r, "Mcp-Param-"+annotation.Header, members[name]); problem != "" {
+				return problem
 			}
 		}
-		if odd := oddParamIn(r, property, members[name]); odd != "" {
-			return odd
+		if problem := checkNestedParams(r, property, members[name]); problem != "" {
+			return problem
 		}
 	}
 	return ""
 }
 
-func oddParam(r Request, header string, value json.RawMessage) string {
+func checkParam(r Request, header string, value json.RawMessage) string {
 	values := r.Header.Values(header)
 	if len(value) == 0 || string(value) == "null" {
 		if len(values) > 0 {

@@ -13,8 +13,7 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// lastStream is the highest stream id there is: a GOAWAY that names it calls every
-// request processed.
+// lastStream is the highest stream ID. A GOAWAY with it marks every request as processed.
 const lastStream = 1<<31 - 1
 
 // GoAway sends an HTTP/2 GOAWAY. If processed is true, the frame covers this request and a
@@ -23,7 +22,7 @@ const lastStream = 1<<31 - 1
 func GoAway(processed bool) Behaviour {
 	name := map[bool]string{true: "GOAWAY that answers still", false: "GOAWAY without this request"}[processed]
 	return Do(name, func(x *Exchange) {
-		c, ok := x.http.Context().Value(framedKey{}).(*framed)
+		c, ok := x.http.Context().Value(frameConnKey{}).(*frameConn)
 		switch {
 		case !ok:
 			x.answered, x.over = true, true
@@ -44,27 +43,25 @@ func GoAway(processed bool) Behaviour {
 	})
 }
 
-// RefuseStream ends the request with HTTP/2's REFUSED_STREAM, which says that
-// nothing of it was processed.
+// RefuseStream resets the request with HTTP/2's REFUSED_STREAM, which indicates that it was not processed.
 // Without HTTP/2 it is [Close].
 func RefuseStream() Behaviour {
 	return Do("a refused stream", func(x *Exchange) {
 		x.answered, x.over = true, true
-		c, ok := x.http.Context().Value(framedKey{}).(*framed)
+		c, ok := x.http.Context().Value(frameConnKey{}).(*frameConn)
 		if !ok {
 			panic(http.ErrAbortHandler)
 		}
 		stream := c.streamOf(x.Request.Body)
 		c.frame(x, func(f *http2.Framer) error { return f.WriteRSTStream(stream, http2.ErrCodeRefusedStream) })
-		<-x.Context().Done() // what the server says of this stream would come late
+		<-x.Context().Done() // keep the server from writing to the stream
 	})
 }
 
-// BreakConnection closes the connection that the request came on, and with HTTP/2
-// every other request on it.
+// BreakConnection closes the request's connection. With HTTP/2 this also fails the other requests on it.
 func BreakConnection() Behaviour {
 	return Do("a broken connection", func(x *Exchange) {
-		c, ok := x.http.Context().Value(framedKey{}).(*framed)
+		c, ok := x.http.Context().Value(frameConnKey{}).(*frameConn)
 		if !ok {
 			x.reset()
 			return
@@ -74,71 +71,70 @@ func BreakConnection() Behaviour {
 	})
 }
 
-// framed is an HTTP/2 connection on which frames can be written besides those of
-// its server. It knows which stream a request came on by what its client sent there.
-type framed struct {
+// frameConn is an HTTP/2 connection into which extra frames can be injected. It inspects the client's frames
+// to find each request's stream.
+type frameConn struct {
 	*tls.Conn
-	// head collects a frame's header, and left counts what is left of the payload
-	// and, before the first frame, of the client's preface. data is the stream of
-	// which that is the body; 0 for none.
+	// head collects a frame header. left counts the unread bytes of the payload, or of the client preface.
+	// data is the stream of the current DATA frame, or 0.
 	head []byte
 	left int
 	data uint32
-	// began is closed when the server has written: its settings come first.
+	// began is closed after the server's first write, because its settings must come first.
 	began     chan struct{}
 	beginning sync.Once
 
 	mu sync.Mutex
-	// streams are those that the client has opened, the newest last.
-	streams []opened
+	// streams lists the streams that the client opened, oldest first.
+	streams []clientStream
 }
 
-// opened is a stream and what has come of its request's body.
-type opened struct {
+// clientStream is a stream and the request body received so far.
+type clientStream struct {
 	id   uint32
 	body []byte
 }
 
-// rememberedStreams is how many streams of a connection are known, the newest ones.
-const rememberedStreams = 100
+// maxTrackedStreams limits the recent streams that a connection tracks.
+const maxTrackedStreams = 100
 
-type framedKey struct{}
+type frameConnKey struct{}
 
 // serveHTTP2 is an http.Server's TLSNextProto function.
 func serveHTTP2(server *http.Server, connection *tls.Conn, handler http.Handler) {
-	c := &framed{Conn: connection, left: len(http2.ClientPreface), began: make(chan struct{})}
+	c := &frameConn{Conn: connection, left: len(http2.ClientPreface), began: make(chan struct{})}
 	base := server.BaseContext(nil)
-	//nolint:staticcheck // the standard server takes no connection on which others write frames too
+	//nolint:staticcheck // net/http cannot serve a wrapped HTTP/2 connection
 	(&http2.Server{}).ServeConn(c, &http2.ServeConnOpts{
-		Context: context.WithValue(base, framedKey{}, c), BaseConfig: server, Handler: handler,
+		Context: context.WithValue(base, frameConnKey{}, c), BaseConfig: server, Handler: handler,
 	})
 }
 
-// frame writes one frame between the server's own.
-func (c *framed) frame(x *Exchange, write func(*http2.Framer) error) {
+// frame injects one frame between the server's own.
+func (c *frameConn) frame(x *Exchange, write func(*http2.Framer) error) {
 	select {
 	case <-c.began:
 	case <-x.Context().Done():
 		return
 	}
-	_ = write(http2.NewFramer(c.Conn, nil)) // a client that is gone needs none
+	_ = write(http2.NewFramer(c.Conn, nil)) // the client may have disconnected
 }
 
-func (c *framed) Write(p []byte) (int, error) {
+func (c *frameConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	c.beginning.Do(func() { close(c.began) })
 	return n, err
 }
 
-func (c *framed) Read(p []byte) (int, error) {
+func (c *frameConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.follow(p[:n])
+	c.parseFrames(p[:n])
 	return n, err
 }
 
-// streamOf is the newest stream on which a body came; bodies differ, by their JSON-RPC
-// ids. Where none did, it is the newest of all.
-func (c *framed) streamOf(body []byte) uint32 {
+// streamOf returns the newest stream with the given body, or else the newest stream. Bodies are unique because
+// of their JSON-RPC IDs.
+func (c *frameConn) streamOf(body []byte) uint32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, one := range slices.Backward(c.streams) {
@@ -149,16 +145,15 @@ func (c *framed) streamOf(body []byte) uint32 {
 	return c.streams[len(c.streams)-1].id
 }
 
-// follow watches the client's frames go by. What pads them is not looked at: Go's own
-// clients send none.
-func (c *framed) follow(data []byte) {
+// parseFrames tracks the client's frames. It ignores padding, which Go clients never send.
+func (c *frameConn) parseFrames(data []byte) {
 	const headerLength = 9
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(data) > 0 {
 		if c.left > 0 {
 			passed := min(c.left, len(data))
-			c.keep(data[:passed])
+			c.appendBody(data[:passed])
 			c.left -= passed
 			data = data[passed:]
 			continue
@@ -174,7 +169,7 @@ func (c *framed) follow(data []byte) {
 		c.data = 0
 		switch http2.FrameType(c.head[3]) {
 		case http2.FrameHeaders:
-			c.streams = append(c.streams[max(0, len(c.streams)+1-rememberedStreams):], opened{id: stream})
+			c.streams = append(c.streams[max(0, len(c.streams)+1-maxTrackedStreams):], clientStream{id: stream})
 		case http2.FrameData:
 			c.data = stream
 		}
@@ -182,9 +177,9 @@ func (c *framed) follow(data []byte) {
 	}
 }
 
-// keep adds to the body of the stream that the frame is of.
-func (c *framed) keep(payload []byte) {
-	if at := slices.IndexFunc(c.streams, func(one opened) bool { return one.id == c.data }); at >= 0 {
+// appendBody appends payload to the body of the current frame's stream.
+func (c *frameConn) appendBody(payload []byte) {
+	if at := slices.IndexFunc(c.streams, func(one clientStream) bool { return one.id == c.data }); at >= 0 {
 		c.streams[at].body = append(c.streams[at].body, payload...)
 	}
 }

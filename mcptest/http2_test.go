@@ -11,11 +11,10 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// A secure server speaks what its client offers, and ends connections and requests
-// in the ways that HTTP/2 has for it: what was not processed a client may send
-// again, and what was it may not.
-func TestASecureServerEndsRequestsAsHTTP2Does(t *testing.T) {
-	plainly := map[bool]string{true: "HTTP/2.0", false: "HTTP/1.1"}
+// A TLS server negotiates the HTTP version. A client may retry a request that HTTP/2 marks as unprocessed, but
+// no other.
+func TestTLS_HTTP2FailureBehaviours(t *testing.T) {
+	protocols := map[bool]string{true: "HTTP/2.0", false: "HTTP/1.1"}
 	for _, test := range []struct {
 		behaviour mcptest.Behaviour
 		http2     bool
@@ -35,7 +34,7 @@ func TestASecureServerEndsRequestsAsHTTP2Does(t *testing.T) {
 		{mcptest.Reset(), true, 1, false},
 		{mcptest.CutHalfway(), true, 1, false},
 	} {
-		t.Run(test.behaviour.String()+" "+plainly[test.http2], func(t *testing.T) {
+		t.Run(test.behaviour.String()+" "+protocols[test.http2], func(t *testing.T) {
 			t.Parallel()
 			s := mcptest.NewServer(t, mcptest.TLS(), mcptest.Tools(mcptest.Tool{Name: "run"}))
 			transport := &http.Transport{
@@ -61,7 +60,7 @@ func TestASecureServerEndsRequestsAsHTTP2Does(t *testing.T) {
 				t.Errorf("%d requests came", len(requests)-1)
 			}
 			for _, one := range requests {
-				if one.Proto != plainly[test.http2] {
+				if one.Proto != protocols[test.http2] {
 					t.Errorf("a request came over %s", one.Proto)
 				}
 			}
@@ -69,9 +68,8 @@ func TestASecureServerEndsRequestsAsHTTP2Does(t *testing.T) {
 	}
 }
 
-// A request that is refused, or called unprocessed, is the one that was meant, also where
-// another came after it on the same connection.
-func TestTheRequestThatIsRefusedIsTheOneThatWasMeant(t *testing.T) {
+// RefuseStream must reset its own request, even if a later one shares the connection.
+func TestRefuseStream_ResetsOnlyItsOwnStream(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.TLS(), mcptest.Tools(mcptest.Tool{Name: "run"}, mcptest.Tool{Name: "wait"}))
 	transport := &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: mcptest.RootCAs(), MinVersion: tls.VersionTLS12}, ForceAttemptHTTP2: true,
@@ -86,11 +84,9 @@ func TestTheRequestThatIsRefusedIsTheOneThatWasMeant(t *testing.T) {
 	s.On(mcptest.CallOf("wait"), mcptest.Do("it has come", func(*mcptest.Exchange) { close(later) }).Then(mcptest.Delay(time.Second), mcptest.Ordinary()).Once())
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	refused := make(chan seen)
+	refused := make(chan received)
 	go func() { refused <- send(client, callRequest(t, s, "run").WithContext(ctx)) }()
-	for len(s.Requests(mcptest.CallOf("run"))) < 2 {
-		time.Sleep(time.Millisecond)
-	}
+	s.WaitFor(mcptest.CallOf("run"), 2)
 	if got := send(client, callRequest(t, s, "wait").WithContext(ctx)); got.err != nil {
 		t.Errorf("the later request ended %+v", got)
 	}

@@ -2,8 +2,8 @@ package mcptest
 
 import "net/http"
 
-// answerSSE answers as the HTTP+SSE transport of revision 2024-11-05 says: GET
-// opens a session's stream, and POST takes messages, whose replies go there.
+// answerSSE implements the HTTP+SSE transport of revision 2024-11-05. A GET opens a session's stream, which
+// carries the replies to POSTed messages.
 func (s *Server) answerSSE(x *Exchange, tools []Tool) reply {
 	r := x.Request
 	switch {
@@ -21,8 +21,7 @@ func (s *Server) answerSSE(x *Exchange, tools []Tool) reply {
 	}
 }
 
-// replyStream is the stream that the ordinary reply to this request goes to; nil
-// when it goes into the response.
+// replyStream returns the stream for the request's reply, or nil if the reply belongs in the HTTP response.
 func (x *Exchange) replyStream() *stream {
 	if !x.server.sse || !x.Request.isRequest() {
 		return nil
@@ -33,14 +32,14 @@ func (x *Exchange) replyStream() *stream {
 	return x.sessionStream()
 }
 
-// answerOn makes the reply and sends it on a session's stream. The response to the
-// request is over by then, so the tool's context is the stream's.
+// answerOn computes the reply and sends it on a session's stream. The HTTP request has finished by then, so
+// the tool uses the stream's context.
 func (x *Exchange) answerOn(st *stream) {
 	x.http = x.http.WithContext(st.ctx)
 	st.write(event(x.Reply()))
 }
 
-// sessionStream is the stream of an HTTPSSE session; nil when it is closed.
+// sessionStream returns the stream of an HTTPSSE session, or nil if it is closed.
 func (x *Exchange) sessionStream() *stream {
 	if !x.server.sse || x.Request.HTTPMethod != http.MethodPost {
 		return nil

@@ -6,11 +6,10 @@ import (
 	"slices"
 )
 
-// answerLegacy answers as the revisions 2025-03-26 to 2025-11-25 say
-// (Transports, Streamable HTTP).
+// answerLegacy implements Streamable HTTP for revisions 2025-03-26 to 2025-11-25.
 func (s *Server) answerLegacy(x *Exchange, tools []Tool) reply {
 	r := x.Request
-	if refusal, refused := s.refuseSession(x); refused {
+	if refusal, refused := s.checkSession(x); refused {
 		return refusal
 	}
 	switch r.HTTPMethod {
@@ -35,9 +34,8 @@ func (s *Server) answerLegacy(x *Exchange, tools []Tool) reply {
 	return answer
 }
 
-// refuseSession refuses a request whose session or revision the server does not
-// serve.
-func (s *Server) refuseSession(x *Exchange) (refusal reply, refused bool) {
+// checkSession rejects a request with an unknown session or an unsupported revision.
+func (s *Server) checkSession(x *Exchange) (refusal reply, refused bool) {
 	r := x.Request
 	switch version := r.Header.Get(versionHeader); {
 	case r.Method == "initialize":
@@ -54,7 +52,7 @@ func (s *Server) refuseSession(x *Exchange) (refusal reply, refused bool) {
 	return reply{}, false
 }
 
-// openLegacy opens the stream of a session, or resumes one that was cut.
+// openLegacy opens or resumes a session's stream.
 func (s *Server) openLegacy(r Request) reply {
 	if r.About(Resume) {
 		s.mu.Lock()
@@ -95,8 +93,8 @@ func (s *Server) endSession(id string) reply {
 	return reply{status: http.StatusNoContent}
 }
 
-// keep remembers the message that follows an event, and returns the event's id.
-func (s *Server) keep(message string) string {
+// saveForResume stores the message that follows a new event ID, and returns that ID.
+func (s *Server) saveForResume(message string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.serial++

@@ -21,7 +21,7 @@ const (
 	Resume = "GET Last-Event-ID"
 	// Delete is an HTTP DELETE: the end of a session.
 	Delete = http.MethodDelete
-	// LostSession is a request whose session id the server does not know (any more).
+	// LostSession is a request with an unknown or expired session ID.
 	LostSession = "lost session"
 	// Response is a POST that responds to a request from the server.
 	Response = "response"
@@ -30,7 +30,7 @@ const (
 // CallOf matches the calls of one tool, as in On(CallOf("echo"), …).
 func CallOf(tool string) string { return "tools/call " + tool }
 
-// Request is one HTTP request as the server saw it.
+// Request is a recorded HTTP request.
 type Request struct {
 	At         time.Time
 	HTTPMethod string
@@ -86,13 +86,13 @@ func (r Request) About(what string) bool {
 	return r.Method == what || r.grantType() == what
 }
 
-// path is the request's path without its query.
+// path returns the request's path without its query.
 func (r Request) path() string {
 	path, _, _ := strings.Cut(r.Path, "?")
 	return path
 }
 
-// Form is the request's query and, where its body is a form, the body's values.
+// Form returns the request's query parameters and form values.
 func (r Request) Form() url.Values {
 	_, query, _ := strings.Cut(r.Path, "?")
 	values, _ := url.ParseQuery(query)
@@ -107,7 +107,7 @@ func (r Request) Form() url.Values {
 
 const formMedia = "application/x-www-form-urlencoded"
 
-// grantType is the grant that a token request is for; "" for any other request.
+// grantType returns the grant type of a token request, or "" for other requests.
 func (r Request) grantType() string {
 	if r.HTTPMethod != http.MethodPost {
 		return ""
@@ -115,10 +115,10 @@ func (r Request) grantType() string {
 	return r.Form().Get("grant_type")
 }
 
-// isRequest reports whether the body is a JSON-RPC request, which wants an answer.
+// isRequest reports whether the body is a JSON-RPC request, as opposed to a notification or response.
 func (r Request) isRequest() bool { return r.Method != "" && len(r.ID) > 0 }
 
-// NewRequest reads one HTTP request, whose body has been read already.
+// NewRequest returns the record of an HTTP request whose body was already read.
 func NewRequest(hr *http.Request, body []byte) Request {
 	r := Request{
 		At: time.Now(), HTTPMethod: hr.Method, Proto: hr.Proto, From: hr.RemoteAddr, Path: hr.URL.RequestURI(), Header: hr.Header.Clone(), Body: body,
@@ -145,7 +145,7 @@ func NewRequest(hr *http.Request, body []byte) Request {
 	return r
 }
 
-// record adds a request to the log and wakes those who wait for it.
+// record appends a request to the log and wakes the waiters.
 func (s *scripted) record(r Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,13 +153,13 @@ func (s *scripted) record(r Request) {
 	s.wake()
 }
 
-// wake tells those who wait that something changed. Caller holds mu.
+// wake notifies the waiters of a change. The caller holds mu.
 func (s *scripted) wake() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
-// Requests are the requests about one thing, oldest first.
+// Requests returns the recorded requests that match a selector, oldest first.
 func (s *scripted) Requests(what string) []Request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,12 +183,11 @@ func (s *scripted) Forget() {
 	s.log = nil
 }
 
-// patience is how long a test waits for what should happen at once.
+// patience is the timeout for events that should happen immediately.
 const patience = 10 * time.Second
 
-// WaitFor waits until the log holds n requests about one thing, and returns what
-// it holds. It ends the test when they do not come within 10 seconds. Call it on
-// the test's goroutine.
+// WaitFor waits until n recorded requests match a selector, and returns the matches. It fails the test after
+// 10 seconds. Call it on the test's goroutine.
 func (s *scripted) WaitFor(what string, n int) []Request {
 	s.tb.Helper()
 	var found []Request
@@ -198,8 +197,8 @@ func (s *scripted) WaitFor(what string, n int) []Request {
 	return found
 }
 
-// WaitStreams waits until exactly n streams are open for notifications. It fails the test
-// when that is not so within 10 seconds. Call it on the test's goroutine.
+// WaitStreams waits until exactly n notification streams are open. It fails the test after 10 seconds. Call it
+// on the test's goroutine.
 func (s *Server) WaitStreams(n int) {
 	s.tb.Helper()
 	if !s.wait(func() bool { return len(s.streams) == n }) {
@@ -207,7 +206,7 @@ func (s *Server) WaitStreams(n int) {
 	}
 }
 
-// wait waits until a condition holds; it is judged under mu after each change.
+// wait reports whether a condition holds before the timeout. It evaluates it under mu after each change.
 func (s *scripted) wait(holds func() bool) bool {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()

@@ -8,10 +8,10 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// messages is the form of Anthropic's Messages API.
+// messages is Anthropic's Messages API.
 type messages struct{}
 
-// wireMessages is a request as it comes.
+// wireMessages is the body of a Messages request.
 type wireMessages struct {
 	Model     string          `json:"model"`
 	MaxTokens int             `json:"max_tokens"`
@@ -42,13 +42,13 @@ type wireBlock struct {
 	CacheControl json.RawMessage `json:"cache_control"`
 }
 
-// blocks reads a content, which is a text or a list of blocks.
+// blocks parses content, which is a string or a list of blocks.
 func blocks(raw json.RawMessage) (read []wireBlock) {
 	var text string
 	if json.Unmarshal(raw, &text) == nil {
 		return []wireBlock{{Type: "text", Text: text}}
 	}
-	_ = json.Unmarshal(raw, &read) // a content that is neither has no block
+	_ = json.Unmarshal(raw, &read) // other content has no blocks
 	return read
 }
 
@@ -71,22 +71,22 @@ func (messages) parse(r *ModelRequest, body []byte) (invalid string) {
 		r.Messages = append(r.Messages, ModelMessage{Role: "system", Content: textOf(blocks(wire.System))})
 	}
 	for _, m := range wire.Messages {
-		said := ModelMessage{Role: m.Role}
-		spoke := false
+		message := ModelMessage{Role: m.Role}
+		hasContent := false
 		for _, block := range blocks(m.Content) {
 			switch block.Type {
 			case "text":
-				said.Content, spoke = said.Content+block.Text, true
+				message.Content, hasContent = message.Content+block.Text, true
 			case "tool_use":
-				said.ToolCalls, spoke = append(said.ToolCalls, ModelCall{ID: block.ID, Name: block.Name, Arguments: string(block.Input)}), true
+				message.ToolCalls, hasContent = append(message.ToolCalls, ModelCall{ID: block.ID, Name: block.Name, Arguments: string(block.Input)}), true
 			case "tool_result":
 				r.Messages = append(r.Messages, ModelMessage{
 					Role: "tool", ToolCallID: block.ToolUseID, Content: textOf(blocks(block.Content)), Failed: block.IsError,
 				})
 			}
 		}
-		if spoke {
-			r.Messages = append(r.Messages, said)
+		if hasContent {
+			r.Messages = append(r.Messages, message)
 		}
 	}
 	for _, t := range wire.Tools {
@@ -98,7 +98,7 @@ func (messages) parse(r *ModelRequest, body []byte) (invalid string) {
 	return wire.invalid()
 }
 
-// errorTypes are the names that the API has for statuses.
+// errorTypes maps HTTP statuses to the API's error types.
 var errorTypes = map[int]string{
 	http.StatusUnauthorized: "authentication_error", http.StatusForbidden: "permission_error",
 	http.StatusNotFound: "not_found_error", http.StatusRequestEntityTooLarge: "request_too_large",
@@ -118,8 +118,8 @@ func (messages) failure(status int, message string) object {
 
 func (messages) event(raw string) string { return "event: error\ndata: " + raw + "\n\n" }
 
-// named is an event of the stream.
-func named(members object) string {
+// namedEvent formats a stream event whose name is its type.
+func namedEvent(members object) string {
 	return "event: " + members["type"].(string) + "\ndata: " + encode(members) + "\n\n"
 }
 
@@ -127,16 +127,16 @@ func (m messages) chunks(a ModelAnswer, request ModelRequest) (chunks []string, 
 	begun := m.message(request, []object{})
 	begun["stop_reason"] = nil
 	begun["usage"] = a.messagesUsage(0)
-	chunks = []string{named(object{"type": "message_start", "message": begun}) + named(object{"type": "ping"})}
+	chunks = []string{namedEvent(object{"type": "message_start", "message": begun}) + namedEvent(object{"type": "ping"})}
 	index := 0
 	add := func(block object, deltas []object) {
-		// A block's begin comes with its first piece and its end with the last.
-		start := named(object{"type": "content_block_start", "index": index, "content_block": block})
+		// A block's start event is sent with its first delta, and its stop event with the last.
+		start := namedEvent(object{"type": "content_block_start", "index": index, "content_block": block})
 		for _, delta := range deltas {
-			chunks = append(chunks, start+named(object{"type": "content_block_delta", "index": index, "delta": delta}))
+			chunks = append(chunks, start+namedEvent(object{"type": "content_block_delta", "index": index, "delta": delta}))
 			start = ""
 		}
-		chunks[len(chunks)-1] += named(object{"type": "content_block_stop", "index": index})
+		chunks[len(chunks)-1] += namedEvent(object{"type": "content_block_stop", "index": index})
 		index++
 	}
 	if a.state != "" {
@@ -147,7 +147,7 @@ func (m messages) chunks(a ModelAnswer, request ModelRequest) (chunks []string, 
 		})
 	}
 	var texts []object
-	for _, piece := range pieces(a.text + a.refusal) {
+	for _, piece := range splitText(a.text + a.refusal) {
 		texts = append(texts, object{"type": "text_delta", "text": piece})
 	}
 	if len(texts) > 0 {
@@ -165,8 +165,8 @@ func (m messages) chunks(a ModelAnswer, request ModelRequest) (chunks []string, 
 		add(toolUse(c, object{}), deltas)
 	}
 	usage := a.messagesUsage(-1)
-	end = named(object{"type": "message_delta", "delta": object{"stop_reason": a.stopReason(), "stop_sequence": nil}, "usage": usage})
-	return chunks, end + named(object{"type": "message_stop"})
+	end = namedEvent(object{"type": "message_delta", "delta": object{"stop_reason": a.stopReason(), "stop_sequence": nil}, "usage": usage})
+	return chunks, end + namedEvent(object{"type": "message_stop"})
 }
 
 func (m messages) completion(a ModelAnswer, request ModelRequest) object {
@@ -204,7 +204,7 @@ func toolUse(c ModelCall, input any) object {
 	return block
 }
 
-// stopReason is the finish reason as the Messages API names it.
+// stopReason returns the finish reason in the terms of the Messages API.
 func (a ModelAnswer) stopReason() string {
 	reason := a.finishReason()
 	switch {
@@ -221,8 +221,8 @@ func (a ModelAnswer) stopReason() string {
 	}
 }
 
-// messagesUsage is a usage as the Messages API counts it, with so many output tokens;
-// -1 for all of them. An answer without a usage reports none.
+// messagesUsage returns the usage in the Messages format, or nil if there is none. output overrides the output
+// tokens unless it is negative.
 func (a ModelAnswer) messagesUsage(output int) object {
 	if a.usage == nil {
 		return nil

@@ -18,15 +18,15 @@ func messageService(t *testing.T, m *mcptest.Model) anthropic.MessageService {
 		option.WithAPIKey("model-key"), option.WithMaxRetries(0), option.WithoutOpenTelemetry())
 }
 
-func asking(messages ...anthropic.MessageParam) anthropic.MessageNewParams {
+func messageParams(messages ...anthropic.MessageParam) anthropic.MessageNewParams {
 	return anthropic.MessageNewParams{Model: "m", MaxTokens: 100, Messages: messages}
 }
 
-// tell sends one question through the endpoint's official SDK, streamed.
-func tell(t *testing.T, m *mcptest.Model) (whole anthropic.Message, err error) {
+// streamMessage sends one streamed request through the official SDK.
+func streamMessage(t *testing.T, m *mcptest.Model) (whole anthropic.Message, err error) {
 	t.Helper()
 	service := messageService(t, m)
-	stream := service.NewStreaming(t.Context(), asking(anthropic.NewUserMessage(anthropic.NewTextBlock("Hello"))))
+	stream := service.NewStreaming(t.Context(), messageParams(anthropic.NewUserMessage(anthropic.NewTextBlock("Hello"))))
 	for stream.Next() {
 		if err := whole.Accumulate(stream.Current()); err != nil {
 			return whole, err
@@ -35,22 +35,22 @@ func tell(t *testing.T, m *mcptest.Model) (whole anthropic.Message, err error) {
 	return whole, stream.Err()
 }
 
-func TestTheMessagesSDKReadsWhatTheModelPlays(t *testing.T) {
+func TestModel_WorksWithAnthropicSDK(t *testing.T) {
 	cached, thought := 40, 3
 	text := "Größe 東京, and more than one piece."
 	calls := []mcptest.ModelCall{{ID: "a", Name: "first", Arguments: `{"x":"ä"}`}, {ID: "b", Name: "second", Arguments: `{"y":2}`}}
-	spoken := mcptest.Say(text).And(calls...).Costs(mcptest.ModelUsage{Prompt: 100, Completion: 7, Cached: &cached, Reasoning: &thought})
-	m := mcptest.NewModel(t, spoken, spoken.Whole(), spoken, mcptest.Refuse("No."), mcptest.Say("Cut").Finishes("length"))
+	response := mcptest.Say(text).And(calls...).Costs(mcptest.ModelUsage{Prompt: 100, Completion: 7, Cached: &cached, Reasoning: &thought})
+	m := mcptest.NewModel(t, response, response.Whole(), response, mcptest.Refuse("No."), mcptest.Say("Cut").Finishes("length"))
 	m.RequireKey("model-key")
-	atOnce := func(t *testing.T, m *mcptest.Model) (anthropic.Message, error) {
+	unstreamed := func(t *testing.T, m *mcptest.Model) (anthropic.Message, error) {
 		service := messageService(t, m)
-		whole, err := service.New(t.Context(), asking(anthropic.NewUserMessage(anthropic.NewTextBlock("Hello"))))
+		whole, err := service.New(t.Context(), messageParams(anthropic.NewUserMessage(anthropic.NewTextBlock("Hello"))))
 		if err != nil {
 			return anthropic.Message{}, err
 		}
 		return *whole, nil
 	}
-	for i, ask := range []func(*testing.T, *mcptest.Model) (anthropic.Message, error){tell, tell, atOnce} {
+	for i, ask := range []func(*testing.T, *mcptest.Model) (anthropic.Message, error){streamMessage, streamMessage, unstreamed} {
 		got, err := ask(t, m)
 		if err != nil || len(got.Content) != 3 || got.Content[0].Text != text || got.StopReason != "tool_use" ||
 			got.Usage.InputTokens != 60 || got.Usage.CacheReadInputTokens != 40 || got.Usage.OutputTokens != 7 {
@@ -63,17 +63,17 @@ func TestTheMessagesSDKReadsWhatTheModelPlays(t *testing.T) {
 		}
 	}
 	for _, reason := range []anthropic.StopReason{"refusal", "max_tokens"} {
-		if got, err := tell(t, m); err != nil || got.StopReason != reason || len(got.Content) != 1 {
+		if got, err := streamMessage(t, m); err != nil || got.StopReason != reason || len(got.Content) != 1 {
 			t.Errorf("got %+v (%v)", got, err)
 		}
 	}
 	var refused *anthropic.Error
-	if _, err := tell(t, mcptest.NewModel(t, mcptest.ModelFailure(529, "Busy."))); !errors.As(err, &refused) || refused.StatusCode != 529 ||
+	if _, err := streamMessage(t, mcptest.NewModel(t, mcptest.ModelFailure(529, "Busy."))); !errors.As(err, &refused) || refused.StatusCode != 529 ||
 		!strings.Contains(refused.RawJSON(), `"overloaded_error"`) {
 		t.Errorf("got %v", err)
 	}
 	m.RequireKey("another")
-	if _, err := tell(t, m); !errors.As(err, &refused) || refused.StatusCode != 401 {
+	if _, err := streamMessage(t, m); !errors.As(err, &refused) || refused.StatusCode != 401 {
 		t.Errorf("got %v", err)
 	}
 	if seen := m.Requests()[0]; seen.Token() != "model-key" || seen.MaxTokens != 100 || seen.Messages[0].Content != "Hello" {
@@ -81,7 +81,7 @@ func TestTheMessagesSDKReadsWhatTheModelPlays(t *testing.T) {
 	}
 }
 
-func TestTheMessagesThatRealEndpointsRefuse(t *testing.T) {
+func TestModel_RejectsInvalidMessagesRequests(t *testing.T) {
 	m := mcptest.NewModel(t)
 	m.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.Say("fine") })
 	const (
@@ -105,8 +105,8 @@ func TestTheMessagesThatRealEndpointsRefuse(t *testing.T) {
 		"a result twice":            {user + "," + call + "," + result + "," + result, ``, "unexpected `tool_use_id`"},
 		"an id twice":               {user + "," + call + "," + result + "," + call + "," + result, ``, "unique"},
 		"an id of other characters": {user + "," + strings.Replace(call, `"a"`, `"a.b"`, 1), ``, "id: "},
-		"a name that is none":       {user + "," + strings.Replace(call, `"f"`, `""`, 1), ``, "name: "},
-		"an input that is none":     {user + "," + strings.Replace(call, `{}`, `"x"`, 1), ``, "object"},
+		"empty name":                {user + "," + strings.Replace(call, `"f"`, `""`, 1), ``, "name: "},
+		"input is not an object":    {user + "," + strings.Replace(call, `{}`, `"x"`, 1), ``, "object"},
 		"a user that calls":         {strings.Replace(call, "assistant", "user", 1), ``, "only an assistant"},
 		"a tool without a type":     {user, `,"tools":[{"name":"f","input_schema":{}}]`, "input_schema"},
 		"a tool twice": {user, `,"tools":[{"name":"f","input_schema":{"type":"object"}},{"name":"f","input_schema":{"type":"object"}}]`,

@@ -8,16 +8,16 @@ import (
 )
 
 var (
-	// messagesToolName and toolUseID are what the Messages API takes.
+	// The names and IDs that the Messages API accepts.
 	messagesToolName = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,128}$`)
 	toolUseID        = regexp.MustCompile(`^[a-zA-Z0-9_-]+$`)
 	propertyName     = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,64}$`)
 )
 
-// cacheMarks is how many places a request may mark for the cache.
-const cacheMarks = 4
+// maxCacheMarks limits the cache_control markers in a request.
+const maxCacheMarks = 4
 
-// invalid says what the Messages API would refuse about a request; "" for nothing.
+// invalid returns why the Messages API would reject a request, or "".
 func (r *wireMessages) invalid() string {
 	switch {
 	case r.Model == "":
@@ -50,14 +50,14 @@ func (r *wireMessages) invalid() string {
 			}
 		}
 	}
-	if marks := r.marks(); marks > cacheMarks {
-		return fmt.Sprintf("A maximum of %d blocks with cache_control may be provided. Found %d.", cacheMarks, marks)
+	if marks := r.countCacheMarks(); marks > maxCacheMarks {
+		return fmt.Sprintf("A maximum of %d blocks with cache_control may be provided. Found %d.", maxCacheMarks, marks)
 	}
-	return r.misplaced()
+	return r.checkBlocks()
 }
 
-// marks counts the places that are marked for the cache.
-func (r *wireMessages) marks() (count int) {
+// countCacheMarks counts the cache_control markers.
+func (r *wireMessages) countCacheMarks() (count int) {
 	marked := func(mark json.RawMessage) {
 		if len(mark) > 0 && string(mark) != "null" {
 			count++
@@ -78,8 +78,8 @@ func (r *wireMessages) marks() (count int) {
 	return count
 }
 
-// misplaced says which block has no place where it stands.
-func (r *wireMessages) misplaced() string {
+// checkBlocks describes the first invalid or misplaced content block, or returns "".
+func (r *wireMessages) checkBlocks() string {
 	open, used := map[string]bool{}, map[string]bool{}
 	for i, m := range r.Messages {
 		if m.Role != "user" && m.Role != "assistant" {
@@ -89,13 +89,13 @@ func (r *wireMessages) misplaced() string {
 		if len(read) == 0 {
 			return fmt.Sprintf("messages.%d: content must not be empty", i)
 		}
-		spoke := false
+		hasContent := false
 		for j, block := range read {
 			where := fmt.Sprintf("messages.%d.content.%d: ", i, j)
 			switch {
 			case block.Type == "text" && strings.TrimSpace(block.Text) == "":
 				return where + "text content blocks must contain non-whitespace text"
-			case block.Type == "tool_result" && (spoke || !open[block.ToolUseID]):
+			case block.Type == "tool_result" && (hasContent || !open[block.ToolUseID]):
 				return where + "unexpected `tool_use_id` found in `tool_result` blocks: " + block.ToolUseID
 			case block.Type == "tool_result":
 				delete(open, block.ToolUseID)
@@ -103,7 +103,7 @@ func (r *wireMessages) misplaced() string {
 			case len(open) > 0:
 				return where + "`tool_use` ids were found without `tool_result` blocks immediately after"
 			}
-			spoke = true
+			hasContent = true
 		}
 		if len(open) > 0 {
 			return fmt.Sprintf("messages.%d: `tool_use` ids were found without `tool_result` blocks immediately after", i)

@@ -20,7 +20,7 @@ type Model struct {
 	address string
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and made anew at each request
+	changed chan struct{} // closed and replaced on each request
 	answers []ModelAnswer
 	compute func(ModelRequest) ModelAnswer
 	key     string
@@ -29,15 +29,14 @@ type Model struct {
 	provider provider
 }
 
-// NewModel starts an endpoint that plays the responses, one a request and in order; the
-// endpoint stops at the end of the test. A request after the last response is refused with
-// 400.
+// NewModel starts an endpoint that sends the given responses in order, one per request, and then rejects
+// requests with 400. It stops at the end of the test.
 func NewModel(tb testing.TB, answers ...ModelAnswer) *Model {
 	tb.Helper()
 	return NewModelAt(tb, "", answers...)
 }
 
-// NewModelAt is [NewModel] at an address of this machine; "" is loopback.
+// NewModelAt is like [NewModel], but listens on a local address; "" is loopback.
 func NewModelAt(tb testing.TB, host string, answers ...ModelAnswer) *Model {
 	tb.Helper()
 	listener := listenAt(tb, "model", host)
@@ -60,14 +59,14 @@ func (m *Model) URL() string {
 // AnthropicURL returns the base URL of the Messages API, which is served at /v1/messages.
 func (m *Model) AnthropicURL() string { return "http://" + m.address }
 
-// Play adds responses to those that are still to be played.
+// Play appends responses to the script.
 func (m *Model) Play(answers ...ModelAnswer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.answers = append(slices.Clone(m.answers), answers...)
 }
 
-// AnswerWith computes every response from its request; nil goes back to the list.
+// AnswerWith computes every response from its request. nil restores the script.
 func (m *Model) AnswerWith(compute func(ModelRequest) ModelAnswer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,15 +81,15 @@ func (m *Model) RequireKey(key string) {
 	m.key = key
 }
 
-// Requests are the requests so far, oldest first.
+// Requests returns the recorded requests, oldest first.
 func (m *Model) Requests() []ModelRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.log)
 }
 
-// WaitFor waits until n requests have come, and returns them. It fails the test when they
-// do not come within 10 seconds. Call it on the test's goroutine.
+// WaitFor waits for n requests and returns them. It fails the test after 10 seconds. Call it on the test's
+// goroutine.
 func (m *Model) WaitFor(n int) []ModelRequest {
 	m.tb.Helper()
 	timer := time.NewTimer(patience)
@@ -120,44 +119,43 @@ func (m *Model) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	m.mu.Lock()
 	p, key := m.provider, m.key
 	m.mu.Unlock()
-	spoken := p.route(hr)
-	if hr.Method != http.MethodPost || spoken == nil {
-		ModelFailure(http.StatusNotFound, "Unknown request URL").write(w, cmp.Or[api](spoken, chatCompletions{}), request, hr)
+	format := p.route(hr)
+	if hr.Method != http.MethodPost || format == nil {
+		ModelFailure(http.StatusNotFound, "Unknown request URL").write(w, cmp.Or[api](format, chatCompletions{}), request, hr)
 		return
 	}
 	var malformed *rejection
-	switch invalid := spoken.parse(&request, body); {
+	switch invalid := format.parse(&request, body); {
 	case key != "" && key != p.key(request):
 		malformed = &rejection{status: http.StatusUnauthorized, message: "Incorrect API key provided"}
 	case invalid != "":
 		malformed = badRequest("%s", invalid)
 	}
-	broken := p.check(spoken, &request)
-	rejected := cmp.Or(malformed, broken, p.checkWindow(spoken, request))
+	broken := p.check(format, &request)
+	rejected := cmp.Or(malformed, broken, p.checkWindow(format, request))
 	if rejected == nil {
-		p.complete(m.take(request, true), spoken, request).write(w, spoken, request, hr)
+		p.complete(m.take(request, true), format, request).write(w, format, request, hr)
 		return
 	}
 	request.Rejected = rejected.message
 	m.take(request, malformed != nil && p.name == "")
-	p.reject(spoken, request, *rejected).write(w, spoken, request, hr)
+	p.reject(format, request, *rejected).write(w, format, request, hr)
 }
 
-// api is one of the forms that a Model speaks.
+// api is a wire format that a Model implements.
 type api interface {
-	// parse reads a body and says what a real endpoint would refuse; "" for nothing.
+	// parse fills in request, and returns why a real endpoint would reject it, or "".
 	parse(request *ModelRequest, body []byte) (invalid string)
-	// chunks are the pieces of a streamed answer, each as it stands on the wire, and
-	// its end, which a broken answer does not reach.
+	// chunks returns the encoded chunks of a streamed response, and its end, which a broken stream omits.
 	chunks(a ModelAnswer, request ModelRequest) (chunks []string, end string)
-	// completion is an answer as one body.
+	// completion returns the body of a response that is not streamed.
 	completion(a ModelAnswer, request ModelRequest) object
-	// failure is a failure as one body; event is an error inside a stream.
+	// failure returns an error body, and event an error within a stream.
 	failure(status int, message string) object
 	event(raw string) string
 }
 
-// apis says what is spoken where.
+// apis maps paths to wire formats.
 var apis = map[string]api{"/v1/chat/completions": chatCompletions{}, "/v1/messages": messages{}, "/v1/responses": responses{}}
 
 // take logs a request and, if consume is set, returns the next answer.
@@ -182,14 +180,14 @@ func (m *Model) take(request ModelRequest, consume bool) ModelAnswer {
 	return next
 }
 
-// ModelRequest is one request as a [Model] saw it.
+// ModelRequest is a request that a [Model] received.
 type ModelRequest struct {
-	Request // its HTTP side; Body is every byte of it
+	Request // the HTTP request, with its complete body
 	Model   string
 	Stream  bool
-	// MaxTokens is how long the response may be; 0 where the request does not say.
+	// MaxTokens is the output limit; 0 if the request has none.
 	MaxTokens int
-	// IncludeUsage says that a streamed response is to end with its usage.
+	// IncludeUsage reports that a streamed response must end with its usage.
 	IncludeUsage bool
 	Messages     []ModelMessage
 	Tools        []ModelTool
@@ -205,7 +203,7 @@ type ModelRequest struct {
 	binding    string // what the response's thinking block is bound to
 }
 
-// Token is the request's key; "" for none.
+// Token returns the request's API key, or "".
 func (r ModelRequest) Token() string {
 	if key := cmp.Or(r.Header.Get("X-Api-Key"), r.Header.Get("Api-Key")); key != "" {
 		return key
@@ -213,9 +211,8 @@ func (r ModelRequest) Token() string {
 	return r.Request.Token()
 }
 
-// ModelMessage is one message of a conversation. A request in the form of
-// Anthropic's messages reads like one of chat completions: its system prompt is a
-// message of the role "system" and each tool result one of the role "tool".
+// ModelMessage is one message of a conversation. Other APIs are converted to the Chat Completions form: the
+// system prompt has the role "system", and each tool result the role "tool".
 type ModelMessage struct {
 	Role string
 	// Content is the text, or the raw JSON of other content.

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// ask sends one question through the endpoint's official SDK, streamed.
+// ask sends one streamed request through the official SDK.
 func ask(t *testing.T, m *mcptest.Model, messages ...openai.ChatCompletionMessageParamUnion) (openai.ChatCompletion, error) {
 	t.Helper()
 	service := openai.NewChatCompletionService(option.WithBaseURL(m.URL()), option.WithHTTPClient(newClient(t, "")),
@@ -29,7 +29,7 @@ func ask(t *testing.T, m *mcptest.Model, messages ...openai.ChatCompletionMessag
 	return whole.ChatCompletion, stream.Err()
 }
 
-func TestTheSDKReadsWhatTheModelPlays(t *testing.T) {
+func TestModel_WorksWithOpenAISDK(t *testing.T) {
 	cached := 40
 	text := "Größe 東京, and more than one piece."
 	calls := []mcptest.ModelCall{{ID: "a", Name: "first", Arguments: `{"x":"ä"}`}, {ID: "b", Name: "second", Arguments: `{"x":`}}
@@ -72,7 +72,7 @@ func TestTheSDKReadsWhatTheModelPlays(t *testing.T) {
 	}
 }
 
-func TestAnAnswerIsOneBodyForAClientThatDoesNotStream(t *testing.T) {
+func TestModel_RespondsWithoutStreaming(t *testing.T) {
 	stored := 3
 	m := mcptest.NewModel(t)
 	m.Play(mcptest.Say("Hello").And(mcptest.ModelCall{ID: "a", Name: "f", Arguments: "{}"}).
@@ -94,7 +94,7 @@ func TestAnAnswerIsOneBodyForAClientThatDoesNotStream(t *testing.T) {
 	}
 }
 
-func TestAnAnswerWaitsAndIdlesWhenTold(t *testing.T) {
+func TestModel_HoldsAndStallsResponses(t *testing.T) {
 	released := make(chan struct{})
 	m := mcptest.NewModel(t, mcptest.Say("late").Held(released), mcptest.Say("twelve chars").IdlesAfter(2),
 		mcptest.ModelEvents("data: {\"choices\":[{\"index\":0,\"delta\":{\"content\":\"raw\"}}]}\n\n"))
@@ -124,7 +124,7 @@ func TestAnAnswerWaitsAndIdlesWhenTold(t *testing.T) {
 	}
 }
 
-func TestTheModelRefusesWhatRealEndpointsRefuse(t *testing.T) {
+func TestModel_RejectsInvalidChatRequests(t *testing.T) {
 	m := mcptest.NewModel(t)
 	m.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.Say("fine") })
 	user, result := openai.UserMessage("Hello"), openai.ToolMessage("7", "a")
@@ -135,7 +135,7 @@ func TestTheModelRefusesWhatRealEndpointsRefuse(t *testing.T) {
 	}}
 	for name, test := range map[string]struct {
 		messages []openai.ChatCompletionMessageParamUnion
-		status   int // 0 for an answer
+		status   int // 0 for success
 	}{
 		"a call and its result":     {[]openai.ChatCompletionMessageParamUnion{user, call, result}, 0},
 		"no message":                {nil, 400},
@@ -155,7 +155,7 @@ func TestTheModelRefusesWhatRealEndpointsRefuse(t *testing.T) {
 	}
 }
 
-func TestAModelStreamBreaksWhereItIsTold(t *testing.T) {
+func TestModel_BreaksStreamAsScripted(t *testing.T) {
 	m := mcptest.NewModel(t,
 		mcptest.Say("twelve chars").CutAfter(2),
 		mcptest.Say("twelve chars").FailsAfter(2, `{"error":{"message":"overloaded"}}`),

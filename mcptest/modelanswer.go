@@ -35,9 +35,9 @@ type ModelAnswer struct {
 	finish   string
 	status   int // 0 is 200
 	header   map[string]string
-	raw      *string // in place of everything above
-	failed   *string // the message of a failure, in place of an answer
-	breaking breaking
+	raw      *string // a raw body, which overrides the fields above
+	failed   *string // an error message to send instead of a response
+	breaking breakMode
 	after    int // chunks before the break
 	extra    string
 	released <-chan struct{}
@@ -45,15 +45,15 @@ type ModelAnswer struct {
 	state    string // reasoning state; "" for none
 }
 
-// breaking is how a stream goes wrong after some chunks.
-type breaking int
+// breakMode is how a stream fails after some chunks.
+type breakMode int
 
 const (
-	breaksNot   breaking = iota
-	breaksCut            // the connection closes
-	breaksEnd            // the stream ends in good order, without a finish reason
-	breaksIdle           // nothing more comes
-	breaksError          // an error event comes
+	breaksNot   breakMode = iota
+	breaksCut             // the connection closes
+	breaksEnd             // the stream ends cleanly, without a finish reason
+	breaksIdle            // the stream stalls
+	breaksError           // the stream ends with an error event
 )
 
 // Say responds with a text. Streamed, it comes in chunks of at most 8 characters.
@@ -63,8 +63,8 @@ func Say(text string) ModelAnswer { return ModelAnswer{text: text} }
 // name, and two halves of its arguments.
 func Ask(calls ...ModelCall) ModelAnswer { return ModelAnswer{calls: calls} }
 
-// Refuse responds with a refusal in place of a text. Over Anthropic's messages it is a
-// text that ends with the reason "refusal".
+// Refuse responds with a refusal instead of text. In the Messages API it is text with the stop reason
+// "refusal".
 func Refuse(text string) ModelAnswer { return ModelAnswer{refusal: text} }
 
 // ModelFailure responds with an HTTP status and an error object in the requested API's
@@ -106,10 +106,9 @@ func (a ModelAnswer) Costs(usage ModelUsage) ModelAnswer {
 	return a
 }
 
-// Finishes gives the finish reason, such as "length" or "content_filter"; without it a
-// response says "stop", or "tool_calls" where it asks for some. Over Anthropic's messages
-// these four are "max_tokens", "refusal", "end_turn" and "tool_use", and any other is sent
-// as it is.
+// Finishes sets the finish reason, such as "length" or "content_filter". The default is "stop", or
+// "tool_calls" for a response with calls. The Messages API sends these four as "max_tokens", "refusal",
+// "end_turn" and "tool_use", and any other unchanged.
 func (a ModelAnswer) Finishes(reason string) ModelAnswer {
 	a.finish = reason
 	return a
@@ -139,7 +138,7 @@ func (a ModelAnswer) FailsAfter(chunks int, event string) ModelAnswer {
 	return a.breaks(breaksError, chunks)
 }
 
-func (a ModelAnswer) breaks(how breaking, after int) ModelAnswer {
+func (a ModelAnswer) breaks(how breakMode, after int) ModelAnswer {
 	a.breaking, a.after = how, after
 	return a
 }

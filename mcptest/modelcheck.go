@@ -7,13 +7,13 @@ import (
 	"unicode/utf8"
 )
 
-// toolName is what endpoints take as the name of a function.
+// toolName matches the function names that endpoints accept.
 var toolName = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,64}$`)
 
-// longestDescription is how long a function's description may be, in characters.
-const longestDescription = 1024
+// maxDescriptionChars limits a function's description.
+const maxDescriptionChars = 1024
 
-// invalid says what a real endpoint would refuse about a request; "" for nothing.
+// invalid returns why a real endpoint would reject a request, or "".
 func (r *ModelRequest) invalid() string {
 	if r.Model == "" {
 		return "you must provide a model parameter"
@@ -32,16 +32,16 @@ func (r *ModelRequest) invalid() string {
 		named[t.Name] = true
 		var parameters any
 		switch err := json.Unmarshal(t.Parameters, &parameters); {
-		case utf8.RuneCountInString(t.Description) > longestDescription:
+		case utf8.RuneCountInString(t.Description) > maxDescriptionChars:
 			return fmt.Sprintf("Invalid 'tools[%d].function.description': string too long", i)
 		case err == nil && lacksItems(parameters):
 			return fmt.Sprintf("Invalid schema for function '%s': array schema missing items", t.Name)
 		}
 	}
-	return r.unpaired()
+	return r.checkPairs()
 }
 
-// lacksItems reports whether there is an array that does not say of what.
+// lacksItems reports whether a schema contains an array without an item type.
 func lacksItems(schema any) bool {
 	object, _ := schema.(map[string]any)
 	properties, _ := object["properties"].(map[string]any)
@@ -53,8 +53,8 @@ func lacksItems(schema any) bool {
 	return object["type"] == "array" && (object["items"] == nil || lacksItems(object["items"]))
 }
 
-// unpaired says which call has no result, or which result no call.
-func (r *ModelRequest) unpaired() string {
+// checkPairs describes a call without a result or a result without a call, or returns "".
+func (r *ModelRequest) checkPairs() string {
 	open := make(map[string]bool) // calls that wait for their result
 	for i, m := range r.Messages {
 		if m.Role == "tool" {

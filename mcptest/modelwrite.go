@@ -8,8 +8,7 @@ import (
 // object is JSON under construction; its members are sorted when it is encoded.
 type object map[string]any
 
-// write sends an answer.
-func (a ModelAnswer) write(w http.ResponseWriter, spoken api, request ModelRequest, hr *http.Request) {
+func (a ModelAnswer) write(w http.ResponseWriter, format api, request ModelRequest, hr *http.Request) {
 	if a.released != nil {
 		select {
 		case <-a.released:
@@ -29,24 +28,24 @@ func (a ModelAnswer) write(w http.ResponseWriter, spoken api, request ModelReque
 		writeFlushed(w, *a.raw)
 	case a.failed != nil:
 		w.WriteHeader(a.status)
-		writeFlushed(w, encode(spoken.failure(a.status, *a.failed)))
+		writeFlushed(w, encode(format.failure(a.status, *a.failed)))
 	case request.Stream:
 		beginEvents(w)
-		a.writeChunks(w, spoken, request, hr)
+		a.writeChunks(w, format, request, hr)
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		body := encode(spoken.completion(a, request))
+		body := encode(format.completion(a, request))
 		if a.breaking != breaksNot {
 			body = body[:len(body)/2]
 		}
 		writeFlushed(w, body)
-		a.stop(w, spoken, hr)
+		a.stop(w, format, hr)
 	}
 }
 
-// writeChunks sends an answer as a stream.
-func (a ModelAnswer) writeChunks(w http.ResponseWriter, spoken api, request ModelRequest, hr *http.Request) {
-	chunks, end := spoken.chunks(a, request)
+// writeChunks streams the response.
+func (a ModelAnswer) writeChunks(w http.ResponseWriter, format api, request ModelRequest, hr *http.Request) {
+	chunks, end := format.chunks(a, request)
 	for i, chunk := range chunks {
 		if a.breaking != breaksNot && i == a.after {
 			break
@@ -54,14 +53,14 @@ func (a ModelAnswer) writeChunks(w http.ResponseWriter, spoken api, request Mode
 		writeFlushed(w, chunk)
 	}
 	if a.breaking != breaksNot {
-		a.stop(w, spoken, hr)
+		a.stop(w, format, hr)
 		return
 	}
 	writeFlushed(w, end)
 }
 
-// stop is how a broken answer ends.
-func (a ModelAnswer) stop(w http.ResponseWriter, spoken api, hr *http.Request) {
+// stop ends a broken response as a.breaking specifies.
+func (a ModelAnswer) stop(w http.ResponseWriter, format api, hr *http.Request) {
 	switch a.breaking {
 	case breaksNot, breaksEnd:
 	case breaksCut:
@@ -69,7 +68,7 @@ func (a ModelAnswer) stop(w http.ResponseWriter, spoken api, hr *http.Request) {
 	case breaksIdle:
 		<-hr.Context().Done()
 	case breaksError:
-		writeFlushed(w, spoken.event(a.extra))
+		writeFlushed(w, format.event(a.extra))
 	}
 }
 
@@ -82,8 +81,8 @@ func halves(arguments string) []string {
 	return []string{arguments[:half], arguments[half:]}
 }
 
-// pieces splits a text into pieces of at most 8 characters.
-func pieces(text string) (split []string) {
+// splitText splits text into chunks of at most 8 characters.
+func splitText(text string) (split []string) {
 	characters := []rune(text)
 	for len(characters) > 0 {
 		n := min(8, len(characters))
@@ -96,7 +95,7 @@ func pieces(text string) (split []string) {
 func encode(value any) string {
 	encoded, err := json.Marshal(value)
 	if err != nil {
-		panic(err) // it holds nothing that JSON does not know
+		panic(err) // the mock builds only encodable values
 	}
 	return string(encoded)
 }

@@ -15,7 +15,7 @@ const (
 	metaSubscription = "io.modelcontextprotocol/subscriptionId"
 )
 
-// isModern reports whether a request speaks 2026-07-28, for a server of two eras.
+// isModern reports whether a request to a [Dual] server uses revision 2026-07-28.
 func isModern(r Request) bool {
 	_, inMeta := metaOf(r)[metaVersion]
 	return inMeta || r.Header.Get(versionHeader) == Version20260728
@@ -29,8 +29,7 @@ func metaOf(r Request) map[string]json.RawMessage {
 	return params.Meta
 }
 
-// answerModern answers as revision 2026-07-28 says (Streamable HTTP, Request
-// Metadata and Server Validation).
+// answerModern implements revision 2026-07-28 (Streamable HTTP, Request Metadata and Server Validation).
 func (s *Server) answerModern(x *Exchange, tools []Tool) reply {
 	r := x.Request
 	switch {
@@ -71,7 +70,7 @@ func (s *Server) answerModern(x *Exchange, tools []Tool) reply {
 	}
 }
 
-// validate refuses a request whose metadata is missing or at odds with its headers.
+// validate rejects a request whose metadata is missing or contradicts its headers.
 func (s *Server) validate(x *Exchange, tools []Tool) (refusal reply, refused bool) {
 	r := x.Request
 	meta := metaOf(r)
@@ -104,29 +103,28 @@ func (s *Server) validate(x *Exchange, tools []Tool) (refusal reply, refused boo
 	if name, ok := decodeHeader(r.Header.Get("Mcp-Name")); !ok || name != r.Tool {
 		return mismatch("Mcp-Name %q does not match the body's %q", r.Header.Get("Mcp-Name"), r.Tool)
 	}
-	if odd := oddParamHeader(r, tools); odd != "" {
-		return mismatch("%s", odd)
+	if problem := checkParamHeaders(r, tools); problem != "" {
+		return mismatch("%s", problem)
 	}
 	return reply{}, false
 }
 
-// caching is the members that make a result cacheable.
+// caching returns the members that make a result cacheable.
 func (s *Server) caching() string {
 	return fmt.Sprintf(`"ttlMs":%d,"cacheScope":%q`, s.ttl.Milliseconds(), s.cacheScope)
 }
 
-// complete adds to a result what every result of the revision carries, where it is
-// an object that does not say so itself. The rest stays byte for byte.
+// complete adds resultType and _meta to a result object that lacks them. The rest stays verbatim.
 func complete(result string) string {
 	var members map[string]json.RawMessage
 	if json.Unmarshal([]byte(result), &members) != nil || members == nil {
 		return result
 	}
 	added := ""
-	if _, says := members["resultType"]; !says {
+	if _, found := members["resultType"]; !found {
 		added += `"resultType":"complete",`
 	}
-	if _, says := members["_meta"]; !says {
+	if _, found := members["_meta"]; !found {
 		added += fmt.Sprintf(`"_meta":{%q:%s},`, metaServerInfo, serverInfo)
 	}
 	if len(members) == 0 {
@@ -135,7 +133,7 @@ func complete(result string) string {
 	return "{" + added + strings.TrimSpace(result)[1:]
 }
 
-// listen opens a subscription: acknowledged first, with what it grants.
+// listen opens a subscription. Its first event acknowledges the granted notifications.
 func (s *Server) listen(r Request) reply {
 	var params struct {
 		Notifications struct {

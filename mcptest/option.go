@@ -14,7 +14,7 @@ const (
 	Version20241105 = "2024-11-05"
 )
 
-// settings is what the options decide. It does not change once a server runs.
+// settings holds the values of a server's options.
 type settings struct {
 	modern       bool
 	legacy       string // a revision with Streamable HTTP; "" for none
@@ -66,8 +66,7 @@ func HTTPSSE() Option {
 	return func(s *settings) { s.modern, s.legacy, s.sse = false, "", true }
 }
 
-// Stateless makes a [Legacy] server hand out no session ids and offer no GET
-// stream.
+// Stateless makes a [Legacy] server issue no session IDs and offer no GET stream.
 func Stateless() Option { return func(s *settings) { s.stateless = true } }
 
 // EventStream makes the server respond to each request with an event stream instead of a
@@ -85,11 +84,11 @@ func At(host string) Option { return func(s *settings) { s.host = host } }
 // Instructions sets the server's instructions.
 func Instructions(text string) Option { return func(s *settings) { s.instructions = text } }
 
-// PageSize is how many tools a page of tools/list holds; 0 is all of them.
+// PageSize sets the number of tools per page of tools/list; 0 disables paging.
 func PageSize(tools int) Option { return func(s *settings) { s.pageSize = tools } }
 
-// Cache is the ttlMs and the cacheScope ("public" or "private") of a modern
-// server's lists. The default is 0 and "private".
+// Cache sets the ttlMs and cacheScope ("public" or "private") of lists in revision 2026-07-28. The default is
+// 0 and "private".
 func Cache(ttl time.Duration, scope string) Option {
 	return func(s *settings) { s.ttl, s.cacheScope = ttl, scope }
 }
@@ -102,6 +101,6 @@ func Tools(tools ...Tool) Option {
 // Authenticate requires a bearer token. The function validates each request's token and
 // returns its tools; nil selects the server's own. Other requests get a 401 with a
 // challenge.
-func Authenticate(judge func(token string) (tools []Tool, ok bool)) Option {
-	return func(s *settings) { s.authenticate = judge }
+func Authenticate(check func(token string) (tools []Tool, ok bool)) Option {
+	return func(s *settings) { s.authenticate = check }
 }

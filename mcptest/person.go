@@ -8,7 +8,7 @@ import (
 	"net/url"
 )
 
-// personCookie names who is logged in.
+// personCookie holds the name of the logged-in user.
 const personCookie = "person"
 
 // Person simulates a user who is logged in to every [AuthorizationServer] and always
@@ -41,7 +41,7 @@ func (p Person) Visit(ctx context.Context, authorizationURL string) (callback ur
 	return back.Query(), nil
 }
 
-// browser keeps no connection, so that none outlives a test.
+// browser returns a transport without keep-alive, so that no connection outlives a test.
 func browser() *http.Transport {
 	return &http.Transport{
 		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: RootCAs(), MinVersion: tls.VersionTLS12},

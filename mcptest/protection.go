@@ -31,7 +31,7 @@ type Protection struct {
 	Within bool
 }
 
-// protection is a [Protection] at work.
+// protection is a [Protection] with its authorization server.
 type protection struct {
 	Protection
 	authorization *AuthorizationServer
@@ -55,10 +55,10 @@ func (s *Server) resource() string {
 	return strings.NewReplacer("$URL", s.URL(), "$ORIGIN", s.Origin()).Replace(orElse(s.protection.Resource, "$URL"))
 }
 
-// isAudience reports whether a token about a resource is for the server.
+// isAudience reports whether the server accepts tokens for a resource.
 func (s *Server) isAudience(resource string) bool {
-	if judge := s.protection.Audience; judge != nil {
-		return judge(resource)
+	if check := s.protection.Audience; check != nil {
+		return check(resource)
 	}
 	return resource == s.resource()
 }
@@ -70,8 +70,8 @@ func orElse(text, other string) string {
 	return text
 }
 
-// besides answers what is no MCP request of a protected server; nil for what is one.
-func (s *Server) besides(x *Exchange) *reply {
+// answerOAuth handles a protected server's metadata and OAuth requests. It returns nil for others.
+func (s *Server) answerOAuth(x *Exchange) *reply {
 	if s.protection == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (s *Server) besides(x *Exchange) *reply {
 		"resource": s.resource(), "authorization_servers": []string{s.protection.authorization.Issuer()},
 		"bearer_methods_supported": []string{"header"},
 	}
-	if scopes := s.protection.all(); len(scopes) > 0 {
+	if scopes := s.protection.allScopes(); len(scopes) > 0 {
 		document["scopes_supported"] = scopes
 	}
 	if s.protection.Metadata != nil {
@@ -107,27 +107,26 @@ func (s *Server) isEndpoint(path string) bool {
 		slices.Contains(s.protection.authorization.Locations(), path)
 }
 
-// answerFor answers a request that came to the MCP server which the authorization
-// server is a part of.
+// answerFor handles a request that arrived at the MCP server's origin; see [Protection.Within].
 func (a *AuthorizationServer) answerFor(x *Exchange) reply {
 	a.record(x.Request)
 	return a.answer(x)
 }
 
-// adopt makes the authorization server a part of an origin.
+// adopt moves the authorization server to an MCP server's origin.
 func (a *AuthorizationServer) adopt(origin string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.origin = origin
 }
 
-// all is every scope that an operation needs, sorted.
-func (p *protection) all() []string {
+// allScopes returns every scope that some operation requires, sorted.
+func (p *protection) allScopes() []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(p.Scopes))...))))
 }
 
-// needs is the scopes that a request needs.
-func (p *protection) needs(r Request) []string {
+// requiredScopes returns the scopes that a request requires.
+func (p *protection) requiredScopes(r Request) []string {
 	for _, what := range []string{CallOf(r.Tool), r.Method, r.HTTPMethod, Any} {
 		if scopes, named := p.Scopes[what]; named && r.About(what) {
 			return scopes
@@ -136,18 +135,18 @@ func (p *protection) needs(r Request) []string {
 	return nil
 }
 
-// denies is the answer to a request without a good token; nil where it has one.
-func (s *Server) denies(r Request) *reply {
+// checkToken returns the error response for a missing or insufficient token, or nil.
+func (s *Server) checkToken(r Request) *reply {
 	p := s.protection
 	if p == nil || slices.ContainsFunc(p.Open, r.About) {
 		return nil
 	}
-	needed := p.needs(r)
+	needed := p.requiredScopes(r)
 	challenge := map[string]string{}
 	if !p.Within {
 		challenge["resource_metadata"] = s.MetadataURL()
 	}
-	owner, good := p.authorization.good(r.Token())
+	owner, good := p.authorization.validToken(r.Token())
 	if !good || !s.isAudience(owner.Resource) {
 		if len(needed) > 0 {
 			challenge["scope"] = strings.Join(needed, " ")

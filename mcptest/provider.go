@@ -139,12 +139,12 @@ func (p provider) key(request ModelRequest) string {
 }
 
 // check applies the provider's rules, and fills in what they find out about the request.
-func (p provider) check(spoken api, request *ModelRequest) *rejection {
+func (p provider) check(wire api, request *ModelRequest) *rejection {
 	if p.name == "" {
 		return nil
 	}
 	rules := p.chatRules
-	switch spoken.(type) {
+	switch wire.(type) {
 	case messages:
 		rules = []rule{anthropicSettings, anthropicSchemas, anthropicImages, request.boundThinking}
 	case responses:
@@ -184,7 +184,7 @@ func (r ModelRequest) inputTokens() int {
 	return (size-r.imageBytes)/bytesPerToken + r.Images*tokensPerImage
 }
 
-func (p provider) checkWindow(spoken api, request ModelRequest) *rejection {
+func (p provider) checkWindow(wire api, request ModelRequest) *rejection {
 	if p.window == 0 {
 		return nil
 	}
@@ -195,7 +195,7 @@ func (p provider) checkWindow(spoken api, request ModelRequest) *rejection {
 	if input+output <= p.window {
 		return nil
 	}
-	switch spoken.(type) {
+	switch wire.(type) {
 	case messages:
 		return badRequest("prompt is too long: %d tokens > %d maximum", input, p.window)
 	case responses:
@@ -206,13 +206,13 @@ func (p provider) checkWindow(spoken api, request ModelRequest) *rejection {
 }
 
 // reject returns the response that reports a rejection.
-func (p provider) reject(spoken api, request ModelRequest, r rejection) ModelAnswer {
+func (p provider) reject(wire api, request ModelRequest, r rejection) ModelAnswer {
 	var body any = object{"error": openAIError(r)}
 	switch {
-	case spoken == responses{} && request.Stream && r.code == overflowCode:
+	case wire == responses{} && request.Stream && r.code == overflowCode:
 		return ModelEvents(responses{}.failedStream(request, r))
-	case spoken == messages{}:
-		body = spoken.failure(r.status, r.message)
+	case wire == messages{}:
+		body = wire.failure(r.status, r.message)
 	case p.errorBody != nil:
 		body = p.errorBody(r)
 	}
@@ -220,12 +220,12 @@ func (p provider) reject(spoken api, request ModelRequest, r rejection) ModelAns
 }
 
 // complete adds to a scripted answer what the provider would send with it.
-func (p provider) complete(a ModelAnswer, spoken api, request ModelRequest) ModelAnswer {
+func (p provider) complete(a ModelAnswer, wire api, request ModelRequest) ModelAnswer {
 	if p.name == "" {
 		return a
 	}
 	if a.failed != nil {
-		a.raw = p.reject(spoken, request, rejection{status: a.status, message: *a.failed}).raw
+		a.raw = p.reject(wire, request, rejection{status: a.status, message: *a.failed}).raw
 		return a
 	}
 	a.provider, a.state, a.whole = p, p.signer.seal(request.binding), a.whole || p.unindexedCalls

@@ -6,16 +6,15 @@ import (
 	"time"
 )
 
-// In every text below, $ID stands for the request's id, and $REPLY for the
-// JSON-RPC message that an ordinary server would answer with, on one line; the tool
-// runs for it. On an HTTPSSE server these behaviours answer the POST itself, unless
-// they say that they write events.
+// In the bodies below, $ID expands to the request's ID, and $REPLY runs the tool and expands to the ordinary
+// JSON-RPC reply on one line. On an HTTPSSE server these behaviours respond to the POST itself, unless they
+// write events.
 
 // Status responds with an HTTP status and a body; an empty contentType sends none.
 func Status(status int, contentType, body string) Behaviour {
 	return Do(fmt.Sprintf("status %d", status), func(x *Exchange) {
 		w := x.Writer()
-		w.Header()["Content-Type"] = nil // no guessing
+		w.Header()["Content-Type"] = nil // disable content sniffing
 		if contentType != "" {
 			w.Header().Set("Content-Type", contentType)
 		}
@@ -88,7 +87,7 @@ func Until(released <-chan struct{}) Behaviour {
 	})
 }
 
-// Tell sends on a channel when a request has come this far. It sends no response.
+// Tell sends on a channel when a request reaches this step. It sends no response.
 func Tell(reached chan<- struct{}) Behaviour {
 	return Do("telling", func(x *Exchange) {
 		select {

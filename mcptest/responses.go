@@ -72,15 +72,15 @@ func responseObject(request ModelRequest, status string) object {
 }
 
 func responseCreated(request ModelRequest) string {
-	return named(object{"type": "response.created", "response": responseObject(request, "in_progress")})
+	return namedEvent(object{"type": "response.created", "response": responseObject(request, "in_progress")})
 }
 
 // failedStream reports an error after status 200, as the API does for context overflow.
 func (responses) failedStream(request ModelRequest, r rejection) string {
 	failed := responseObject(request, "failed")
 	failed["error"] = object{"code": r.code, "message": r.message}
-	return responseCreated(request) + named(object{"type": "error", "error": openAIError(r)}) +
-		named(object{"type": "response.failed", "response": failed})
+	return responseCreated(request) + namedEvent(object{"type": "error", "error": openAIError(r)}) +
+		namedEvent(object{"type": "response.failed", "response": failed})
 }
 
 // outputItems returns the answer's items. The IDs of one response share a suffix.
@@ -140,18 +140,18 @@ func (r responses) chunks(a ModelAnswer, request ModelRequest) (chunks []string,
 		case item["type"] == "function_call":
 			added["arguments"], kind, deltas = "", "function_call_arguments", halves(item["arguments"].(string))
 		case a.refusal != "":
-			added["content"], kind, deltas = []object{}, "refusal", pieces(a.refusal)
+			added["content"], kind, deltas = []object{}, "refusal", splitText(a.refusal)
 		default:
-			added["content"], kind, deltas = []object{}, "output_text", pieces(a.text)
+			added["content"], kind, deltas = []object{}, "output_text", splitText(a.text)
 		}
-		chunks[len(chunks)-1] += named(object{"type": "response.output_item.added", "output_index": i, "item": added})
+		chunks[len(chunks)-1] += namedEvent(object{"type": "response.output_item.added", "output_index": i, "item": added})
 		for _, delta := range deltas {
-			chunks = append(chunks, named(object{"type": "response." + kind + ".delta", "output_index": i, "item_id": item["id"], "delta": delta}))
+			chunks = append(chunks, namedEvent(object{"type": "response." + kind + ".delta", "output_index": i, "item_id": item["id"], "delta": delta}))
 		}
-		chunks[len(chunks)-1] += named(object{"type": "response.output_item.done", "output_index": i, "item": item})
+		chunks[len(chunks)-1] += namedEvent(object{"type": "response.output_item.done", "output_index": i, "item": item})
 	}
 	whole := r.completion(a, request)
-	return chunks, named(object{"type": "response." + whole["status"].(string), "response": whole})
+	return chunks, namedEvent(object{"type": "response." + whole["status"].(string), "response": whole})
 }
 
 func responsesSettings(body gjson.Result, _ signer) *rejection {

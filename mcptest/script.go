@@ -6,13 +6,12 @@ import (
 	"testing"
 )
 
-// scripted is a peer that plays scripts: what it was told to do, what came, and
-// the waiting for it.
+// scripted holds a server's scripts and request log.
 type scripted struct {
 	tb testing.TB
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and made anew at each change that a test may wait for
+	changed chan struct{} // closed and replaced on each change that a test may wait for
 	scripts map[string][]Behaviour
 	log     []Request
 }
@@ -26,7 +25,7 @@ func (s *scripted) prepare(tb testing.TB) {
 // values and may be shared between servers.
 type Behaviour struct {
 	name  string
-	times int // how many requests it is for; 0 is all of them
+	times int // remaining requests; 0 is unlimited
 	steps []func(*Exchange)
 }
 
@@ -66,21 +65,19 @@ func (b Behaviour) Times(n int) Behaviour {
 // Once limits the behaviour to the next request.
 func (b Behaviour) Once() Behaviour { return b.Times(1) }
 
-// On gives a script to requests about one thing, in place of any script before:
-// its behaviours answer one after the other, each as many requests as its
-// [Behaviour.Times] says, and one without Times all that follow. After the script,
-// and with an empty one, the server is ordinary.
+// On replaces the script for the requests that match a selector. The behaviours apply in order, each to
+// [Behaviour.Times] requests, or to all further requests if it has no limit. After the script ends, the server
+// responds normally.
 //
-// Of several scripts for a request the narrowest counts: [LostSession], [CallOf]
-// and [Resume] come before methods and grant types, those before paths, and [Any]
-// comes last.
+// If several selectors match, the most specific applies: [LostSession], [CallOf] and [Resume], then methods
+// and grant types, then paths, then [Any].
 func (s *scripted) On(what string, script ...Behaviour) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scripts[what] = slices.Clone(script)
 }
 
-// behaviour takes the next behaviour for a request from the scripts.
+// behaviour consumes and returns the next scripted behaviour for a request.
 func (s *scripted) behaviour(r Request) Behaviour {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +97,7 @@ func (s *scripted) behaviour(r Request) Behaviour {
 	return Behaviour{}
 }
 
-// play answers a request as its script says, or as an ordinary peer.
+// play records a request and responds as scripted, or else normally.
 func (s *scripted) play(x *Exchange) {
 	behaviour := s.behaviour(x.Request)
 	s.record(x.Request)

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// bearer is a client that sends a token with everything.
+// bearer adds a token to every request.
 type bearer struct {
 	http.RoundTripper
 	token string
@@ -55,8 +55,8 @@ func connect(t *testing.T, s *mcptest.Server, token string, changed func()) (*mc
 	return session, err
 }
 
-// peers is every kind of server that can be started.
-var peers = map[string][]mcptest.Option{
+// serverKinds lists the options of every kind of server.
+var serverKinds = map[string][]mcptest.Option{
 	"2026-07-28":                 {mcptest.Modern()},
 	"2026-07-28 in events":       {mcptest.Modern(), mcptest.EventStream()},
 	"2025-11-25":                 {mcptest.Legacy(mcptest.Version20251125)},
@@ -84,8 +84,8 @@ var echo = mcptest.Tool{
 	},
 }
 
-func TestTheSDKFindsNothingWrongWithAnOrdinaryServer(t *testing.T) {
-	for name, options := range peers {
+func TestServer_WorksWithOfficialSDK(t *testing.T) {
+	for name, options := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			tools := []mcptest.Tool{echo}
@@ -121,15 +121,15 @@ func TestTheSDKFindsNothingWrongWithAnOrdinaryServer(t *testing.T) {
 				t.Errorf("got %+v (%v)", result, err)
 			}
 			if _, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: "none"}); err == nil {
-				t.Error("a tool that is none was called")
+				t.Error("an unknown tool was called")
 			}
 			if strings.Contains(name, "without session") {
 				return
 			}
 			s.WaitStreams(1)
 			s.SetTools(echo)
-			if told := s.NotifyToolsChanged(); told != 1 {
-				t.Errorf("%d streams were told", told)
+			if n := s.NotifyToolsChanged(); n != 1 {
+				t.Errorf("%d streams were notified", n)
 			}
 			<-changed
 			if got, err := session.ListTools(t.Context(), nil); err != nil || len(got.Tools) != 1 {
@@ -139,7 +139,7 @@ func TestTheSDKFindsNothingWrongWithAnOrdinaryServer(t *testing.T) {
 	}
 }
 
-func TestAServerSaysHowLongItsListsLastAndWhatItWillNotTell(t *testing.T) {
+func TestServer_CacheAndWithoutListChangedOptions(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Cache(90*time.Second, "public"), mcptest.WithoutListChanged(), mcptest.Tools(
 		mcptest.Tool{Name: "fails", OutputSchema: `{"type":"object"}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.ToolError("out of paper") }},
 		mcptest.Tool{Name: "odd", Definition: `{"name":7}`},
@@ -153,13 +153,13 @@ func TestAServerSaysHowLongItsListsLastAndWhatItWillNotTell(t *testing.T) {
 	if got := send(newClient(t, ""), callRequest(t, s, "fails")); !strings.Contains(got.body, `"text":"out of paper"}],"isError":true`) {
 		t.Errorf("got %s", got.body)
 	}
-	answer := make(chan seen)
+	answer := make(chan received)
 	go func() {
 		answer <- send(newClient(t, ""), request(t, s, "subscriptions/listen", `"notifications":{"toolsListChanged":true},`))
 	}()
 	s.WaitStreams(1)
 	if s.NotifyToolsChanged() != 0 || s.Notify("notifications/prompts/list_changed") != 1 {
-		t.Error("the wrong streams were told")
+		t.Error("the wrong streams were notified")
 	}
 	s.CloseStreams()
 	if got := <-answer; !strings.Contains(got.body, `"notifications":{}`) || !strings.Contains(got.body, "prompts/list_changed") {

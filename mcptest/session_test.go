@@ -25,7 +25,7 @@ func callEcho(ctx context.Context, session *mcp.ClientSession) (string, error) {
 	return result.Content[0].(*mcp.TextContent).Text, nil
 }
 
-func TestAForgottenSessionIsLost(t *testing.T) {
+func TestDropSessions_ExpiresSession(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Tools(echo))
 	session, err := connect(t, s, "", nil)
 	if err != nil {
@@ -45,7 +45,7 @@ func TestAForgottenSessionIsLost(t *testing.T) {
 	}
 }
 
-func TestALostSessionIsToldInTheWayOfTheScript(t *testing.T) {
+func TestOn_ScriptsLostSessionResponse(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Tools(echo))
 	s.On(mcptest.LostSession, mcptest.Status(400, "text/plain", "no valid session id"))
 	session, err := connect(t, s, "", nil)
@@ -58,14 +58,14 @@ func TestALostSessionIsToldInTheWayOfTheScript(t *testing.T) {
 	}
 }
 
-func TestACutStreamIsResumedWhereItWasCut(t *testing.T) {
+func TestPrime_StreamCanBeResumed(t *testing.T) {
 	for name, test := range map[string]struct {
 		resume []mcptest.Behaviour
 		fails  bool
 	}{
-		"as it should be":      {nil, false},
-		"with all of it again": {[]mcptest.Behaviour{mcptest.ReplyAfter("data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/message\",\"params\":{\"level\":\"info\",\"data\":1}}\n\n")}, false},
-		"not at all":           {[]mcptest.Behaviour{mcptest.Status(405, "", "")}, true},
+		"default":              {nil, false},
+		"after a notification": {[]mcptest.Behaviour{mcptest.ReplyAfter("data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/message\",\"params\":{\"level\":\"info\",\"data\":1}}\n\n")}, false},
+		"unsupported":          {[]mcptest.Behaviour{mcptest.Status(405, "", "")}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -87,8 +87,8 @@ func TestACutStreamIsResumedWhereItWasCut(t *testing.T) {
 	}
 }
 
-func TestEachTokenOpensItsOwnTools(t *testing.T) {
-	for name, options := range peers {
+func TestAuthenticate_SelectsToolsByToken(t *testing.T) {
+	for name, options := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := mcptest.NewServer(t, append(options, mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) {
@@ -110,7 +110,7 @@ func TestEachTokenOpensItsOwnTools(t *testing.T) {
 			}
 			together.Wait()
 			if _, err := connect(t, s, "eve", nil); err == nil {
-				t.Error("a stranger came in")
+				t.Error("an unknown token was accepted")
 			}
 			for _, r := range s.Requests("tools/list") {
 				if token := r.Token(); token != "ann" && token != "bob" {
@@ -121,8 +121,8 @@ func TestEachTokenOpensItsOwnTools(t *testing.T) {
 	}
 }
 
-func TestARestartKeepsTheAddressAndNothingElse(t *testing.T) {
-	for name, options := range peers {
+func TestRestart_KeepsAddressAndDropsStreams(t *testing.T) {
+	for name, options := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := mcptest.NewServer(t, append(options, mcptest.Tools(echo))...)
@@ -152,7 +152,7 @@ func TestARestartKeepsTheAddressAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestABrokenStreamIsReset(t *testing.T) {
+func TestBreakStreams_ResetsConnection(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.HTTPSSE())
 	r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL(), nil)
 	r.Header.Set("Accept", "text/event-stream")
@@ -169,9 +169,8 @@ func TestABrokenStreamIsReset(t *testing.T) {
 	s.WaitStreams(0)
 }
 
-// On an HTTP+SSE server, what is said about a message goes to the stream, and what
-// is done to a request is done to the POST.
-func TestAnSSEServerMisbehavesOnBothSides(t *testing.T) {
+// On an HTTP+SSE server, message behaviours apply to the stream, and HTTP behaviours to the POST.
+func TestHTTPSSE_ScriptsStreamAndPOST(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.HTTPSSE(), mcptest.Tools(echo))
 	session, err := connect(t, s, "", nil)
 	if err != nil {
@@ -186,11 +185,11 @@ func TestAnSSEServerMisbehavesOnBothSides(t *testing.T) {
 	}
 	s.On("tools/call", mcptest.Status(500, "text/plain", "down").Once())
 	if _, err := callEcho(t.Context(), session); err == nil {
-		t.Error("a refused POST was a call")
+		t.Error("a rejected POST succeeded")
 	}
 }
 
-func TestTheServerAsksItsClient(t *testing.T) {
+func TestWriteStreams_SendsRequestToClient(t *testing.T) {
 	s := mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20250326))
 	if _, err := connect(t, s, "", nil); err != nil {
 		t.Fatal(err)
@@ -202,7 +201,7 @@ func TestTheServerAsksItsClient(t *testing.T) {
 	}
 }
 
-func TestAHostRecordsWhoFollows(t *testing.T) {
+func TestHost_RecordsRedirectedRequest(t *testing.T) {
 	host := mcptest.NewHost(t, nil)
 	s := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "run"}))
 	s.On("tools/call", mcptest.Redirect(307, host.URL()+"/elsewhere"))
@@ -215,7 +214,7 @@ func TestAHostRecordsWhoFollows(t *testing.T) {
 	}
 }
 
-func TestAHostServesAHandlerOverSeveralLives(t *testing.T) {
+func TestHost_ServesAcrossRestarts(t *testing.T) {
 	released := make(chan struct{})
 	host := mcptest.NewHost(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
@@ -228,7 +227,7 @@ func TestAHostServesAHandlerOverSeveralLives(t *testing.T) {
 		_, _ = io.Copy(w, r.Body)
 	}))
 	url := host.URL()
-	for life := 1; life <= 2; life++ {
+	for starts := 1; starts <= 2; starts++ {
 		stream, err := http.Get(url)
 		if err != nil {
 			t.Fatal(err)

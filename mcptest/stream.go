@@ -15,10 +15,10 @@ type stream struct {
 	subscription string // the raw id of subscriptions/listen; "" for older streams
 	tools        bool   // it carries list_changed for tools
 	greeting     string // written first
-	farewell     string // written last when the server ends the stream in good order
+	farewell     string // written last if the server closes the stream cleanly
 
 	ctx    context.Context // of the request that opened it
-	ending chan bool       // told how to end: true breaks the connection
+	ending chan bool       // ends the stream; true resets the connection
 
 	mu sync.Mutex // guards w, which is nil once the request has ended
 	w  http.ResponseWriter
@@ -33,7 +33,7 @@ func (st *stream) write(raw string) {
 	}
 }
 
-// end asks the stream to end; only the first word counts.
+// end signals the stream to end. Only the first call has an effect.
 func (st *stream) end(broken bool) {
 	select {
 	case st.ending <- broken:
@@ -41,8 +41,8 @@ func (st *stream) end(broken bool) {
 	}
 }
 
-// watch holds a stream open until somebody ends it. A last stream is over after
-// its greeting.
+// watch serves a stream until it is ended or the client disconnects. If last is set, it writes only the
+// greeting.
 func (s *Server) watch(x *Exchange, st *stream, last bool) {
 	beginEvents(x.writer)
 	if last {
@@ -73,8 +73,8 @@ func (s *Server) watch(x *Exchange, st *stream, last bool) {
 	}
 }
 
-// begin makes a stream known and then greets: who reads the greeting may rely on
-// the stream at once, and nothing is written before the greeting.
+// begin registers a stream and then writes its greeting. A client that has read the greeting can rely on
+// notifications, and none precedes the greeting.
 func (s *Server) begin(st *stream) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -105,7 +105,7 @@ func (s *Server) Notify(method string) int {
 	return s.notify(method, func(*stream) bool { return true })
 }
 
-func (s *Server) notify(method string, wants func(*stream) bool) (told int) {
+func (s *Server) notify(method string, wants func(*stream) bool) (sent int) {
 	seen := make(map[string]bool)
 	for _, st := range slices.Backward(s.open()) {
 		if !wants(st) || st.session != "" && seen[st.session] {
@@ -117,21 +117,20 @@ func (s *Server) notify(method string, wants func(*stream) bool) (told int) {
 			params = fmt.Sprintf(`{"_meta":{%q:%s}}`, metaSubscription, st.subscription)
 		}
 		st.write(event(fmt.Sprintf(`{"jsonrpc":"2.0","method":%q,"params":%s}`, method, params)))
-		told++
+		sent++
 	}
-	return told
+	return sent
 }
 
-// WriteStreams writes raw event-stream bytes to every open stream: a request of
-// the server to its client, a comment, or nonsense.
+// WriteStreams writes raw event-stream bytes, such as a server request, a comment or invalid data, to every
+// open stream.
 func (s *Server) WriteStreams(raw string) {
 	for _, st := range s.open() {
 		st.write(raw)
 	}
 }
 
-// CloseStreams ends every open stream cleanly; a subscription is answered with its result
-// first.
+// CloseStreams ends every open stream cleanly. A subscription receives its result first.
 func (s *Server) CloseStreams() { s.endStreams(false) }
 
 // BreakStreams resets the connection of every open stream.

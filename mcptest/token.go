@@ -27,19 +27,19 @@ type Owner struct {
 	DPoPKey string
 }
 
-// family is all tokens that come of one grant.
+// family is the set of tokens that derive from one grant.
 type family struct {
 	owner Owner
-	// dead says that its refresh tokens are.
+	// dead reports that its refresh tokens are revoked.
 	dead bool
 }
 
 type accessToken struct {
 	family *family
 	// scopes may be fewer than the grant's.
-	scopes  []string
-	ends    time.Time // zero for never
-	revoked bool
+	scopes    []string
+	expiresAt time.Time // zero for never
+	revoked   bool
 }
 
 type refreshToken struct {
@@ -61,13 +61,13 @@ func (a *AuthorizationServer) Owner(token string) (Owner, bool) {
 	return owner, true
 }
 
-// good is the owner of a token that a resource server may take.
-func (a *AuthorizationServer) good(token string) (Owner, bool) {
+// validToken returns a token's owner, and whether it is neither expired nor revoked.
+func (a *AuthorizationServer) validToken(token string) (Owner, bool) {
 	owner, found := a.Owner(token)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	issued := a.access[token]
-	return owner, found && !issued.revoked && (issued.ends.IsZero() || time.Now().Before(issued.ends))
+	return owner, found && !issued.revoked && (issued.expiresAt.IsZero() || time.Now().Before(issued.expiresAt))
 }
 
 // RevokeTokens revokes the given access tokens, or all of them if none are given.
@@ -96,14 +96,14 @@ func (a *AuthorizationServer) Reused() int {
 	return a.reused
 }
 
-// token answers as the token endpoint (RFC 6749 section 3.2).
+// token implements the token endpoint (RFC 6749 section 3.2).
 func (a *AuthorizationServer) token(x *Exchange) reply {
 	form := x.Request.Form()
 	key, rejection := a.proofKey(x.Request)
 	if rejection != nil {
 		return *rejection
 	}
-	// A code is used by whoever shows it, whatever becomes of the request.
+	// Presenting a code consumes it, even if the request fails.
 	code := a.useCode(form.Get("code"))
 	if name := repeated(form); name != "" {
 		return refused(http.StatusBadRequest, "invalid_request", name+" is there twice")
@@ -119,14 +119,13 @@ func (a *AuthorizationServer) token(x *Exchange) reply {
 	case "refresh_token":
 		return a.refreshGrant(client, form, key)
 	case "client_credentials", JWTBearerGrant:
-		return a.ownGrant(client, form, key)
+		return a.directGrant(client, form, key)
 	default:
 		return refused(http.StatusBadRequest, "unsupported_grant_type", "")
 	}
 }
 
-// useCode marks a code as used. A second use revokes what came of the first (RFC 6749
-// section 4.1.2).
+// useCode marks a code as used. A second use revokes the tokens from the first (RFC 6749 section 4.1.2).
 func (a *AuthorizationServer) useCode(text string) *authorizationCode {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -145,7 +144,7 @@ func (a *AuthorizationServer) useCode(text string) *authorizationCode {
 	return code
 }
 
-// revokeFamily ends all tokens of a grant. Caller holds mu.
+// revokeFamily revokes all tokens of a grant. The caller holds mu.
 func (a *AuthorizationServer) revokeFamily(f *family) {
 	f.dead = true
 	for _, issued := range a.access {
@@ -166,7 +165,7 @@ func (a *AuthorizationServer) exchangeCode(client Client, code *authorizationCod
 		return refused(http.StatusBadRequest, "invalid_grant", "the redirect URI does not match")
 	case base64.RawURLEncoding.EncodeToString(challenge[:]) != code.challenge:
 		return refused(http.StatusBadRequest, "invalid_grant", "the code verifier does not match")
-	case !slices.Equal(form["resource"], some(code.owner.Resource)):
+	case !slices.Equal(form["resource"], listOf(code.owner.Resource)):
 		return refused(http.StatusBadRequest, "invalid_target", "the resource is not that of the authorization")
 	}
 	made := &family{owner: code.owner}
@@ -192,31 +191,31 @@ func (a *AuthorizationServer) refreshGrant(client Client, form url.Values, key s
 		return refused(http.StatusBadRequest, "invalid_grant", "the refresh token was used before")
 	case token.family.dead:
 		return refused(http.StatusBadRequest, "invalid_grant", "the grant was revoked")
-	case !slices.Equal(form["resource"], some(token.family.owner.Resource)):
+	case !slices.Equal(form["resource"], listOf(token.family.owner.Resource)):
 		return refused(http.StatusBadRequest, "invalid_target", "the resource is not that of the grant")
 	}
 	scopes := token.family.owner.Scopes
-	if asked := strings.Fields(form.Get("scope")); len(asked) > 0 {
-		for _, one := range asked {
+	if requested := strings.Fields(form.Get("scope")); len(requested) > 0 {
+		for _, one := range requested {
 			if !slices.Contains(scopes, one) {
 				return refused(http.StatusBadRequest, "invalid_scope", "a refresh cannot add scopes")
 			}
 		}
-		scopes = asked
+		scopes = requested
 	}
 	token.used = !a.authority.WithoutRotation
 	return a.issue(token.family, scopes, token.used)
 }
 
-// some is a list of what is there.
-func some(value string) []string {
+// listOf returns a list with value, or nil if it is empty.
+func listOf(value string) []string {
 	if value == "" {
 		return nil
 	}
 	return []string{value}
 }
 
-func (a *AuthorizationServer) ownGrant(client Client, form url.Values, key string) reply {
+func (a *AuthorizationServer) directGrant(client Client, form url.Values, key string) reply {
 	authority, scopes := a.present(), strings.Fields(form.Get("scope"))
 	grant, subject := form.Get("grant_type"), client.ID
 	if grant == JWTBearerGrant {
@@ -230,7 +229,7 @@ func (a *AuthorizationServer) ownGrant(client Client, form url.Values, key strin
 	switch {
 	case client.method() == "none" && grant != JWTBearerGrant:
 		return refused(http.StatusBadRequest, "unauthorized_client", "client authentication is required")
-	case len(form["resource"]) > 1 || !authority.takes(form.Get("resource"), scopes):
+	case len(form["resource"]) > 1 || !authority.acceptsResource(form.Get("resource"), scopes):
 		return refused(http.StatusBadRequest, "invalid_target", "the resource is missing or not served")
 	}
 	scopes = authority.granted(scopes)
@@ -241,7 +240,7 @@ func (a *AuthorizationServer) ownGrant(client Client, form url.Values, key strin
 	}}, scopes, false)
 }
 
-// issue gives out a token. Caller holds mu.
+// issue creates tokens and returns the token response. The caller holds mu.
 func (a *AuthorizationServer) issue(f *family, scopes []string, refreshable bool) reply {
 	text, issued := "access-"+rand.Text(), &accessToken{family: f, scopes: scopes}
 	answer := map[string]any{"access_token": text, "token_type": "Bearer", "scope": strings.Join(scopes, " ")}
@@ -249,7 +248,7 @@ func (a *AuthorizationServer) issue(f *family, scopes []string, refreshable bool
 		answer["token_type"] = "DPoP"
 	}
 	if lifetime := a.authority.lifetime(); lifetime > 0 {
-		issued.ends = time.Now().Add(lifetime)
+		issued.expiresAt = time.Now().Add(lifetime)
 		answer["expires_in"] = int(lifetime.Seconds())
 	}
 	a.access[text] = issued

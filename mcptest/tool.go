@@ -10,7 +10,7 @@ import (
 type Tool struct {
 	Name        string
 	Description string
-	// InputSchema is raw JSON; "" is an object that takes anything.
+	// InputSchema is raw JSON; "" accepts any object.
 	InputSchema string
 	// OutputSchema is raw JSON; "" is none.
 	OutputSchema string
@@ -71,8 +71,8 @@ func Wants(requests, state string) Result {
 	return Raw(text + "}")
 }
 
-// Raw is a whole result as raw JSON. A modern server adds resultType where it is
-// an object without one.
+// Raw returns a result from raw JSON. A server of revision 2026-07-28 adds resultType to an object that lacks
+// it.
 func Raw(result string) Result { return Result{raw: result} }
 
 func (r Result) json() string {
@@ -90,7 +90,7 @@ func quote(text string) string {
 	return string(encoded)
 }
 
-// definition is the tool as tools/list shows it.
+// definition returns the tool's entry in tools/list.
 func (t Tool) definition() json.RawMessage {
 	if t.Definition != "" {
 		return json.RawMessage(t.Definition)

@@ -19,8 +19,8 @@ var (
 	scripts embed.FS
 )
 
-// patience bounds one piece of a story.
-const patience = 2 * time.Minute
+// scriptTimeout limits one call of [Page.Do].
+const scriptTimeout = 2 * time.Minute
 
 // Browser is a running browser.
 type Browser struct {
@@ -34,35 +34,35 @@ func Start(tb testing.TB) *Browser {
 	program := testenv.Program(tb, "chromium")
 	directory := npm.Install(tb, "browser", packages)
 	driver := npm.Serve(tb, directory, npm.Scripts(tb, directory, scripts)+"/driver.mjs", program)
-	return &Browser{driver.Origin(), &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}}
+	return &Browser{driver.Origin(), &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: scriptTimeout}}
 }
 
-// Look is how a page is looked at.
+// Look configures a page's viewport and color scheme.
 type Look struct {
 	// Width of the window in pixels; 0 is 1280.
 	Width int
-	// Dark says that the person prefers dark colours.
+	// Dark selects the dark color scheme.
 	Dark bool
 }
 
-// Page is a page in a browser profile of its own.
+// Page is a page with its own browser profile.
 type Page struct {
 	tb      testing.TB
 	browser *Browser
 	number  int
 }
 
-// Open opens an empty page. Faults of what it comes to show fail the test at its end.
+// Open opens an empty page. Any errors in the page are reported when the test ends.
 func (b *Browser) Open(tb testing.TB, look Look) *Page {
 	tb.Helper()
 	if look.Width == 0 {
 		look.Width = 1280
 	}
 	p := &Page{tb: tb, browser: b}
-	p.ask(map[string]any{"given": map[string]any{"width": look.Width, "dark": look.Dark}}, &p.number)
+	p.send(map[string]any{"given": map[string]any{"width": look.Width, "dark": look.Dark}}, &p.number)
 	tb.Cleanup(func() {
 		var faults []string
-		p.ask(map[string]any{"of": p.number, "script": "await context.close(); return faults"}, &faults)
+		p.send(map[string]any{"of": p.number, "script": "await context.close(); return faults"}, &faults)
 		for _, fault := range faults {
 			tb.Errorf("in the page: %s", fault)
 		}
@@ -70,17 +70,17 @@ func (b *Browser) Open(tb testing.TB, look Look) *Page {
 	return p
 }
 
-// Do runs a piece of JavaScript that has page, context and given, and reads what it returns
-// into what into points to; nil reads nothing. What it throws fails the test.
+// Do runs JavaScript with the variables page, context and given, and decodes its result into into, unless that
+// is nil. An exception fails the test.
 func (p *Page) Do(script string, given, into any) {
 	p.tb.Helper()
-	p.ask(map[string]any{"of": p.number, "script": script, "given": given}, into)
+	p.send(map[string]any{"of": p.number, "script": script, "given": given}, into)
 }
 
-// Violation is a fault that keeps people out.
+// Violation is an accessibility violation.
 type Violation struct{ Rule, Help, Where string }
 
-// Violations looks at what the page shows now with axe-core, by all its rules.
+// Violations checks the current page against all axe-core rules.
 func (p *Page) Violations() (found []Violation) {
 	p.tb.Helper()
 	p.Do(`
@@ -91,7 +91,7 @@ func (p *Page) Violations() (found []Violation) {
 	return found
 }
 
-func (p *Page) ask(order map[string]any, into any) {
+func (p *Page) send(order map[string]any, into any) {
 	p.tb.Helper()
 	body, err := json.Marshal(order)
 	if err != nil {
@@ -102,19 +102,19 @@ func (p *Page) ask(order map[string]any, into any) {
 		p.tb.Fatalf("the browser is gone: %v", err)
 	}
 	defer response.Body.Close()
-	var told struct {
+	var result struct {
 		Value json.RawMessage
 		Error string
 	}
-	if err := json.NewDecoder(response.Body).Decode(&told); err != nil {
+	if err := json.NewDecoder(response.Body).Decode(&result); err != nil {
 		p.tb.Fatal(err)
 	}
-	if told.Error != "" {
-		p.tb.Fatalf("%s", told.Error)
+	if result.Error != "" {
+		p.tb.Fatalf("%s", result.Error)
 	}
 	if into != nil {
-		if err := json.Unmarshal(told.Value, into); err != nil {
-			p.tb.Fatalf("the page says %s: %v", told.Value, err)
+		if err := json.Unmarshal(result.Value, into); err != nil {
+			p.tb.Fatalf("the page says %s: %v", result.Value, err)
 		}
 	}
 }

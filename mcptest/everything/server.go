@@ -18,7 +18,7 @@ const (
 //go:embed package.json package-lock.json
 var folder embed.FS
 
-// paths are where the endpoints of the modes are.
+// paths maps each mode to its endpoint.
 var paths = map[string]string{StreamableHTTP: "/mcp", SSE: "/sse"}
 
 // Start runs the server in a mode until the test ends, and returns the URL of
@@ -28,8 +28,7 @@ func Start(tb testing.TB, mode string) (url string) {
 	return Serve(tb, mode).Origin() + paths[mode]
 }
 
-// Serve runs the server as [Start] does, for a test that watches it, stops it and
-// starts it again.
+// Serve is like [Start], but returns the server so that a test can inspect and restart it.
 func Serve(tb testing.TB, mode string) *npm.Server {
 	tb.Helper()
 	if paths[mode] == "" {

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/everything"
 )
 
-func TestTheServerSpeaksMCPInEachMode(t *testing.T) {
+func TestStart_ServesMCPInEachMode(t *testing.T) {
 	for mode, transport := range map[string]func(url string) mcp.Transport{
 		everything.StreamableHTTP: func(url string) mcp.Transport { return &mcp.StreamableClientTransport{Endpoint: url} },
 		everything.SSE:            func(url string) mcp.Transport { return &mcp.SSEClientTransport{Endpoint: url} },

@@ -22,14 +22,13 @@ import (
 const (
 	manifest = "package.json"
 	lock     = "package-lock.json"
-	// installTime is how long one installation may take.
-	installTime = 5 * time.Minute
+	// installTimeout limits one installation.
+	installTimeout = 5 * time.Minute
 )
 
-// Install makes sure that the packages which the folder's package.json and
-// package-lock.json pin are installed, and returns the directory that holds
-// node_modules. Tests and processes that ask at the same time wait for one
-// installation. Scripts of the packages are not run.
+// Install installs the packages that folder's package.json and package-lock.json pin, if necessary, and
+// returns the directory that contains node_modules. Concurrent tests and processes share one installation.
+// Install scripts are not run.
 func Install(tb testing.TB, name string, folder fs.FS) string {
 	tb.Helper()
 	testenv.Program(tb, "npm")
@@ -59,7 +58,7 @@ func install(name string, folder fs.FS) (string, error) {
 		return "", err
 	}
 	defer unlock()
-	// npm writes node_modules in several steps; the mark is made after the last.
+	// npm writes node_modules in several steps, so a marker file records completion.
 	installed := filepath.Join(directory, "installed")
 	if _, err := os.Stat(installed); err == nil {
 		return directory, nil
@@ -73,14 +72,14 @@ func install(name string, folder fs.FS) (string, error) {
 			return "", err
 		}
 	}
-	if err := clean(directory); err != nil {
+	if err := npmCI(directory); err != nil {
 		return "", err
 	}
 	return directory, os.WriteFile(installed, nil, 0o644)
 }
 
-// Scripts puts scripts where Node.js finds the packages that an [Install] returned
-// the directory of, and returns their own directory within it.
+// Scripts copies scripts to a subdirectory of an [Install] directory, where they can import its packages, and
+// returns the subdirectory's name.
 func Scripts(tb testing.TB, directory string, folder fs.FS) string {
 	tb.Helper()
 	name, err := scripts(directory, folder)
@@ -125,9 +124,9 @@ func scripts(directory string, folder fs.FS) (string, error) {
 	return name, nil
 }
 
-// clean runs "npm ci", which installs what the lock pins and nothing else.
-func clean(directory string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), installTime)
+// npmCI runs "npm ci", which installs exactly what the lock file pins.
+func npmCI(directory string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), installTimeout)
 	defer cancel()
 	command := exec.CommandContext(ctx, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier")
 	command.Dir = directory
@@ -138,8 +137,7 @@ func clean(directory string) error {
 	return nil
 }
 
-// moduleRoot is the directory of the module under test, found from the working
-// directory, which is the tested package's.
+// moduleRoot returns the directory of the module that contains the working directory.
 func moduleRoot() (string, error) {
 	directory, err := os.Getwd()
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 const server = `require("node:http").createServer((_, response) => response.end("hello"))
 	.listen(process.env.PORT || 3001, () => console.log("up"))`
 
-func TestAServerListensOnLoopbackAndEndsWithItsTest(t *testing.T) {
+func TestNode_ServesUntilTestEnds(t *testing.T) {
 	directory := t.TempDir()
 	if err := os.WriteFile(filepath.Join(directory, "server.js"), []byte(server), 0o600); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestAServerListensOnLoopbackAndEndsWithItsTest(t *testing.T) {
 		}
 	})
 	if origin == "" {
-		return // the inner test tells why
+		return // the subtest was skipped or failed
 	}
 	if response, err := http.Get(origin); err == nil {
 		_ = response.Body.Close()
@@ -43,18 +43,18 @@ func TestAServerListensOnLoopbackAndEndsWithItsTest(t *testing.T) {
 	}
 }
 
-const reborn = `process.on("order", (order) => console.log("took " + order));
+const restartableServer = `process.on("order", (order) => console.log("took " + order));
 require("node:http").createServer((request, response) => {
 	response.writeHead(200, {"content-type": "text/event-stream"}).flushHeaders();
 	if (request.method === "POST") request.resume().on("end", () => response.end("hello"));
 }).listen()`
 
-func TestAServerIsWatchedCutAndStartedAgain(t *testing.T) {
+func TestServer_RecordsRequestsAcrossRestarts(t *testing.T) {
 	directory := t.TempDir()
-	script := npm.Scripts(t, directory, fstest.MapFS{"server.js": {Data: []byte(reborn)}}) + "/server.js"
+	script := npm.Scripts(t, directory, fstest.MapFS{"server.js": {Data: []byte(restartableServer)}}) + "/server.js"
 	server := npm.Serve(t, directory, script)
 	origin := server.Origin()
-	for life := 1; life <= 2; life++ {
+	for starts := 1; starts <= 2; starts++ {
 		stream, err := http.Get(origin)
 		if err != nil {
 			t.Fatal(err)
@@ -68,8 +68,8 @@ func TestAServerIsWatchedCutAndStartedAgain(t *testing.T) {
 		}
 		_ = answer.Body.Close()
 		server.Order("greetings")
-		if n := server.Printed("took greetings"); n != life {
-			t.Errorf("it took %d orders of %d", n, life)
+		if n := server.Printed("took greetings"); n != starts {
+			t.Errorf("it ran %d of %d commands", n, starts)
 		}
 		server.CutStreams()
 		if _, err := io.ReadAll(stream.Body); err == nil {
@@ -77,8 +77,8 @@ func TestAServerIsWatchedCutAndStartedAgain(t *testing.T) {
 		}
 		_ = stream.Body.Close()
 		calls := slices.DeleteFunc(server.Requests(), func(r mcptest.Request) bool { return !r.About(mcptest.CallOf("echo")) })
-		if len(calls) != life || calls[0].Path != "/mcp" || calls[0].Header.Get("Content-Type") != "application/json" {
-			t.Errorf("it tells of the calls %+v", calls)
+		if len(calls) != starts || calls[0].Path != "/mcp" || calls[0].Header.Get("Content-Type") != "application/json" {
+			t.Errorf("recorded calls = %+v", calls)
 		}
 		server.Stop()
 		if response, err := http.Get(origin); err == nil {

@@ -5,22 +5,22 @@ import (
 	"sync"
 )
 
-// printed collects what a server prints, on both of its streams.
-type printed struct {
+// outputBuffer collects a server's stdout and stderr.
+type outputBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
 // Write implements io.Writer.
-func (p *printed) Write(piece []byte) (int, error) {
+func (p *outputBuffer) Write(piece []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.Write(piece)
 }
 
-func (p *printed) add(piece string) { _, _ = p.Write([]byte(piece)) }
+func (p *outputBuffer) add(piece string) { _, _ = p.Write([]byte(piece)) }
 
-func (p *printed) String() string {
+func (p *outputBuffer) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.String()

@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	// startTime is how long a server may take until it listens.
-	startTime = 60 * time.Second
-	// orderTime is how long it may take over an order.
-	orderTime = 20 * time.Second
-	// The words that the preload's lines begin with.
-	listening = "listening on "
-	requested = "request "
-	did       = "did "
+	// startTimeout limits the wait for a server to listen.
+	startTimeout = 60 * time.Second
+	// commandTimeout limits one call of [Server.Order].
+	commandTimeout = 20 * time.Second
+	// The prefixes of the lines that preload.mjs prints.
+	listeningPrefix = "listening on "
+	requestPrefix   = "request "
+	donePrefix      = "did "
 )
 
 // preload runs before the script; see there.
@@ -37,16 +37,15 @@ const (
 //go:embed preload.mjs
 var preload []byte
 
-// Server is a server that a script of an npm package runs as, over as many lives
-// as a test gives it. Only the test's own goroutine starts and stops it; the other
-// methods are safe for concurrent use.
+// Server is a restartable server that a Node.js script implements. Only the test's goroutine may start and
+// stop it; the other methods are safe for concurrent use.
 type Server struct {
 	tb                testing.TB
 	node              string
 	directory, script string
 	arguments         []string
 	port              uint16
-	output            printed
+	output            outputBuffer
 	running           *process // nil while it is stopped
 
 	mu       sync.Mutex
@@ -55,18 +54,17 @@ type Server struct {
 	lines    []string
 }
 
-// process is one life of a server.
+// process is one instance of a server.
 type process struct {
 	command *exec.Cmd
-	orders  io.WriteCloser
-	done    chan string   // the orders that it has carried out
-	ended   chan struct{} // closed when it prints no more
+	stdin   io.WriteCloser
+	done    chan string   // receives each completed command
+	ended   chan struct{} // closed when stdout ends
 }
 
-// Serve runs a script that starts a server, and waits until it listens, on
-// loopback and on a port that the system picks. The server ends with the test, and
-// also when the test process dies. What it prints is told when the test fails. It
-// runs on the Node.js that the directory's packages pin, else on the machine's.
+// Serve runs a script that starts a server, and waits until it listens on a free loopback port. The server
+// exits when the test ends or the test process dies. Its output is logged if the test fails. It uses the
+// directory's pinned Node.js, or else the machine's.
 func Serve(tb testing.TB, directory, script string, arguments ...string) *Server {
 	tb.Helper()
 	node, pinned := pinnedNode(directory)
@@ -85,22 +83,21 @@ func Serve(tb testing.TB, directory, script string, arguments ...string) *Server
 	return s
 }
 
-// Origin is the server's scheme, host and port. It stays the same over a restart.
+// Origin returns the server's scheme, host and port, which a restart does not change.
 func (s *Server) Origin() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.origin
 }
 
-// Requests is what reached the server over all its lives, oldest first.
+// Requests returns all requests that the server received, across restarts, oldest first.
 func (s *Server) Requests() []mcptest.Request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.requests)
 }
 
-// Printed counts the lines of the server's standard output, over all its lives,
-// that read so.
+// Printed counts how often the server printed line to stdout, across restarts.
 func (s *Server) Printed(line string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,8 +110,8 @@ func (s *Server) Printed(line string) int {
 	return count
 }
 
-// Lines is what the server printed after a word that its lines begin with, over all
-// its lives, oldest first.
+// Lines returns the lines of stdout that start with word, without that prefix, across restarts and oldest
+// first.
 func (s *Server) Lines(word string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,38 +124,36 @@ func (s *Server) Lines(word string) []string {
 	return found
 }
 
-// Order gives the script an order, which it takes as the event "order" of its
-// process, and waits until the event's handlers have returned. What was printed and
-// what had arrived before is known from then on. Only the test's own goroutine gives
-// orders.
+// Order sends a command to the script, as the "order" event of its process, and waits for the handlers to
+// return. Afterwards, all earlier output and requests are visible. Call it only on the test's goroutine.
 func (s *Server) Order(order string) {
 	s.tb.Helper()
-	if _, err := io.WriteString(s.running.orders, order+"\n"); err != nil {
+	if _, err := io.WriteString(s.running.stdin, order+"\n"); err != nil {
 		s.tb.Fatalf("cannot send a command to %s: %v", s.script, err)
 	}
 	select {
 	case <-s.running.done:
 	case <-s.running.ended:
 		s.tb.Fatalf("%s exited before completing command %q", s.script, order)
-	case <-time.After(orderTime):
+	case <-time.After(commandTimeout):
 		s.tb.Fatalf("%s did not complete command %q", s.script, order)
 	}
 }
 
-// CutStreams breaks the connections that carry a stream of changes: the answer to
-// a GET, or to a subscriptions/listen.
+// CutStreams breaks the connections of notification streams, which are the responses to GET and
+// subscriptions/listen.
 func (s *Server) CutStreams() { s.Order("cut") }
 
-// Stop kills the server, as a machine's end does: every connection breaks and
-// clients are refused until [Server.Start].
+// Stop kills the server as a crash would. All connections break, and new ones are refused until
+// [Server.Start].
 func (s *Server) Stop() {
 	if s.running == nil {
 		return
 	}
-	_ = s.running.command.Process.Kill() // it may have ended
+	_ = s.running.command.Process.Kill() // it may have exited
 	<-s.running.ended
 	_ = s.running.command.Wait() // it was killed
-	_ = s.running.orders.Close()
+	_ = s.running.stdin.Close()
 	s.running = nil
 }
 
@@ -184,9 +179,9 @@ func (s *Server) Start() {
 	if err := command.Start(); err != nil {
 		s.tb.Fatalf("node cannot be started: %v", err)
 	}
-	s.running = &process{command: command, orders: orders, done: make(chan string, 1), ended: make(chan struct{})}
+	s.running = &process{command: command, stdin: orders, done: make(chan string, 1), ended: make(chan struct{})}
 	origin := make(chan string, 1)
-	go s.read(stdout, origin, s.running) // ends with the server, whose end of the pipe it reads
+	go s.read(stdout, origin, s.running) // exits when the server closes its stdout
 	select {
 	case at := <-origin:
 		s.mu.Lock()
@@ -194,24 +189,24 @@ func (s *Server) Start() {
 		s.mu.Unlock()
 	case <-s.running.ended:
 		s.tb.Fatalf("%s exited before it started listening", s.script)
-	case <-time.After(startTime):
-		s.tb.Fatalf("%s does not listen after %s", s.script, startTime)
+	case <-time.After(startTimeout):
+		s.tb.Fatalf("%s does not listen after %s", s.script, startTimeout)
 	}
 }
 
-// read takes what the server prints.
-func (s *Server) read(stdout io.Reader, origin chan<- string, life *process) {
-	defer close(life.ended)
+// read processes the server's stdout.
+func (s *Server) read(stdout io.Reader, origin chan<- string, p *process) {
+	defer close(p.ended)
 	lines := bufio.NewReader(stdout)
 	for {
 		line, err := lines.ReadString('\n')
 		line = strings.TrimSuffix(line, "\n")
-		if at, found := strings.CutPrefix(line, listening); found && len(origin) == 0 {
+		if at, found := strings.CutPrefix(line, listeningPrefix); found && len(origin) == 0 {
 			origin <- at
-		} else if told, found := strings.CutPrefix(line, requested); found {
-			s.take(told)
-		} else if order, found := strings.CutPrefix(line, did); found {
-			life.done <- order
+		} else if report, found := strings.CutPrefix(line, requestPrefix); found {
+			s.recordRequest(report)
+		} else if order, found := strings.CutPrefix(line, donePrefix); found {
+			p.done <- order
 		} else if line != "" {
 			s.output.add(line + "\n")
 			s.mu.Lock()
@@ -224,19 +219,19 @@ func (s *Server) read(stdout io.Reader, origin chan<- string, life *process) {
 	}
 }
 
-// take takes a request of which the preload tells.
-func (s *Server) take(told string) {
+// recordRequest records a request that preload.mjs reported.
+func (s *Server) recordRequest(report string) {
 	var wire struct {
 		Method, Path, Body string
 		Header             map[string]any
 	}
-	if json.Unmarshal([]byte(told), &wire) != nil {
-		s.output.add(told + "\n")
+	if json.Unmarshal([]byte(report), &wire) != nil {
+		s.output.add(report + "\n")
 		return
 	}
 	request, err := http.NewRequest(wire.Method, wire.Path, bytes.NewReader(nil))
 	if err != nil {
-		s.output.add(told + "\n")
+		s.output.add(report + "\n")
 		return
 	}
 	for name, value := range wire.Header {

@@ -29,22 +29,20 @@ var (
 	scripts embed.FS
 )
 
-// Client is one that acts for itself (grant client_credentials).
+// Client is a client that uses the client_credentials grant.
 type Client struct{ ID, Secret string }
 
-// Provider is a running authorization server. Only the test's own goroutine stops it, by
-// a kill or in order, and starts it again.
+// Provider is a running authorization server. Only the test's goroutine may stop and restart it.
 type Provider struct {
 	*npm.Server
 	tb   testing.TB
 	keys jose.JSONWebKeySet
-	// lives counts those that ended in order.
-	lives int
+	// drains counts the graceful stops.
+	drains int
 }
 
-// Start runs a provider until the test ends, with clients that it knows from the
-// beginning and access tokens that live as long as lifetime, in whole seconds. See
-// package npm for what happens on a machine without Node.js.
+// Start runs a provider until the test ends, with preregistered clients and the given access token lifetime in
+// whole seconds. See package npm for what happens on a machine without Node.js.
 func Start(tb testing.TB, lifetime time.Duration, clients ...Client) *Provider {
 	tb.Helper()
 	directory := npm.Install(tb, "oidcprovider", packages)
@@ -65,14 +63,14 @@ func Start(tb testing.TB, lifetime time.Duration, clients ...Client) *Provider {
 	return p
 }
 
-// Owner is for whom an access token was issued.
+// Owner identifies who an access token was issued to.
 type Owner struct {
-	// Subject is the person's name, or the client's id where it acts for itself.
+	// Subject is the user's name, or the client ID if the client acts on its own behalf.
 	Subject, Client string
 }
 
-// Accept reads an access token as a resource server does. It fails where the token is
-// not this provider's, not for the resource, or has ended.
+// Accept validates an access token as a resource server would. It fails if the token has another issuer or
+// audience, or has expired.
 func (p *Provider) Accept(token, resource string) (Owner, error) {
 	owner, claims, err := p.read(token)
 	if err != nil {
@@ -82,8 +80,7 @@ func (p *Provider) Accept(token, resource string) (Owner, error) {
 	return owner, claims.ValidateWithLeeway(expected, 0)
 }
 
-// Owner is for whom a token was issued, whether it has ended or not. It fails where
-// it is not this provider's.
+// Owner returns the owner of a token, even an expired one. It fails if this provider did not issue the token.
 func (p *Provider) Owner(token string) (Owner, error) {
 	owner, _, err := p.read(token)
 	return owner, err
@@ -104,27 +101,25 @@ func (p *Provider) read(token string) (Owner, jwt.Claims, error) {
 	return Owner{Subject: standard.Subject, Client: own.Client}, standard, nil
 }
 
-// orderTime is how long the provider may take over an order.
-const orderTime = 20 * time.Second
+// commandTimeout limits the wait for the effect of a command.
+const commandTimeout = 20 * time.Second
 
-// Drain has the provider take no more connections and finish what is under way, as a
-// service that is restarted in order does, and then stops it.
+// Drain stops the provider gracefully: it closes the listener and finishes the requests in flight.
 func (p *Provider) Drain() {
 	p.tb.Helper()
-	p.lives++
+	p.drains++
 	p.Order("drain")
-	p.await("its end", func() bool { return p.Printed("drained") == p.lives })
+	p.await("its end", func() bool { return p.Printed("drained") == p.drains })
 	p.Stop()
 }
 
-// Hold has the provider do what token requests ask for and never answer them, until
-// its end.
+// Hold makes the provider execute token requests but never respond, until it stops.
 func (p *Provider) Hold() {
 	p.tb.Helper()
 	p.Order("hold")
 }
 
-// Held waits until it holds so many requests, counted over all its lives.
+// Held waits until the provider has held the given number of requests, across restarts.
 func (p *Provider) Held(requests int) {
 	p.tb.Helper()
 	p.await("requests to hold", func() bool { return p.Printed("held") >= requests })
@@ -132,21 +127,20 @@ func (p *Provider) Held(requests int) {
 
 func (p *Provider) await(what string, holds func() bool) {
 	p.tb.Helper()
-	for deadline := time.Now().Add(orderTime); !holds(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(commandTimeout); !holds(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			p.tb.Fatalf("oidcprovider: %s did not come", what)
 		}
 	}
 }
 
-// ErrNotSentBack is a page that leads nowhere.
+// ErrNotSentBack indicates that the authorization did not redirect to the client.
 var ErrNotSentBack = errors.New("oidcprovider: the authorization page did not redirect")
 
-// maxPages bounds the pages of one authorization.
+// maxPages limits the redirects of one authorization.
 const maxPages = 12
 
-// Visit has a person of some name log in and consent to an authorization URL, and
-// returns the query with which they come back.
+// Visit logs in as the named user, consents at an authorization URL, and returns the query of the callback.
 func Visit(ctx context.Context, person, authorizationURL string) (url.Values, error) {
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -184,7 +178,7 @@ func Visit(ctx context.Context, person, authorizationURL string) (url.Values, er
 	return nil, ErrNotSentBack
 }
 
-// browser keeps no connection and follows no redirect by itself.
+// browser returns a client that neither reuses connections nor follows redirects.
 func browser(jar http.CookieJar) *http.Client {
 	return &http.Client{
 		Jar: jar, Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 30 * time.Second,
@@ -192,7 +186,7 @@ func browser(jar http.CookieJar) *http.Client {
 	}
 }
 
-// TokenRequests are when each client asked for a token, oldest first, and as what.
+// TokenRequests returns each client's token requests, oldest first.
 func (p *Provider) TokenRequests() map[string][]TokenRequest {
 	requests := map[string][]TokenRequest{}
 	for _, request := range p.Requests() {
@@ -214,7 +208,7 @@ func (p *Provider) TokenRequests() map[string][]TokenRequest {
 	return requests
 }
 
-// TokenRequest is one request of a client for a token.
+// TokenRequest is a recorded token request.
 type TokenRequest struct {
 	At                       time.Time
 	Grant, Resource, Refresh string

@@ -13,11 +13,11 @@ import (
 
 const resource = "http://127.0.0.1:1/mcp"
 
-// browser keeps no connection.
-var browser = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+// httpClient does not reuse connections.
+var httpClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
-// own is a request for a token of the client's own.
-func own(t *testing.T, p *oidcprovider.Provider) *http.Request {
+// tokenRequest returns a client_credentials request.
+func tokenRequest(t *testing.T, p *oidcprovider.Provider) *http.Request {
 	t.Helper()
 	form := url.Values{"grant_type": {"client_credentials"}, "resource": {resource}}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, p.Origin()+"/token", strings.NewReader(form.Encode()))
@@ -29,9 +29,9 @@ func own(t *testing.T, p *oidcprovider.Provider) *http.Request {
 	return request
 }
 
-func answer(t *testing.T, request *http.Request) (int, map[string]any) {
+func doJSON(t *testing.T, request *http.Request) (int, map[string]any) {
 	t.Helper()
-	response, err := browser.Do(request)
+	response, err := httpClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,17 +43,17 @@ func answer(t *testing.T, request *http.Request) (int, map[string]any) {
 	return response.StatusCode, document
 }
 
-func TestAProviderIsFoundAndIssuesTokensForOneResourceOverARestart(t *testing.T) {
+func TestProvider_IssuesResourceBoundTokensAcrossRestarts(t *testing.T) {
 	p := oidcprovider.Start(t, 5*time.Second, oidcprovider.Client{ID: "acme", Secret: "secret"})
 	for _, end := range []func(){p.Drain, p.Stop, p.Drain} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, p.Origin()+"/.well-known/openid-configuration", nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if status, found := answer(t, request); status != http.StatusOK || found["issuer"] != p.Origin() || found["registration_endpoint"] == nil {
+		if status, found := doJSON(t, request); status != http.StatusOK || found["issuer"] != p.Origin() || found["registration_endpoint"] == nil {
 			t.Errorf("its metadata is %d %v", status, found)
 		}
-		status, issued := answer(t, own(t, p))
+		status, issued := doJSON(t, tokenRequest(t, p))
 		token, _ := issued["access_token"].(string)
 		if status != http.StatusOK || issued["expires_in"] != 5.0 {
 			t.Fatalf("it answers %d %v", status, issued)
@@ -68,17 +68,17 @@ func TestAProviderIsFoundAndIssuesTokensForOneResourceOverARestart(t *testing.T)
 		p.Start()
 	}
 	if requests := p.TokenRequests()["acme"]; len(requests) != 3 || requests[0].Grant != "client_credentials" || requests[0].Resource != resource {
-		t.Errorf("it tells of the requests %+v", requests)
+		t.Errorf("TokenRequests = %+v", requests)
 	}
 }
 
-func TestAProviderThatHoldsTokenRequestsDoesThemWithoutAnAnswer(t *testing.T) {
+func TestHold_WithholdsTokenResponses(t *testing.T) {
 	p := oidcprovider.Start(t, 5*time.Second, oidcprovider.Client{ID: "acme", Secret: "secret"})
-	request := own(t, p)
+	request := tokenRequest(t, p)
 	unanswered := make(chan error, 1)
 	p.Hold()
 	go func() {
-		response, err := browser.Do(request)
+		response, err := httpClient.Do(request)
 		if err == nil {
 			_ = response.Body.Close()
 		}

@@ -66,8 +66,8 @@ func Start(tb testing.TB, mode Mode) *npm.Server {
 	return npm.Serve(tb, directory, npm.Scripts(tb, directory, scripts)+"/"+sdk+".mjs", how)
 }
 
-// StdioCommand returns the command of a stdio server with the tools of [FirstTasks]. Its
-// tasks finish without the order "release".
+// StdioCommand returns the command of a stdio server with the tools of [FirstTasks]. Its tasks finish without
+// the "release" command.
 func StdioCommand(tb testing.TB) []string {
 	tb.Helper()
 	directory := npm.Install(tb, "typescript", packages)

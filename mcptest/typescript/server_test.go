@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/typescript"
 )
 
-func TestTheServersSpeakMCPInEachMode(t *testing.T) {
+func TestStart_ServesMCPInEachMode(t *testing.T) {
 	streamable := func(url string) mcp.Transport { return &mcp.StreamableClientTransport{Endpoint: url + "/mcp"} }
 	for mode, transport := range map[typescript.Mode]func(url string) mcp.Transport{
 		typescript.FirstStateful:  streamable,
@@ -36,7 +36,7 @@ func TestTheServersSpeakMCPInEachMode(t *testing.T) {
 			}
 			server.Order("release")
 			if server.Printed("ran echo") != 1 {
-				t.Error("it does not tell what ran")
+				t.Error("the tool did not print its name")
 			}
 		})
 	}
