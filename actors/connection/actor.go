@@ -13,17 +13,17 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Props makes the connection of a key. The props serve for one actor.
+// Props returns the props of the connection actor for key. They must be used for only one actor.
 func Props(key messages.PoolKey, deps Deps) *actor.Props {
 	deps = deps.withDefaults()
 	own, id, received := key.Message(), key.Digest(), &atomic.Uint64{}
 	return supervision.Answering(deps.Logger, deps.Delivery, func(ledger *supervision.Ledger) supervision.Answerer {
-		return &connection{deps: deps, own: own, id: id, granted: key.IsGranted(), received: received, ledger: ledger}
+		return &connection{deps: deps, key: own, id: id, granted: key.IsGranted(), received: received, ledger: ledger}
 	}, actor.WithReceiverMiddleware(counting(received)), actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// counting counts the routed messages, whatever becomes of them: the pool
-// compares the count with its own.
+// counting counts the messages that the pool routed here, even if handling them fails. The pool compares the
+// count with its own before it closes an idle connection.
 func counting(received *atomic.Uint64) actor.ReceiverMiddleware {
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
@@ -35,48 +35,44 @@ func counting(received *atomic.Uint64) actor.ReceiverMiddleware {
 	}
 }
 
-// connection is the actor.
+// connection runs a machine as an actor and applies its effects.
 type connection struct {
 	supervision.Restarts
 
 	deps Deps
-	own  *messages.Key
+	key  *messages.Key
 	id   string
-	// granted says that the key's credential is an OAuth grant.
+	// granted is true if the key's credential is an OAuth grant.
 	granted bool
-	// received counts the routed messages of all incarnations.
+	// received counts routed messages across restarts.
 	received *atomic.Uint64
 	ledger   *supervision.Ledger
 
-	machine  *machine
-	work     *async.Group
-	breaker  *breaker
-	sessions *sessions
-	// authorizer gets tokens for what is sent.
+	machine    *machine
+	work       *async.Group
+	breaker    *breaker
+	sessions   *sessions
 	authorizer *authorizer
-	// slots is what the machine's slots hold in this process.
-	slots map[string]*openedSlot
-	// cancels ends the work of a call that runs, overdue takes back the alarm of a
-	// question that waits.
-	cancels, overdue map[supervision.Asked]func()
-	// active is when a message was last routed here, an attempt to connect ended, or
-	// a call did.
+	slots      map[string]*openedSlot
+	// cancels has the cancel function of each running call. deadlineTimers has the function that stops the
+	// deadline timer of each queued request.
+	cancels, deadlineTimers map[supervision.Asked]func()
+	// active is the time of the last routed message, finished dial or finished call.
 	active   time.Time
 	status   status
 	retained retained
-	// grant is the owner of the key's OAuth grant; nil without one.
+	// grant is the tokenrefresh child, or nil if there is none.
 	grant *actor.PID
 }
 
-// openedSlot is a slot's session and catalog.
 type openedSlot struct {
 	holder  holder
 	catalog *actor.PID
-	// leave ends the attempt to connect, or the wait for the session's loss.
-	leave func()
+	// stop cancels the dial, or stops watching for the loss of the session.
+	stop func()
 }
 
-// What the connection tells itself.
+// Messages that the connection sends to itself.
 type (
 	dialed struct {
 		slot  string
@@ -136,21 +132,21 @@ func (c *connection) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case dialed:
 		c.active = time.Now()
-		c.do(ctx, c.machine.onDialed(message.slot, message.epoch, message.err, c.active))
+		c.applyAll(ctx, c.machine.onDialed(message.slot, message.epoch, message.err, c.active))
 	case callFinished:
 		delete(c.cancels, message.call.asked)
 		c.trackTask(message.call.message, message.result)
 		c.active = time.Now()
-		c.do(ctx, c.machine.onCallFinished(message.call.asked, message.call.attempt, message.result, message.err, wasSent(message.err), c.active))
+		c.applyAll(ctx, c.machine.onCallFinished(message.call.asked, message.call.attempt, message.result, message.err, wasSent(message.err), c.active))
 	case tokenObtained:
 		c.onTokenObtained(ctx, message)
 	case retryDue:
 		c.machine.onRetry(message.slot, message.epoch)
-		c.tellSoon()
+		c.scheduleStatus()
 	case sessionLost:
-		c.do(ctx, c.machine.onSessionLost(message.slot, message.epoch, time.Now()))
+		c.applyAll(ctx, c.machine.onSessionLost(message.slot, message.epoch, time.Now()))
 	case askerOverdue:
-		c.do(ctx, c.machine.onOverdue(message.asked))
+		c.applyAll(ctx, c.machine.onOverdue(message.asked))
 	case supervision.RestartDue:
 		c.Restart(ctx, message)
 	case sweepDue:
@@ -160,7 +156,7 @@ func (c *connection) receiveOwn(ctx actor.Context, own any) {
 	case idleDue:
 		c.onIdleDue(ctx)
 	case statusDue:
-		c.tell(ctx)
+		c.reportStatus(ctx)
 	}
 }
 
@@ -170,23 +166,23 @@ func (c *connection) start(ctx actor.Context) {
 	c.breaker = newBreaker()
 	c.sessions = newSessions(c.deps.Logger)
 	c.authorizer = &authorizer{
-		root: ctx.ActorSystem().Root, self: ctx.Self(), granted: c.granted, awaited: &atomic.Pointer[error]{},
+		root: ctx.ActorSystem().Root, self: ctx.Self(), granted: c.granted, consentErr: &atomic.Pointer[error]{},
 	}
 	c.slots = map[string]*openedSlot{}
 	c.cancels = map[supervision.Asked]func(){}
-	c.overdue, c.retained = nil, retained{}
+	c.deadlineTimers, c.retained = nil, retained{}
 	c.active = time.Now()
 	c.grant = nil
 	c.Supervise(supervision.Watch{Logger: c.deps.Logger, Observe: c.deps.Observe}, c.work.After, c.childGaveUp)
-	c.watchIdleness(c.deps.IdleClose)
+	c.scheduleIdleCheck(c.deps.IdleClose)
 }
 
-// unlimited is the group's limit: the machine limits the calls itself, and the
-// rest is one attempt to connect and one wait for its loss a slot.
+// unlimited disables the worker group's limit. The machine limits calls itself, and each slot adds at most one
+// dial and one watch for session loss.
 const unlimited = 1 << 30
 
-// End implements [supervision.Answerer]. The sessions' last courtesies to the
-// server are their own, and bounded.
+// End implements [supervision.Answerer]. It does not wait for the sessions, which close in the background with
+// their own timeout.
 func (c *connection) End(ctx actor.Context) {
 	if c.work == nil {
 		return
@@ -199,76 +195,74 @@ func (c *connection) End(ctx actor.Context) {
 		}
 		return nil
 	})
-	c.sessions.end()
+	c.sessions.closeAll()
 }
 
-// isOwn reports whether a message is meant for this connection.
 func (c *connection) isOwn(key *messages.Key) bool {
-	return key.GetTenant() == c.own.GetTenant() && key.GetPrincipal() == c.own.GetPrincipal() &&
-		key.GetUrl() == c.own.GetUrl() && key.GetTransport() == c.own.GetTransport() &&
-		key.GetCredentialIdentity() == c.own.GetCredentialIdentity()
+	return key.GetTenant() == c.key.GetTenant() && key.GetPrincipal() == c.key.GetPrincipal() &&
+		key.GetUrl() == c.key.GetUrl() && key.GetTransport() == c.key.GetTransport() &&
+		key.GetCredentialIdentity() == c.key.GetCredentialIdentity()
 }
 
-var errForeign = failure.New(failure.KindAccessDenied, "the message is addressed to another connection", nil)
+var errWrongKey = failure.New(failure.KindAccessDenied, "the message is addressed to another connection", nil)
 
-// routed notes a message's target; false says that it is none of this
-// connection's.
-func (c *connection) routed(ctx actor.Context, target *messages.Target) bool {
+// accept reports whether target belongs to this connection. If so, it records the server alias and starts the
+// tokenrefresh child if one is needed.
+func (c *connection) accept(ctx actor.Context, target *messages.Target) bool {
 	c.active = time.Now()
 	if !c.isOwn(target.GetKey()) || !target.Fits() {
 		return false
 	}
 	c.status.server = target.GetServer()
-	c.ownGrant(ctx, target)
+	c.ensureGrant(ctx, target)
 	return true
 }
 
-func (c *connection) getCatalogue(ctx actor.Context, question *messages.GetCatalogue) {
-	asked := supervision.NameOf(ctx.Sender(), question)
-	if !c.routed(ctx, question.GetTarget()) {
-		c.ledger.Fail(ctx, asked, errForeign)
+func (c *connection) getCatalogue(ctx actor.Context, request *messages.GetCatalogue) {
+	asked := supervision.NameOf(ctx.Sender(), request)
+	if !c.accept(ctx, request.GetTarget()) {
+		c.ledger.Fail(ctx, asked, errWrongKey)
 		return
 	}
-	if question.GetAuthorize() {
-		c.authorizeFirst(asked, question)
+	if request.GetAuthorize() {
+		c.authorizeFirst(asked, request)
 		return
 	}
-	c.list(ctx, asked, question)
+	c.list(ctx, asked, request)
 }
 
-func (c *connection) list(ctx actor.Context, asked supervision.Asked, question *messages.GetCatalogue) {
-	c.slot(question.GetTarget().GetSession()).holder.target.Store(question.GetTarget())
-	c.do(ctx, c.machine.onGetCatalogue(asked, question, c.active))
+func (c *connection) list(ctx actor.Context, asked supervision.Asked, request *messages.GetCatalogue) {
+	c.slot(request.GetTarget().GetSession()).holder.target.Store(request.GetTarget())
+	c.applyAll(ctx, c.machine.onGetCatalogue(asked, request, c.active))
 }
 
-func (c *connection) callTool(ctx actor.Context, question *messages.CallTool) {
-	asked := supervision.NameOf(ctx.Sender(), question)
-	if !c.routed(ctx, question.GetTarget()) {
-		c.ledger.Fail(ctx, asked, errForeign)
+func (c *connection) callTool(ctx actor.Context, request *messages.CallTool) {
+	asked := supervision.NameOf(ctx.Sender(), request)
+	if !c.accept(ctx, request.GetTarget()) {
+		c.ledger.Fail(ctx, asked, errWrongKey)
 		return
 	}
-	c.slot(question.GetTarget().GetSession()).holder.target.Store(question.GetTarget())
-	c.do(ctx, c.machine.onCallTool(asked, question, c.active))
+	c.slot(request.GetTarget().GetSession()).holder.target.Store(request.GetTarget())
+	c.applyAll(ctx, c.machine.onCallTool(asked, request, c.active))
 }
 
 func (c *connection) cancelCall(ctx actor.Context, message *messages.CancelCall) {
-	if asker := ctx.Sender(); c.routed(ctx, message.GetTarget()) && asker != nil {
-		c.do(ctx, c.machine.onCancel(supervision.Asked{
-			Address: asker.GetAddress(), Asker: asker.GetId(), ID: message.GetCallId(),
+	if sender := ctx.Sender(); c.accept(ctx, message.GetTarget()) && sender != nil {
+		c.applyAll(ctx, c.machine.onCancel(supervision.Asked{
+			Address: sender.GetAddress(), Asker: sender.GetId(), ID: message.GetCallId(),
 		}))
 	}
 }
 
 func (c *connection) releaseSession(ctx actor.Context, message *messages.ReleaseSession) {
-	if c.routed(ctx, message.GetTarget()) {
-		c.do(ctx, c.machine.onRelease(message.GetTarget().GetSession()))
+	if c.accept(ctx, message.GetTarget()) {
+		c.applyAll(ctx, c.machine.onRelease(message.GetTarget().GetSession()))
 	}
 }
 
 func (c *connection) childGaveUp(child *actor.PID, _ any) { c.forget(child) }
 
-// forget forgets a child that is gone, or failed too often; the next asker gets a new
-// one.
+// forget drops a child that has terminated or failed too often. The next request spawns a new one.
 func (c *connection) forget(child *actor.PID) {
 	if c.grant == child {
 		c.grant = nil
@@ -280,38 +274,34 @@ func (c *connection) forget(child *actor.PID) {
 	}
 }
 
-// watchIdleness sets the next look at whether the connection is used; with
-// jitter, so that connections which were made together do not end together.
-func (c *connection) watchIdleness(wait time.Duration) {
+// scheduleIdleCheck adds jitter to wait, so that connections opened together do not close together.
+func (c *connection) scheduleIdleCheck(wait time.Duration) {
 	c.work.After(wait+rand.N(c.deps.IdleClose/10+1), idleDue{})
 }
 
-// abandoned is after how long without use a Run's own session is given up. It is
-// longer than any Run, because a session that is closed under its Run loses the
-// state for which the Run has it: it ends a session whose Run died without a
-// word.
-const abandoned = 25 * time.Hour
+// abandonedAfter is the idle time after which a Run's private session is closed, in case the Run died without
+// releasing it. It is longer than any Run, because a live Run would lose the session's state.
+const abandonedAfter = 25 * time.Hour
 
 func (c *connection) onIdleDue(ctx actor.Context) {
 	now := time.Now()
-	c.do(ctx, c.machine.onUnused(now.Add(-abandoned)))
+	c.applyAll(ctx, c.machine.onUnused(now.Add(-abandonedAfter)))
 	if unused := now.Sub(c.active); unused < c.deps.IdleClose {
-		c.watchIdleness(c.deps.IdleClose - unused)
+		c.scheduleIdleCheck(c.deps.IdleClose - unused)
 		return
 	}
 	c.offerClose(ctx)
-	c.watchIdleness(c.deps.IdleClose)
+	c.scheduleIdleCheck(c.deps.IdleClose)
 }
 
-// offerClose has the pool close the connection, if nobody waits for anything. The
-// pool does not, when more was routed here than has been received.
+// offerClose asks the pool to close the connection if nothing is pending. The pool declines if it has routed
+// more messages than the connection has received.
 func (c *connection) offerClose(ctx actor.Context) {
 	if !c.machine.busy() && !c.listing() && (len(c.retained.tasks) == 0 || c.machine.dead) {
 		ctx.Send(ctx.Parent(), &messages.ConnectionIdle{Id: c.id, Received: c.received.Load()})
 	}
 }
 
-// listing reports whether a tool list is being fetched.
 func (c *connection) listing() bool {
 	for _, s := range c.slots {
 		if s.holder.listing.Load() > 0 {

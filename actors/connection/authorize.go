@@ -25,7 +25,7 @@ func (c *connection) authorizeFirst(asked supervision.Asked, request *messages.G
 	async.Go(c.work, 0, func(ctx context.Context) (struct{}, error) {
 		holder.listing.Add(1) // keeps the connection open while the user decides
 		defer holder.listing.Add(-1)
-		return struct{}{}, tokens.need(ctx, &messages.NeedToken{Operation: "authorize", DeadlineUnixMs: request.GetDeadlineUnixMs()})
+		return struct{}{}, tokens.requestToken(ctx, &messages.NeedToken{Operation: "authorize", DeadlineUnixMs: request.GetDeadlineUnixMs()})
 	}, func(_ struct{}, err error) any { return tokenObtained{asked, request, err} })
 }
 

@@ -14,28 +14,26 @@ import (
 )
 
 const (
-	// tripAfter is how many transport failures in a row open the breaker.
+	// tripAfter is the number of consecutive transport failures that opens the breaker.
 	tripAfter = 5
-	// openFor is how long it stays open before one request may probe.
+	// openFor is how long the breaker stays open before it allows a probe.
 	openFor = 5 * time.Second
 )
 
-// breaker keeps a dead server from being hammered: it opens on transport
-// failures in a row, and on nothing that a server answered. It is safe for
-// concurrent use.
+// breaker is a circuit breaker that opens on consecutive transport failures, never on a server's error
+// response. It is safe for concurrent use.
 type breaker struct {
 	gate *gobreaker.TwoStepCircuitBreaker[struct{}]
-	// last is the last transport failure, for those who are turned away.
+	// last is the latest transport failure, which is reported to rejected requests.
 	last atomic.Pointer[error]
-	// probe is the last request that went out alone, to see whether the server is back; nil
-	// for none.
+	// probe is the latest request allowed while the breaker was half-open, or nil.
 	probe atomic.Pointer[probe]
 }
 
-// probe is a request that others wait for.
+// probe is a request that tests whether the server has recovered.
 type probe struct {
 	since time.Time
-	// report takes what became of it; only the first report counts, and good ones.
+	// report records the outcome. After the first report, only successes count.
 	report func(error)
 }
 
@@ -45,22 +43,22 @@ func newBreaker() *breaker {
 		Timeout:      openFor,
 		ReadyToTrip:  func(counts gobreaker.Counts) bool { return counts.ConsecutiveFailures >= tripAfter },
 		IsSuccessful: func(err error) bool { return !transportFailed(err) },
-		IsExcluded:   saysNothing,
+		IsExcluded:   isInconclusive,
 	})}
 }
 
-// allow asks whether a request may go out; report takes what became of it. While
-// the breaker is open the reason is the last transport failure.
+// allow admits a request and returns a function to report its outcome. While the breaker is open, it returns
+// an error that includes the last transport failure.
 func (b *breaker) allow() (report func(error), err error) {
 	done, err := b.gate.Allow()
-	if errors.Is(err, gobreaker.ErrTooManyRequests) && b.passesProbe() {
+	if errors.Is(err, gobreaker.ErrTooManyRequests) && b.expireProbe() {
 		done, err = b.gate.Allow()
 	}
 	if err != nil {
-		return nil, b.refusal(err)
+		return nil, b.openError(err)
 	}
 	if b.gate.State() == gobreaker.StateHalfOpen {
-		done = b.probing(done)
+		done = b.trackProbe(done)
 	}
 	return func(err error) {
 		if transportFailed(err) {
@@ -70,22 +68,22 @@ func (b *breaker) allow() (report func(error), err error) {
 	}, nil
 }
 
-func (b *breaker) probing(done func(error)) func(error) {
+func (b *breaker) trackProbe(done func(error)) func(error) {
 	var once sync.Once
 	report := func(err error) {
-		if saysNothing(err) || transportFailed(err) {
+		if isInconclusive(err) || transportFailed(err) {
 			once.Do(func() { done(err) })
 			return
 		}
-		done(err) // a good answer counts however late it comes
+		done(err) // a response counts however late it arrives
 	}
 	b.probe.Store(&probe{time.Now(), report})
 	return report
 }
 
-// passesProbe gives up waiting for a probe that takes long, and reports whether it did. A
-// tool may work for minutes on a server that is well, and all others would be turned away.
-func (b *breaker) passesProbe() bool {
+// expireProbe stops waiting for a slow probe, and reports whether it did. A tool on a healthy server may run
+// for minutes, and all other requests would be rejected meanwhile.
+func (b *breaker) expireProbe() bool {
 	slow := b.probe.Load()
 	if slow == nil || time.Since(slow.since) < openFor {
 		return false
@@ -94,15 +92,15 @@ func (b *breaker) passesProbe() bool {
 	return true
 }
 
-// refused is why nothing may go out for now; nil where something may.
-func (b *breaker) refused() error {
+// check returns an error if the breaker is open.
+func (b *breaker) check() error {
 	if b.gate.State() != gobreaker.StateOpen {
 		return nil
 	}
-	return b.refusal(gobreaker.ErrOpenState)
+	return b.openError(gobreaker.ErrOpenState)
 }
 
-func (b *breaker) refusal(why error) error {
+func (b *breaker) openError(why error) error {
 	reason := "it failed several times in a row"
 	if last := b.last.Load(); last != nil {
 		reason = (*last).Error()
@@ -112,18 +110,16 @@ func (b *breaker) refusal(why error) error {
 
 func (b *breaker) state() string { return b.gate.State().String() }
 
-// transportFailed reports whether an error says that the server did not answer. A
-// server that is unreachable by its own word, such as one that refuses the
-// credential, has answered: nothing failed beneath, and the request is not left
-// open.
+// transportFailed reports whether err means that the server did not respond. An "unreachable" failure that has
+// no cause and whose request was not executed, such as a rejected credential, is a response.
 func transportFailed(err error) bool {
 	unreachable, ok := errors.AsType[failure.Failure](err)
 	return ok && !errors.Is(err, messages.ErrOwnFault) && unreachable.Kind() == failure.KindMcpServerUnreachable && (unreachable.Unwrap() != nil || wasSent(err))
 }
 
-// saysNothing reports whether an error tells nothing about the server, because
-// it was ours or our caller's.
-func saysNothing(err error) bool {
+// isInconclusive reports whether err originated in this process or the caller, and so indicates nothing about
+// the server's health.
+func isInconclusive(err error) bool {
 	if errors.Is(err, messages.ErrOwnFault) {
 		return true
 	}
@@ -135,8 +131,7 @@ func saysNothing(err error) bool {
 	}
 }
 
-// wasSent reports whether a request that failed may have been carried out. What
-// panicked may have sent it.
+// wasSent reports whether a failed request may have been executed. After a panic, it assumes so.
 func wasSent(err error) bool {
 	if fault, ok := errors.AsType[interface {
 		error

@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// exchange is what became of a request: a failure, and whether it was sent.
 type exchange struct {
 	failure.Failure
 	sent bool
@@ -19,28 +18,28 @@ type exchange struct {
 
 func (e exchange) Sent() bool { return e.sent }
 
-func TestWhatOpensTheBreaker(t *testing.T) {
+func TestBreaker_OpensOnlyOnTransportFailures(t *testing.T) {
 	refused := errors.New("connection refused")
 	for name, test := range map[string]struct {
 		err   error
 		opens bool
 	}{
-		"nobody listens":                     {exchange{failure.New(failure.KindMcpServerUnreachable, "away", refused), false}, true},
-		"the answer broke off":               {exchange{failure.New(failure.KindMcpServerUnreachable, "cut", refused), true}, true},
-		"our own token store is away":        {failure.New(failure.KindMcpServerUnreachable, "the store", messages.OwnFault(refused)), false},
-		"the gateway says that it is away":   {exchange{failure.New(failure.KindMcpServerUnreachable, "503", nil), true}, true},
-		"the server refuses the credential":  {exchange{failure.New(failure.KindMcpServerUnreachable, "401", nil), false}, false},
-		"the server answers with an error":   {exchange{failure.New(failure.KindMcpProtocolError, "no", nil), false}, false},
-		"the answer is too large":            {exchange{failure.New(failure.KindMcpResponseTooLarge, "big", refused), true}, false},
-		"the caller stopped waiting":         {exchange{failure.New(failure.KindDeadlineExceeded, "late", refused), true}, false},
-		"the caller cancelled":               {exchange{failure.New(failure.KindCancelled, "stop", refused), true}, false},
-		"the credential is not there":        {failure.New(failure.KindCredentialNotFound, "none", nil), false},
-		"the credential was rotated":         {messages.ErrStaleKey, false},
-		"the egress policy closes the way":   {failure.New(failure.KindEgressDenied, "no", refused), false},
-		"the arguments are no object":        {exchange{failure.New(failure.KindInvalidArguments, "no", nil), false}, false},
-		"the request panicked":               {failure.New(failure.KindInternal, "oh", refused), false},
-		"nothing is wrong":                   {nil, false},
-		"the tool needs input that is asked": {failure.New(failure.KindMcpInputRequiredError, "who", nil), false},
+		"connection refused":         {exchange{failure.New(failure.KindMcpServerUnreachable, "away", refused), false}, true},
+		"truncated response":         {exchange{failure.New(failure.KindMcpServerUnreachable, "cut", refused), true}, true},
+		"token store unavailable":    {failure.New(failure.KindMcpServerUnreachable, "the store", messages.OwnFault(refused)), false},
+		"gateway responds 503":       {exchange{failure.New(failure.KindMcpServerUnreachable, "503", nil), true}, true},
+		"credential rejected":        {exchange{failure.New(failure.KindMcpServerUnreachable, "401", nil), false}, false},
+		"error response":             {exchange{failure.New(failure.KindMcpProtocolError, "no", nil), false}, false},
+		"response too large":         {exchange{failure.New(failure.KindMcpResponseTooLarge, "big", refused), true}, false},
+		"caller timed out":           {exchange{failure.New(failure.KindDeadlineExceeded, "late", refused), true}, false},
+		"the caller cancelled":       {exchange{failure.New(failure.KindCancelled, "stop", refused), true}, false},
+		"credential not found":       {failure.New(failure.KindCredentialNotFound, "none", nil), false},
+		"the credential was rotated": {messages.ErrStaleKey, false},
+		"egress denied":              {failure.New(failure.KindEgressDenied, "no", refused), false},
+		"invalid arguments":          {exchange{failure.New(failure.KindInvalidArguments, "no", nil), false}, false},
+		"the request panicked":       {failure.New(failure.KindInternal, "oh", refused), false},
+		"success":                    {nil, false},
+		"input required":             {failure.New(failure.KindMcpInputRequiredError, "who", nil), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBreaker()
@@ -61,7 +60,6 @@ func TestWhatOpensTheBreaker(t *testing.T) {
 	}
 }
 
-// tripped is a breaker that is open.
 func tripped(t *testing.T) *breaker {
 	t.Helper()
 	b := newBreaker()
@@ -75,12 +73,12 @@ func tripped(t *testing.T) *breaker {
 	return b
 }
 
-func TestAnOpenBreakerSaysWhyAndLetsOneProbe(t *testing.T) {
+func TestBreaker_ReportsCauseAndAllowsOneProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := tripped(t)
 		if _, err := b.allow(); failure.KindOf(err) != failure.KindMcpServerUnreachable ||
 			err.Error() != "the circuit breaker is open: the connection was refused" {
-			t.Errorf("the open breaker says %v", err)
+			t.Errorf("open breaker returned %v", err)
 		}
 		time.Sleep(openFor + time.Millisecond)
 		probe, err := b.allow()
@@ -88,9 +86,9 @@ func TestAnOpenBreakerSaysWhyAndLetsOneProbe(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := b.allow(); err == nil {
-			t.Error("two may probe")
+			t.Error("two concurrent probes allowed")
 		}
-		probe(failure.New(failure.KindCancelled, "stop", nil)) // says nothing: another may probe
+		probe(failure.New(failure.KindCancelled, "stop", nil)) // inconclusive, so another probe is allowed
 		if probe, err = b.allow(); err != nil {
 			t.Fatal(err)
 		}
@@ -101,8 +99,8 @@ func TestAnOpenBreakerSaysWhyAndLetsOneProbe(t *testing.T) {
 	})
 }
 
-// A server that is back may take minutes for the first thing that it is asked.
-func TestNobodyWaitsLongForAProbe(t *testing.T) {
+// A recovered server may take minutes to respond to the probe.
+func TestBreaker_ReplacesSlowProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := tripped(t)
 		time.Sleep(openFor + time.Millisecond)
@@ -112,7 +110,7 @@ func TestNobodyWaitsLongForAProbe(t *testing.T) {
 		}
 		time.Sleep(openFor - time.Millisecond)
 		if _, err := b.allow(); err == nil {
-			t.Error("a second one may probe at once")
+			t.Error("second probe allowed too early")
 		}
 		time.Sleep(time.Millisecond)
 		next, err := b.allow()
@@ -120,7 +118,7 @@ func TestNobodyWaitsLongForAProbe(t *testing.T) {
 			t.Fatalf("while a probe takes long: %v", err)
 		}
 		if _, err := b.allow(); err == nil {
-			t.Error("two may probe when the first takes long")
+			t.Error("two probes allowed after a slow one")
 		}
 		slow(exchange{failure.New(failure.KindMcpServerUnreachable, "cut", errors.New("cut")), true})
 		next(nil)
@@ -130,8 +128,8 @@ func TestNobodyWaitsLongForAProbe(t *testing.T) {
 	})
 }
 
-// A server whose every tool takes long is well all the same, and everybody may ask it soon.
-func TestSlowToolsCloseTheBreaker(t *testing.T) {
+// A server whose tools are all slow is still healthy.
+func TestBreaker_ClosesAfterSlowSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := tripped(t)
 		time.Sleep(openFor + time.Millisecond)
@@ -142,31 +140,31 @@ func TestSlowToolsCloseTheBreaker(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if b.state() != "closed" {
-			t.Errorf("after good answers for half a minute the breaker is %s", b.state())
+			t.Errorf("after successes for half a minute the breaker is %s", b.state())
 		}
 		time.Sleep(3 * openFor)
 	})
 }
 
-// standing is a session that lists nothing, and a line in which it is waited.
-type standing struct{ Session }
+// slowLimiter is both a limiter that blocks for an hour and a session with no tools.
+type slowLimiter struct{ Session }
 
-func (standing) ListTools(context.Context, string, string) (*messages.Listing, error) {
+func (slowLimiter) ListTools(context.Context, string, string) (*messages.Listing, error) {
 	return &messages.Listing{}, nil
 }
 
-func (standing) Enter(context.Context, string, string) (leave func(), err error) {
+func (slowLimiter) Enter(context.Context, string, string) (leave func(), err error) {
 	time.Sleep(time.Hour)
 	return func() {}, nil
 }
 
-func TestAListThatWaitsForItsTurnIsNoProbe(t *testing.T) {
+func TestBreaker_QueuedListingIsNotAProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &holder{breaker: tripped(t), tokens: &authorizer{}, turns: turns{limiter: standing{}}, listLimit: time.Second}
-		h.current.Store(&held{1, standing{}})
+		h := &holder{breaker: tripped(t), tokens: &authorizer{}, limiter: boundLimiter{limiter: slowLimiter{}}, listLimit: time.Second}
+		h.current.Store(&epochSession{1, slowLimiter{}})
 		h.target.Store(&messages.Target{})
 		if _, err := h.ListTools(t.Context(), "", false); failure.KindOf(err) != failure.KindMcpServerUnreachable {
-			t.Errorf("while the breaker is open a list waits for its turn: %v", err)
+			t.Errorf("listing with an open breaker did not fail immediately: %v", err)
 		}
 		time.Sleep(openFor + time.Millisecond)
 		go func() { _, _ = h.ListTools(t.Context(), "", false) }()

@@ -11,22 +11,22 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// call is a call that is owed its answer.
+// call is a tool call that awaits its response.
 type call struct {
 	slot     string
 	message  *messages.CallTool
 	deadline time.Time
 	running  bool
-	// attempts counts how often it was handed to a session: at most twice.
+	// attempts is the number of times the call was passed to a session, at most two.
 	attempts int
-	// sent says that an attempt was written, so the tool may have run, whatever
-	// became of a later one, and repeated that there is a later one for it.
+	// sent is true once any attempt was written, so the tool may have run. repeated is true once the call has
+	// been retried.
 	sent, repeated bool
 
 	cancelled bool
 }
 
-// onCallTool admits a call, has it wait, or turns it away.
+// onCallTool starts, queues or rejects a call.
 func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool, now time.Time) []effect {
 	if _, twice := m.calls[asked]; twice {
 		return nil
@@ -38,11 +38,11 @@ func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool
 	}
 	switch {
 	case !now.Before(deadline):
-		return []effect{answerCall{asked, failed(asked, errOverdueCall)}}
+		return []effect{respondToCall{asked, failed(asked, errOverdueCall)}}
 	case s.state == BackingOff:
-		return []effect{answerCall{asked, failed(asked, s.why)}}
+		return []effect{respondToCall{asked, failed(asked, s.why)}}
 	case m.waiting >= m.limits.waiting && (s.state != Ready || m.running >= m.limits.calls):
-		return []effect{answerCall{asked, failed(asked, failure.New(failure.KindBusy, fmt.Sprintf(
+		return []effect{respondToCall{asked, failed(asked, failure.New(failure.KindBusy, fmt.Sprintf(
 			"the server %q has %d calls running and %d queued; retry later",
 			s.target.GetServer(), m.running, m.waiting), nil))}}
 	}
@@ -50,191 +50,188 @@ func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool
 	m.waiting++
 	var effects []effect
 	if s.state == Ready {
-		m.queue = m.behind(m.queue, asked)
+		m.queue = m.enqueue(m.queue, asked)
 		effects = m.admit(now)
 	} else {
-		s.calls = m.behind(s.calls, asked)
+		s.calls = m.enqueue(s.calls, asked)
 		effects = m.becomeConnecting(s)
 	}
-	if open, owed := m.calls[asked]; owed && !open.running {
+	if pendingCall, pending := m.calls[asked]; pending && !pendingCall.running {
 		effects = append(effects, waitUntil{asked, deadline})
 	}
 	return effects
 }
 
-// behind puts a call at the end of a line. Once those that were settled meanwhile are most
-// of it, they leave.
-func (m *machine) behind(line []supervision.Asked, one supervision.Asked) []supervision.Asked {
-	if len(line) > 2*m.limits.waiting {
-		line = slices.DeleteFunc(line, func(asked supervision.Asked) bool {
-			open, owed := m.calls[asked]
-			return !owed || open.running
+// enqueue appends a call to a queue. It first removes finished and running calls if they make up most of the
+// queue.
+func (m *machine) enqueue(queue []supervision.Asked, one supervision.Asked) []supervision.Asked {
+	if len(queue) > 2*m.limits.waiting {
+		queue = slices.DeleteFunc(queue, func(asked supervision.Asked) bool {
+			pendingCall, pending := m.calls[asked]
+			return !pending || pendingCall.running
 		})
 	}
-	return append(line, one)
+	return append(queue, one)
 }
 
-// admit starts the calls that wait, while there is room.
+// admit starts queued calls up to the concurrency limit.
 func (m *machine) admit(now time.Time) []effect {
 	var effects []effect
 	for len(m.queue) > 0 && m.running < m.limits.calls {
 		asked := m.queue[0]
 		m.queue = m.queue[1:]
-		open, owed := m.calls[asked]
+		pendingCall, pending := m.calls[asked]
 		switch {
-		case !owed || open.running:
-		case !now.Before(open.deadline):
-			effects = append(effects, m.settle(asked, answerOf(asked, open, nil, errOverdueCall)))
+		case !pending || pendingCall.running:
+		case !now.Before(pendingCall.deadline):
+			effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, errOverdueCall)))
 		default:
 			m.waiting--
 			m.running++
-			effects = append(effects, becomeRunning(asked, open))
+			effects = append(effects, becomeRunning(asked, pendingCall))
 		}
 	}
 	return effects
 }
 
-func becomeRunning(asked supervision.Asked, open *call) effect {
-	open.running = true
-	open.attempts++
-	return &startCall{asked, open.attempts, open.slot, open.message, open.deadline}
+func becomeRunning(asked supervision.Asked, pendingCall *call) effect {
+	pendingCall.running = true
+	pendingCall.attempts++
+	return &startCall{asked, pendingCall.attempts, pendingCall.slot, pendingCall.message, pendingCall.deadline}
 }
 
-// onNoSession has a call wait again that was to be started on a session which is
-// gone, and another one take its room.
+// onNoSession requeues a call whose session was lost before it could start, and admits another call in its
+// place.
 func (m *machine) onNoSession(asked supervision.Asked, attempt int, now time.Time) []effect {
-	open, owed := m.calls[asked]
-	if !owed || !open.running || open.attempts != attempt {
+	pendingCall, pending := m.calls[asked]
+	if !pending || !pendingCall.running || pendingCall.attempts != attempt {
 		return nil
 	}
-	open.running = false
-	open.attempts--
+	pendingCall.running = false
+	pendingCall.attempts--
 	m.running--
 	m.waiting++
-	s, kept := m.slots[open.slot]
+	s, kept := m.slots[pendingCall.slot]
 	if !kept {
-		return append([]effect{m.settle(asked, answerOf(asked, open, nil, errNotOpen))}, m.admit(now)...)
+		return append([]effect{m.finish(asked, responseOf(asked, pendingCall, nil, errNotOpen))}, m.admit(now)...)
 	}
 	effects := m.onSessionLost(s.name, s.epoch, now)
 	if s.state == BackingOff {
-		effects = append(effects, m.settle(asked, answerOf(asked, open, nil, s.why)))
+		effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, s.why)))
 	} else {
-		s.calls = m.behind(s.calls, asked)
-		effects = append(append(effects, m.becomeConnecting(s)...), waitUntil{asked, open.deadline})
+		s.calls = m.enqueue(s.calls, asked)
+		effects = append(append(effects, m.becomeConnecting(s)...), waitUntil{asked, pendingCall.deadline})
 	}
 	return append(effects, m.admit(now)...)
 }
 
-// onCallFinished takes the result of a call's attempt; sent says of a failure
-// that the request was written.
+// onCallFinished handles the result of an attempt. If err is not nil, sent indicates whether the request was
+// written.
 func (m *machine) onCallFinished(asked supervision.Asked, attempt int, result *messages.ToolResult, err error, sent bool, now time.Time) []effect {
-	open, owed := m.calls[asked]
-	if !owed || !open.running || open.attempts != attempt {
+	pendingCall, pending := m.calls[asked]
+	if !pending || !pendingCall.running || pendingCall.attempts != attempt {
 		return nil
 	}
 	m.noteTransport(err)
-	open.sent = open.sent || sent
-	if repeats(open, err, now) {
-		open.repeated = true
-		return []effect{becomeRunning(asked, open)}
+	pendingCall.sent = pendingCall.sent || sent
+	if shouldRetry(pendingCall, err, now) {
+		pendingCall.repeated = true
+		return []effect{becomeRunning(asked, pendingCall)}
 	}
-	effects := []effect{m.settle(asked, answerOf(asked, open, result, err))}
-	if s, kept := m.slots[open.slot]; kept {
+	effects := []effect{m.finish(asked, responseOf(asked, pendingCall, result, err))}
+	if s, kept := m.slots[pendingCall.slot]; kept {
 		s.used = now
 		if err == nil {
 			s.failures = 0
 		}
 		if failure.KindOf(err) == failure.KindMcpHeaderMismatchError {
-			effects = append(effects, refreshCatalog{open.slot})
+			effects = append(effects, refreshCatalog{pendingCall.slot})
 		}
 	}
 	return append(effects, m.admit(now)...)
 }
 
-// noteTransport keeps the last failure of transport for those who ask why.
+// noteTransport updates lastError and dead from the result of a call.
 func (m *machine) noteTransport(err error) {
-	_, answered := errors.AsType[*messages.NeedsInput](err)
+	_, responded := errors.AsType[*messages.NeedsInput](err)
 	switch {
 	case errors.Is(err, messages.ErrStaleKey):
 		m.lastError, m.dead = readable(err), true
-	case err == nil, answered:
+	case err == nil, responded:
 		m.lastError, m.dead = nil, false
 	case failure.KindOf(err) == failure.KindMcpServerUnreachable:
 		m.lastError = err
 	}
 }
 
-// repeats decides whether a call that was cut off is issued once more: only
-// where its asker said that this is harmless, and while somebody waits for it.
-func repeats(open *call, err error, now time.Time) bool {
-	return err != nil && open.sent && open.message.GetRepeatable() && !open.repeated && !open.cancelled &&
-		now.Before(open.deadline) && failure.KindOf(err) == failure.KindMcpServerUnreachable
+// shouldRetry reports whether an interrupted call is sent once more. The call must be marked repeatable, and
+// be neither cancelled nor past its deadline.
+func shouldRetry(pendingCall *call, err error, now time.Time) bool {
+	return err != nil && pendingCall.sent && pendingCall.message.GetRepeatable() && !pendingCall.repeated && !pendingCall.cancelled &&
+		now.Before(pendingCall.deadline) && failure.KindOf(err) == failure.KindMcpServerUnreachable
 }
 
-// onCancel calls off a call: at once while it waits, and when its session lets
-// go of it while it runs.
+// onCancel cancels a call. A queued call fails immediately, and a running one when its session returns.
 func (m *machine) onCancel(asked supervision.Asked) []effect {
-	open, owed := m.calls[asked]
+	pendingCall, pending := m.calls[asked]
 	switch {
-	case !owed:
+	case !pending:
 		return nil
-	case open.running:
-		open.cancelled = true
+	case pendingCall.running:
+		pendingCall.cancelled = true
 		return []effect{cancelWork{asked}}
 	default:
-		open.cancelled = true
-		return []effect{m.settle(asked, answerOf(asked, open, nil, errCancelled))}
+		pendingCall.cancelled = true
+		return []effect{m.finish(asked, responseOf(asked, pendingCall, nil, errCancelled))}
 	}
 }
 
 var errCancelled = failure.New(failure.KindCancelled, "the call was cancelled before it was sent", nil)
 
-// settle takes a call off the books with its answer.
-func (m *machine) settle(asked supervision.Asked, done *messages.CallDone) effect {
+// finish removes a call and returns the effect that sends its response.
+func (m *machine) finish(asked supervision.Asked, done *messages.CallDone) effect {
 	if m.calls[asked].running {
 		m.running--
 	} else {
 		m.waiting--
 	}
 	delete(m.calls, asked)
-	return answerCall{asked, done}
+	return respondToCall{asked, done}
 }
 
-// onEnd is the answer of a call that the connection ends with; nil for one that it
-// does not know. A call that was handed to a session may have run.
+// onEnd returns the response to a call that is pending when the connection stops, or nil for an unknown call.
+// A call that was passed to a session may have run.
 func (m *machine) onEnd(asked supervision.Asked, why error) *messages.CallDone {
-	open, owed := m.calls[asked]
-	if !owed {
+	pendingCall, pending := m.calls[asked]
+	if !pending {
 		return nil
 	}
-	open.sent = open.sent || open.running
-	return answerOf(asked, open, nil, why)
+	pendingCall.sent = pendingCall.sent || pendingCall.running
+	return responseOf(asked, pendingCall, nil, why)
 }
 
-// calling reports whether a slot has calls.
-func (m *machine) calling(name string) bool {
-	for _, open := range m.calls {
-		if open.slot == name {
+func (m *machine) hasCalls(name string) bool {
+	for _, pendingCall := range m.calls {
+		if pendingCall.slot == name {
 			return true
 		}
 	}
 	return false
 }
 
-// answerOf is the one answer of a call whose last attempt ended so. A server that wants
-// input has not carried the call out. A call that
-// was sent and not answered may have run: that is told as such, whatever cut it
-// off.
-func answerOf(asked supervision.Asked, open *call, result *messages.ToolResult, err error) *messages.CallDone {
+// responseOf builds a call's response from the result of its last attempt. A server that requests input has
+// not executed the call. A call that was sent and got no response has an unknown outcome, whatever interrupted
+// it.
+func responseOf(asked supervision.Asked, pendingCall *call, result *messages.ToolResult, err error) *messages.CallDone {
 	if err == nil {
 		return &messages.CallDone{CallId: asked.ID, Result: result, Sent: true}
 	}
 	if needs, ok := errors.AsType[*messages.NeedsInput](err); ok {
 		return &messages.CallDone{CallId: asked.ID, InputRequired: needs.InputRequired, Sent: true}
 	}
-	tool, server := open.message.GetTool(), open.message.GetTarget().GetServer()
+	tool, server := pendingCall.message.GetTool(), pendingCall.message.GetTarget().GetServer()
 	switch {
-	case open.sent && (cutsOff(err) || open.repeated && isLocal(err)):
+	case pendingCall.sent && (leavesOutcomeUnknown(err) || pendingCall.repeated && isLocal(err)):
 		became := "was sent but got no response"
 		if failure.KindOf(err) == failure.KindMcpProtocolError {
 			became = "was sent but its response is invalid"
@@ -244,12 +241,12 @@ func answerOf(asked supervision.Asked, open *call, result *messages.ToolResult, 
 			tool, server, became, readable(err)), err))
 		done.Sent = true
 		return done
-	case open.cancelled && !open.sent:
+	case pendingCall.cancelled && !pendingCall.sent:
 		return failed(asked, errCancelled)
 	default:
 		done := failed(asked, err)
-		done.Sent = open.sent
-		if response, ok := errors.AsType[serverError](err); ok && open.message.GetVerbatim() {
+		done.Sent = pendingCall.sent
+		if response, ok := errors.AsType[serverError](err); ok && pendingCall.message.GetVerbatim() {
 			done.RawError = response.RawError()
 		}
 		return done
@@ -262,10 +259,10 @@ type serverError interface {
 	RawError() []byte
 }
 
-// cutsOff reports whether a failure of a call that was sent leaves open what the
-// server did. An answer that makes no sense does: a proxy's page, say. One that is
-// too large does not: the tool ran, and the caller reads how much was allowed.
-func cutsOff(err error) bool {
+// leavesOutcomeUnknown reports whether a sent call that failed with err may or may not have run. That includes
+// an invalid response, such as a proxy's error page, but not an oversized one: the tool ran, and the error
+// states the limit.
+func leavesOutcomeUnknown(err error) bool {
 	switch failure.KindOf(err) {
 	case failure.KindMcpServerUnreachable, failure.KindMcpProtocolError, failure.KindDeadlineExceeded, failure.KindCancelled, failure.KindInternal:
 		return true
@@ -274,7 +271,7 @@ func cutsOff(err error) bool {
 	}
 }
 
-// failed is the answer of a call of which nothing was sent.
+// failed returns the response to a call that was not sent.
 func failed(asked supervision.Asked, why error) *messages.CallDone {
 	if errors.Is(why, messages.ErrStaleKey) {
 		return &messages.CallDone{CallId: asked.ID, StaleKey: true}
@@ -282,7 +279,7 @@ func failed(asked supervision.Asked, why error) *messages.CallDone {
 	return &messages.CallDone{CallId: asked.ID, Failure: messages.FailureOf(why)}
 }
 
-// readable gives an error that has no sentence one.
+// readable converts err into a failure whose message can be shown to users.
 func readable(err error) error {
 	if errors.Is(err, messages.ErrStaleKey) {
 		return failure.New(failure.KindMcpServerUnreachable, "the credential was rotated", err)

@@ -13,24 +13,22 @@ import (
 
 // Dialer opens sessions.
 type Dialer interface {
-	// Dial connects to a target and negotiates, within ctx.
+	// Dial connects to target and negotiates the protocol revision.
 	Dial(ctx context.Context, target *messages.Target) (Session, error)
 }
 
-// Session is an open session with a server. It is safe for concurrent use, and a
-// fault of one call is that call's own. Errors are failures; one of a call that
-// may have run has a method Sent that is true, and one that another token could
-// help is a [Refused].
+// Session is an open session with a server. It is safe for concurrent use, and an error affects only its own
+// call. Errors are of type failure.Failure. If a failed call may have run, its error has a Sent method that
+// returns true. An error that another token could fix implements [Refused].
 type Session interface {
 	ProtocolVersion() string
 	Instructions() string
 	// ListTools fetches all pages of the tool list.
 	ListTools(ctx context.Context, credential, previousEtag string) (*messages.Listing, error)
-	// CallTool calls a tool once. It fails with [*messages.NeedsInput] for a server that
-	// wants input first.
+	// CallTool calls a tool once. It returns a [*messages.NeedsInput] if the server requests input first.
 	CallTool(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error)
-	// Watch follows the server's changes until the stream ends; again is false when
-	// the server offers no such stream.
+	// Watch receives change notifications until the stream ends. again is false if the server offers no such
+	// stream.
 	Watch(ctx context.Context, credential string, opened, changed func()) (again bool, err error)
 	// Lost is done when the session is lost.
 	Lost() context.Context
@@ -38,15 +36,15 @@ type Session interface {
 	Close()
 }
 
-// Refused is an error of a dial or of a session that another token could help.
+// Refused is a dial or session error that another token could fix.
 type Refused interface {
 	error
-	// Refusal is how the server refused: with which status, 0 when nothing was sent,
-	// and with which challenge; have is the version of the token that was sent.
+	// Refusal returns the version of the token that was sent, the HTTP status (0 if nothing was sent), the
+	// authentication challenge, and whether another token could help.
 	Refusal() (have uint64, status int, challenge []string, refused bool)
 }
 
-// Source is a slot's session as its catalog uses it.
+// Source is the catalog's view of a slot's session.
 type Source interface {
 	Epoch() (epoch uint64, open bool)
 	ListTools(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error)
@@ -56,41 +54,39 @@ type Source interface {
 	Instructions() string
 }
 
-// Deps is what a connection is made from.
+// Deps holds a connection's dependencies and limits.
 type Deps struct {
 	Dialer Dialer
-	// Catalog makes the catalog of a slot.
+	// Catalog returns the props of a slot's catalog.
 	Catalog func(source Source) *actor.Props
-	// Grant makes the owner of the key's OAuth grant; nil in a process without OAuth.
+	// Grant returns the props of the actor that manages the key's OAuth grant. It is nil if OAuth is not
+	// configured.
 	Grant func(grant *messages.Grant, server string) *actor.Props
 	// RunEnded reports whether a Run is known to be finished, so that its session and tasks
 	// can be released. It may block. Nil means that Runs always release them.
 	RunEnded func(ctx context.Context, runID string) bool
-	// Dials bounds how many sessions are opened at once, and Listings how many tool lists
-	// are fetched; nil is no bound. Connections share them.
+	// Dials limits concurrent dials and Listings limits concurrent tool listings, across connections. Nil
+	// means no limit.
 	Dials, Listings Limiter
-	// ConnectTimeout bounds one attempt to connect, and one fetch of a tool list; 0
-	// is 30 seconds. What the grant's owner takes for a token is not counted, nor the wait
-	// for Dials and Listings.
+	// ConnectTimeout limits one dial or one tool listing; 0 means 30 seconds. It excludes time spent waiting
+	// for a token, Dials or Listings.
 	ConnectTimeout time.Duration
-	// CallTimeout bounds a call whose asker brought no deadline; 0 is 10 minutes.
+	// CallTimeout limits a call that has no deadline; 0 means 10 minutes.
 	CallTimeout time.Duration
-	// IdleClose is after how long without use the connection asks to be closed, at
-	// least a second; 0 is 10 minutes. A Run's own session that was not released is
-	// a use.
+	// IdleClose is the idle time after which the connection asks to be closed, at least a second; 0 means 10
+	// minutes. A connection with an unreleased private session is not idle.
 	IdleClose time.Duration
-	// MaxCalls is how many calls run at once; 0 is 256.
+	// MaxCalls limits concurrent calls; 0 means 256.
 	MaxCalls int
-	// MaxWaiting is how many more calls may wait, and how many questions for the
-	// tools of one session that is being opened; 0 is 1024.
+	// MaxWaiting limits queued calls, and separately the tool list requests that wait for one session to open;
+	// 0 means 1024.
 	MaxWaiting int
 	Logger     *zap.Logger
-	// Middleware is around the actor's Receive, inside of all other.
+	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
-	// Delivery is around the receipt of what is sent to the actor; what it keeps back
-	// never reached it.
+	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
-	// Observe is told what the actor decides of its children; see [supervision.Watch].
+	// Observe receives the actor's supervision decisions; see [supervision.Watch].
 	Observe func(supervision.Event)
 }
 

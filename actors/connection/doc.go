@@ -1,55 +1,47 @@
-// Package connection guarantees that all calls of one pool key, and no others, go
-// through one actor, that a slow call delays nobody, and that each call is
-// answered exactly once.
+// Package connection implements the actor that handles all calls of one pool key, and no others. A slow call
+// does not delay other calls, and each call gets exactly one response.
 //
-// The actor owns the key's sessions with its server: the one that all Runs
-// share, and one more for each Run that wants its own. Each session is a slot
-// with a catalog as its child.
+// The actor owns the key's sessions with its server: one that all Runs share, and one for each Run that wants
+// a private session. Each session lives in a slot, which has a catalog actor as its child.
 //
 // # States of a slot
 //
-//	idle         no session, and nobody waits for one
-//	connecting   one attempt is under way; askers wait
+//	idle         no session, and no request needs one
+//	connecting   a dial is in flight; requests wait
 //	ready        there is a session
-//	backing-off  the last attempt failed, or again brought a session that was lost at
-//	             once; askers get the reason at once
-//	closed       the slot was given up
+//	backing-off  the last dial failed, or sessions keep being lost immediately;
+//	             requests fail with that error
+//	closed       the slot was removed
 //
 // # Messages in
 //
-// messages.GetCatalogue, messages.CallTool, messages.CancelCall and
-// messages.ReleaseSession, routed by the pool with their askers;
-// messages.CataloguePublished and messages.CatalogueFailed from its catalogs. A
-// message whose key is not the actor's own is refused.
+// messages.GetCatalogue, messages.CallTool, messages.CancelCall and messages.ReleaseSession, forwarded by the
+// pool with their original senders; messages.CataloguePublished and messages.CatalogueFailed from its
+// catalogs. A message for another key is rejected.
 //
 // # Messages out
 //
-// messages.CallDone to askers; messages.ConnectionStatus and
-// messages.ConnectionIdle to the pool; messages.GetCatalogue with its asker,
-// messages.SessionOpened, messages.SessionClosed and messages.CatalogueWanted to
-// its catalogs.
+// messages.CallDone to callers; messages.ConnectionStatus and messages.ConnectionIdle to the pool;
+// messages.GetCatalogue (forwarded), messages.SessionOpened, messages.SessionClosed and
+// messages.CatalogueWanted to its catalogs.
 //
 // # Admission
 //
-// A session is opened, and a tool list fetched, when the process has room for it:
-// thousands of connections may want that in one moment. Where there is room nothing
-// waits.
+// Dials and tool listings wait for process-wide limiters, because thousands of connections may start at the
+// same time.
 //
-// Calls run concurrently up to a limit; beyond it they wait, up to a second
-// limit, each with its own deadline; beyond that they get failure.Busy. The
-// breaker opens on transport failures in a row only, of calls and of listings:
-// while it is open, callers get the reason at once, and one of them may probe now
-// and then.
+// Calls run concurrently up to a limit. Further calls are queued, each with its own deadline, up to a second
+// limit; the rest fail with failure.Busy. Only consecutive transport failures, of calls or listings, open the
+// circuit breaker. While it is open, requests fail immediately, except for an occasional probe.
 //
 // # Outcomes
 //
-// A call that was sent and not answered is failure.OutcomeUnknown, except one whose
-// asker said that a repetition is harmless: that is issued once more. A call whose
-// credential was rotated is answered as stale; the connection then has itself
-// closed, because nothing can use its key any more.
+// A call that was sent and got no response fails with failure.OutcomeUnknown, unless the caller marked it
+// repeatable, in which case it is retried once. If the credential was rotated, the response reports a stale
+// key, and the connection asks the pool to close it.
 //
 // # What is lost on restart
 //
-// The sessions. Calls in flight are settled: a call that had been handed to the
-// session is unknown, because it may have run; one that waited was not sent.
+// The sessions. A call that was passed to a session is reported as unknown, because it may have run. A queued
+// call is reported as not sent.
 package connection

@@ -7,36 +7,34 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
 
 type (
-	// connect dials a slot's target.
 	connect struct {
 		slot   string
 		epoch  uint64
 		target *messages.Target
 	}
-	// openSlot takes the dialed session into use.
+	// openSlot starts using the dialed session.
 	openSlot struct {
 		slot  string
 		epoch uint64
 	}
-	// closeSlot lets go of a slot's session, or of the attempt to get one.
+	// closeSlot closes a slot's session, or discards the result of its dial.
 	closeSlot struct {
 		slot  string
 		epoch uint64
 		why   error
 	}
-	// dropSlot gives up a slot and its catalog.
 	dropSlot struct{ slot string }
-	// retryAfter has onRetry called once the slot has backed off.
+	// retryAfter schedules onRetry for the end of the slot's backoff.
 	retryAfter struct {
 		slot     string
 		epoch    uint64
 		failures int
 	}
-	// waitUntil has onOverdue called at a question's deadline, if it still waits.
+	// waitUntil schedules onOverdue for a queued request's deadline.
 	waitUntil struct {
 		asked    supervision.Asked
 		deadline time.Time
@@ -56,8 +54,8 @@ type (
 		message  *messages.CallTool
 		deadline time.Time
 	}
-	cancelWork struct{ asked supervision.Asked }
-	answerCall struct {
+	cancelWork    struct{ asked supervision.Asked }
+	respondToCall struct {
 		asked supervision.Asked
 		done  *messages.CallDone
 	}
@@ -74,5 +72,5 @@ func (forwardCatalogue) isEffect() {}
 func (failCatalogue) isEffect()    {}
 func (*startCall) isEffect()       {}
 func (cancelWork) isEffect()       {}
-func (answerCall) isEffect()       {}
+func (respondToCall) isEffect()    {}
 func (refreshCatalog) isEffect()   {}

@@ -16,8 +16,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// ownGrant has the key's grant owned, from the first message that tells of it.
-func (c *connection) ownGrant(ctx actor.Context, target *messages.Target) {
+// ensureGrant spawns the tokenrefresh child when a target first carries a grant.
+func (c *connection) ensureGrant(ctx actor.Context, target *messages.Target) {
 	if c.grant == nil && target.GetGrant() != nil && c.deps.Grant != nil {
 		c.grant = ctx.SpawnPrefix(c.deps.Grant(target.GetGrant(), target.GetServer()), "tokenrefresh")
 	}
@@ -25,9 +25,8 @@ func (c *connection) ownGrant(ctx actor.Context, target *messages.Target) {
 
 var errNoGrant = failure.New(failure.KindAuthorizationRequired, "the connection has no OAuth grant", nil)
 
-// needToken hands the question to the owner of the grant.
-func (c *connection) needToken(ctx actor.Context, question *messages.NeedToken) {
-	asked := supervision.NameOf(ctx.Sender(), question)
+func (c *connection) needToken(ctx actor.Context, request *messages.NeedToken) {
+	asked := supervision.NameOf(ctx.Sender(), request)
 	if c.grant == nil {
 		c.ledger.Fail(ctx, asked, errNoGrant)
 		return
@@ -35,10 +34,9 @@ func (c *connection) needToken(ctx actor.Context, question *messages.NeedToken) 
 	c.ledger.Forward(ctx, asked, c.grant)
 }
 
-// needsAuthorization is the state of a grant that waits for a person.
+// needsAuthorization is the state of a grant that needs the user's consent.
 const needsAuthorization = "needs-authorization"
 
-// onGrantStatus takes what the owner of the grant tells of it.
 func (c *connection) onGrantStatus(ctx actor.Context, status *messages.GrantStatus) {
 	if proto.Equal(c.status.grant, status) {
 		return
@@ -48,50 +46,47 @@ func (c *connection) onGrantStatus(ctx actor.Context, status *messages.GrantStat
 			zap.String("why", status.GetWhy()), zap.String("issuer", status.GetIssuer()))
 	}
 	c.status.grant = status
-	c.machine.awaited = nil
+	c.machine.consentErr = nil
 	if status.GetState() == needsAuthorization && status.GetWhy() != "" {
-		c.machine.awaited = failure.New(failure.KindAuthorizationRequired, status.GetWhy(), nil)
+		c.machine.consentErr = failure.New(failure.KindAuthorizationRequired, status.GetWhy(), nil)
 	}
-	awaited := c.machine.awaited
-	c.authorizer.awaited.Store(&awaited)
-	c.tell(ctx)
+	awaited := c.machine.consentErr
+	c.authorizer.consentErr.Store(&awaited)
+	c.reportStatus(ctx)
 }
 
-// authorizer gets tokens for the connection's requests. It is used by the work of
-// one incarnation.
+// authorizer obtains tokens for the connection's workers. A restart creates a new one.
 type authorizer struct {
-	root *actor.RootContext
-	self *actor.PID
-	// granted says that the key's credential is a grant.
+	root    *actor.RootContext
+	self    *actor.PID
 	granted bool
-	// awaited is why the grant waits for a person; nil, or a nil error, when it does
-	// not. The actor alone writes it.
-	awaited *atomic.Pointer[error]
+	// consentErr holds the reason why the grant needs consent. Otherwise the pointer or the error is nil. Only
+	// the actor writes it.
+	consentErr *atomic.Pointer[error]
 }
 
 const (
-	// maxRefusals bounds how often one operation is sent again with another token: a
-	// token that ran out, one that was revoked, a person's consent, more scopes.
+	// maxRefusals limits how often an operation is retried with another token. One operation may meet an
+	// expired token, a revoked one, a consent prompt and a scope upgrade.
 	maxRefusals = 5
-	// answerMargin is how long before its own deadline an asker is told why there is
-	// no token.
-	answerMargin = 50 * time.Millisecond
+	// responseMargin is how long before the caller's deadline a token request fails, so that the caller learns
+	// the reason.
+	responseMargin = 50 * time.Millisecond
 )
 
-// operation is what a token is needed for.
+// operation describes the request that needs a token.
 type operation struct {
-	// name is the method, and tool the one that is called, "" for none.
+	// name is the MCP method. tool is the called tool, if any.
 	name, tool string
-	// background says that nobody waits for its outcome.
+	// background is true if no caller waits for the result.
 	background bool
 }
 
-// authorized does work, and does it again with another token where the server
-// refused the one that it had. Each attempt is bounded by limit, 0 for none; the
-// time that a token takes is not counted.
+// authorized runs work, and retries it with another token if the server rejects the current one. limit is the
+// timeout of each attempt, or 0 for none. It excludes the wait for a token.
 func authorized[R any](ctx context.Context, a *authorizer, what operation, limit time.Duration, work func(ctx context.Context) (R, error)) (R, error) {
 	for refusals := 0; ; refusals++ {
-		result, err := bounded(ctx, limit, work)
+		result, err := withTimeout(ctx, limit, work)
 		refused, ok := errors.AsType[Refused](err)
 		if !ok || !a.granted {
 			return result, err
@@ -100,7 +95,7 @@ func authorized[R any](ctx context.Context, a *authorizer, what operation, limit
 		if !helps || refusals == maxRefusals {
 			return result, err
 		}
-		if why := a.need(ctx, &messages.NeedToken{
+		if why := a.requestToken(ctx, &messages.NeedToken{
 			Have: have, Status: int32(status), Challenge: challenge, //nolint:gosec // an HTTP status has three digits
 			Operation: strings.TrimSpace(what.name + " " + what.tool), Background: what.background,
 		}); why != nil {
@@ -109,7 +104,7 @@ func authorized[R any](ctx context.Context, a *authorizer, what operation, limit
 	}
 }
 
-func bounded[R any](ctx context.Context, limit time.Duration, work func(ctx context.Context) (R, error)) (R, error) {
+func withTimeout[R any](ctx context.Context, limit time.Duration, work func(ctx context.Context) (R, error)) (R, error) {
 	if limit <= 0 {
 		return work(ctx)
 	}
@@ -118,24 +113,24 @@ func bounded[R any](ctx context.Context, limit time.Duration, work func(ctx cont
 	return work(ctx)
 }
 
-// need waits until another token can be used; nil says so.
-func (a *authorizer) need(ctx context.Context, question *messages.NeedToken) error {
+// requestToken blocks until a new token is available.
+func (a *authorizer) requestToken(ctx context.Context, request *messages.NeedToken) error {
 	if deadline, bounded := ctx.Deadline(); bounded {
-		question.DeadlineUnixMs = deadline.Add(-min(answerMargin, time.Until(deadline)/10)).UnixMilli()
+		request.DeadlineUnixMs = deadline.Add(-min(responseMargin, time.Until(deadline)/10)).UnixMilli()
 	}
-	// The owner of the grant answers, or the asker gives up.
-	answer, err := supervision.Ask(ctx, a.root, a.self, question)
+	// No extra timeout: tokenrefresh always responds, or ctx ends.
+	answer, err := supervision.Ask(ctx, a.root, a.self, request)
 	switch ready, ok := answer.(*messages.TokenReady); {
 	case ok && err == nil:
 		return ready.GetFailure().Err()
 	case ctx.Err() != nil:
-		return gaveUp(ctx.Err())
+		return tokenWaitError(ctx.Err())
 	default:
 		return failure.New(failure.KindInternal, "an internal error occurred", err)
 	}
 }
 
-func gaveUp(why error) error {
+func tokenWaitError(why error) error {
 	if errors.Is(why, context.DeadlineExceeded) {
 		return failure.New(failure.KindDeadlineExceeded, "timed out waiting for an access token", why)
 	}

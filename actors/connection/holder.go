@@ -11,39 +11,37 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// holder is where a slot's current session is read by its catalog and its calls,
-// in this process. The actor alone writes it.
+// holder shares a slot's current session with its catalog and calls. Only the actor replaces the session.
 type holder struct {
 	breaker *breaker
-	// tokens gets tokens for the catalog's requests, and turns is where a fetch waits for
-	// its turn; listLimit bounds it without the time that these take.
+	// tokens and limiter serve the catalog's requests. listLimit is the timeout of a listing, excluding the
+	// wait for either.
 	tokens    *authorizer
-	turns     turns
+	limiter   boundLimiter
 	listLimit time.Duration
-	current   atomic.Pointer[held]
-	// target is by which the slot was last asked for: the credential's name may
-	// change while its identity does not.
-	target atomic.Pointer[messages.Target]
-	// listing counts the fetches in flight.
+	current   atomic.Pointer[epochSession]
+	// target is the slot's most recent target. The credential's name may change while its identity stays the
+	// same.
+	target  atomic.Pointer[messages.Target]
 	listing atomic.Int64
-	// dead says that a fetch met a credential which is another by now.
+	// dead is set when a listing finds that the credential was rotated.
 	dead atomic.Bool
 }
 
-// held is one session of a slot.
-type held struct {
+// epochSession is a session and the number of the dial that opened it.
+type epochSession struct {
 	epoch   uint64
 	session Session
 }
 
-// lost reports whether the session is, also before the actor has been told.
-func (h *held) lost() bool { return h.session.Lost().Err() != nil }
+// lost reports whether the session is lost, even if the actor has not been notified yet.
+func (h *epochSession) lost() bool { return h.session.Lost().Err() != nil }
 
 var _ Source = (*holder)(nil)
 
 var (
 	errNotOpen = failure.New(failure.KindMcpServerUnreachable, "the connection is not open", nil)
-	// errUnfinished is what a request that panicked is to the breaker.
+	// errUnfinished is reported to the breaker for a request that panicked or a probe that expired.
 	errUnfinished = failure.New(failure.KindInternal, "an internal error occurred", nil)
 )
 
@@ -56,8 +54,8 @@ func (h *holder) Epoch() (epoch uint64, open bool) {
 	return current.epoch, true
 }
 
-// ListTools implements [Source]. It passes the breaker, as calls do, and not before its turn
-// has come: it may be the one that all others wait for.
+// ListTools implements [Source]. It enters the breaker only after the limiter admits it. Otherwise a queued
+// listing could become the probe and block all other requests.
 func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error) {
 	h.listing.Add(1)
 	defer h.listing.Add(-1)
@@ -65,12 +63,12 @@ func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool
 	if current == nil {
 		return nil, errNotOpen
 	}
-	if err := h.breaker.refused(); err != nil {
+	if err := h.breaker.check(); err != nil {
 		return nil, err
 	}
 	target := h.target.Load()
 	listing, err := authorized(ctx, h.tokens, operation{name: "tools/list", background: !wanted}, 0, func(ctx context.Context) (*messages.Listing, error) {
-		return inTurn(ctx, h.turns, h.listLimit, func(ctx context.Context) (*messages.Listing, error) {
+		return withLimiter(ctx, h.limiter, h.listLimit, func(ctx context.Context) (*messages.Listing, error) {
 			report, err := h.breaker.allow()
 			if err != nil {
 				return nil, err
@@ -106,7 +104,7 @@ func (h *holder) Watch(ctx context.Context, opened, changed func()) (again bool,
 
 // Awaits implements [Source].
 func (h *holder) Awaits() error {
-	if awaited := h.tokens.awaited.Load(); awaited != nil {
+	if awaited := h.tokens.consentErr.Load(); awaited != nil {
 		return *awaited
 	}
 	return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is where a slot stands.
+// State is the state of a slot.
 type State int
 
 // The states of a slot; see the package's documentation.
@@ -27,55 +27,48 @@ func (s State) String() string {
 	return [...]string{"idle", "connecting", "ready", "backing-off", "closed"}[s]
 }
 
-// machine is a connection without its surroundings: messages in, effects out.
+// machine is the connection's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
 	limits limits
 	slots  map[string]*slot
-	// epochs counts the attempts to connect, of all slots: no two have one number,
-	// also when a slot was given up and made again.
+	// epochs numbers the dials of all slots, so an epoch is unique even if a slot is recreated.
 	epochs uint64
 
 	calls map[supervision.Asked]*call
-	// queue is the calls of ready slots that are not running, in order. One that was
-	// settled meanwhile is skipped, or leaves with others.
+	// queue holds the waiting calls of ready slots, oldest first. Finished calls are removed lazily.
 	queue []supervision.Asked
-	// running is how many calls are handed to a session; never more than limits.calls.
+	// running is the number of calls passed to a session, at most limits.calls.
 	running int
-	// waiting is how many calls are not running; never more than limits.waiting.
+	// waiting is the number of queued calls. New calls are rejected at limits.waiting.
 	waiting int
 
-	// lastError is the last failure of connecting, listing or transport; nil once
-	// that has succeeded again.
+	// lastError is the latest dial, listing or transport failure. A success clears it.
 	lastError error
-	// dead says that the credential does not resolve to the key any more.
+	// dead is true if the credential no longer resolves to this key.
 	dead bool
-	// awaited is why the key's grant waits for a person; nil when it does not.
-	awaited error
+	// consentErr is the reason why the grant needs the user's consent, or nil.
+	consentErr error
 }
 
-// limits is what a connection admits.
 type limits struct {
 	calls, waiting int
-	// callTime is how long a call may take whose asker brought no deadline.
+	// callTime is the timeout of a call that has no deadline.
 	callTime time.Duration
 }
 
-// slot is one session and those who wait for it.
+// slot is one session and the requests that wait for it.
 type slot struct {
 	name  string
 	state State
-	// epoch is the number of the slot's last attempt to connect; the result of an
-	// older one is let go of.
+	// epoch identifies the slot's latest dial. Results of earlier dials are discarded.
 	epoch  uint64
 	target *messages.Target
-	// used is when it was last asked for.
-	used time.Time
-	// failures counts the attempts in a row that failed, or brought a session that was
-	// lost at once; why is the last one's reason. An answered call ends the row.
+	used   time.Time
+	// failures counts consecutive dials that failed or whose session was lost immediately, and why is the
+	// latest reason. A successful call resets the count.
 	failures int
 	why      error
-	// opened is when the last session did.
-	opened time.Time
+	opened   time.Time
 	// catalogues and calls wait for the session.
 	catalogues, calls []supervision.Asked
 }
@@ -84,7 +77,7 @@ func newMachine(admitted limits) *machine {
 	return &machine{limits: admitted, slots: map[string]*slot{}, calls: map[supervision.Asked]*call{}}
 }
 
-// slotOf returns the slot of a target's session, made where it is new.
+// slotOf returns the slot for target's session, creating it if necessary.
 func (m *machine) slotOf(target *messages.Target, now time.Time) *slot {
 	s, known := m.slots[target.GetSession()]
 	if !known {
@@ -95,10 +88,9 @@ func (m *machine) slotOf(target *messages.Target, now time.Time) *slot {
 	return s
 }
 
-// onGetCatalogue hands the question to the slot's catalog, once there is a
-// session.
-func (m *machine) onGetCatalogue(asked supervision.Asked, question *messages.GetCatalogue, now time.Time) []effect {
-	s := m.slotOf(question.GetTarget(), now)
+// onGetCatalogue forwards the request to the slot's catalog once a session is open.
+func (m *machine) onGetCatalogue(asked supervision.Asked, request *messages.GetCatalogue, now time.Time) []effect {
+	s := m.slotOf(request.GetTarget(), now)
 	switch {
 	case s.state == Ready:
 		return []effect{forwardCatalogue{s.name, asked}}
@@ -110,7 +102,7 @@ func (m *machine) onGetCatalogue(asked supervision.Asked, question *messages.Get
 	}
 	s.catalogues = append(s.catalogues, asked)
 	effects := m.becomeConnecting(s)
-	if deadline := question.GetDeadlineUnixMs(); deadline > 0 {
+	if deadline := request.GetDeadlineUnixMs(); deadline > 0 {
 		effects = append(effects, waitUntil{asked, time.UnixMilli(deadline)})
 	}
 	return effects
@@ -125,7 +117,6 @@ func (m *machine) becomeConnecting(s *slot) []effect {
 	return []effect{connect{s.name, s.epoch, s.target}}
 }
 
-// onDialed takes the result of an attempt to connect.
 func (m *machine) onDialed(name string, epoch uint64, err error, now time.Time) []effect {
 	s, known := m.slots[name]
 	if !known || s.epoch != epoch || s.state != Connecting {
@@ -150,9 +141,8 @@ func (m *machine) becomeReady(s *slot, now time.Time) []effect {
 	return append(effects, m.admit(now)...)
 }
 
-// becomeBackingOff tells all who wait why, and everyone who asks before the next
-// attempt may begin. Where the reason lies on our side, no server needs to be
-// spared, and the next asker may try at once.
+// becomeBackingOff fails the waiting requests, and new ones until the backoff ends. A local error needs no
+// backoff, because the server was not contacted.
 func (m *machine) becomeBackingOff(s *slot, why error) []effect {
 	s.state, s.why = BackingOff, why
 	s.failures++
@@ -166,7 +156,7 @@ func (m *machine) becomeBackingOff(s *slot, why error) []effect {
 	return append(effects, retryAfter{s.name, s.epoch, s.failures})
 }
 
-// isLocal reports whether an attempt to connect ended before it reached out.
+// isLocal reports whether a dial failed before it contacted the server.
 func isLocal(why error) bool {
 	switch failure.KindOf(why) {
 	case failure.KindCredentialNotFound, failure.KindEgressDenied, failure.KindAccessDenied, failure.KindSpecInvalid:
@@ -176,35 +166,34 @@ func isLocal(why error) bool {
 	}
 }
 
-// failWaiting answers those who wait for a slot's session.
 func (m *machine) failWaiting(s *slot, why error) []effect {
 	var effects []effect
 	for _, asked := range s.catalogues {
 		effects = append(effects, failCatalogue{asked, readable(why)})
 	}
 	for _, asked := range s.calls {
-		if open, owed := m.calls[asked]; owed && !open.running {
-			effects = append(effects, m.settle(asked, answerOf(asked, open, nil, why)))
+		if open, pending := m.calls[asked]; pending && !open.running {
+			effects = append(effects, m.finish(asked, responseOf(asked, open, nil, why)))
 		}
 	}
 	s.catalogues, s.calls = nil, nil
 	return effects
 }
 
-// onRetry lets the next asker have another attempt made.
+// onRetry ends the backoff, so that the next request dials again.
 func (m *machine) onRetry(name string, epoch uint64) {
 	if s, known := m.slots[name]; known && s.epoch == epoch && s.state == BackingOff {
 		s.state = Idle
 	}
 }
 
-// steady is how long a session has to last to count as opened, if it answers no call. A
-// server that ends each one at once is spared like one that opens none; one that ends it at
-// every call of an odd tool goes on to serve the others.
-const steady = time.Second
+// minStableSession is how long a session without a successful call must last to count as a successful dial. A
+// server that closes every session immediately causes backoff. One that closes it only on calls to one tool
+// can still serve the other tools.
+const minStableSession = time.Second
 
-// onSessionLost goes back to having none: the next asker has one made, at once unless the
-// attempt before had failed as well.
+// onSessionLost closes a lost session. The next request dials again, with backoff if the previous attempt also
+// failed.
 func (m *machine) onSessionLost(name string, epoch uint64, now time.Time) []effect {
 	s, known := m.slots[name]
 	if !known || s.epoch != epoch || s.state != Ready {
@@ -215,7 +204,7 @@ func (m *machine) onSessionLost(name string, epoch uint64, now time.Time) []effe
 		fmt.Sprintf("the server %q ended the session", s.target.GetServer()), nil)
 	effects := []effect{closeSlot{slot: name, epoch: epoch, why: m.lastError}}
 	switch {
-	case now.Sub(s.opened) >= steady:
+	case now.Sub(s.opened) >= minStableSession:
 		s.failures = 0
 	case s.failures == 0:
 		s.failures = 1
@@ -225,7 +214,7 @@ func (m *machine) onSessionLost(name string, epoch uint64, now time.Time) []effe
 	return effects
 }
 
-// onRelease gives up a Run's own session. The shared one stays.
+// onRelease closes a Run's private session. It never closes the shared one.
 func (m *machine) onRelease(name string) []effect {
 	s, known := m.slots[name]
 	if !known || name == "" {
@@ -247,52 +236,49 @@ func (m *machine) becomeClosed(s *slot) []effect {
 	return append(effects, closeSlot{slot: s.name, epoch: s.epoch, why: why}, dropSlot{s.name})
 }
 
-// onUnused gives up the Runs' own sessions that nobody has used since a time:
-// their Runs have ended without a word.
+// onUnused closes the private sessions that were last used before since. Their Runs ended without releasing
+// them.
 func (m *machine) onUnused(since time.Time) []effect {
 	var effects []effect
 	for _, s := range m.slots {
-		if s.name != "" && s.used.Before(since) && s.state != Connecting && !m.calling(s.name) {
+		if s.name != "" && s.used.Before(since) && s.state != Connecting && !m.hasCalls(s.name) {
 			effects = append(effects, m.becomeClosed(s)...)
 		}
 	}
 	return effects
 }
 
-// onOverdue ends the waiting of a question whose deadline has passed.
 func (m *machine) onOverdue(asked supervision.Asked) []effect {
-	if open, owed := m.calls[asked]; owed {
+	if open, pending := m.calls[asked]; pending {
 		if open.running {
 			return nil
 		}
-		return []effect{m.settle(asked, answerOf(asked, open, nil, m.overdue(errOverdueCall)))}
+		return []effect{m.finish(asked, responseOf(asked, open, nil, m.timeoutCause(errOverdueCall)))}
 	}
 	for _, s := range m.slots {
 		if at := slices.Index(s.catalogues, asked); at >= 0 {
 			s.catalogues = slices.Delete(s.catalogues, at, at+1)
-			return []effect{failCatalogue{asked, m.overdue(errOverdueCatalogue)}}
+			return []effect{failCatalogue{asked, m.timeoutCause(errOverdueCatalogue)}}
 		}
 	}
 	return nil
 }
 
-// overdue is why a question waited too long: the grant, where that waits as well.
-func (m *machine) overdue(why error) error {
-	if m.awaited != nil {
-		return m.awaited
+// timeoutCause returns the consent error if the grant needs consent, and otherwise why.
+func (m *machine) timeoutCause(why error) error {
+	if m.consentErr != nil {
+		return m.consentErr
 	}
 	return why
 }
 
 var (
 	errOverdueCall = failure.New(failure.KindDeadlineExceeded, "the call timed out before it was sent", nil)
-	// errOverdueCatalogue is of the kind of a server that cannot be reached, because
-	// that is what one is which does not answer in time.
+	// errOverdueCatalogue treats a server that does not respond in time as unreachable.
 	errOverdueCatalogue = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
 )
 
-// busy reports whether anybody waits for anything, or has a session of their own
-// that was not released.
+// busy reports whether any call or dial is pending, or a private session is unreleased.
 func (m *machine) busy() bool {
 	if len(m.calls) > 0 {
 		return true
@@ -302,11 +288,10 @@ func (m *machine) busy() bool {
 			return true
 		}
 	}
-	return m.ownSession()
+	return m.hasPrivateSession()
 }
 
-// ownSession reports whether a Run has one that was not released.
-func (m *machine) ownSession() bool {
+func (m *machine) hasPrivateSession() bool {
 	for name := range m.slots {
 		if name != "" {
 			return true
@@ -315,8 +300,8 @@ func (m *machine) ownSession() bool {
 	return false
 }
 
-// state is what is told of the whole connection: its shared session's state, or
-// the first of the others that is ready.
+// state returns the state of the shared session. Without one, it returns the state of a private session,
+// preferably a ready one.
 func (m *machine) state() State {
 	if s, known := m.slots[""]; known {
 		return s.state

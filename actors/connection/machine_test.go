@@ -17,8 +17,8 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	begin  = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	errCut = failure.New(failure.KindMcpServerUnreachable, "cut off", nil)
+	begin          = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	errInterrupted = failure.New(failure.KindMcpServerUnreachable, "cut off", nil)
 )
 
 func asked(id string) supervision.Asked { return supervision.Asked{Asker: "run", ID: id} }
@@ -34,18 +34,17 @@ func ready(t testing.TB) *machine {
 	return m
 }
 
-// answers returns the answers among effects, by call.
-func answers(effects []effect) map[string]*messages.CallDone {
+func responses(effects []effect) map[string]*messages.CallDone {
 	found := map[string]*messages.CallDone{}
 	for _, one := range effects {
-		if e, ok := one.(answerCall); ok {
+		if e, ok := one.(respondToCall); ok {
 			found[e.asked.ID] = e.done
 		}
 	}
 	return found
 }
 
-func TestWhatBecomesOfACallThatFails(t *testing.T) {
+func TestMachine_FailedCallOutcomes(t *testing.T) {
 	for name, test := range map[string]struct {
 		err        error
 		sent       bool
@@ -54,16 +53,16 @@ func TestWhatBecomesOfACallThatFails(t *testing.T) {
 		stale      bool
 		repeats    bool
 	}{
-		"cut off after it was sent":                  {errCut, true, false, failure.KindOutcomeUnknown, false, false},
-		"cut off, and repeating it is harmless":      {errCut, true, true, "", false, true},
-		"not sent":                                   {errCut, false, true, failure.KindMcpServerUnreachable, false, false},
-		"late after it was sent":                     {failure.New(failure.KindDeadlineExceeded, "late", nil), true, false, failure.KindOutcomeUnknown, false, false},
-		"refused by the server":                      {failure.New(failure.KindMcpProtocolError, "no", nil), false, false, failure.KindMcpProtocolError, false, false},
-		"answered with what makes no sense":          {failure.New(failure.KindMcpProtocolError, "odd", nil), true, false, failure.KindOutcomeUnknown, false, false},
-		"answered too largely":                       {failure.New(failure.KindMcpResponseTooLarge, "big", nil), true, true, failure.KindMcpResponseTooLarge, false, false},
-		"not sent, because its secret was rotated":   {fmt.Errorf("wrapped: %w", messages.ErrStaleKey), false, true, "", true, false},
-		"not sent, because its secret is gone":       {failure.New(failure.KindCredentialNotFound, "none", nil), false, true, failure.KindCredentialNotFound, false, false},
-		"panicked in the session, having maybe sent": {failure.New(failure.KindInternal, "oh", nil), true, false, failure.KindOutcomeUnknown, false, false},
+		"interrupted after sending":                {errInterrupted, true, false, failure.KindOutcomeUnknown, false, false},
+		"interrupted and repeatable":               {errInterrupted, true, true, "", false, true},
+		"not sent":                                 {errInterrupted, false, true, failure.KindMcpServerUnreachable, false, false},
+		"timed out after sending":                  {failure.New(failure.KindDeadlineExceeded, "late", nil), true, false, failure.KindOutcomeUnknown, false, false},
+		"refused by the server":                    {failure.New(failure.KindMcpProtocolError, "no", nil), false, false, failure.KindMcpProtocolError, false, false},
+		"invalid response":                         {failure.New(failure.KindMcpProtocolError, "odd", nil), true, false, failure.KindOutcomeUnknown, false, false},
+		"response too large":                       {failure.New(failure.KindMcpResponseTooLarge, "big", nil), true, true, failure.KindMcpResponseTooLarge, false, false},
+		"not sent, because its secret was rotated": {fmt.Errorf("wrapped: %w", messages.ErrStaleKey), false, true, "", true, false},
+		"not sent, because its secret is gone":     {failure.New(failure.KindCredentialNotFound, "none", nil), false, true, failure.KindCredentialNotFound, false, false},
+		"panic in the session":                     {failure.New(failure.KindInternal, "oh", nil), true, false, failure.KindOutcomeUnknown, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := ready(t)
@@ -71,29 +70,29 @@ func TestWhatBecomesOfACallThatFails(t *testing.T) {
 			effects := m.onCallFinished(asked("1"), 1, nil, test.err, test.sent, begin)
 			if test.repeats {
 				if _, again := effects[0].(*startCall); !again {
-					t.Fatalf("it was not issued again: %v", effects)
+					t.Fatalf("not retried: %v", effects)
 				}
 				effects = m.onCallFinished(asked("1"), 2, nil, test.err, test.sent, begin)
 				test.kind = failure.KindOutcomeUnknown
 			}
-			done := answers(effects)["1"]
+			done := responses(effects)["1"]
 			if done.GetFailure().GetKind() != string(test.kind) || done.GetStaleKey() != test.stale {
-				t.Errorf("it is answered %v", done)
+				t.Errorf("got response %v", done)
 			}
-			if late := m.onCallFinished(asked("1"), 1, &messages.ToolResult{}, nil, true, begin); len(answers(late)) != 0 {
-				t.Errorf("a second answer: %v", late)
+			if late := m.onCallFinished(asked("1"), 1, &messages.ToolResult{}, nil, true, begin); len(responses(late)) != 0 {
+				t.Errorf("second response: %v", late)
 			}
 		})
 	}
 }
 
-// What ends the second attempt of a call tells nothing of the first, which was sent; nor
-// does it where the session was lost in between.
-func TestACallThatWasSentStaysSent(t *testing.T) {
+// A retry that fails unsent must not hide that the first attempt was sent, even if the session was lost in
+// between.
+func TestMachine_FailedRetryKeepsSentFlag(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		m, now := ready(t), begin.Add(2*time.Second)
 		m.onCallTool(asked("1"), &messages.CallTool{CallId: "1", Tool: "x", Target: &messages.Target{Server: "crm"}, Repeatable: true}, now)
-		m.onCallFinished(asked("1"), 1, nil, errCut, true, now)
+		m.onCallFinished(asked("1"), 1, nil, errInterrupted, true, now)
 		denied := failure.New(failure.KindEgressDenied, "the policy has closed the way", nil)
 		var effects []effect
 		if lost {
@@ -102,13 +101,13 @@ func TestACallThatWasSentStaysSent(t *testing.T) {
 		} else {
 			effects = m.onCallFinished(asked("1"), 2, nil, denied, false, now)
 		}
-		if done := answers(effects)["1"]; done.GetFailure().GetKind() != string(failure.KindOutcomeUnknown) || !done.GetSent() {
-			t.Errorf("with the session lost (%v) it is answered %v", lost, done)
+		if done := responses(effects)["1"]; done.GetFailure().GetKind() != string(failure.KindOutcomeUnknown) || !done.GetSent() {
+			t.Errorf("with the session lost (%v) got response %v", lost, done)
 		}
 	}
 }
 
-func TestASecretThatWasRotatedIsNoReasonToWait(t *testing.T) {
+func TestMachine_RotatedSecretSkipsBackoff(t *testing.T) {
 	m := newMachine(limits{calls: 1, waiting: 1, callTime: time.Minute})
 	m.onGetCatalogue(asked("c"), &messages.GetCatalogue{Target: &messages.Target{}}, begin)
 	m.onDialed("", m.slots[""].epoch, messages.ErrStaleKey, begin)
@@ -117,19 +116,18 @@ func TestASecretThatWasRotatedIsNoReasonToWait(t *testing.T) {
 	}
 }
 
-// TestTheBooksBalance does anything in any order, and checks the machine's books
-// after each step and that every call is answered once.
-func TestTheBooksBalance(t *testing.T) {
+// After each random step the counters must match the calls, and no call gets two responses.
+func TestMachine_CountersMatchCalls(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute})
 		now, made := begin, 0
-		answered := map[string]int{}
+		responded := map[string]int{}
 		running := map[supervision.Asked]int{}
 		take := func(effects []effect) {
 			for _, one := range effects {
 				switch e := one.(type) {
-				case answerCall:
-					answered[e.asked.ID]++
+				case respondToCall:
+					responded[e.asked.ID]++
 				case *startCall:
 					running[e.asked] = e.attempt
 				}
@@ -151,14 +149,14 @@ func TestTheBooksBalance(t *testing.T) {
 			case 3:
 				var err error
 				if rapid.IntRange(0, 2).Draw(t, "fails") == 0 {
-					err = errCut
+					err = errInterrupted
 				}
 				take(m.onDialed(slot, epoch, err, now))
 			case 4, 5:
 				for call, attempt := range running {
 					delete(running, call)
-					err := rapid.SampledFrom([]error{nil, errCut, messages.ErrStaleKey, errors.New("odd")}).Draw(t, "err")
-					take(m.onCallFinished(call, attempt, &messages.ToolResult{}, err, err == errCut, now))
+					err := rapid.SampledFrom([]error{nil, errInterrupted, messages.ErrStaleKey, errors.New("odd")}).Draw(t, "err")
+					take(m.onCallFinished(call, attempt, &messages.ToolResult{}, err, err == errInterrupted, now))
 					break
 				}
 			case 6:
@@ -184,12 +182,12 @@ func TestTheBooksBalance(t *testing.T) {
 					atWork++
 				}
 			}
-			if atWork != m.running || len(m.calls)-atWork != m.waiting || m.running > 2 || m.waiting > 3+2 { // those that ran may wait again
-				t.Fatalf("of %d calls %d run; the books say %d and %d", len(m.calls), atWork, m.running, m.waiting)
+			if atWork != m.running || len(m.calls)-atWork != m.waiting || m.running > 2 || m.waiting > 3+2 { // running calls may be requeued
+				t.Fatalf("of %d calls %d run; the counters are %d and %d", len(m.calls), atWork, m.running, m.waiting)
 			}
 			for _, call := range m.queue {
-				if open, owed := m.calls[call]; owed && !open.running && m.running < 2 {
-					t.Fatalf("call %s waits beside %d that run", call.ID, m.running)
+				if open, pending := m.calls[call]; pending && !open.running && m.running < 2 {
+					t.Fatalf("call %s is queued while only %d run", call.ID, m.running)
 				}
 			}
 		}
@@ -199,18 +197,18 @@ func TestTheBooksBalance(t *testing.T) {
 		for i := 1; i <= made; i++ {
 			id := fmt.Sprint(i)
 			_, open := m.calls[asked(id)]
-			if want := map[bool]int{true: 0, false: 1}[open]; answered[id] != want {
-				t.Fatalf("call %s has %d answers; it is open: %v", id, answered[id], open)
+			if want := map[bool]int{true: 0, false: 1}[open]; responded[id] != want {
+				t.Fatalf("call %s has %d responses; pending: %v", id, responded[id], open)
 			}
 		}
 	})
 }
 
-// Callers who give up while the line stands still leave nothing in it.
-func TestTheLineHoldsNoMoreThanWait(t *testing.T) {
+// Cancelled calls must not accumulate in a stalled queue.
+func TestMachine_QueueDropsCancelledCalls(t *testing.T) {
 	for name, m := range map[string]*machine{
-		"for room":      ready(t),
-		"for a session": newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute}),
+		"waiting for capacity":  ready(t),
+		"waiting for a session": newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for i := range 1000 {
@@ -221,7 +219,7 @@ func TestTheLineHoldsNoMoreThanWait(t *testing.T) {
 				}
 			}
 			if held := len(m.queue) + len(m.slots[""].calls); held > 10 {
-				t.Errorf("%d calls are in the line", held)
+				t.Errorf("%d calls are queued", held)
 			}
 		})
 	}

@@ -18,7 +18,7 @@ const sweepInterval = 15 * time.Second
 
 // retained is what a connection keeps for Runs that may have no actor.
 type retained struct {
-	// tasks has the cancellation of each unfinished task, by idempotency key.
+	// tasks holds the request that cancels each unfinished task, by idempotency key.
 	tasks map[string]*messages.CallTool
 	// sweeping means that a sweep is scheduled or running.
 	sweeping bool
@@ -43,7 +43,9 @@ func (c *connection) trackTask(call *messages.CallTool, result *messages.ToolRes
 	}
 }
 
-func (c *connection) retains() bool { return len(c.retained.tasks) > 0 || c.machine.ownSession() }
+func (c *connection) retains() bool {
+	return len(c.retained.tasks) > 0 || c.machine.hasPrivateSession()
+}
 
 func (c *connection) sweepLater() {
 	if c.deps.RunEnded != nil && !c.retained.sweeping && c.retains() {
@@ -55,7 +57,7 @@ func (c *connection) sweepLater() {
 func (c *connection) sweep() {
 	ended, runEnded := map[string]bool{}, c.deps.RunEnded
 	for runID := range c.machine.slots {
-		if runID != "" && !toolcall.IsClientSession(runID) && !c.machine.calling(runID) {
+		if runID != "" && !toolcall.IsClientSession(runID) && !c.machine.hasCalls(runID) {
 			ended[runID] = false
 		}
 	}
@@ -98,7 +100,7 @@ func (c *connection) onSwept(ctx actor.Context, ended map[string]bool) {
 		}
 	}
 	c.retained.sweeping = false
-	c.do(ctx, effects)
+	c.applyAll(ctx, effects)
 }
 
 // maxClientSessions is the number of idle client sessions that a sweep leaves open.
@@ -109,7 +111,7 @@ const maxClientSessions = 128
 func (m *machine) expireClientSessions(before time.Time, held map[string]bool) (effects []effect) {
 	var idle []*slot
 	for name, s := range m.slots {
-		if toolcall.IsClientSession(name) && !held[name] && s.state != Connecting && !m.calling(name) {
+		if toolcall.IsClientSession(name) && !held[name] && s.state != Connecting && !m.hasCalls(name) {
 			idle = append(idle, s)
 		}
 	}

@@ -6,9 +6,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// sessions owns every session that was dialed for one incarnation of the actor,
-// also one whose dialing ends after the incarnation has. Each is closed once,
-// away from the actor; closing is bounded by the session.
+// sessions owns all sessions dialed by one instance of the actor, including any whose dial finishes after the
+// actor stopped. Each is closed once, in its own goroutine, with the session's own timeout.
 type sessions struct {
 	logger *zap.Logger
 
@@ -21,46 +20,44 @@ func newSessions(logger *zap.Logger) *sessions {
 	return &sessions{logger: logger, open: map[uint64]Session{}}
 }
 
-// keep takes a session over; after the end it is closed at once.
-func (s *sessions) keep(epoch uint64, session Session) {
+// add takes ownership of a session. After closeAll, it closes the session immediately.
+func (s *sessions) add(epoch uint64, session Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended {
-		go s.closed(session)
+		go s.closeSafely(session)
 		return
 	}
 	s.open[epoch] = session
 }
 
-func (s *sessions) of(epoch uint64) Session {
+func (s *sessions) get(epoch uint64) Session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open[epoch]
 }
 
-// close closes a session, if it is there and open.
 func (s *sessions) close(epoch uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if session, kept := s.open[epoch]; kept {
 		delete(s.open, epoch)
-		go s.closed(session)
+		go s.closeSafely(session)
 	}
 }
 
-// end closes all sessions and those that are still to come.
-func (s *sessions) end() {
+// closeAll closes all current and future sessions.
+func (s *sessions) closeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
 	for _, session := range s.open {
-		go s.closed(session)
+		go s.closeSafely(session)
 	}
 	s.open = nil
 }
 
-// closed closes a session. One that panics costs nobody else anything.
-func (s *sessions) closed(session Session) {
+func (s *sessions) closeSafely(session Session) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			s.logger.Error("closing a session panicked", zap.Any("reason", reason), zap.Stack("stack"))

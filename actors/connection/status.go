@@ -8,30 +8,28 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// statusDelay gathers the changes of a burst of calls into one message.
+// statusDelay batches the changes from a burst of calls into one status message.
 const statusDelay = 20 * time.Millisecond
 
-// status is what the pool is told besides the machine's state.
+// status holds what the pool is sent in addition to the machine's state.
 type status struct {
-	// due says that it will be told soon, and told is what was, to tell nothing twice:
-	// most calls are over when it is due, and of ten thousand connections that are called
-	// in turn each call would cost the pool a message more.
-	due  bool
-	told told
-	// server is the alias by which the connection was last asked for.
+	// due is true while a report is scheduled. reported is the previous report, kept to suppress duplicates:
+	// most calls finish within statusDelay, and each would otherwise cost the pool a message.
+	due      bool
+	reported statusSnapshot
+	// server is the alias in the most recent request.
 	server string
-	// catalogue is the newest list of the session that was last told of, without its
-	// tools.
+	// catalogue is the latest snapshot's metadata, without its tools.
 	catalogue *messages.Snapshot
 	tools     int
-	// bytes is how large the tools are.
+	// bytes is the total size of the tool definitions.
 	bytes int64
-	// grant is what the owner of the grant told last; nil without one.
+	// grant is the latest status from tokenrefresh, or nil.
 	grant *messages.GrantStatus
 }
 
-// told is all that a status is made from which may change.
-type told struct {
+// statusSnapshot holds the fields of a status that can change.
+type statusSnapshot struct {
 	state, breaker, server, version, lastError string
 	catalogue                                  *messages.Snapshot
 	grant                                      *messages.GrantStatus
@@ -39,8 +37,8 @@ type told struct {
 	listing, ownSession                        bool
 }
 
-// onPublished takes a catalog's newest snapshot. Where there is a shared session,
-// the Runs' own do not speak for the connection.
+// onPublished records a catalog's new snapshot. The shared session's snapshot takes precedence over those of
+// private sessions.
 func (c *connection) onPublished(ctx actor.Context, snapshot *messages.Snapshot) {
 	c.machine.lastError = nil
 	if shared, known := c.slots[""]; !known || ctx.Sender().GetId() == shared.catalog.GetId() || c.status.catalogue == nil {
@@ -53,10 +51,9 @@ func (c *connection) onPublished(ctx actor.Context, snapshot *messages.Snapshot)
 			FetchedUnixMs: snapshot.GetFetchedUnixMs(), ProtocolVersion: snapshot.GetProtocolVersion(),
 		}
 	}
-	c.tellSoon()
+	c.scheduleStatus()
 }
 
-// onFailed takes why a catalog's fetch failed.
 func (c *connection) onFailed(ctx actor.Context, why error) {
 	c.machine.lastError = why
 	for _, s := range c.slots {
@@ -64,22 +61,22 @@ func (c *connection) onFailed(ctx actor.Context, why error) {
 			c.machine.dead = true
 		}
 	}
-	c.do(ctx, nil)
+	c.applyAll(ctx, nil)
 }
 
-// tellSoon has the pool told of the connection's state, once for many changes.
-func (c *connection) tellSoon() {
+// scheduleStatus schedules a status report to the pool, unless one is already scheduled.
+func (c *connection) scheduleStatus() {
 	if !c.status.due {
 		c.status.due = true
 		c.work.After(statusDelay, statusDue{})
 	}
 }
 
-func (c *connection) tell(ctx actor.Context) {
+func (c *connection) reportStatus(ctx actor.Context) {
 	c.status.due = false
 	c.sweepLater()
 	catalogue := c.status.catalogue
-	now := told{
+	now := statusSnapshot{
 		state: c.machine.state().String(), breaker: c.breaker.state(), server: c.status.server, version: catalogue.GetProtocolVersion(),
 		catalogue: catalogue, grant: c.status.grant, running: c.machine.running, waiting: c.machine.waiting,
 		listing: c.listing(), ownSession: c.retains(),
@@ -92,12 +89,12 @@ func (c *connection) tell(ctx actor.Context) {
 			now.version = version
 		}
 	}
-	if now == c.status.told {
+	if now == c.status.reported {
 		return
 	}
-	c.status.told = now
+	c.status.reported = now
 	ctx.Send(ctx.Parent(), &messages.ConnectionStatus{
-		Id: c.id, Key: c.own, Server: now.server, State: now.state, Breaker: now.breaker, LastError: now.lastError,
+		Id: c.id, Key: c.key, Server: now.server, State: now.state, Breaker: now.breaker, LastError: now.lastError,
 		ProtocolVersion: now.version, ToolCount: int64(c.status.tools), CatalogueBytes: c.status.bytes,
 		Etag: catalogue.GetEtag(), CatalogueVersion: catalogue.GetVersion(),
 		CatalogueFetchedUnixMs: catalogue.GetFetchedUnixMs(), CatalogueTtlMs: catalogue.GetTtlMs(),

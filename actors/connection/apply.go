@@ -16,11 +16,10 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// connectBackoff is between two attempts to connect.
 var connectBackoff = supervision.Backoff{Base: 200 * time.Millisecond, Cap: 30 * time.Second}
 
-// do has effects happen, and those that follow from them.
-func (c *connection) do(ctx actor.Context, effects []effect) {
+// applyAll applies effects, and any further effects that they produce.
+func (c *connection) applyAll(ctx actor.Context, effects []effect) {
 	for len(effects) > 0 {
 		next := effects[0]
 		effects = append(effects[1:], c.apply(ctx, next)...)
@@ -28,7 +27,7 @@ func (c *connection) do(ctx actor.Context, effects []effect) {
 	if c.machine.dead {
 		c.offerClose(ctx)
 	}
-	c.tellSoon()
+	c.scheduleStatus()
 }
 
 func (c *connection) apply(ctx actor.Context, one effect) (more []effect) {
@@ -44,25 +43,25 @@ func (c *connection) apply(ctx actor.Context, one effect) (more []effect) {
 	case retryAfter:
 		c.work.After(connectBackoff.Wait(e.failures), retryDue{e.slot, e.epoch})
 	case waitUntil:
-		if c.overdue == nil {
-			c.overdue = map[supervision.Asked]func(){}
+		if c.deadlineTimers == nil {
+			c.deadlineTimers = map[supervision.Asked]func(){}
 		}
-		c.overdue[e.asked] = c.work.After(time.Until(e.deadline), askerOverdue{e.asked})
+		c.deadlineTimers[e.asked] = c.work.After(time.Until(e.deadline), askerOverdue{e.asked})
 	case forwardCatalogue:
-		c.waited(e.asked)
+		c.stopDeadline(e.asked)
 		c.ledger.Forward(ctx, e.asked, c.catalog(ctx, e.slot))
 	case failCatalogue:
-		c.waited(e.asked)
+		c.stopDeadline(e.asked)
 		c.ledger.Fail(ctx, e.asked, e.why)
 	case *startCall:
-		c.waited(e.asked)
+		c.stopDeadline(e.asked)
 		return c.startCall(ctx, e)
 	case cancelWork:
 		if cancel, running := c.cancels[e.asked]; running {
 			cancel()
 		}
-	case answerCall:
-		c.waited(e.asked)
+	case respondToCall:
+		c.stopDeadline(e.asked)
 		c.ledger.Answer(ctx, e.asked, e.done)
 	case refreshCatalog:
 		ctx.Send(c.catalog(ctx, e.slot), &messages.CatalogueWanted{Reason: "the server reported a header mismatch"})
@@ -70,12 +69,12 @@ func (c *connection) apply(ctx actor.Context, one effect) (more []effect) {
 	return nil
 }
 
-// waited takes back the alarm of a question that waits no more.
-func (c *connection) waited(asked supervision.Asked) {
-	if stop, set := c.overdue[asked]; set {
+// stopDeadline stops the deadline timer of a request that is no longer queued.
+func (c *connection) stopDeadline(asked supervision.Asked) {
+	if stop, set := c.deadlineTimers[asked]; set {
 		stop()
-		if delete(c.overdue, asked); len(c.overdue) == 0 {
-			c.overdue = nil // nearly no connection ever has another one
+		if delete(c.deadlineTimers, asked); len(c.deadlineTimers) == 0 {
+			c.deadlineTimers = nil // free the map; few connections need it again
 		}
 	}
 }
@@ -83,9 +82,9 @@ func (c *connection) waited(asked supervision.Asked) {
 func (c *connection) slot(name string) *openedSlot {
 	s, known := c.slots[name]
 	if !known {
-		s = &openedSlot{leave: func() {}}
+		s = &openedSlot{stop: func() {}}
 		s.holder.breaker, s.holder.tokens = c.breaker, c.authorizer
-		s.holder.turns, s.holder.listLimit = c.turns(c.deps.Listings), c.deps.ConnectTimeout
+		s.holder.limiter, s.holder.listLimit = c.bindLimiter(c.deps.Listings), c.deps.ConnectTimeout
 		c.slots[name] = s
 	}
 	return s
@@ -93,17 +92,17 @@ func (c *connection) slot(name string) *openedSlot {
 
 func (c *connection) connect(wanted connect) {
 	dialer, kept, logger, id := c.deps.Dialer, c.sessions, c.deps.Logger, c.id
-	tokens, limit, turn := c.authorizer, c.deps.ConnectTimeout, c.turns(c.deps.Dials)
-	c.slot(wanted.slot).leave = async.Go(c.work, 0,
+	tokens, limit, limiter := c.authorizer, c.deps.ConnectTimeout, c.bindLimiter(c.deps.Dials)
+	c.slot(wanted.slot).stop = async.Go(c.work, 0,
 		func(ctx context.Context) (struct{}, error) {
 			session, err := authorized(ctx, tokens, operation{name: "connect"}, 0, func(ctx context.Context) (Session, error) {
-				return inTurn(ctx, turn, limit, func(ctx context.Context) (Session, error) { return dialer.Dial(ctx, wanted.target) })
+				return withLimiter(ctx, limiter, limit, func(ctx context.Context) (Session, error) { return dialer.Dial(ctx, wanted.target) })
 			})
 			if err != nil {
 				logger.Info("could not connect", zap.String("connection", id), zap.Error(err))
 				return struct{}{}, err
 			}
-			kept.keep(wanted.epoch, session)
+			kept.add(wanted.epoch, session)
 			return struct{}{}, nil
 		},
 		func(_ struct{}, err error) any {
@@ -111,7 +110,7 @@ func (c *connection) connect(wanted connect) {
 		})
 }
 
-// connectFailure gives an attempt that ended with its time a sentence.
+// connectFailure converts a dial timeout into a failure with a readable message.
 func connectFailure(target *messages.Target, err error) error {
 	if _, typed := errors.AsType[failure.Failure](err); !typed && errors.Is(err, context.DeadlineExceeded) {
 		return failure.New(failure.KindMcpServerUnreachable,
@@ -122,11 +121,11 @@ func connectFailure(target *messages.Target, err error) error {
 
 func (c *connection) openSlot(ctx actor.Context, e openSlot) {
 	s := c.slot(e.slot)
-	session := c.sessions.of(e.epoch)
-	s.holder.current.Store(&held{e.epoch, session})
+	session := c.sessions.get(e.epoch)
+	s.holder.current.Store(&epochSession{e.epoch, session})
 	work := c.work
 	leave := context.AfterFunc(session.Lost(), func() { work.Tell(sessionLost(e)) })
-	s.leave = func() { leave() }
+	s.stop = func() { leave() }
 	ctx.Send(c.catalog(ctx, e.slot), &messages.SessionOpened{Epoch: e.epoch})
 }
 
@@ -140,7 +139,7 @@ func (c *connection) closeSlot(ctx actor.Context, e closeSlot) {
 	if current == nil || current.epoch != e.epoch {
 		return
 	}
-	s.leave()
+	s.stop()
 	s.holder.current.Store(nil)
 	if s.catalog != nil {
 		ctx.Send(s.catalog, &messages.SessionClosed{Epoch: e.epoch, Failure: messages.FailureOf(e.why)})
@@ -153,13 +152,13 @@ func (c *connection) dropSlot(ctx actor.Context, e dropSlot) {
 		return
 	}
 	delete(c.slots, e.slot)
-	s.leave()
+	s.stop()
 	if s.catalog != nil {
 		c.Stop(ctx, s.catalog)
 	}
 }
 
-// catalog returns a slot's catalog, made where there is none.
+// catalog returns a slot's catalog, spawning it if necessary.
 func (c *connection) catalog(ctx actor.Context, name string) *actor.PID {
 	s := c.slot(name)
 	if s.catalog == nil {
@@ -168,15 +167,14 @@ func (c *connection) catalog(ctx actor.Context, name string) *actor.PID {
 	return s.catalog
 }
 
-// sessionOf returns the current session of a slot, or nil.
-func (c *connection) sessionOf(slot string) *held {
+func (c *connection) sessionOf(slot string) *epochSession {
 	if s, known := c.slots[slot]; known {
 		return s.holder.current.Load()
 	}
 	return nil
 }
 
-// startCall hands a call to the session of its slot, if the breaker lets it pass.
+// startCall runs a call on its slot's session if the circuit breaker allows it.
 func (c *connection) startCall(ctx actor.Context, e *startCall) (more []effect) {
 	current := c.sessionOf(e.slot)
 	if current == nil || current.lost() {
