@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Props makes the pool. The props serve for one actor.
+// Props returns the props of the pool actor. They must be used for only one actor.
 func Props(deps Deps) *actor.Props {
 	if deps.MaxConnections <= 0 {
 		deps.MaxConnections = defaultMaxConnections
@@ -27,24 +27,23 @@ func Props(deps Deps) *actor.Props {
 	}, actor.WithGuardian(supervision.Guardian(supervision.Pool, deps.watch())), actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// pool is the actor.
+// pool runs a machine as an actor and applies its effects.
 type pool struct {
 	supervision.Restarts
 
-	deps    Deps
-	ledger  *supervision.Ledger
-	machine *machine
-	work    *async.Group
-	// children are the connections that have not ended.
+	deps     Deps
+	ledger   *supervision.Ledger
+	machine  *machine
+	work     *async.Group
 	children map[*actor.PID]*entry
-	// retiring says that a look at the connections that retire is due.
+	// retiring is true while a retireDue is scheduled.
 	retiring bool
 }
 
-// address is where an actor is. The machine carries it and knows nothing of it.
+// address is an actor's address, which the machine treats as opaque.
 type address = *actor.PID
 
-// retireDue is the reminder to look at the connections that retire.
+// retireDue triggers a check of the retiring connections.
 type retireDue struct{}
 
 // Receive implements [actor.Actor].
@@ -53,29 +52,29 @@ func (p *pool) Receive(ctx actor.Context) {
 	case *actor.Started:
 		p.start(ctx)
 	case *messages.GetCatalogue:
-		p.question(ctx, message, message.GetTarget())
+		p.routeRequest(ctx, message, message.GetTarget())
 	case *messages.CallTool:
-		p.question(ctx, message, message.GetTarget())
+		p.routeRequest(ctx, message, message.GetTarget())
 	case *messages.CancelCall:
-		p.notice(ctx, message, message.GetTarget())
+		p.routeNotice(ctx, message, message.GetTarget())
 	case *messages.ReleaseSession:
-		p.notice(ctx, message, message.GetTarget())
+		p.routeNotice(ctx, message, message.GetTarget())
 	case *messages.ListConnections:
 		p.ledger.Answer(ctx, supervision.NameOf(ctx.Sender(), message), &messages.Connections{
 			RequestId: message.GetRequestId(), Connections: p.machine.list(message.GetTenant()),
 		})
 	case *messages.Disconnect:
-		p.do(ctx, p.machine.onDisconnect(supervision.NameOf(ctx.Sender(), message), message))
+		p.apply(ctx, p.machine.onDisconnect(supervision.NameOf(ctx.Sender(), message), message))
 	case *messages.Retire:
 		p.machine.onRetire(message.GetId())
-		p.retireSoon()
+		p.scheduleRetire()
 	case Recheck:
 		p.machine.onRecheck(message)
 		p.stopRetired(ctx)
 	case *messages.ConnectionStatus:
 		p.machine.onStatus(message)
 	case *messages.ConnectionIdle:
-		p.do(ctx, p.machine.onIdle(message.GetId(), message.GetReceived(), time.Now()))
+		p.apply(ctx, p.machine.onIdle(message.GetId(), message.GetReceived(), time.Now()))
 	case *actor.Terminated:
 		p.onTerminated(ctx, message.GetWho())
 	case *async.Done:
@@ -98,17 +97,16 @@ func (p *pool) receiveOwn(ctx actor.Context, own any) {
 // stopRetired stops the retiring and forbidden connections that are no longer in use.
 func (p *pool) stopRetired(ctx actor.Context) {
 	effects, again := p.machine.onRetireDue(time.Now())
-	p.do(ctx, effects)
+	p.apply(ctx, effects)
 	if again {
-		p.retireSoon()
+		p.scheduleRetire()
 	}
 }
 
-// retireSoon sets the next look at the connections that retire.
-func (p *pool) retireSoon() {
+func (p *pool) scheduleRetire() {
 	if !p.retiring {
 		p.retiring = true
-		p.work.After(settled, retireDue{})
+		p.work.After(statusLag, retireDue{})
 	}
 }
 
@@ -120,18 +118,17 @@ func (p *pool) start(ctx actor.Context) {
 	p.Supervise(p.deps.watch(), p.work.After, p.gaveUp)
 }
 
-// End implements [supervision.Answerer]. The library stops the connections.
+// End implements [supervision.Answerer]. Proto.Actor stops the connections.
 func (p *pool) End(actor.Context) {
 	if p.work != nil {
 		p.work.Close()
 	}
 	for child := range p.children {
-		p.ended(child)
+		p.removeChild(child)
 	}
 }
 
-// ended tells that a connection has.
-func (p *pool) ended(child *actor.PID) {
+func (p *pool) removeChild(child *actor.PID) {
 	key := p.children[child].key
 	delete(p.children, child)
 	if p.deps.Ended != nil {
@@ -139,8 +136,8 @@ func (p *pool) ended(child *actor.PID) {
 	}
 }
 
-// question routes a message whose asker waits.
-func (p *pool) question(ctx actor.Context, message messages.Question, target *messages.Target) {
+// routeRequest routes a message that needs a response.
+func (p *pool) routeRequest(ctx actor.Context, message messages.Question, target *messages.Target) {
 	asked := supervision.NameOf(ctx.Sender(), message)
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err == nil && p.deps.Admit != nil {
@@ -155,21 +152,21 @@ func (p *pool) question(ctx actor.Context, message messages.Question, target *me
 		p.ledger.Fail(ctx, asked, err)
 		return
 	}
-	p.do(ctx, p.machine.onRouted(key, held{asked, true, message, target}, time.Now()))
+	p.apply(ctx, p.machine.onRouted(key, envelope{asked, true, message, target}, time.Now()))
 }
 
-// notice routes a message that nobody waits for.
-func (p *pool) notice(ctx actor.Context, message any, target *messages.Target) {
+// routeNotice routes a message that needs no response.
+func (p *pool) routeNotice(ctx actor.Context, message any, target *messages.Target) {
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {
 		p.deps.Logger.Warn("dropped a message with an invalid pool key", zap.Error(err))
 		return
 	}
 	asked := supervision.Asked{Address: ctx.Sender().GetAddress(), Asker: ctx.Sender().GetId()}
-	p.do(ctx, p.machine.onRouted(key, held{asked, false, message, target}, time.Now()))
+	p.apply(ctx, p.machine.onRouted(key, envelope{asked, false, message, target}, time.Now()))
 }
 
-func (p *pool) do(ctx actor.Context, effects []effect) {
+func (p *pool) apply(ctx actor.Context, effects []effect) {
 	for _, one := range effects {
 		switch e := one.(type) {
 		case spawn:
@@ -178,10 +175,10 @@ func (p *pool) do(ctx actor.Context, effects []effect) {
 			p.Stop(ctx, e.child)
 		case route:
 			p.route(ctx, e)
-		case refuse:
+		case reject:
 			p.ledger.Fail(ctx, e.asked, e.why)
-		case answer:
-			p.ledger.Answer(ctx, e.asked, e.answer)
+		case respond:
+			p.ledger.Answer(ctx, e.asked, e.response)
 		}
 	}
 }
@@ -189,8 +186,7 @@ func (p *pool) do(ctx actor.Context, effects []effect) {
 func (p *pool) spawn(ctx actor.Context, made *entry) {
 	child, err := ctx.SpawnNamed(p.deps.Connection(made.key), "connection/"+made.id)
 	if err != nil {
-		// The name is free: the pool makes no second connection of a key before the
-		// first has ended.
+		// The name cannot be taken: a key gets a new connection only after its previous one has terminated.
 		panic(fmt.Errorf("cannot create connection %s: %w", made.id, err))
 	}
 	made.child, p.children[child] = child, made
@@ -200,32 +196,32 @@ func (p *pool) spawn(ctx actor.Context, made *entry) {
 }
 
 func (p *pool) route(ctx actor.Context, e route) {
-	if e.question {
+	if e.isRequest {
 		p.ledger.Forward(ctx, e.asked, e.child)
 		return
 	}
 	ctx.RequestWithCustomSender(e.child, e.message, actor.NewPID(e.asked.Address, e.asked.Asker))
 }
 
-// nameOf is the id of a child's key; "" for one that has ended.
-func (p *pool) nameOf(child *actor.PID) string {
+// idOf returns the digest of a child's key, or "" if the child has terminated.
+func (p *pool) idOf(child *actor.PID) string {
 	if one, known := p.children[child]; known {
 		return one.id
 	}
 	return ""
 }
 
-func (p *pool) gaveUp(child *actor.PID, _ any) { p.machine.onGaveUp(p.nameOf(child)) }
+func (p *pool) gaveUp(child *actor.PID, _ any) { p.machine.onGaveUp(p.idOf(child)) }
 
 func (p *pool) restart(ctx actor.Context, due supervision.RestartDue) {
-	p.machine.onRestarted(p.nameOf(due.Child))
+	p.machine.onRestarted(p.idOf(due.Child))
 	p.Restart(ctx, due)
 }
 
 func (p *pool) onTerminated(ctx actor.Context, who *actor.PID) {
 	p.Ended(who)
 	if one, known := p.children[who]; known {
-		p.ended(who)
-		p.do(ctx, p.machine.onEnded(one.id, time.Now()))
+		p.removeChild(who)
+		p.apply(ctx, p.machine.onEnded(one.id, time.Now()))
 	}
 }

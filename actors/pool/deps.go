@@ -8,27 +8,26 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Deps is what a pool is made from.
+// Deps holds a pool's dependencies and limits.
 type Deps struct {
-	// Connection makes the connection of a key.
+	// Connection returns the props of a key's connection actor.
 	Connection func(key messages.PoolKey) *actor.Props
 	// Admit checks each request against the tenant's policy before it is routed; nil admits
 	// all. It must not block.
 	Admit func(key messages.PoolKey, target *messages.Target) error
-	// Opened and Ended are told of each connection that is made, and that has ended; nil
-	// for nobody. They must not block.
+	// Opened and Ended, if not nil, are called when a connection is created and when it terminates. They must
+	// not block.
 	Opened, Ended func(key messages.PoolKey)
-	// MaxConnections bounds the pool, and MaxPerTenant what one tenant may have of it; 0 is
-	// 10,000, and nine tenths of MaxConnections.
+	// MaxConnections limits the pool's size; 0 means 10,000. MaxPerTenant limits one tenant's connections; 0
+	// means 90% of MaxConnections.
 	MaxConnections, MaxPerTenant int
 
 	Logger *zap.Logger
-	// Middleware is around the actor's Receive, inside of all other.
+	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
-	// Delivery is around the receipt of what is sent to the actor; what it keeps back
-	// never reached it.
+	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
-	// Observe is told what the actor decides of its children; see [supervision.Watch].
+	// Observe receives the actor's supervision decisions; see [supervision.Watch].
 	Observe func(supervision.Event)
 }
 

@@ -2,7 +2,7 @@ package pool
 
 import "github.com/psych-systems/psych-go/actors/supervision"
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
 
 type (
@@ -10,20 +10,20 @@ type (
 	stop  struct{ *entry }
 	route struct {
 		*entry
-		held
+		envelope
 	}
-	refuse struct {
+	reject struct {
 		asked supervision.Asked
 		why   error
 	}
-	answer struct {
-		asked  supervision.Asked
-		answer any
+	respond struct {
+		asked    supervision.Asked
+		response any
 	}
 )
 
-func (spawn) isEffect()  {}
-func (stop) isEffect()   {}
-func (route) isEffect()  {}
-func (refuse) isEffect() {}
-func (answer) isEffect() {}
+func (spawn) isEffect()   {}
+func (stop) isEffect()    {}
+func (route) isEffect()   {}
+func (reject) isEffect()  {}
+func (respond) isEffect() {}

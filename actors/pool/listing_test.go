@@ -11,10 +11,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Whoever waits for the tools of a slow server keeps its connection, also where another
-// tenant wants the place and where the connection belongs to another node by now.
-func TestAConnectionWhoseToolsAreWaitedForIsNotClosed(t *testing.T) {
-	inHouse(t, func(p *pool.Deps, _ *connection.Deps, _ *catalog.Deps) { p.MaxConnections = 1 }, func(t *testing.T, h *house) {
+// A connection that is listing tools is neither evicted for another tenant nor retired.
+func TestPool_KeepsConnectionDuringListing(t *testing.T) {
+	withPool(t, func(p *pool.Deps, _ *connection.Deps, _ *catalog.Deps) { p.MaxConnections = 1 }, func(t *testing.T, h *harness) {
 		h.server.slow = make(chan struct{})
 		asked := h.system.Root.RequestFuture(h.pool, catalogueOf(t), time.Hour)
 		time.Sleep(10 * time.Second)
@@ -26,7 +25,7 @@ func TestAConnectionWhoseToolsAreWaitedForIsNotClosed(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		close(h.server.slow)
 		if got, err := asked.Result(); err != nil || got.(*messages.Catalogue).GetFailure() != nil {
-			t.Errorf("whoever waited got %v, %v", got, err)
+			t.Errorf("the waiting caller got %v, %v", got, err)
 		}
 		time.Sleep(3 * time.Second)
 		if got := ask[*messages.Catalogue](t, h, other); got.GetFailure() != nil {
@@ -35,10 +34,8 @@ func TestAConnectionWhoseToolsAreWaitedForIsNotClosed(t *testing.T) {
 	})
 }
 
-// What a Run did in a session of its own is not lost to another tenant that wants the place,
-// while there is a connection that costs nobody anything.
-func TestARunsOwnSessionIsClosedLast(t *testing.T) {
-	inHouse(t, func(p *pool.Deps, _ *connection.Deps, _ *catalog.Deps) { p.MaxConnections = 2 }, func(t *testing.T, h *house) {
+func TestPool_EvictsPrivateSessionsLast(t *testing.T) {
+	withPool(t, func(p *pool.Deps, _ *connection.Deps, _ *catalog.Deps) { p.MaxConnections = 2 }, func(t *testing.T, h *harness) {
 		own := target(t, "acme")
 		own.Session = "run"
 		for _, to := range []*messages.Target{own, target(t, "globex"), target(t, "initech")} {

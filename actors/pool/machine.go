@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is where an entry stands.
+// State is the state of a pool entry.
 type State int
 
 // The states of an entry; see the package's documentation.
@@ -23,70 +23,64 @@ const (
 func (s State) String() string { return [...]string{"running", "stopping"}[s] }
 
 const (
-	// maxHeld bounds the messages that wait for one key's connection to stop.
-	maxHeld = 1024
-	// maxClosed bounds the statuses kept of connections that were given up.
+	// maxQueued limits the messages that wait for one connection to stop.
+	maxQueued = 1024
+	// maxClosed limits the statuses kept for connections that failed too often.
 	maxClosed = 256
-	// settled is how long after its last message a connection's status is taken to
-	// tell of it.
-	settled = time.Second
-	// lost is how long after it was routed a message that did not arrive is on its way no
-	// more.
-	lost = time.Minute
+	// statusLag is the time after which a connection's status is assumed to reflect the last message routed to
+	// it.
+	statusLag = time.Second
+	// lostAfter is the time after which a routed message that has not arrived counts as lost.
+	lostAfter = time.Minute
 )
 
-// machine is a pool without its surroundings: messages in, effects out.
+// machine is the pool's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
-	max int
-	// share is how many of them one tenant may have.
-	share   int
-	entries map[messages.PoolKey]*entry
-	// byID finds entries by the digest of their keys.
+	max          int
+	maxPerTenant int
+	entries      map[messages.PoolKey]*entry
+	// byID indexes entries by the digest of their keys.
 	byID map[string]*entry
-	// running counts each tenant's entries in that state: never more than share, nor all
-	// together than max.
+	// running counts each tenant's running entries, at most maxPerTenant. total is their sum, at most max.
 	running map[string]int
-	all     int
-	// closed is the last statuses of connections that were given up, oldest first.
+	total   int
+	// closed holds the final statuses of connections that failed too often, oldest first.
 	closed []*messages.ConnectionStatus
-	// leaving is the Disconnects that wait for connections to end.
-	leaving []*disconnecting
+	// disconnects holds the Disconnect requests that wait for connections to terminate.
+	disconnects []*disconnecting
 }
 
-// entry is one connection.
 type entry struct {
 	key   messages.PoolKey
 	id    string
 	state State
-	// child is the connection's actor, which the pool's keeps here: it is needed for each
-	// call, and a map of ten thousand is no quick place to look.
+	// child is the connection's actor. It is stored here to save a map lookup on every call.
 	child address
-	// status is what the connection told last, or what is known before it did.
+	// status is the connection's latest report, or a placeholder before the first.
 	status *messages.ConnectionStatus
-	// restarts counts those by the supervisor.
+	// restarts counts restarts by the supervisor.
 	restarts int64
-	// routed counts the messages that the connection was sent. It is compared with
-	// what the connection says it received: equal means that none is on its way.
+	// routed counts the messages sent to the connection. If the connection has received as many, none is in
+	// flight.
 	routed   uint64
 	lastUsed time.Time
-	// retiring says that the connection belongs to another node now; a question that is
-	// routed to it says that it does not.
+	// retiring is true if the key has moved to another node. A new request clears it.
 	retiring bool
 	// targets are the distinct targets that the connection has served, and forbidden
 	// reports that the policy now rejects one of them.
 	targets   []*messages.Target
 	forbidden bool
-	// held waits for the connection to end, to go to its successor.
-	held []held
+	// queued holds the messages for the connection that will replace this stopping one.
+	queued []envelope
 }
 
-// held is a message that is routed.
-type held struct {
-	// asked is its asker; question says that an answer is waited for.
-	asked    supervision.Asked
-	question bool
-	message  any
-	target   *messages.Target
+// envelope is a message for a connection.
+type envelope struct {
+	// asked identifies the sender. isRequest is true if the sender waits for a response.
+	asked     supervision.Asked
+	isRequest bool
+	message   any
+	target    *messages.Target
 }
 
 // disconnecting is a Disconnect and the connections that it waits for.
@@ -96,111 +90,107 @@ type disconnecting struct {
 	closed  int64
 }
 
-func newMachine(limit, share int) *machine {
+func newMachine(limit, maxPerTenant int) *machine {
 	return &machine{
-		max: limit, share: share, running: map[string]int{},
+		max: limit, maxPerTenant: maxPerTenant, running: map[string]int{},
 		entries: map[messages.PoolKey]*entry{}, byID: map[string]*entry{},
 	}
 }
 
-// count takes note that a tenant has one connection more, or one less.
-func (m *machine) count(tenant string, more int) {
-	m.all += more
-	if m.running[tenant] += more; m.running[tenant] == 0 {
+func (m *machine) count(tenant string, delta int) {
+	m.total += delta
+	if m.running[tenant] += delta; m.running[tenant] == 0 {
 		delete(m.running, tenant)
 	}
 }
 
-// onRouted sends a message to its key's connection. A message that nobody waits
-// for makes no connection.
-func (m *machine) onRouted(key messages.PoolKey, one held, now time.Time) []effect {
+// onRouted sends a message to its key's connection. Only a request creates a connection.
+func (m *machine) onRouted(key messages.PoolKey, one envelope, now time.Time) []effect {
 	found, known := m.entries[key]
 	switch {
-	case known && found.state == Running && found.forbidden && one.question:
+	case known && found.state == Running && found.forbidden && one.isRequest:
 		// The session may belong to a forbidden alias, so a permitted one needs a new one.
-		found.held = append(found.held, one)
+		found.queued = append(found.queued, one)
 		return m.becomeStopping(found)
 	case known && found.state == Running:
 		return []effect{routeTo(found, one, now)}
-	case known && len(found.held) >= maxHeld:
-		return []effect{refuse{one.asked, failure.New(failure.KindBusy, fmt.Sprintf(
+	case known && len(found.queued) >= maxQueued:
+		return []effect{reject{one.asked, failure.New(failure.KindBusy, fmt.Sprintf(
 			"the connection to %q is closing and too many calls are queued; retry later", one.target.GetServer()), nil)}}
 	case known:
-		found.held = append(found.held, one)
+		found.queued = append(found.queued, one)
 		return nil
-	case !one.question:
+	case !one.isRequest:
 		return nil
 	}
-	return m.create(key, []held{one}, now)
+	return m.create(key, []envelope{one}, now)
 }
 
-// create makes a key's connection, where the pool has room, for the messages that
-// want it.
-func (m *machine) create(key messages.PoolKey, wanting []held, now time.Time) []effect {
-	effects, err := m.makeRoom(key.Scope().Tenant, now)
+// create creates a key's connection and routes messages to it, or rejects them if the pool is full.
+func (m *machine) create(key messages.PoolKey, queued []envelope, now time.Time) []effect {
+	effects, err := m.evictIfFull(key.Scope().Tenant, now)
 	if err != nil {
-		for _, one := range wanting {
-			effects = append(effects, refuse{one.asked, err})
+		for _, one := range queued {
+			effects = append(effects, reject{one.asked, err})
 		}
 		return effects
 	}
 	made := &entry{key: key, id: key.Digest()}
 	made.status = &messages.ConnectionStatus{Id: made.id, Key: key.Message(), State: "idle", Breaker: "closed",
-		Server: wanting[0].target.GetServer()}
+		Server: queued[0].target.GetServer()}
 	m.entries[key], m.byID[made.id] = made, made
 	m.count(key.Scope().Tenant, 1)
 	m.closed = slices.DeleteFunc(m.closed, func(s *messages.ConnectionStatus) bool { return s.GetId() == made.id })
 	effects = append(effects, spawn{made})
-	for _, one := range wanting {
+	for _, one := range queued {
 		effects = append(effects, routeTo(made, one, now))
 	}
 	return effects
 }
 
-func routeTo(to *entry, one held, now time.Time) effect {
+func routeTo(to *entry, one envelope, now time.Time) effect {
 	to.routed++
-	if one.question {
+	if one.isRequest {
 		to.remember(one.target)
 	}
-	to.lastUsed, to.retiring = now, to.retiring && !one.question
+	to.lastUsed, to.retiring = now, to.retiring && !one.isRequest
 	return route{to, one}
 }
 
-// makeRoom stops a connection that is unused, at the limit. A tenant that has its share is
-// given no other's.
-func (m *machine) makeRoom(tenant string, now time.Time) ([]effect, error) {
-	sated := m.running[tenant] >= m.share
-	if !sated && m.all < m.max {
+// evictIfFull stops an unused connection if a limit is reached. A tenant at its quota evicts only its own
+// connections.
+func (m *machine) evictIfFull(tenant string, now time.Time) ([]effect, error) {
+	atQuota := m.running[tenant] >= m.maxPerTenant
+	if !atQuota && m.total < m.max {
 		return nil, nil
 	}
 	var best *entry
 	for _, one := range m.entries {
-		if one.unused(now) && (!sated || one.key.Scope().Tenant == tenant) && (best == nil || one.before(best, tenant)) {
+		if one.unused(now) && (!atQuota || one.key.Scope().Tenant == tenant) && (best == nil || one.evictsBefore(best, tenant)) {
 			best = one
 		}
 	}
 	switch {
 	case best != nil:
 		return m.becomeStopping(best), nil
-	case m.all >= m.max:
+	case m.total >= m.max:
 		return nil, failure.New(failure.KindBusy,
 			fmt.Sprintf("all %d connections of the pool are in use; retry later", m.max), nil)
 	default:
 		return nil, failure.New(failure.KindBusy,
-			fmt.Sprintf("the tenant has reached its limit of %d connections; retry later", m.share), nil)
+			fmt.Sprintf("the tenant has reached its limit of %d connections; retry later", m.maxPerTenant), nil)
 	}
 }
 
 func (e *entry) unused(now time.Time) bool {
-	return e.state == Running && now.Sub(e.lastUsed) >= settled &&
+	return e.state == Running && now.Sub(e.lastUsed) >= statusLag &&
 		e.status.GetCallsInFlight() == 0 && e.status.GetCallsWaiting() == 0 && !e.status.GetListing() &&
 		e.status.GetState() != "connecting"
 }
 
-// before reports whether an entry makes room for a tenant rather than another: those with
-// a Run's own session do last, because it cannot be had again, and a tenant's own entries
-// first.
-func (e *entry) before(other *entry, tenant string) bool {
+// evictsBefore reports whether e should be evicted before other to serve tenant. Entries with a Run's private
+// session go last, because that session cannot be recreated. Otherwise the tenant's own entries go first.
+func (e *entry) evictsBefore(other *entry, tenant string) bool {
 	if own, others := e.status.GetOwnSession(), other.status.GetOwnSession(); own != others {
 		return others
 	}
@@ -219,25 +209,24 @@ func (m *machine) becomeStopping(one *entry) []effect {
 	return []effect{stop{one}}
 }
 
-// onIdle stops a connection that has been unused, unless a message is on its way
-// to it: then it is not idle. What has not arrived after a long time was lost.
+// onIdle stops an idle connection, unless a message to it is still in flight.
 func (m *machine) onIdle(id string, received uint64, now time.Time) []effect {
 	one, known := m.byID[id]
-	if !known || one.routed != received && now.Sub(one.lastUsed) < lost {
+	if !known || one.routed != received && now.Sub(one.lastUsed) < lostAfter {
 		return nil
 	}
 	return m.becomeStopping(one)
 }
 
-// onRetire has a connection stopped once it is unused.
+// onRetire marks a connection to be stopped once it is unused.
 func (m *machine) onRetire(id string) {
 	if one, known := m.byID[id]; known {
 		one.retiring = true
 	}
 }
 
-// onRetireDue stops the connections that retire and are unused; again says that some are
-// left.
+// onRetireDue stops the retiring and forbidden connections that are no longer in use. again is true if any
+// remain.
 func (m *machine) onRetireDue(now time.Time) (effects []effect, again bool) {
 	for _, one := range m.entries {
 		switch {
@@ -251,7 +240,6 @@ func (m *machine) onRetireDue(now time.Time) (effects []effect, again bool) {
 	return effects, again
 }
 
-// onStatus takes what a connection tells of itself.
 func (m *machine) onStatus(status *messages.ConnectionStatus) {
 	if one, known := m.byID[status.GetId()]; known {
 		status.Restarts = one.restarts
@@ -259,15 +247,14 @@ func (m *machine) onStatus(status *messages.ConnectionStatus) {
 	}
 }
 
-// onRestarted counts a restart of a connection by its supervisor.
 func (m *machine) onRestarted(id string) {
 	if one, known := m.byID[id]; known {
 		one.restarts++
 	}
 }
 
-// onGaveUp keeps the last status of a connection that failed too often. The
-// supervisor is stopping it.
+// onGaveUp records the final status of a connection that the supervisor is stopping because it failed too
+// often.
 func (m *machine) onGaveUp(id string) {
 	one, known := m.byID[id]
 	if !known {
@@ -284,8 +271,7 @@ func (m *machine) onGaveUp(id string) {
 	}
 }
 
-// onEnded forgets a connection that has ended, and has its successor made for
-// the messages that waited, if one of them is worth it.
+// onEnded removes a terminated connection, and creates its replacement if any queued message is a request.
 func (m *machine) onEnded(id string, now time.Time) []effect {
 	one, known := m.byID[id]
 	if !known {
@@ -297,45 +283,45 @@ func (m *machine) onEnded(id string, now time.Time) []effect {
 		m.count(one.key.Scope().Tenant, -1)
 	}
 	var effects []effect
-	if slices.ContainsFunc(one.held, func(h held) bool { return h.question }) {
-		effects = m.create(one.key, one.held, now)
+	if slices.ContainsFunc(one.queued, func(h envelope) bool { return h.isRequest }) {
+		effects = m.create(one.key, one.queued, now)
 	}
-	return append(effects, m.left(id)...)
+	return append(effects, m.finishDisconnects(id)...)
 }
 
-// onDisconnect stops the connections that it names and answers once they have
-// ended.
-func (m *machine) onDisconnect(asked supervision.Asked, question *messages.Disconnect) []effect {
-	leaving := &disconnecting{asked: asked, pending: map[string]bool{}}
+// onDisconnect stops the matching connections. The response is sent once all have terminated.
+func (m *machine) onDisconnect(asked supervision.Asked, request *messages.Disconnect) []effect {
+	disconnect := &disconnecting{asked: asked, pending: map[string]bool{}}
 	var effects []effect
 	for key, one := range m.entries {
-		if key.Scope().Tenant == question.GetTenant() &&
-			(question.GetPrincipal() == "" || key.Scope().Principal == question.GetPrincipal()) &&
-			(question.GetUrl() == "" || key.URL() == question.GetUrl()) {
-			leaving.pending[one.id] = true
+		if key.Scope().Tenant == request.GetTenant() &&
+			(request.GetPrincipal() == "" || key.Scope().Principal == request.GetPrincipal()) &&
+			(request.GetUrl() == "" || key.URL() == request.GetUrl()) {
+			disconnect.pending[one.id] = true
 			effects = append(effects, m.becomeStopping(one)...)
 		}
 	}
-	leaving.closed = int64(len(leaving.pending))
-	m.leaving = append(m.leaving, leaving)
-	return append(effects, m.left("")...)
+	disconnect.closed = int64(len(disconnect.pending))
+	m.disconnects = append(m.disconnects, disconnect)
+	return append(effects, m.finishDisconnects("")...)
 }
 
-// left answers the Disconnects for which nothing is pending any more.
-func (m *machine) left(id string) []effect {
+// finishDisconnects records that connection id has terminated, and responds to the Disconnect requests that
+// are now complete.
+func (m *machine) finishDisconnects(id string) []effect {
 	var effects []effect
-	m.leaving = slices.DeleteFunc(m.leaving, func(d *disconnecting) bool {
+	m.disconnects = slices.DeleteFunc(m.disconnects, func(d *disconnecting) bool {
 		delete(d.pending, id)
 		if len(d.pending) > 0 {
 			return false
 		}
-		effects = append(effects, answer{d.asked, &messages.Disconnected{RequestId: d.asked.ID, Closed: d.closed}})
+		effects = append(effects, respond{d.asked, &messages.Disconnected{RequestId: d.asked.ID, Closed: d.closed}})
 		return true
 	})
 	return effects
 }
 
-// list is the statuses of a tenant's connections, in the order of their ids.
+// list returns the statuses of a tenant's connections, or of all if tenant is "", sorted by ID.
 func (m *machine) list(tenant string) []*messages.ConnectionStatus {
 	var statuses []*messages.ConnectionStatus
 	add := func(status *messages.ConnectionStatus) {

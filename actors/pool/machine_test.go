@@ -25,16 +25,16 @@ func keyOf(t testing.TB, tenant, server string) messages.PoolKey {
 	return key
 }
 
-func question(id string) held {
-	return held{asked: supervision.Asked{Asker: "run", ID: id}, question: true, target: &messages.Target{Server: "crm"}}
+func request(id string) envelope {
+	return envelope{asked: supervision.Asked{Asker: "run", ID: id}, isRequest: true, target: &messages.Target{Server: "crm"}}
 }
 
-func notice() held {
-	return held{asked: supervision.Asked{Asker: "run"}, target: &messages.Target{Server: "crm"}}
+func notice() envelope {
+	return envelope{asked: supervision.Asked{Asker: "run"}, target: &messages.Target{Server: "crm"}}
 }
 
-// told are effects in words; names are by id.
-func told(effects []effect, names map[string]string) []string {
+// describe formats effects as strings. names maps connection IDs to names.
+func describe(effects []effect, names map[string]string) []string {
 	var words []string
 	for _, one := range effects {
 		switch e := one.(type) {
@@ -44,24 +44,24 @@ func told(effects []effect, names map[string]string) []string {
 			words = append(words, "stop "+names[e.id])
 		case route:
 			words = append(words, fmt.Sprintf("route %s to %s", e.asked.ID, names[e.id]))
-		case refuse:
+		case reject:
 			words = append(words, fmt.Sprintf("refuse %s: %s", e.asked.ID, failure.KindOf(e.why)))
-		case answer:
-			words = append(words, fmt.Sprintf("answer %s: %d", e.asked.ID, e.answer.(*messages.Disconnected).GetClosed()))
+		case respond:
+			words = append(words, fmt.Sprintf("answer %s: %d", e.asked.ID, e.response.(*messages.Disconnected).GetClosed()))
 		}
 	}
 	return words
 }
 
-// desk is a machine whose keys have names.
-type desk struct {
+// fixture is a machine whose keys have names.
+type fixture struct {
 	*machine
 	keys  map[string]messages.PoolKey
 	names map[string]string
 }
 
-func deskOf(t testing.TB, limit int, names ...string) *desk {
-	d := &desk{newMachine(limit, limit), map[string]messages.PoolKey{}, map[string]string{}}
+func newFixture(t testing.TB, limit int, names ...string) *fixture {
+	d := &fixture{newMachine(limit, limit), map[string]messages.PoolKey{}, map[string]string{}}
 	for _, name := range names {
 		key := keyOf(t, name[:1], "host"+name[1:])
 		d.keys[name], d.names[key.Digest()] = key, name
@@ -69,10 +69,10 @@ func deskOf(t testing.TB, limit int, names ...string) *desk {
 	return d
 }
 
-func (d *desk) id(name string) string { return d.keys[name].Digest() }
+func (d *fixture) id(name string) string { return d.keys[name].Digest() }
 
-func (d *desk) route(name string, one held, now time.Time) []string {
-	return told(d.onRouted(d.keys[name], one, now), d.names)
+func (d *fixture) route(name string, one envelope, now time.Time) []string {
+	return describe(d.onRouted(d.keys[name], one, now), d.names)
 }
 
 func expect(t *testing.T, got []string, want ...string) {
@@ -82,88 +82,88 @@ func expect(t *testing.T, got []string, want ...string) {
 	}
 }
 
-func TestMessagesForAStoppingConnectionGoToItsSuccessorInOrder(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	expect(t, d.route("a1", question("1"), begin), "spawn a1", "route 1 to a1")
-	expect(t, told(d.onIdle(d.id("a1"), 0, begin), d.names)) // one message is on its way
-	expect(t, told(d.onIdle(d.id("a1"), 1, begin), d.names), "stop a1")
-	expect(t, told(d.onIdle(d.id("a1"), 1, begin), d.names))
-	expect(t, d.route("a1", question("2"), begin))
+func TestMachine_RoutesQueuedMessagesToReplacementInOrder(t *testing.T) {
+	d := newFixture(t, 2, "a1")
+	expect(t, d.route("a1", request("1"), begin), "spawn a1", "route 1 to a1")
+	expect(t, describe(d.onIdle(d.id("a1"), 0, begin), d.names)) // one message is in flight
+	expect(t, describe(d.onIdle(d.id("a1"), 1, begin), d.names), "stop a1")
+	expect(t, describe(d.onIdle(d.id("a1"), 1, begin), d.names))
+	expect(t, d.route("a1", request("2"), begin))
 	expect(t, d.route("a1", notice(), begin))
-	expect(t, d.route("a1", question("3"), begin))
-	expect(t, told(d.onEnded(d.id("a1"), begin), d.names), "spawn a1", "route 2 to a1", "route  to a1", "route 3 to a1")
-	expect(t, told(d.onIdle(d.id("a1"), 3, begin), d.names), "stop a1")
+	expect(t, d.route("a1", request("3"), begin))
+	expect(t, describe(d.onEnded(d.id("a1"), begin), d.names), "spawn a1", "route 2 to a1", "route  to a1", "route 3 to a1")
+	expect(t, describe(d.onIdle(d.id("a1"), 3, begin), d.names), "stop a1")
 }
 
-func TestAMessageThatWasLostKeepsNoConnectionOpen(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	d.route("a1", question("1"), begin)
-	expect(t, told(d.onIdle(d.id("a1"), 0, begin.Add(lost-1)), d.names))
-	expect(t, told(d.onIdle(d.id("a1"), 0, begin.Add(lost)), d.names), "stop a1")
+func TestMachine_LostMessageDoesNotPreventIdleClose(t *testing.T) {
+	d := newFixture(t, 2, "a1")
+	d.route("a1", request("1"), begin)
+	expect(t, describe(d.onIdle(d.id("a1"), 0, begin.Add(lostAfter-1)), d.names))
+	expect(t, describe(d.onIdle(d.id("a1"), 0, begin.Add(lostAfter)), d.names), "stop a1")
 }
 
-func TestMessagesThatNobodyWaitsForMakeNoConnection(t *testing.T) {
-	d := deskOf(t, 2, "a1")
+func TestMachine_OneWayMessageCreatesNoConnection(t *testing.T) {
+	d := newFixture(t, 2, "a1")
 	expect(t, d.route("a1", notice(), begin))
-	d.route("a1", question("1"), begin)
+	d.route("a1", request("1"), begin)
 	d.onIdle(d.id("a1"), 1, begin)
 	d.route("a1", notice(), begin)
-	expect(t, told(d.onEnded(d.id("a1"), begin), d.names))
-	expect(t, told(d.onEnded(d.id("a1"), begin), d.names))
+	expect(t, describe(d.onEnded(d.id("a1"), begin), d.names))
+	expect(t, describe(d.onEnded(d.id("a1"), begin), d.names))
 }
 
-func TestWhatWaitsForASuccessorIsBounded(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	d.route("a1", question("1"), begin)
+func TestMachine_LimitsQueueOfStoppingConnection(t *testing.T) {
+	d := newFixture(t, 2, "a1")
+	d.route("a1", request("1"), begin)
 	d.onIdle(d.id("a1"), 1, begin)
-	for range maxHeld {
-		d.route("a1", question("x"), begin)
+	for range maxQueued {
+		d.route("a1", request("x"), begin)
 	}
-	expect(t, d.route("a1", question("2"), begin), "refuse 2: Busy")
+	expect(t, d.route("a1", request("2"), begin), "refuse 2: Busy")
 }
 
-func TestAFullPoolMakesRoomFromTheSameTenantFirst(t *testing.T) {
-	d := deskOf(t, 3, "b1", "a1", "a2", "a3", "c1")
-	d.route("b1", question("1"), begin)
-	d.route("a1", question("2"), begin.Add(time.Second))
-	d.route("a2", question("3"), begin.Add(2*time.Second))
+func TestMachine_EvictsSameTenantFirst(t *testing.T) {
+	d := newFixture(t, 3, "b1", "a1", "a2", "a3", "c1")
+	d.route("b1", request("1"), begin)
+	d.route("a1", request("2"), begin.Add(time.Second))
+	d.route("a2", request("3"), begin.Add(2*time.Second))
 	now := begin.Add(time.Minute)
-	expect(t, d.route("a3", question("4"), now), "stop a1", "spawn a3", "route 4 to a3")
-	expect(t, d.route("c1", question("5"), now), "stop b1", "spawn c1", "route 5 to c1")
-	// What was stopped is not counted, nor does it make room twice.
-	expect(t, d.route("b1", question("6"), now))
-	expect(t, told(d.onEnded(d.id("b1"), now), d.names), "stop a2", "spawn b1", "route 6 to b1")
+	expect(t, d.route("a3", request("4"), now), "stop a1", "spawn a3", "route 4 to a3")
+	expect(t, d.route("c1", request("5"), now), "stop b1", "spawn c1", "route 5 to c1")
+	// A stopping connection is neither counted nor evicted again.
+	expect(t, d.route("b1", request("6"), now))
+	expect(t, describe(d.onEnded(d.id("b1"), now), d.names), "stop a2", "spawn b1", "route 6 to b1")
 }
 
-func TestATenantWithItsShareTakesNoOthersPlace(t *testing.T) {
-	d := deskOf(t, 3, "b1", "a1", "a2", "a3", "b2")
-	d.share = 2
-	d.route("b1", question("1"), begin)
+func TestMachine_TenantAtQuotaEvictsOnlyItsOwnConnections(t *testing.T) {
+	d := newFixture(t, 3, "b1", "a1", "a2", "a3", "b2")
+	d.maxPerTenant = 2
+	d.route("b1", request("1"), begin)
 	now := begin.Add(time.Minute)
-	d.route("a1", question("2"), now)
+	d.route("a1", request("2"), now)
 	now = now.Add(time.Millisecond)
-	d.route("a2", question("3"), now)
-	expect(t, d.route("a3", question("4"), now), "refuse 4: Busy") // though b's is unused
+	d.route("a2", request("3"), now)
+	expect(t, d.route("a3", request("4"), now), "refuse 4: Busy") // although b's connection is unused
 	later := now.Add(time.Minute)
-	expect(t, d.route("a3", question("5"), later), "stop a1", "spawn a3", "route 5 to a3")
-	// There is a place for others as soon as one of its connections has been unused.
-	expect(t, d.route("b2", question("6"), later), "stop b1", "spawn b2", "route 6 to b2")
-	d.share = 3
-	d.route("a1", question("7"), later) // which waits for the one before it to end
-	expect(t, told(d.onEnded(d.id("a1"), later), d.names), "stop a2", "spawn a1", "route 7 to a1")
+	expect(t, d.route("a3", request("5"), later), "stop a1", "spawn a3", "route 5 to a3")
+	// Tenant b is below its quota, and evicts its own unused connection.
+	expect(t, d.route("b2", request("6"), later), "stop b1", "spawn b2", "route 6 to b2")
+	d.maxPerTenant = 3
+	d.route("a1", request("7"), later) // queued until the old a1 terminates
+	expect(t, describe(d.onEnded(d.id("a1"), later), d.names), "stop a2", "spawn a1", "route 7 to a1")
 }
 
-func TestAConnectionWithARunsOwnSessionMakesRoomLast(t *testing.T) {
-	d := deskOf(t, 2, "a1", "a2", "a3", "b1")
-	d.route("a1", question("1"), begin)
-	d.route("b1", question("2"), begin.Add(time.Second))
+func TestMachine_EvictsPrivateSessionsLast(t *testing.T) {
+	d := newFixture(t, 2, "a1", "a2", "a3", "b1")
+	d.route("a1", request("1"), begin)
+	d.route("b1", request("2"), begin.Add(time.Second))
 	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready", OwnSession: true})
 	now := begin.Add(time.Minute)
-	expect(t, d.route("a2", question("3"), now), "stop b1", "spawn a2", "route 3 to a2")
-	expect(t, d.route("a3", question("4"), now), "stop a1", "spawn a3", "route 4 to a3")
+	expect(t, d.route("a2", request("3"), now), "stop b1", "spawn a2", "route 3 to a2")
+	expect(t, d.route("a3", request("4"), now), "stop a1", "spawn a3", "route 4 to a3")
 }
 
-func TestAConnectionInUseMakesNoRoom(t *testing.T) {
+func TestMachine_DoesNotEvictBusyConnection(t *testing.T) {
 	for name, status := range map[string]*messages.ConnectionStatus{
 		"a call is in flight": {State: "ready", CallsInFlight: 1},
 		"a call waits":        {State: "backing-off", CallsWaiting: 1},
@@ -171,66 +171,65 @@ func TestAConnectionInUseMakesNoRoom(t *testing.T) {
 		"tools are listed":    {State: "ready", Listing: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := deskOf(t, 1, "a1", "a2")
-			d.route("a1", question("1"), begin)
-			expect(t, d.route("a2", question("2"), begin), "refuse 2: Busy") // it was used just now
+			d := newFixture(t, 1, "a1", "a2")
+			d.route("a1", request("1"), begin)
+			expect(t, d.route("a2", request("2"), begin), "refuse 2: Busy") // it was used just now
 			status.Id = d.id("a1")
 			d.onStatus(status)
-			expect(t, d.route("a2", question("3"), begin.Add(time.Hour)), "refuse 3: Busy")
+			expect(t, d.route("a2", request("3"), begin.Add(time.Hour)), "refuse 3: Busy")
 			d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready"})
-			expect(t, d.route("a2", question("4"), begin.Add(time.Hour)), "stop a1", "spawn a2", "route 4 to a2")
+			expect(t, d.route("a2", request("4"), begin.Add(time.Hour)), "stop a1", "spawn a2", "route 4 to a2")
 		})
 	}
 }
 
-func TestDisconnectIsAnsweredOnceAllHaveEnded(t *testing.T) {
-	d := deskOf(t, 10, "a1", "a2", "b1")
+func TestDisconnect_RespondsAfterAllConnectionsTerminate(t *testing.T) {
+	d := newFixture(t, 10, "a1", "a2", "b1")
 	for name := range d.keys {
-		d.route(name, question(name), begin)
+		d.route(name, request(name), begin)
 	}
 	d.onIdle(d.id("a1"), 1, begin) // one is stopping already
 	asked := func(id string) supervision.Asked { return supervision.Asked{Asker: "cli", ID: id} }
-	expect(t, told(d.onDisconnect(asked("none"), &messages.Disconnect{Tenant: "z"}), d.names), "answer none: 0")
-	expect(t, told(d.onDisconnect(asked("one"), &messages.Disconnect{Tenant: "a", Url: "https://host1/"}), d.names))
-	expect(t, told(d.onDisconnect(asked("all"), &messages.Disconnect{Tenant: "a"}), d.names), "stop a2")
-	expect(t, told(d.onEnded(d.id("a1"), begin), d.names), "answer one: 1")
-	expect(t, told(d.onEnded(d.id("a2"), begin), d.names), "answer all: 2")
+	expect(t, describe(d.onDisconnect(asked("none"), &messages.Disconnect{Tenant: "z"}), d.names), "answer none: 0")
+	expect(t, describe(d.onDisconnect(asked("one"), &messages.Disconnect{Tenant: "a", Url: "https://host1/"}), d.names))
+	expect(t, describe(d.onDisconnect(asked("all"), &messages.Disconnect{Tenant: "a"}), d.names), "stop a2")
+	expect(t, describe(d.onEnded(d.id("a1"), begin), d.names), "answer one: 1")
+	expect(t, describe(d.onEnded(d.id("a2"), begin), d.names), "answer all: 2")
 	if d.byID[d.id("b1")].state != Running {
 		t.Error("another tenant's connection was stopped")
 	}
 }
 
-func TestAConnectionThatWasGivenUpStaysVisibleUntilItIsUsedAgain(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	d.route("a1", question("1"), begin)
+func TestMachine_ListsFailedConnectionUntilKeyIsReused(t *testing.T) {
+	d := newFixture(t, 2, "a1")
+	d.route("a1", request("1"), begin)
 	d.onRestarted(d.id("a1"))
 	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), Key: d.keys["a1"].Message(), State: "ready", Server: "crm"})
 	if list := d.list("a"); len(list) != 1 || list[0].GetRestarts() != 1 {
-		t.Errorf("listed is %v", list)
+		t.Errorf("connections = %v", list)
 	}
 	d.onGaveUp(d.id("a1"))
 	d.onEnded(d.id("a1"), begin)
 	list := d.list("a")
 	if len(list) != 1 || list[0].GetState() != "closed" || list[0].GetLastError() == "" || list[0].GetServer() != "crm" || list[0].GetRestarts() != 1 {
-		t.Errorf("listed is %v", list)
+		t.Errorf("connections = %v", list)
 	}
 	if len(d.list("b")) != 0 || len(d.list("")) != 1 {
-		t.Error("the list is not of the tenant")
+		t.Error("the list is not filtered by tenant")
 	}
-	d.route("a1", question("2"), begin)
+	d.route("a1", request("2"), begin)
 	if list := d.list("a"); len(list) != 1 || list[0].GetState() != "idle" {
-		t.Errorf("listed is %v", list)
+		t.Errorf("connections = %v", list)
 	}
 }
 
-// TestTheCapHolds has anything happen in any order: no more connections run than
-// the pool may hold, one of a key at most, and every question is routed or refused
-// once, or waits for a connection that is stopping.
-func TestTheCapHolds(t *testing.T) {
+// After each random step, the limits hold, each key has at most one connection, and every request was routed
+// or rejected once, or is queued for a stopping connection.
+func TestMachine_LimitsHoldUnderRandomEvents(t *testing.T) {
 	names := []string{"a1", "a2", "b1", "b2", "c1"}
 	rapid.Check(t, func(r *rapid.T) {
-		d := deskOf(t, rapid.IntRange(1, 3).Draw(r, "limit"), names...)
-		d.share = rapid.IntRange(1, d.max).Draw(r, "share")
+		d := newFixture(t, rapid.IntRange(1, 3).Draw(r, "limit"), names...)
+		d.maxPerTenant = rapid.IntRange(1, d.max).Draw(r, "share")
 		now, made, settled := begin, 0, map[string]int{}
 		alive := map[string]bool{}
 		take := func(effects []effect) {
@@ -243,10 +242,10 @@ func TestTheCapHolds(t *testing.T) {
 					alive[e.key.Digest()] = true
 				case route:
 					if !alive[e.id] {
-						r.Fatal("a message was routed to nobody")
+						r.Fatal("a message was routed to a terminated connection")
 					}
 					settled[e.asked.ID]++
-				case refuse:
+				case reject:
 					settled[e.asked.ID]++
 				}
 			}
@@ -258,7 +257,7 @@ func TestTheCapHolds(t *testing.T) {
 			switch rapid.IntRange(0, 5).Draw(r, "step") {
 			case 0, 1:
 				made++
-				take(d.onRouted(d.keys[name], question(fmt.Sprint(made)), now))
+				take(d.onRouted(d.keys[name], request(fmt.Sprint(made)), now))
 			case 2:
 				if known {
 					take(d.onIdle(d.id(name), found.routed, now))
@@ -279,22 +278,22 @@ func TestTheCapHolds(t *testing.T) {
 					running++
 					tenants[one.key.Scope().Tenant]++
 				}
-				for _, h := range one.held {
+				for _, h := range one.queued {
 					waiting[h.asked.ID] = true
 				}
 			}
-			if running > d.max || running != d.all || !maps.Equal(tenants, d.running) {
+			if running > d.max || running != d.total || !maps.Equal(tenants, d.running) {
 				r.Fatalf("%d connections run, of %d at most", running, d.max)
 			}
 			for tenant, has := range tenants {
-				if has > d.share {
-					r.Fatalf("%s has %d connections, of %d at most", tenant, has, d.share)
+				if has > d.maxPerTenant {
+					r.Fatalf("%s has %d connections, of %d at most", tenant, has, d.maxPerTenant)
 				}
 			}
 			for i := 1; i <= made; i++ {
 				id := fmt.Sprint(i)
 				if want := map[bool]int{true: 0, false: 1}[waiting[id]]; settled[id] != want {
-					r.Fatalf("question %s is settled %d times; it waits: %v", id, settled[id], waiting[id])
+					r.Fatalf("request %s was routed or rejected %d times; queued: %v", id, settled[id], waiting[id])
 				}
 			}
 		}

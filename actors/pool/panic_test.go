@@ -34,9 +34,8 @@ func panicOn(kind any, after bool, panicked *atomic.Bool) []actor.ReceiverMiddle
 	}}
 }
 
-// TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome has each actor panic once on
-// each message that it receives, in a day of all of them.
-func TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome(t *testing.T) {
+// Each actor panics once on each type of message that it receives.
+func TestPool_RecoversFromPanicOnAnyMessage(t *testing.T) {
 	for who, kinds := range map[string][]any{
 		"pool": {
 			&actor.Started{}, &messages.GetCatalogue{}, &messages.CallTool{}, &messages.CancelCall{},
@@ -69,7 +68,7 @@ func TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome(t *testing.T) {
 							g.Middleware = faulty
 						}
 					}
-					inHouse(t, plan, day)
+					withPool(t, plan, exerciseAllMessages)
 					if !panicked.Load() {
 						t.Error("the message never came")
 					}
@@ -79,22 +78,21 @@ func TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome(t *testing.T) {
 	}
 }
 
-// day has every actor receive every message, and ends with a question that is
-// answered well.
-func day(t *testing.T, h *house) {
-	asker := h.count()
+// exerciseAllMessages makes every actor receive every type of message, and then checks that requests succeed.
+func exerciseAllMessages(t *testing.T, h *harness) {
+	client := h.newClient()
 	questions := 0
 	id := func() string { questions++; return fmt.Sprint("q", questions) }
 	pause := func() { time.Sleep(20 * time.Second) }
 	tools := func(session string) {
 		to := target(t, "acme")
 		to.Session = session
-		asker.ask(h, &messages.GetCatalogue{RequestId: id(), Target: to, Fresh: true})
+		client.ask(h, &messages.GetCatalogue{RequestId: id(), Target: to, Fresh: true})
 		synctest.Wait()
 	}
 	calls := func() {
 		for range 3 {
-			asker.ask(h, &messages.CallTool{CallId: id(), Target: target(t, "acme"), Tool: "x", Repeatable: questions%2 == 0})
+			client.ask(h, &messages.CallTool{CallId: id(), Target: target(t, "acme"), Tool: "x", Repeatable: questions%2 == 0})
 		}
 		synctest.Wait()
 	}
@@ -107,16 +105,16 @@ func day(t *testing.T, h *house) {
 			return nil, failure.New(failure.KindMcpHeaderMismatchError, "another header", nil)
 		}
 	})
-	calls() // the catalog is wanted
+	calls() // triggers CatalogueWanted
 	pause()
 	tools("")
-	h.server.set(func() { h.server.unlisted = failure.New(failure.KindMcpProtocolError, "no list", nil) })
+	h.server.set(func() { h.server.listErr = failure.New(failure.KindMcpProtocolError, "no list", nil) })
 	tools("") // the catalog fails
 	pause()
-	h.server.set(func() { h.server.unlisted, h.server.call = nil, nil })
+	h.server.set(func() { h.server.listErr, h.server.call = nil, nil })
 	tools("run")
 	calls()
-	asker.ask(h, &messages.ReleaseSession{Target: released(t)})
+	client.ask(h, &messages.ReleaseSession{Target: released(t)})
 	pause()
 	tools("")
 	h.server.set(func() {
@@ -136,8 +134,8 @@ func day(t *testing.T, h *house) {
 		}
 	})
 	calls()
-	asker.ask(h, &messages.CancelCall{CallId: fmt.Sprint("q", questions), Target: target(t, "acme")})
-	asker.ask(h, &messages.ListConnections{RequestId: id()})
+	client.ask(h, &messages.CancelCall{CallId: fmt.Sprint("q", questions), Target: target(t, "acme")})
+	client.ask(h, &messages.ListConnections{RequestId: id()})
 	pause()
 	finish()
 	pause()
@@ -150,13 +148,13 @@ func day(t *testing.T, h *house) {
 	h.retire(t, target(t, "acme"))
 	pause()
 	tools("")
-	asker.ask(h, &messages.Disconnect{RequestId: id(), Tenant: "acme"})
+	client.ask(h, &messages.Disconnect{RequestId: id(), Tenant: "acme"})
 	pause()
-	asker.check(t, h)
+	client.check(t, h)
 	got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "last", Target: target(t, "acme")})
 	done := ask[*messages.CallDone](t, h, &messages.CallTool{CallId: "last", Target: target(t, "acme"), Tool: "x"})
 	if got.GetFailure() != nil || done.GetFailure() != nil {
-		t.Errorf("the last questions ended %v, %v", got, done)
+		t.Errorf("the last requests returned %v, %v", got, done)
 	}
 }
 
@@ -166,20 +164,20 @@ func released(t *testing.T) *messages.Target {
 	return to
 }
 
-func TestACatalogThatFailsCostsNoCallAndItsVersionsGoOn(t *testing.T) {
+func TestCatalog_RestartKeepsCallsAndVersion(t *testing.T) {
 	panicked := &atomic.Bool{}
 	panicked.Store(true)
 	faulty := func(_ *pool.Deps, _ *connection.Deps, g *catalog.Deps) {
 		g.Middleware = panicOn(&messages.GetCatalogue{}, false, panicked)
 	}
-	inHouse(t, faulty, func(t *testing.T, h *house) {
+	withPool(t, faulty, func(t *testing.T, h *harness) {
 		release := make(chan struct{})
 		h.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
 			<-release
 			return &messages.ToolResult{Text: "done"}, nil
 		}
 		first := ask[*messages.Catalogue](t, h, catalogueOf(t)).GetSnapshot()
-		slow := h.begin(call(t, "1"))
+		slow := h.start(call(t, "1"))
 		panicked.Store(false)
 		if got := ask[*messages.Catalogue](t, h, catalogueOf(t)); got.GetFailure() == nil {
 			t.Errorf("the catalog did not fail: %v", got)
@@ -189,19 +187,19 @@ func TestACatalogThatFailsCostsNoCallAndItsVersionsGoOn(t *testing.T) {
 			t.Errorf("version %d became %d", first.GetVersion(), again.GetVersion())
 		}
 		close(release)
-		if got := outcome(end(t, slow)); got != "done" {
-			t.Errorf("the call ended %s", got)
+		if got := outcome(await(t, slow)); got != "done" {
+			t.Errorf("call outcome = %s", got)
 		}
 	})
 }
 
-func TestAConnectionThatFailsTellsItsCallsAtOnceAndIsGivenUpInTheEnd(t *testing.T) {
+func TestConnection_PanicFailsCallsAndRepeatedPanicsStopIt(t *testing.T) {
 	panicked := &atomic.Bool{}
 	panicked.Store(true)
 	faulty := func(_ *pool.Deps, c *connection.Deps, _ *catalog.Deps) {
 		c.Middleware = panicOn(&messages.CancelCall{}, false, panicked)
 	}
-	inHouse(t, faulty, func(t *testing.T, h *house) {
+	withPool(t, faulty, func(t *testing.T, h *harness) {
 		h.server.call = func(ctx context.Context, _ *messages.CallTool) (*messages.ToolResult, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -210,18 +208,18 @@ func TestAConnectionThatFailsTellsItsCallsAtOnceAndIsGivenUpInTheEnd(t *testing.
 			panicked.Store(false)
 			h.system.Root.Send(h.pool, &messages.CancelCall{CallId: "x", Target: target(t, "acme")})
 		}
-		running := h.begin(call(t, "1"))
+		running := h.start(call(t, "1"))
 		began := time.Now()
 		fail()
-		if got := outcome(end(t, running)); got != "OutcomeUnknown, sent" || time.Since(began) != 0 {
-			t.Errorf("the call ended %s after %s", got, time.Since(began))
+		if got := outcome(await(t, running)); got != "OutcomeUnknown, sent" || time.Since(began) != 0 {
+			t.Errorf("call outcome = %s after %s", got, time.Since(began))
 		}
 		h.server.set(func() { h.server.call = nil })
-		if got := outcome(end(t, h.begin(call(t, "2")))); got != "acme" {
-			t.Errorf("the next call ended %s", got)
+		if got := outcome(await(t, h.start(call(t, "2")))); got != "acme" {
+			t.Errorf("next call outcome = %s", got)
 		}
 		if list := h.connections(t); len(list) != 1 || list[0].GetRestarts() != 1 {
-			t.Errorf("listed is %v", list)
+			t.Errorf("connections = %v", list)
 		}
 		for range 8 {
 			fail()
@@ -229,63 +227,61 @@ func TestAConnectionThatFailsTellsItsCallsAtOnceAndIsGivenUpInTheEnd(t *testing.
 		}
 		list := h.connections(t)
 		if len(list) != 1 || list[0].GetState() != "closed" || list[0].GetLastError() != "the connection was closed after repeated failures" {
-			t.Errorf("listed is %v", list)
+			t.Errorf("connections = %v", list)
 		}
-		if got := outcome(end(t, h.begin(call(t, "3")))); got != "acme" {
-			t.Errorf("after it was given up, a call ended %s", got)
+		if got := outcome(await(t, h.start(call(t, "3")))); got != "acme" {
+			t.Errorf("after the supervisor stopped restarting, call outcome = %s", got)
 		}
 		if list := h.connections(t); len(list) != 1 || list[0].GetState() != "ready" || list[0].GetRestarts() != 0 {
-			t.Errorf("listed is %v", list)
+			t.Errorf("connections = %v", list)
 		}
 	})
 }
 
-func TestACatalogThatIsGivenUpIsReplaced(t *testing.T) {
+func TestCatalog_IsReplacedAfterRepeatedPanics(t *testing.T) {
 	panicked := &atomic.Bool{}
 	faulty := func(_ *pool.Deps, _ *connection.Deps, g *catalog.Deps) {
 		g.Middleware = panicOn(&messages.GetCatalogue{}, false, panicked)
 	}
-	inHouse(t, faulty, func(t *testing.T, h *house) {
+	withPool(t, faulty, func(t *testing.T, h *harness) {
 		for range 9 {
 			panicked.Store(false)
 			if got := ask[*messages.Catalogue](t, h, catalogueOf(t)); got.GetFailure() == nil {
 				t.Fatalf("the catalog did not fail: %v", got)
 			}
 		}
-		synctest.Wait() // its owner is told a moment after its asker
+		synctest.Wait() // the parent is notified just after the caller
 		if got := ask[*messages.Catalogue](t, h, catalogueOf(t)); got.GetFailure() != nil {
 			t.Errorf("the next catalog failed: %v", got)
 		}
 		if list := h.connections(t); len(list) != 1 || list[0].GetRestarts() != 0 {
-			t.Errorf("listed is %v", list)
+			t.Errorf("connections = %v", list)
 		}
 	})
 }
 
-// TestWhatAnOlderIncarnationBeganIsDropped has actors fail while their work is open
-// somewhere else: what comes of it later reaches nobody, is not taken for the news
-// of today, and leaves nothing open.
-func TestWhatAnOlderIncarnationBeganIsDropped(t *testing.T) {
+// A connection restarts with work in flight. The late results must be discarded, and leave no session open.
+func TestConnection_DiscardsResultsFromBeforeRestart(t *testing.T) {
 	t.Run("a session that was being opened", func(t *testing.T) {
 		panicked := &atomic.Bool{}
 		faulty := func(_ *pool.Deps, c *connection.Deps, _ *catalog.Deps) {
 			c.Middleware = panicOn(&messages.CancelCall{}, false, panicked)
 		}
-		inHouse(t, faulty, func(t *testing.T, h *house) {
+		withPool(t, faulty, func(t *testing.T, h *harness) {
 			stall := make(chan struct{})
 			h.server.stall = stall
-			waiting := h.begin(call(t, "1"))
+			waiting := h.start(call(t, "1"))
 			began := time.Now()
 			h.system.Root.Send(h.pool, &messages.CancelCall{CallId: "x", Target: target(t, "acme")})
-			if got := outcome(end(t, waiting)); got == "acme" || time.Since(began) != 0 {
-				t.Errorf("the call ended %s after %s", got, time.Since(began))
+			if got := outcome(await(t, waiting)); got == "acme" || time.Since(began) != 0 {
+				t.Errorf("call outcome = %s after %s", got, time.Since(began))
 			}
-			close(stall) // the dial of the older incarnation comes to its end now
+			close(stall) // the dial from before the restart finishes now
 			synctest.Wait()
 			h.server.set(func() { h.server.stall = nil })
 			time.Sleep(time.Minute)
-			if got := outcome(end(t, h.begin(call(t, "2")))); got != "acme" {
-				t.Errorf("the next call ended %s", got)
+			if got := outcome(await(t, h.start(call(t, "2")))); got != "acme" {
+				t.Errorf("next call outcome = %s", got)
 			}
 			if open := h.server.open(); open != 1 {
 				t.Errorf("%d sessions are open", open)
@@ -297,23 +293,23 @@ func TestWhatAnOlderIncarnationBeganIsDropped(t *testing.T) {
 		faulty := func(_ *pool.Deps, c *connection.Deps, _ *catalog.Deps) {
 			c.Middleware = panicOn(&messages.CancelCall{}, false, panicked)
 		}
-		inHouse(t, faulty, func(t *testing.T, h *house) {
+		withPool(t, faulty, func(t *testing.T, h *harness) {
 			release := make(chan struct{})
 			h.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
-				<-release // whatever its context says
+				<-release // ignores cancellation
 				return &messages.ToolResult{Text: "old"}, nil
 			}
-			asker := h.count()
-			asker.ask(h, &messages.CallTool{CallId: "1", Target: target(t, "acme"), Tool: "x"})
+			client := h.newClient()
+			client.ask(h, &messages.CallTool{CallId: "1", Target: target(t, "acme"), Tool: "x"})
 			synctest.Wait()
 			h.system.Root.Send(h.pool, &messages.CancelCall{CallId: "x", Target: target(t, "acme")})
 			time.Sleep(time.Minute)
 			h.server.set(func() { h.server.call = nil })
-			asker.ask(h, &messages.CallTool{CallId: "2", Target: target(t, "acme"), Tool: "x"})
+			client.ask(h, &messages.CallTool{CallId: "2", Target: target(t, "acme"), Tool: "x"})
 			synctest.Wait()
 			close(release)
 			time.Sleep(time.Minute)
-			asker.check(t, h) // one answer each
+			client.check(t, h) // one response each
 		})
 	})
 }

@@ -22,24 +22,24 @@ func closeCRM(key messages.PoolKey, target *messages.Target) error {
 }
 
 func TestRecheck_StopsForbiddenConnectionOnceDrained(t *testing.T) {
-	d := deskOf(t, 2, "a1", "b1")
-	d.route("a1", question("1"), begin)
-	d.route("b1", question("2"), begin)
+	d := newFixture(t, 2, "a1", "b1")
+	d.route("a1", request("1"), begin)
+	d.route("b1", request("2"), begin)
 	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), CallsInFlight: 1})
 	d.onRecheck(Recheck{closeCRM})
-	d.expectLook(t, begin.Add(time.Hour), true)
+	d.expectRetireCheck(t, begin.Add(time.Hour), true)
 	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), CallsWaiting: 1})
-	d.expectLook(t, begin.Add(time.Hour), false, "stop a1")
+	d.expectRetireCheck(t, begin.Add(time.Hour), false, "stop a1")
 }
 
 func TestRecheck_PermittedAliasGetsNewConnection(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	d.route("a1", question("1"), begin)
+	d := newFixture(t, 2, "a1")
+	d.route("a1", request("1"), begin)
 	d.onRecheck(Recheck{closeCRM})
-	permitted := question("2")
+	permitted := request("2")
 	permitted.target.Server = "other"
 	expect(t, d.route("a1", permitted, begin), "stop a1")
-	expect(t, told(d.onEnded(d.id("a1"), begin), d.names), "spawn a1", "route 2 to a1")
+	expect(t, describe(d.onEnded(d.id("a1"), begin), d.names), "spawn a1", "route 2 to a1")
 }
 
 // A request from another node reaches the pool without any earlier check on this node.

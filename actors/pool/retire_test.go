@@ -1,70 +1,70 @@
-package pool
+package pool_test
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func (d *desk) look(now time.Time) (words []string, again bool) {
-	effects, again := d.onRetireDue(now)
-	return told(effects, d.names), again
-}
-
-func (d *desk) expectLook(t *testing.T, now time.Time, again bool, want ...string) {
+// retire notifies the pool that a key has moved to another node.
+func (h *harness) retire(t *testing.T, of *messages.Target) {
 	t.Helper()
-	words, more := d.look(now)
-	expect(t, words, want...)
-	if more != again {
-		t.Errorf("another look is due: %v", more)
+	key, err := messages.PoolKeyOf(of.GetKey())
+	if err != nil {
+		t.Fatal(err)
 	}
+	h.system.Root.Send(h.pool, &messages.Retire{Id: key.Digest()})
 }
 
-func TestAConnectionRetiresOnceItIsUnused(t *testing.T) {
-	for name, status := range map[string]*messages.ConnectionStatus{
-		"a call is in flight": {State: "ready", CallsInFlight: 1},
-		"a call waits":        {State: "backing-off", CallsWaiting: 1},
-		"it is connecting":    {State: "connecting"},
-		"tools are listed":    {State: "ready", Listing: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			d := deskOf(t, 2, "a1", "a2")
-			d.route("a1", question("1"), begin)
-			d.route("a2", question("2"), begin)
-			d.onRetire(d.id("a1"))
-			d.expectLook(t, begin, true) // its status does not tell of the question yet
-			status.Id = d.id("a1")
-			d.onStatus(status)
-			d.expectLook(t, begin.Add(time.Hour), true)
-			d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready"})
-			d.expectLook(t, begin.Add(time.Hour), false, "stop a1")
-			d.expectLook(t, begin.Add(time.Hour), false)
-		})
-	}
+func TestRetire_LetsCallsFinish(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
+		release := make(chan struct{})
+		h.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
+			<-release
+			return &messages.ToolResult{Text: "done"}, nil
+		}
+		slow := h.start(call(t, "1"))
+		h.retire(t, target(t, "acme"))
+		time.Sleep(time.Minute)
+		cancelled := h.start(call(t, "2"))
+		h.retire(t, target(t, "acme"))
+		h.system.Root.Send(h.pool, &messages.CancelCall{CallId: "none", Target: target(t, "acme")})
+		time.Sleep(time.Minute)
+		if open := h.server.open(); open != 1 {
+			t.Fatalf("%d sessions are open", open)
+		}
+		close(release)
+		if got := outcome(await(t, slow)) + outcome(await(t, cancelled)); got != "donedone" {
+			t.Errorf("the calls ended %s", got)
+		}
+		time.Sleep(3 * time.Second)
+		if open := h.server.open(); open != 0 {
+			t.Errorf("%d sessions are open after retiring", open)
+		}
+		h.server.set(func() { h.server.call = nil })
+		if got := outcome(await(t, h.start(call(t, "3")))); got != "acme" {
+			t.Errorf("next call outcome = %s", got)
+		}
+	})
 }
 
-func TestAQuestionTakesARetiringConnectionBackAndANoticeDoesNot(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	d.route("a1", question("1"), begin)
-	d.onRetire(d.id("a1"))
-	d.route("a1", question("2"), begin)
-	d.expectLook(t, begin.Add(time.Hour), false)
-	d.onRetire(d.id("a1"))
-	d.route("a1", notice(), begin)
-	d.expectLook(t, begin, true)
-	d.expectLook(t, begin.Add(time.Hour), false, "stop a1")
-}
-
-func TestRetiringOfWhatIsNotThereOrEndsAnyway(t *testing.T) {
-	d := deskOf(t, 2, "a1")
-	d.onRetire("nobody")
-	d.expectLook(t, begin, false)
-	d.route("a1", question("1"), begin)
-	d.onRetire(d.id("a1"))
-	d.onIdle(d.id("a1"), 1, begin)
-	d.expectLook(t, begin.Add(time.Hour), false)
-	d.route("a1", question("2"), begin)
-	d.onEnded(d.id("a1"), begin)
-	d.expectLook(t, begin.Add(time.Hour), false) // its successor was asked for
+func TestRetire_NewRequestKeepsSessionOpen(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
+		ask[*messages.Catalogue](t, h, catalogueOf(t))
+		h.retire(t, target(t, "acme"))
+		ask[*messages.Catalogue](t, h, catalogueOf(t))
+		synctest.Wait()
+		time.Sleep(10 * time.Second)
+		if open, dials := h.server.open(), len(h.server.dials); open != 1 || dials != 1 {
+			t.Errorf("%d sessions are open of %d", open, dials)
+		}
+		h.retire(t, target(t, "acme"))
+		time.Sleep(3 * time.Second)
+		if open := h.server.open(); open != 0 {
+			t.Errorf("%d sessions are open", open)
+		}
+	})
 }

@@ -29,11 +29,10 @@ func (w wire) Dial(ctx context.Context, target *messages.Target) (connection.Ses
 	}, target.GetCredential())
 }
 
-// onWire runs a story with a pool whose connections are real.
-func onWire(t *testing.T, story func(t *testing.T, h *house)) {
+func withRealConnections(t *testing.T, test func(t *testing.T, h *harness)) {
 	t.Helper()
 	transport := &http.Transport{}
-	h := &house{system: supervision.NewSystem(zap.NewNop())}
+	h := &harness{system: supervision.NewSystem(zap.NewNop())}
 	h.pool = h.system.Root.Spawn(pool.Props(pool.Deps{Logger: zap.NewNop(), Connection: func(key messages.PoolKey) *actor.Props {
 		return connection.Props(key, connection.Deps{
 			Logger: zap.NewNop(), Dialer: wire{&http.Client{Transport: transport}},
@@ -42,7 +41,7 @@ func onWire(t *testing.T, story func(t *testing.T, h *house)) {
 			},
 		})
 	}}))
-	story(t, h)
+	test(t, h)
 	if err := h.system.Root.StopFuture(h.pool).Wait(); err != nil {
 		t.Error(err)
 	}
@@ -59,8 +58,8 @@ func at(t *testing.T, server *mcptest.Server, transport messages.Transport) *mes
 	return &messages.Target{Key: key.Message(), Server: "crm"}
 }
 
-// names lists the tools by name, or says why not.
-func names(t *testing.T, h *house, to *messages.Target, fresh bool) string {
+// names returns the names of the tools, or the kind of the failure.
+func names(t *testing.T, h *harness, to *messages.Target, fresh bool) string {
 	t.Helper()
 	got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: to, Fresh: fresh})
 	if got.GetFailure() != nil {
@@ -73,11 +72,10 @@ func names(t *testing.T, h *house, to *messages.Target, fresh bool) string {
 	return strings.Join(tools, " ")
 }
 
-// TestALifeOnTheWire is a connection's life with a real server of each era: it
-// lists and calls, sees a change, loses an answer, loses its streams, and outlives
-// a restart of the server.
-func TestALifeOnTheWire(t *testing.T) {
-	for name, era := range map[string]struct {
+// For each protocol revision, a connection lists and calls tools, sees a change, loses a response, loses its
+// streams and survives a server restart.
+func TestConnection_LifecycleWithRealServer(t *testing.T) {
+	for name, revision := range map[string]struct {
 		option    mcptest.Option
 		transport messages.Transport
 	}{
@@ -88,17 +86,17 @@ func TestALifeOnTheWire(t *testing.T) {
 		mcptest.Version20241105: {mcptest.HTTPSSE(), messages.TransportSSE},
 	} {
 		t.Run(name, func(t *testing.T) {
-			server := mcptest.NewServer(t, era.option, mcptest.Tools(mcptest.Tool{Name: "find"}), mcptest.Cache(time.Hour, "private"))
-			onWire(t, func(t *testing.T, h *house) {
-				to := at(t, server, era.transport)
+			server := mcptest.NewServer(t, revision.option, mcptest.Tools(mcptest.Tool{Name: "find"}), mcptest.Cache(time.Hour, "private"))
+			withRealConnections(t, func(t *testing.T, h *harness) {
+				to := at(t, server, revision.transport)
 				if got := names(t, h, to, false); got != "find" {
-					t.Fatalf("listed are %s", got)
+					t.Fatalf("tools = %s", got)
 				}
 				find := func(id string) *messages.CallTool {
 					return &messages.CallTool{CallId: id, Target: to, Tool: "find", Arguments: []byte(`{}`)}
 				}
 				if got := outcome(ask[*messages.CallDone](t, h, find("1"))); got != "ok" {
-					t.Errorf("the call ended %s", got)
+					t.Errorf("call outcome = %s", got)
 				}
 				server.WaitStreams(1)
 				changes := func(tools ...string) {
@@ -115,8 +113,8 @@ func TestALifeOnTheWire(t *testing.T) {
 
 				server.On(mcptest.CallOf("find"), mcptest.Execute().Then(mcptest.Reset()).Once())
 				lost := ask[*messages.CallDone](t, h, find("2"))
-				if era.transport == messages.TransportHTTP && outcome(lost) != "OutcomeUnknown, sent" {
-					t.Errorf("a call whose answer was lost ended %s", outcome(lost))
+				if revision.transport == messages.TransportHTTP && outcome(lost) != "OutcomeUnknown, sent" {
+					t.Errorf("a call whose response was lost ended %s", outcome(lost))
 				}
 				eventually(t, "the next call is answered", func() bool {
 					return outcome(ask[*messages.CallDone](t, h, find("3"))) == "ok"
@@ -124,7 +122,7 @@ func TestALifeOnTheWire(t *testing.T) {
 
 				changes("other")
 				server.CloseStreams()
-				eventually(t, "a change in the gap is seen", func() bool { return names(t, h, to, false) == "other" })
+				eventually(t, "an unannounced change is seen", func() bool { return names(t, h, to, false) == "other" })
 
 				changes("find")
 				server.Restart()
@@ -136,11 +134,10 @@ func TestALifeOnTheWire(t *testing.T) {
 	}
 }
 
-// TestAChangeDuringAListingIsNotLost has the server change its tools, and say so,
-// while the second of three pages of the old list is on its way under a time to
-// live of ten minutes: the old list serves nobody who asks later.
-func TestAChangeDuringAListingIsNotLost(t *testing.T) {
-	for name, era := range map[string]struct {
+// The server announces a change while the second of three pages is in flight. Despite its ten-minute TTL, the
+// old list must not be served to later requests.
+func TestCatalog_SeesChangeDuringListing(t *testing.T) {
+	for name, revision := range map[string]struct {
 		option    mcptest.Option
 		transport messages.Transport
 	}{
@@ -149,12 +146,12 @@ func TestAChangeDuringAListingIsNotLost(t *testing.T) {
 		mcptest.Version20241105: {mcptest.HTTPSSE(), messages.TransportSSE},
 	} {
 		t.Run(name, func(t *testing.T) {
-			server := mcptest.NewServer(t, era.option, mcptest.PageSize(1), mcptest.Cache(10*time.Minute, "private"),
+			server := mcptest.NewServer(t, revision.option, mcptest.PageSize(1), mcptest.Cache(10*time.Minute, "private"),
 				mcptest.Tools(mcptest.Tool{Name: "a"}, mcptest.Tool{Name: "b"}, mcptest.Tool{Name: "c"}))
-			onWire(t, func(t *testing.T, h *house) {
-				to := at(t, server, era.transport)
+			withRealConnections(t, func(t *testing.T, h *harness) {
+				to := at(t, server, revision.transport)
 				if got := names(t, h, to, false); got != "a b c" {
-					t.Fatalf("listed are %s", got)
+					t.Fatalf("tools = %s", got)
 				}
 				server.WaitStreams(1)
 				made, release := make(chan struct{}), make(chan struct{})
@@ -179,12 +176,12 @@ func TestAChangeDuringAListingIsNotLost(t *testing.T) {
 	}
 }
 
-// TestAPageThatFailsFailsItsListingAlone breaks the second of three pages in every
-// way: nothing of the list is taken for the whole, and the next look finds it.
-func TestAPageThatFailsFailsItsListingAlone(t *testing.T) {
+// The second of three pages fails in various ways. A partial list is never served, and the next listing
+// succeeds.
+func TestCatalog_FailedPageFailsOnlyThatListing(t *testing.T) {
 	tools := mcptest.Tools(mcptest.Tool{Name: "a"}, mcptest.Tool{Name: "b"}, mcptest.Tool{Name: "c"})
 	server := mcptest.NewServer(t, tools, mcptest.PageSize(1), mcptest.Cache(10*time.Minute, "private"))
-	onWire(t, func(t *testing.T, h *house) {
+	withRealConnections(t, func(t *testing.T, h *harness) {
 		to := at(t, server, messages.TransportHTTP)
 		for _, odd := range []mcptest.Behaviour{
 			mcptest.Error(-32602, "Invalid cursor", ""), mcptest.Error(-32603, "oops", ""), mcptest.Status(500, "text/html", "<p>"),
@@ -195,7 +192,7 @@ func TestAPageThatFailsFailsItsListingAlone(t *testing.T) {
 			server.On("tools/list", mcptest.Ordinary().Once(), odd.Once())
 			got := names(t, h, to, true)
 			if got == "" || strings.HasPrefix(got, "a") && got != "a b c" {
-				t.Errorf("%s: listed are %q", odd, got)
+				t.Errorf("%s: tools = %q", odd, got)
 			}
 			server.On("tools/list")
 			eventually(t, odd.String()+": the list is found", func() bool { return names(t, h, to, true) == "a b c" })
@@ -203,7 +200,7 @@ func TestAPageThatFailsFailsItsListingAlone(t *testing.T) {
 	})
 }
 
-// eventually waits for what real sockets bring when they do.
+// eventually polls until the condition holds, for up to ten seconds.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for range 400 {
@@ -212,5 +209,5 @@ func eventually(t *testing.T, what string, holds func() bool) {
 		}
 		time.Sleep(25 * time.Millisecond)
 	}
-	t.Errorf("never: %s", what)
+	t.Errorf("timed out waiting until %s", what)
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func TestEachKeyHasOneConnectionAndItsOwnTools(t *testing.T) {
-	inHouse(t, nil, func(t *testing.T, h *house) {
+func TestPool_OneConnectionAndToolListPerKey(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
 		for range 3 {
 			for _, tenant := range []string{"acme", "globex"} {
 				got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, tenant)})
@@ -33,19 +33,19 @@ func TestEachKeyHasOneConnectionAndItsOwnTools(t *testing.T) {
 			}
 		}
 		if !slices.Equal(slices.Sorted(slices.Values(h.server.dials)), []string{"acme", "globex"}) {
-			t.Errorf("dialed were %v", h.server.dials)
+			t.Errorf("dials = %v", h.server.dials)
 		}
 		time.Sleep(time.Second)
 		list := ask[*messages.Connections](t, h, &messages.ListConnections{RequestId: "l", Tenant: "acme"})
 		if len(list.GetConnections()) != 1 || list.GetConnections()[0].GetState() != "ready" || list.GetConnections()[0].GetToolCount() != 1 {
-			t.Errorf("listed are %v", list)
+			t.Errorf("connections = %v", list)
 		}
 	})
 }
 
-func TestADeadServerIsProbedAndItsCallersReadWhyAtOnce(t *testing.T) {
-	inHouse(t, nil, func(t *testing.T, h *house) {
-		h.server.refuse = failure.New(failure.KindMcpServerUnreachable, `the server "crm" refused the connection`, nil)
+func TestConnection_FailsFastWhileServerIsDown(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
+		h.server.dialErr = failure.New(failure.KindMcpServerUnreachable, `the server "crm" refused the connection`, nil)
 		for range 50 {
 			got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")})
 			if got.GetFailure().GetKind() != string(failure.KindMcpServerUnreachable) || got.GetFailure().GetMessage() != `the server "crm" refused the connection` {
@@ -56,22 +56,22 @@ func TestADeadServerIsProbedAndItsCallersReadWhyAtOnce(t *testing.T) {
 			t.Errorf("the dead server was dialed %d times", dials)
 		}
 		time.Sleep(5 * time.Minute)
-		h.server.set(func() { h.server.refuse = nil })
+		h.server.set(func() { h.server.dialErr = nil })
 		if got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")}); got.GetFailure() != nil {
 			t.Errorf("once it is back, got %v", got)
 		}
 	})
 }
 
-func TestTheBreakerOpensOnLostAnswersAndLetsOneProbe(t *testing.T) {
-	inHouse(t, nil, func(t *testing.T, h *house) {
-		// What the catalog fetches is a success that would count between the failures.
+func TestConnection_LostResponsesOpenBreaker(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
+		// Finish the listing first: its success would reset the failure count.
 		ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")})
 		time.Sleep(time.Minute)
 		sent := 0
 		h.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
 			h.server.set(func() { sent++ })
-			return nil, lostAnswer{errors.New("the server broke off its answer")}
+			return nil, lostResponse{errors.New("the server broke off its answer")}
 		}
 		kinds := map[string]int{}
 		for i := range 40 {
@@ -89,9 +89,9 @@ func TestTheBreakerOpensOnLostAnswersAndLetsOneProbe(t *testing.T) {
 	})
 }
 
-func TestWhatIsBeyondTheLimitsIsBusyAndASlowCallDelaysNobody(t *testing.T) {
+func TestConnection_RejectsExcessCallsAndStillListsTools(t *testing.T) {
 	limits := func(_ *pool.Deps, c *connection.Deps, _ *catalog.Deps) { c.MaxCalls, c.MaxWaiting = 3, 2 }
-	inHouse(t, limits, func(t *testing.T, h *house) {
+	withPool(t, limits, func(t *testing.T, h *harness) {
 		release := make(chan struct{})
 		h.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
 			<-release
@@ -104,7 +104,7 @@ func TestWhatIsBeyondTheLimitsIsBusyAndASlowCallDelaysNobody(t *testing.T) {
 		}
 		other := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")})
 		if other.GetFailure() != nil {
-			t.Errorf("beside slow calls, the tools are %v", other)
+			t.Errorf("during slow calls, the listing returned %v", other)
 		}
 		close(release)
 		ends := map[string]int{}
@@ -121,11 +121,11 @@ func TestWhatIsBeyondTheLimitsIsBusyAndASlowCallDelaysNobody(t *testing.T) {
 	})
 }
 
-func TestIdleConnectionsCloseAndAFullPoolMakesRoom(t *testing.T) {
+func TestPool_EvictsWhenFullAndClosesIdleConnections(t *testing.T) {
 	small := func(p *pool.Deps, c *connection.Deps, _ *catalog.Deps) {
 		p.MaxConnections, c.IdleClose = 2, time.Minute
 	}
-	inHouse(t, small, func(t *testing.T, h *house) {
+	withPool(t, small, func(t *testing.T, h *harness) {
 		for _, tenant := range []string{"a", "b", "c", "d"} {
 			if got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, tenant)}); got.GetFailure() != nil {
 				t.Errorf("%s got %v", tenant, got)
@@ -146,8 +146,8 @@ func TestIdleConnectionsCloseAndAFullPoolMakesRoom(t *testing.T) {
 	})
 }
 
-func TestAMessageUnderAForeignKeyIsRefused(t *testing.T) {
-	inHouse(t, nil, func(t *testing.T, h *house) {
+func TestConnection_RejectsMessageForAnotherKey(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
 		ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")})
 		id := ask[*messages.Connections](t, h, &messages.ListConnections{RequestId: "l"}).GetConnections()[0].GetId()
 		direct := actor.NewPID(h.pool.GetAddress(), h.pool.GetId()+"/connection/"+id)

@@ -21,29 +21,29 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// lostAnswer is a call that was sent and not answered.
-type lostAnswer struct{ error }
+// lostResponse is the error of a call that was sent and got no response.
+type lostResponse struct{ error }
 
-func (lostAnswer) Sent() bool { return true }
+func (lostResponse) Sent() bool { return true }
 
-func (lostAnswer) Kind() failure.Kind { return failure.KindMcpServerUnreachable }
+func (lostResponse) Kind() failure.Kind { return failure.KindMcpServerUnreachable }
 
-func (l lostAnswer) Unwrap() error { return l.error }
+func (l lostResponse) Unwrap() error { return l.error }
 
-// server is what all sessions of a story speak to.
+// server is the fake MCP server behind all sessions of a test.
 type server struct {
 	mu       sync.Mutex
 	dials    []string
 	sessions []*session
-	// refuse is what dialing fails with; nil lets it succeed.
-	refuse error
-	// stall is waited for by dialing; nil is nothing.
+	// dialErr, if not nil, fails every dial.
+	dialErr error
+	// stall, if not nil, blocks dials until it is closed.
 	stall chan struct{}
-	// slow is waited for by listing; nil is nothing.
+	// slow, if not nil, blocks listings until it is closed.
 	slow chan struct{}
-	// unlisted is what listing fails with; nil lets it succeed.
-	unlisted error
-	// call plays a call; nil answers at once.
+	// listErr, if not nil, fails every listing.
+	listErr error
+	// call handles tool calls. If it is nil, they succeed immediately.
 	call func(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error)
 }
 
@@ -61,8 +61,8 @@ func (s *server) Dial(ctx context.Context, target *messages.Target) (connection.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dials = append(s.dials, target.GetKey().GetTenant())
-	if s.refuse != nil {
-		return nil, s.refuse
+	if s.dialErr != nil {
+		return nil, s.dialErr
 	}
 	opened := &session{server: s, tenant: target.GetKey().GetTenant()}
 	opened.lost, opened.lose = context.WithCancel(context.Background())
@@ -118,8 +118,8 @@ func (s *session) ListTools(ctx context.Context, _, _ string) (*messages.Listing
 	}
 	s.server.mu.Lock()
 	defer s.server.mu.Unlock()
-	if s.server.unlisted != nil {
-		return nil, s.server.unlisted
+	if s.server.listErr != nil {
+		return nil, s.server.listErr
 	}
 	return &messages.Listing{Etag: s.tenant, Tools: []*messages.Tool{{Name: "of-" + s.tenant}}}, nil
 }
@@ -151,18 +151,18 @@ func (s *session) Close() {
 	s.closes++
 }
 
-// house is a pool with real connections and catalogs over a played server.
-type house struct {
+// harness is a pool with real connections and catalogs, and a fake server.
+type harness struct {
 	system *actor.ActorSystem
 	pool   *actor.PID
 	server *server
 }
 
-func inHouse(t *testing.T, change func(*pool.Deps, *connection.Deps, *catalog.Deps), story func(t *testing.T, h *house)) {
+func withPool(t *testing.T, change func(*pool.Deps, *connection.Deps, *catalog.Deps), test func(t *testing.T, h *harness)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		logger := zap.NewNop()
-		h := &house{system: supervision.NewSystem(logger), server: &server{}}
+		h := &harness{system: supervision.NewSystem(logger), server: &server{}}
 		pools := pool.Deps{Logger: logger}
 		connections := connection.Deps{Dialer: h.server, Logger: logger}
 		catalogs := catalog.Deps{Logger: logger}
@@ -176,7 +176,7 @@ func inHouse(t *testing.T, change func(*pool.Deps, *connection.Deps, *catalog.De
 		}
 		pools.Connection = func(key messages.PoolKey) *actor.Props { return connection.Props(key, connections) }
 		h.pool = h.system.Root.Spawn(pool.Props(pools))
-		story(t, h)
+		test(t, h)
 		if err := h.system.Root.StopFuture(h.pool).Wait(); err != nil {
 			t.Errorf("the pool does not stop: %v", err)
 		}
@@ -197,16 +197,15 @@ func target(t testing.TB, tenant string) *messages.Target {
 	return &messages.Target{Key: key.Message(), Server: "crm"}
 }
 
-// ask puts a question and waits for its answer.
-func ask[A any](t testing.TB, h *house, question any) A {
+func ask[A any](t testing.TB, h *harness, req any) A {
 	t.Helper()
-	answer, err := h.system.Root.RequestFuture(h.pool, question, 10*time.Minute).Result()
+	answer, err := h.system.Root.RequestFuture(h.pool, req, 10*time.Minute).Result()
 	if err != nil {
-		t.Fatalf("%T has no answer: %v", question, err)
+		t.Fatalf("%T got no response: %v", req, err)
 	}
 	typed, ok := answer.(A)
 	if !ok {
-		t.Fatalf("%T is answered by %T", question, answer)
+		t.Fatalf("%T got a response of type %T", req, answer)
 	}
 	return typed
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// brief dials sessions that their server ends at once.
-type brief struct{ *server }
+// droppingDialer dials sessions that the server closes immediately.
+type droppingDialer struct{ *server }
 
-func (b brief) Dial(ctx context.Context, to *messages.Target) (connection.Session, error) {
+func (b droppingDialer) Dial(ctx context.Context, to *messages.Target) (connection.Session, error) {
 	time.Sleep(10 * time.Millisecond)
 	opened, err := b.server.Dial(ctx, to)
 	if err == nil {
@@ -24,14 +24,12 @@ func (b brief) Dial(ctx context.Context, to *messages.Target) (connection.Sessio
 	return opened, err
 }
 
-// A server that ends each session as soon as it is open is spared like one that opens
-// none, and its callers are told why.
-func TestAServerThatEndsEachSessionAtOnceIsSpared(t *testing.T) {
-	plan := func(_ *pool.Deps, c *connection.Deps, _ *catalog.Deps) { c.Dialer = brief{c.Dialer.(*server)} }
-	inHouse(t, plan, func(t *testing.T, h *house) {
+func TestConnection_BacksOffWhenSessionsCloseImmediately(t *testing.T) {
+	plan := func(_ *pool.Deps, c *connection.Deps, _ *catalog.Deps) { c.Dialer = droppingDialer{c.Dialer.(*server)} }
+	withPool(t, plan, func(t *testing.T, h *harness) {
 		for began := time.Now(); time.Since(began) < 10*time.Minute; time.Sleep(time.Second) {
-			if got := outcome(end(t, h.begin(call(t, "1")))); got != string(failure.KindMcpServerUnreachable) {
-				t.Fatalf("a call ended %s", got)
+			if got := outcome(await(t, h.start(call(t, "1")))); got != string(failure.KindMcpServerUnreachable) {
+				t.Fatalf("call outcome = %s", got)
 			}
 		}
 		if dials := len(h.server.dials); dials > 60 {
@@ -40,23 +38,22 @@ func TestAServerThatEndsEachSessionAtOnceIsSpared(t *testing.T) {
 	})
 }
 
-// One that ends the session at each call of an odd tool goes on to serve the others.
-func TestAToolThatEndsEachSessionCostsItsOwnCalls(t *testing.T) {
-	inHouse(t, nil, func(t *testing.T, h *house) {
+func TestConnection_ToolThatClosesSessionFailsOnlyItsOwnCalls(t *testing.T) {
+	withPool(t, nil, func(t *testing.T, h *harness) {
 		h.server.call = func(_ context.Context, asked *messages.CallTool) (*messages.ToolResult, error) {
 			if asked.GetTool() != "odd" {
 				return &messages.ToolResult{Text: "ok"}, nil
 			}
 			h.server.set(func() { h.server.sessions[len(h.server.sessions)-1].lose() })
-			return nil, lostAnswer{failure.New(failure.KindMcpServerUnreachable, "the session is unknown", nil)}
+			return nil, lostResponse{failure.New(failure.KindMcpServerUnreachable, "the session is unknown", nil)}
 		}
 		for range 20 {
 			odd := call(t, "1")
 			odd.Tool = "odd"
-			if got := outcome(end(t, h.begin(odd))); got != "OutcomeUnknown, sent" {
+			if got := outcome(await(t, h.start(odd))); got != "OutcomeUnknown, sent" {
 				t.Errorf("a call of the odd tool ended %s", got)
 			}
-			if got := outcome(end(t, h.begin(call(t, "2")))); got != "ok" {
+			if got := outcome(await(t, h.start(call(t, "2")))); got != "ok" {
 				t.Fatalf("a call of another tool ended %s", got)
 			}
 		}
