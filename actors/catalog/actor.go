@@ -15,39 +15,37 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// workers is the fetch in flight and the watcher, and as much again that a
-// session which was left has not let go of.
+// workers allows one fetch and one change stream, plus one of each that is still finishing on a previous
+// session.
 const workers = 4
 
-// Props makes a catalog. The props serve for one actor.
+// Props returns the props of a catalog actor. They must be used for only one actor.
 func Props(deps Deps) *actor.Props {
 	deps = deps.withDefaults()
-	versions := &lineage{}
+	versions := &versionCounter{}
 	return supervision.Answering(deps.Logger, deps.Delivery, func(ledger *supervision.Ledger) supervision.Answerer {
 		return &catalog{deps: deps, ledger: ledger, versions: versions}
 	}, actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// catalog is the actor.
+// catalog runs a machine as an actor and applies its effects.
 type catalog struct {
 	deps     Deps
 	ledger   *supervision.Ledger
-	versions *lineage
+	versions *versionCounter
 	machine  *machine
 	work     *async.Group
-	// overdue takes back the alarms of those who wait.
-	overdue map[supervision.Asked]func()
-	// stopFetch and stopWatch end what runs, nil before the first.
-	stopFetch, stopWatch func()
-	// forgetDue takes back the alarm of a fetch that was put off, and forgetSweep that of
-	// the last sweep that was set.
-	forgetDue, forgetSweep func()
-	// told says that a change is on its way through the mailbox: a server that
-	// announces without end does not fill it.
-	told *atomic.Bool
+	// deadlineTimers has the function that stops the deadline timer of each waiting request.
+	deadlineTimers map[supervision.Asked]func()
+	// stopFetch and stopWatch cancel the latest fetch and change stream. They are nil before the first.
+	stopFetch, stopWatch           func()
+	stopFetchTimer, stopSweepTimer func()
+	// changePending is true while a watchChanged is in the mailbox, so that a flood of notifications cannot
+	// fill it.
+	changePending *atomic.Bool
 }
 
-// What the catalog tells itself.
+// Messages that the catalog sends to itself.
 type (
 	fetched struct {
 		number   uint64
@@ -74,13 +72,13 @@ func (c *catalog) Receive(ctx actor.Context) {
 	case *actor.Started:
 		c.start(ctx)
 	case *messages.GetCatalogue:
-		c.ask(ctx, message)
+		c.onRequest(ctx, message)
 	case *messages.SessionOpened:
-		c.do(ctx, c.machine.onSessionOpened(message.GetEpoch(), time.Now()))
+		c.apply(ctx, c.machine.onSessionOpened(message.GetEpoch(), time.Now()))
 	case *messages.SessionClosed:
-		c.do(ctx, c.machine.onSessionClosed(message.GetEpoch(), message.GetFailure().Err()))
+		c.apply(ctx, c.machine.onSessionClosed(message.GetEpoch(), message.GetFailure().Err()))
 	case *messages.CatalogueWanted:
-		c.do(ctx, c.machine.onChanged(time.Now()))
+		c.apply(ctx, c.machine.onChanged(time.Now()))
 	case *async.Done:
 		if own, current := c.work.Take(message); current {
 			c.receiveOwn(ctx, own)
@@ -91,37 +89,36 @@ func (c *catalog) Receive(ctx actor.Context) {
 func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case fetched:
-		c.do(ctx, c.machine.onFetched(message.number, message.snapshot, message.ttl, message.err, time.Now()))
+		c.apply(ctx, c.machine.onFetched(message.number, message.snapshot, message.ttl, message.err, time.Now()))
 	case fetchDue:
-		c.do(ctx, c.machine.onDue(time.Now()))
+		c.apply(ctx, c.machine.onDue(time.Now()))
 	case sweepDue:
-		c.do(ctx, c.machine.onSweep(message.number, time.Now()))
+		c.apply(ctx, c.machine.onSweep(message.number, time.Now()))
 	case askerOverdue:
-		c.do(ctx, c.machine.onOverdue(message.asked, cmp.Or(c.deps.Source.Awaits(), errOverdue)))
+		c.apply(ctx, c.machine.onOverdue(message.asked, cmp.Or(c.deps.Source.Awaits(), errOverdue)))
 	case watchDue:
 		c.watch(message.epoch)
 	case watchOpened:
-		c.do(ctx, c.machine.onWatchOpened(message.epoch, time.Now()))
+		c.apply(ctx, c.machine.onWatchOpened(message.epoch, time.Now()))
 	case watchChanged:
 		c.onWatchChanged(ctx, message)
 	case watchEnded:
 		c.deps.Logger.Debug("tool change stream closed", zap.Bool("again", message.again), zap.Error(message.err))
-		c.do(ctx, c.machine.onWatchEnded(message.epoch, message.again, time.Now()))
+		c.apply(ctx, c.machine.onWatchEnded(message.epoch, message.again, time.Now()))
 	}
 }
 
-// errOverdue is of the kind of a server that cannot be reached, because that is
-// what one is which does not list its tools in time.
+// errOverdue treats a server that does not list its tools in time as unreachable.
 var errOverdue error = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
 
 func (c *catalog) start(ctx actor.Context) {
 	c.machine = newMachine(c.deps.TTL, c.versions)
 	c.machine.closed = failure.New(failure.KindMcpServerUnreachable, "the connection is not open", nil)
 	c.work = async.NewGroup(ctx, workers)
-	c.overdue = map[supervision.Asked]func(){}
-	c.told, c.forgetDue, c.forgetSweep = &atomic.Bool{}, func() {}, func() {}
+	c.deadlineTimers = map[supervision.Asked]func(){}
+	c.changePending, c.stopFetchTimer, c.stopSweepTimer = &atomic.Bool{}, func() {}, func() {}
 	if epoch, open := c.deps.Source.Epoch(); open {
-		c.do(ctx, c.machine.onSessionOpened(epoch, time.Now()))
+		c.apply(ctx, c.machine.onSessionOpened(epoch, time.Now()))
 	}
 }
 
@@ -132,40 +129,40 @@ func (c *catalog) End(actor.Context) {
 	}
 }
 
-func (c *catalog) ask(ctx actor.Context, question *messages.GetCatalogue) {
-	asked := supervision.NameOf(ctx.Sender(), question)
+func (c *catalog) onRequest(ctx actor.Context, request *messages.GetCatalogue) {
+	asked := supervision.NameOf(ctx.Sender(), request)
 	if c.machine.waits(asked) {
 		return
 	}
-	c.do(ctx, c.machine.onAsk(asked, question.GetFresh(), time.Now()))
-	if deadline := question.GetDeadlineUnixMs(); deadline > 0 && c.machine.waits(asked) {
-		c.overdue[asked] = c.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
+	c.apply(ctx, c.machine.onRequest(asked, request.GetFresh(), time.Now()))
+	if deadline := request.GetDeadlineUnixMs(); deadline > 0 && c.machine.waits(asked) {
+		c.deadlineTimers[asked] = c.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
 	}
 }
 
-func (c *catalog) do(ctx actor.Context, effects []effect) {
+func (c *catalog) apply(ctx actor.Context, effects []effect) {
 	for _, one := range effects {
 		switch e := one.(type) {
-		case answerSnapshot:
-			c.answered(e.asked)
+		case respondSnapshot:
+			c.stopDeadline(e.asked)
 			c.ledger.Answer(ctx, e.asked, &messages.Catalogue{RequestId: e.asked.ID, Snapshot: e.snapshot})
-		case answerFailure:
-			c.answered(e.asked)
+		case respondFailure:
+			c.stopDeadline(e.asked)
 			c.ledger.Fail(ctx, e.asked, e.why)
 		case fetch:
 			c.fetch(e)
 		case abandon:
 			c.stopFetch()
 		case fetchAfter:
-			c.forgetDue()
-			c.forgetDue = c.work.After(e.wait+c.spread(), fetchDue{})
+			c.stopFetchTimer()
+			c.stopFetchTimer = c.work.After(e.wait+c.jitter(), fetchDue{})
 		case publish:
 			ctx.Request(ctx.Parent(), &messages.CataloguePublished{Snapshot: e.snapshot})
 		case reportFailed:
 			ctx.Request(ctx.Parent(), &messages.CatalogueFailed{Failure: messages.FailureOf(e.why)})
 		case sweepAfter:
-			c.forgetSweep()
-			c.forgetSweep = c.work.After(e.in(rand.Int64N), sweepDue{e.number})
+			c.stopSweepTimer()
+			c.stopSweepTimer = c.work.After(e.delay(rand.Int64N), sweepDue{e.number})
 		case openWatch:
 			c.openWatch(e)
 		case closeWatch:
@@ -176,9 +173,9 @@ func (c *catalog) do(ctx actor.Context, effects []effect) {
 	}
 }
 
-func (c *catalog) answered(asked supervision.Asked) {
-	if stop, set := c.overdue[asked]; set {
+func (c *catalog) stopDeadline(asked supervision.Asked) {
+	if stop, set := c.deadlineTimers[asked]; set {
 		stop()
-		delete(c.overdue, asked)
+		delete(c.deadlineTimers, asked)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestMachine_BacksOffWhileNotificationsChangeNothing(t *testing.T) {
-	m, now := newMachine(time.Hour, &lineage{}), time.Now()
+	m, now := newMachine(time.Hour, &versionCounter{}), time.Now()
 	m.onSessionOpened(1, now)
 	listAndNotify := func(etag string) time.Duration {
 		m.onFetched(m.fetches, &messages.Snapshot{Etag: etag}, nil, nil, now)
@@ -17,17 +17,17 @@ func TestMachine_BacksOffWhileNotificationsChangeNothing(t *testing.T) {
 	}
 	for i := range 12 {
 		wait := listAndNotify("same")
-		if want := min(time.Second<<i, maxRespite); wait != want {
+		if want := min(time.Second<<i, maxFetchInterval); wait != want {
 			t.Fatalf("delay %d = %v, want %v", i, wait, want)
 		}
 		now = now.Add(wait)
 		m.onDue(now)
 	}
 	listAndNotify("same")
-	if m.onAsk(supervision.Asked{}, false, now); m.state != Fetching {
+	if m.onRequest(supervision.Asked{}, false, now); m.state != Fetching {
 		t.Fatal("a caller had to wait for the backoff")
 	}
-	if wait := listAndNotify("changed"); wait != respite {
+	if wait := listAndNotify("changed"); wait != minFetchInterval {
 		t.Errorf("delay after a real change = %v", wait)
 	}
 }

@@ -10,39 +10,36 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Source is the session that the connection holds at the moment. It is safe for
-// concurrent use.
+// Source is the connection's current session. It is safe for concurrent use.
 type Source interface {
-	// Epoch names the session; open says that the connection has one now.
+	// Epoch returns the session's number, and whether a session is open.
 	Epoch() (epoch uint64, open bool)
-	// ListTools fetches the whole list, all pages, within a time of its own. Where it is
-	// the one of previousEtag, the listing says so and holds no tools. With wanted
-	// somebody waits for it, and a person may be asked to authorize it.
+	// ListTools fetches all pages of the tool list, with its own timeout. If the list matches previousEtag,
+	// the result is marked unchanged and has no tools. wanted indicates that a caller is waiting, so the user
+	// may be prompted for consent.
 	ListTools(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error)
-	// Watch follows the server's changes until its stream ends; opened is called when
-	// the server has opened it, changed for each change, from any goroutine. again is
-	// false when the server offers no such stream.
+	// Watch receives change notifications until the stream ends. It calls opened when the stream opens and
+	// changed for each notification, from any goroutine. again is false if the server offers no such stream.
 	Watch(ctx context.Context, opened, changed func()) (again bool, err error)
-	// Awaits is why nothing can be fetched before a person acts; nil when it can.
+	// Awaits returns the reason why requests wait for the user's consent, or nil.
 	Awaits() error
-	// ProtocolVersion and Instructions are what the server said at the handshake.
+	// ProtocolVersion and Instructions return values from the server's handshake.
 	ProtocolVersion() string
 	Instructions() string
 }
 
-// Deps is what a catalog is made from.
+// Deps holds a catalog's dependencies and settings.
 type Deps struct {
 	Source Source
-	// TTL is how long a list is fresh when its server does not say; 0 is 5 minutes.
+	// TTL is how long a list stays fresh if the server specifies no TTL; 0 means 5 minutes.
 	TTL time.Duration
-	// Spread is within what time the process's catalogs fetch lists again for which nobody
-	// waits, so that they do not all at once; nil is no time.
+	// Spread returns the maximum random delay of a background fetch, which keeps catalogs from fetching all at
+	// the same time. Nil means no delay.
 	Spread func() time.Duration
 	Logger *zap.Logger
-	// Middleware is around the actor's Receive, inside of all other.
+	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
-	// Delivery is around the receipt of what is sent to the actor; what it keeps back
-	// never reached it.
+	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
 }
 

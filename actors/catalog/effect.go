@@ -7,38 +7,36 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
 
 type (
-	answerSnapshot struct {
+	respondSnapshot struct {
 		asked    supervision.Asked
 		snapshot *messages.Snapshot
 	}
-	answerFailure struct {
+	respondFailure struct {
 		asked supervision.Asked
 		why   error
 	}
-	// fetch begins a fetch; etag is the list that is known, and wanted says that
-	// somebody waits for it.
+	// fetch starts a fetch. etag identifies the cached list, and wanted is true if a caller is waiting.
 	fetch struct {
 		number uint64
 		etag   string
 		wanted bool
 	}
-	// abandon calls off the fetch in flight.
+	// abandon cancels the fetch in flight.
 	abandon struct{}
-	// fetchAfter has onDue called after a time, and after as much more as spreads what
-	// many catalogs want at once.
+	// fetchAfter schedules onDue after wait plus jitter.
 	fetchAfter   struct{ wait time.Duration }
 	publish      struct{ snapshot *messages.Snapshot }
 	reportFailed struct{ why error }
-	// sweepAfter has onSweep called before the list's time is over, by a spread at most.
+	// sweepAfter schedules onSweep up to spread before the list expires.
 	sweepAfter struct {
-		number        uint64
-		lives, spread time.Duration
+		number            uint64
+		remaining, spread time.Duration
 	}
-	// openWatch opens the watcher's stream, after a backoff where it broke before.
+	// openWatch opens the change stream, after a backoff if it has failed before.
 	openWatch struct {
 		epoch  uint64
 		breaks int
@@ -46,18 +44,18 @@ type (
 	closeWatch struct{}
 )
 
-func (answerSnapshot) isEffect() {}
-func (answerFailure) isEffect()  {}
-func (fetch) isEffect()          {}
-func (abandon) isEffect()        {}
-func (fetchAfter) isEffect()     {}
-func (publish) isEffect()        {}
-func (reportFailed) isEffect()   {}
-func (sweepAfter) isEffect()     {}
-func (openWatch) isEffect()      {}
-func (closeWatch) isEffect()     {}
+func (respondSnapshot) isEffect() {}
+func (respondFailure) isEffect()  {}
+func (fetch) isEffect()           {}
+func (abandon) isEffect()         {}
+func (fetchAfter) isEffect()      {}
+func (publish) isEffect()         {}
+func (reportFailed) isEffect()    {}
+func (sweepAfter) isEffect()      {}
+func (openWatch) isEffect()       {}
+func (closeWatch) isEffect()      {}
 
-// in is how long to wait, with jitter: draw returns a number below another.
-func (s sweepAfter) in(draw func(below int64) int64) time.Duration {
-	return s.lives - time.Duration(draw(int64(s.spread)+1))
+// delay returns the jittered time until the sweep. random returns a number in [0, below).
+func (s sweepAfter) delay(random func(below int64) int64) time.Duration {
+	return s.remaining - time.Duration(random(int64(s.spread)+1))
 }

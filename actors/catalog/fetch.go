@@ -12,10 +12,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// watchBackoff is between two streams of changes.
 var watchBackoff = supervision.Backoff{Base: time.Second, Cap: time.Minute}
 
-// fetch is one fetch of the list, away from the actor.
+// fetch lists the tools on a worker.
 func (c *catalog) fetch(wanted fetch) {
 	source := c.deps.Source
 	c.stopFetch = async.Go(c.work, 0,
@@ -46,9 +45,9 @@ func ttlOf(listing *messages.Listing) *time.Duration {
 	return new(time.Duration(min(listing.GetTtlMs(), maxTTL.Milliseconds())) * time.Millisecond)
 }
 
-// spread is a random part of the time within which all catalogs fetch what nobody waits
-// for, so that one change which is announced to thousands is not fetched by all at once.
-func (c *catalog) spread() time.Duration { return rand.N(c.deps.Spread() + 1) }
+// jitter returns a random delay for a background fetch, so that thousands of catalogs do not react to one
+// notification at the same time.
+func (c *catalog) jitter() time.Duration { return rand.N(c.deps.Spread() + 1) }
 
 func (c *catalog) openWatch(wanted openWatch) {
 	if wanted.breaks == 0 {
@@ -58,19 +57,18 @@ func (c *catalog) openWatch(wanted openWatch) {
 	c.work.After(watchBackoff.Wait(wanted.breaks), watchDue{wanted.epoch})
 }
 
-// watch follows the changes until the stream ends. It is work like any other:
-// away from every asker, and ended with the session or the actor.
+// watch reads the change stream on a worker, until the stream, the session or the actor ends.
 func (c *catalog) watch(epoch uint64) {
 	if epoch != c.machine.epoch || c.machine.state == Detached {
 		return
 	}
-	source, work, told := c.deps.Source, c.work, c.told
+	source, work, changePending := c.deps.Source, c.work, c.changePending
 	c.stopWatch = async.Go(work, 0,
 		func(ctx context.Context) (bool, error) {
 			return source.Watch(ctx,
 				func() { work.Tell(watchOpened{epoch}) },
 				func() {
-					if told.CompareAndSwap(false, true) {
+					if changePending.CompareAndSwap(false, true) {
 						work.Tell(watchChanged{epoch})
 					}
 				})
@@ -79,8 +77,8 @@ func (c *catalog) watch(epoch uint64) {
 }
 
 func (c *catalog) onWatchChanged(ctx actor.Context, message watchChanged) {
-	c.told.Store(false)
+	c.changePending.Store(false)
 	if message.epoch == c.machine.epoch {
-		c.do(ctx, c.machine.onChanged(time.Now()))
+		c.apply(ctx, c.machine.onChanged(time.Now()))
 	}
 }

@@ -5,10 +5,11 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is where a catalog stands.
+// State is the state of a catalog.
 type State int
 
 // The states of a catalog; see the package's documentation.
@@ -26,87 +27,79 @@ func (s State) String() string {
 }
 
 const (
-	// minTTL and maxTTL bound what a server may say about its list.
+	// minTTL and maxTTL clamp the TTL that a server specifies.
 	minTTL = time.Second
 	maxTTL = time.Hour
-	// respite is the least time between the beginnings of two fetches of which
-	// nobody waits for the second.
-	respite = time.Second
-	// maxRespite limits the backoff for a server that announces changes without making any.
-	maxRespite = 5 * time.Minute
-	// maxAskers bounds those who wait.
-	maxAskers = 1024
+	// minFetchInterval is the minimum time from the start of a fetch to the start of a background fetch.
+	minFetchInterval = time.Second
+	// maxFetchInterval limits the backoff for a server that announces changes without making any.
+	maxFetchInterval = 5 * time.Minute
+	maxWaiting       = 1024
 )
 
-// machine is a catalog without its surroundings: messages in, effects out.
+// machine is the catalog's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
 	ttl   time.Duration
 	state State
-	// epoch is the session that the state is about.
+	// epoch identifies the current session.
 	epoch uint64
-	// closed is why there is no session.
+	// closed is the error that requests get while there is no session.
 	closed error
 
-	// snapshot is the last list that was fetched, nil before the first; expires is
-	// when its time is over.
+	// snapshot is the most recently fetched list, or nil. expires is the end of its TTL.
 	snapshot *messages.Snapshot
 	expires  time.Time
-	lineage  *lineage
+	versions *versionCounter
 
-	// fetches counts the fetches that have begun. The one in flight, if any, is the
-	// last; begun is when it began.
-	fetches uint64
-	begun   time.Time
-	// changed says that a change was announced since that fetch began, doubted that
-	// one may have passed unannounced: another must follow. settling says that the
-	// one in flight is to settle such a doubt.
-	changed, doubted, settling bool
-	// due says that the beginning of a fetch that nobody waits for is set.
+	// fetches counts the started fetches, and so is the number of the latest one. startedAt is its start time.
+	fetches   uint64
+	startedAt time.Time
+	// changed is true if a change was announced since startedAt, and maybeChanged if one may have been missed.
+	// Either requires another fetch. rechecking is true if the fetch in flight was started with maybeChanged
+	// set.
+	changed, maybeChanged, rechecking bool
+	// due is true while a background fetch is scheduled.
 	due bool
-	// waiting is the askers and the number of the fetch that each waits for: the one
-	// in flight or the next.
+	// waiting maps each waiting request to the number of the fetch that it needs: the current one or the next.
 	waiting map[supervision.Asked]uint64
-	// used says that somebody asked since the last sweep, and askedSince that somebody did
-	// since the last fetch began.
-	used, askedSince bool
-	// wanted says that somebody waited when the fetch in flight began, and swept that a
-	// sweep began it.
+	// used is true if a request arrived since the last sweep, and usedSinceFetch if one arrived since
+	// startedAt.
+	used, usedSinceFetch bool
+	// wanted is true if a caller was waiting when the latest fetch started, and swept if a sweep started it.
 	wanted, swept bool
-	// early says that the sweep that is set comes long before the list's time is over.
+	// early is true if the scheduled sweep may come long before the list expires.
 	early bool
-	// announced is set from a change notification until the next fetch starts, and verifying
-	// while that fetch runs. backoff is added to the respite; it grows while such fetches
-	// find no change.
+	// announced is set from a change notification until the next fetch starts, and verifying while that fetch
+	// runs. falseAlarms counts such fetches since the list last changed.
 	announced, verifying bool
-	backoff              time.Duration
+	falseAlarms          int
 	watcher
 }
 
-// lineage is what one catalog's versions have come to. It outlives the machine,
-// so that a version never names two lists.
-type lineage struct {
+// versionCounter numbers a catalog's lists. It survives restarts, so that a version never identifies two
+// lists.
+type versionCounter struct {
 	version uint64
 	etag    string
 }
 
-func newMachine(ttl time.Duration, versions *lineage) *machine {
-	return &machine{ttl: ttl, lineage: versions, waiting: map[supervision.Asked]uint64{}}
+func newMachine(ttl time.Duration, versions *versionCounter) *machine {
+	return &machine{ttl: ttl, versions: versions, waiting: map[supervision.Asked]uint64{}}
 }
 
-// inFlight reports whether a fetch is.
 func (m *machine) inFlight() bool { return m.state == Fetching || m.state == Refreshing }
 
-// onAsk answers from the cache, or has the asker wait for a fetch.
-func (m *machine) onAsk(asked supervision.Asked, fresh bool, now time.Time) []effect {
-	m.used, m.askedSince = true, true
+// onRequest responds from the cache, or queues the request for a fetch.
+func (m *machine) onRequest(asked supervision.Asked, fresh bool, now time.Time) []effect {
+	m.used, m.usedSinceFetch = true, true
 	m.expire(now)
 	switch {
 	case m.state == Detached:
-		return []effect{answerFailure{asked, m.closed}}
+		return []effect{respondFailure{asked, m.closed}}
 	case !fresh && (m.state == Fresh || m.state == Refreshing):
-		return []effect{answerSnapshot{asked, m.snapshot}}
-	case len(m.waiting) >= maxAskers:
-		return []effect{answerFailure{asked, failure.New(failure.KindBusy, "too many requests are waiting for the server's tool list", nil)}}
+		return []effect{respondSnapshot{asked, m.snapshot}}
+	case len(m.waiting) >= maxWaiting:
+		return []effect{respondFailure{asked, failure.New(failure.KindBusy, "too many requests are waiting for the server's tool list", nil)}}
 	case !m.inFlight():
 		m.waiting[asked] = m.fetches + 1
 		return m.becomeFetching(now)
@@ -118,7 +111,7 @@ func (m *machine) onAsk(asked supervision.Asked, fresh bool, now time.Time) []ef
 	return nil
 }
 
-// expire takes a list whose time is over out of hand.
+// expire stops serving the list if its TTL has expired.
 func (m *machine) expire(now time.Time) {
 	if now.Before(m.expires) {
 		return
@@ -136,17 +129,15 @@ func (m *machine) waits(asked supervision.Asked) bool {
 	return waits
 }
 
-// onOverdue gives up an asker whose deadline has passed.
 func (m *machine) onOverdue(asked supervision.Asked, why error) []effect {
 	if !m.waits(asked) {
 		return nil
 	}
 	delete(m.waiting, asked)
-	return []effect{answerFailure{asked, why}}
+	return []effect{respondFailure{asked, why}}
 }
 
-// onChanged takes an announced change. The list is stale from now on, whatever
-// its time to live says.
+// onChanged handles a change notification, which makes the list stale regardless of its TTL.
 func (m *machine) onChanged(now time.Time) []effect {
 	m.announced = true
 	switch m.state {
@@ -155,41 +146,41 @@ func (m *machine) onChanged(now time.Time) []effect {
 		return nil
 	case Fresh, Stale:
 		m.state = Stale
-		return m.fetchSoon(now)
+		return m.scheduleFetch(now)
 	default:
 		return nil
 	}
 }
 
-// onDoubt fetches a list again which may have changed unannounced. While its time
-// lasts it is handed out meanwhile.
-func (m *machine) onDoubt(now time.Time) []effect {
+// onPossibleChange refetches a list that may have changed without a notification. The list is still served
+// until it expires.
+func (m *machine) onPossibleChange(now time.Time) []effect {
 	switch m.state {
 	case Refreshing, Fetching:
-		m.doubted = true
+		m.maybeChanged = true
 		return nil
 	case Fresh, Stale:
-		m.doubted = true
-		return m.fetchSoon(now)
+		m.maybeChanged = true
+		return m.scheduleFetch(now)
 	default:
 		return nil
 	}
 }
 
-// fetchSoon has a fetch begin that nobody waits for, after the respite at the earliest.
-func (m *machine) fetchSoon(now time.Time) []effect {
+// scheduleFetch schedules a background fetch, unless one is already scheduled.
+func (m *machine) scheduleFetch(now time.Time) []effect {
 	if m.due {
 		return nil
 	}
 	m.due = true
-	wait := respite
+	wait := minFetchInterval
 	if m.state == Stale { // a stale list is never served, so the delay hides no change
-		wait += m.backoff
+		wait = backoff.Exponential(minFetchInterval, maxFetchInterval, m.falseAlarms+1)
 	}
-	return []effect{fetchAfter{max(wait-now.Sub(m.begun), 0)}}
+	return []effect{fetchAfter{max(wait-now.Sub(m.startedAt), 0)}}
 }
 
-// onDue begins the fetch that was put off, if none has begun meanwhile.
+// onDue starts the scheduled fetch, unless another has started meanwhile.
 func (m *machine) onDue(now time.Time) []effect {
 	if !m.due {
 		return nil
@@ -207,17 +198,16 @@ func (m *machine) becomeFetching(now time.Time) []effect {
 	} else {
 		m.state = Fetching
 	}
-	m.settling = m.doubted
+	m.rechecking = m.maybeChanged
 	m.verifying, m.announced = m.announced, false
-	m.changed, m.doubted, m.due, m.askedSince = false, false, false, false
+	m.changed, m.maybeChanged, m.due, m.usedSinceFetch = false, false, false, false
 	m.fetches++
-	m.begun = now
+	m.startedAt = now
 	m.wanted, m.swept = len(m.waiting) > 0, false
 	return []effect{fetch{m.fetches, m.snapshot.GetEtag(), m.wanted}}
 }
 
-// onFetched takes the result of the fetch in flight; ttl is what the server said,
-// nil for nothing.
+// onFetched handles the result of a fetch. ttl is the server's TTL, or nil.
 func (m *machine) onFetched(number uint64, snapshot *messages.Snapshot, ttl *time.Duration, err error, now time.Time) []effect {
 	if !m.inFlight() || number != m.fetches {
 		return nil
@@ -225,52 +215,52 @@ func (m *machine) onFetched(number uint64, snapshot *messages.Snapshot, ttl *tim
 	var effects []effect
 	if err != nil {
 		m.becomeFailed()
-		if m.bothersNobody(err) {
+		if m.requeueForConsent(err) {
 			return m.becomeFetching(now)
 		}
 		effects = append(m.failWaiting(err), reportFailed{err})
 	} else {
-		effects = m.take(snapshot, ttl, now)
+		effects = m.store(snapshot, ttl, now)
 		m.becomeFetched()
 	}
 	switch {
 	case len(m.waiting) > 0:
 		return append(effects, m.becomeFetching(now)...)
-	case err == nil && (m.changed || m.doubted):
-		return append(effects, m.fetchSoon(now)...)
+	case err == nil && (m.changed || m.maybeChanged):
+		return append(effects, m.scheduleFetch(now)...)
 	default:
 		return effects
 	}
 }
 
-// take makes the fetched list the snapshot, which is the next version where it
-// differs, and answers those who waited for it.
-func (m *machine) take(snapshot *messages.Snapshot, ttl *time.Duration, now time.Time) []effect {
-	lives := m.ttl
+// store caches a fetched list, with a new version if it differs, and responds to the requests that waited for
+// it.
+func (m *machine) store(snapshot *messages.Snapshot, ttl *time.Duration, now time.Time) []effect {
+	lifetime := m.ttl
 	if ttl != nil {
-		lives = min(max(*ttl, minTTL), maxTTL)
+		lifetime = min(max(*ttl, minTTL), maxTTL)
 	}
 	if m.snapshot != nil && m.snapshot.GetEtag() == snapshot.GetEtag() {
 		snapshot.Tools = m.snapshot.GetTools()
 	}
-	if m.lineage.version == 0 || m.lineage.etag != snapshot.GetEtag() {
-		m.lineage.version++
-		m.lineage.etag = snapshot.GetEtag()
-		m.backoff = 0
+	if m.versions.version == 0 || m.versions.etag != snapshot.GetEtag() {
+		m.versions.version++
+		m.versions.etag = snapshot.GetEtag()
+		m.falseAlarms = 0
 	} else if m.verifying {
-		m.backoff = min(2*m.backoff+respite, maxRespite-respite)
+		m.falseAlarms++
 	}
-	snapshot.Version = m.lineage.version
-	snapshot.TtlMs, snapshot.FetchedUnixMs = lives.Milliseconds(), now.UnixMilli()
-	m.snapshot, m.expires = snapshot, now.Add(lives)
+	snapshot.Version = m.versions.version
+	snapshot.TtlMs, snapshot.FetchedUnixMs = lifetime.Milliseconds(), now.UnixMilli()
+	m.snapshot, m.expires = snapshot, now.Add(lifetime)
 	var effects []effect
 	for asked, wanted := range m.waiting {
 		if wanted <= m.fetches {
 			delete(m.waiting, asked)
-			effects = append(effects, answerSnapshot{asked, snapshot})
+			effects = append(effects, respondSnapshot{asked, snapshot})
 		}
 	}
-	return append(effects, publish{snapshot}, m.sweep(lives))
+	return append(effects, publish{snapshot}, m.scheduleSweep(lifetime))
 }
 
 func (m *machine) becomeFetched() {
@@ -280,23 +270,22 @@ func (m *machine) becomeFetched() {
 	}
 }
 
-// becomeFailed goes back to where the fetch began. With a doubt that was not settled the
-// list is not handed out.
+// becomeFailed handles a failed fetch. The cached list is still served only if it was fresh and no change may
+// have been missed.
 func (m *machine) becomeFailed() {
 	switch {
 	case m.snapshot == nil:
 		m.state = Empty
-	case m.state == Refreshing && !m.settling && !m.doubted:
+	case m.state == Refreshing && !m.rechecking && !m.maybeChanged:
 		m.state = Fresh
 	default:
 		m.state = Stale
 	}
 }
 
-// bothersNobody says that a fetch for which no person could be asked, because nobody
-// waited when it began, failed for that alone, and somebody waits now: those wait
-// for the next one.
-func (m *machine) bothersNobody(why error) bool {
+// requeueForConsent moves the waiting requests to the next fetch if a background fetch failed for lack of
+// authorization, and reports whether it did. Only a fetch that a caller waits for may prompt the user.
+func (m *machine) requeueForConsent(why error) bool {
 	if m.wanted || len(m.waiting) == 0 || failure.KindOf(why) != failure.KindAuthorizationRequired {
 		return false
 	}
@@ -306,19 +295,18 @@ func (m *machine) bothersNobody(why error) bool {
 	return true
 }
 
-// failWaiting tells those why who waited for the fetch in flight.
 func (m *machine) failWaiting(why error) []effect {
 	var effects []effect
 	for asked, wanted := range m.waiting {
 		if wanted <= m.fetches {
 			delete(m.waiting, asked)
-			effects = append(effects, answerFailure{asked, why})
+			effects = append(effects, respondFailure{asked, why})
 		}
 	}
 	return effects
 }
 
-// onSessionOpened begins with a new session; what an older one listed is stale.
+// onSessionOpened switches to a new session. The previous session's list becomes stale.
 func (m *machine) onSessionOpened(epoch uint64, now time.Time) []effect {
 	if epoch < m.epoch || epoch == m.epoch && m.state != Detached {
 		return nil
@@ -329,7 +317,7 @@ func (m *machine) onSessionOpened(epoch uint64, now time.Time) []effect {
 	return append(effects, append(m.becomeFetching(now), openWatch{epoch: epoch})...)
 }
 
-// onSessionClosed has nothing to fetch from any more.
+// onSessionClosed detaches from the session and fails all waiting requests.
 func (m *machine) onSessionClosed(epoch uint64, why error) []effect {
 	if epoch < m.epoch || m.state == Detached {
 		return nil
@@ -338,12 +326,12 @@ func (m *machine) onSessionClosed(epoch uint64, why error) []effect {
 	m.epoch, m.state, m.closed, m.due = epoch, Detached, why, false
 	for asked := range m.waiting {
 		delete(m.waiting, asked)
-		effects = append(effects, answerFailure{asked, why})
+		effects = append(effects, respondFailure{asked, why})
 	}
 	return effects
 }
 
-// leaveSession lets go of what runs on the session.
+// leaveSession cancels the session's change stream and fetch.
 func (m *machine) leaveSession() []effect {
 	if m.state == Detached {
 		return nil

@@ -23,14 +23,13 @@ func asked(id int) supervision.Asked { return supervision.Asked{Asker: "run", ID
 
 func list(etag string) *messages.Snapshot { return &messages.Snapshot{Etag: etag} }
 
-// told are effects in words.
-func told(effects []effect) []string {
+func describe(effects []effect) []string {
 	var words []string
 	for _, one := range effects {
 		switch e := one.(type) {
-		case answerSnapshot:
+		case respondSnapshot:
 			words = append(words, fmt.Sprintf("answer %s: %s v%d", e.asked.ID, e.snapshot.GetEtag(), e.snapshot.GetVersion()))
-		case answerFailure:
+		case respondFailure:
 			words = append(words, fmt.Sprintf("fail %s: %s", e.asked.ID, failure.KindOf(e.why)))
 		case fetch:
 			words = append(words, fmt.Sprintf("fetch %d", e.number))
@@ -43,7 +42,7 @@ func told(effects []effect) []string {
 		case reportFailed:
 			words = append(words, "report")
 		case sweepAfter:
-			words = append(words, "sweep after "+e.lives.String())
+			words = append(words, "sweep after "+e.remaining.String())
 		case openWatch:
 			words = append(words, fmt.Sprintf("watch %d", e.breaks))
 		case closeWatch:
@@ -53,16 +52,16 @@ func told(effects []effect) []string {
 	return words
 }
 
-func TestStories(t *testing.T) {
+func TestMachine_Transitions(t *testing.T) {
 	type step struct {
 		does  func(m *machine, now time.Time) []effect
-		after time.Duration // since the step before
+		after time.Duration // since the previous step
 		want  []string
 		state State
 	}
 	opens := step{func(m *machine, now time.Time) []effect { return m.onSessionOpened(1, now) }, 0, []string{"fetch 1", "watch 0"}, Fetching}
 	asks := func(id int, fresh bool) func(*machine, time.Time) []effect {
-		return func(m *machine, now time.Time) []effect { return m.onAsk(asked(id), fresh, now) }
+		return func(m *machine, now time.Time) []effect { return m.onRequest(asked(id), fresh, now) }
 	}
 	fetches := func(number uint64, etag string) func(*machine, time.Time) []effect {
 		return func(m *machine, now time.Time) []effect { return m.onFetched(number, list(etag), nil, nil, now) }
@@ -73,7 +72,7 @@ func TestStories(t *testing.T) {
 	first := step{fetches(1, "a"), 0, []string{"publish v1", "sweep after 1m0s"}, Fresh}
 	changes := func(m *machine, now time.Time) []effect { return m.onChanged(now) }
 	streams := func(m *machine, now time.Time) []effect { return m.onWatchOpened(1, now) }
-	rings := func(m *machine, now time.Time) []effect { return m.onDue(now) }
+	timerFires := func(m *machine, now time.Time) []effect { return m.onDue(now) }
 	sweeps := func(number uint64) func(*machine, time.Time) []effect {
 		return func(m *machine, now time.Time) []effect { return m.onSweep(number, now) }
 	}
@@ -81,12 +80,12 @@ func TestStories(t *testing.T) {
 	closes := func(m *machine, _ time.Time) []effect { return m.onSessionClosed(1, errList) }
 
 	for name, steps := range map[string][]step{
-		"without a session there is nothing": {
+		"requests fail without a session": {
 			{asks(1, false), 0, []string{"fail 1: McpServerUnreachable"}, Detached},
 			{changes, 0, nil, Detached},
 			{fetches(0, "a"), 0, nil, Detached},
 		},
-		"one fetch serves all who wait": {
+		"one fetch serves all waiting requests": {
 			opens,
 			{asks(1, false), 0, nil, Fetching},
 			{asks(2, false), 0, nil, Fetching},
@@ -95,7 +94,7 @@ func TestStories(t *testing.T) {
 			{fetches(2, "a"), 0, []string{"answer 3: a v1", "publish v1", "sweep after 1m0s"}, Fresh},
 			{asks(4, false), 0, []string{"answer 4: a v1"}, Fresh},
 		},
-		"a fresh list is one whose fetch began after the question": {
+		"a fresh request waits for a new fetch": {
 			opens,
 			{asks(1, true), 0, nil, Fetching},
 			{fetches(1, "a"), 0, []string{"publish v1", "sweep after 1m0s", "fetch 2"}, Refreshing},
@@ -111,37 +110,37 @@ func TestStories(t *testing.T) {
 			{fetches(1, "a"), 0, []string{"answer 1: a v1", "publish v1", "sweep after 1m0s", "fetch 2"}, Fetching},
 			{fetches(2, "b"), 0, []string{"answer 2: b v2", "publish v2", "sweep after 1m0s"}, Fresh},
 		},
-		"a storm of changes is one fetch a second": {
+		"a flood of changes causes one fetch a second": {
 			opens,
 			first,
 			{changes, 0, []string{"fetch after 1s"}, Stale},
 			{changes, 300 * time.Millisecond, nil, Stale},
-			{rings, 700 * time.Millisecond, []string{"fetch 2"}, Fetching},
+			{timerFires, 700 * time.Millisecond, []string{"fetch 2"}, Fetching},
 			{changes, 0, nil, Fetching},
 			{fetches(2, "b"), 100 * time.Millisecond, []string{"publish v2", "sweep after 1m0s", "fetch after 900ms"}, Stale},
 			{asks(1, false), 0, []string{"fetch 3"}, Fetching},
-			{rings, 900 * time.Millisecond, nil, Fetching},
+			{timerFires, 900 * time.Millisecond, nil, Fetching},
 			{fetches(3, "b"), 0, []string{"answer 1: b v2", "publish v2", "sweep after 1m0s"}, Fresh},
 		},
-		"nobody waits for a fetch that was put off": {
+		"a request starts a scheduled fetch immediately": {
 			opens,
 			first,
 			{changes, time.Minute / 2, []string{"fetch after 0s"}, Stale},
 			{asks(1, false), 0, []string{"fetch 2"}, Fetching},
 			{fetches(2, "b"), 0, []string{"answer 1: b v2", "publish v2", "sweep after 1m0s"}, Fresh},
-			{rings, time.Second, nil, Fresh},
+			{timerFires, time.Second, nil, Fresh},
 		},
-		"a stream that opened is reason to look again, not to doubt at once": {
+		"an opened stream causes a background refresh": {
 			opens,
 			first,
 			{streams, time.Minute / 2, []string{"fetch after 0s"}, Fresh},
-			{rings, time.Second, []string{"fetch 2"}, Refreshing},
+			{timerFires, time.Second, []string{"fetch 2"}, Refreshing},
 			{asks(1, false), 0, []string{"answer 1: a v1"}, Refreshing},
 			{fails(2), 0, []string{"report"}, Stale},
 			{asks(2, false), 0, []string{"fetch 3"}, Fetching},
 			{fails(3), 0, []string{"fail 2: McpServerUnreachable", "report"}, Stale},
 		},
-		"a sweep that fails costs nobody a list whose time is not over": {
+		"a failed sweep keeps an unexpired list": {
 			opens,
 			first,
 			{asks(1, false), 0, []string{"answer 1: a v1"}, Fresh},
@@ -150,7 +149,7 @@ func TestStories(t *testing.T) {
 			{asks(2, false), 0, []string{"answer 2: a v1"}, Fresh},
 			{asks(3, false), 5 * time.Second, []string{"fetch 3"}, Fetching},
 		},
-		"a sweep that fails settles no doubt that came meanwhile": {
+		"a failed sweep drops a list that may have changed": {
 			opens,
 			first,
 			{asks(1, false), 0, []string{"answer 1: a v1"}, Fresh},
@@ -160,21 +159,21 @@ func TestStories(t *testing.T) {
 			{fails(2), 0, []string{"report"}, Stale},
 			{asks(2, false), 0, []string{"fetch 3"}, Fetching},
 		},
-		"a list that is swept early is looked at again when nobody has used it yet": {
+		"an early sweep of an unused list is rescheduled": {
 			opens,
 			first,
 			{sweeps(1), 20 * time.Second, []string{"sweep after 40s"}, Fresh},
 			{asks(1, false), 20 * time.Second, []string{"answer 1: a v1"}, Fresh},
 			{sweeps(1), 15 * time.Second, []string{"fetch 2"}, Refreshing},
 		},
-		"a list that nobody uses is not swept": {
+		"an unused list is not swept": {
 			opens,
 			first,
 			{sweeps(1), 55 * time.Second, nil, Fresh},
 			{asks(1, false), 10 * time.Second, []string{"fetch 2"}, Fetching},
 			{sweeps(1), 0, nil, Fetching},
 		},
-		"a list whose time ends while it is fetched again is waited for": {
+		"requests wait if the list expires during a refresh": {
 			opens,
 			first,
 			{asks(1, false), 0, []string{"answer 1: a v1"}, Fresh},
@@ -182,7 +181,7 @@ func TestStories(t *testing.T) {
 			{asks(2, false), 10 * time.Second, nil, Fetching},
 			{fetches(2, "a"), 0, []string{"answer 2: a v1", "publish v1", "sweep after 1m0s"}, Fresh},
 		},
-		"a stream that always ends is opened ever later, one that lasted soon": {
+		"stream backoff grows, and resets after a stable stream": {
 			opens,
 			{streams, 0, nil, Fetching},
 			{ends, 0, []string{"watch 1"}, Fetching},
@@ -192,7 +191,7 @@ func TestStories(t *testing.T) {
 			{ends, time.Minute, []string{"watch 1"}, Fetching},
 			{func(m *machine, now time.Time) []effect { return m.onWatchEnded(1, false, now) }, 0, nil, Fetching},
 		},
-		"a session that is closed ends all that hangs on it": {
+		"closing the session cancels the stream, fetch and requests": {
 			opens,
 			{asks(1, false), 0, nil, Fetching},
 			{closes, 0, []string{"close watch", "abandon", "fail 1: McpServerUnreachable"}, Detached},
@@ -205,11 +204,11 @@ func TestStories(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, now := newMachine(time.Minute, &lineage{}), begin
+			m, now := newMachine(time.Minute, &versionCounter{}), begin
 			m.closed = errList
 			for i, step := range steps {
 				now = now.Add(step.after)
-				got := told(step.does(m, now))
+				got := describe(step.does(m, now))
 				slices.Sort(got)
 				want := slices.Clone(step.want)
 				slices.Sort(want)
@@ -221,26 +220,25 @@ func TestStories(t *testing.T) {
 	}
 }
 
-func TestTooManyAskersAreTurnedAway(t *testing.T) {
-	m := newMachine(time.Minute, &lineage{})
+func TestMachine_LimitsWaitingRequests(t *testing.T) {
+	m := newMachine(time.Minute, &versionCounter{})
 	m.onSessionOpened(1, begin)
-	for i := range maxAskers {
-		m.onAsk(asked(i), false, begin)
+	for i := range maxWaiting {
+		m.onRequest(asked(i), false, begin)
 	}
-	if got := told(m.onAsk(asked(maxAskers), false, begin)); !slices.Equal(got, []string{"fail 1024: Busy"}) {
+	if got := describe(m.onRequest(asked(maxWaiting), false, begin)); !slices.Equal(got, []string{"fail 1024: Busy"}) {
 		t.Errorf("got %q", got)
 	}
 }
 
-// TestAnyOrder has anything happen in any order. One fetch at most is in flight;
-// each asker has one answer or waits for a fetch; and none gets a list whose fetch
-// began before a change that was announced before the question.
-func TestAnyOrder(t *testing.T) {
+// After random events, at most one fetch is in flight, each request has one response or waits for a fetch, and
+// no request gets a list that was already stale when it arrived.
+func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, now := newMachine(time.Minute, &lineage{}), begin
+		m, now := newMachine(time.Minute, &versionCounter{}), begin
 		m.closed = errList
-		questions, answers := 0, map[string]int{}
-		changes, begun := 0, 0 // changes that were announced, and those before the fetch in flight
+		requests, answers := 0, map[string]int{}
+		changes, begun := 0, 0 // notifications in total, and before the current fetch
 		since := map[string]int{}
 		seen := map[*messages.Snapshot]int{}
 		inFlight, epoch := uint64(0), uint64(0)
@@ -254,12 +252,12 @@ func TestAnyOrder(t *testing.T) {
 					inFlight, begun = e.number, changes
 				case abandon:
 					inFlight = 0
-				case answerSnapshot:
+				case respondSnapshot:
 					answers[e.asked.ID]++
 					if seen[e.snapshot] < since[e.asked.ID] {
-						t.Fatalf("question %s got a stale list", e.asked.ID)
+						t.Fatalf("request %s got a stale list", e.asked.ID)
 					}
-				case answerFailure:
+				case respondFailure:
 					answers[e.asked.ID]++
 				}
 			}
@@ -268,9 +266,9 @@ func TestAnyOrder(t *testing.T) {
 			now = now.Add(time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * time.Millisecond)
 			switch rapid.IntRange(0, 8).Draw(t, "step") {
 			case 0, 1:
-				questions++
-				since[fmt.Sprint(questions)] = changes
-				take(m.onAsk(asked(questions), rapid.Bool().Draw(t, "fresh"), now))
+				requests++
+				since[fmt.Sprint(requests)] = changes
+				take(m.onRequest(asked(requests), rapid.Bool().Draw(t, "fresh"), now))
 			case 2:
 				if m.state != Detached {
 					changes++
@@ -295,19 +293,19 @@ func TestAnyOrder(t *testing.T) {
 			case 7:
 				take(m.onSessionClosed(epoch, errList))
 			case 8:
-				take(m.onOverdue(asked(rapid.IntRange(1, questions+1).Draw(t, "which")), errList))
+				take(m.onOverdue(asked(rapid.IntRange(1, requests+1).Draw(t, "which")), errList))
 			}
 			if m.inFlight() != (inFlight != 0) {
 				t.Fatalf("the catalog is %s, and fetch %d is in flight", m.state, inFlight)
 			}
 		}
-		for i := 1; i <= questions; i++ {
+		for i := 1; i <= requests; i++ {
 			waits := m.waits(asked(i))
 			if waits && inFlight == 0 {
-				t.Fatalf("question %d waits for nothing", i)
+				t.Fatalf("request %d waits without a fetch", i)
 			}
 			if want := map[bool]int{true: 0, false: 1}[waits]; answers[fmt.Sprint(i)] != want {
-				t.Fatalf("question %d has %d answers; it waits: %v", i, answers[fmt.Sprint(i)], waits)
+				t.Fatalf("request %d has %d responses; waiting: %v", i, answers[fmt.Sprint(i)], waits)
 			}
 		}
 	})

@@ -2,8 +2,8 @@ package catalog
 
 import "time"
 
-// onSweep fetches a list again whose time is nearly over, if somebody uses it. One that
-// nobody has used yet long before is looked at again then.
+// onSweep refreshes a list before it expires, if it is in use. If an early sweep finds it unused, another is
+// scheduled shortly before expiry.
 func (m *machine) onSweep(number uint64, now time.Time) []effect {
 	switch {
 	case m.state != Fresh || number != m.fetches:
@@ -13,25 +13,24 @@ func (m *machine) onSweep(number uint64, now time.Time) []effect {
 		effects := m.becomeFetching(now)
 		m.swept = true
 		return effects
-	case m.early && m.expires.Sub(now) > m.lives()/10:
+	case m.early && m.expires.Sub(now) > m.snapshotTTL()/10:
 		m.early = false
-		return []effect{sweepAfter{number, m.expires.Sub(now), m.lives() / 10}}
+		return []effect{sweepAfter{number, m.expires.Sub(now), m.snapshotTTL() / 10}}
 	default:
 		return nil
 	}
 }
 
-// sweep sets the next sweep. A list that did not come by one may have come together with
-// very many, and is swept at any time of its life, so that they are apart from then on.
-func (m *machine) sweep(lives time.Duration) effect {
+// scheduleSweep schedules the next sweep. A list that was not fetched by a sweep may have arrived together
+// with many others, so its sweep is spread over the last 80% of its TTL.
+func (m *machine) scheduleSweep(lifetime time.Duration) effect {
 	m.early = !m.swept
 	if m.early {
-		return sweepAfter{m.fetches, lives, lives - lives/5}
+		return sweepAfter{m.fetches, lifetime, lifetime - lifetime/5}
 	}
-	return sweepAfter{m.fetches, lives, lives / 10}
+	return sweepAfter{m.fetches, lifetime, lifetime / 10}
 }
 
-// lives is how long the list is fresh from when it came.
-func (m *machine) lives() time.Duration {
+func (m *machine) snapshotTTL() time.Duration {
 	return time.Duration(m.snapshot.GetTtlMs()) * time.Millisecond
 }

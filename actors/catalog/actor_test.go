@@ -20,8 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// source plays a session: a list that changes, answered after a delay with what
-// it was when the request came.
+// source is a fake session. It responds after a delay, with the list as of the request.
 type source struct {
 	mu      sync.Mutex
 	list    int
@@ -29,7 +28,7 @@ type source struct {
 	ttl     *int64
 	fail    error
 	fetches int
-	// streams is the streams of changes that are open; ending one ends its Watch.
+	// streams holds the change streams. Ending one makes its Watch return.
 	streams []stream
 	opened  int
 	offers  bool
@@ -88,7 +87,7 @@ func (s *source) Watch(ctx context.Context, opened, changed func()) (bool, error
 	return true, nil
 }
 
-// change is a new list, announced on every stream.
+// change changes the list and notifies every stream.
 func (s *source) change() {
 	s.mu.Lock()
 	s.list++
@@ -105,8 +104,7 @@ func (s *source) fetched() int {
 	return s.fetches
 }
 
-// story runs a catalog under a parent.
-func story(t *testing.T, s *source, deps catalog.Deps, tell func(t *testing.T, ask func(fresh bool) *messages.Catalogue)) {
+func withCatalog(t *testing.T, s *source, deps catalog.Deps, test func(t *testing.T, ask func(fresh bool) *messages.Catalogue)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		deps.Source, deps.Logger = s, zap.NewNop()
@@ -119,13 +117,13 @@ func story(t *testing.T, s *source, deps catalog.Deps, tell func(t *testing.T, a
 		}))
 		synctest.Wait()
 		asked := 0
-		tell(t, func(fresh bool) *messages.Catalogue {
+		test(t, func(fresh bool) *messages.Catalogue {
 			asked++
 			answer, err := system.Root.RequestFuture(child, &messages.GetCatalogue{
 				RequestId: fmt.Sprint(asked), Fresh: fresh, DeadlineUnixMs: time.Now().Add(30 * time.Second).UnixMilli(),
 			}, time.Hour).Result()
 			if err != nil {
-				t.Fatalf("question %d has no answer: %v", asked, err)
+				t.Fatalf("request %d got no response: %v", asked, err)
 			}
 			return answer.(*messages.Catalogue)
 		})
@@ -143,16 +141,16 @@ func name(got *messages.Catalogue) string {
 	return got.GetSnapshot().GetTools()[0].GetName()
 }
 
-func TestAChangeDuringAFetchCausesExactlyOneMore(t *testing.T) {
+func TestCatalog_ChangesDuringFetchCauseOneRefetch(t *testing.T) {
 	s := &source{offers: true}
-	story(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		ask(false)
 		time.Sleep(10 * time.Second)
 		s.set(func() { s.delay = 500 * time.Millisecond; s.ttl = new(int64(600_000)) })
 		before := s.fetched()
 		s.change()
 		for s.fetched() == before {
-			time.Sleep(10 * time.Millisecond) // nobody waits for it
+			time.Sleep(10 * time.Millisecond) // a background fetch
 		}
 		for range 5 {
 			s.change()
@@ -170,12 +168,11 @@ func TestAChangeDuringAFetchCausesExactlyOneMore(t *testing.T) {
 	})
 }
 
-// TestAListThatNobodyWaitsForIsFetchedAtARandomMoment has a change announced to one of a
-// large crowd: it is fetched in its own time, or as soon as somebody asks.
-func TestAListThatNobodyWaitsForIsFetchedAtARandomMoment(t *testing.T) {
+// A notification causes a fetch after a random delay, or as soon as a request arrives.
+func TestCatalog_JittersBackgroundFetches(t *testing.T) {
 	s := &source{offers: true}
 	const spread = 10 * time.Second
-	story(t, s, catalog.Deps{TTL: time.Hour, Spread: func() time.Duration { return spread }}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour, Spread: func() time.Duration { return spread }}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		ask(false)
 		moments := map[time.Duration]bool{}
 		for change := 1; change <= 40; change++ {
@@ -204,9 +201,9 @@ func TestAListThatNobodyWaitsForIsFetchedAtARandomMoment(t *testing.T) {
 	})
 }
 
-func TestAnAskerNeverGetsAListThatAnAnnouncedChangeHadMadeStale(t *testing.T) {
+func TestCatalog_NeverServesStaleListAfterNotification(t *testing.T) {
 	s := &source{offers: true, delay: 500 * time.Millisecond}
-	story(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		for want := 1; want < 20; want++ {
 			ask(false)
 			s.change()
@@ -218,29 +215,29 @@ func TestAnAskerNeverGetsAListThatAnAnnouncedChangeHadMadeStale(t *testing.T) {
 	})
 }
 
-func TestTimeToLive(t *testing.T) {
+func TestCatalog_TTL(t *testing.T) {
 	for name, test := range map[string]struct {
 		server *int64
 		lives  time.Duration
 	}{
-		"the deployment's":      {nil, 5 * time.Minute},
-		"the server's":          {new(int64(20_000)), 20 * time.Second},
+		"default":               {nil, 5 * time.Minute},
+		"set by the server":     {new(int64(20_000)), 20 * time.Second},
 		"at least a second":     {new(int64(0)), time.Second},
 		"at most an hour":       {new(int64(1 << 50)), time.Hour},
 		"never a negative time": {new(int64(-5)), time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &source{ttl: test.server}
-			story(t, s, catalog.Deps{TTL: 5 * time.Minute}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+			withCatalog(t, s, catalog.Deps{TTL: 5 * time.Minute}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 				if got := ask(false).GetSnapshot().GetTtlMs(); got != test.lives.Milliseconds() {
-					t.Errorf("the list lives %d ms", got)
+					t.Errorf("TTL = %d ms", got)
 				}
 				before := s.fetched()
 				ask(false)
 				if s.fetched() != before {
 					t.Error("a fresh list was fetched again")
 				}
-				// Nobody asks: it is swept once more, because it was in use, and then left.
+				// Without further requests, the list is swept at most once.
 				time.Sleep(10 * test.lives)
 				if more := s.fetched() - before; more > 1 {
 					t.Errorf("an unused list was fetched %d times", more)
@@ -255,9 +252,9 @@ func TestTimeToLive(t *testing.T) {
 	}
 }
 
-func TestAStreamThatEndsIsOpenedAgainAndTheListFetchedAgain(t *testing.T) {
+func TestCatalog_ReopensStreamAndRefetches(t *testing.T) {
 	s := &source{offers: true}
-	story(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		ask(false)
 		time.Sleep(time.Minute)
 		for round := 1; round < 5; round++ {
@@ -278,11 +275,11 @@ func TestAStreamThatEndsIsOpenedAgainAndTheListFetchedAgain(t *testing.T) {
 	})
 }
 
-// Proxies end a stream that is silent, after a minute or less. It is opened again at once, and
-// the list fetched only for those who ask.
-func TestAStreamThatEndsEveryMinuteCostsNoLists(t *testing.T) {
+// Proxies close a silent stream after a minute or less. The catalog reopens it, but refetches the list only on
+// demand.
+func TestCatalog_StreamReconnectsDoNotRefetchUnusedList(t *testing.T) {
 	s := &source{offers: true}
-	story(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		ask(false)
 		time.Sleep(time.Minute)
 		ask(false)
@@ -297,7 +294,7 @@ func TestAStreamThatEndsEveryMinuteCostsNoLists(t *testing.T) {
 		if lists := s.fetched() - before; lists > 1 || opened != cuts+1 {
 			t.Errorf("after %d cuts the stream was opened %d times, and %d lists were fetched", cuts, opened, lists)
 		}
-		s.set(func() { s.list++ }) // and nobody told
+		s.set(func() { s.list++ }) // without a notification
 		s.set(func() { s.streams[len(s.streams)-1].end() })
 		time.Sleep(time.Minute)
 		if got := name(ask(false)); got != "list1" {
@@ -306,9 +303,9 @@ func TestAStreamThatEndsEveryMinuteCostsNoLists(t *testing.T) {
 	})
 }
 
-func TestAFailureIsToldAndTheNextAskerTriesAgain(t *testing.T) {
+func TestCatalog_ReportsFailureAndRetriesOnNextRequest(t *testing.T) {
 	s := &source{fail: failure.New(failure.KindMcpResponseTooLarge, "too large", nil)}
-	story(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		for range 3 {
 			if got := name(ask(false)); got != string(failure.KindMcpResponseTooLarge) {
 				t.Errorf("got %s", got)
@@ -320,14 +317,14 @@ func TestAFailureIsToldAndTheNextAskerTriesAgain(t *testing.T) {
 		}
 		s.set(func() { s.delay = time.Hour })
 		if got := name(ask(true)); got != string(failure.KindMcpServerUnreachable) {
-			t.Errorf("a server that does not answer: got %s", got)
+			t.Errorf("a server that does not respond: got %s", got)
 		}
 	})
 }
 
-func TestVersionsCountChangesAndEqualBytesAreTheSameVersion(t *testing.T) {
+func TestCatalog_VersionIncreasesOnlyOnChange(t *testing.T) {
 	s := &source{}
-	story(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{TTL: time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		first := ask(true).GetSnapshot()
 		same := ask(true).GetSnapshot()
 		s.change()

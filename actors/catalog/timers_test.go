@@ -10,11 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// A server whose lists live long and change all the time costs no more memory than one
-// that is quiet.
-func TestListsThatChangeWithoutEndLeaveNothing(t *testing.T) {
+// With a long TTL, each change would otherwise leave a sweep timer behind.
+func TestCatalog_FrequentChangesLeakNoTimers(t *testing.T) {
 	s := &source{offers: true, ttl: new(time.Hour.Milliseconds())}
-	story(t, s, catalog.Deps{}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+	withCatalog(t, s, catalog.Deps{}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
 		ask(false)
 		held := func() uint64 {
 			synctest.Wait()
