@@ -13,10 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// workers is a flight, and one with a person.
+// workers allows one token request and one consent flow at the same time.
 const workers = 2
 
-// backoff is between two attempts to get a token.
 var backoff = supervision.Backoff{Base: 200 * time.Millisecond, Cap: time.Minute}
 
 // Props returns the props for one actor. They must not be reused.
@@ -27,28 +26,27 @@ func Props(deps Deps) *actor.Props {
 	}, actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// tokenrefresh is the actor.
+// tokenrefresh runs a machine as an actor and applies its effects.
 type tokenrefresh struct {
 	deps    Deps
 	ledger  *supervision.Ledger
 	machine *machine
 	work    *async.Group
-	// overdue takes back the alarms of those who wait.
-	overdue map[supervision.Asked]func()
-	// ahead takes back the alarm before the present token's end.
-	ahead func()
+	// deadlineTimers has the function that stops the deadline timer of each waiting request.
+	deadlineTimers   map[supervision.Asked]func()
+	stopRefreshTimer func()
 }
 
-// What the actor tells itself.
+// Messages that the actor sends to itself. Fault plans match their type names.
 type (
-	landed struct {
+	landed struct { // a flight's attempt finished
 		number uint64
 		token  Token
 		err    error
 	}
 	flightDue    struct{ number uint64 }
-	calm         struct{ number uint64 }
-	aheadDue     struct{ version uint64 }
+	calm         struct{ number uint64 }  // the backoff ended
+	aheadDue     struct{ version uint64 } // the scheduled refresh is due
 	askerOverdue struct{ asked supervision.Asked }
 )
 
@@ -69,15 +67,15 @@ func (t *tokenrefresh) Receive(ctx actor.Context) {
 func (t *tokenrefresh) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case landed:
-		t.do(ctx, t.machine.onLanded(message.number, message.token, message.err, time.Now()))
+		t.apply(ctx, t.machine.onFlightDone(message.number, message.token, message.err, time.Now()))
 	case flightDue:
-		t.do(ctx, t.machine.onFlightDue(message.number))
+		t.apply(ctx, t.machine.onFlightDue(message.number))
 	case calm:
-		t.do(ctx, t.machine.onCalm(message.number, time.Now()))
+		t.apply(ctx, t.machine.onBackoffEnded(message.number, time.Now()))
 	case aheadDue:
-		t.do(ctx, t.machine.onAhead(message.version, time.Now()))
+		t.apply(ctx, t.machine.onRefreshDue(message.version, time.Now()))
 	case askerOverdue:
-		t.do(ctx, t.machine.onOverdue(message.asked))
+		t.apply(ctx, t.machine.onOverdue(message.asked))
 	}
 }
 
@@ -87,9 +85,9 @@ func (t *tokenrefresh) start(ctx actor.Context) {
 		scopes: t.deps.Scopes, accepted: t.deps.Keeper.Accepted, used: t.deps.Keeper.Used,
 	})
 	t.work = async.NewGroup(ctx, workers)
-	t.overdue = map[supervision.Asked]func(){}
-	t.ahead = func() {}
-	t.do(ctx, t.machine.onStart())
+	t.deadlineTimers = map[supervision.Asked]func(){}
+	t.stopRefreshTimer = func() {}
+	t.apply(ctx, t.machine.onStart())
 }
 
 // End implements [supervision.Answerer].
@@ -99,68 +97,68 @@ func (t *tokenrefresh) End(actor.Context) {
 	}
 }
 
-func (t *tokenrefresh) needToken(ctx actor.Context, question *messages.NeedToken) {
-	asked := supervision.NameOf(ctx.Sender(), question)
-	if deadline := question.GetDeadlineUnixMs(); deadline > 0 {
-		t.overdue[asked] = t.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
+func (t *tokenrefresh) needToken(ctx actor.Context, request *messages.NeedToken) {
+	asked := supervision.NameOf(ctx.Sender(), request)
+	if deadline := request.GetDeadlineUnixMs(); deadline > 0 {
+		t.deadlineTimers[asked] = t.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
 	}
-	t.do(ctx, t.machine.onNeed(asked, need{
-		have:      question.GetHave(),
-		refusal:   Refusal{Status: int(question.GetStatus()), Challenge: question.GetChallenge()},
-		operation: question.GetOperation(), background: question.GetBackground(),
+	t.apply(ctx, t.machine.onNeed(asked, need{
+		have:      request.GetHave(),
+		refusal:   Refusal{Status: int(request.GetStatus()), Challenge: request.GetChallenge()},
+		operation: request.GetOperation(), background: request.GetBackground(),
 	}, time.Now()))
 }
 
-func (t *tokenrefresh) do(ctx actor.Context, effects []effect) {
-	// Before the answers: who has one may ask for the status next.
+func (t *tokenrefresh) apply(ctx actor.Context, effects []effect) {
+	// Send the status first: a caller may query it right after its response.
 	ctx.Send(ctx.Parent(), t.machine.status())
 	for _, one := range effects {
 		switch e := one.(type) {
-		case fly:
-			t.fly(e.flight)
-		case flyAfter:
+		case startFlight:
+			t.runFlight(e.flight)
+		case retryAfter:
 			t.work.After(backoff.Wait(e.failures), flightDue{e.number})
-		case calmAfter:
+		case backOff:
 			t.work.After(backoff.Wait(e.failures), calm{e.number})
 		case refreshAt:
-			t.ahead()
-			t.ahead = t.work.After(e.wait(time.Now(), rand.Int64N), aheadDue{e.version})
-		case answerReady:
-			t.answered(e.asked)
+			t.stopRefreshTimer()
+			t.stopRefreshTimer = t.work.After(e.wait(time.Now(), rand.Int64N), aheadDue{e.version})
+		case respondReady:
+			t.stopDeadline(e.asked)
 			t.ledger.Answer(ctx, e.asked, &messages.TokenReady{RequestId: e.asked.ID, Version: e.version})
-		case answerFailure:
-			t.answered(e.asked)
+		case respondFailure:
+			t.stopDeadline(e.asked)
 			t.ledger.Fail(ctx, e.asked, e.why)
 		}
 	}
 }
 
-func (t *tokenrefresh) answered(asked supervision.Asked) {
-	if stop, set := t.overdue[asked]; set {
+func (t *tokenrefresh) stopDeadline(asked supervision.Asked) {
+	if stop, set := t.deadlineTimers[asked]; set {
 		stop()
-		delete(t.overdue, asked)
+		delete(t.deadlineTimers, asked)
 	}
 }
 
-// fly is one attempt to get a token, away from the actor.
-func (t *tokenrefresh) fly(f flight) {
+// runFlight makes one attempt to get a token, on a worker.
+func (t *tokenrefresh) runFlight(f flight) {
 	keeper, limit := t.deps.Keeper, t.deps.FlightTimeout
-	if f.what == ask {
+	if f.kind == requestConsent {
 		limit = t.deps.ConsentTimeout
 	}
 	logger, server := t.deps.Logger, t.deps.Server
 	async.Go(t.work, limit, func(ctx context.Context) (Token, error) {
-		switch f.what {
+		switch f.kind {
 		case restore:
 			return keeper.Restore(ctx)
 		case renew:
 			return keeper.Renew(ctx, f.have, f.refusal)
 		default:
-			return keeper.Obtain(ctx, f.scopes, f.refusal, f.what == ask)
+			return keeper.Obtain(ctx, f.scopes, f.refusal, f.kind == requestConsent)
 		}
 	}, func(token Token, err error) any {
 		if err != nil {
-			logger.Info("cannot obtain a token", zap.String("server", server), zap.String("flight", f.what.String()), zap.Error(err))
+			logger.Info("cannot obtain a token", zap.String("server", server), zap.String("flight", f.kind.String()), zap.Error(err))
 		}
 		return landed{f.number, token, err}
 	})

@@ -21,33 +21,33 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// keeper gives out tokens of a life, each after a delay, and counts.
+// keeper is a fake Keeper that issues tokens with a fixed lifetime after a delay.
 type keeper struct {
-	life, delay time.Duration
-	versions    atomic.Uint64
-	// flying are the flights under way, flights all that there were.
-	flying, flights atomic.Int64
-	together        atomic.Bool
-	// away is what every flight fails with; nil for none.
-	away error
+	lifetime, delay time.Duration
+	versions        atomic.Uint64
+	// active counts the requests in flight, and flights all requests.
+	active, flights atomic.Int64
+	overlapped      atomic.Bool
+	// err, if not nil, fails every request.
+	err error
 }
 
 func (k *keeper) get(ctx context.Context) (tokenrefresh.Token, error) {
 	k.flights.Add(1)
-	if k.flying.Add(1) > 1 {
-		k.together.Store(true)
+	if k.active.Add(1) > 1 {
+		k.overlapped.Store(true)
 	}
-	defer k.flying.Add(-1)
+	defer k.active.Add(-1)
 	select {
 	case <-time.After(k.delay):
 	case <-ctx.Done():
 		return tokenrefresh.Token{}, ctx.Err()
 	}
-	if k.away != nil {
-		return tokenrefresh.Token{}, k.away
+	if k.err != nil {
+		return tokenrefresh.Token{}, k.err
 	}
 	return tokenrefresh.Token{
-		Version: k.versions.Add(1), Obtained: time.Now(), Expires: time.Now().Add(k.life), Renewable: true,
+		Version: k.versions.Add(1), Obtained: time.Now(), Expires: time.Now().Add(k.lifetime), Renewable: true,
 	}, nil
 }
 
@@ -63,7 +63,7 @@ func (k *keeper) Obtain(ctx context.Context, _ []string, _ tokenrefresh.Refusal,
 func (*keeper) Used(uint64) bool     { return true }
 func (*keeper) Accepted(uint64) bool { return true }
 
-// parent is the connection that the owner of a grant belongs to.
+// parent stands in for the connection actor.
 type parent struct {
 	props  *actor.Props
 	owner  atomic.Pointer[actor.PID]
@@ -81,7 +81,7 @@ func (p *parent) Receive(ctx actor.Context) {
 	}
 }
 
-func withOwner(t *testing.T, k *keeper, story func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error))) {
+func withOwner(t *testing.T, k *keeper, test func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error))) {
 	synctest.Test(t, func(t *testing.T) {
 		system := supervision.NewSystem(zap.NewNop())
 		defer supervision.Shutdown(system)
@@ -89,8 +89,8 @@ func withOwner(t *testing.T, k *keeper, story func(t *testing.T, ask func(*messa
 			Keeper: k, Scopes: func(challenge []string) []string { return challenge }, Server: "crm", Logger: zap.NewNop(),
 		})}
 		self := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return connection }))
-		story(t, func(question *messages.NeedToken) (*messages.TokenReady, error) {
-			answer, err := supervision.Ask(t.Context(), system.Root, self, question)
+		test(t, func(request *messages.NeedToken) (*messages.TokenReady, error) {
+			answer, err := supervision.Ask(t.Context(), system.Root, self, request)
 			ready, _ := answer.(*messages.TokenReady)
 			if err == nil {
 				err = ready.GetFailure().Err()
@@ -101,51 +101,51 @@ func withOwner(t *testing.T, k *keeper, story func(t *testing.T, ask func(*messa
 	})
 }
 
-func TestManyAskersGetTheTokenOfOneFlight(t *testing.T) {
-	k := &keeper{life: time.Hour, delay: time.Second}
+func TestActor_ConcurrentCallersShareOneTokenRequest(t *testing.T) {
+	k := &keeper{lifetime: time.Hour, delay: time.Second}
 	withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
-		var asking sync.WaitGroup
+		var callers sync.WaitGroup
 		for range 50 {
-			asking.Go(func() {
+			callers.Go(func() {
 				if ready, err := ask(&messages.NeedToken{Status: 401}); err != nil || ready.GetVersion() != 1 {
 					t.Errorf("%v, %v", ready, err)
 				}
 			})
 		}
-		asking.Wait()
-		if k.versions.Load() != 1 || k.together.Load() {
+		callers.Wait()
+		if k.versions.Load() != 1 || k.overlapped.Load() {
 			t.Errorf("%d flights", k.versions.Load())
 		}
 	})
 }
 
-func TestEachAskerKeepsItsOwnDeadline(t *testing.T) {
-	k := &keeper{life: time.Hour, delay: 10 * time.Second}
+func TestActor_EachCallerHasItsOwnDeadline(t *testing.T) {
+	k := &keeper{lifetime: time.Hour, delay: 10 * time.Second}
 	withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
 		begun := time.Now()
-		var asking sync.WaitGroup
-		asking.Go(func() {
+		var callers sync.WaitGroup
+		callers.Go(func() {
 			_, err := ask(&messages.NeedToken{RequestId: "short", DeadlineUnixMs: begun.Add(2 * time.Second).UnixMilli()})
 			if failure.KindOf(err) != failure.KindDeadlineExceeded || time.Since(begun) > 3*time.Second {
 				t.Errorf("after %s: %v", time.Since(begun), err)
 			}
 		})
-		asking.Go(func() {
+		callers.Go(func() {
 			ready, err := ask(&messages.NeedToken{RequestId: "long", DeadlineUnixMs: begun.Add(20 * time.Second).UnixMilli()})
 			if err != nil || ready.GetVersion() != 1 || time.Since(begun) < 10*time.Second {
 				t.Errorf("after %s: %v, %v", time.Since(begun), ready, err)
 			}
 		})
-		asking.Wait()
+		callers.Wait()
 	})
 }
 
-// A token that is used is refreshed within the last fifth of its life, and an owner's first
-// one at any time of it: never all at the same moment.
-func TestATokenIsRefreshedAheadWithJitter(t *testing.T) {
+// A used token is refreshed at a random time in the last fifth of its lifetime. The first token may be
+// refreshed much earlier.
+func TestActor_RefreshesBeforeExpiryWithJitter(t *testing.T) {
 	moments := map[time.Duration]bool{}
 	for range 8 {
-		k := &keeper{life: 100 * time.Second}
+		k := &keeper{lifetime: 100 * time.Second}
 		withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
 			if _, err := ask(&messages.NeedToken{Status: 401}); err != nil {
 				t.Fatal(err)
@@ -172,13 +172,12 @@ func TestATokenIsRefreshedAheadWithJitter(t *testing.T) {
 	}
 }
 
-// When the token endpoint stays away, askers are told so, and it is spared.
-func TestATokenEndpointThatIsAwayIsSpared(t *testing.T) {
-	away := failure.New(failure.KindMcpServerUnreachable, "the token endpoint is away", nil)
-	k := &keeper{away: away, delay: 10 * time.Millisecond}
+func TestActor_BacksOffWhileTokenEndpointIsDown(t *testing.T) {
+	unavailable := failure.New(failure.KindMcpServerUnreachable, "the token endpoint is down", nil)
+	k := &keeper{err: unavailable, delay: 10 * time.Millisecond}
 	withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
 		_, err := ask(&messages.NeedToken{})
-		if failure.KindOf(err) != failure.KindMcpServerUnreachable || err.Error() != "the token endpoint is away" {
+		if failure.KindOf(err) != failure.KindMcpServerUnreachable || err.Error() != "the token endpoint is down" {
 			t.Errorf("%v", err)
 		}
 		before := k.flights.Load()
@@ -188,7 +187,7 @@ func TestATokenEndpointThatIsAwayIsSpared(t *testing.T) {
 			}
 		}
 		if after := k.flights.Load(); before != 4 || after > before+4 {
-			t.Errorf("%d flights for the first asker and %d for 100 more", before, after-before)
+			t.Errorf("%d flights for the first caller and %d for 100 more", before, after-before)
 		}
 	})
 }

@@ -37,7 +37,7 @@ type Refusal struct {
 
 // Token describes a token without its value.
 type Token struct {
-	// Version names it; 0 is no token.
+	// Version identifies the token; 0 means no token.
 	Version uint64
 	Issuer  string
 	// Scopes are the granted scopes, if known.

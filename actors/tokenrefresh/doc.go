@@ -21,9 +21,8 @@
 //
 // # Token requests
 //
-// Each caller waits until its own deadline. A caller with an outdated token is told
-// immediately to use the current one. Transient failures are retried a few times while
-// callers wait.
+// Each caller waits until its own deadline. A caller with an outdated token immediately gets the current
+// version. Transient failures are retried a few times while callers wait.
 //
 // A token that has been used is refreshed before it expires, with jitter. An owner's first
 // refresh, and the first after a failure, is spread over the token's lifetime, because

@@ -6,46 +6,45 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 )
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
 
 type (
-	// fly begins a flight.
-	fly struct{ flight flight }
-	// flyAfter has onFlightDue called once the flight has backed off.
-	flyAfter struct {
+	startFlight struct{ flight flight }
+	// retryAfter schedules onFlightDue after a backoff.
+	retryAfter struct {
 		number   uint64
 		failures int
 	}
-	// calmAfter has onCalm called once askers may have another flight begun.
-	calmAfter struct {
+	// backOff schedules onBackoffEnded.
+	backOff struct {
 		number   uint64
 		failures int
 	}
-	// refreshAt has onAhead called before a token ends, within spread after a time.
+	// refreshAt schedules onRefreshDue for a random time between at and at+spread.
 	refreshAt struct {
 		version uint64
 		at      time.Time
 		spread  time.Duration
 	}
-	answerReady struct {
+	respondReady struct {
 		asked   supervision.Asked
 		version uint64
 	}
-	answerFailure struct {
+	respondFailure struct {
 		asked supervision.Asked
 		why   error
 	}
 )
 
-func (fly) isEffect()           {}
-func (flyAfter) isEffect()      {}
-func (calmAfter) isEffect()     {}
-func (refreshAt) isEffect()     {}
-func (answerReady) isEffect()   {}
-func (answerFailure) isEffect() {}
+func (startFlight) isEffect()    {}
+func (retryAfter) isEffect()     {}
+func (backOff) isEffect()        {}
+func (refreshAt) isEffect()      {}
+func (respondReady) isEffect()   {}
+func (respondFailure) isEffect() {}
 
-// wait is how long after now, with jitter: draw returns a number below another.
-func (r refreshAt) wait(now time.Time, draw func(below int64) int64) time.Duration {
-	return max(r.at.Sub(now), 0) + time.Duration(draw(max(int64(r.spread), 1)))
+// wait returns the jittered time from now until the refresh. random returns a number in [0, below).
+func (r refreshAt) wait(now time.Time, random func(below int64) int64) time.Duration {
+	return max(r.at.Sub(now), 0) + time.Duration(random(max(int64(r.spread), 1)))
 }

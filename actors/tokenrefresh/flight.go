@@ -9,41 +9,41 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// attempts is how often a flight is tried for those who wait for it.
-const attempts = 4
+// maxAttempts limits the attempts of a flight while callers wait for it.
+const maxAttempts = 4
 
-// flight is one attempt to get a token.
+// flight is one token operation, shared by all callers that wait for it.
 type flight struct {
 	number uint64
-	what   what
-	// have is the version that is renewed.
+	kind   flightKind
+	// have is the version of the token to renew.
 	have    uint64
 	refusal Refusal
-	// scopes are asked for.
-	scopes []string
+	scopes  []string
 	// attempt counts from 1.
 	attempt int
 }
 
-// what is what a flight does.
-type what int
+type flightKind int
 
 const (
-	restore what = iota
+	restore flightKind = iota
 	renew
 	obtain
-	// ask is an obtain for which a person is asked.
-	ask
+	// requestConsent is like obtain, but may prompt the user.
+	requestConsent
 )
 
-func (w what) String() string { return [...]string{"restore", "renew", "obtain", "request consent"}[w] }
+func (w flightKind) String() string {
+	return [...]string{"restore", "renew", "obtain", "request consent"}[w]
+}
 
-// becomeFlying begins a flight, for an asker or for nobody.
-func (m *machine) becomeFlying(one *waiter, next flight) []effect {
+// beginFlight starts a flight. one is its first waiter, or nil for a background flight.
+func (m *machine) beginFlight(one *waiter, next flight) []effect {
 	m.flights++
 	next.number, next.attempt = m.flights, 1
-	switch next.what {
-	case ask:
+	switch next.kind {
+	case requestConsent:
 		m.consent = &next
 		if m.token.Version == 0 {
 			m.state = NeedsAuthorization
@@ -54,13 +54,13 @@ func (m *machine) becomeFlying(one *waiter, next flight) []effect {
 		m.flight, m.state = &next, Acquiring
 	}
 	if one != nil {
-		m.board(*one, &next)
+		m.join(*one, &next)
 	}
-	return []effect{fly{next}}
+	return []effect{startFlight{next}}
 }
 
-// flying returns the flight of a number, nil for one that is over.
-func (m *machine) flying(number uint64) *flight {
+// activeFlight returns the flight with the given number, or nil if it has finished.
+func (m *machine) activeFlight(number uint64) *flight {
 	for _, one := range []*flight{m.flight, m.consent} {
 		if one != nil && one.number == number {
 			return one
@@ -69,43 +69,41 @@ func (m *machine) flying(number uint64) *flight {
 	return nil
 }
 
-// onLanded takes the result of a flight.
-func (m *machine) onLanded(number uint64, token Token, err error, now time.Time) []effect {
-	landed := m.flying(number)
+func (m *machine) onFlightDone(number uint64, token Token, err error, now time.Time) []effect {
+	finished := m.activeFlight(number)
 	switch {
-	case landed == nil:
+	case finished == nil:
 		return nil
 	case errors.Is(err, messages.ErrStaleKey):
 		return m.becomeMoved()
-	case landed.what != ask && isSuperseded(err):
+	case finished.kind != requestConsent && isSuperseded(err):
 		return m.becomeSuperseded(number)
-	case passes(err) && landed.what != ask && landed.attempt < attempts && m.waitedFor(number):
-		landed.attempt++
-		return []effect{flyAfter{number, landed.attempt - 1}}
+	case isTransient(err) && finished.kind != requestConsent && finished.attempt < maxAttempts && m.hasWaiters(number):
+		finished.attempt++
+		return []effect{retryAfter{number, finished.attempt - 1}}
 	}
-	m.read = m.read || landed.what == restore && err == nil
-	if landed == m.consent {
+	m.loaded = m.loaded || finished.kind == restore && err == nil
+	if finished == m.consent {
 		m.consent = nil
 	} else {
 		m.flight = nil
 	}
 	switch {
 	case err != nil:
-		return m.becomeFailed(*landed, err, now)
+		return m.becomeFailed(*finished, err, now)
 	case token.Version == 0: // nothing was stored
 		m.state = None
-		return m.again(number, now)
+		return m.resumeWaiters(number, now)
 	default:
-		return m.becomeValid(*landed, token, now)
+		return m.becomeValid(*finished, token, now)
 	}
 }
 
-func (m *machine) waitedFor(number uint64) bool {
+func (m *machine) hasWaiters(number uint64) bool {
 	return slices.ContainsFunc(m.waiting, func(one waiter) bool { return one.flight == number })
 }
 
-// passes reports whether a failure may be gone at the next attempt.
-func passes(err error) bool {
+func isTransient(err error) bool {
 	switch failure.KindOf(err) {
 	case failure.KindMcpServerUnreachable, failure.KindDeadlineExceeded, failure.KindInternal:
 		return true
@@ -114,36 +112,36 @@ func passes(err error) bool {
 	}
 }
 
-// onFlightDue tries a flight again.
+// onFlightDue retries a flight after its backoff.
 func (m *machine) onFlightDue(number uint64) []effect {
-	if due := m.flying(number); due != nil {
-		return []effect{fly{*due}}
+	if due := m.activeFlight(number); due != nil {
+		return []effect{startFlight{*due}}
 	}
 	return nil
 }
 
-func (m *machine) becomeValid(landed flight, token Token, now time.Time) []effect {
+func (m *machine) becomeValid(finished flight, token Token, now time.Time) []effect {
 	m.state, m.why, m.token = Valid, nil, token
-	apart := landed.what == renew && m.failures == 0
-	if landed.what != restore && landed.refusal.Status == unauthorized {
+	staggered := finished.kind == renew && m.failures == 0
+	if finished.kind != restore && finished.refusal.Status == unauthorized {
 		m.renewed = token.Version
 	} else {
 		m.failures = 0
 	}
-	return append(m.ahead(apart, now), m.again(landed.number, now)...)
+	return append(m.scheduleRefresh(staggered, now), m.resumeWaiters(finished.number, now)...)
 }
 
-// again gives those who waited for a flight what they need now.
-func (m *machine) again(number uint64, now time.Time) []effect {
+// resumeWaiters handles the requests that waited for a flight again, in the new state.
+func (m *machine) resumeWaiters(number uint64, now time.Time) []effect {
 	var effects []effect
-	for _, one := range m.disembark(number) {
+	for _, one := range m.takeWaiters(number) {
 		effects = append(effects, m.onNeed(one.asked, one.need, now)...)
 	}
 	return effects
 }
 
-// disembark takes those who waited for a flight off the list.
-func (m *machine) disembark(number uint64) (waited []waiter) {
+// takeWaiters removes and returns the requests that waited for a flight.
+func (m *machine) takeWaiters(number uint64) (waited []waiter) {
 	m.waiting = slices.DeleteFunc(m.waiting, func(one waiter) bool {
 		if one.flight == number {
 			waited = append(waited, one)
@@ -153,18 +151,18 @@ func (m *machine) disembark(number uint64) (waited []waiter) {
 	return waited
 }
 
-// ahead sets the refresh before the present token's end. A token that did not come apart
-// from others, by a refresh of the one before, may have come together with very many: when
-// all nodes start, or an authorization server is back. Such tokens are refreshed at any
-// time of their lives, so that the load on the authorization server is level from then on.
-func (m *machine) ahead(apart bool, now time.Time) []effect {
-	if m.token.Expires.IsZero() || !m.token.Renewable || m.spent(now) {
+// scheduleRefresh schedules a refresh before the current token expires. staggered is true if the token came
+// from a successful refresh. Any other token may have been issued together with many others, after a cluster
+// start or an outage, so its refresh is spread over most of its lifetime. That evens out the load on the
+// authorization server.
+func (m *machine) scheduleRefresh(staggered bool, now time.Time) []effect {
+	if m.token.Expires.IsZero() || !m.token.Renewable || m.expired(now) {
 		return nil
 	}
-	life := m.token.Expires.Sub(m.token.Obtained)
-	from, until := m.token.Expires.Add(-lead(life)), m.token.Expires.Add(-lead(life)/2)
-	if !apart {
-		from = m.token.Obtained.Add(life / 5)
+	lifetime := m.token.Expires.Sub(m.token.Obtained)
+	from, until := m.token.Expires.Add(-lead(lifetime)), m.token.Expires.Add(-lead(lifetime)/2)
+	if !staggered {
+		from = m.token.Obtained.Add(lifetime / 5)
 	}
 	if from.Before(now) {
 		from = now
@@ -172,63 +170,60 @@ func (m *machine) ahead(apart bool, now time.Time) []effect {
 	return []effect{refreshAt{m.token.Version, from, max(until.Sub(from), 0)}}
 }
 
-// maxLead is the longest time before its end at which a token is refreshed.
 const maxLead = 5 * time.Minute
 
-// lead is how long before its end a token is refreshed at the earliest: a fifth of
-// its life.
-func lead(life time.Duration) time.Duration { return min(max(life, 0)/5, maxLead) }
+// lead returns how long before expiry a token's normal refresh window opens.
+func lead(lifetime time.Duration) time.Duration { return min(max(lifetime, 0)/5, maxLead) }
 
-// onAhead refreshes a token that is about to end, if it was used: nobody waits, so
-// no person is asked. One that was not used yet is looked at again shortly before its end.
-func (m *machine) onAhead(version uint64, now time.Time) []effect {
+// onRefreshDue refreshes the token in the background if it has been used. An unused token is checked again
+// shortly before it expires.
+func (m *machine) onRefreshDue(version uint64, now time.Time) []effect {
 	switch {
 	case m.flight != nil || m.state != Valid || m.token.Version != version:
 		return nil
 	case m.rules.used(version):
-		return m.becomeFlying(nil, flight{what: renew, have: version, scopes: m.token.Scopes})
+		return m.beginFlight(nil, flight{kind: renew, have: version, scopes: m.token.Scopes})
 	case now.Before(m.token.Expires.Add(-lead(m.token.Expires.Sub(m.token.Obtained)))):
-		return m.ahead(true, now)
+		return m.scheduleRefresh(true, now)
 	default:
 		return nil
 	}
 }
 
-// becomeFailed tells those who waited for a flight why there is no token.
-func (m *machine) becomeFailed(landed flight, err error, now time.Time) []effect {
+func (m *machine) becomeFailed(finished flight, err error, now time.Time) []effect {
 	var effects []effect
-	switch kept := m.token.Version != 0 && !m.spent(now); {
-	case landed.what == ask && kept:
-		// More was asked for, and what there is goes on.
-	case landed.what == ask:
+	switch usable := m.token.Version != 0 && !m.expired(now); {
+	case finished.kind == requestConsent && usable:
+		// The request for more scopes failed, but the current token stays valid.
+	case finished.kind == requestConsent:
 		m.state, m.why = NeedsAuthorization, err
 	case failure.KindOf(err) == failure.KindAuthorizationRequired:
 		m.state, m.why, m.token = NeedsAuthorization, err, Token{}
 		if m.rules.interactive && m.rules.reachable {
-			return m.again(landed.number, now)
+			return m.resumeWaiters(finished.number, now)
 		}
-	case landed.what == obtain && kept:
+	case finished.kind == obtain && usable:
 		m.state = Valid
-	case kept && landed.refusal.Status == 0:
-		// The token goes on until its end, and is tried to be refreshed until then.
+	case usable && finished.refusal.Status == 0:
+		// Keep using the token, and retry the refresh until it expires.
 		m.state, m.why = Valid, err
 		m.failures++
-		effects = append(effects, calmAfter{m.flights, m.failures})
+		effects = append(effects, backOff{m.flights, m.failures})
 	default:
 		effects = m.becomeBackingOff(err)
 	}
-	for _, one := range m.disembark(landed.number) {
-		effects = append(effects, answerFailure{one.asked, err})
+	for _, one := range m.takeWaiters(finished.number) {
+		effects = append(effects, respondFailure{one.asked, err})
 	}
 	return effects
 }
 
-// becomeBackingOff spares the servers: askers get the reason at once for a while.
+// becomeBackingOff makes requests fail immediately with why until a backoff ends.
 func (m *machine) becomeBackingOff(why error) []effect {
 	m.state, m.why = BackingOff, why
 	m.failures++
 	m.flights++
-	return []effect{calmAfter{m.flights, m.failures}}
+	return []effect{backOff{m.flights, m.failures}}
 }
 
 func isSuperseded(err error) bool {
@@ -236,12 +231,11 @@ func isSuperseded(err error) bool {
 	return superseded
 }
 
-// becomeSuperseded ends this owner, because the grant has a newer one, and begins
-// another that knows nothing yet. Those who waited for the flight wait for what is
-// stored now.
+// becomeSuperseded discards the state and reloads the grant, because a newer owner has written it. The
+// flight's waiters wait for the reload.
 func (m *machine) becomeSuperseded(number uint64) []effect {
-	m.flight, m.state, m.token, m.read, m.why, m.renewed, m.failures = nil, Acquiring, Token{}, false, nil, 0, 0
-	effects := m.becomeFlying(nil, flight{what: restore})
+	m.flight, m.state, m.token, m.loaded, m.why, m.renewed, m.failures = nil, Acquiring, Token{}, false, nil, 0, 0
+	effects := m.beginFlight(nil, flight{kind: restore})
 	for i := range m.waiting {
 		if m.waiting[i].flight == number {
 			m.waiting[i].flight = m.flight.number
@@ -250,20 +244,19 @@ func (m *machine) becomeSuperseded(number uint64) []effect {
 	return effects
 }
 
-// becomeMoved sends everyone to the key that the grant has now.
+// becomeMoved fails all requests with ErrStaleKey, because the grant has a new pool key.
 func (m *machine) becomeMoved() []effect {
 	m.flight, m.consent, m.moved, m.state, m.token, m.why = nil, nil, true, None, Token{}, nil
 	var effects []effect
 	for _, one := range m.waiting {
-		effects = append(effects, answerFailure{one.asked, messages.ErrStaleKey})
+		effects = append(effects, respondFailure{one.asked, messages.ErrStaleKey})
 	}
 	m.waiting = nil
 	return effects
 }
 
-// onCalm lets askers have another flight begun. A token that could not be refreshed
-// ahead of its end is tried again.
-func (m *machine) onCalm(number uint64, now time.Time) []effect {
+// onBackoffEnded allows new flights, and retries a failed background refresh.
+func (m *machine) onBackoffEnded(number uint64, now time.Time) []effect {
 	switch {
 	case m.flight != nil || number != m.flights:
 		return nil
@@ -272,7 +265,7 @@ func (m *machine) onCalm(number uint64, now time.Time) []effect {
 	case m.state == BackingOff:
 		m.state = None
 	case m.state == Valid:
-		return m.onAhead(m.token.Version, now)
+		return m.onRefreshDue(m.token.Version, now)
 	}
 	return nil
 }

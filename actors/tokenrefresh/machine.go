@@ -29,49 +29,46 @@ func (s State) String() string {
 }
 
 const (
-	// maxAskers bounds those who wait.
-	maxAskers = 4096
-	// maxSteps bounds the operations of which it is known that more scopes were asked
-	// for. Beyond it nothing more is asked for: a server that names other scopes
-	// each time is not followed without an end.
-	maxSteps = 256
+	maxWaiting = 4096
+	// maxStepUps limits the recorded requests for more scopes. Beyond it no more are made, so a server that
+	// keeps naming new scopes cannot cause endless requests.
+	maxStepUps = 256
 )
 
-// How a server refuses a request for want of a token (RFC 6750 section 3.1).
+// The HTTP statuses that demand a token (RFC 6750 section 3.1).
 const (
 	unauthorized = 401
 	forbidden    = 403
 )
 
-// machine is a grant's owner without its surroundings: messages in, effects out.
+// machine is the grant's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
 	rules rules
 	state State
-	// token is the present one; its Version is 0 when there is none.
+	// token is the current token. Its Version is 0 if there is none.
 	token Token
-	// renewed is the version that was obtained because the one before was refused.
+	// renewed is the version that replaced a rejected token.
 	renewed uint64
-	// flight is the one under way that needs no person, consent the one that waits for
-	// one; nil for none. A person may take long, and refreshing goes on meanwhile.
+	// flight is the active flight that needs no user, and consent the one that waits for the user. Either may
+	// be nil. They are separate so that refreshes continue during a slow consent.
 	flight, consent *flight
-	// flights counts them; the result of one that is neither is dropped.
+	// flights numbers the flights. The result of one that is no longer active is discarded.
 	flights uint64
 	waiting []waiter
-	// failures counts the flights in a row that failed for now, and the tokens in a
-	// row that were refused as soon as they came.
+	// failures counts consecutive transient failures and immediately rejected tokens.
 	failures int
-	// stepped is the operations and sets of scopes for which more was asked for.
-	stepped map[string]bool
-	// why is the reason of the state, nil for none.
+	// stepUps holds the pairs of operation and scope set for which more scopes were requested.
+	stepUps map[string]bool
+	// why is the error that led to the current state, or nil.
 	why error
-	// read says that it is known what was stored. Until then there may be a token, and
-	// nobody is asked for another one.
-	read bool
-	// moved says that the grant goes on under another key.
+	// loaded is true once the stored grant has been read. Until then a token may exist, so no new one is
+	// requested.
+	loaded bool
+	// moved is true if the grant has a new pool key.
 	moved bool
 }
 
-// rules is what does not change about a grant.
+// rules holds a grant's fixed settings.
 type rules struct {
 	server                 string
 	interactive, reachable bool
@@ -79,7 +76,7 @@ type rules struct {
 	accepted, used         func(version uint64) bool
 }
 
-// need is what an asker needs.
+// need is the content of a NeedToken request.
 type need struct {
 	have       uint64
 	refusal    Refusal
@@ -87,102 +84,101 @@ type need struct {
 	background bool
 }
 
-// waiter is an asker, what it needs, and the number of the flight that it waits for.
+// waiter is a request and the number of the flight that it waits for.
 type waiter struct {
 	asked  supervision.Asked
 	need   need
 	flight uint64
 }
 
-func newMachine(r rules) *machine { return &machine{rules: r, stepped: map[string]bool{}} }
+func newMachine(r rules) *machine { return &machine{rules: r, stepUps: map[string]bool{}} }
 
-// onStart looks for what was stored.
-func (m *machine) onStart() []effect { return m.becomeFlying(nil, flight{what: restore}) }
+// onStart loads the stored token.
+func (m *machine) onStart() []effect { return m.beginFlight(nil, flight{kind: restore}) }
 
-// onNeed tells an asker of another token, or has it wait for one.
+// onNeed responds with a newer token, or queues the request for one.
 func (m *machine) onNeed(asked supervision.Asked, wanted need, now time.Time) []effect {
 	one := waiter{asked: asked, need: wanted}
 	switch {
 	case m.moved:
-		return []effect{answerFailure{asked, messages.ErrStaleKey}}
-	case m.helps(wanted, now):
-		return []effect{answerReady{asked, m.token.Version}}
-	case len(m.waiting) >= maxAskers:
-		return []effect{answerFailure{asked, failure.New(failure.KindBusy,
+		return []effect{respondFailure{asked, messages.ErrStaleKey}}
+	case m.hasOtherToken(wanted, now):
+		return []effect{respondReady{asked, m.token.Version}}
+	case len(m.waiting) >= maxWaiting:
+		return []effect{respondFailure{asked, failure.New(failure.KindBusy,
 			fmt.Sprintf("%d requests are already waiting for a token for server %q", len(m.waiting), m.rules.server), nil)}}
 	case m.flight != nil:
-		m.board(one, m.flight)
+		m.join(one, m.flight)
 		return nil
 	}
-	return m.depart(one)
+	return m.acquire(one)
 }
 
-func (m *machine) board(one waiter, on *flight) {
+func (m *machine) join(one waiter, on *flight) {
 	one.flight = on.number
 	m.waiting = append(m.waiting, one)
 }
 
-// helps reports whether the present token is another one than the asker's, and
-// still good.
-func (m *machine) helps(wanted need, now time.Time) bool {
-	return m.token.Version != 0 && m.token.Version != wanted.have && !m.spent(now)
+// hasOtherToken reports whether the current token is unexpired and differs from the caller's.
+func (m *machine) hasOtherToken(wanted need, now time.Time) bool {
+	return m.token.Version != 0 && m.token.Version != wanted.have && !m.expired(now)
 }
 
-func (m *machine) spent(now time.Time) bool {
+func (m *machine) expired(now time.Time) bool {
 	return !m.token.Expires.IsZero() && !now.Before(m.token.Expires)
 }
 
-// depart begins the flight that an asker needs, or tells it why there is none.
-func (m *machine) depart(one waiter) []effect {
+// acquire starts the flight that a request needs, or fails the request.
+func (m *machine) acquire(one waiter) []effect {
 	refusal := one.need.refusal
 	switch {
 	case m.state == BackingOff:
-		return []effect{answerFailure{one.asked, m.why}}
-	case m.token.Version == 0 && !m.read:
-		return m.becomeFlying(&one, flight{what: restore})
+		return []effect{respondFailure{one.asked, m.why}}
+	case m.token.Version == 0 && !m.loaded:
+		return m.beginFlight(&one, flight{kind: restore})
 	case m.token.Version == 0:
-		return m.first(one, nil)
+		return m.obtainNew(one, nil)
 	case refusal.Status == forbidden:
 		return m.stepUp(one)
 	case refusal.Status == unauthorized && m.renewed == m.token.Version && !m.rules.accepted(m.token.Version):
-		return m.refusedAgain(one)
+		return m.rejectedAgain(one)
 	case m.token.Renewable:
-		return m.becomeFlying(&one, flight{what: renew, have: m.token.Version, refusal: refusal, scopes: m.token.Scopes})
+		return m.beginFlight(&one, flight{kind: renew, have: m.token.Version, refusal: refusal, scopes: m.token.Scopes})
 	default:
 		m.why = failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
 			"the token for server %q has expired and there is no refresh token; the user must authorize again", m.rules.server), nil)
-		return m.first(one, m.token.Scopes)
+		return m.obtainNew(one, m.token.Scopes)
 	}
 }
 
-// first gets a token without one before it.
-func (m *machine) first(one waiter, scopes []string) []effect {
-	wanted := flight{what: obtain, refusal: one.need.refusal, scopes: union(scopes, m.rules.scopes(one.need.refusal.Challenge))}
+// obtainNew gets a token without refreshing an existing one.
+func (m *machine) obtainNew(one waiter, scopes []string) []effect {
+	wanted := flight{kind: obtain, refusal: one.need.refusal, scopes: union(scopes, m.rules.scopes(one.need.refusal.Challenge))}
 	if m.rules.interactive {
-		return m.askPerson(one, wanted, m.authorizationRequired())
+		return m.needConsent(one, wanted, m.authorizationRequired())
 	}
-	return m.becomeFlying(&one, wanted)
+	return m.beginFlight(&one, wanted)
 }
 
-// askPerson has a person asked, once for all who wait, or tells the asker why not.
-func (m *machine) askPerson(one waiter, wanted flight, why error) []effect {
+// needConsent starts or joins the consent flow. If the user cannot be prompted, it fails the request with why.
+func (m *machine) needConsent(one waiter, wanted flight, why error) []effect {
 	switch {
 	case !m.rules.reachable || one.need.background:
 		if m.token.Version == 0 {
 			m.state = NeedsAuthorization
 		}
-		return []effect{answerFailure{one.asked, why}}
+		return []effect{respondFailure{one.asked, why}}
 	case m.consent != nil:
-		m.board(one, m.consent)
+		m.join(one, m.consent)
 		return nil
 	default:
-		wanted.what = ask
+		wanted.kind = requestConsent
 		m.why = why
-		return m.becomeFlying(&one, wanted)
+		return m.beginFlight(&one, wanted)
 	}
 }
 
-// authorizationRequired is what those are told who cannot wait for a person.
+// authorizationRequired records and returns the error for callers that cannot wait for consent.
 func (m *machine) authorizationRequired() error {
 	if m.why != nil && failure.KindOf(m.why) == failure.KindAuthorizationRequired {
 		return m.why
@@ -192,68 +188,64 @@ func (m *machine) authorizationRequired() error {
 	return m.why
 }
 
-// refusedAgain ends the renewing of tokens that the server refuses as soon as they
-// come.
-func (m *machine) refusedAgain(one waiter) []effect {
-	sentence := fmt.Sprintf("server %q rejects the tokens that %s issues for it", m.rules.server, m.token.Issuer)
+// rejectedAgain stops refreshing, because the server also rejected the replacement token.
+func (m *machine) rejectedAgain(one waiter) []effect {
+	message := fmt.Sprintf("server %q rejects the tokens that %s issues for it", m.rules.server, m.token.Issuer)
 	if m.rules.interactive {
-		m.why = failure.New(failure.KindAuthorizationRequired, sentence+"; the user must authorize again", nil)
-		return m.first(one, m.token.Scopes)
+		m.why = failure.New(failure.KindAuthorizationRequired, message+"; the user must authorize again", nil)
+		return m.obtainNew(one, m.token.Scopes)
 	}
 	m.token, m.renewed = Token{}, 0
-	return append(m.becomeBackingOff(failure.New(failure.KindMcpServerUnreachable, sentence, nil)), answerFailure{one.asked, m.why})
+	return append(m.becomeBackingOff(failure.New(failure.KindMcpServerUnreachable, message, nil)), respondFailure{one.asked, m.why})
 }
 
-// stepUp asks for the scopes that a challenge names besides those that there are
-// (RFC 6750 section 3.1), once.
+// stepUp requests the current scopes plus those that a challenge names (RFC 6750 section 3.1), at most once.
 func (m *machine) stepUp(one waiter) []effect {
 	named := m.rules.scopes(one.need.refusal.Challenge)
 	step := one.need.operation + "\n" + strings.Join(named, " ")
 	denied := failure.New(failure.KindInsufficientScope, fmt.Sprintf(
-		"server %q requires additional scopes%s", m.rules.server, naming(named)), nil)
+		"server %q requires additional scopes%s", m.rules.server, scopeSuffix(named)), nil)
 	if m.consent != nil && !one.need.background && covers(m.consent.scopes, named) {
-		m.board(one, m.consent)
+		m.join(one, m.consent)
 		return nil
 	}
-	if len(named) == 0 || m.tried(named) || m.stepped[step] || len(m.stepped) >= maxSteps {
-		return []effect{answerFailure{one.asked, denied}}
+	if len(named) == 0 || m.tried(named) || m.stepUps[step] || len(m.stepUps) >= maxStepUps {
+		return []effect{respondFailure{one.asked, denied}}
 	}
-	wanted := flight{what: obtain, refusal: one.need.refusal, scopes: union(m.token.Scopes, named)}
+	wanted := flight{kind: obtain, refusal: one.need.refusal, scopes: union(m.token.Scopes, named)}
 	if m.rules.interactive {
 		if m.rules.reachable && !one.need.background {
-			m.stepped[step] = true
+			m.stepUps[step] = true
 		} else {
 			denied = failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
-				"server %q requires additional scopes%s; the user must authorize them", m.rules.server, naming(named)), nil)
+				"server %q requires additional scopes%s; the user must authorize them", m.rules.server, scopeSuffix(named)), nil)
 		}
-		return m.askPerson(one, wanted, denied)
+		return m.needConsent(one, wanted, denied)
 	}
-	m.stepped[step] = true
-	return m.becomeFlying(&one, wanted)
+	m.stepUps[step] = true
+	return m.beginFlight(&one, wanted)
 }
 
-// tried reports whether scopes were asked for already because they were missing. A
-// consent has another owner than the one before, which this outlives.
+// tried reports whether a step-up has already requested scopes. Unlike stepUps, this record survives a
+// consent, which starts a new actor.
 func (m *machine) tried(scopes []string) bool { return covers(m.token.Tried, scopes) }
 
-func naming(scopes []string) string {
+func scopeSuffix(scopes []string) string {
 	if len(scopes) == 0 {
 		return ""
 	}
 	return ": " + strings.Join(scopes, " ")
 }
 
-// covers reports whether all of some scopes are among others.
+// covers reports whether some is a subset of all.
 func covers(all, some []string) bool {
 	return !slices.ContainsFunc(some, func(one string) bool { return !slices.Contains(all, one) })
 }
 
-// union is the scopes of both, sorted.
 func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// onOverdue gives up an asker whose deadline has passed.
 func (m *machine) onOverdue(asked supervision.Asked) []effect {
 	at := slices.IndexFunc(m.waiting, func(one waiter) bool { return one.asked == asked })
 	if at < 0 {
@@ -265,10 +257,9 @@ func (m *machine) onOverdue(asked supervision.Asked) []effect {
 		why = failure.New(failure.KindDeadlineExceeded,
 			fmt.Sprintf("timed out waiting for a token for server %q", m.rules.server), nil)
 	}
-	return []effect{answerFailure{asked, why}}
+	return []effect{respondFailure{asked, why}}
 }
 
-// status is what an operator may see.
 func (m *machine) status() *messages.GrantStatus {
 	status := &messages.GrantStatus{State: m.state.String(), Issuer: m.token.Issuer, Scopes: m.token.Scopes}
 	if !m.token.Expires.IsZero() {
