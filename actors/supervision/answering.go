@@ -14,118 +14,113 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Answerer is an actor that can end at any moment.
+// Answerer is an actor that responds to requests and may be stopped at any time.
 type Answerer interface {
 	actor.Actor
-	// End lets go of all that the incarnation holds, and settles what it owes where
-	// the answer is not simply a failure. It is called before the actor stops, before
-	// it is restarted, and at once when Receive has panicked. The incarnation then
-	// receives nothing more, and End may be called once more.
+	// End releases the instance's resources, and responds to the pending requests that need more than a plain
+	// failure. It is called before a stop or restart, and immediately after Receive panics. The instance
+	// receives no further messages, but End may be called again.
 	End(ctx actor.Context)
 }
 
-// Answering makes props whose actor leaves no question unanswered. The producer
-// is given the ledger, which the actor's incarnations share. Each question is in
-// the ledger before the actor receives it; what is left there when the actor
-// panics or stops, what its mailbox holds when it has stopped, and what comes
-// later, is answered by its failure. Without it the library drops all of these in
-// silence. A question that nobody waits for is dropped.
+// Answering returns props for an actor that responds to every request, even if it fails. The producer gets a
+// [Ledger] that survives restarts, and each request is added to it before Receive runs. A failure is sent for
+// each request that is pending when the actor panics or stops, is still in its mailbox when it stops, or
+// arrives later. Proto.Actor would drop these silently. A request without a sender is dropped.
 //
-// The logger gets the stack of a panic. Receiver middleware among the options is
-// inside of this one, and that of delivery outside: what it keeps back has not
-// reached the actor, and the actor owes nothing for it. The props serve for one actor.
+// logger receives the stack of a panic. The delivery middleware runs before a request is added to the ledger,
+// so a request that it drops gets no response. Receiver middleware in options runs afterwards. The props must
+// be used for only one actor.
 func Answering(logger *zap.Logger, delivery []actor.ReceiverMiddleware, producer func(ledger *Ledger) Answerer, options ...actor.PropsOption) *actor.Props {
-	d := &desk{
+	d := &requestTracker{
 		logger:  logger,
-		ledger:  &Ledger{owed: map[Asked]debt{}},
+		ledger:  &Ledger{pending: map[Asked]pendingRequest{}},
 		waiting: map[*actor.MessageEnvelope]messages.Question{},
 	}
 	own := []actor.PropsOption{
-		actor.WithMailbox(actor.Unbounded(d)), actor.WithDispatcher(d), actor.WithReceiverMiddleware(d.around(delivery)),
+		actor.WithMailbox(actor.Unbounded(d)), actor.WithDispatcher(d), actor.WithReceiverMiddleware(d.middleware(delivery)),
 	}
 	return actor.PropsFromProducer(func() actor.Actor { return producer(d.ledger) }, append(own, options...)...)
 }
 
-// desk is where the questions of one actor lie, from when they are posted until
-// they are answered. It outlives the actor's incarnations.
-type desk struct {
+// requestTracker tracks one actor's requests from the mailbox to the response. It survives restarts.
+type requestTracker struct {
 	logger *zap.Logger
 	ledger *Ledger
-	// lanes are the actor's system's, once the actor has started.
+	// lanes is the actor system's goroutine pool, set when the actor starts.
 	lanes atomic.Pointer[async.Lanes]
-	// ended says that the present incarnation receives nothing more.
+	// ended is true once the current instance receives no more messages.
 	ended bool
-	// delivered is what comes behind the desk: what is around the receipt, and receive;
-	// received is the actor, with what is around it.
+	// delivered is receive wrapped in the delivery middleware. received is the actor's Receive wrapped in its
+	// own middleware.
 	delivered, received actor.ReceiverFunc
 
-	farewell farewell
+	latch stopLatch
 
 	mu sync.Mutex
-	// waiting is what was posted and not received.
+	// waiting holds the requests in the mailbox.
 	waiting map[*actor.MessageEnvelope]messages.Question
-	// root is set when the actor has stopped; what is posted from then on is
-	// answered at once.
+	// root is set when the actor has stopped. Later requests fail immediately.
 	root *actor.RootContext
 }
 
 var (
-	_ actor.MailboxMiddleware = (*desk)(nil)
-	_ actor.Dispatcher        = (*desk)(nil)
+	_ actor.MailboxMiddleware = (*requestTracker)(nil)
+	_ actor.Dispatcher        = (*requestTracker)(nil)
 )
 
-// Schedule implements [actor.Dispatcher]: the actor runs while it has messages.
-func (d *desk) Schedule(run func()) { d.lanes.Load().Go(run) }
+// Schedule implements [actor.Dispatcher].
+func (d *requestTracker) Schedule(run func()) { d.lanes.Load().Go(run) }
 
-// Throughput implements [actor.Dispatcher]: after so many messages others have a turn.
-func (*desk) Throughput() int { return 300 }
+// Throughput implements [actor.Dispatcher] with Proto.Actor's default.
+func (*requestTracker) Throughput() int { return 300 }
 
 var errEnded = failure.New(failure.KindMcpServerUnreachable, "the connection was closed", messages.ErrOwnFault)
 
 // MailboxStarted implements [actor.MailboxMiddleware].
-func (*desk) MailboxStarted() {}
+func (*requestTracker) MailboxStarted() {}
 
 // MailboxEmpty implements [actor.MailboxMiddleware].
-func (*desk) MailboxEmpty() {}
+func (*requestTracker) MailboxEmpty() {}
 
-// MessageReceived implements [actor.MailboxMiddleware]. The library does not call
-// it for a message that made the actor panic.
-func (*desk) MessageReceived(any) {}
+// MessageReceived implements [actor.MailboxMiddleware]. It is unused, because Proto.Actor skips it for a
+// message that caused a panic.
+func (*requestTracker) MessageReceived(any) {}
 
 // MessagePosted implements [actor.MailboxMiddleware].
-func (d *desk) MessagePosted(message any) {
+func (d *requestTracker) MessagePosted(message any) {
 	envelope, ok := message.(*actor.MessageEnvelope)
 	if !ok {
 		return
 	}
-	question := questionIn(envelope)
-	if question == nil {
+	request := requestIn(envelope)
+	if request == nil {
 		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.root != nil {
-		fail(d.root, envelope, question)
+		fail(d.root, envelope, request)
 		return
 	}
-	d.waiting[envelope] = question
+	d.waiting[envelope] = request
 }
 
-func questionIn(envelope *actor.MessageEnvelope) messages.Question {
+func requestIn(envelope *actor.MessageEnvelope) messages.Question {
 	if envelope.Sender == nil {
 		return nil
 	}
-	question, _ := envelope.Message.(messages.Question)
-	return question
+	request, _ := envelope.Message.(messages.Question)
+	return request
 }
 
-func fail(root *actor.RootContext, envelope *actor.MessageEnvelope, question messages.Question) {
-	root.Send(envelope.Sender, question.Failed(messages.FailureOf(errEnded)))
+func fail(root *actor.RootContext, envelope *actor.MessageEnvelope, request messages.Question) {
+	root.Send(envelope.Sender, request.Failed(messages.FailureOf(errEnded)))
 }
 
-// around is the middleware of all that is done here. It is one, where three would each hold
-// on to objects of their own, for each of ten thousand actors.
-func (d *desk) around(delivery []actor.ReceiverMiddleware) actor.ReceiverMiddleware {
+// middleware returns the tracker's receiver middleware. It is a single function, because each additional layer
+// allocates for each of thousands of actors.
+func (d *requestTracker) middleware(delivery []actor.ReceiverMiddleware) actor.ReceiverMiddleware {
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		d.received, d.delivered = next, d.receive
 		for _, one := range slices.Backward(delivery) {
@@ -135,19 +130,19 @@ func (d *desk) around(delivery []actor.ReceiverMiddleware) actor.ReceiverMiddlew
 	}
 }
 
-// take strikes a question off the mailbox's list.
-func (d *desk) take(receiver actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-	if questionIn(envelope) != nil {
+// take removes a request from waiting and delivers the message.
+func (d *requestTracker) take(receiver actor.ReceiverContext, envelope *actor.MessageEnvelope) {
+	if requestIn(envelope) != nil {
 		d.mu.Lock()
 		delete(d.waiting, envelope)
 		d.mu.Unlock()
 	}
-	d.farewell.heed(receiver, envelope)
+	d.latch.observe(receiver, envelope)
 	d.delivered(receiver, envelope)
 }
 
-// receive is around the actor's Receive.
-func (d *desk) receive(receiver actor.ReceiverContext, envelope *actor.MessageEnvelope) {
+// receive wraps the actor's Receive.
+func (d *requestTracker) receive(receiver actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 	ctx := receiver.(actor.Context)
 	switch envelope.Message.(type) {
 	case *actor.Started:
@@ -160,17 +155,17 @@ func (d *desk) receive(receiver actor.ReceiverContext, envelope *actor.MessageEn
 		d.close(ctx.ActorSystem().Root)
 		return
 	}
-	question := questionIn(envelope)
+	request := requestIn(envelope)
 	switch {
-	case d.ended && question != nil:
-		fail(ctx.ActorSystem().Root, envelope, question)
+	case d.ended && request != nil:
+		fail(ctx.ActorSystem().Root, envelope, request)
 		return
 	case d.ended:
 		return
-	case question != nil:
-		d.ledger.enter(envelope.Sender, question)
+	case request != nil:
+		d.ledger.add(envelope.Sender, request)
 	default:
-		if _, unasked := envelope.Message.(messages.Question); unasked {
+		if _, noSender := envelope.Message.(messages.Question); noSender {
 			return
 		}
 	}
@@ -178,9 +173,9 @@ func (d *desk) receive(receiver actor.ReceiverContext, envelope *actor.MessageEn
 	d.received(receiver, envelope)
 }
 
-// afterPanic answers what the actor owes at once, and not only when its supervisor
-// has it restarted; then it lets the supervisor act.
-func (d *desk) afterPanic(ctx actor.Context) {
+// afterPanic fails the pending requests without waiting for the restart, and then panics again for the
+// supervisor.
+func (d *requestTracker) afterPanic(ctx actor.Context) {
 	reason := recover()
 	if reason == nil {
 		return
@@ -191,9 +186,9 @@ func (d *desk) afterPanic(ctx actor.Context) {
 	panic(reason)
 }
 
-// end has the incarnation let go, and answers what it left. A panic in a stopping
-// actor would have the library restart it, so none gets out of here.
-func (d *desk) end(ctx actor.Context) {
+// end calls the actor's End and fails the remaining requests. It recovers from panics, because Proto.Actor
+// would restart a stopping actor that panics.
+func (d *requestTracker) end(ctx actor.Context) {
 	d.ended = true
 	defer d.ledger.Settle(ctx, errEnded, func(Asked) any { return nil })
 	defer func() {
@@ -205,13 +200,13 @@ func (d *desk) end(ctx actor.Context) {
 	ctx.Actor().(Answerer).End(ctx)
 }
 
-// close answers what the mailbox still holds: the library drops it.
-func (d *desk) close(root *actor.RootContext) {
+// close fails the requests in the mailbox, which Proto.Actor would drop.
+func (d *requestTracker) close(root *actor.RootContext) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.root = root
-	for envelope, question := range d.waiting {
-		fail(root, envelope, question)
+	for envelope, request := range d.waiting {
+		fail(root, envelope, request)
 	}
 	clear(d.waiting)
 }

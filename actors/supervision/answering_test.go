@@ -21,7 +21,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// answerer is asked with messages.ListConnections, whose tenant says what to do.
+// answerer handles messages.ListConnections, whose tenant selects its behavior.
 type answerer struct {
 	ledger   *supervision.Ledger
 	kept     []supervision.Asked
@@ -30,7 +30,7 @@ type answerer struct {
 }
 
 func (c *answerer) Receive(ctx actor.Context) {
-	question, asked := ctx.Message().(*messages.ListConnections)
+	req, asked := ctx.Message().(*messages.ListConnections)
 	if !asked {
 		if wait, ok := ctx.Message().(time.Duration); ok {
 			time.Sleep(wait)
@@ -38,16 +38,16 @@ func (c *answerer) Receive(ctx actor.Context) {
 		return
 	}
 	c.received.Add(1)
-	name := supervision.NameOf(ctx.Sender(), question)
-	switch question.GetTenant() {
+	name := supervision.NameOf(ctx.Sender(), req)
+	switch req.GetTenant() {
 	case "answer":
-		c.ledger.Answer(ctx, name, said(question.GetRequestId(), "answered"))
+		c.ledger.Answer(ctx, name, responseWith(req.GetRequestId(), "answered"))
 	case "twice":
-		c.ledger.Answer(ctx, name, said(question.GetRequestId(), "answered"))
-		c.ledger.Answer(ctx, name, said(question.GetRequestId(), "again"))
+		c.ledger.Answer(ctx, name, responseWith(req.GetRequestId(), "answered"))
+		c.ledger.Answer(ctx, name, responseWith(req.GetRequestId(), "again"))
 		c.ledger.Fail(ctx, name, failure.New(failure.KindBusy, "busy", nil))
 	case "answer and panic":
-		c.ledger.Answer(ctx, name, said(question.GetRequestId(), "answered"))
+		c.ledger.Answer(ctx, name, responseWith(req.GetRequestId(), "answered"))
 		panic("boom")
 	case "panic":
 		panic("boom")
@@ -58,106 +58,104 @@ func (c *answerer) Receive(ctx actor.Context) {
 
 func (c *answerer) End(ctx actor.Context) {
 	for _, name := range c.kept {
-		c.ledger.Answer(ctx, name, said(name.ID, "settled"))
+		c.ledger.Answer(ctx, name, responseWith(name.ID, "settled"))
 	}
 	if c.endPanic {
 		panic("boom at the end")
 	}
 }
 
-// said is an answer that carries a word.
-func said(id, word string) proto.Message {
-	return &messages.Connections{RequestId: id, Connections: []*messages.ConnectionStatus{{Id: word}}}
+func responseWith(id, text string) proto.Message {
+	return &messages.Connections{RequestId: id, Connections: []*messages.ConnectionStatus{{Id: text}}}
 }
 
-// stage is an answerer, and one who asks it and counts the answers by question.
-type stage struct {
-	root            *actor.RootContext
-	answerer, asker *actor.PID
-	received        atomic.Int64
+// harness is an answerer and a client that records the responses to each request.
+type harness struct {
+	root             *actor.RootContext
+	answerer, client *actor.PID
+	received         atomic.Int64
 
 	mu      sync.Mutex
 	answers map[string][]string
 }
 
-func onStage(t *testing.T, endPanic bool, story func(o *stage)) {
+func withAnswerer(t *testing.T, endPanic bool, test func(o *harness)) {
 	synctest.Test(t, func(*testing.T) {
 		system := supervision.NewSystem(zap.NewNop())
 		defer supervision.Shutdown(system)
-		o := &stage{root: system.Root, answers: map[string][]string{}}
-		o.asker = system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
+		o := &harness{root: system.Root, answers: map[string][]string{}}
+		o.client = system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 			if answer, ok := ctx.Message().(*messages.Connections); ok {
-				word := answer.GetFailure().GetKind()
-				if word == "" {
-					word = answer.GetConnections()[0].GetId()
+				text := answer.GetFailure().GetKind()
+				if text == "" {
+					text = answer.GetConnections()[0].GetId()
 				}
 				o.mu.Lock()
 				defer o.mu.Unlock()
-				o.answers[answer.GetRequestId()] = append(o.answers[answer.GetRequestId()], word)
+				o.answers[answer.GetRequestId()] = append(o.answers[answer.GetRequestId()], text)
 			}
 		}))
 		o.answerer = system.Root.Spawn(supervision.Answering(zap.NewNop(), nil, func(ledger *supervision.Ledger) supervision.Answerer {
 			return &answerer{ledger: ledger, received: &o.received, endPanic: endPanic}
 		}, actor.WithGuardian(supervision.Guardian(supervision.Pool, supervision.Watch{Logger: zap.NewNop()}))))
-		story(o)
+		test(o)
 		o.stop()
-		_ = system.Root.StopFuture(o.asker).Wait()
-		time.Sleep(time.Second) // the library counts dead letters for a moment
+		_ = system.Root.StopFuture(o.client).Wait()
+		time.Sleep(time.Second) // lets the dead-letter throttle of Proto.Actor expire
 	})
 }
 
-func (o *stage) ask(id, what string) {
-	o.root.RequestWithCustomSender(o.answerer, &messages.ListConnections{RequestId: id, Tenant: what}, o.asker)
+func (o *harness) ask(id, what string) {
+	o.root.RequestWithCustomSender(o.answerer, &messages.ListConnections{RequestId: id, Tenant: what}, o.client)
 }
 
-func (o *stage) stop() {
+func (o *harness) stop() {
 	_ = o.root.StopFuture(o.answerer).Wait()
 	synctest.Wait()
 }
 
-// got checks a question's answers; "" is none.
-func (o *stage) got(t *testing.T, id string, want ...string) {
+func (o *harness) expect(t *testing.T, id string, want ...string) {
 	t.Helper()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if answers := o.answers[id]; !slices.Equal(answers, want) {
-		t.Errorf("question %s got %v, want %v", id, answers, want)
+		t.Errorf("request %s got %v, want %v", id, answers, want)
 	}
 }
 
 const closed = string(failure.KindMcpServerUnreachable)
 
-func TestAPanicIsAnsweredAtOnceAndTheActorGoesOn(t *testing.T) {
-	onStage(t, false, func(o *stage) {
+func TestAnswering_PanicFailsRequestsBeforeRestart(t *testing.T) {
+	withAnswerer(t, false, func(o *harness) {
 		o.ask("kept", "keep")
 		o.ask("fatal", "panic")
 		o.ask("behind", "answer")
 		synctest.Wait() // no time has passed: the actor is not restarted yet
-		o.got(t, "kept", "settled")
-		o.got(t, "fatal", closed)
-		o.got(t, "behind")
+		o.expect(t, "kept", "settled")
+		o.expect(t, "fatal", closed)
+		o.expect(t, "behind")
 		time.Sleep(time.Minute)
-		o.got(t, "behind", "answered")
+		o.expect(t, "behind", "answered")
 	})
 }
 
-func TestAnAnswerBeforeAPanicIsTheOnlyOne(t *testing.T) {
-	onStage(t, false, func(o *stage) {
+func TestAnswering_NeverRespondsTwice(t *testing.T) {
+	withAnswerer(t, false, func(o *harness) {
 		o.ask("1", "answer and panic")
 		time.Sleep(time.Minute)
 		o.ask("2", "twice")
 		synctest.Wait()
-		o.got(t, "1", "answered")
-		o.got(t, "2", "answered")
+		o.expect(t, "1", "answered")
+		o.expect(t, "2", "answered")
 		o.stop()
-		o.got(t, "1", "answered")
+		o.expect(t, "1", "answered")
 	})
 }
 
-func TestAnActorThatStopsLeavesNoQuestion(t *testing.T) {
-	for name, endPanic := range map[string]bool{"in order": false, "with a panic": true} {
+func TestAnswering_StopRespondsToAllPendingRequests(t *testing.T) {
+	for name, endPanic := range map[string]bool{"normally": false, "with a panic": true} {
 		t.Run(name, func(t *testing.T) {
-			onStage(t, endPanic, func(o *stage) {
+			withAnswerer(t, endPanic, func(o *harness) {
 				o.ask("owed", "keep")
 				o.ask("forgotten", "ignore")
 				synctest.Wait()
@@ -166,38 +164,38 @@ func TestAnActorThatStopsLeavesNoQuestion(t *testing.T) {
 				o.stop()
 				o.ask("too late", "answer")
 				synctest.Wait()
-				o.got(t, "owed", "settled")
-				o.got(t, "forgotten", closed)
-				o.got(t, "in the mailbox", closed)
-				// The library has no actor of that name any more, and says so itself.
-				o.got(t, "too late")
+				o.expect(t, "owed", "settled")
+				o.expect(t, "forgotten", closed)
+				o.expect(t, "in the mailbox", closed)
+				// Proto.Actor has removed the actor, and sends a dead-letter response instead.
+				o.expect(t, "too late")
 			})
 		})
 	}
 }
 
-func TestAQuestionThatIsAskedTwiceOrByNobody(t *testing.T) {
-	onStage(t, false, func(o *stage) {
+func TestAnswering_DuplicateAndSenderlessRequests(t *testing.T) {
+	withAnswerer(t, false, func(o *harness) {
 		o.ask("1", "keep")
 		o.ask("1", "keep")
 		o.root.Send(o.answerer, &messages.ListConnections{RequestId: "2", Tenant: "panic"})
 		synctest.Wait()
 		if received := o.received.Load(); received != 2 {
-			t.Errorf("the actor received %d questions, want the two that somebody asked", received)
+			t.Errorf("the actor received %d requests, want the two that have a sender", received)
 		}
 		o.stop()
-		o.got(t, "1", "settled")
-		o.got(t, "2")
+		o.expect(t, "1", "settled")
+		o.expect(t, "2")
 	})
 }
 
-func TestEveryQuestionHasOneAnswerWhateverTheActorDoes(t *testing.T) {
+func TestAnswering_RespondsExactlyOnceUnderRandomBehavior(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		plan := rapid.SliceOfN(rapid.SampledFrom([]string{"answer", "twice", "keep", "ignore", "panic", "answer and panic", "wait", "stop"}), 1, 30).Draw(r, "plan")
 		endPanic := rapid.Bool().Draw(r, "panics at its end")
 		var answers map[string][]string
 		asked := map[string]bool{}
-		onStage(t, endPanic, func(o *stage) {
+		withAnswerer(t, endPanic, func(o *harness) {
 			stopped := false
 			for i, what := range plan {
 				switch {
@@ -219,7 +217,7 @@ func TestEveryQuestionHasOneAnswerWhateverTheActorDoes(t *testing.T) {
 		})
 		for id := range asked {
 			if len(answers[id]) != 1 {
-				r.Fatalf("question %s got %v", id, answers[id])
+				r.Fatalf("request %s got %v", id, answers[id])
 			}
 		}
 	})

@@ -7,24 +7,22 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// ErrNobody is a question to an actor that is not there any more.
+// ErrNobody is returned by [Ask] if the target actor no longer exists.
 var ErrNobody = errors.New("supervision: the target actor has stopped")
 
-// Ask puts a question to an actor from outside of the actors, and waits for its one
-// answer or for ctx, whose error it returns then. A message that comes later goes to
-// the dead letters. It must not be used in a Receive.
+// Ask sends a request to an actor and waits for the response, or returns ctx's error. Later messages become
+// dead letters. Ask blocks, so it must not be called from Receive.
 //
-// The library's own future is answered from one goroutine only without a data race;
-// here the asker gives up from its own.
-func Ask(ctx context.Context, root *actor.RootContext, whom *actor.PID, question any) (any, error) {
+// It replaces Proto.Actor's future, which has a data race if the caller cancels from another goroutine.
+func Ask(ctx context.Context, root *actor.RootContext, target *actor.PID, question any) (any, error) {
 	registry := root.ActorSystem().ProcessRegistry
-	asker := make(asker, 1)
-	self, _ := registry.Add(asker, registry.NextId())
+	reply := make(replyChannel, 1)
+	self, _ := registry.Add(reply, registry.NextId())
 	defer registry.Remove(self)
-	root.RequestWithCustomSender(whom, question, self)
+	root.RequestWithCustomSender(target, question, self)
 	select {
-	case answer := <-asker:
-		if _, nobody := answer.(*actor.DeadLetterResponse); nobody {
+	case answer := <-reply:
+		if _, deadLetter := answer.(*actor.DeadLetterResponse); deadLetter {
 			return nil, ErrNobody
 		}
 		return answer, nil
@@ -33,11 +31,11 @@ func Ask(ctx context.Context, root *actor.RootContext, whom *actor.PID, question
 	}
 }
 
-// asker is a process that takes one message.
-type asker chan any
+// replyChannel is a Proto.Actor process that accepts one message.
+type replyChannel chan any
 
 // SendUserMessage implements [actor.Process].
-func (a asker) SendUserMessage(_ *actor.PID, message any) {
+func (a replyChannel) SendUserMessage(_ *actor.PID, message any) {
 	_, answer, _ := actor.UnwrapEnvelope(message)
 	select {
 	case a <- answer:
@@ -45,8 +43,8 @@ func (a asker) SendUserMessage(_ *actor.PID, message any) {
 	}
 }
 
-// SendSystemMessage implements [actor.Process]. Nobody supervises an asker.
-func (asker) SendSystemMessage(*actor.PID, any) {}
+// SendSystemMessage implements [actor.Process].
+func (replyChannel) SendSystemMessage(*actor.PID, any) {}
 
 // Stop implements [actor.Process].
-func (asker) Stop(*actor.PID) {}
+func (replyChannel) Stop(*actor.PID) {}

@@ -13,15 +13,15 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 )
 
-func TestAnAskerGetsTheAnswerOrGivesUp(t *testing.T) {
+func TestAsk_ReturnsResponseOrError(t *testing.T) {
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
 	echo := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
-		switch question := ctx.Message().(type) {
+		switch req := ctx.Message().(type) {
 		case string:
-			ctx.Respond(question)
+			ctx.Respond(req)
 			ctx.Respond("a second answer")
-		case time.Duration: // is never answered
+		case time.Duration: // gets no response
 		}
 	}))
 	if answer, err := supervision.Ask(t.Context(), system.Root, echo, "hello"); answer != "hello" || err != nil {
@@ -38,9 +38,8 @@ func TestAnAskerGetsTheAnswerOrGivesUp(t *testing.T) {
 	}
 }
 
-// The race detector judges: an answer and the end of the asker's patience come at
-// the same moment.
-func TestAnAnswerThatComesAsTheAskerGivesUp(t *testing.T) {
+// This test relies on the race detector.
+func TestAsk_ResponseRacesWithCancellation(t *testing.T) {
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
 	slow := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {

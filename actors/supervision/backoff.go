@@ -7,19 +7,17 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
-// Backoff is a wait that doubles with each failure in a row.
+// Backoff is an exponential backoff with jitter.
 type Backoff struct {
-	// Base bounds the first wait, Cap every wait.
+	// Base is the maximum first delay, and Cap the maximum of any delay.
 	Base, Cap time.Duration
 }
 
-// Wait returns how long to wait after the nth failure in a row, counted from 1:
-// a random time of up to Base doubled n-1 times, and at least a tenth of that,
-// so that many who failed together do not return together.
+// Wait returns the delay after the nth consecutive failure, counted from 1. It is a random time between 10%
+// and 100% of Base doubled n-1 times, limited to Cap.
 func (b Backoff) Wait(n int) time.Duration { return b.Draw(n, rand.Int64N) }
 
-// Draw is Wait with another source of chance, which draws a number from 0 up to and
-// without below.
+// Draw is like Wait, but uses draw to get a random number in [0, below).
 func (b Backoff) Draw(n int, draw func(below int64) int64) time.Duration {
 	bound := backoff.Exponential(b.Base, b.Cap, n)
 	least := bound / 10

@@ -11,7 +11,7 @@ import (
 // Decision is a supervisor's response to a failed actor.
 type Decision string
 
-// The decisions; docs/faults.md says of each when it is taken and what callers get.
+// docs/faults.md describes when each decision is made and how it affects callers.
 const (
 	// Restart schedules a restart after a backoff.
 	Restart Decision = "restart"
@@ -26,19 +26,18 @@ const (
 
 // Event is one decision of a supervisor.
 type Event struct {
-	// Actor is the kind of actor that the decision is about: pool, connection, catalog,
-	// tokenrefresh, scheduler, runs or run, and of a cluster's node router or carrier.
+	// Actor is the kind of actor: pool, connection, catalog, tokenrefresh, scheduler, runs, run, router or
+	// carrier.
 	Actor string
 	// ID is the Run's ID, or the pool key's digest for a connection and its children; "" for
 	// singletons.
 	ID       string
 	Decision Decision
-	// Failures is how many failures the actor had within a minute, the present one
-	// included; 0 for Restarted.
+	// Failures counts the actor's failures within the last minute, including this one; 0 for Restarted.
 	Failures int
 	// Wait is the backoff before a restart; 0 for other decisions.
 	Wait time.Duration
-	// Reason is what the actor panicked with, as text; "" for Restarted.
+	// Reason is the panic value as text; "" for Restarted.
 	Reason string
 }
 
@@ -62,7 +61,7 @@ type Watch struct {
 	Observe func(Event)
 }
 
-func (w Watch) tell(event Event) {
+func (w Watch) notify(event Event) {
 	if w.Observe == nil {
 		return
 	}
@@ -83,9 +82,9 @@ const (
 	Carrier   = "carrier"
 )
 
-// named reads the kind and the id of an actor that has a parent off its name, which
-// ends with connection/<digest>, connection/<digest>/catalog$1 or run/<id>.
-func named(name string) (kind, id string) {
+// parseName extracts a child actor's kind and ID from its name, which ends in connection/<digest>,
+// connection/<digest>/catalog$1 or run/<id>.
+func parseName(name string) (kind, id string) {
 	parts := strings.Split(name, "/")
 	for i, part := range parts {
 		if i+1 < len(parts) && (part == "connection" || part == "run") {

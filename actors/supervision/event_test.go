@@ -2,7 +2,7 @@ package supervision
 
 import "testing"
 
-func TestAnActorsNameTellsItsKindAndItsID(t *testing.T) {
+func TestParseName(t *testing.T) {
 	for name, want := range map[string][2]string{
 		"$1/connection/ab12":                {"connection", "ab12"},
 		"$1/connection/ab12/catalog$7":      {"catalog", "ab12"},
@@ -11,13 +11,13 @@ func TestAnActorsNameTellsItsKindAndItsID(t *testing.T) {
 		"$1":                                {"", ""},
 		"$1/$2":                             {"", ""},
 	} {
-		if kind, id := named(name); kind != want[0] || id != want[1] {
+		if kind, id := parseName(name); kind != want[0] || id != want[1] {
 			t.Errorf("%s is the %q %q", name, kind, id)
 		}
 	}
 }
 
-func TestAnEventIsReadable(t *testing.T) {
+func TestEvent_String(t *testing.T) {
 	for want, event := range map[string]Event{
 		"connection ab12: restart after failure 2": {Actor: "connection", ID: "ab12", Decision: Restart, Failures: 2},
 		"pool: restart top after failure 1":        {Actor: "pool", Decision: RestartTop, Failures: 1},

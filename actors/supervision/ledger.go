@@ -6,61 +6,61 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Asked names a question: ids are unique for one asker only.
+// Asked identifies a request. It includes the sender (Address and Asker), because request IDs are unique only
+// per sender.
 type Asked struct {
 	Address, Asker, ID string
 }
 
-// NameOf is the name of an asker's question.
+// NameOf returns the identifier of a request from a sender.
 func NameOf(asker *actor.PID, question messages.Question) Asked {
 	return Asked{Address: asker.GetAddress(), Asker: asker.GetId(), ID: question.QuestionID()}
 }
 
-// Ledger is the questions that an actor owes an answer. Each is answered once.
-type Ledger struct{ owed map[Asked]debt }
+// Ledger is an actor's table of pending requests. Each gets exactly one response.
+type Ledger struct{ pending map[Asked]pendingRequest }
 
-type debt struct {
-	asker    *actor.PID
-	question messages.Question
+type pendingRequest struct {
+	sender  *actor.PID
+	request messages.Question
 }
 
-// enter notes a question that the actor is about to receive. One that its asker
-// has asked already, and still waits for, gets no second answer.
-func (l *Ledger) enter(asker *actor.PID, question messages.Question) {
+// add records a request that the actor is about to receive. A duplicate of a pending request gets no second
+// response.
+func (l *Ledger) add(asker *actor.PID, question messages.Question) {
 	asked := NameOf(asker, question)
-	if _, twice := l.owed[asked]; !twice {
-		l.owed[asked] = debt{asker, question}
+	if _, twice := l.pending[asked]; !twice {
+		l.pending[asked] = pendingRequest{asker, question}
 	}
 }
 
-// Answer sends the one answer to a question; one that is not owed, because it
-// has been answered, is not answered again.
+// Answer sends the response to a request. It does nothing if the request is not pending.
 func (l *Ledger) Answer(ctx actor.Context, asked Asked, answer any) {
-	if owed, ok := l.owed[asked]; ok {
-		delete(l.owed, asked)
-		ctx.Send(owed.asker, answer)
+	if pending, ok := l.pending[asked]; ok {
+		delete(l.pending, asked)
+		ctx.Send(pending.sender, answer)
 	}
 }
 
-// Forward hands a question on to another actor, which then owes the answer.
+// Forward passes a pending request to another actor, which must then respond to it.
 func (l *Ledger) Forward(ctx actor.Context, asked Asked, to *actor.PID) {
-	if owed, ok := l.owed[asked]; ok {
-		delete(l.owed, asked)
-		ctx.RequestWithCustomSender(to, owed.question, owed.asker)
+	if pending, ok := l.pending[asked]; ok {
+		delete(l.pending, asked)
+		ctx.RequestWithCustomSender(to, pending.request, pending.sender)
 	}
 }
 
-// Fail answers a question by its failure.
+// Fail responds to a pending request with an error.
 func (l *Ledger) Fail(ctx actor.Context, asked Asked, why error) {
-	if owed, ok := l.owed[asked]; ok {
-		l.Answer(ctx, asked, owed.question.Failed(messages.FailureOf(why)))
+	if pending, ok := l.pending[asked]; ok {
+		l.Answer(ctx, asked, pending.request.Failed(messages.FailureOf(why)))
 	}
 }
 
-// Settle answers all that is owed: by the answer that settled returns for a
-// question, or by the question's failure where it returns nil.
+// Settle responds to every pending request with the result of settled, or fails it with why if that result is
+// nil.
 func (l *Ledger) Settle(ctx actor.Context, why error, settled func(Asked) any) {
-	for asked := range l.owed {
+	for asked := range l.pending {
 		if answer := settled(asked); answer != nil {
 			l.Answer(ctx, asked, answer)
 			continue

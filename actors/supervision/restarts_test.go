@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// parent supervises one child, which panics when it is told "panic".
+// parent supervises one child, which panics on any string message.
 type parent struct {
 	supervision.Restarts
 	work  *async.Group
@@ -26,7 +26,7 @@ type parent struct {
 	seen  *log
 }
 
-// log is what became of the child.
+// log records the child's lifecycle.
 type log struct {
 	mu      sync.Mutex
 	started []time.Time
@@ -41,14 +41,13 @@ func (l *log) note(change func()) {
 	change()
 }
 
-// observe panics after it has noted, which must cost nothing.
+// observe records an event and then panics, which must be harmless.
 func (l *log) observe(event supervision.Event) {
 	l.note(func() { l.events = append(l.events, event) })
 	panic("in the observer")
 }
 
-// told is the log in words.
-func (l *log) told() string {
+func (l *log) summary() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return fmt.Sprintf("started %d, given up %d, ended %d", len(l.started), l.gaveUp, l.ended)
@@ -95,14 +94,14 @@ func (p *parent) Receive(ctx actor.Context) {
 	}
 }
 
-func withParent(t *testing.T, story func(t *testing.T, tell func(string), seen *log)) {
+func withParent(t *testing.T, test func(t *testing.T, send func(string), seen *log)) {
 	synctest.Test(t, func(t *testing.T) {
 		system := supervision.NewSystem(zap.NewNop())
 		defer supervision.Shutdown(system)
 		seen := &log{}
 		pid := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return &parent{seen: seen} }))
 		synctest.Wait()
-		story(t, func(word string) { system.Root.Send(pid, word); synctest.Wait() }, seen)
+		test(t, func(text string) { system.Root.Send(pid, text); synctest.Wait() }, seen)
 		_ = system.Root.StopFuture(pid).Wait()
 		time.Sleep(time.Minute) // lets the dead-letter throttle of Proto.Actor expire
 	})
@@ -110,18 +109,18 @@ func withParent(t *testing.T, story func(t *testing.T, tell func(string), seen *
 
 func (l *log) expect(t *testing.T, started, gaveUp, ended int) {
 	t.Helper()
-	if got, want := l.told(), fmt.Sprintf("started %d, given up %d, ended %d", started, gaveUp, ended); got != want {
+	if got, want := l.summary(), fmt.Sprintf("started %d, given up %d, ended %d", started, gaveUp, ended); got != want {
 		t.Errorf("the child was %s, want %s", got, want)
 	}
 }
 
-func TestAFailedChildComesBackWithPatienceAndIsGivenUpInTheEnd(t *testing.T) {
-	withParent(t, func(t *testing.T, tell func(string), seen *log) {
+func TestRestarts_BacksOffThenStopsFailingChild(t *testing.T) {
+	withParent(t, func(t *testing.T, send func(string), seen *log) {
 		const tolerated = 8
 		for failed := range tolerated {
 			bound := min(50*time.Millisecond<<failed, 10*time.Second)
 			before := time.Now()
-			tell("panic")
+			send("panic")
 			time.Sleep(bound)
 			synctest.Wait()
 			seen.expect(t, failed+2, 0, 0)
@@ -129,7 +128,7 @@ func TestAFailedChildComesBackWithPatienceAndIsGivenUpInTheEnd(t *testing.T) {
 				t.Errorf("after %d failures the child came back after %s", failed+1, wait)
 			}
 		}
-		tell("panic")
+		send("panic")
 		seen.expect(t, tolerated+1, 1, 1)
 		seen.note(func() {
 			for i, event := range seen.events {
@@ -146,35 +145,35 @@ func TestAFailedChildComesBackWithPatienceAndIsGivenUpInTheEnd(t *testing.T) {
 				}
 			}
 			if len(seen.events) != 2*tolerated+1 {
-				t.Errorf("%d events were told", len(seen.events))
+				t.Errorf("%d events were reported", len(seen.events))
 			}
 		})
 	})
 }
 
-func TestFailuresOfLongAgoAreForgiven(t *testing.T) {
-	withParent(t, func(t *testing.T, tell func(string), seen *log) {
+func TestRestarts_IgnoresOldFailures(t *testing.T) {
+	withParent(t, func(t *testing.T, send func(string), seen *log) {
 		for range 50 {
-			tell("panic")
+			send("panic")
 			time.Sleep(20 * time.Second)
 		}
 		seen.expect(t, 51, 0, 0)
 	})
 }
 
-func TestAChildThatIsStoppedWhileItWaitsIsNotRevived(t *testing.T) {
-	withParent(t, func(t *testing.T, tell func(string), seen *log) {
-		tell("panic")
-		tell("stop")
+func TestRestarts_ChildStoppedDuringBackoffStaysStopped(t *testing.T) {
+	withParent(t, func(t *testing.T, send func(string), seen *log) {
+		send("panic")
+		send("stop")
 		time.Sleep(time.Minute)
 		seen.expect(t, 1, 0, 1)
 	})
 }
 
-func TestNothingIsRestartedAfterTheSupervisorHasStopped(t *testing.T) {
-	withParent(t, func(t *testing.T, tell func(string), seen *log) {
-		tell("panic")
-		tell("stop the supervisor")
+func TestRestarts_NoRestartAfterSupervisorStops(t *testing.T) {
+	withParent(t, func(t *testing.T, send func(string), seen *log) {
+		send("panic")
+		send("stop the supervisor")
 		time.Sleep(time.Minute)
 		seen.expect(t, 1, 0, 1)
 		seen.note(func() {
@@ -185,7 +184,7 @@ func TestNothingIsRestartedAfterTheSupervisorHasStopped(t *testing.T) {
 	})
 }
 
-func TestBackoffGrowsToItsCapAndNeverPassesIt(t *testing.T) {
+func TestBackoff_GrowsUpToCap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		base := time.Duration(rapid.IntRange(1, 1000).Draw(t, "base")) * time.Millisecond
 		backoff := supervision.Backoff{Base: base, Cap: base * time.Duration(rapid.IntRange(1, 1000).Draw(t, "cap"))}
@@ -200,7 +199,7 @@ func TestBackoffGrowsToItsCapAndNeverPassesIt(t *testing.T) {
 	})
 }
 
-func TestNoMessageIsLogged(t *testing.T) {
+func TestNewSystem_NeverLogsMessageContents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.DebugLevel)
 		system := supervision.NewSystem(zap.New(core))
@@ -215,7 +214,7 @@ func TestNoMessageIsLogged(t *testing.T) {
 		_ = system.Root.StopFuture(gone).Wait()
 		system.Root.Send(gone, secret)
 		_, _ = system.Root.RequestFuture(gone, secret, time.Second).Result()
-		time.Sleep(time.Second) // the library counts dead letters for a moment
+		time.Sleep(time.Second) // lets the dead-letter throttle of Proto.Actor expire
 		system.Logger().With("message", secret).WithGroup("g").Error("it failed", "message", secret)
 		entries := logs.All()
 		for _, entry := range entries {

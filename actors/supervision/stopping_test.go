@@ -11,10 +11,10 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 )
 
-// An actor without a parent that has failed and is told to stop before it is restarted
-// stops, however long its children take.
-func TestAnActorThatIsToldToStopIsNotRevived(t *testing.T) {
-	for name, takes := range map[string]time.Duration{"its child ends at once": 0, "its child takes a second": time.Second} {
+// A failed top-level actor is stopped during its backoff. It must stay stopped, however long its children
+// take.
+func TestStopsForGood_PreventsRestartWhileStopping(t *testing.T) {
+	for name, takes := range map[string]time.Duration{"its child stops immediately": 0, "its child takes a second": time.Second} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				system := supervision.NewSystem(zap.NewNop())
@@ -36,11 +36,11 @@ func TestAnActorThatIsToldToStopIsNotRevived(t *testing.T) {
 				system.Root.Send(top, "fail")
 				synctest.Wait()
 				if err := system.Root.StopFuture(top).Wait(); err != nil {
-					t.Errorf("it does not stop: %v", err)
+					t.Errorf("the actor did not stop: %v", err)
 				}
 				time.Sleep(time.Minute)
 				if _, there := system.ProcessRegistry.GetLocal(top.GetId()); there {
-					t.Error("it is there afterwards")
+					t.Error("the actor was revived")
 				}
 			})
 		})

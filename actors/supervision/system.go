@@ -12,50 +12,48 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 )
 
-// NewSystem returns an actor system that logs through logger, and never what a
-// message holds: the library prints whole messages. It runs nothing of its own;
-// after its actors have been stopped and [Shutdown], nothing is left of it.
+// NewSystem returns an actor system that logs to logger, omitting the message contents that Proto.Actor would
+// print. No goroutine remains after its actors have stopped and [Shutdown] is called.
 func NewSystem(logger *zap.Logger) *actor.ActorSystem {
 	config := actor.Configure(
-		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(wordsOnly{logger}) }),
+		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(redactingHandler{logger}) }),
 		actor.WithDeadLetterThrottleCount(0),
 		actor.WithDeadLetterThrottleInterval(time.Millisecond),
 	)
 	system := actor.NewActorSystemWithConfig(config)
-	shrink(system.ProcessRegistry.LocalPIDs)
+	shrinkRegistry(system.ProcessRegistry.LocalPIDs)
 	system.Extensions.Register(async.NewLanes())
 	return system
 }
 
-// directories is how many parts a system's directory of names has. The library makes 1024
-// of them, with 32 locked maps in each: 3 MB that are there before the first actor is, and
-// twice that in a process whose heap may double. 32 times 32 are enough for any processor.
-const directories = 32
+// registryShards is the number of shards in the process registry. Proto.Actor's default of 1024, each with 32
+// locked maps, takes 3 MB before the first actor starts. 32 times 32 locks suffice for any number of cores.
+const registryShards = 32
 
-// shrink leaves so many of the directory's parts. It is for a system that has just been
-// made: the few names that are in it move.
-func shrink(names *actor.SliceMap) {
+// shrinkRegistry reduces a new system's registry to registryShards, and moves its few entries.
+func shrinkRegistry(names *actor.SliceMap) {
 	all := names.LocalPIDs
-	names.LocalPIDs = slices.Clone(all[:directories])
-	for _, part := range all[directories:] {
+	names.LocalPIDs = slices.Clone(all[:registryShards])
+	for _, part := range all[registryShards:] {
 		part.IterCb(func(id string, process any) { names.GetBucket(id).Set(id, process) })
 	}
 }
 
-// Shutdown ends a system whose actors have been stopped.
+// Shutdown shuts down a system whose actors have stopped.
 func Shutdown(system *actor.ActorSystem) {
 	async.LanesOf(system).Close()
 	system.Shutdown()
 }
 
-// wordsOnly passes on what the library says at warning level and above, as a warning:
-// what fails because of it is told by whoever it failed for. Of its attributes only the
-// address of a peer comes along, because others hold messages.
-type wordsOnly struct{ logger *zap.Logger }
+// redactingHandler logs Proto.Actor's warnings and errors as warnings, because the affected component reports
+// the error itself. It drops all attributes except a peer's address, because they may contain messages.
+type redactingHandler struct{ logger *zap.Logger }
 
-func (wordsOnly) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+func (redactingHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn
+}
 
-func (w wordsOnly) Handle(_ context.Context, record slog.Record) error {
+func (w redactingHandler) Handle(_ context.Context, record slog.Record) error {
 	var fields []zap.Field
 	record.Attrs(func(attribute slog.Attr) bool {
 		if attribute.Key == "address" && attribute.Value.Kind() == slog.KindString {
@@ -67,6 +65,6 @@ func (w wordsOnly) Handle(_ context.Context, record slog.Record) error {
 	return nil
 }
 
-func (w wordsOnly) WithAttrs([]slog.Attr) slog.Handler { return w }
+func (w redactingHandler) WithAttrs([]slog.Attr) slog.Handler { return w }
 
-func (w wordsOnly) WithGroup(string) slog.Handler { return w }
+func (w redactingHandler) WithGroup(string) slog.Handler { return w }

@@ -11,9 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 )
 
-// What the library logs of messages is kept out of the log, and the address of a peer with
-// which it had trouble is in it. It is never more than a warning.
-func TestTheLibrarysWordsHoldNoMessage(t *testing.T) {
+func TestNewSystem_LogsOnlyPeerAddressAttribute(t *testing.T) {
 	core, logged := observer.New(zap.DebugLevel)
 	library := supervision.NewSystem(zap.New(core)).Logger()
 	library.With(slog.String("token", "abc")).Error("EndpointWriter lost connection",
@@ -22,7 +20,7 @@ func TestTheLibrarysWordsHoldNoMessage(t *testing.T) {
 	library.Info("what it is about to do")
 	entries := logged.All()
 	if len(entries) != 2 {
-		t.Fatalf("it says %v", entries)
+		t.Fatalf("logged %v", entries)
 	}
 	for i, want := range []struct {
 		message string
@@ -33,7 +31,7 @@ func TestTheLibrarysWordsHoldNoMessage(t *testing.T) {
 	} {
 		got := entries[i]
 		if got.Message != want.message || got.Level != zap.WarnLevel || !maps.Equal(got.ContextMap(), want.fields) {
-			t.Errorf("it says %q at level %v with %v", got.Message, got.Level, got.ContextMap())
+			t.Errorf("logged %q at level %v with %v", got.Message, got.Level, got.ContextMap())
 		}
 	}
 }

@@ -10,16 +10,15 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 )
 
-// A system finds every name in its directory: those that the library gave while it made
-// the system, and those that come later.
-func TestASystemFindsEveryName(t *testing.T) {
+// Shrinking the registry must keep the names that Proto.Actor registered at startup.
+func TestNewSystem_RegistryFindsEveryName(t *testing.T) {
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
 	names := []string{"eventstream"}
 	for i := range 5000 {
 		names = append(names, fmt.Sprint("actor/", i))
 		if _, added := system.ProcessRegistry.Add(system.DeadLetter, names[i+1]); !added {
-			t.Fatalf("%s is there already", names[i+1])
+			t.Fatalf("%s is already registered", names[i+1])
 		}
 	}
 	for _, name := range names {
