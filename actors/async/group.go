@@ -12,27 +12,26 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// maxQueued bounds the work of a group that waits for its beginning.
 const maxQueued = 4096
 
-// Group is the work of one incarnation of an actor. All methods but [Group.Tell]
-// are called from the actor's Receive.
+// Group holds the jobs and timers of one instance of an actor. All methods except [Group.Tell] must be called
+// from the actor's Receive.
 type Group struct {
 	root  *actor.RootContext
 	self  *actor.PID
 	lanes *Lanes
-	// limit bounds the work that runs at once; what exceeds it waits in queue.
+	// limit is the maximum number of concurrent jobs. Others wait in queue.
 	limit   int
 	running int
 	queue   []func()
 	// pending is the head of the list of what Close cancels.
 	pending *pending
 
-	// closed is read by workers: what ends after it is not sent.
+	// closed is read by workers, which send no results once it is set.
 	closed atomic.Bool
 }
 
-// Done brings the result of work, or an alarm, to the actor that wanted it.
+// Done carries a job's result or a timer's message to the actor.
 type Done struct {
 	group   *Group
 	message any
@@ -40,22 +39,19 @@ type Done struct {
 	source *pending
 }
 
-// Carried is the message that it brings, to be told of by its type. Who acts on it asks
-// [Group.Take], which knows whether it still counts.
+// Carried returns the wrapped message for inspection. To act on the message, use [Group.Take], which checks
+// that it is still current.
 func (d *Done) Carried() any { return d.message }
 
-// NewGroup returns the group of an actor's incarnation; limit is how much of its
-// work runs at once.
+// NewGroup returns a group for the actor that runs at most limit jobs concurrently.
 func NewGroup(ctx actor.Context, limit int) *Group {
 	return &Group{root: ctx.ActorSystem().Root, self: ctx.Self(), lanes: LanesOf(ctx.ActorSystem()), limit: limit}
 }
 
-// Go starts work, or queues it while the group is at its limit. The context of
-// work ends after timeout (0: with the group), counted from when it starts. What
-// it returns goes through done, on the worker's goroutine, and comes to the
-// actor as a [Done]; a panic of work is a [failure.Internal], and work for which
-// even the queue has no room is a [failure.Busy]. The returned function cancels
-// the work, whose message still comes. A closed group starts nothing.
+// Go starts work, or queues it if the group is at its limit. The timeout (0 for none) counts from when work
+// starts. done converts the result into a message, on the worker's goroutine, and the actor receives it in a
+// [Done]. A panic in work becomes a [failure.Internal], and a full queue a [failure.Busy]. The returned
+// function cancels work, but its message is still delivered. A closed group starts nothing.
 func Go[R any](g *Group, timeout time.Duration, work func(ctx context.Context) (R, error), done func(result R, err error) any) (cancel func()) {
 	if g.closed.Load() {
 		return func() {}
@@ -71,32 +67,31 @@ func Go[R any](g *Group, timeout time.Duration, work func(ctx context.Context) (
 		initial, deferred = 0, timeout
 	}
 	p := g.add()
-	ctx, cancel := within(initial)
+	ctx, cancel := newContext(initial)
 	p.cancel = cancel
 	g.start(func() {
-		// Whoever is woken by another goroutine runs on in its place, and so may a whole
-		// chain of calls while others wait. Stepping back once a call made the slowest
-		// hundredth of 256 callers' calls an eighth faster, and none slower.
+		// A woken goroutine runs next on the same processor, so a chain of calls can starve others. With 256
+		// callers, yielding once per call cut p99 latency by an eighth and slowed no call.
 		if contended {
 			runtime.Gosched()
 		}
-		p.done.message = done(protected(ctx, deferred, work))
+		p.done.message = done(runRecovering(ctx, deferred, work))
 		p.cancel()
-		g.lanes.last(p.send)
+		g.lanes.finish(p.send)
 	})
 	return cancel
 }
 
-// within is a context that ends after a timeout, if there is one.
-func within(timeout time.Duration) (context.Context, context.CancelFunc) {
+// newContext returns a cancellable context, with a timeout if that is positive.
+func newContext(timeout time.Duration) (context.Context, context.CancelFunc) {
 	if timeout > 0 {
 		return context.WithTimeout(context.Background(), timeout)
 	}
 	return context.WithCancel(context.Background())
 }
 
-// protected runs work, with a timeout if that is positive, and turns its panic into an error.
-func protected[R any](ctx context.Context, timeout time.Duration, work func(ctx context.Context) (R, error)) (result R, err error) {
+// runRecovering runs work, with a timeout if that is positive, and turns its panic into an error.
+func runRecovering[R any](ctx context.Context, timeout time.Duration, work func(ctx context.Context) (R, error)) (result R, err error) {
 	if timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
@@ -119,9 +114,8 @@ func (g *Group) start(job func()) {
 	g.lanes.Go(job)
 }
 
-// After sends a message to the actor once a time has passed, as a [Done]. The
-// returned function takes the alarm back: its message does not come any more,
-// not even when it was on its way.
+// After sends message to the actor in a [Done] after wait. Once stop is called, [Group.Take] rejects the
+// message, even if it was already in the mailbox.
 func (g *Group) After(wait time.Duration, message any) (stop func()) {
 	if g.closed.Load() {
 		return func() {}
@@ -132,8 +126,7 @@ func (g *Group) After(wait time.Duration, message any) (stop func()) {
 	return p.stop
 }
 
-// Tell sends a message to the actor as a [Done]. Unlike the other methods it may
-// be called by work, for what there is to say before its end.
+// Tell sends message to the actor in a [Done]. Unlike the other methods, it may be called from a running job.
 func (g *Group) Tell(message any) { g.send(&Done{group: g, message: message}) }
 
 func (g *Group) send(done *Done) {
@@ -142,8 +135,8 @@ func (g *Group) send(done *Done) {
 	}
 }
 
-// Take opens a [Done]. False says to drop it: it belongs to an older
-// incarnation, whose state is gone, or is an alarm that was taken back.
+// Take unwraps a [Done]. If current is false, the actor must drop the message: it is from before a restart, or
+// from a stopped timer.
 func (g *Group) Take(done *Done) (message any, current bool) {
 	if done.group != g || g.closed.Load() {
 		return nil, false
@@ -163,8 +156,7 @@ func (g *Group) Take(done *Done) (message any, current bool) {
 	return done.message, true
 }
 
-// Close cancels all work and all alarms. Nothing of the group reaches the actor
-// afterwards. Closing twice is harmless.
+// Close cancels all jobs and timers, and discards their messages. It is idempotent.
 func (g *Group) Close() {
 	g.closed.Store(true)
 	g.queue = nil

@@ -20,7 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// owner runs functions on its own goroutine and collects what comes back.
+// owner is an actor that runs the functions it receives and collects their results.
 type owner struct {
 	group *async.Group
 	limit int
@@ -44,7 +44,7 @@ func (o *owner) Receive(ctx actor.Context) {
 	}
 }
 
-func withOwner(t *testing.T, limit int, story func(t *testing.T, tell func(do), got chan any)) {
+func withOwner(t *testing.T, limit int, test func(t *testing.T, send func(do), got chan any)) {
 	synctest.Test(t, func(t *testing.T) {
 		system := supervision.NewSystem(zap.NewNop())
 		defer supervision.Shutdown(system)
@@ -52,7 +52,7 @@ func withOwner(t *testing.T, limit int, story func(t *testing.T, tell func(do), 
 		pid := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return o },
 			actor.WithGuardian(supervision.Guardian(supervision.Pool, supervision.Watch{Logger: zap.NewNop()}))))
 		defer func() { _ = system.Root.StopFuture(pid).Wait() }()
-		story(t, func(job do) { system.Root.Send(pid, job) }, o.got)
+		test(t, func(job do) { system.Root.Send(pid, job) }, o.got)
 	})
 }
 
@@ -63,9 +63,9 @@ type result struct {
 
 func done(value int, err error) any { return result{value, err} }
 
-func TestWorkComesBackOnceWhateverBecomesOfIt(t *testing.T) {
-	withOwner(t, 8, func(t *testing.T, tell func(do), got chan any) {
-		tell(func(g *async.Group) {
+func TestGo_DeliversOneResultForEachOutcome(t *testing.T) {
+	withOwner(t, 8, func(t *testing.T, send func(do), got chan any) {
+		send(func(g *async.Group) {
 			async.Go(g, time.Second, func(context.Context) (int, error) { return 1, nil }, done)
 			async.Go(g, time.Second, func(context.Context) (int, error) { panic("boom") }, done)
 			async.Go(g, time.Second, func(ctx context.Context) (int, error) { <-ctx.Done(); return 3, ctx.Err() }, done)
@@ -92,14 +92,14 @@ func TestWorkComesBackOnceWhateverBecomesOfIt(t *testing.T) {
 	})
 }
 
-func TestNoMoreThanTheLimitRunsAtOnceAndAllOfItRuns(t *testing.T) {
-	withOwner(t, 3, func(t *testing.T, tell func(do), got chan any) {
-		var running, most atomic.Int32
-		tell(func(g *async.Group) {
+func TestGo_LimitsConcurrency(t *testing.T) {
+	withOwner(t, 3, func(t *testing.T, send func(do), got chan any) {
+		var running, peak atomic.Int32
+		send(func(g *async.Group) {
 			for range 20 {
 				async.Go(g, 0, func(context.Context) (int, error) {
-					if now := running.Add(1); now > most.Load() {
-						most.Store(now)
+					if now := running.Add(1); now > peak.Load() {
+						peak.Store(now)
 					}
 					time.Sleep(time.Millisecond)
 					running.Add(-1)
@@ -110,19 +110,19 @@ func TestNoMoreThanTheLimitRunsAtOnceAndAllOfItRuns(t *testing.T) {
 		for range 20 {
 			<-got
 		}
-		if most.Load() != 3 {
-			t.Errorf("%d ran at once", most.Load())
+		if peak.Load() != 3 {
+			t.Errorf("%d ran concurrently", peak.Load())
 		}
 	})
 }
 
-func TestAClosedGroupBringsNothing(t *testing.T) {
-	withOwner(t, 1, func(t *testing.T, tell func(do), got chan any) {
+func TestGroup_DeliversNothingAfterClose(t *testing.T) {
+	withOwner(t, 1, func(t *testing.T, send func(do), got chan any) {
 		ended := make(chan struct{})
-		tell(func(g *async.Group) {
+		send(func(g *async.Group) {
 			async.Go(g, 0, func(ctx context.Context) (int, error) { <-ctx.Done(); close(ended); return 0, nil }, done)
 			async.Go(g, 0, func(context.Context) (int, error) { t.Error("queued work ran"); return 0, nil }, done)
-			g.After(time.Second, "alarm")
+			g.After(time.Second, "timer")
 			g.Close()
 			g.Close()
 		})
@@ -134,15 +134,15 @@ func TestAClosedGroupBringsNothing(t *testing.T) {
 	})
 }
 
-func TestAnAlarmRingsOnceOrNeverWhenItIsTakenBack(t *testing.T) {
-	withOwner(t, 1, func(t *testing.T, tell func(do), got chan any) {
+func TestAfter_FiresUnlessStopped(t *testing.T) {
+	withOwner(t, 1, func(t *testing.T, send func(do), got chan any) {
 		begun := time.Now()
-		tell(func(g *async.Group) {
+		send(func(g *async.Group) {
 			g.After(3*time.Second, "late")
 			stop := g.After(time.Second, "never")
 			stop()
-			late := g.After(0, "on its way")
-			time.Sleep(time.Second) // the alarm rings, and lies in the mailbox behind this
+			late := g.After(0, "in flight")
+			time.Sleep(time.Second) // the timer fires, and its message waits in the mailbox
 			late()
 		})
 		if message := <-got; message != "late" || time.Since(begun) != 3*time.Second {
@@ -151,13 +151,13 @@ func TestAnAlarmRingsOnceOrNeverWhenItIsTakenBack(t *testing.T) {
 	})
 }
 
-func TestWorkBeyondTheQueueIsRefused(t *testing.T) {
-	const most = 4096
-	withOwner(t, 1, func(t *testing.T, tell func(do), got chan any) {
+func TestGo_RejectsJobWhenQueueIsFull(t *testing.T) {
+	const peak = 4096
+	withOwner(t, 1, func(t *testing.T, send func(do), got chan any) {
 		release := make(chan struct{})
 		wait := func(context.Context) (int, error) { <-release; return 1, nil }
-		tell(func(g *async.Group) {
-			for range most + 2 {
+		send(func(g *async.Group) {
+			for range peak + 2 {
 				async.Go(g, 0, wait, done)
 			}
 		})
@@ -165,7 +165,7 @@ func TestWorkBeyondTheQueueIsRefused(t *testing.T) {
 			t.Errorf("the work was refused with %v", refused.err)
 		}
 		close(release)
-		for range most + 1 {
+		for range peak + 1 {
 			if r := (<-got).(result); r.err != nil {
 				t.Fatal(r.err)
 			}
@@ -173,34 +173,34 @@ func TestWorkBeyondTheQueueIsRefused(t *testing.T) {
 	})
 }
 
-func TestWhatAnOlderIncarnationStartedIsDropped(t *testing.T) {
-	withOwner(t, 1, func(t *testing.T, tell func(do), got chan any) {
+func TestTake_DropsResultsFromBeforeRestart(t *testing.T) {
+	withOwner(t, 1, func(t *testing.T, send func(do), got chan any) {
 		finish := make(chan struct{})
-		tell(func(g *async.Group) {
+		send(func(g *async.Group) {
 			async.Go(g, 0, func(context.Context) (int, error) { <-finish; return 1, nil }, done)
 			g.Tell("old")
 			panic("boom")
 		})
 		time.Sleep(time.Minute)
 		close(finish)
-		tell(func(g *async.Group) { g.Tell("new") })
+		send(func(g *async.Group) { g.Tell("new") })
 		if message := <-got; message != "new" {
-			t.Errorf("the new incarnation got %v", message)
+			t.Errorf("the restarted actor got %v", message)
 		}
 		synctest.Wait()
 		if len(got) != 0 {
-			t.Errorf("the new incarnation got %v too", <-got)
+			t.Errorf("the restarted actor got %v too", <-got)
 		}
 	})
 }
 
-func TestEachWorkComesBackExactlyOnceWhileTheGroupIsOpen(t *testing.T) {
+func TestGo_DeliversExactlyOnceForRandomJobs(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		works := rapid.SliceOfN(rapid.IntRange(0, 3), 1, 40).Draw(r, "works")
 		limit := rapid.IntRange(1, 5).Draw(r, "limit")
 		seen := map[int]int{}
-		withOwner(t, limit, func(_ *testing.T, tell func(do), got chan any) {
-			tell(func(g *async.Group) {
+		withOwner(t, limit, func(_ *testing.T, send func(do), got chan any) {
+			send(func(g *async.Group) {
 				for i, kind := range works {
 					startWork(g, i, kind)
 				}

@@ -9,41 +9,38 @@ import (
 	"github.com/asynkron/protoactor-go/extensions"
 )
 
-// Lanes are the goroutines of an actor system: those on which its actors run while they
-// have messages, and those of their work. One that is free takes up what comes next,
-// with the stack that it has grown; a new goroutine has 2 KiB, what talks HTTP needs five
-// times that, and growing it over and over was a sixth of the processor's time of a tool
-// call. Lanes that nobody needs end within [spare] and once more of it.
+// Lanes is a pool of worker goroutines that runs an actor system's actors and their jobs. Reusing a worker
+// reuses its grown stack: a new goroutine has 2 KiB, an HTTP request needs five times that, and regrowing
+// stacks took a sixth of a tool call's CPU time. An idle worker exits within 200 ms.
 type Lanes struct {
-	// ending counts the lanes that are about to be free, and handed is what they run
-	// instead; see [Lanes.last].
-	ending atomic.Int64
-	handed chan func()
+	// finishing counts the workers that are about to become idle, and handoff passes them their next job; see
+	// [Lanes.finish].
+	finishing atomic.Int64
+	handoff   chan func()
 
 	mu sync.Mutex
-	// free are the lanes that wait, each by where its next work is put.
+	// free holds the job channel of each idle worker, longest idle first.
 	free []chan func()
-	// unneeded is the fewest that were free at once since the last look.
-	unneeded int
-	// looking is the look at the free lanes that is due; nil for none.
-	looking *time.Timer
-	// closed says that no lane waits any more.
+	// minIdle is the lowest number of idle workers since the last reap.
+	minIdle int
+	// reapTimer schedules the next reap, or is nil.
+	reapTimer *time.Timer
+	// closed makes workers exit instead of becoming idle.
 	closed bool
 }
 
-// spare is between two looks at the lanes that are free.
-const spare = 100 * time.Millisecond
+// reapInterval is how often idle workers are stopped.
+const reapInterval = 100 * time.Millisecond
 
-// NewLanes returns the lanes of a system.
-func NewLanes() *Lanes { return &Lanes{handed: make(chan func(), 64)} }
+// NewLanes returns an empty pool.
+func NewLanes() *Lanes { return &Lanes{handoff: make(chan func(), 64)} }
 
 var extension = extensions.NextExtensionID()
 
 // ExtensionID implements [extensions.Extension].
 func (*Lanes) ExtensionID() extensions.ExtensionID { return extension }
 
-// LanesOf returns a system's lanes; nil for a system that was made without, whose work
-// has a goroutine of its own each.
+// LanesOf returns a system's pool, or nil if it has none. A nil pool starts a goroutine for each job.
 func LanesOf(system *actor.ActorSystem) *Lanes {
 	lanes, _ := system.Extensions.Get(extension).(*Lanes)
 	return lanes
@@ -55,107 +52,105 @@ func (l *Lanes) Go(work func()) {
 		go work()
 		return
 	}
-	if l.ends() {
-		l.handed <- work // the lane that was taken makes room for it
+	if l.claimFinishing() {
+		l.handoff <- work // the claimed worker is about to receive
 		return
 	}
 	l.mu.Lock()
 	if last := len(l.free) - 1; last >= 0 {
-		lane := l.free[last]
+		worker := l.free[last]
 		l.free = l.free[:last]
-		l.unneeded = min(l.unneeded, last)
+		l.minIdle = min(l.minIdle, last)
 		l.mu.Unlock()
-		lane <- work
+		worker <- work
 		return
 	}
 	l.mu.Unlock()
 	go l.run(work)
 }
 
-// last sends the message with which a lane's work ends. The actor that it goes to, or
-// another one that has messages at this moment, is run on the same lane: nobody has to
-// wake up for it.
-func (l *Lanes) last(send func()) {
+// finish calls send, which delivers a job's result. The receiving actor, or any other work scheduled at that
+// moment, then runs on this goroutine, which saves waking another.
+func (l *Lanes) finish(send func()) {
 	if l == nil {
 		send()
 		return
 	}
-	l.ending.Add(1)
+	l.finishing.Add(1)
 	send()
-	if !l.ends() {
-		(<-l.handed)()
+	if !l.claimFinishing() {
+		(<-l.handoff)()
 	}
 }
 
-// ends takes one of the lanes that are about to be free.
-func (l *Lanes) ends() bool {
+// claimFinishing claims a worker that is about to become idle, and reports whether there was one.
+func (l *Lanes) claimFinishing() bool {
 	for {
-		count := l.ending.Load()
+		count := l.finishing.Load()
 		if count == 0 {
 			return false
 		}
-		if l.ending.CompareAndSwap(count, count-1) {
+		if l.finishing.CompareAndSwap(count, count-1) {
 			return true
 		}
 	}
 }
 
-// run is one lane.
 func (l *Lanes) run(work func()) {
 	next := make(chan func(), 1)
 	for work != nil {
 		work()
-		if !l.wait(next) {
+		if !l.park(next) {
 			return
 		}
 		work = <-next
 	}
 }
 
-// wait has a lane wait for its next work; false says that there will be none.
-func (l *Lanes) wait(lane chan func()) bool {
+// park registers a worker as idle. It returns false if the worker must exit instead.
+func (l *Lanes) park(worker chan func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return false
 	}
-	l.free = append(l.free, lane)
-	if l.looking == nil {
-		l.unneeded = 0
-		l.looking = time.AfterFunc(spare, l.look)
+	l.free = append(l.free, worker)
+	if l.reapTimer == nil {
+		l.minIdle = 0
+		l.reapTimer = time.AfterFunc(reapInterval, l.reap)
 	}
 	return true
 }
 
-// look ends the lanes that were free all the time since the last look.
-func (l *Lanes) look() {
+// reap stops the workers that have been idle since the last reap.
+func (l *Lanes) reap() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.end(l.unneeded)
-	l.unneeded, l.looking = len(l.free), nil
+	l.stopIdle(l.minIdle)
+	l.minIdle, l.reapTimer = len(l.free), nil
 	if len(l.free) > 0 {
-		l.looking = time.AfterFunc(spare, l.look)
+		l.reapTimer = time.AfterFunc(reapInterval, l.reap)
 	}
 }
 
-// end ends the lanes that have waited longest; mu is held.
-func (l *Lanes) end(count int) {
-	for _, lane := range l.free[:count] {
-		lane <- nil
+// stopIdle stops the count workers that have been idle longest. mu must be held.
+func (l *Lanes) stopIdle(count int) {
+	for _, worker := range l.free[:count] {
+		worker <- nil
 	}
 	l.free = append([]chan func(){}, l.free[count:]...)
 }
 
-// Close ends the lanes that are free now, and each other one after its work.
+// Close stops the idle workers. Busy workers exit after their job.
 func (l *Lanes) Close() {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed, l.unneeded = true, 0
-	l.end(len(l.free))
-	if l.looking != nil {
-		l.looking.Stop()
+	l.closed, l.minIdle = true, 0
+	l.stopIdle(len(l.free))
+	if l.reapTimer != nil {
+		l.reapTimer.Stop()
 	}
 }

@@ -10,16 +10,14 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 )
 
-// goroutines is how many there are. Those that are ending are counted until they have,
-// which a collection waits for.
+// goroutines counts the goroutines, after a GC that lets exiting ones finish.
 func goroutines() int {
 	runtime.GC()
 	return runtime.NumGoroutine()
 }
 
-// However much work there is at once, all of it is done at once; afterwards nothing is
-// left of the lanes, whether or not the system is closed.
-func TestLanesAreThereForAllWorkAndEndAfterIt(t *testing.T) {
+// All jobs run concurrently, and no worker remains afterwards, with or without Close.
+func TestLanes_GrowsOnDemandAndReapsIdleWorkers(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			lanes, before := async.NewLanes(), goroutines()
@@ -48,8 +46,7 @@ func TestLanesAreThereForAllWorkAndEndAfterIt(t *testing.T) {
 	}
 }
 
-// Work goes to a goroutine that is there already.
-func TestALaneTakesUpWhatComesNext(t *testing.T) {
+func TestLanes_ReusesIdleWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lanes := async.NewLanes()
 		defer lanes.Close()
@@ -59,7 +56,7 @@ func TestALaneTakesUpWhatComesNext(t *testing.T) {
 			synctest.Wait()
 		}
 		if after := goroutines(); after != before+1 {
-			t.Errorf("work that came one after the other has %d lanes", after-before)
+			t.Errorf("sequential jobs used %d workers", after-before)
 		}
 	})
 }

@@ -7,12 +7,11 @@ import (
 	"testing/synctest"
 )
 
-// Lanes that are about to be free take up what comes in that moment, also where it is more
-// than fits between them: all of it is done, and no lane waits for what another has.
-func TestWhatIsHandedToALaneThatEndsIsDone(t *testing.T) {
+// More jobs are handed off than the channel holds. All must run, without deadlock.
+func TestLanes_RunsJobsHandedToFinishingWorkers(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(*testing.T) {
-			lanes := &Lanes{handed: make(chan func(), 1)}
+			lanes := &Lanes{handoff: make(chan func(), 1)}
 			defer lanes.Close()
 			var working sync.WaitGroup
 			for range 8 {
@@ -20,7 +19,7 @@ func TestWhatIsHandedToALaneThatEndsIsDone(t *testing.T) {
 					for range 100 {
 						working.Add(1)
 						lanes.Go(func() {
-							lanes.last(func() {
+							lanes.finish(func() {
 								runtime.Gosched()
 								lanes.Go(working.Done)
 							})
