@@ -17,43 +17,39 @@ import (
 	"github.com/psych-systems/psych-go/pieces"
 )
 
-// Props makes the router of a node. The props serve for one actor. The router is at work
-// once it has been told MembersChanged; until then questions wait.
+// Props returns the props of a node's router. They must be used for only one actor. Requests for other nodes
+// wait until the router has received MembersChanged.
 func Props(deps Deps) *actor.Props {
 	deps = deps.withDefaults()
-	known := &[]Peer{deps.Self}
+	members := &[]Peer{deps.Self}
 	return supervision.Answering(deps.Logger, deps.Delivery, func(ledger *supervision.Ledger) supervision.Answerer {
-		return &router{deps: deps, ledger: ledger, known: known}
+		return &router{deps: deps, ledger: ledger, members: members}
 	}, actor.WithGuardian(supervision.Guardian(supervision.Router, deps.watch())), actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// router is the actor.
+// router runs a machine as an actor and applies its effects.
 type router struct {
 	deps    Deps
 	ledger  *supervision.Ledger
 	machine *machine
 	work    *async.Group
-	// ticked is the time of the last tick.
-	ticked time.Time
-	// known is the nodes that there are, for all incarnations.
-	known *[]Peer
-	// outboxes and inboxes are what travels in pieces, by the address of the node that it
-	// travels to and from.
+	ticked  time.Time
+	// members is the latest member list. It survives restarts.
+	members *[]Peer
+	// outboxes and inboxes hold the chunked messages to and from each node, by address.
 	outboxes map[string]*pieces.Outbox
 	inboxes  map[string]*pieces.Inbox
 }
 
 const (
-	// locating is how many connections are looked for at once.
-	locating = 64
-	// locateTimeout bounds one look: the library waits five seconds for a node that is
-	// gone.
+	maxLookups = 64
+	// locateTimeout limits one lookup. Proto.Actor waits five seconds for a dead node.
 	locateTimeout = 6 * time.Second
-	// sweepInterval is after how long a message in pieces is given up that does not move.
+	// sweepInterval is how often stalled chunked messages are dropped.
 	sweepInterval = 5 * time.Second
 )
 
-// What the router tells itself.
+// Messages that the router sends to itself.
 type (
 	located struct {
 		digest, address string
@@ -70,15 +66,15 @@ func (r *router) Receive(ctx actor.Context) {
 	case *actor.Started:
 		r.start(ctx)
 	case *messages.GetCatalogue:
-		r.question(ctx, message, message.GetTarget())
+		r.routeRequest(ctx, message, message.GetTarget())
 	case *messages.CallTool:
-		r.question(ctx, message, message.GetTarget())
+		r.routeRequest(ctx, message, message.GetTarget())
 	case *messages.ListConnections:
-		r.do(ctx, r.machine.onGather(supervision.NameOf(ctx.Sender(), message), message, r.deps.Clock()))
+		r.apply(ctx, r.machine.onGather(supervision.NameOf(ctx.Sender(), message), message, r.deps.Clock()))
 	case *messages.Disconnect:
-		r.do(ctx, r.machine.onGather(supervision.NameOf(ctx.Sender(), message), message, r.deps.Clock()))
+		r.apply(ctx, r.machine.onGather(supervision.NameOf(ctx.Sender(), message), message, r.deps.Clock()))
 	case *messages.CancelCall:
-		r.do(ctx, r.machine.onCancel(askedBy(ctx.Sender(), message.GetCallId()), message))
+		r.apply(ctx, r.machine.onCancel(askedBy(ctx.Sender(), message.GetCallId()), message))
 	case *messages.ReleaseSession:
 		r.release(ctx, message)
 	case *messages.CallProgress:
@@ -86,11 +82,11 @@ func (r *router) Receive(ctx actor.Context) {
 	case *messages.Taken:
 		r.machine.onTaken(message.GetId(), r.deps.Clock())
 	case *messages.Refused:
-		r.do(ctx, r.machine.onRefused(message, r.deps.Clock()))
+		r.apply(ctx, r.machine.onRefused(message, r.deps.Clock()))
 	case *messages.Answered:
 		r.onAnswered(ctx, message)
 	case *messages.Heard:
-		r.do(ctx, r.machine.onHeard(message.GetBy(), r.deps.Clock()))
+		r.apply(ctx, r.machine.onHeard(message.GetBy(), r.deps.Clock()))
 	case *messages.Piece:
 		r.onPiece(ctx, message)
 	case *messages.PieceTaken:
@@ -100,7 +96,7 @@ func (r *router) Receive(ctx actor.Context) {
 	case Moved:
 		r.machine.onMoved(message.Digest)
 	case Unreachable:
-		r.do(ctx, r.machine.onUnreachable(message.Address, r.deps.Clock()))
+		r.apply(ctx, r.machine.onUnreachable(message.Address, r.deps.Clock()))
 	case *async.Done:
 		if own, current := r.work.Take(message); current {
 			r.receiveOwn(ctx, own)
@@ -111,7 +107,7 @@ func (r *router) Receive(ctx actor.Context) {
 func (r *router) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case located:
-		r.do(ctx, r.machine.onLocated(message.digest, message.address, message.err, r.deps.Clock()))
+		r.apply(ctx, r.machine.onLocated(message.digest, message.address, message.err, r.deps.Clock()))
 	case locateDue:
 		r.locate(message.digest)
 	case tick:
@@ -123,20 +119,20 @@ func (r *router) receiveOwn(ctx actor.Context, own any) {
 
 func (r *router) tick(ctx actor.Context) {
 	now := r.deps.Clock()
-	if now.Sub(r.ticked) > silence {
+	if now.Sub(r.ticked) > silenceTimeout {
 		r.machine.onResumed(now)
 	}
 	r.ticked = now
 	for _, outbox := range r.outboxes {
 		for _, id := range outbox.Leaving() {
-			r.machine.onProgress(id, now) // the node cannot know it yet
+			r.machine.onProgress(id, now) // do not inquire about a request that is still being sent
 		}
 	}
-	r.do(ctx, r.machine.onTick(now))
+	r.apply(ctx, r.machine.onTick(now))
 	r.work.After(tickInterval, tick{})
 }
 
-// sweep gives up what travels in pieces and is not wanted, or does not arrive.
+// sweep drops the chunked messages that are stalled or no longer needed.
 func (r *router) sweep(ctx actor.Context) {
 	now := r.deps.Clock()
 	for from, inbox := range r.inboxes {
@@ -145,7 +141,7 @@ func (r *router) sweep(ctx actor.Context) {
 		}
 	}
 	for to, outbox := range r.outboxes {
-		r.leave(ctx, r.carrier(to), outbox.Sweep(r.machine.isOpen))
+		r.sendChunks(ctx, r.carrier(to), outbox.Sweep(r.machine.isOpen))
 		if outbox.Empty() {
 			delete(r.outboxes, to)
 		}
@@ -153,17 +149,17 @@ func (r *router) sweep(ctx actor.Context) {
 	r.work.After(sweepInterval, sweepDue{})
 }
 
-func (r *router) leave(ctx actor.Context, to *actor.PID, leaving []*messages.Piece) {
-	for _, piece := range leaving {
+func (r *router) sendChunks(ctx actor.Context, to *actor.PID, chunks []*messages.Piece) {
+	for _, piece := range chunks {
 		ctx.Request(to, piece)
 	}
 }
 
 func (r *router) start(ctx actor.Context) {
 	r.machine, r.ticked = newMachine(r.deps), r.deps.Clock()
-	r.work = async.NewGroup(ctx, locating)
+	r.work = async.NewGroup(ctx, maxLookups)
 	r.outboxes, r.inboxes = map[string]*pieces.Outbox{}, map[string]*pieces.Inbox{}
-	r.machine.onMembers(*r.known, r.deps.Clock())
+	r.machine.onMembers(*r.members, r.deps.Clock())
 	r.work.After(tickInterval, tick{})
 	r.work.After(sweepInterval, sweepDue{})
 }
@@ -183,19 +179,19 @@ func (r *router) End(ctx actor.Context) {
 	})
 }
 
-// askedBy names a question by its asker and id.
-func askedBy(asker *actor.PID, id string) supervision.Asked {
-	return supervision.Asked{Address: asker.GetAddress(), Asker: asker.GetId(), ID: id}
+// askedBy identifies a request by its sender and ID.
+func askedBy(sender *actor.PID, id string) supervision.Asked {
+	return supervision.Asked{Address: sender.GetAddress(), Asker: sender.GetId(), ID: id}
 }
 
-func (r *router) question(ctx actor.Context, message messages.Question, target *messages.Target) {
+func (r *router) routeRequest(ctx actor.Context, message messages.Question, target *messages.Target) {
 	asked := supervision.NameOf(ctx.Sender(), message)
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {
 		r.ledger.Fail(ctx, asked, err)
 		return
 	}
-	r.do(ctx, r.machine.onQuestion(asked, key.Digest(), message, r.deps.Clock()))
+	r.apply(ctx, r.machine.onRequest(asked, key.Digest(), message, r.deps.Clock()))
 }
 
 func (r *router) release(ctx actor.Context, message *messages.ReleaseSession) {
@@ -204,18 +200,18 @@ func (r *router) release(ctx actor.Context, message *messages.ReleaseSession) {
 		r.deps.Logger.Warn("dropped a message with an invalid pool key", zap.Error(err))
 		return
 	}
-	r.do(ctx, r.machine.onRelease(askedBy(ctx.Sender(), ""), key.Digest(), message, r.deps.Clock()))
+	r.apply(ctx, r.machine.onRelease(askedBy(ctx.Sender(), ""), key.Digest(), message, r.deps.Clock()))
 }
 
 func (r *router) onMembers(ctx actor.Context, changed MembersChanged) {
-	*r.known = changed.Peers
-	r.do(ctx, r.machine.onMembers(changed.Peers, r.deps.Clock()))
+	*r.members = changed.Peers
+	r.apply(ctx, r.machine.onMembers(changed.Peers, r.deps.Clock()))
 	isGone := func(address string) bool { return r.machine.at(address) == nil }
 	maps.DeleteFunc(r.outboxes, func(address string, _ *pieces.Outbox) bool { return isGone(address) })
 	maps.DeleteFunc(r.inboxes, func(address string, _ *pieces.Inbox) bool { return isGone(address) })
 }
 
-func (r *router) do(ctx actor.Context, effects []effect) {
+func (r *router) apply(ctx actor.Context, effects []effect) {
 	for _, one := range effects {
 		switch e := one.(type) {
 		case locate:
@@ -224,15 +220,15 @@ func (r *router) do(ctx actor.Context, effects []effect) {
 			r.ledger.Forward(ctx, e.asked, r.deps.Pool)
 		case notify:
 			ctx.RequestWithCustomSender(r.deps.Pool, e.message, actor.NewPID(e.asked.Address, e.asked.Asker))
-		case carry:
+		case sendMessage:
 			ctx.Request(r.carrier(e.to.Address), e.message)
-		case parcel:
+		case sendRequest:
 			r.send(ctx, e)
 		case reached:
 			r.deps.Reached(e.id, e.ok)
-		case answer:
-			r.ledger.Answer(ctx, e.asked, e.answer)
-		case refuse:
+		case respond:
+			r.ledger.Answer(ctx, e.asked, e.response)
+		case reject:
 			r.ledger.Fail(ctx, e.asked, e.why)
 		}
 	}
@@ -255,8 +251,8 @@ func (r *router) locate(digest string) {
 		func(address string, err error) any { return located{digest, address, err} })
 }
 
-// send sends a question, in pieces where it is large.
-func (r *router) send(ctx actor.Context, e parcel) {
+// send sends a request, in chunks if it is large.
+func (r *router) send(ctx actor.Context, e sendRequest) {
 	to := r.carrier(e.to.Address)
 	if e.to.Address == ctx.Self().GetAddress() || proto.Size(e.carry) <= pieces.Size {
 		ctx.Request(to, e.carry)
@@ -267,14 +263,14 @@ func (r *router) send(ctx actor.Context, e parcel) {
 		if r.outboxes[e.to.Address] == nil {
 			r.outboxes[e.to.Address] = &pieces.Outbox{}
 		}
-		var leaving []*messages.Piece
-		if leaving, err = r.outboxes[e.to.Address].Put(e.carry.GetId(), data); err == nil {
-			r.leave(ctx, to, leaving)
+		var chunks []*messages.Piece
+		if chunks, err = r.outboxes[e.to.Address].Put(e.carry.GetId(), data); err == nil {
+			r.sendChunks(ctx, to, chunks)
 			return
 		}
 	}
 	r.deps.Logger.Warn("cannot forward request", zap.Error(err))
-	r.do(ctx, r.machine.onRefused(&messages.Refused{Id: e.carry.GetId(), By: e.carry.GetTo(), Reason: messages.Refused_REASON_BUSY}, r.deps.Clock()))
+	r.apply(ctx, r.machine.onRefused(&messages.Refused{Id: e.carry.GetId(), By: e.carry.GetTo(), Reason: messages.Refused_REASON_BUSY}, r.deps.Clock()))
 }
 
 func (r *router) forwardProgress(ctx actor.Context, progress *messages.CallProgress) {
@@ -295,14 +291,14 @@ func (r *router) onAnswered(ctx actor.Context, answered *messages.Answered) {
 	result := answered.GetCallDone().GetResult()
 	delayed := r.deps.Memory != nil && r.machine.isOpen(answered.GetId()) && proto.Size(result) > large
 	effects := slices.DeleteFunc(r.machine.onAnswered(answered, r.deps.Clock()), func(one effect) bool {
-		settled, ok := one.(carry)
+		settled, ok := one.(sendMessage)
 		if ok && delayed {
 			root, to := ctx.ActorSystem().Root, r.carrier(settled.to.Address)
 			r.deps.Memory.HandOff(result, func() { root.Send(to, settled.message) })
 		}
 		return ok && delayed
 	})
-	r.do(ctx, effects)
+	r.apply(ctx, effects)
 }
 
 func (r *router) onPiece(ctx actor.Context, piece *messages.Piece) {
@@ -336,5 +332,5 @@ func (r *router) onPieceTaken(ctx actor.Context, taken *messages.PieceTaken) {
 		return
 	}
 	r.machine.onProgress(taken.GetWhole(), r.deps.Clock())
-	r.leave(ctx, from, r.outboxes[from.GetAddress()].Taken(taken.GetWhole(), taken.GetIndex()))
+	r.sendChunks(ctx, from, r.outboxes[from.GetAddress()].Taken(taken.GetWhole(), taken.GetIndex()))
 }

@@ -11,30 +11,31 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
-// Name is by which a node's router is addressed.
+// Name is the actor name of each node's router.
 const Name = "router"
 
 // Locator finds the node that owns a connection.
 type Locator interface {
-	// Locate returns the address of the node that owns the connection of a digest, and
-	// has it own it where nobody does. It fails where no node can be asked.
+	// Locate returns the address of the node that owns the connection with the given key digest, and assigns
+	// an owner if there is none. It fails if no node is reachable.
 	Locate(ctx context.Context, digest string) (address string, err error)
 }
 
-// Peer is a node of the cluster, in one life.
+// Peer is one instance of a cluster node.
 type Peer struct {
-	// ID names the life, Node the node, and Address is where its actors are.
+	// ID identifies the instance, and changes when the node restarts. Node is the node's name, and Address is
+	// the address of its actor system.
 	ID, Node, Address string
 	// Epoch identifies the node's current lease; 0 means unknown.
 	Epoch int64
 }
 
-// Deps is what a router is made from.
+// Deps holds a router's dependencies and limits.
 type Deps struct {
 	Locator Locator
-	// Pool is the node's own connections.
+	// Pool is the local pool actor.
 	Pool *actor.PID
-	// Self is the node itself, as its peers know it.
+	// Self is this node, as its peers know it.
 	Self Peer
 	// Carrier is the name of each node's carrier.
 	Carrier string
@@ -43,25 +44,22 @@ type Deps struct {
 	Valid func() bool
 	// Reached is called when a peer stops responding, and each time it responds.
 	Reached func(id string, ok bool)
-	// Budget is how long a question may be without a node that works at it, and how long
-	// a node that works at it may be silent; 0 is 18 seconds, twice the lease of a
-	// node.
+	// Budget limits how long a request may wait for a node to accept it, and how long that node may be silent;
+	// 0 means 18 seconds, twice a node's lease.
 	Budget time.Duration
-	// MaxOpen is how many questions one node may have at once, and MaxBytes what they may
-	// hold; 0 is 4096, and 64 MiB.
+	// MaxOpen and MaxBytes limit the number and total size of the requests in flight to one node; 0 means 4096
+	// and 64 MiB.
 	MaxOpen, MaxBytes int
-	// MaxKept is how many bytes of other nodes' tools are kept; 0 is 64 MiB.
+	// MaxKept limits the cache of other nodes' tool lists, in bytes; 0 means 64 MiB.
 	MaxKept int
-	// Clock is the time.
+	// Clock returns the current time.
 	Clock  func() time.Time
 	Logger *zap.Logger
-	// Middleware is around the actor's Receive, inside of all other.
+	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
-	// Delivery is around the receipt of what is sent to the actor; what it keeps back
-	// never reached it.
+	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
-	// Observe is told what is decided of the actor where it fails; see
-	// [supervision.Watch].
+	// Observe receives the supervision decisions about the actor; see [supervision.Watch].
 	Observe func(supervision.Event)
 	// Memory lets a Run delay the acknowledgement of a large result. It may be nil.
 	Memory *memory.Budget
@@ -91,13 +89,13 @@ func (d Deps) withDefaults() Deps {
 	return d
 }
 
-// MembersChanged tells the nodes that there are, the own one among them.
+// MembersChanged lists the cluster's current members, including this node.
 type MembersChanged struct{ Peers []Peer }
 
-// Moved tells that the node does not own the connection of a digest any more.
+// Moved reports that this node no longer owns the connection with the given key digest.
 type Moved struct{ Digest string }
 
-// Unreachable tells that the link to an address broke.
+// Unreachable reports that the link to an address has closed.
 type Unreachable struct{ Address string }
 
 func (d Deps) watch() supervision.Watch {

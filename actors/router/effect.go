@@ -9,49 +9,48 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
 
 type (
-	// locate looks for the node of a connection, after a pause.
+	// locate looks up a connection's owner after a delay.
 	locate struct {
 		digest string
 		after  time.Duration
 	}
-	// forward hands a question to the own pool, with its asker.
 	forward struct{ asked supervision.Asked }
-	// notify tells the own pool something on an asker's behalf.
+	// notify sends a one-way message to the local pool on a caller's behalf.
 	notify struct{ notice }
-	// carry sends a peer's carrier a message.
-	carry struct {
+	// sendMessage sends a small message to a peer's carrier.
+	sendMessage struct {
 		to      Peer
 		message proto.Message
 	}
-	// reached tells the node of a peer.
+	// reached calls Deps.Reached.
 	reached struct {
 		id string
 		ok bool
 	}
-	answer struct {
-		asked  supervision.Asked
-		answer proto.Message
+	respond struct {
+		asked    supervision.Asked
+		response proto.Message
 	}
-	refuse struct {
+	reject struct {
 		asked supervision.Asked
 		why   error
 	}
-	// parcel sends a question's Carry.
-	parcel struct {
+	// sendRequest sends a request to a peer's carrier, in chunks if necessary.
+	sendRequest struct {
 		to    Peer
 		carry *messages.Carry
 	}
 )
 
-func (locate) isEffect()  {}
-func (forward) isEffect() {}
-func (notify) isEffect()  {}
-func (carry) isEffect()   {}
-func (reached) isEffect() {}
-func (answer) isEffect()  {}
-func (refuse) isEffect()  {}
-func (parcel) isEffect()  {}
+func (locate) isEffect()      {}
+func (forward) isEffect()     {}
+func (notify) isEffect()      {}
+func (sendMessage) isEffect() {}
+func (reached) isEffect()     {}
+func (respond) isEffect()     {}
+func (reject) isEffect()      {}
+func (sendRequest) isEffect() {}

@@ -2,20 +2,20 @@ package router
 
 import "github.com/asynkron/protoactor-go/actor"
 
-// Census is what a router holds.
+// Census summarizes a router's state.
 type Census struct {
 	Open, Asked, Gathers, Waiting, Routes int
-	// Carried and Bytes are what the peers' counters say.
+	// Carried and Bytes are the sums of the peers' counters.
 	Carried, Bytes int
-	// Leaving and Coming are the messages in pieces; Kept is the bytes of tools.
+	// Leaving and Coming count chunked messages. Kept is the size of the tool cache.
 	Leaving, Coming, Kept int
 }
 
-// CensusOf counts what an actor holds that Props made.
+// CensusOf summarizes an actor created from Props.
 func CensusOf(one actor.Actor) Census {
 	r := one.(*router)
 	m := r.machine
-	census := Census{Open: len(m.open), Asked: len(m.asked), Gathers: len(m.gathers), Routes: len(m.routes), Kept: m.kept.held}
+	census := Census{Open: len(m.open), Asked: len(m.asked), Gathers: len(m.gathers), Routes: len(m.routes), Kept: m.cache.size}
 	for _, to := range m.routes {
 		census.Waiting += len(to.waiting)
 	}

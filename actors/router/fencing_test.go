@@ -14,12 +14,12 @@ import (
 
 func TestRouter_FencedNodeReportsCallsAsUnsent(t *testing.T) {
 	fenced := func(r *router.Deps, _ *carrier.Deps) { r.Valid = func() bool { return false } }
-	inWorld(t, fenced, func(t *testing.T, w *world) {
-		caller := w.lives[0]
-		for _, owner := range w.lives {
+	withCluster(t, fenced, func(t *testing.T, w *world) {
+		caller := w.nodes[0]
+		for _, owner := range w.nodes {
 			caller.ask(&messages.CallTool{CallId: owner.peer.ID, Tool: "write", Target: targetOf(t, w.ownedBy(owner))})
-			done := answerTo[*messages.CallDone](t, caller, owner.peer.ID)
-			if ending(done) != "McpServerUnreachable, sent false" || !done.GetFailure().GetOwnFault() {
+			done := responseTo[*messages.CallDone](t, caller, owner.peer.ID)
+			if outcome(done) != "McpServerUnreachable, sent false" || !done.GetFailure().GetOwnFault() {
 				t.Errorf("got %v", done)
 			}
 		}
@@ -47,18 +47,18 @@ func TestRouter_CallWhoseOwnerLosesItsLease(t *testing.T) {
 		"owner stays silent":      {true, 2 * budget, "OutcomeUnknown, sent true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, nil, func(t *testing.T, w *world) {
-				caller, owner, healed := w.lives[0], w.lives[1], time.Now().Add(test.partition)
+			withCluster(t, nil, func(t *testing.T, w *world) {
+				caller, owner, healed := w.nodes[0], w.nodes[1], time.Now().Add(test.partition)
 				w.set(func() {
-					w.watch = func(from *life, to *actor.PID, _ proto.Message) bool {
+					w.watch = func(from *testNode, to *actor.PID, _ proto.Message) bool {
 						return time.Now().After(healed) || from != owner && (test.delivered || to.GetAddress() != owner.peer.Address)
 					}
 				})
 				caller.ask(&messages.CallTool{CallId: "1", Tool: "write", Target: targetOf(t, w.ownedBy(owner))})
 				time.Sleep(lease)
 				w.set(func() { owner.lapsed = true })
-				w.countOut(owner, true)
-				if got := ending(answerTo[*messages.CallDone](t, caller, "1")); got != test.want {
+				w.removeMember(owner, true)
+				if got := outcome(responseTo[*messages.CallDone](t, caller, "1")); got != test.want {
 					t.Errorf("got %q, want %q", got, test.want)
 				}
 				w.expectExecutions(1)

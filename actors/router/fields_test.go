@@ -22,8 +22,8 @@ func TestRouter_CallFieldsCrossNodesWithSkewedClocks(t *testing.T) {
 			c.Clock = func() time.Time { return time.Now().Add(skew) }
 			c.Pool = actor.NewPID(c.Pool.GetAddress(), "recorder")
 		}
-		inWorld(t, skewed, func(t *testing.T, w *world) {
-			caller, owner := w.lives[0], w.lives[1]
+		withCluster(t, skewed, func(t *testing.T, w *world) {
+			caller, owner := w.nodes[0], w.nodes[1]
 			owner.spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 				if call, ok := ctx.Message().(*messages.CallTool); ok {
 					received <- call
@@ -35,7 +35,7 @@ func TestRouter_CallFieldsCrossNodesWithSkewedClocks(t *testing.T) {
 			want.CallId = "1"
 			sendBy := time.Now().Add(5 * time.Second)
 			caller.ask(&messages.CallTool{CallId: "1", Target: targetOf(t, w.ownedBy(owner)), SendByUnixMs: sendBy.UnixMilli(), IdempotencyKey: "run/1"})
-			if got := answerTo[*messages.CallDone](t, caller, "1"); !proto.Equal(got, want) {
+			if got := responseTo[*messages.CallDone](t, caller, "1"); !proto.Equal(got, want) {
 				t.Fatalf("skew %v: the result changed in transit", skew)
 			}
 			if call := <-received; call.GetSendByUnixMs() != sendBy.Add(skew).UnixMilli() || call.GetIdempotencyKey() != "run/1" {

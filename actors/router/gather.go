@@ -12,19 +12,18 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// gather is a question that every node is asked.
+// gather is a request that is sent to every node, and the responses merged so far.
 type gather struct {
 	asked   supervision.Asked
 	message messages.Question
 	since   time.Time
-	// pending is the nodes that have not answered, by the id of what they were asked.
+	// pending holds the nodes that have not responded, by the ID of their part of the request.
 	pending     map[string]*peer
 	connections []*messages.ConnectionStatus
 	closed      int64
 	why         *messages.Failure
 }
 
-// onGather asks every node.
 func (m *machine) onGather(asked supervision.Asked, message messages.Question, now time.Time) []effect {
 	made := &gather{asked: asked, message: message, since: now, pending: map[string]*peer{}}
 	id := m.nextID()
@@ -36,23 +35,22 @@ func (m *machine) onGather(asked supervision.Asked, message messages.Question, n
 		}
 		part := id + "/" + to.ID
 		made.pending[part] = to
-		effects = append(effects, parcel{to.Peer, &messages.Carry{Id: part, To: to.ID, From: m.deps.Self.ID}})
-		fill(effects[len(effects)-1].(parcel).carry, message)
+		effects = append(effects, sendRequest{to.Peer, &messages.Carry{Id: part, To: to.ID, From: m.deps.Self.ID}})
+		setContent(effects[len(effects)-1].(sendRequest).carry, message)
 	}
-	return append(effects, m.gathered(id)...)
+	return append(effects, m.finishGather(id)...)
 }
 
-// fill puts a question into what carries it.
-func fill(into *messages.Carry, message messages.Question) {
-	switch question := message.(type) {
+func setContent(into *messages.Carry, message messages.Question) {
+	switch req := message.(type) {
 	case *messages.ListConnections:
-		into.Content = &messages.Carry_ListConnections{ListConnections: proto.CloneOf(question)}
+		into.Content = &messages.Carry_ListConnections{ListConnections: proto.CloneOf(req)}
 	case *messages.Disconnect:
-		into.Content = &messages.Carry_Disconnect{Disconnect: proto.CloneOf(question)}
+		into.Content = &messages.Carry_Disconnect{Disconnect: proto.CloneOf(req)}
 	}
 }
 
-// gatherOf finds the question that a part belongs to.
+// gatherOf returns the gather that a per-node request ID belongs to, and its ID.
 func (m *machine) gatherOf(part string) (string, *gather) {
 	at := strings.LastIndex(part, "/")
 	if at < 0 {
@@ -85,7 +83,7 @@ func (m *machine) gatherAnswered(from *messages.Answered) ([]effect, bool) {
 			found.why = why
 		}
 	}
-	return m.gathered(id), true
+	return m.finishGather(id), true
 }
 
 func (m *machine) gatherRefused(refused *messages.Refused) ([]effect, bool) {
@@ -99,23 +97,23 @@ func (m *machine) gatherRefused(refused *messages.Refused) ([]effect, bool) {
 		case messages.Refused_REASON_BUSY:
 			found.why = messages.FailureOf(failure.New(failure.KindBusy, fmt.Sprintf("node %s is overloaded", to.Node), nil))
 		case messages.Refused_REASON_NOT_KNOWN:
-			found.why = messages.FailureOf(earlier(to))
+			found.why = messages.FailureOf(unsupportedError(to))
 		}
 	}
-	return m.gathered(id), true
+	return m.finishGather(id), true
 }
 
-// gatherGone waits no more for a node that is gone: it has no connections.
+// gatherGone stops waiting for a departed node, which has no connections.
 func (m *machine) gatherGone(peerID string) []effect {
 	var effects []effect
 	for id, one := range m.gathers {
 		delete(one.pending, id+"/"+peerID)
-		effects = append(effects, m.gathered(id)...)
+		effects = append(effects, m.finishGather(id)...)
 	}
 	return effects
 }
 
-// gatherOverdue tells who has waited for too long which node is missing.
+// gatherOverdue fails the gathers that exceeded the budget, naming a node that did not respond.
 func (m *machine) gatherOverdue(now time.Time) []effect {
 	var effects []effect
 	for id, one := range m.gathers {
@@ -126,7 +124,7 @@ func (m *machine) gatherOverdue(now time.Time) []effect {
 			one.why = unreachable("node %s is not responding", to)
 			delete(one.pending, part)
 		}
-		effects = append(effects, m.gathered(id)...)
+		effects = append(effects, m.finishGather(id)...)
 	}
 	return effects
 }
@@ -135,17 +133,17 @@ func unreachable(why string, from *peer) *messages.Failure {
 	return messages.FailureOf(failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(why, from.Node), nil))
 }
 
-// gathered answers once no node is missing.
-func (m *machine) gathered(id string) []effect {
+// finishGather sends the merged response once no node is pending.
+func (m *machine) finishGather(id string) []effect {
 	one := m.gathers[id]
 	if one == nil || len(one.pending) > 0 {
 		return nil
 	}
 	delete(m.gathers, id)
 	if _, list := one.message.(*messages.ListConnections); list {
-		return []effect{answer{one.asked, &messages.Connections{
+		return []effect{respond{one.asked, &messages.Connections{
 			RequestId: one.message.QuestionID(), Connections: one.connections, Failure: one.why,
 		}}}
 	}
-	return []effect{answer{one.asked, &messages.Disconnected{RequestId: one.message.QuestionID(), Closed: one.closed, Failure: one.why}}}
+	return []effect{respond{one.asked, &messages.Disconnected{RequestId: one.message.QuestionID(), Closed: one.closed, Failure: one.why}}}
 }

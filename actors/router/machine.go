@@ -14,10 +14,10 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is where a question stands.
+// State is the state of a request.
 type State int
 
-// The states of a question; see the package's documentation.
+// The states of a request; see the package's documentation.
 const (
 	Seeking State = iota
 	Carried
@@ -27,79 +27,76 @@ const (
 func (s State) String() string { return [...]string{"seeking", "carried", "taken"}[s] }
 
 const (
-	// tickInterval is how often the machine looks at the time.
+	// tickInterval is how often the machine checks its timeouts.
 	tickInterval = 250 * time.Millisecond
-	// inquireAfter is after how long a peer is inquired of again, and for how long a
-	// question may be with it before it is inquired about.
+	// inquireAfter is the interval between inquiries to a peer, and how long a request goes without news
+	// before an inquiry includes it.
 	inquireAfter = time.Second
-	// silence is after how long a peer that does not answer gets no new question.
-	silence = 1500 * time.Millisecond
-	// mostInquired bounds the questions of one inquiry.
-	mostInquired = 2048
-	// grace is how much longer than its asker a question is waited for: the node that has
-	// it answers in time where it can.
-	grace = time.Second
-	// maxWaiting bounds what waits for the node of one connection.
+	// silenceTimeout is the time without a response after which a peer gets no new requests.
+	silenceTimeout = 1500 * time.Millisecond
+	maxInquiryIDs  = 2048
+	// deadlineGrace is how long the router waits past a request's deadline, so that the owner's own timeout
+	// response can arrive.
+	deadlineGrace = time.Second
+	// maxWaiting limits the requests queued for one connection's owner.
 	maxWaiting = 1024
-	// routeKept is for how long an unused route is remembered.
-	routeKept = 10 * time.Minute
+	// routeTTL is how long an unused route is cached.
+	routeTTL = 10 * time.Minute
 )
 
-// machine is a router without its surroundings: messages in, effects out.
+// machine is the router's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
 	deps Deps
-	// prefix begins the ids of this incarnation's questions; count counts them.
+	// prefix and count form request IDs. The prefix changes on each restart.
 	prefix string
 	count  uint64
-	// open is the questions that are owed an answer and were not handed to the own pool,
-	// by id; asked finds their ids.
-	open   map[string]*question
+	// open holds the pending requests by ID, except those forwarded to the local pool. asked maps each
+	// caller's identifier to that ID.
+	open   map[string]*request
 	asked  map[supervision.Asked]string
 	routes map[string]*route
 	peers  map[string]*peer
-	kept   *kept
-	// gathers is the questions that every node is asked.
+	cache  *toolCache
+	// gathers holds the requests that were sent to every node.
 	gathers map[string]*gather
 	swept   time.Time
 }
 
-// question is what a connection is asked or told.
-type question struct {
-	// id names it to the node that it is carried to, and is another for the next node.
+// request is a message for a connection.
+type request struct {
+	// id identifies the current attempt to the peer.
 	id     string
 	asked  supervision.Asked
 	digest string
-	// message is what was asked: a GetCatalogue, a CallTool, or a notice, for which
-	// nobody waits.
+	// message is a GetCatalogue or a CallTool or, if notice is true, a message that needs no response.
 	message proto.Message
 	notice  bool
 	state   State
-	// peer has the question, unless it is Seeking.
+	// peer is the node that has the request, or nil while Seeking.
 	peer *peer
-	// since is from when on no node has taken it; heard is when its peer last told of it.
+	// since is when the search for a node started, and heard is when the peer last reported on the request.
 	since, heard time.Time
-	// cancelled says that nobody waits for what it does; lost that a node was lost which
-	// may have done it.
+	// cancelled is true if the caller cancelled the request. lost is true if an earlier attempt may have run
+	// on a node that was lost.
 	cancelled, lost bool
-	// deadline is when its asker stops waiting; zero for never.
-	deadline time.Time
-	size     int
+	deadline        time.Time
+	size            int
 }
 
-// route is where a connection is.
+// route records which node owns a connection.
 type route struct {
 	digest string
-	// owner is the address of its node; "" while that is not known.
+	// owner is the node's address, or "" if unknown.
 	owner    string
 	locating bool
 	failures int
 	used     time.Time
-	// waiting is the questions that want to go there, in order.
-	waiting []*question
+	// waiting holds the requests that have not been sent yet, oldest first.
+	waiting []*request
 }
 
 // repeatable reports whether the request may be sent again although a node may have executed it.
-func (q *question) repeatable() bool {
+func (q *request) repeatable() bool {
 	call, isCall := q.message.(*messages.CallTool)
 	return !isCall || call.GetRepeatable() && !q.cancelled
 }
@@ -107,8 +104,8 @@ func (q *question) repeatable() bool {
 func newMachine(deps Deps) *machine {
 	return &machine{
 		deps: deps, prefix: strings.ToLower(rand.Text()[:12]) + "/",
-		open: map[string]*question{}, asked: map[supervision.Asked]string{}, routes: map[string]*route{}, peers: map[string]*peer{},
-		kept: newKept(deps.MaxKept), gathers: map[string]*gather{},
+		open: map[string]*request{}, asked: map[supervision.Asked]string{}, routes: map[string]*route{}, peers: map[string]*peer{},
+		cache: newToolCache(deps.MaxKept), gathers: map[string]*gather{},
 	}
 }
 
@@ -117,17 +114,16 @@ func (m *machine) nextID() string {
 	return fmt.Sprintf("%s%d", m.prefix, m.count)
 }
 
-// onQuestion sends a question to its connection.
-func (m *machine) onQuestion(asked supervision.Asked, digest string, message messages.Question, now time.Time) []effect {
+func (m *machine) onRequest(asked supervision.Asked, digest string, message messages.Question, now time.Time) []effect {
 	if _, twice := m.asked[asked]; twice {
 		return nil
 	}
-	one := &question{id: m.nextID(), asked: asked, digest: digest, message: message, since: now, size: proto.Size(message)}
+	one := &request{id: m.nextID(), asked: asked, digest: digest, message: message, since: now, size: proto.Size(message)}
 	if unix := deadlineOf(message); unix > 0 {
 		one.deadline = time.UnixMilli(unix)
 	}
 	m.open[one.id], m.asked[asked] = one, one.id
-	return m.seek(one, now)
+	return m.enqueue(one, now)
 }
 
 func deadlineOf(message proto.Message) int64 {
@@ -139,36 +135,36 @@ func deadlineOf(message proto.Message) int64 {
 
 var errCancelled = failure.New(failure.KindCancelled, "the call was cancelled before it was sent", nil)
 
-// onCancel tells the node that has a call that nobody waits for it.
+// onCancel fails an unsent call, or passes the cancellation to the node that has it.
 func (m *machine) onCancel(asked supervision.Asked, message *messages.CancelCall) []effect {
 	one, open := m.open[m.asked[asked]]
 	switch {
 	case !open:
 		return []effect{notify{notice{asked, message}}}
 	case one.state == Seeking:
-		m.drop(one)
+		m.dequeue(one)
 		return m.fail(one, errCancelled)
 	}
 	one.cancelled = true
-	return []effect{carry{one.peer.Peer, &messages.Carry{
+	return []effect{sendMessage{one.peer.Peer, &messages.Carry{
 		To: one.peer.ID, From: m.deps.Self.ID,
 		Content: &messages.Carry_CancelCall{CancelCall: &messages.CancelCall{CallId: one.id, Target: message.GetTarget()}},
 	}}}
 }
 
-// notice is what is told to a connection on an asker's behalf.
+// notice is a one-way message to a connection, sent on a caller's behalf.
 type notice struct {
 	asked   supervision.Asked
 	message proto.Message
 }
 
-// onRelease tells a connection that a Run's own session is no longer used.
+// onRelease routes the release of a Run's private session.
 func (m *machine) onRelease(asked supervision.Asked, digest string, message *messages.ReleaseSession, now time.Time) []effect {
-	return m.seek(&question{asked: asked, digest: digest, message: message, notice: true, since: now}, now)
+	return m.enqueue(&request{asked: asked, digest: digest, message: message, notice: true, since: now}, now)
 }
 
-// seek has a question wait for its route.
-func (m *machine) seek(one *question, now time.Time) []effect {
+// enqueue queues a request on its route.
+func (m *machine) enqueue(one *request, now time.Time) []effect {
 	to := m.routes[one.digest]
 	if to == nil {
 		to = &route{digest: one.digest}
@@ -186,7 +182,7 @@ func (m *machine) seek(one *question, now time.Time) []effect {
 	return m.advance(to, now)
 }
 
-// advance sends what waits for a route, as far as that can be.
+// advance sends a route's queued requests if the owner is known and responsive.
 func (m *machine) advance(to *route, now time.Time) []effect {
 	if len(to.waiting) == 0 {
 		return nil
@@ -225,11 +221,11 @@ func (m *machine) rejectWaiting(to *route) []effect {
 			effects = append(effects, m.fail(one, errFenced)...)
 		}
 	}
-	to.waiting = slices.DeleteFunc(to.waiting, func(one *question) bool { return !one.notice })
+	to.waiting = slices.DeleteFunc(to.waiting, func(one *request) bool { return !one.notice })
 	return effects
 }
 
-// toPool hands over what waits for a connection of the own node.
+// toPool forwards a route's queued requests to the local pool.
 func (m *machine) toPool(to *route) []effect {
 	var effects []effect
 	for _, one := range to.waiting {
@@ -244,7 +240,7 @@ func (m *machine) toPool(to *route) []effect {
 	return effects
 }
 
-// locate looks for a route's node, later each time that this has failed.
+// locate starts a lookup of a route's owner, with backoff after failures.
 func (m *machine) locate(to *route) []effect {
 	to.owner = ""
 	if to.locating {
@@ -260,7 +256,7 @@ func (m *machine) locate(to *route) []effect {
 
 var locateBackoff = supervision.Backoff{Base: 10 * time.Millisecond, Cap: time.Second}
 
-// onLocated takes the address of a connection's node.
+// onLocated handles the result of an owner lookup.
 func (m *machine) onLocated(digest, address string, err error, now time.Time) []effect {
 	to := m.routes[digest]
 	if to == nil {
@@ -278,10 +274,9 @@ func (m *machine) onLocated(digest, address string, err error, now time.Time) []
 	return m.advance(to, now)
 }
 
-// send carries a question to a peer.
-func (m *machine) send(one *question, to *peer, now time.Time) []effect {
+func (m *machine) send(one *request, to *peer, now time.Time) []effect {
 	if one.notice {
-		return []effect{carry{to.Peer, &messages.Carry{
+		return []effect{sendMessage{to.Peer, &messages.Carry{
 			To: to.ID, From: m.deps.Self.ID,
 			Content: &messages.Carry_ReleaseSession{ReleaseSession: proto.CloneOf(one.message.(*messages.ReleaseSession))},
 		}}}
@@ -292,11 +287,11 @@ func (m *machine) send(one *question, to *peer, now time.Time) []effect {
 	one.state, one.peer, one.heard = Carried, to, now
 	to.open++
 	to.bytes += one.size
-	return []effect{parcel{to.Peer, m.carryOf(one, now)}}
+	return []effect{sendRequest{to.Peer, m.carryOf(one, now)}}
 }
 
-// carryOf is a question as it travels: with an id and a time of its own.
-func (m *machine) carryOf(one *question, now time.Time) *messages.Carry {
+// carryOf builds the Carry for a request. It sends the deadline as a duration, because clocks may differ.
+func (m *machine) carryOf(one *request, now time.Time) *messages.Carry {
 	made := &messages.Carry{Id: one.id, To: one.peer.ID, ToEpoch: one.peer.Epoch, From: m.deps.Self.ID, SentUnixMs: now.UnixMilli()}
 	if !one.deadline.IsZero() {
 		made.RemainingMs = max(1, one.deadline.Sub(now).Milliseconds())
@@ -304,32 +299,31 @@ func (m *machine) carryOf(one *question, now time.Time) *messages.Carry {
 	switch message := one.message.(type) {
 	case *messages.GetCatalogue:
 		made.Content = &messages.Carry_GetCatalogue{GetCatalogue: proto.CloneOf(message)}
-		made.HaveEtag = m.kept.etag(keptOf(one))
+		made.HaveEtag = m.cache.etag(cacheKey(one))
 	case *messages.CallTool:
 		made.Content = &messages.Carry_CallTool{CallTool: proto.CloneOf(message)}
 	}
 	return made
 }
 
-// fail answers a question by its failure: nothing was done for it, or it was once and is
-// not done again.
-func (m *machine) fail(one *question, why error) []effect {
+// fail fails a request. A call is reported as sent only if an earlier attempt was lost.
+func (m *machine) fail(one *request, why error) []effect {
 	m.forget(one)
 	if call, isCall := one.message.(*messages.CallTool); isCall && one.lost {
-		return []effect{answer{one.asked, &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(why)}}}
+		return []effect{respond{one.asked, &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(why)}}}
 	}
-	return []effect{refuse{one.asked, why}}
+	return []effect{reject{one.asked, why}}
 }
 
-// forget lets go of a question that is answered.
-func (m *machine) forget(one *question) {
+// forget removes a request from the pending tables.
+func (m *machine) forget(one *request) {
 	m.release(one)
 	delete(m.open, one.id)
 	delete(m.asked, one.asked)
 }
 
-// release takes a question away from its peer.
-func (m *machine) release(one *question) {
+// release removes a request from its peer's counters.
+func (m *machine) release(one *request) {
 	if one.peer != nil {
 		one.peer.open--
 		one.peer.bytes -= one.size
@@ -337,14 +331,14 @@ func (m *machine) release(one *question) {
 	}
 }
 
-// drop takes a question that waits off its route.
-func (m *machine) drop(one *question) {
+// dequeue removes a request from its route's queue.
+func (m *machine) dequeue(one *request) {
 	if to := m.routes[one.digest]; to != nil {
-		to.waiting = slices.DeleteFunc(to.waiting, func(w *question) bool { return w == one })
+		to.waiting = slices.DeleteFunc(to.waiting, func(w *request) bool { return w == one })
 	}
 }
 
-// onTaken takes note that a node took a question.
+// onTaken records that a node accepted a request.
 func (m *machine) onTaken(id string, now time.Time) {
 	if one, open := m.open[id]; open && one.state != Seeking {
 		if one.state == Carried {
@@ -357,14 +351,14 @@ func (m *machine) onTaken(id string, now time.Time) {
 	}
 }
 
-// onProgress takes note that a part of an answer came.
+// onProgress records that a chunk of a request or of its response was transferred.
 func (m *machine) onProgress(id string, now time.Time) {
 	if one, open := m.open[id]; open {
 		one.heard = now
 	}
 }
 
-// onRefused seeks another node for a question.
+// onRefused reroutes or fails a request that a node rejected.
 func (m *machine) onRefused(refused *messages.Refused, now time.Time) []effect {
 	if effects, gathered := m.gatherRefused(refused); gathered {
 		return effects
@@ -384,63 +378,61 @@ func (m *machine) onRefused(refused *messages.Refused, now time.Time) []effect {
 	case refused.GetReason() == messages.Refused_REASON_BUSY:
 		return m.fail(one, failure.New(failure.KindBusy, "the node that owns the connection is overloaded", nil))
 	case refused.GetReason() == messages.Refused_REASON_NOT_KNOWN:
-		return m.fail(one, earlier(one.peer))
+		return m.fail(one, unsupportedError(one.peer))
 	case one.cancelled:
 		return m.fail(one, errCancelled)
 	}
-	return m.again(one, now)
+	return m.retry(one, now)
 }
 
-// earlier is why a question fails that a node of an earlier release does not know.
-func earlier(of *peer) error {
+// unsupportedError is the error for a request that a node's earlier release does not support.
+func unsupportedError(of *peer) error {
 	return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
 		"node %s runs an earlier release that does not support this request", of.Node), messages.ErrOwnFault)
 }
 
-// onLost decides what becomes of a question whose node was lost.
-func (m *machine) onLost(one *question, now time.Time) []effect {
+// onLost retries a request whose node was lost, or reports an unknown outcome if it is not repeatable.
+func (m *machine) onLost(one *request, now time.Time) []effect {
 	if call, isCall := one.message.(*messages.CallTool); isCall && !one.repeatable() {
 		m.forget(one)
-		return []effect{answer{one.asked, unknown(call)}}
+		return []effect{respond{one.asked, unknownOutcome(call)}}
 	}
 	one.lost = true
 	if one.state == Taken {
 		one.since = now
 	}
-	return m.again(one, now)
+	return m.retry(one, now)
 }
 
-// again seeks a node for a question that another one has not answered, and does not know
-// by its new id.
-func (m *machine) again(one *question, now time.Time) []effect {
+// retry routes a request again under a new ID, unless the budget is spent.
+func (m *machine) retry(one *request, now time.Time) []effect {
 	if now.Sub(one.since) > m.deps.Budget {
-		return m.fail(one, nowhere(one))
+		return m.fail(one, noOwnerError(one))
 	}
 	m.forget(one)
 	one.id, one.state = m.nextID(), Seeking
 	m.open[one.id], m.asked[one.asked] = one, one.id
-	return m.seek(one, now)
+	return m.enqueue(one, now)
 }
 
-// nowhere is why a question fails for which no node was found.
-func nowhere(one *question) error {
+// noOwnerError is the error for a request for which no node was found.
+func noOwnerError(one *request) error {
 	return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
 		"no cluster node is available for the connection to %q", serverOf(one)), messages.ErrOwnFault)
 }
 
-// unknown is the end of a call whose node was lost after it had it.
-func unknown(call *messages.CallTool) *messages.CallDone {
+// unknownOutcome is the response to a call whose node was lost after the call was sent.
+func unknownOutcome(call *messages.CallTool) *messages.CallDone {
 	return &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(failure.New(failure.KindOutcomeUnknown,
 		fmt.Sprintf("the node that called tool %q on server %q was lost before it responded: the tool may or may not have run",
 			call.GetTool(), call.GetTarget().GetServer()), nil))}
 }
 
-// onAnswered gives an asker its answer. The node is told that it came, also where nobody
-// waits for it any more.
+// onAnswered delivers a node's response. It acknowledges the response even if no caller waits for it.
 func (m *machine) onAnswered(from *messages.Answered, now time.Time) []effect {
 	var effects []effect
 	if by := m.peers[from.GetBy()]; by != nil {
-		effects = append(effects, carry{by.Peer, &messages.Settled{Ids: []string{from.GetId()}}})
+		effects = append(effects, sendMessage{by.Peer, &messages.Settled{Ids: []string{from.GetId()}}})
 	}
 	if gathered, ok := m.gatherAnswered(from); ok {
 		return append(effects, gathered...)
@@ -451,36 +443,35 @@ func (m *machine) onAnswered(from *messages.Answered, now time.Time) []effect {
 	}
 	switch message := one.message.(type) {
 	case *messages.GetCatalogue:
-		if catalogue, complete := m.kept.take(keptOf(one), from, now); complete {
+		if catalogue, complete := m.cache.update(cacheKey(one), from, now); complete {
 			catalogue.RequestId = message.GetRequestId()
 			m.forget(one)
-			return append(effects, answer{one.asked, catalogue})
+			return append(effects, respond{one.asked, catalogue})
 		}
 	case *messages.CallTool:
 		if done := from.GetCallDone(); done != nil {
 			done.CallId = message.GetCallId()
 			m.forget(one)
-			return append(effects, answer{one.asked, done})
+			return append(effects, respond{one.asked, done})
 		}
 	}
 	return append(effects, m.onLost(one, now)...)
 }
 
-// isOpen reports whether a question is owed an answer under an id.
 func (m *machine) isOpen(id string) bool {
 	_, open := m.open[id]
 	return open
 }
 
-// onEnd is the answer to a question that the router leaves behind: nil where nothing can
-// have been done.
+// onEnd returns the response to a request that is pending when the router stops, or nil if it can have had no
+// effect.
 func (m *machine) onEnd(asked supervision.Asked) proto.Message {
 	one, open := m.open[m.asked[asked]]
 	if !open || (one.state == Seeking && !one.lost) {
 		return nil
 	}
 	if call, isCall := one.message.(*messages.CallTool); isCall {
-		return unknown(call)
+		return unknownOutcome(call)
 	}
 	return nil
 }

@@ -16,27 +16,27 @@ import (
 )
 
 var (
-	begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	own   = Peer{ID: "n0-1", Node: "n0", Address: "n0"}
-	one   = Peer{ID: "n1-1", Node: "n1", Address: "n1"}
-	two   = Peer{ID: "n2-1", Node: "n2", Address: "n2"}
+	begin    = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	selfPeer = Peer{ID: "n0-1", Node: "n0", Address: "n0"}
+	peer1    = Peer{ID: "n1-1", Node: "n1", Address: "n1"}
+	peer2    = Peer{ID: "n2-1", Node: "n2", Address: "n2"}
 )
 
-// desk is a machine among three nodes, and what it wanted done.
-type desk struct {
+// fixture is the machine of one node in a cluster of three.
+type fixture struct {
 	*machine
 	t testing.TB
-	// ids are those by which the questions were carried, in order.
+	// ids holds the IDs of the sent requests, in order.
 	ids []string
 }
 
-func deskOf(t testing.TB, change func(*Deps)) *desk {
-	deps := Deps{Self: own}
+func newFixture(t testing.TB, change func(*Deps)) *fixture {
+	deps := Deps{Self: selfPeer}
 	if change != nil {
 		change(&deps)
 	}
-	d := &desk{machine: newMachine(deps.withDefaults()), t: t}
-	d.onMembers([]Peer{own, one, two}, begin)
+	d := &fixture{machine: newMachine(deps.withDefaults()), t: t}
+	d.onMembers([]Peer{selfPeer, peer1, peer2}, begin)
 	return d
 }
 
@@ -52,8 +52,7 @@ func repeatableOf(id string) *messages.CallTool {
 	return call
 }
 
-// told are effects in words.
-func (d *desk) told(effects []effect) []string {
+func (d *fixture) describe(effects []effect) []string {
 	var words []string
 	for _, one := range effects {
 		switch e := one.(type) {
@@ -63,23 +62,23 @@ func (d *desk) told(effects []effect) []string {
 			words = append(words, "forward "+e.asked.ID)
 		case notify:
 			words = append(words, fmt.Sprintf("notify %T", e.message))
-		case parcel:
+		case sendRequest:
 			d.ids = append(d.ids, e.carry.GetId())
 			words = append(words, fmt.Sprintf("carry to %s", e.to.ID))
-		case carry:
-			words = append(words, saidTo(e))
+		case sendMessage:
+			words = append(words, describeMessage(e))
 		case reached:
 			words = append(words, fmt.Sprintf("reached %s %v", e.id, e.ok))
-		case refuse:
+		case reject:
 			words = append(words, fmt.Sprintf("refuse %s %s", e.asked.ID, failure.KindOf(e.why)))
-		case answer:
-			words = append(words, strings.TrimSpace(fmt.Sprintf("answer %s %s", e.asked.ID, outcomeOf(e.answer))))
+		case respond:
+			words = append(words, strings.TrimSpace(fmt.Sprintf("answer %s %s", e.asked.ID, outcomeOf(e.response))))
 		}
 	}
 	return words
 }
 
-func saidTo(e carry) string {
+func describeMessage(e sendMessage) string {
 	switch said := e.message.(type) {
 	case *messages.Inquire:
 		return fmt.Sprintf("inquire of %s about %d", e.to.ID, len(said.GetIds()))
@@ -98,18 +97,18 @@ func outcomeOf(message proto.Message) string {
 	return outcome
 }
 
-func (d *desk) expect(effects []effect, want ...string) {
+func (d *fixture) expect(effects []effect, want ...string) {
 	d.t.Helper()
-	if got := d.told(effects); !slices.Equal(got, want) {
+	if got := d.describe(effects); !slices.Equal(got, want) {
 		d.t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// id is that of the question that was carried last.
-func (d *desk) id() string { return d.ids[len(d.ids)-1] }
+// id returns the ID of the last request sent.
+func (d *fixture) id() string { return d.ids[len(d.ids)-1] }
 
-// empty checks that nothing is held of any question.
-func (d *desk) empty() {
+// expectEmpty checks that no request state remains.
+func (d *fixture) expectEmpty() {
 	d.t.Helper()
 	waiting, carried, bytes := 0, 0, 0
 	for _, to := range d.routes {
@@ -120,75 +119,74 @@ func (d *desk) empty() {
 		bytes += to.bytes
 	}
 	if len(d.open)+len(d.asked)+len(d.gathers)+waiting+carried+bytes != 0 {
-		d.t.Errorf("held are %v, %v, %v; %d wait, %d of %d bytes are carried", d.open, d.asked, d.gathers, waiting, carried, bytes)
+		d.t.Errorf("state remains: %v, %v, %v; %d queued, %d in flight with %d bytes", d.open, d.asked, d.gathers, waiting, carried, bytes)
 	}
 }
 
-func (d *desk) refused(by string, reason messages.Refused_Reason, now time.Time) []effect {
+func (d *fixture) refused(by string, reason messages.Refused_Reason, now time.Time) []effect {
 	return d.onRefused(&messages.Refused{Id: d.id(), By: by, Reason: reason}, now)
 }
 
-func (d *desk) answered(content bool) []effect {
-	from := &messages.Answered{Id: d.id(), By: one.ID}
+func (d *fixture) answered(content bool) []effect {
+	from := &messages.Answered{Id: d.id(), By: peer1.ID}
 	if content {
 		from.Content = &messages.Answered_CallDone{CallDone: &messages.CallDone{}}
 	}
 	return d.onAnswered(from, begin)
 }
 
-// carryTo brings a question to n1.
-func (d *desk) carryTo(call *messages.CallTool) {
-	d.onQuestion(askedAs("1"), "key", call, begin)
-	d.told(d.onLocated("key", one.Address, nil, begin))
+// carryTo sends a call to n1.
+func (d *fixture) carryTo(call *messages.CallTool) {
+	d.onRequest(askedAs("1"), "key", call, begin)
+	d.describe(d.onLocated("key", peer1.Address, nil, begin))
 }
 
-func (d *desk) take() { d.onTaken(d.id(), begin) }
+func (d *fixture) take() { d.onTaken(d.id(), begin) }
 
 const (
-	notOwner    = messages.Refused_REASON_NOT_OWNER
-	notKnown    = messages.Refused_REASON_NOT_KNOWN
-	anotherLife = messages.Refused_REASON_ANOTHER_LIFE
+	notOwner        = messages.Refused_REASON_NOT_OWNER
+	notKnown        = messages.Refused_REASON_NOT_KNOWN
+	anotherInstance = messages.Refused_REASON_ANOTHER_LIFE
 )
 
-func TestEveryMessageInEveryState(t *testing.T) {
+func TestMachine_EveryMessageInEveryState(t *testing.T) {
 	later := begin.Add(time.Second)
 	seek := []string{"locate key false"}
 	again := []string{"locate key true"}
 	unknownEnd := []string{"answer 1 OutcomeUnknown sent"}
 	for _, row := range []struct {
 		message string
-		does    func(d *desk) []effect
-		// What becomes of a call that is not repeatable, when it is carried and taken,
-		// and of one that is.
+		does    func(d *fixture) []effect
+		// The expected effects for a non-repeatable call that is Carried or Taken, and for a repeatable call.
 		carried, taken, repeatable []string
 	}{
-		{"taken", func(d *desk) []effect { d.take(); return nil }, nil, nil, nil},
-		{"refused", func(d *desk) []effect { return d.refused(one.ID, notOwner, later) }, again, unknownEnd, again},
-		{"refused as busy", func(d *desk) []effect { return d.refused(one.ID, messages.Refused_REASON_BUSY, later) },
+		{"taken", func(d *fixture) []effect { d.take(); return nil }, nil, nil, nil},
+		{"refused", func(d *fixture) []effect { return d.refused(peer1.ID, notOwner, later) }, again, unknownEnd, again},
+		{"refused as busy", func(d *fixture) []effect { return d.refused(peer1.ID, messages.Refused_REASON_BUSY, later) },
 			[]string{"refuse 1 Busy"}, unknownEnd, []string{"carry to n1-1"}},
-		{"refused as not known", func(d *desk) []effect { return d.refused(one.ID, notKnown, later) },
+		{"refused as unsupported", func(d *fixture) []effect { return d.refused(peer1.ID, notKnown, later) },
 			[]string{"refuse 1 McpServerUnreachable"}, unknownEnd, []string{"carry to n1-1"}},
-		{"refused by another life", func(d *desk) []effect { return d.refused("n1-2", anotherLife, later) }, unknownEnd, unknownEnd, again},
-		{"answered", func(d *desk) []effect { return d.answered(true) },
+		{"refused by a restarted node", func(d *fixture) []effect { return d.refused("n1-2", anotherInstance, later) }, unknownEnd, unknownEnd, again},
+		{"answered", func(d *fixture) []effect { return d.answered(true) },
 			[]string{"*messages.Settled to n1-1", "answer 1"}, []string{"*messages.Settled to n1-1", "answer 1"}, []string{"*messages.Settled to n1-1", "answer 1"}},
-		{"answered without content", func(d *desk) []effect { return d.answered(false) },
+		{"answered without content", func(d *fixture) []effect { return d.answered(false) },
 			[]string{"*messages.Settled to n1-1", unknownEnd[0]}, []string{"*messages.Settled to n1-1", unknownEnd[0]}, []string{"*messages.Settled to n1-1", "carry to n1-1"}},
-		{"its node lost its lease", func(d *desk) []effect { return d.onMembers([]Peer{own, two}, later) }, nil, nil, seek},
-		{"the link broke", func(d *desk) []effect { return d.onUnreachable(one.Address, later) },
+		{"its node lost its lease", func(d *fixture) []effect { return d.onMembers([]Peer{selfPeer, peer2}, later) }, nil, nil, seek},
+		{"the link broke", func(d *fixture) []effect { return d.onUnreachable(peer1.Address, later) },
 			[]string{"reached n1-1 false", "inquire of n1-1 about 1"}, []string{"reached n1-1 false", "inquire of n1-1 about 1"}, []string{"reached n1-1 false", "inquire of n1-1 about 1"}},
-		{"cancelled", func(d *desk) []effect { return d.onCancel(askedAs("1"), &messages.CancelCall{CallId: "1"}) },
+		{"cancelled", func(d *fixture) []effect { return d.onCancel(askedAs("1"), &messages.CancelCall{CallId: "1"}) },
 			[]string{"carry *messages.Carry_CancelCall to n1-1"}, []string{"carry *messages.Carry_CancelCall to n1-1"}, []string{"carry *messages.Carry_CancelCall to n1-1"}},
-		{"asked twice", func(d *desk) []effect { return d.onQuestion(askedAs("1"), "key", callOf("1"), later) }, nil, nil, nil},
+		{"asked twice", func(d *fixture) []effect { return d.onRequest(askedAs("1"), "key", callOf("1"), later) }, nil, nil, nil},
 	} {
 		t.Run(row.message, func(t *testing.T) {
-			d := deskOf(t, nil)
+			d := newFixture(t, nil)
 			d.carryTo(callOf("1"))
 			d.expect(row.does(d), row.carried...)
-			d = deskOf(t, nil)
+			d = newFixture(t, nil)
 			d.carryTo(callOf("1"))
 			d.take()
 			d.expect(row.does(d), row.taken...)
-			d = deskOf(t, nil)
+			d = newFixture(t, nil)
 			d.carryTo(repeatableOf("1"))
 			d.take()
 			d.expect(row.does(d), row.repeatable...)
@@ -196,133 +194,133 @@ func TestEveryMessageInEveryState(t *testing.T) {
 	}
 }
 
-func TestAQuestionGoesToTheOwnPoolOrToTheNodeThatOwnsItsConnection(t *testing.T) {
-	d := deskOf(t, nil)
-	d.expect(d.onQuestion(askedAs("1"), "key", callOf("1"), begin), "locate key false")
-	d.expect(d.onRelease(askedAs(""), "key", &messages.ReleaseSession{}, begin)) // in order, behind it
-	d.expect(d.onLocated("key", own.Address, nil, begin), "forward 1", "notify *messages.ReleaseSession")
-	d.expect(d.onQuestion(askedAs("2"), "key", callOf("2"), begin), "forward 2")
+func TestMachine_RoutesToLocalPoolOrOwner(t *testing.T) {
+	d := newFixture(t, nil)
+	d.expect(d.onRequest(askedAs("1"), "key", callOf("1"), begin), "locate key false")
+	d.expect(d.onRelease(askedAs(""), "key", &messages.ReleaseSession{}, begin)) // queued behind the call
+	d.expect(d.onLocated("key", selfPeer.Address, nil, begin), "forward 1", "notify *messages.ReleaseSession")
+	d.expect(d.onRequest(askedAs("2"), "key", callOf("2"), begin), "forward 2")
 	d.expect(d.onCancel(askedAs("2"), &messages.CancelCall{}), "notify *messages.CancelCall")
 	d.onMoved("key")
-	d.expect(d.onQuestion(askedAs("3"), "key", callOf("3"), begin), "locate key false")
-	d.expect(d.onLocated("key", one.Address, nil, begin), "carry to n1-1")
-	d.onMoved("key") // it was not here
+	d.expect(d.onRequest(askedAs("3"), "key", callOf("3"), begin), "locate key false")
+	d.expect(d.onLocated("key", peer1.Address, nil, begin), "carry to n1-1")
+	d.onMoved("key") // ignored: the owner is another node
 	d.expect(d.onRelease(askedAs(""), "key", &messages.ReleaseSession{}, begin), "carry *messages.Carry_ReleaseSession to n1-1")
 	d.expect(d.answered(true), "*messages.Settled to n1-1", "answer 3")
-	d.empty()
+	d.expectEmpty()
 }
 
-func TestANodeIsLookedForUntilTheBudgetIsSpent(t *testing.T) {
-	d := deskOf(t, nil)
-	d.expect(d.onQuestion(askedAs("1"), "key", callOf("1"), begin), "locate key false")
-	d.expect(d.onLocated("key", "", errors.New("nobody"), begin), "locate key true")
+func TestMachine_RetriesOwnerLookupUntilTimeout(t *testing.T) {
+	d := newFixture(t, nil)
+	d.expect(d.onRequest(askedAs("1"), "key", callOf("1"), begin), "locate key false")
+	d.expect(d.onLocated("key", "", errors.New("no owner"), begin), "locate key true")
 	d.expect(d.onLocated("key", "n9", nil, begin), "locate key true") // no member
-	if effects := d.told(d.onTick(begin.Add(defaultBudget))); slices.Contains(effects, "refuse 1 McpServerUnreachable") {
-		t.Errorf("the question was given up early: %q", effects)
+	if effects := d.describe(d.onTick(begin.Add(defaultBudget))); slices.Contains(effects, "refuse 1 McpServerUnreachable") {
+		t.Errorf("the request failed early: %q", effects)
 	}
-	if effects := d.told(d.onTick(begin.Add(defaultBudget + 1))); !slices.Contains(effects, "refuse 1 McpServerUnreachable") {
-		t.Errorf("the question was not given up: %q", effects)
+	if effects := d.describe(d.onTick(begin.Add(defaultBudget + 1))); !slices.Contains(effects, "refuse 1 McpServerUnreachable") {
+		t.Errorf("the request did not fail: %q", effects)
 	}
-	d.empty()
-	d.expect(d.onLocated("key", "", errors.New("nobody"), begin)) // nobody wants it any more
-	d.expect(d.onLocated("other", one.Address, nil, begin))
+	d.expectEmpty()
+	d.expect(d.onLocated("key", "", errors.New("no owner"), begin)) // no request is waiting
+	d.expect(d.onLocated("other", peer1.Address, nil, begin))
 }
 
-// Two nodes each say that the other owns a connection.
-func TestWhatIsRefusedAgainAndAgainIsGivenUpAfterTheBudget(t *testing.T) {
-	d := deskOf(t, nil)
+// Each of two nodes claims that the other owns the connection.
+func TestMachine_RepeatedlyRejectedRequestTimesOut(t *testing.T) {
+	d := newFixture(t, nil)
 	d.carryTo(callOf("1"))
 	now := begin
 	for at := 1; ; at++ {
 		if at > 20 {
-			t.Fatal("the question goes round for ever")
+			t.Fatal("the request is rerouted forever")
 		}
 		now = now.Add(time.Second)
-		from, to := one, two
+		from, to := peer1, peer2
 		if at%2 == 0 {
-			from, to = two, one
+			from, to = peer2, peer1
 		}
-		effects := d.told(d.refused(from.ID, notOwner, now))
+		effects := d.describe(d.refused(from.ID, notOwner, now))
 		if effects[0] == "refuse 1 McpServerUnreachable" {
 			break
 		}
 		d.expect(d.onLocated("key", to.Address, nil, now), "carry to "+to.ID)
 	}
 	if now.Sub(begin) <= defaultBudget {
-		t.Errorf("it was given up after %s", now.Sub(begin))
+		t.Errorf("the request failed after %s", now.Sub(begin))
 	}
 	slices.Sort(d.ids)
 	if len(slices.Compact(slices.Clone(d.ids))) != len(d.ids) {
-		t.Error("a question was carried twice under one id")
+		t.Error("a request was sent twice with one ID")
 	}
-	d.empty()
+	d.expectEmpty()
 }
 
-func TestACallThatIsCancelledWhileItsNodeIsSoughtIsNeverSent(t *testing.T) {
-	d := deskOf(t, nil)
-	d.onQuestion(askedAs("1"), "key", callOf("1"), begin)
+func TestMachine_CallCancelledDuringLookupIsNotSent(t *testing.T) {
+	d := newFixture(t, nil)
+	d.onRequest(askedAs("1"), "key", callOf("1"), begin)
 	d.expect(d.onCancel(askedAs("1"), &messages.CancelCall{}), "refuse 1 Cancelled")
-	d.expect(d.onLocated("key", one.Address, nil, begin))
-	d.empty()
+	d.expect(d.onLocated("key", peer1.Address, nil, begin))
+	d.expectEmpty()
 }
 
-func TestACallThatIsCancelledAndRefusedIsNotSentElsewhere(t *testing.T) {
-	d := deskOf(t, nil)
+func TestMachine_CancelledCallIsNotRerouted(t *testing.T) {
+	d := newFixture(t, nil)
 	d.carryTo(callOf("1"))
 	d.onCancel(askedAs("1"), &messages.CancelCall{})
-	d.expect(d.refused(one.ID, notOwner, begin), "refuse 1 Cancelled")
-	d.empty()
-	d = deskOf(t, nil)
+	d.expect(d.refused(peer1.ID, notOwner, begin), "refuse 1 Cancelled")
+	d.expectEmpty()
+	d = newFixture(t, nil)
 	d.carryTo(repeatableOf("1"))
 	d.take()
 	d.onCancel(askedAs("1"), &messages.CancelCall{})
-	d.onUnreachable(one.Address, begin) // the process exited
-	d.expect(d.onMembers([]Peer{own, two}, begin.Add(defaultBudget/2)), "answer 1 OutcomeUnknown sent")
-	d.empty()
+	d.onUnreachable(peer1.Address, begin) // the process exited
+	d.expect(d.onMembers([]Peer{selfPeer, peer2}, begin.Add(defaultBudget/2)), "answer 1 OutcomeUnknown sent")
+	d.expectEmpty()
 }
 
-func TestWhatIsSaidOfAnEarlierAttemptIsNotTakenForTheLast(t *testing.T) {
-	d := deskOf(t, nil)
+func TestMachine_IgnoresRepliesToEarlierAttempt(t *testing.T) {
+	d := newFixture(t, nil)
 	d.carryTo(callOf("1"))
 	first := d.id()
-	d.refused(one.ID, notOwner, begin)
-	d.expect(d.onLocated("key", two.Address, nil, begin), "carry to n2-1")
-	// The Carry came after the inquiry, twice, and was refused as often; a Taken was slow.
-	d.expect(d.onRefused(&messages.Refused{Id: first, By: one.ID, Reason: notOwner}, begin))
+	d.refused(peer1.ID, notOwner, begin)
+	d.expect(d.onLocated("key", peer2.Address, nil, begin), "carry to n2-1")
+	// Duplicate rejections and a late Taken arrive for the first attempt.
+	d.expect(d.onRefused(&messages.Refused{Id: first, By: peer1.ID, Reason: notOwner}, begin))
 	d.onTaken(first, begin)
 	if d.open[d.id()].state != Carried {
 		t.Error("a Taken of another node counts")
 	}
-	d.expect(d.onAnswered(&messages.Answered{Id: first, By: one.ID}, begin), "*messages.Settled to n1-1")
-	d.expect(d.onAnswered(&messages.Answered{Id: d.id(), By: two.ID, Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{}}}, begin),
+	d.expect(d.onAnswered(&messages.Answered{Id: first, By: peer1.ID}, begin), "*messages.Settled to n1-1")
+	d.expect(d.onAnswered(&messages.Answered{Id: d.id(), By: peer2.ID, Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{}}}, begin),
 		"*messages.Settled to n2-1", "answer 1")
-	d.expect(d.refused(two.ID, notOwner, begin))
-	d.empty()
+	d.expect(d.refused(peer2.ID, notOwner, begin))
+	d.expectEmpty()
 }
 
-func TestARepeatableCallThatWasLostOnceIsNotToldAsUnsent(t *testing.T) {
-	d := deskOf(t, nil)
+func TestMachine_LostRepeatableCallIsReportedAsSent(t *testing.T) {
+	d := newFixture(t, nil)
 	d.carryTo(repeatableOf("1"))
 	d.take()
-	d.onMembers([]Peer{own, two}, begin)
+	d.onMembers([]Peer{selfPeer, peer2}, begin)
 	if answer, _ := d.onEnd(askedAs("1")).(*messages.CallDone); !answer.GetSent() {
-		t.Errorf("at its end the router tells %v", answer)
+		t.Errorf("on stop the router responds %v", answer)
 	}
-	effects := d.told(d.onTick(begin.Add(defaultBudget + time.Second)))
+	effects := d.describe(d.onTick(begin.Add(defaultBudget + time.Second)))
 	if !slices.Contains(effects, "answer 1 McpServerUnreachable sent") {
 		t.Errorf("got %q", effects)
 	}
-	d.empty()
+	d.expectEmpty()
 }
 
-func TestAtItsEndTheRouterKnowsWhatMayHaveBeenDone(t *testing.T) {
-	d := deskOf(t, nil)
-	d.onQuestion(askedAs("1"), "key", callOf("1"), begin)
+func TestMachine_StopReportsOnlySentCallsAsUnknown(t *testing.T) {
+	d := newFixture(t, nil)
+	d.onRequest(askedAs("1"), "key", callOf("1"), begin)
 	if end := d.onEnd(askedAs("1")); end != nil {
 		t.Errorf("a call that was not sent ends %v", end)
 	}
-	d.onLocated("key", one.Address, nil, begin)
-	d.onQuestion(askedAs("2"), "key", &messages.GetCatalogue{RequestId: "2"}, begin)
+	d.onLocated("key", peer1.Address, nil, begin)
+	d.onRequest(askedAs("2"), "key", &messages.GetCatalogue{RequestId: "2"}, begin)
 	if end := d.onEnd(askedAs("1")); outcomeOf(end) != "OutcomeUnknown sent" {
 		t.Errorf("a call that was sent ends %v", end)
 	}
@@ -330,6 +328,6 @@ func TestAtItsEndTheRouterKnowsWhatMayHaveBeenDone(t *testing.T) {
 		t.Errorf("a catalogue ends %v", end)
 	}
 	if end := d.onEnd(askedAs("3")); end != nil {
-		t.Errorf("what was never asked ends %v", end)
+		t.Errorf("an unknown request ends %v", end)
 	}
 }

@@ -18,50 +18,49 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// asking is a question that was asked in a model.
-type asking struct {
-	by       *life
-	question messages.Question
-	at       time.Time
-	// cancelled is when it was called off.
+// sentRequest is a request that the model sent.
+type sentRequest struct {
+	by        *testNode
+	request   messages.Question
+	at        time.Time
 	cancelled bool
 }
 
-// step is one thing that happens in a model.
+// step is one random event.
 type step struct {
 	What                string
 	Node, Other, Tenant int
-	// Pause is until the next one, in milliseconds; Some is a choice of the step.
+	// Pause is the delay before the next step, in milliseconds. Some is a random parameter.
 	Pause, Some int
 }
 
-var happenings = []string{
+var stepKinds = []string{
 	"call", "call", "call", "call", "catalogue", "catalogue", "list", "disconnect", "cancel", "cancel", "release",
-	"stall", "wake", "die", "be born", "be born again", "leave", "cut off", "lose the link",
+	"stall", "wake", "die", "start", "restart", "leave", "partition", "lose the link",
 }
 
 func steps(r *rapid.T) []step {
 	return rapid.SliceOfN(rapid.Custom(func(r *rapid.T) step {
 		return step{
-			What: rapid.SampledFrom(happenings).Draw(r, "what"), Node: rapid.IntRange(0, 5).Draw(r, "node"), Other: rapid.IntRange(0, 5).Draw(r, "other"),
+			What: rapid.SampledFrom(stepKinds).Draw(r, "what"), Node: rapid.IntRange(0, 5).Draw(r, "node"), Other: rapid.IntRange(0, 5).Draw(r, "other"),
 			Tenant: rapid.IntRange(0, tenants-1).Draw(r, "tenant"),
 			Pause:  rapid.SampledFrom([]int{0, 0, 1, 10, 100, 400, 1500}).Draw(r, "pause"), Some: rapid.IntRange(0, 7).Draw(r, "some"),
 		}
 	}), 5, 60).Draw(r, "steps")
 }
 
-// model is a world in which things happen.
+// model applies steps to a world and records its requests.
 type model struct {
 	*world
-	asked map[string]*asking
+	asked map[string]*sentRequest
 }
 
-func (m *model) happen(one step) {
-	living := m.living()
+func (m *model) apply(one step) {
+	living := m.aliveNodes()
 	if len(living) == 0 { // all have left, or lost their leases
-		m.born("n0")
-		m.changed()
-		living = m.living()
+		m.startNode("n0")
+		m.announceMembers()
+		living = m.aliveNodes()
 	}
 	l, other := living[one.Node%len(living)], living[one.Other%len(living)]
 	id := fmt.Sprint("q", len(m.asked))
@@ -86,22 +85,22 @@ func (m *model) happen(one step) {
 	case "cancel":
 		if call, is := m.last(one.Some); is {
 			call.cancelled = true
-			call.by.ask(&messages.CancelCall{CallId: call.question.QuestionID(), Target: call.question.(*messages.CallTool).GetTarget()})
+			call.by.ask(&messages.CancelCall{CallId: call.request.QuestionID(), Target: call.request.(*messages.CallTool).GetTarget()})
 		}
 	case "release":
 		target.Session = "run"
 		l.ask(&messages.ReleaseSession{Target: target})
 	case "lose the link":
 		l.system.Root.Send(l.router, router.Unreachable{Address: other.peer.Address})
-	case "cut off":
-		m.cutOff(l, other, time.Duration(one.Some)*time.Second)
+	case "partition":
+		m.partition(l, other, time.Duration(one.Some)*time.Second)
 	default:
-		m.live(one, l, len(living))
+		m.changeLifecycle(one, l, len(living))
 	}
 }
 
-// live has a node stall, end or begin.
-func (m *model) live(one step, l *life, living int) {
+// changeLifecycle stalls, resumes, stops or starts a node.
+func (m *model) changeLifecycle(one step, l *testNode, living int) {
 	switch one.What {
 	case "stall":
 		l.stall()
@@ -112,20 +111,20 @@ func (m *model) live(one step, l *life, living int) {
 		if living > 2 {
 			l.die()
 		}
-	case "be born":
+	case "start":
 		if address := fmt.Sprint("n", one.Node%4); m.free(address) {
-			m.born(address)
-			m.changed()
+			m.startNode(address)
+			m.announceMembers()
 		}
-	case "be born again":
+	case "restart":
 		if living > 2 {
 			l.die()
-			m.born(l.peer.Address)
-			m.changed()
+			m.startNode(l.peer.Address)
+			m.announceMembers()
 		}
 	case "leave":
 		if living > 2 {
-			m.countOut(l, true)
+			m.removeMember(l, true)
 			time.AfterFunc(5*time.Second, l.die)
 		}
 	}
@@ -137,34 +136,34 @@ func (m *model) free(address string) bool {
 	return m.at[address] == nil
 }
 
-func (m *model) ask(by *life, question messages.Question) {
-	m.asked[question.QuestionID()] = &asking{by: by, question: question, at: time.Now()}
-	by.ask(question)
+func (m *model) ask(by *testNode, req messages.Question) {
+	m.asked[req.QuestionID()] = &sentRequest{by: by, request: req, at: time.Now()}
+	by.ask(req)
 }
 
-// last is a call that was asked, one of the last.
-func (m *model) last(back int) (*asking, bool) {
+// last returns a recent request, and whether it is a call.
+func (m *model) last(back int) (*sentRequest, bool) {
 	call, is := m.asked[fmt.Sprint("q", len(m.asked)-1-back/2)]
 	if !is {
 		return nil, false
 	}
-	_, is = call.question.(*messages.CallTool)
+	_, is = call.request.(*messages.CallTool)
 	return call, is
 }
 
-// check judges all questions once everything has come to its end.
+// check verifies all requests after the cluster has settled.
 func (m *model) check() {
 	for id, one := range m.asked {
 		m.mu.Lock()
 		gone, executed := one.by.dead || one.by.lapsed, m.executed[id]
 		m.mu.Unlock()
-		call, isCall := one.question.(*messages.CallTool)
+		call, isCall := one.request.(*messages.CallTool)
 		if isCall && !call.GetRepeatable() && executed > 1 {
-			m.fault("%s was done %d times", id, executed)
+			m.fault("%s ran %d times", id, executed)
 		}
-		answers := one.by.answersTo(id)
+		answers := one.by.responsesTo(id)
 		if len(answers) > 1 || (len(answers) == 0 && !gone) {
-			m.fault("%s has %d answers", id, len(answers))
+			m.fault("%s has %d responses", id, len(answers))
 		}
 		if len(answers) == 0 || gone {
 			continue
@@ -174,7 +173,7 @@ func (m *model) check() {
 			m.checkCall(id, one, done, answers[0].at, executed)
 		}
 	}
-	for _, l := range m.living() {
+	for _, l := range m.aliveNodes() {
 		census := l.census()
 		census.Kept, census.Routes = 0, 0
 		if census != (router.Census{}) {
@@ -182,53 +181,53 @@ func (m *model) check() {
 		}
 		answer, err := supervision.Ask(m.t.Context(), l.system.Root, l.carrier, carrier.Load{})
 		if err != nil || answer != 0 {
-			m.fault("%s has %v open questions (%v)", l.peer.ID, answer, err)
+			m.fault("%s has %v open requests (%v)", l.peer.ID, answer, err)
 		}
 	}
 }
 
-func (m *model) checkTime(id string, one *asking, at time.Time) {
-	if one.by.troubled > 0 || m.stumbled {
+func (m *model) checkTime(id string, one *sentRequest, at time.Time) {
+	if one.by.downtime > 0 || m.panicked {
 		return // its own pool may have stalled with it, or its router may have been restarted
 	}
 	took := at.Sub(one.at)
-	if deadline := deadlineOf(one.question); deadline > 0 && at.Sub(time.UnixMilli(deadline)) > 1300*time.Millisecond {
+	if deadline := deadlineOf(one.request); deadline > 0 && at.Sub(time.UnixMilli(deadline)) > 1300*time.Millisecond {
 		m.fault("%s was answered %s after its deadline", id, at.Sub(time.UnixMilli(deadline)))
 	}
-	// A node is sought for the budget; the one that was found may be silent as long; what
-	// may be repeated is sought once more.
-	if limit := 2*(budget+time.Second) + m.works; took > 2*limit || (took > limit && !repeatable(one.question)) {
+	// Finding a node may take one budget, and the node may be silent for another. A repeatable request may do
+	// both twice.
+	if limit := 2*(budget+time.Second) + m.maxWork; took > 2*limit || (took > limit && !repeatable(one.request)) {
 		m.fault("%s was answered after %s", id, took)
 	}
 }
 
-func deadlineOf(question proto.Message) int64 {
-	bounded, _ := question.(interface{ GetDeadlineUnixMs() int64 })
+func deadlineOf(req proto.Message) int64 {
+	bounded, _ := req.(interface{ GetDeadlineUnixMs() int64 })
 	if bounded == nil {
 		return 0
 	}
 	return bounded.GetDeadlineUnixMs()
 }
 
-func repeatable(question proto.Message) bool {
-	call, is := question.(*messages.CallTool)
+func repeatable(req proto.Message) bool {
+	call, is := req.(*messages.CallTool)
 	return !is || call.GetRepeatable()
 }
 
-func (m *model) checkCall(id string, one *asking, done *messages.CallDone, at time.Time, executed int) {
-	call := one.question.(*messages.CallTool)
+func (m *model) checkCall(id string, one *sentRequest, done *messages.CallDone, at time.Time, executed int) {
+	call := one.request.(*messages.CallTool)
 	kind := done.GetFailure().GetKind()
 	switch {
 	case kind == "" && (executed == 0 || done.GetResult().GetText() != id):
-		m.fault("%s was done %d times and is answered by %v", id, executed, done)
+		m.fault("%s ran %d times and got %v", id, executed, done)
 	case kind != "" && !done.GetSent() && executed > 0 && !call.GetRepeatable():
-		m.fault("%s was done, and its asker is told that it was not sent: %v", id, done)
+		m.fault("%s ran, but was reported as unsent: %v", id, done)
 	case kind == string(failure.KindOutcomeUnknown) && !done.GetSent():
 		m.fault("%s is unknown and not sent", id)
 	case kind == string(failure.KindCancelled) && !one.cancelled:
-		m.fault("%s was cancelled by nobody", id)
+		m.fault("%s is reported as cancelled, but was not", id)
 	}
-	if m.stumbled || kind != string(failure.KindOutcomeUnknown) || (call.GetDeadlineUnixMs() > 0 && at.UnixMilli() >= call.GetDeadlineUnixMs()) {
+	if m.panicked || kind != string(failure.KindOutcomeUnknown) || (call.GetDeadlineUnixMs() > 0 && at.UnixMilli() >= call.GetDeadlineUnixMs()) {
 		return
 	}
 	m.mu.Lock()
@@ -237,30 +236,29 @@ func (m *model) checkCall(id string, one *asking, done *messages.CallDone, at ti
 	if len(call.GetArguments()) > 0 {
 		sentTo = m.carried[""]
 	}
-	if !slices.ContainsFunc(sentTo, func(l *life) bool { return l.dead || l.lapsed || !l.member || l.troubled >= 10*time.Second }) {
-		m.fault("%s is unknown, and no node was lost that it was sent to", id)
+	if !slices.ContainsFunc(sentTo, func(l *testNode) bool { return l.dead || l.lapsed || !l.member || l.downtime >= 10*time.Second }) {
+		m.fault("%s is unknown, but none of its nodes was lost", id)
 	}
 }
 
-// inModel has steps happen in a world of three nodes, lets everything come to its end and
-// judges.
-func inModel(t *testing.T, seed uint64, plan []step, weather func(w *world)) (faults []string) {
+// runModel applies the steps to three nodes, lets them settle, and returns the violated invariants.
+func runModel(t *testing.T, seed uint64, plan []step, profile func(w *world)) (faults []string) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &model{newWorld(t, seed, 3, nil), map[string]*asking{}}
+		m := &model{newWorld(t, seed, 3, nil), map[string]*sentRequest{}}
 		m.mu.Lock()
-		m.delay, m.works = 20*time.Millisecond, 3*time.Second
-		weather(m.world)
+		m.delay, m.maxWork = 20*time.Millisecond, 3*time.Second
+		profile(m.world)
 		m.mu.Unlock()
 		time.Sleep(time.Second)
 		for _, one := range plan {
-			m.happen(one)
+			m.apply(one)
 			time.Sleep(time.Duration(one.Pause) * time.Millisecond)
 		}
-		time.Sleep(20 * time.Second) // what stalls has gone on, and is counted out
+		time.Sleep(20 * time.Second) // stalled nodes resume or lose their membership
 		m.mu.Lock()
 		m.drops, m.doubles, m.panics = 0, 0, 0
 		m.mu.Unlock()
-		m.changed() // the members are listed again now and then
+		m.announceMembers() // the periodic member list
 		time.Sleep(2 * time.Minute)
 		m.check()
 		m.end()
@@ -269,24 +267,23 @@ func inModel(t *testing.T, seed uint64, plan []step, weather func(w *world)) (fa
 	return faults
 }
 
-var weathers = map[string]func(w *world){
-	"fair":           func(*world) {},
+var faultProfiles = map[string]func(w *world){
+	"no faults":      func(*world) {},
 	"losses":         func(w *world) { w.drops = 80 },
-	"repetitions":    func(w *world) { w.doubles, w.delay, w.works = 300, time.Second, 100*time.Millisecond },
+	"repetitions":    func(w *world) { w.doubles, w.delay, w.maxWork = 300, time.Second, 100*time.Millisecond },
 	"two owners":     func(w *world) { w.stale = true },
-	"all of it":      func(w *world) { w.drops, w.doubles, w.delay, w.stale = 60, 100, 500*time.Millisecond, true },
-	"panics":         func(w *world) { w.panics, w.stumbled = 10, true },
-	"slow pools":     func(w *world) { w.works = 12 * time.Second },
+	"all faults":     func(w *world) { w.drops, w.doubles, w.delay, w.stale = 60, 100, 500*time.Millisecond, true },
+	"panics":         func(w *world) { w.panics, w.panicked = 10, true },
+	"slow pools":     func(w *world) { w.maxWork = 12 * time.Second },
 	"a slow network": func(w *world) { w.delay = 3 * time.Second },
 }
 
-// TestWhateverHappensACallIsDoneOnceAndEveryQuestionHasOneAnswer has nodes stall, die,
-// leave and be born, links break, and messages be lost, repeated and overtaken.
-func TestWhateverHappensACallIsDoneOnceAndEveryQuestionHasOneAnswer(t *testing.T) {
-	names := slices.Sorted(maps.Keys(weathers))
+// Nodes stall, crash, leave and start, links close, and messages are lost, duplicated and reordered.
+func TestRouter_RunsAtMostOnceAndRespondsOnceUnderRandomFaults(t *testing.T) {
+	names := slices.Sorted(maps.Keys(faultProfiles))
 	rapid.Check(t, func(r *rapid.T) {
-		weather, seed := rapid.SampledFrom(names).Draw(r, "weather"), rapid.Uint64().Draw(r, "seed")
-		if faults := inModel(t, seed, steps(r), weathers[weather]); len(faults) > 0 {
+		profile, seed := rapid.SampledFrom(names).Draw(r, "weather"), rapid.Uint64().Draw(r, "seed")
+		if faults := runModel(t, seed, steps(r), faultProfiles[profile]); len(faults) > 0 {
 			r.Fatalf("%q", faults)
 		}
 	})

@@ -32,9 +32,8 @@ func panicOn(kind any, after bool, panicked *atomic.Bool) actor.ReceiverMiddlewa
 	}
 }
 
-// TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome has the routers or the carriers panic
-// once on each message that they receive, in a day of all of them.
-func TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome(t *testing.T) {
+// The routers or the carriers panic once on each type of message that they receive.
+func TestRouter_RecoversFromPanicOnAnyMessage(t *testing.T) {
 	testenv.Heavy(t, "simulates sixty clusters")
 	for who, kinds := range map[string][]any{
 		"router": {
@@ -54,13 +53,13 @@ func TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome(t *testing.T) {
 				t.Run(fmt.Sprintf("%s %s %T", who, when, kind), func(t *testing.T) {
 					panicked := &atomic.Bool{}
 					faulty := panicOn(kind, after, panicked)
-					inWorld(t, func(r *router.Deps, c *carrier.Deps) {
+					withCluster(t, func(r *router.Deps, c *carrier.Deps) {
 						if who == "router" {
 							r.Middleware = append(r.Middleware, faulty)
 						} else {
 							c.Middleware = append(c.Middleware, faulty)
 						}
-					}, day)
+					}, exerciseAllMessages)
 					if !panicked.Load() {
 						t.Error("the message never came")
 					}
@@ -70,12 +69,12 @@ func TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome(t *testing.T) {
 	}
 }
 
-// day has every router and carrier receive every message, and ends with questions that
-// are answered well.
-func day(t *testing.T, w *world) {
-	m := &model{w, map[string]*asking{}}
+// exerciseAllMessages makes routers and carriers receive every type of message, and then checks that calls
+// succeed.
+func exerciseAllMessages(t *testing.T, w *world) {
+	m := &model{w, map[string]*sentRequest{}}
 	id := func() string { return fmt.Sprint("q", len(m.asked)) }
-	l := w.lives[0]
+	l := w.nodes[0]
 	call := func(tenant, size int) {
 		m.ask(l, &messages.CallTool{
 			CallId: id(), Tool: id(), Target: targetOf(t, tenant), Arguments: make([]byte, size), Repeatable: len(m.asked)%3 == 0,
@@ -83,9 +82,9 @@ func day(t *testing.T, w *world) {
 	}
 	lost := 0
 	w.set(func() {
-		w.works, w.delay = 2*time.Second, 20*time.Millisecond
+		w.maxWork, w.delay = 2*time.Second, 20*time.Millisecond
 		w.tools = []*messages.Tool{{Name: "large", InputSchema: make([]byte, 400<<10)}}
-		w.watch = func(_ *life, _ *actor.PID, message proto.Message) bool {
+		w.watch = func(_ *testNode, _ *actor.PID, message proto.Message) bool {
 			carried, is := message.(*messages.Carry)
 			if lost > 0 && is && carried.GetCallTool() != nil {
 				lost--
@@ -94,7 +93,7 @@ func day(t *testing.T, w *world) {
 			return true
 		}
 	})
-	for _, owner := range w.lives {
+	for _, owner := range w.nodes {
 		tenant := w.ownedBy(owner)
 		for range 3 {
 			call(tenant, 10)
@@ -106,7 +105,7 @@ func day(t *testing.T, w *world) {
 		cancelled := fmt.Sprint("q", len(m.asked)-2)
 		m.asked[cancelled].cancelled = true
 		l.ask(&messages.CancelCall{CallId: cancelled, Target: targetOf(t, tenant)})
-		w.set(func() { lost = 1 }) // the next is refused when it is inquired about
+		w.set(func() { lost = 1 }) // the next call is dropped, so the inquiry about it is rejected
 		call(tenant, 10)
 		time.Sleep(5 * time.Second)
 	}
@@ -114,24 +113,24 @@ func day(t *testing.T, w *world) {
 	m.ask(l, &messages.Disconnect{RequestId: id(), Tenant: "acme"})
 	l.system.Root.Send(l.router, router.Unreachable{Address: "n1"})
 	time.Sleep(5 * time.Second)
-	w.born("n3")
-	w.changed()
+	w.startNode("n3")
+	w.announceMembers()
 	for tenant := range tenants {
 		l.system.Root.Send(l.router, router.Moved{Digest: digestOf(t, tenant)})
-		l.system.Root.Send(w.lives[1].carrier, carrier.Disowned{Digest: digestOf(t, tenant)})
+		l.system.Root.Send(w.nodes[1].carrier, carrier.Disowned{Digest: digestOf(t, tenant)})
 		call(tenant, 10)
 	}
 	time.Sleep(20 * time.Second)
-	w.changed() // the members are listed again now and then
+	w.announceMembers() // the periodic member list
 	time.Sleep(5 * time.Second)
-	for _, owner := range w.lives {
+	for _, owner := range w.nodes {
 		call(w.ownedBy(owner), 400<<10)
 		last := fmt.Sprint("q", len(m.asked)-1)
-		if got := ending(answerTo[*messages.CallDone](t, l, last)); got != last {
+		if got := outcome(responseTo[*messages.CallDone](t, l, last)); got != last {
 			t.Errorf("the last call to %s ended %s", owner.peer.ID, got)
 		}
 	}
-	w.set(func() { w.stumbled = true })
-	time.Sleep(70 * time.Second) // late pieces are forgotten
+	w.set(func() { w.panicked = true })
+	time.Sleep(70 * time.Second) // late chunks expire
 	m.check()
 }

@@ -105,14 +105,14 @@ func (m *machine) onResumed(now time.Time) {
 	}
 }
 
-// onMoved forgets that a connection is on the own node.
+// onMoved invalidates a route that points to this node.
 func (m *machine) onMoved(digest string) {
 	if to := m.routes[digest]; to != nil && to.owner == m.deps.Self.Address {
 		to.owner = ""
 	}
 }
 
-// onHeard takes note that a node answers.
+// onHeard records a peer's response to an inquiry.
 func (m *machine) onHeard(id string, now time.Time) []effect {
 	by := m.peers[id]
 	if by == nil {
@@ -133,8 +133,7 @@ func (m *machine) onHeard(id string, now time.Time) []effect {
 	return effects
 }
 
-// onUnreachable takes a node for silent whose link broke, until it answers, and inquires
-// of it at once.
+// onUnreachable marks a peer whose link closed as silent, and immediately sends it an inquiry.
 func (m *machine) onUnreachable(address string, now time.Time) []effect {
 	found := m.at(address)
 	if found == nil || found.Address == m.deps.Self.Address {
@@ -148,26 +147,26 @@ func (m *machine) onUnreachable(address string, now time.Time) []effect {
 	return append(effects, m.inquire(found, now)...)
 }
 
-// inquire asks a node whether it lives, and about the questions that it has for longer.
+// inquire sends a peer a heartbeat, with the IDs of its requests that have no recent news.
 func (m *machine) inquire(of *peer, now time.Time) []effect {
 	of.inquired = now
 	inquiry := &messages.Inquire{To: of.ID, From: m.deps.Self.ID}
 	for id, one := range m.open {
-		if one.peer == of && now.Sub(one.heard) >= inquireAfter && len(inquiry.GetIds()) < mostInquired {
+		if one.peer == of && now.Sub(one.heard) >= inquireAfter && len(inquiry.GetIds()) < maxInquiryIDs {
 			inquiry.Ids = append(inquiry.Ids, id)
 		}
 	}
-	return []effect{carry{of.Peer, inquiry}}
+	return []effect{sendMessage{of.Peer, inquiry}}
 }
 
-// onTick looks at the time.
+// onTick sends inquiries and enforces timeouts.
 func (m *machine) onTick(now time.Time) []effect {
 	var effects []effect
 	for _, one := range m.peers {
 		if one.Address == m.deps.Self.Address {
 			continue
 		}
-		if !one.silent && now.Sub(one.heard) > silence {
+		if !one.silent && now.Sub(one.heard) > silenceTimeout {
 			one.silent = true
 			effects = append(effects, reached{one.ID, false})
 		}
@@ -186,44 +185,44 @@ func (m *machine) onTick(now time.Time) []effect {
 	return effects
 }
 
-// overdue answers a question that has waited too long.
-func (m *machine) overdue(one *question, now time.Time) []effect {
-	late := !one.deadline.IsZero() && now.After(one.deadline.Add(grace))
+// overdue fails a request that has waited too long.
+func (m *machine) overdue(one *request, now time.Time) []effect {
+	late := !one.deadline.IsZero() && now.After(one.deadline.Add(deadlineGrace))
 	switch {
 	case one.state == Seeking && (late || now.Sub(one.since) > m.deps.Budget):
-		m.drop(one)
-		return m.fail(one, nowhere(one))
+		m.dequeue(one)
+		return m.fail(one, noOwnerError(one))
 	case one.state == Seeking:
 		return nil
 	case late, one.peer.silent && now.Sub(one.peer.heard) > m.deps.Budget:
 		call, isCall := one.message.(*messages.CallTool)
 		m.forget(one)
 		if isCall {
-			return []effect{answer{one.asked, unknown(call)}}
+			return []effect{respond{one.asked, unknownOutcome(call)}}
 		}
-		return []effect{refuse{one.asked, failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
+		return []effect{reject{one.asked, failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
 			"the node that owns the connection to %q is not responding", serverOf(one)), messages.ErrOwnFault)}}
 	default:
 		return nil
 	}
 }
 
-func serverOf(one *question) string {
+func serverOf(one *request) string {
 	if targeted, ok := one.message.(interface{ GetTarget() *messages.Target }); ok {
 		return targeted.GetTarget().GetServer()
 	}
 	return ""
 }
 
-// sweep forgets the routes that nobody uses, and the notices that found none.
+// sweep removes unused routes, and notices that found no owner within the budget.
 func (m *machine) sweep(now time.Time) {
 	if now.Sub(m.swept) < time.Second {
 		return
 	}
 	m.swept = now
 	for digest, to := range m.routes {
-		to.waiting = slices.DeleteFunc(to.waiting, func(w *question) bool { return w.notice && now.Sub(w.since) > m.deps.Budget })
-		if len(to.waiting) == 0 && !to.locating && now.Sub(to.used) > routeKept {
+		to.waiting = slices.DeleteFunc(to.waiting, func(w *request) bool { return w.notice && now.Sub(w.since) > m.deps.Budget })
+		if len(to.waiting) == 0 && !to.locating && now.Sub(to.used) > routeTTL {
 			delete(m.routes, digest)
 		}
 	}

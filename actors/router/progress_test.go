@@ -13,8 +13,8 @@ import (
 
 func TestRouter_ForwardsProgressFromAnotherNode(t *testing.T) {
 	reporting := func(_ *router.Deps, c *carrier.Deps) { c.Pool = actor.NewPID(c.Pool.GetAddress(), "reporter") }
-	inWorld(t, reporting, func(t *testing.T, w *world) {
-		caller, owner := w.lives[0], w.lives[1]
+	withCluster(t, reporting, func(t *testing.T, w *world) {
+		caller, owner := w.nodes[0], w.nodes[1]
 		owner.spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 			if call, ok := ctx.Message().(*messages.CallTool); ok {
 				ctx.Respond(&messages.CallProgress{CallId: "unknown", Progress: 1})

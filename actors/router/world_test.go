@@ -25,86 +25,83 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	// fence is after how long a node that stalls has no valid lease; lease is when the
-	// others may count it out.
+	// A stalled node considers its lease expired after fence, and the others do after lease.
 	fence = 6 * time.Second
 	lease = 9 * time.Second
-	// budget is that of every router.
+	// budget is every router's Deps.Budget.
 	budget = 14 * time.Second
 )
 
-// world is nodes with real routers and carriers, whose pools are played, and the network
-// between them. Every message is written and read on its way.
+// world is a simulated cluster with real routers and carriers and fake pools. Its network serializes every
+// message.
 type world struct {
 	t      testing.TB
 	change func(*router.Deps, *carrier.Deps)
-	// stale has carriers judge by what they were told last whether they own a connection:
-	// then two nodes may own one.
+	// stale makes carriers decide ownership from their own member list, so two nodes may own one connection.
 	stale bool
 
 	mu     sync.Mutex
 	chance *rand.Rand
-	lives  []*life
-	at     map[string]*life
-	// drops, doubles and panics are of a thousand messages; delay is the most that one
-	// takes.
+	nodes  []*testNode
+	at     map[string]*testNode
+	// drops, doubles and panics are rates per thousand messages. delay is the maximum latency.
 	drops, doubles, panics int
 	delay                  time.Duration
-	// stumbled says that actors have panicked: what they had may be lost on any node.
-	stumbled bool
+	// panicked is true if actors may have panicked, so any node may have lost requests.
+	panicked bool
 	cut      map[[2]string]bool
-	// works is how long a pool works at a question at most; tools is what they list.
-	works time.Duration
-	tools []*messages.Tool
-	scope string
-	etag  string
-	// executed and carried tell of each call, by its tool: how often it was done, and to
-	// which lives it was sent. Those that were sent any pieces are under "".
+	// maxWork is the longest that a pool takes to respond. tools is the list that pools return.
+	maxWork time.Duration
+	tools   []*messages.Tool
+	scope   string
+	etag    string
+	// executed and carried record, by tool name, how often each call ran and which nodes it was sent to. Nodes
+	// that were sent chunks are under "".
 	executed map[string]int
-	carried  map[string][]*life
-	// watch sees each message that is sent, nil for nobody; false drops it.
-	watch func(from *life, to *actor.PID, message proto.Message) bool
-	// faults are what went wrong.
+	carried  map[string][]*testNode
+	// watch, if not nil, sees each message, and drops it by returning false.
+	watch func(from *testNode, to *actor.PID, message proto.Message) bool
+	// faults holds the violated invariants.
 	faults []string
 }
 
-// life is a node between its start and its end.
-type life struct {
-	world                        *world
-	peer                         router.Peer
-	system                       *actor.ActorSystem
-	router, carrier, pool, asker *actor.PID
-	// view is the nodes that it was told last.
+// testNode is one instance of a node, from start to exit.
+type testNode struct {
+	world                         *world
+	peer                          router.Peer
+	system                        *actor.ActorSystem
+	router, carrier, pool, client *actor.PID
+	// view is the last member list that it received.
 	view []router.Peer
-	// member says that it is one; dead that it has ended; lapsed that its lease passed.
+	// lapsed is true if its lease has expired.
 	member, dead, stalled, lapsed bool
-	// troubled is for how long it was not heard, about.
-	troubled time.Duration
-	// held waits for a node that stalls.
+	// downtime is the approximate time that it was stalled or partitioned.
+	downtime time.Duration
+	// held holds the actions that are deferred while it is stalled.
 	held []func()
-	// running is the calls of its pool.
+	// running holds its pool's calls.
 	running map[string]func(cancelled bool)
-	// received is what its pool received, by type; answers what its asker got.
-	received map[string]int
-	senders  []*actor.PID
-	answers  map[string][]answered
+	// received counts its pool's messages by type. responses holds what its client got.
+	received  map[string]int
+	senders   []*actor.PID
+	responses map[string][]timedResponse
 }
 
-// answered is an answer and when it came.
-type answered struct {
+// timedResponse is a response and its arrival time.
+type timedResponse struct {
 	message proto.Message
 	at      time.Time
 }
 
 func newWorld(t testing.TB, seed uint64, nodes int, change func(*router.Deps, *carrier.Deps)) *world {
 	w := &world{
-		t: t, change: change, chance: rand.New(rand.NewPCG(seed, 1)), at: map[string]*life{}, cut: map[[2]string]bool{},
-		executed: map[string]int{}, carried: map[string][]*life{}, etag: "one", tools: []*messages.Tool{{Name: "find"}},
+		t: t, change: change, chance: rand.New(rand.NewPCG(seed, 1)), at: map[string]*testNode{}, cut: map[[2]string]bool{},
+		executed: map[string]int{}, carried: map[string][]*testNode{}, etag: "one", tools: []*messages.Tool{{Name: "find"}},
 	}
 	for i := range nodes {
-		w.born(fmt.Sprint("n", i))
+		w.startNode(fmt.Sprint("n", i))
 	}
-	w.changed()
+	w.announceMembers()
 	return w
 }
 
@@ -112,32 +109,31 @@ func (w *world) fault(format string, what ...any) {
 	w.faults = append(w.faults, fmt.Sprintf(format, what...))
 }
 
-// rollUnder is a random number; the world is locked.
+// rollUnder returns a random number in [0, n). The world must be locked.
 func (w *world) rollUnder(n int) int { return w.chance.IntN(n) }
 
-// born starts a node at an address.
-func (w *world) born(address string) *life {
-	l := &life{
+func (w *world) startNode(address string) *testNode {
+	l := &testNode{
 		world: w, system: supervision.NewSystem(zap.NewNop()), member: true,
-		running: map[string]func(bool){}, received: map[string]int{}, answers: map[string][]answered{},
+		running: map[string]func(bool){}, received: map[string]int{}, responses: map[string][]timedResponse{},
 	}
 	w.mu.Lock()
-	l.peer = router.Peer{ID: fmt.Sprintf("%s-%d", address, len(w.lives)), Node: address, Address: address}
-	w.lives = append(w.lives, l)
+	l.peer = router.Peer{ID: fmt.Sprintf("%s-%d", address, len(w.nodes)), Node: address, Address: address}
+	w.nodes = append(w.nodes, l)
 	w.at[address] = l
 	l.view = w.members()
 	w.mu.Unlock()
 	l.system.ProcessRegistry.Address = address
 	l.system.ProcessRegistry.RegisterAddressResolver(func(*actor.PID) (actor.Process, bool) { return wire{l}, true })
-	l.pool = l.spawn(actor.PropsFromFunc(l.work), "pool")
-	l.asker = l.spawn(actor.PropsFromFunc(l.note), "asker")
+	l.pool = l.spawn(actor.PropsFromFunc(l.fakePool), "pool")
+	l.client = l.spawn(actor.PropsFromFunc(l.recordResponse), "client")
 	routers := router.Deps{
 		Locator: l, Pool: l.pool, Self: l.peer, Carrier: carrier.Name, Reached: func(string, bool) {}, Budget: budget,
-		Clock: time.Now, Logger: zap.NewNop(), Middleware: []actor.ReceiverMiddleware{count, w.stumble},
+		Clock: time.Now, Logger: zap.NewNop(), Middleware: []actor.ReceiverMiddleware{serveCensus, w.injectPanics},
 	}
 	carriers := carrier.Deps{
 		Pool: l.pool, Self: l.peer.ID, Owns: l.owns, Valid: l.valid, Clock: time.Now, Logger: zap.NewNop(),
-		Middleware: []actor.ReceiverMiddleware{w.stumble},
+		Middleware: []actor.ReceiverMiddleware{w.injectPanics},
 	}
 	if w.change != nil {
 		w.change(&routers, &carriers)
@@ -147,7 +143,7 @@ func (w *world) born(address string) *life {
 	return l
 }
 
-func (l *life) spawn(props *actor.Props, name string) *actor.PID {
+func (l *testNode) spawn(props *actor.Props, name string) *actor.PID {
 	made, err := l.system.Root.SpawnNamed(props, name)
 	if err != nil {
 		l.world.t.Error(err)
@@ -155,8 +151,8 @@ func (l *life) spawn(props *actor.Props, name string) *actor.PID {
 	return made
 }
 
-// stumble panics before or after some of the messages.
-func (w *world) stumble(next actor.ReceiverFunc) actor.ReceiverFunc {
+// injectPanics is middleware that panics before or after random messages.
+func (w *world) injectPanics(next actor.ReceiverFunc) actor.ReceiverFunc {
 	return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 		w.mu.Lock()
 		roll, panics := w.rollUnder(2000), w.panics
@@ -171,8 +167,8 @@ func (w *world) stumble(next actor.ReceiverFunc) actor.ReceiverFunc {
 	}
 }
 
-// count answers a channel by what the router holds.
-func count(next actor.ReceiverFunc) actor.ReceiverFunc {
+// serveCensus is middleware that sends the router's Census to any channel it receives.
+func serveCensus(next actor.ReceiverFunc) actor.ReceiverFunc {
 	return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 		if reply, wanted := envelope.Message.(chan router.Census); wanted {
 			reply <- router.CensusOf(ctx.(actor.Context).Actor())
@@ -182,22 +178,22 @@ func count(next actor.ReceiverFunc) actor.ReceiverFunc {
 	}
 }
 
-func (l *life) census() router.Census {
+func (l *testNode) census() router.Census {
 	reply := make(chan router.Census, 1)
 	l.system.Root.Send(l.router, reply)
 	return <-reply
 }
 
-func (l *life) valid() bool {
+func (l *testNode) valid() bool {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
 	return !l.dead && !l.lapsed
 }
 
-// members is the nodes that there are; the world is locked.
+// members returns the current members. The world must be locked.
 func (w *world) members() []router.Peer {
 	var members []router.Peer
-	for _, one := range w.lives {
+	for _, one := range w.nodes {
 		if one.member {
 			members = append(members, one.peer)
 		}
@@ -205,17 +201,16 @@ func (w *world) members() []router.Peer {
 	return members
 }
 
-// changed tells every node of the members, a moment later.
-func (w *world) changed() {
+// announceMembers sends every node the member list after a random delay.
+func (w *world) announceMembers() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, one := range w.lives {
-		time.AfterFunc(time.Duration(w.rollUnder(300))*time.Millisecond, one.look)
+	for _, one := range w.nodes {
+		time.AfterFunc(time.Duration(w.rollUnder(300))*time.Millisecond, one.receiveMembers)
 	}
 }
 
-// look tells a node which members there are.
-func (l *life) look() {
+func (l *testNode) receiveMembers() {
 	w := l.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -223,7 +218,7 @@ func (l *life) look() {
 		return
 	}
 	if l.stalled {
-		l.held = append(l.held, l.look)
+		l.held = append(l.held, l.receiveMembers)
 		return
 	}
 	before := l.view
@@ -243,7 +238,7 @@ func (l *life) look() {
 	}
 }
 
-// ownerOf is the node of a connection among those that there are.
+// ownerOf picks a connection's owner by rendezvous hashing.
 func ownerOf(digest string, among []router.Peer) router.Peer {
 	var found router.Peer
 	best := uint64(0)
@@ -257,7 +252,7 @@ func ownerOf(digest string, among []router.Peer) router.Peer {
 	return found
 }
 
-func (l *life) owns(digest string) bool {
+func (l *testNode) owns(digest string) bool {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
 	if l.world.stale {
@@ -266,9 +261,8 @@ func (l *life) owns(digest string) bool {
 	return ownerOf(digest, l.world.members()).ID == l.peer.ID
 }
 
-// Locate implements [router.Locator]: by what the node was told, which takes a moment and
-// may fail.
-func (l *life) Locate(ctx context.Context, digest string) (string, error) {
+// Locate implements [router.Locator] from the node's own member list, with random delays and failures.
+func (l *testNode) Locate(ctx context.Context, digest string) (string, error) {
 	w := l.world
 	w.mu.Lock()
 	wait := time.NewTimer(time.Duration(w.rollUnder(50)) * time.Millisecond)
@@ -286,8 +280,8 @@ func (l *life) Locate(ctx context.Context, digest string) (string, error) {
 	return found, nil
 }
 
-// wire is the way from a node to others.
-type wire struct{ from *life }
+// wire is a node's link to the other nodes.
+type wire struct{ from *testNode }
 
 // SendUserMessage implements [actor.Process].
 func (w wire) SendUserMessage(to *actor.PID, message any) {
@@ -295,14 +289,14 @@ func (w wire) SendUserMessage(to *actor.PID, message any) {
 	w.from.world.send(w.from, actor.NewPID(to.Address, to.Id), sent.(proto.Message), actor.NewPID(sender.GetAddress(), sender.GetId()))
 }
 
-// SendSystemMessage implements [actor.Process]. Nobody is supervised over the network.
+// SendSystemMessage implements [actor.Process].
 func (wire) SendSystemMessage(*actor.PID, any) {}
 
 // Stop implements [actor.Process].
 func (wire) Stop(*actor.PID) {}
 
-// send has a message travel.
-func (w *world) send(from *life, to *actor.PID, message proto.Message, sender *actor.PID) {
+// send passes a message through the simulated network.
+func (w *world) send(from *testNode, to *actor.PID, message proto.Message, sender *actor.PID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if from.dead {
@@ -314,11 +308,11 @@ func (w *world) send(from *life, to *actor.PID, message proto.Message, sender *a
 	}
 	if carry, ok := message.(*messages.Carry); ok && carry.GetCallTool() != nil {
 		tool := carry.GetCallTool().GetTool()
-		i := slices.IndexFunc(w.lives, func(l *life) bool { return l.peer.ID == carry.GetTo() })
-		w.carried[tool] = append(w.carried[tool], w.lives[i])
+		i := slices.IndexFunc(w.nodes, func(l *testNode) bool { return l.peer.ID == carry.GetTo() })
+		w.carried[tool] = append(w.carried[tool], w.nodes[i])
 	}
 	if _, ok := message.(*messages.Piece); ok {
-		for _, l := range w.lives {
+		for _, l := range w.nodes {
 			if l.peer.Address == to.GetAddress() {
 				w.carried[""] = append(w.carried[""], l)
 			}
@@ -329,7 +323,7 @@ func (w *world) send(from *life, to *actor.PID, message proto.Message, sender *a
 	}
 	data, err := proto.Marshal(message)
 	if err != nil {
-		w.fault("%T cannot travel: %v", message, err)
+		w.fault("%T cannot be marshaled: %v", message, err)
 		return
 	}
 	if len(data) > 256<<10 {
@@ -357,7 +351,7 @@ func (w *world) send(from *life, to *actor.PID, message proto.Message, sender *a
 	}
 }
 
-func (w *world) arrive(from *life, to *actor.PID, message proto.Message, sender *actor.PID) {
+func (w *world) arrive(from *testNode, to *actor.PID, message proto.Message, sender *actor.PID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	there := w.at[to.GetAddress()]

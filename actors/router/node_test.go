@@ -15,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// tenants is how many connections there are: one of each tenant.
+// tenants is the number of tenants. Each has one connection.
 const tenants = 5
 
 func targetOf(t testing.TB, tenant int) *messages.Target {
@@ -35,8 +35,8 @@ func digestOf(t testing.TB, tenant int) string {
 	return key.Digest()
 }
 
-// work is a node's pool.
-func (l *life) work(ctx actor.Context) {
+// fakePool is the Receive function of a node's pool.
+func (l *testNode) fakePool(ctx actor.Context) {
 	w := l.world
 	message, ok := ctx.Message().(proto.Message)
 	if _, system := ctx.Message().(actor.SystemMessage); !ok || system || ctx.Sender() == nil && !isRetire(message) {
@@ -48,48 +48,48 @@ func (l *life) work(ctx actor.Context) {
 	if ctx.Sender() != nil {
 		l.senders = append(l.senders, ctx.Sender())
 	}
-	switch question := message.(type) {
+	switch req := message.(type) {
 	case *messages.CallTool:
-		w.executed[question.GetTool()]++
-		l.begin(ctx.Sender(), question.GetCallId(), question.GetDeadlineUnixMs(), func(cancelled bool) proto.Message {
+		w.executed[req.GetTool()]++
+		l.startRequest(ctx.Sender(), req.GetCallId(), req.GetDeadlineUnixMs(), func(cancelled bool) proto.Message {
 			if cancelled {
-				return &messages.CallDone{CallId: question.GetCallId(), Sent: true, Failure: messages.FailureOf(failure.New(failure.KindCancelled, "cancelled", nil))}
+				return &messages.CallDone{CallId: req.GetCallId(), Sent: true, Failure: messages.FailureOf(failure.New(failure.KindCancelled, "cancelled", nil))}
 			}
-			return &messages.CallDone{CallId: question.GetCallId(), Sent: true, Result: &messages.ToolResult{Text: question.GetTool()}}
+			return &messages.CallDone{CallId: req.GetCallId(), Sent: true, Result: &messages.ToolResult{Text: req.GetTool()}}
 		})
 	case *messages.CancelCall:
-		if end := l.running[ctx.Sender().String()+question.GetCallId()]; end != nil {
+		if end := l.running[ctx.Sender().String()+req.GetCallId()]; end != nil {
 			end(true)
 		}
 	case *messages.GetCatalogue:
 		snapshot := &messages.Snapshot{Version: 1, Etag: w.etag, Tools: w.tools, CacheScope: w.scope}
-		l.begin(ctx.Sender(), question.GetRequestId(), question.GetDeadlineUnixMs(), func(bool) proto.Message {
-			return &messages.Catalogue{RequestId: question.GetRequestId(), Snapshot: snapshot}
+		l.startRequest(ctx.Sender(), req.GetRequestId(), req.GetDeadlineUnixMs(), func(bool) proto.Message {
+			return &messages.Catalogue{RequestId: req.GetRequestId(), Snapshot: snapshot}
 		})
 	case *messages.ListConnections:
-		ctx.Respond(&messages.Connections{RequestId: question.GetRequestId(), Connections: []*messages.ConnectionStatus{{Id: l.peer.Node}}})
+		ctx.Respond(&messages.Connections{RequestId: req.GetRequestId(), Connections: []*messages.ConnectionStatus{{Id: l.peer.Node}}})
 	case *messages.Disconnect:
-		ctx.Respond(&messages.Disconnected{RequestId: question.GetRequestId(), Closed: 1})
+		ctx.Respond(&messages.Disconnected{RequestId: req.GetRequestId(), Closed: 1})
 	}
 }
 
 func isRetire(message proto.Message) bool { _, is := message.(*messages.Retire); return is }
 
-// begin works at a question for a while; the world is locked.
-func (l *life) begin(asker *actor.PID, id string, deadline int64, answer func(cancelled bool) proto.Message) {
+// startRequest responds to a request after a random delay. The world must be locked.
+func (l *testNode) startRequest(sender *actor.PID, id string, deadline int64, answer func(cancelled bool) proto.Message) {
 	w := l.world
 	took := time.Duration(0)
-	if w.works > 0 {
-		took = time.Duration(w.rollUnder(int(w.works)))
+	if w.maxWork > 0 {
+		took = time.Duration(w.rollUnder(int(w.maxWork)))
 	}
 	if left := time.Until(time.UnixMilli(deadline)); deadline > 0 && left < took {
 		took = max(0, left)
 	}
-	name := asker.String() + id
+	name := sender.String() + id
 	end := func(cancelled bool) {
 		if l.running[name] != nil && !l.dead {
 			delete(l.running, name)
-			l.system.Root.Send(asker, answer(cancelled))
+			l.system.Root.Send(sender, answer(cancelled))
 		}
 	}
 	l.running[name] = end
@@ -108,8 +108,8 @@ func (l *life) begin(asker *actor.PID, id string, deadline int64, answer func(ca
 	})
 }
 
-// note is a node's asker.
-func (l *life) note(ctx actor.Context) {
+// recordResponse is the Receive function of a node's client.
+func (l *testNode) recordResponse(ctx actor.Context) {
 	message, ok := ctx.Message().(interface {
 		proto.Message
 		GetFailure() *messages.Failure
@@ -126,23 +126,23 @@ func (l *life) note(ctx actor.Context) {
 	}
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
-	l.answers[id] = append(l.answers[id], answered{message, time.Now()})
+	l.responses[id] = append(l.responses[id], timedResponse{message, time.Now()})
 }
 
-// ask sends the router a message as the node's asker.
-func (l *life) ask(message proto.Message) {
-	l.system.Root.RequestWithCustomSender(l.router, message, l.asker)
+// ask sends a message from the node's client to its router.
+func (l *testNode) ask(message proto.Message) {
+	l.system.Root.RequestWithCustomSender(l.router, message, l.client)
 }
 
-// answersTo is what a question was answered.
-func (l *life) answersTo(id string) []answered {
+// responsesTo returns the responses to a request.
+func (l *testNode) responsesTo(id string) []timedResponse {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
-	return slices.Clone(l.answers[id])
+	return slices.Clone(l.responses[id])
 }
 
-// stall has a node stand still; after a while its lease passes, and it is counted out.
-func (l *life) stall() {
+// stall pauses a node. If it stays paused, its lease expires and it loses its membership.
+func (l *testNode) stall() {
 	w := l.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -157,22 +157,22 @@ func (l *life) stall() {
 		defer w.mu.Unlock()
 		l.lapsed = l.lapsed || still()
 	})
-	time.AfterFunc(lease, func() { w.countOut(l, l.lapsed) })
+	time.AfterFunc(lease, func() { w.removeMember(l, l.lapsed) })
 }
 
-// countOut ends a node's membership.
-func (w *world) countOut(l *life, really bool) {
+// removeMember ends a node's membership if really is true.
+func (w *world) removeMember(l *testNode, really bool) {
 	w.mu.Lock()
 	out := really && l.member
 	l.member = l.member && !out
 	w.mu.Unlock()
 	if out {
-		w.changed()
+		w.announceMembers()
 	}
 }
 
-// wake has a node go on; one whose lease has passed ends.
-func (l *life) wake(after time.Duration) {
+// wake resumes a stalled node, which exits if its lease has expired.
+func (l *testNode) wake(after time.Duration) {
 	w := l.world
 	w.mu.Lock()
 	if !l.stalled {
@@ -180,7 +180,7 @@ func (l *life) wake(after time.Duration) {
 		return
 	}
 	l.stalled = false
-	l.troubled += after
+	l.downtime += after
 	held := l.held
 	l.held = nil
 	lapsed := l.lapsed
@@ -193,8 +193,8 @@ func (l *life) wake(after time.Duration) {
 	}
 }
 
-// die ends a node without a word; the others count it out when its lease has passed.
-func (l *life) die() {
+// die crashes a node. It stays a member until its lease expires.
+func (l *testNode) die() {
 	w := l.world
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -205,11 +205,11 @@ func (l *life) die() {
 	if w.at[l.peer.Address] == l {
 		delete(w.at, l.peer.Address)
 	}
-	time.AfterFunc(lease, func() { w.countOut(l, true) })
+	time.AfterFunc(lease, func() { w.removeMember(l, true) })
 }
 
-// cutOff separates two nodes for a while.
-func (w *world) cutOff(a, b *life, during time.Duration) {
+// partition separates two nodes for a duration.
+func (w *world) partition(a, b *testNode, during time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	which := pair(a.peer.Address, b.peer.Address)
@@ -217,8 +217,8 @@ func (w *world) cutOff(a, b *life, during time.Duration) {
 		return
 	}
 	w.cut[which] = true
-	a.troubled += during
-	b.troubled += during
+	a.downtime += during
+	b.downtime += during
 	time.AfterFunc(during, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -226,29 +226,29 @@ func (w *world) cutOff(a, b *life, during time.Duration) {
 	})
 }
 
-// living is the nodes that have not ended.
-func (w *world) living() []*life {
+// aliveNodes returns the nodes that have not exited.
+func (w *world) aliveNodes() []*testNode {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(w.lives), func(l *life) bool { return l.dead })
+	return slices.DeleteFunc(slices.Clone(w.nodes), func(l *testNode) bool { return l.dead })
 }
 
-// end stops all nodes, whose answers at their end are not told any more.
+// end stops all nodes, and drops the messages that they send while stopping.
 func (w *world) end() {
 	synctest.Wait()
 	w.mu.Lock()
-	lives := w.lives
+	lives := w.nodes
 	for _, l := range lives {
 		l.dead = true
 	}
 	w.mu.Unlock()
 	for _, l := range lives {
-		for _, one := range []*actor.PID{l.router, l.carrier, l.pool, l.asker} {
+		for _, one := range []*actor.PID{l.router, l.carrier, l.pool, l.client} {
 			if err := l.system.Root.StopFuture(one).Wait(); err != nil {
 				w.fault("%s does not stop: %v", one, err)
 			}
 		}
 		supervision.Shutdown(l.system)
 	}
-	time.Sleep(time.Second) // the library counts dead letters for a moment
+	time.Sleep(time.Second) // lets the dead-letter throttle of Proto.Actor expire
 }
