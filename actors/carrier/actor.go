@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/pieces"
 )
 
-// Props makes the carrier of a node. The props serve for one actor.
+// Props returns the props of a node's carrier. They must be used for only one actor.
 func Props(deps Deps) *actor.Props {
 	if deps.MaxOpen <= 0 {
 		deps.MaxOpen = defaultMaxOpen
@@ -25,29 +25,27 @@ func Props(deps Deps) *actor.Props {
 		actor.WithReceiverMiddleware(deps.Delivery...), actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// carrier is the actor.
+// carrier runs a machine as an actor and applies its effects.
 type carrier struct {
 	deps Deps
-	// machine is that of all incarnations: what was done once is not done again.
+	// machine survives restarts, so that no request runs twice.
 	machine *machine
 	work    *async.Group
-	// outboxes and inboxes are what travels in pieces, by the router that it travels to
-	// and from.
-	outboxes map[router]*pieces.Outbox
-	inboxes  map[router]*pieces.Inbox
-	// charges has the memory of the results that are not settled yet, by request ID.
+	// outboxes and inboxes hold the chunked messages to and from each router.
+	outboxes map[routerAddress]*pieces.Outbox
+	inboxes  map[routerAddress]*pieces.Inbox
+	// charges holds the memory charged for unacknowledged results, by request ID.
 	charges map[string]charge
 }
 
-func routerOf(pid *actor.PID) router { return router{pid.GetAddress(), pid.GetId()} }
+func routerOf(pid *actor.PID) routerAddress { return routerAddress{pid.GetAddress(), pid.GetId()} }
 
-func (r router) pid() *actor.PID { return actor.NewPID(r.address, r.id) }
+func (r routerAddress) pid() *actor.PID { return actor.NewPID(r.address, r.id) }
 
-// sweepDue is the reminder to forget what is old.
+// sweepDue triggers the removal of expired state.
 type sweepDue struct{}
 
-// sweepInterval is also after how long a message in pieces is given up that does not
-// move.
+// sweepInterval is how often expired state and stalled chunked messages are dropped.
 const sweepInterval = 5 * time.Second
 
 // Receive implements [actor.Actor].
@@ -69,20 +67,20 @@ func (c *carrier) Receive(ctx actor.Context) {
 	case *messages.PieceTaken:
 		c.onPieceTaken(ctx, message)
 	case *messages.Catalogue:
-		c.onAnswer(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Catalogue{Catalogue: message}})
+		c.onResponse(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Catalogue{Catalogue: message}})
 	case *messages.CallProgress:
-		if call := c.machine.questions[message.GetCallId()]; call != nil && call.answer == nil {
-			ctx.Request(call.asker.pid(), message)
+		if call := c.machine.requests[message.GetCallId()]; call != nil && call.response == nil {
+			ctx.Request(call.sender.pid(), message)
 		}
 	case *messages.CallDone:
 		if release := c.deps.Memory.Receive(message.GetResult()); release != nil {
 			c.charges[message.GetCallId()] = charge{release, c.deps.Clock().Add(maxChargeTime)}
 		}
-		c.onAnswer(ctx, message.GetCallId(), &messages.Answered{Content: &messages.Answered_CallDone{CallDone: message}})
+		c.onResponse(ctx, message.GetCallId(), &messages.Answered{Content: &messages.Answered_CallDone{CallDone: message}})
 	case *messages.Connections:
-		c.onAnswer(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Connections{Connections: message}})
+		c.onResponse(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Connections{Connections: message}})
 	case *messages.Disconnected:
-		c.onAnswer(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Disconnected{Disconnected: message}})
+		c.onResponse(ctx, message.GetRequestId(), &messages.Answered{Content: &messages.Answered_Disconnected{Disconnected: message}})
 	case Disowned:
 		ctx.Send(c.deps.Pool, &messages.Retire{Id: message.Digest})
 	case Load:
@@ -96,9 +94,9 @@ func (c *carrier) Receive(ctx actor.Context) {
 
 func (c *carrier) start(ctx actor.Context) {
 	c.work, c.charges = async.NewGroup(ctx, 1), map[string]charge{}
-	c.outboxes, c.inboxes = map[router]*pieces.Outbox{}, map[router]*pieces.Inbox{}
+	c.outboxes, c.inboxes = map[routerAddress]*pieces.Outbox{}, map[routerAddress]*pieces.Inbox{}
 	c.work.After(sweepInterval, sweepDue{})
-	c.do(ctx, c.machine.onRestart(c.deps.Clock()))
+	c.apply(ctx, c.machine.onRestart(c.deps.Clock()))
 }
 
 func (c *carrier) end() {
@@ -116,10 +114,10 @@ type charge struct {
 	until   time.Time
 }
 
-// refund releases the memory of the results that are settled or overdue.
+// refund releases the memory of the results that are acknowledged or overdue.
 func (c *carrier) refund(now time.Time) {
 	for id, one := range c.charges {
-		if !c.machine.keeps(id) || !now.Before(one.until) {
+		if !c.machine.hasResponse(id) || !now.Before(one.until) {
 			one.release()
 			delete(c.charges, id)
 		}
@@ -136,7 +134,7 @@ func (c *carrier) sweep(ctx actor.Context) {
 		}
 	}
 	for to, outbox := range c.outboxes {
-		c.leave(ctx, to.pid(), outbox.Sweep(c.machine.keeps))
+		c.sendChunks(ctx, to.pid(), outbox.Sweep(c.machine.hasResponse))
 		if outbox.Empty() {
 			delete(c.outboxes, to)
 		}
@@ -144,55 +142,55 @@ func (c *carrier) sweep(ctx actor.Context) {
 	c.work.After(sweepInterval, sweepDue{})
 }
 
-func (c *carrier) leave(ctx actor.Context, to *actor.PID, leaving []*messages.Piece) {
-	for _, piece := range leaving {
+func (c *carrier) sendChunks(ctx actor.Context, to *actor.PID, chunks []*messages.Piece) {
+	for _, piece := range chunks {
 		ctx.Request(to, piece)
 	}
 }
 
 func (c *carrier) carry(ctx actor.Context, carry *messages.Carry) {
-	if asker := ctx.Sender(); asker != nil {
-		c.do(ctx, c.machine.onCarry(routerOf(asker), carry, c.deps.Clock()))
+	if sender := ctx.Sender(); sender != nil {
+		c.apply(ctx, c.machine.onCarry(routerOf(sender), carry, c.deps.Clock()))
 	}
 }
 
 func (c *carrier) inquire(ctx actor.Context, inquiry *messages.Inquire) {
-	if asker := ctx.Sender(); asker != nil {
-		c.do(ctx, c.machine.onInquire(routerOf(asker), inquiry, c.deps.Clock()))
+	if sender := ctx.Sender(); sender != nil {
+		c.apply(ctx, c.machine.onInquire(routerOf(sender), inquiry, c.deps.Clock()))
 	}
 }
 
-func (c *carrier) onAnswer(ctx actor.Context, id string, answer *messages.Answered) {
-	c.do(ctx, c.machine.onAnswer(id, answer, c.deps.Clock()))
+func (c *carrier) onResponse(ctx actor.Context, id string, answer *messages.Answered) {
+	c.apply(ctx, c.machine.onResponse(id, answer, c.deps.Clock()))
 }
 
-func (c *carrier) do(ctx actor.Context, effects []effect) {
+func (c *carrier) apply(ctx actor.Context, effects []effect) {
 	for _, one := range effects {
 		switch e := one.(type) {
 		case reply:
 			c.reply(ctx, e)
-		case askPool:
-			ctx.Request(c.deps.Pool, c.until(e))
+		case sendToPool:
+			ctx.Request(c.deps.Pool, c.withLocalDeadline(e))
 		}
 	}
 }
 
-// until gives a question its deadline by this node's clock.
-func (c *carrier) until(e askPool) proto.Message {
+// withLocalDeadline sets a request's deadline by this node's clock.
+func (c *carrier) withLocalDeadline(e sendToPool) proto.Message {
 	deadline := int64(0)
 	if e.remaining > 0 {
 		deadline = c.deps.Clock().Add(e.remaining).UnixMilli()
 	}
-	switch question := e.message.(type) {
+	switch req := e.message.(type) {
 	case *messages.GetCatalogue:
-		question.DeadlineUnixMs = deadline
+		req.DeadlineUnixMs = deadline
 	case *messages.CallTool:
-		question.DeadlineUnixMs = deadline
+		req.DeadlineUnixMs = deadline
 	}
 	return e.message
 }
 
-// reply sends a message to a router, in pieces where it is large.
+// reply sends a message to a router, in chunks if it is large.
 func (c *carrier) reply(ctx actor.Context, e reply) {
 	answer, isAnswer := e.message.(*messages.Answered)
 	if !isAnswer || e.to.address == ctx.Self().GetAddress() || proto.Size(answer) <= pieces.Size {
@@ -203,7 +201,7 @@ func (c *carrier) reply(ctx actor.Context, e reply) {
 		c.outboxes[e.to] = &pieces.Outbox{}
 	}
 	if slices.Contains(c.outboxes[e.to].Leaving(), answer.GetId()) {
-		ctx.Request(e.to.pid(), &messages.Taken{Id: answer.GetId(), By: answer.GetBy()}) // it is on its way
+		ctx.Request(e.to.pid(), &messages.Taken{Id: answer.GetId(), By: answer.GetBy()}) // the response is still being sent
 		return
 	}
 	data, err := proto.Marshal(&messages.Parcel{Content: &messages.Parcel_Answered{Answered: answer}})
@@ -211,24 +209,24 @@ func (c *carrier) reply(ctx actor.Context, e reply) {
 		c.deps.Logger.Error("cannot encode response", zap.Error(err))
 		return
 	}
-	leaving, err := c.outboxes[e.to].Put(answer.GetId(), data)
+	chunks, err := c.outboxes[e.to].Put(answer.GetId(), data)
 	if err != nil {
 		c.deps.Logger.Warn("response not sent; keeping it until the peer retries", zap.Error(err))
 		return
 	}
-	c.leave(ctx, e.to.pid(), leaving)
+	c.sendChunks(ctx, e.to.pid(), chunks)
 }
 
 func (c *carrier) onPiece(ctx actor.Context, piece *messages.Piece) {
-	asker := ctx.Sender()
-	if asker == nil {
+	sender := ctx.Sender()
+	if sender == nil {
 		return
 	}
-	from := routerOf(asker)
+	from := routerOf(sender)
 	if c.inboxes[from] == nil {
 		c.inboxes[from] = &pieces.Inbox{}
 	}
-	ctx.Request(asker, &messages.PieceTaken{Whole: piece.GetWhole(), Index: piece.GetIndex()})
+	ctx.Request(sender, &messages.PieceTaken{Whole: piece.GetWhole(), Index: piece.GetIndex()})
 	whole, err := c.inboxes[from].Add(piece, c.deps.Clock())
 	if err != nil {
 		c.deps.Logger.Warn("dropped a message chunk", zap.Error(err))
@@ -246,6 +244,6 @@ func (c *carrier) onPiece(ctx actor.Context, piece *messages.Piece) {
 
 func (c *carrier) onPieceTaken(ctx actor.Context, taken *messages.PieceTaken) {
 	if to := ctx.Sender(); to != nil && c.outboxes[routerOf(to)] != nil {
-		c.leave(ctx, to, c.outboxes[routerOf(to)].Taken(taken.GetWhole(), taken.GetIndex()))
+		c.sendChunks(ctx, to, c.outboxes[routerOf(to)].Taken(taken.GetWhole(), taken.GetIndex()))
 	}
 }

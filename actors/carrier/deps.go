@@ -10,33 +10,31 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
-// Name is by which a node's carrier is addressed.
+// Name is the actor name of each node's carrier.
 const Name = "carrier"
 
-// Deps is what a carrier is made from.
+// Deps holds a carrier's dependencies and limits.
 type Deps struct {
-	// Pool is the node's own connections.
+	// Pool is the local pool actor.
 	Pool *actor.PID
-	// Self names the life of the node, in membership.
+	// Self is the member ID of this instance of the node.
 	Self string
-	// Owns reports whether the node owns the connection of a digest.
+	// Owns reports whether this node owns the connection with the given key digest.
 	Owns func(digest string) bool
-	// Valid reports whether the node's lease holds at this moment.
+	// Valid reports whether this node currently holds its lease.
 	Valid func() bool
 	// Epoch returns the epoch of the node's current lease; nil accepts requests for any epoch.
 	Epoch func() int64
-	// MaxOpen is how many questions of one node may be open; 0 is 4096.
+	// MaxOpen limits the open requests from one node; 0 means 4096.
 	MaxOpen int
-	// Clock is the time.
+	// Clock returns the current time.
 	Clock  func() time.Time
 	Logger *zap.Logger
-	// Middleware is around the actor's Receive.
+	// Middleware wraps the actor's Receive.
 	Middleware []actor.ReceiverMiddleware
-	// Delivery is around the receipt of what is sent to the actor; what it keeps back
-	// never reached it.
+	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
-	// Observe is told what is decided of the actor where it fails; see
-	// [supervision.Watch].
+	// Observe receives the supervision decisions about the actor; see [supervision.Watch].
 	Observe func(supervision.Event)
 	// Memory is charged for a result until its Run has recorded it. It may be nil.
 	Memory *memory.Budget
@@ -46,10 +44,10 @@ type Deps struct {
 // lease may still fetch its results.
 type MembersChanged struct{ IDs []string }
 
-// Disowned tells that the node does not own the connection of a digest any more.
+// Disowned reports that this node no longer owns the connection with the given key digest.
 type Disowned struct{ Digest string }
 
-// Load asks how much is open; the answer is the number of questions that are.
+// Load requests the number of open requests. The response is an int.
 type Load struct{}
 
 const defaultMaxOpen = 4096

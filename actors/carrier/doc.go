@@ -1,16 +1,15 @@
 // Package carrier executes other nodes' requests on local connections. Each request runs
 // at most once, and its sender can query the outcome.
 //
-// There is one carrier on each node of a cluster. It takes questions from the routers of
-// all nodes, hands them to the node's own pool, and keeps each answer until it has
-// arrived.
+// Each cluster node has one carrier. It accepts requests from the routers of all nodes, passes them to the
+// local pool, and stores each response until the router acknowledges it.
 //
-// # States of a question
+// # States of a request
 //
-//	open      it was handed to the pool
-//	answered  the pool answered; the answer is kept until the router has it
-//	refused   nothing was done for it, and nothing will be
-//	over      it was handed to the pool; what became of it is not known here any more
+//	open      passed to the pool
+//	answered  the response is stored until the router acknowledges it
+//	refused   rejected; it has not run and never will
+//	over      passed to the pool, but the response is no longer stored
 //
 // # Messages in
 //
@@ -21,27 +20,25 @@
 //
 // # Messages out
 //
-// messages.Taken, messages.Refused, messages.Answered, messages.Heard, messages.Piece and
-// messages.PieceTaken to routers; what was carried, and messages.Retire, to the pool.
+// messages.Taken, messages.Refused, messages.Answered, messages.Heard, messages.Piece and messages.PieceTaken
+// to routers; the accepted requests and messages.Retire to the pool.
 //
 // # At most once
 //
-// A question that comes again is answered as before. One that is inquired about, or
-// cancelled, and never came is refused from then on, also if it comes late: whoever asked
-// is then free to ask again under another id. A question is refused that is meant for
-// another life of the node, for a connection that the node does not own, or that its
-// release does not know. A fenced node rejects new requests for connections, and still
+// A duplicate request gets the same reply as the first. An inquiry or cancellation for a request that has not
+// arrived rejects its ID, even if it arrives later, so the router can safely retry under a new ID. A request
+// is also rejected if it is for another instance of the node or for a connection that the node does not own,
+// or if this release does not support it. A fenced node rejects new requests for connections, and still
 // responds to inquiries and delivers the results of calls in flight.
 //
-// # Bounds
+// # Limits
 //
-// What one node asks here at once is limited; beyond it it is refused as busy. An answer
-// that is not asked for, and what is refused or over, is forgotten after a while, and the
-// oldest of them earlier where they are too many. What travels in pieces is bounded as
-// package pieces says.
+// Each node may have a limited number of open requests; the excess is rejected as busy. Unacknowledged
+// responses and the records of finished requests expire after five minutes, or sooner, oldest first, if there
+// are too many. Package pieces limits chunked messages.
 //
 // # What is lost on restart
 //
-// What became of the questions that are open, which their routers are told at once, and
-// what has come or gone in pieces, which is sent again.
+// The results of open requests; their routers are notified immediately. Incomplete chunked messages are sent
+// again.
 package carrier

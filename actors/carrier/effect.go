@@ -6,21 +6,21 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// effect is something that the machine wants done.
+// effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
 
 type (
-	// reply sends a router a message.
+	// reply sends a message to a router.
 	reply struct {
-		to      router
+		to      routerAddress
 		message proto.Message
 	}
-	// askPool hands a question to the pool; its deadline begins now, 0 is none.
-	askPool struct {
+	// sendToPool passes a message to the pool. remaining is the time until its deadline, or 0 for none.
+	sendToPool struct {
 		message   proto.Message
 		remaining time.Duration
 	}
 )
 
-func (reply) isEffect()   {}
-func (askPool) isEffect() {}
+func (reply) isEffect()      {}
+func (sendToPool) isEffect() {}

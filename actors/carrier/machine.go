@@ -10,61 +10,60 @@ import (
 )
 
 const (
-	// kept is for how long an answer waits to be fetched, and the end of a question is
-	// remembered. It is longer than any router tries.
-	kept = 5 * time.Minute
-	// mostAnswered bounds the answers that are kept; beyond it the oldest are given up.
-	mostAnswered = 16_384
+	// retention is how long responses and tombstones are stored. It is longer than any router retries.
+	retention = 5 * time.Minute
+	// maxAnswered limits the stored responses. The oldest are dropped first.
+	maxAnswered = 16_384
 )
 
-// machine is a carrier without its surroundings: messages in, effects out.
+// machine is the carrier's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
 	self    string
 	owns    func(digest string) bool
 	valid   func() bool
 	epoch   func() int64
 	maxOpen int
-	// questions is what was taken, by id; answered counts those that are not open.
-	questions map[string]*question
-	answered  int
-	// past is the questions that are neither open nor answered; none is in questions.
-	past past
-	// open counts the questions of each node that are open.
+	// requests holds the accepted requests by ID. answered counts those that have a response.
+	requests map[string]*request
+	answered int
+	// finished records the requests that were rejected or removed from requests.
+	finished tombstones
+	// open counts the open requests of each node.
 	open map[string]int
 }
 
-// router is where a router is.
-type router struct{ address, id string }
+// routerAddress identifies a router actor.
+type routerAddress struct{ address, id string }
 
-// question is a Carry that was taken.
-type question struct {
-	asker router
-	from  string
-	// haveEtag is of the tools that the asker has.
+// request is an accepted Carry.
+type request struct {
+	sender routerAddress
+	from   string
+	// haveEtag identifies the tool list that the router has cached.
 	haveEtag string
-	// view is what the asker may use of the tools.
+	// view specifies which tools the caller may use.
 	view *messages.View
-	// answer is what became of it; nil while it is open.
-	answer *messages.Answered
-	// at is when it was answered.
+	// response is nil while the request is open.
+	response *messages.Answered
+	// at is the time of the response.
 	at time.Time
 }
 
 func newMachine(deps Deps) *machine {
 	return &machine{
 		self: deps.Self, owns: deps.Owns, valid: deps.Valid, epoch: deps.Epoch, maxOpen: deps.MaxOpen,
-		questions: map[string]*question{}, past: newPast(), open: map[string]int{},
+		requests: map[string]*request{}, finished: newTombstones(), open: map[string]int{},
 	}
 }
 
-// targeted is what a connection is asked.
+// targeted is a request for one connection.
 type targeted interface {
 	proto.Message
 	GetTarget() *messages.Target
 }
 
-// questionOf is the question that a Carry carries, with its id; nil for none.
-func questionOf(carry *messages.Carry) proto.Message {
+// contentOf returns the request inside a Carry, with its ID set to the Carry's, or nil if there is none.
+func contentOf(carry *messages.Carry) proto.Message {
 	switch one := carry.GetContent().(type) {
 	case *messages.Carry_GetCatalogue:
 		one.GetCatalogue.RequestId = carry.GetId()
@@ -83,57 +82,56 @@ func questionOf(carry *messages.Carry) proto.Message {
 	}
 }
 
-// onCarry takes a question, or refuses it, and hands on what nobody waits for.
-func (m *machine) onCarry(asker router, carry *messages.Carry, now time.Time) []effect {
-	if question := questionOf(carry); question != nil {
-		return m.onQuestion(asker, carry, question, now)
+// onCarry accepts or rejects a request, or passes on a one-way message.
+func (m *machine) onCarry(sender routerAddress, carry *messages.Carry, now time.Time) []effect {
+	if req := contentOf(carry); req != nil {
+		return m.onRequest(sender, carry, req, now)
 	}
-	isMeant := carry.GetTo() == m.self
+	forSelf := carry.GetTo() == m.self
 	switch one := carry.GetContent().(type) {
 	case *messages.Carry_CancelCall:
-		if isMeant {
-			return m.onCancel(asker, one.CancelCall, now)
+		if forSelf {
+			return m.onCancel(sender, one.CancelCall, now)
 		}
 	case *messages.Carry_ReleaseSession:
-		if isMeant {
-			return []effect{askPool{one.ReleaseSession, 0}}
+		if forSelf {
+			return []effect{sendToPool{one.ReleaseSession, 0}}
 		}
 	default:
-		if carry.GetId() != "" { // somebody waits
-			return m.onQuestion(asker, carry, nil, now)
+		if carry.GetId() != "" { // an unsupported request, whose sender expects a reply
+			return m.onRequest(sender, carry, nil, now)
 		}
 	}
 	return nil
 }
 
-// onQuestion takes a question, or refuses it. One without content is of a kind that this
-// release does not know.
-func (m *machine) onQuestion(asker router, carry *messages.Carry, content proto.Message, now time.Time) []effect {
+// onRequest accepts or rejects a request. content is nil if this release does not support it.
+func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content proto.Message, now time.Time) []effect {
 	id := carry.GetId()
 	if carry.GetTo() != m.self {
-		return []effect{reply{asker, &messages.Refused{Id: id, By: m.self, Reason: messages.Refused_REASON_ANOTHER_LIFE}}}
+		return []effect{reply{sender, &messages.Refused{Id: id, By: m.self, Reason: messages.Refused_REASON_ANOTHER_LIFE}}}
 	}
-	if known, told := m.told(asker, id); told {
+	if known, found := m.currentReply(sender, id); found {
 		return known
 	}
 	if content == nil {
-		return m.refuse(asker, id, messages.Refused_REASON_NOT_KNOWN, now)
+		return m.reject(sender, id, messages.Refused_REASON_NOT_KNOWN, now)
 	}
 	if to, isTargeted := content.(targeted); isTargeted {
 		key, err := messages.PoolKeyOf(to.GetTarget().GetKey())
 		if err != nil || !m.holdsLease(carry.GetToEpoch()) || !m.owns(key.Digest()) {
-			return m.refuse(asker, id, messages.Refused_REASON_NOT_OWNER, now)
+			return m.reject(sender, id, messages.Refused_REASON_NOT_OWNER, now)
 		}
 	}
 	if m.open[carry.GetFrom()] >= m.maxOpen {
-		return m.refuse(asker, id, messages.Refused_REASON_BUSY, now)
+		return m.reject(sender, id, messages.Refused_REASON_BUSY, now)
 	}
 	localizeSendBy(carry, now)
 	m.open[carry.GetFrom()]++
-	m.questions[id] = &question{asker: asker, from: carry.GetFrom(), haveEtag: carry.GetHaveEtag(), view: carry.GetGetCatalogue().GetView()}
+	m.requests[id] = &request{sender: sender, from: carry.GetFrom(), haveEtag: carry.GetHaveEtag(), view: carry.GetGetCatalogue().GetView()}
 	return []effect{
-		reply{asker, &messages.Taken{Id: id, By: m.self}},
-		askPool{content, time.Duration(carry.GetRemainingMs()) * time.Millisecond},
+		reply{sender, &messages.Taken{Id: id, By: m.self}},
+		sendToPool{content, time.Duration(carry.GetRemainingMs()) * time.Millisecond},
 	}
 }
 
@@ -151,83 +149,82 @@ func localizeSendBy(carry *messages.Carry, now time.Time) {
 	}
 }
 
-// onCancel calls off a call. One that has not come is refused when it comes: its
-// cancellation may be faster than its pieces.
-func (m *machine) onCancel(asker router, cancel *messages.CancelCall, now time.Time) []effect {
-	if known, ok := m.questions[cancel.GetCallId()]; ok && known.answer == nil {
-		return []effect{askPool{cancel, 0}}
+// onCancel cancels a call. An unknown call is rejected in advance, because a cancellation can overtake the
+// call's chunks.
+func (m *machine) onCancel(sender routerAddress, cancel *messages.CancelCall, now time.Time) []effect {
+	if known, ok := m.requests[cancel.GetCallId()]; ok && known.response == nil {
+		return []effect{sendToPool{cancel, 0}}
 	}
-	if known, told := m.told(asker, cancel.GetCallId()); told {
+	if known, found := m.currentReply(sender, cancel.GetCallId()); found {
 		return known
 	}
-	return m.refuse(asker, cancel.GetCallId(), messages.Refused_REASON_NOT_OWNER, now)
+	return m.reject(sender, cancel.GetCallId(), messages.Refused_REASON_NOT_OWNER, now)
 }
 
-// told is what is said of a question that is known.
-func (m *machine) told(asker router, id string) ([]effect, bool) {
-	if known, ok := m.questions[id]; ok {
-		known.asker = asker
-		if known.answer != nil {
-			return []effect{reply{asker, known.answer}}, true
+// currentReply returns the reply that reflects a request's state, and whether the request is known.
+func (m *machine) currentReply(sender routerAddress, id string) ([]effect, bool) {
+	if known, ok := m.requests[id]; ok {
+		known.sender = sender
+		if known.response != nil {
+			return []effect{reply{sender, known.response}}, true
 		}
-		return []effect{reply{asker, &messages.Taken{Id: id, By: m.self}}}, true
+		return []effect{reply{sender, &messages.Taken{Id: id, By: m.self}}}, true
 	}
-	if ended, ok := m.past.ends[id]; ok {
-		return []effect{reply{asker, ended.said(id, m.self)}}, true
+	if ended, ok := m.finished.byID[id]; ok {
+		return []effect{reply{sender, ended.reply(id, m.self)}}, true
 	}
 	return nil, false
 }
 
-// refuse sees to it that a question is never done here.
-func (m *machine) refuse(asker router, id string, reason messages.Refused_Reason, now time.Time) []effect {
-	m.past.add(id, end{reason: reason, at: now})
-	return []effect{reply{asker, &messages.Refused{Id: id, By: m.self, Reason: reason}}}
+// reject rejects a request, and records its ID so that it never runs here.
+func (m *machine) reject(sender routerAddress, id string, reason messages.Refused_Reason, now time.Time) []effect {
+	m.finished.add(id, tombstone{reason: reason, at: now})
+	return []effect{reply{sender, &messages.Refused{Id: id, By: m.self, Reason: reason}}}
 }
 
-// onInquire tells what became of questions.
-func (m *machine) onInquire(asker router, inquiry *messages.Inquire, now time.Time) []effect {
+// onInquire reports the state of each request, and rejects the unknown ones.
+func (m *machine) onInquire(sender routerAddress, inquiry *messages.Inquire, now time.Time) []effect {
 	if inquiry.GetTo() != m.self {
 		var effects []effect
 		for _, id := range inquiry.GetIds() {
-			effects = append(effects, reply{asker, &messages.Refused{Id: id, By: m.self, Reason: messages.Refused_REASON_ANOTHER_LIFE}})
+			effects = append(effects, reply{sender, &messages.Refused{Id: id, By: m.self, Reason: messages.Refused_REASON_ANOTHER_LIFE}})
 		}
 		return effects
 	}
-	effects := []effect{reply{asker, &messages.Heard{By: m.self}}}
+	effects := []effect{reply{sender, &messages.Heard{By: m.self}}}
 	for _, id := range inquiry.GetIds() {
-		known, told := m.told(asker, id)
-		if !told {
-			known = m.refuse(asker, id, messages.Refused_REASON_NOT_OWNER, now)
+		known, found := m.currentReply(sender, id)
+		if !found {
+			known = m.reject(sender, id, messages.Refused_REASON_NOT_OWNER, now)
 		}
 		effects = append(effects, known...)
 	}
 	return effects
 }
 
-// onAnswer takes the pool's answer to a question.
-func (m *machine) onAnswer(id string, answer *messages.Answered, now time.Time) []effect {
-	known, ok := m.questions[id]
-	if !ok || known.answer != nil {
+// onResponse stores the pool's response and sends it to the router.
+func (m *machine) onResponse(id string, answer *messages.Answered, now time.Time) []effect {
+	known, ok := m.requests[id]
+	if !ok || known.response != nil {
 		return nil
 	}
 	answer.Id, answer.By = id, m.self
 	if listed := answer.GetCatalogue(); listed.GetSnapshot() != nil {
-		seen := viewed(listed.GetSnapshot(), known.view)
+		seen := applyView(listed.GetSnapshot(), known.view)
 		if answer.Unchanged = seen.GetEtag() != "" && seen.GetEtag() == known.haveEtag; answer.Unchanged {
 			seen = withoutTools(seen)
 		}
 		answer.Content = &messages.Answered_Catalogue{Catalogue: &messages.Catalogue{Snapshot: seen}}
 	}
 	m.close(known)
-	known.answer, known.at = answer, now
-	if m.answered++; m.answered > mostAnswered {
+	known.response, known.at = answer, now
+	if m.answered++; m.answered > maxAnswered {
 		m.forget(m.oldest(), now)
 	}
-	return []effect{reply{known.asker, answer}}
+	return []effect{reply{known.sender, answer}}
 }
 
-// withoutTools is a snapshot for whoever has the tools already: all else of it travels.
-// Snapshots are shared and not changed.
+// withoutTools returns a copy of snapshot without its tools. Snapshots are shared and must not be modified.
 func withoutTools(snapshot *messages.Snapshot) *messages.Snapshot {
 	bare := &messages.Snapshot{}
 	from, to := snapshot.ProtoReflect(), bare.ProtoReflect()
@@ -241,74 +238,71 @@ func withoutTools(snapshot *messages.Snapshot) *messages.Snapshot {
 	return bare
 }
 
-// oldest is the question that was answered first.
+// oldest returns the ID of the oldest stored response.
 func (m *machine) oldest() string {
 	found := ""
-	for id, one := range m.questions {
-		if one.answer != nil && (found == "" || one.at.Before(m.questions[found].at)) {
+	for id, one := range m.requests {
+		if one.response != nil && (found == "" || one.at.Before(m.requests[found].at)) {
 			found = id
 		}
 	}
 	return found
 }
 
-// close takes a question from those that are open.
-func (m *machine) close(one *question) {
+// close decrements the sender's count of open requests.
+func (m *machine) close(one *request) {
 	if m.open[one.from]--; m.open[one.from] <= 0 {
 		delete(m.open, one.from)
 	}
 }
 
-// forget keeps of a question only that it was taken: it is not done again if it comes
-// again.
+// forget replaces a request with a tombstone, so that a duplicate does not run.
 func (m *machine) forget(id string, now time.Time) {
-	one := m.questions[id]
-	delete(m.questions, id)
-	if one.answer == nil {
+	one := m.requests[id]
+	delete(m.requests, id)
+	if one.response == nil {
 		m.close(one)
 	} else {
 		m.answered--
 	}
-	m.past.add(id, end{taken: true, at: now})
+	m.finished.add(id, tombstone{taken: true, at: now})
 }
 
-// keeps reports whether an answer is kept.
-func (m *machine) keeps(id string) bool {
-	one, known := m.questions[id]
-	return known && one.answer != nil
+func (m *machine) hasResponse(id string) bool {
+	one, known := m.requests[id]
+	return known && one.response != nil
 }
 
-// onSettled forgets answers that have arrived.
+// onSettled drops the responses that a router has acknowledged.
 func (m *machine) onSettled(ids []string, now time.Time) {
 	for _, id := range ids {
-		if m.keeps(id) {
+		if m.hasResponse(id) {
 			m.forget(id, now)
 		}
 	}
 }
 
-// onRestart tells the askers of open questions that their answers are lost: one may have
-// come in the message at which the incarnation before failed.
+// onRestart reports the responses of all open requests as lost, because the message that caused the restart
+// may have been one of them.
 func (m *machine) onRestart(now time.Time) []effect {
 	var effects []effect
-	for id, one := range m.questions {
-		if one.answer == nil {
+	for id, one := range m.requests {
+		if one.response == nil {
 			m.forget(id, now)
-			effects = append(effects, reply{one.asker, m.past.ends[id].said(id, m.self)})
+			effects = append(effects, reply{one.sender, m.finished.byID[id].reply(id, m.self)})
 		}
 	}
 	return effects
 }
 
-// onSweep forgets what is old.
+// onSweep drops expired responses and tombstones.
 func (m *machine) onSweep(now time.Time) {
-	for id, one := range m.questions {
-		if one.answer != nil && now.Sub(one.at) > kept {
+	for id, one := range m.requests {
+		if one.response != nil && now.Sub(one.at) > retention {
 			m.forget(id, now)
 		}
 	}
-	m.past.sweep(now)
+	m.finished.sweep(now)
 }
 
-// load is how many questions are open.
-func (m *machine) load() int { return len(m.questions) - m.answered }
+func (m *machine) load() int { return len(m.requests) - m.answered }

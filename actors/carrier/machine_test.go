@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	asker = router{"n1", "router"}
+	begin      = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	testRouter = routerAddress{"n1", "router"}
 )
 
 const self = "n0-1"
@@ -29,73 +29,74 @@ func keyOf(t testing.TB, tenant string) *messages.Key {
 	return key.Message()
 }
 
-// desk is a machine whose node owns the connections of all tenants but "foreign".
-type desk struct {
+// fixture is a machine whose node owns the connections of all tenants except "foreign".
+type fixture struct {
 	*machine
 	t testing.TB
 }
 
-func deskOf(t testing.TB, maxOpen int) *desk {
+func newFixture(t testing.TB, maxOpen int) *fixture {
 	foreign, err := messages.PoolKeyOf(keyOf(t, "foreign"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	owns := func(digest string) bool { return digest != foreign.Digest() }
-	return &desk{newMachine(Deps{Valid: func() bool { return true }, Self: self, Owns: owns, MaxOpen: maxOpen}), t}
+	return &fixture{newMachine(Deps{Valid: func() bool { return true }, Self: self, Owns: owns, MaxOpen: maxOpen}), t}
 }
 
-func (d *desk) call(id string) *messages.Carry {
+func (d *fixture) call(id string) *messages.Carry {
 	return &messages.Carry{Id: id, To: self, From: "n1-1", RemainingMs: 500, Content: &messages.Carry_CallTool{
-		CallTool: &messages.CallTool{CallId: "of its asker", Target: &messages.Target{Key: keyOf(d.t, "acme")}},
+		CallTool: &messages.CallTool{CallId: "original ID", Target: &messages.Target{Key: keyOf(d.t, "acme")}},
 	}}
 }
 
-func (d *desk) catalogue(id, etag string) *messages.Carry {
+func (d *fixture) catalogue(id, etag string) *messages.Carry {
 	return &messages.Carry{Id: id, To: self, From: "n1-1", HaveEtag: etag, Content: &messages.Carry_GetCatalogue{
 		GetCatalogue: &messages.GetCatalogue{Target: &messages.Target{Key: keyOf(d.t, "acme")}},
 	}}
 }
 
-func (d *desk) cancel(id string) *messages.Carry {
+func (d *fixture) cancel(id string) *messages.Carry {
 	return &messages.Carry{To: self, From: "n1-1", Content: &messages.Carry_CancelCall{CancelCall: &messages.CancelCall{CallId: id}}}
 }
 
-func (d *desk) inquire(to string, now time.Time, ids ...string) []string {
-	return told(d.onInquire(asker, &messages.Inquire{To: to, From: "n1-1", Ids: ids}, now))
+func (d *fixture) inquire(to string, now time.Time, ids ...string) []string {
+	return describe(d.onInquire(testRouter, &messages.Inquire{To: to, From: "n1-1", Ids: ids}, now))
 }
 
-func (d *desk) carry(carry *messages.Carry) []string { return told(d.onCarry(asker, carry, begin)) }
-
-func (d *desk) done(id string) []string {
-	return told(d.onAnswer(id, &messages.Answered{Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{CallId: id}}}, begin))
+func (d *fixture) carry(carry *messages.Carry) []string {
+	return describe(d.onCarry(testRouter, carry, begin))
 }
 
-// told are effects in words.
-func told(effects []effect) []string {
+func (d *fixture) done(id string) []string {
+	return describe(d.onResponse(id, &messages.Answered{Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{CallId: id}}}, begin))
+}
+
+func describe(effects []effect) []string {
 	var words []string
 	for _, one := range effects {
 		switch e := one.(type) {
 		case reply:
-			words = append(words, saidOf(e))
-		case askPool:
+			words = append(words, describeReply(e))
+		case sendToPool:
 			words = append(words, fmt.Sprintf("ask %s %s", nameOf(e.message), e.remaining))
 		}
 	}
 	return words
 }
 
-func saidOf(e reply) string {
-	switch said := e.message.(type) {
+func describeReply(e reply) string {
+	switch message := e.message.(type) {
 	case *messages.Taken:
-		return "taken " + said.GetId()
+		return "taken " + message.GetId()
 	case *messages.Refused:
-		return fmt.Sprintf("refused %s %s", said.GetId(), said.GetReason().String()[len("REASON_"):])
+		return fmt.Sprintf("refused %s %s", message.GetId(), message.GetReason().String()[len("REASON_"):])
 	case *messages.Answered:
-		return fmt.Sprintf("answered %s %T", said.GetId(), said.GetContent())
+		return fmt.Sprintf("answered %s %T", message.GetId(), message.GetContent())
 	case *messages.Heard:
-		return "heard " + said.GetBy()
+		return "heard " + message.GetBy()
 	default:
-		return fmt.Sprintf("%T", said)
+		return fmt.Sprintf("%T", message)
 	}
 }
 
@@ -126,14 +127,13 @@ const (
 	callEnd    = "answered 1 *messages.Answered_CallDone"
 )
 
-// each is a question in each state, and what every message about it makes of it.
-func TestEveryMessageInEveryState(t *testing.T) {
-	states := map[string]func(d *desk){
-		"never seen": func(*desk) {},
-		"open":       func(d *desk) { d.carry(d.call("1")) },
-		"answered":   func(d *desk) { d.carry(d.call("1")); d.done("1") },
-		"refused":    func(d *desk) { d.inquire(self, begin, "1") },
-		"over": func(d *desk) {
+func TestMachine_EveryMessageInEveryState(t *testing.T) {
+	states := map[string]func(d *fixture){
+		"never seen": func(*fixture) {},
+		"open":       func(d *fixture) { d.carry(d.call("1")) },
+		"answered":   func(d *fixture) { d.carry(d.call("1")); d.done("1") },
+		"refused":    func(d *fixture) { d.inquire(self, begin, "1") },
+		"over": func(d *fixture) {
 			d.carry(d.call("1"))
 			d.done("1")
 			d.onSettled([]string{"1"}, begin)
@@ -141,7 +141,7 @@ func TestEveryMessageInEveryState(t *testing.T) {
 	}
 	for _, row := range []struct {
 		state, message string
-		does           func(d *desk) []string
+		does           func(d *fixture) []string
 		want           []string
 		open           int
 	}{
@@ -182,7 +182,7 @@ func TestEveryMessageInEveryState(t *testing.T) {
 		{"over", "restart", restarted, nil, 0},
 	} {
 		t.Run(row.state+", "+row.message, func(t *testing.T) {
-			d := deskOf(t, 10)
+			d := newFixture(t, 10)
 			states[row.state](d)
 			expect(t, row.does(d), row.want...)
 			if d.load() != row.open || d.open["n1-1"] != row.open {
@@ -192,19 +192,19 @@ func TestEveryMessageInEveryState(t *testing.T) {
 	}
 }
 
-func carried(d *desk) []string   { return d.carry(d.call("1")) }
-func inquired(d *desk) []string  { return d.inquire(self, begin, "1") }
-func cancelled(d *desk) []string { return d.carry(d.cancel("1")) }
-func answered(d *desk) []string  { return d.done("1") }
-func restarted(d *desk) []string { return told(d.onRestart(begin)) }
+func carried(d *fixture) []string   { return d.carry(d.call("1")) }
+func inquired(d *fixture) []string  { return d.inquire(self, begin, "1") }
+func cancelled(d *fixture) []string { return d.carry(d.cancel("1")) }
+func answered(d *fixture) []string  { return d.done("1") }
+func restarted(d *fixture) []string { return describe(d.onRestart(begin)) }
 
-func settled(d *desk) []string {
+func settled(d *fixture) []string {
 	d.onSettled([]string{"1"}, begin)
 	return nil
 }
 
-func TestAQuestionGoesToTheLifeThatIsMeant(t *testing.T) {
-	d := deskOf(t, 10)
+func TestMachine_RejectsRequestForAnotherInstance(t *testing.T) {
+	d := newFixture(t, 10)
 	other := d.call("1")
 	other.To = "n0-0"
 	expect(t, d.carry(other), "refused 1 ANOTHER_LIFE")
@@ -212,52 +212,51 @@ func TestAQuestionGoesToTheLifeThatIsMeant(t *testing.T) {
 	cancel := d.cancel("1")
 	cancel.To = "n0-0"
 	expect(t, d.carry(cancel))
-	if len(d.questions)+len(d.past.ends) != 0 {
-		t.Error("a question to another life is remembered")
+	if len(d.requests)+len(d.finished.byID) != 0 {
+		t.Error("a request for another instance was recorded")
 	}
 	expect(t, d.carry(&messages.Carry{To: self}))
 	expect(t, d.carry(&messages.Carry{To: self, Content: &messages.Carry_ReleaseSession{ReleaseSession: &messages.ReleaseSession{}}}), "ask release 0s")
 }
 
-func TestAConnectionThatTheNodeDoesNotOwnIsNotAsked(t *testing.T) {
-	d := deskOf(t, 10)
+func TestMachine_RejectsRequestForUnownedConnection(t *testing.T) {
+	d := newFixture(t, 10)
 	foreign := d.call("1")
 	foreign.GetCallTool().Target.Key = keyOf(t, "foreign")
 	expect(t, d.carry(foreign), "refused 1 NOT_OWNER")
 	bad := d.call("2")
 	bad.GetCallTool().Target.Key.Url = "no address"
 	expect(t, d.carry(bad), "refused 2 NOT_OWNER")
-	// It becomes the owner: the refusal holds, and the question comes under another id.
+	// After the node becomes the owner, the old ID stays rejected and a new one is accepted.
 	d.owns = func(string) bool { return true }
 	expect(t, d.carry(foreign), "refused 1 NOT_OWNER")
 	foreign.Id = "3"
 	expect(t, d.carry(foreign), "taken 3", "ask call 3 500ms")
 }
 
-// laterQuestion is what this release reads of a question of a later one: a field of the
-// oneof that it does not know.
-func laterQuestion(id string) *messages.Carry {
+// futureRequest returns a request from a later release, which has an unknown oneof field.
+func futureRequest(id string) *messages.Carry {
 	carry := &messages.Carry{Id: id, To: self, From: "n1-1", RemainingMs: 500}
 	carry.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, 1000, protowire.BytesType), "what is new"))
 	return carry
 }
 
-func TestAQuestionThatThisReleaseDoesNotKnowIsRefusedAtOnce(t *testing.T) {
-	d := deskOf(t, 10)
-	expect(t, d.carry(laterQuestion("1")), "refused 1 NOT_KNOWN")
+func TestMachine_RejectsUnsupportedRequest(t *testing.T) {
+	d := newFixture(t, 10)
+	expect(t, d.carry(futureRequest("1")), "refused 1 NOT_KNOWN")
 	expect(t, d.inquire(self, begin, "1"), "heard n0-1", "refused 1 NOT_KNOWN")
 	expect(t, d.carry(d.call("1")), "refused 1 NOT_KNOWN")
-	another := laterQuestion("2")
+	another := futureRequest("2")
 	another.To = "n0-0"
 	expect(t, d.carry(another), "refused 2 ANOTHER_LIFE")
-	expect(t, d.carry(laterQuestion(""))) // nobody waits
+	expect(t, d.carry(futureRequest(""))) // without an ID, no reply is expected
 	if d.load() != 0 {
 		t.Errorf("%d are open", d.load())
 	}
 }
 
-func TestWhatOneNodeAsksAtOnceIsBounded(t *testing.T) {
-	d := deskOf(t, 2)
+func TestMachine_LimitsOpenRequestsPerNode(t *testing.T) {
+	d := newFixture(t, 2)
 	d.carry(d.call("1"))
 	d.carry(d.call("2"))
 	expect(t, d.carry(d.call("3")), "refused 3 BUSY")
@@ -265,25 +264,25 @@ func TestWhatOneNodeAsksAtOnceIsBounded(t *testing.T) {
 	other.From = "n2-1"
 	expect(t, d.carry(other), "taken 4", "ask call 4 500ms")
 	d.done("1")
-	expect(t, d.carry(d.call("3")), "refused 3 BUSY") // its asker was told already
+	expect(t, d.carry(d.call("3")), "refused 3 BUSY") // the ID stays rejected
 	expect(t, d.carry(d.call("5")), "taken 5", "ask call 5 500ms")
 }
 
-func TestEveryNodeIsAskedForListsAndToClose(t *testing.T) {
-	d := deskOf(t, 10)
+func TestMachine_AcceptsListConnectionsAndDisconnect(t *testing.T) {
+	d := newFixture(t, 10)
 	expect(t, d.carry(&messages.Carry{Id: "1", To: self, Content: &messages.Carry_ListConnections{ListConnections: &messages.ListConnections{}}}),
 		"taken 1", "ask *messages.ListConnections 1 0s")
 	expect(t, d.carry(&messages.Carry{Id: "2", To: self, Content: &messages.Carry_Disconnect{Disconnect: &messages.Disconnect{}}}),
 		"taken 2", "ask *messages.Disconnect 2 0s")
 }
 
-func TestToolsThatTheAskerHasDoNotTravel(t *testing.T) {
+func TestMachine_OmitsToolsThatRouterHasCached(t *testing.T) {
 	for _, have := range []string{"", "old", "new"} {
-		t.Run("it has "+have, func(t *testing.T) {
-			d := deskOf(t, 10)
+		t.Run("cached="+have, func(t *testing.T) {
+			d := newFixture(t, 10)
 			d.carry(d.catalogue("1", have))
 			listed := &messages.Snapshot{Version: 7, Etag: "new", Tools: []*messages.Tool{{Name: "x"}}, TtlMs: 5, Instructions: "read"}
-			effects := d.onAnswer("1", &messages.Answered{Content: &messages.Answered_Catalogue{
+			effects := d.onResponse("1", &messages.Answered{Content: &messages.Answered_Catalogue{
 				Catalogue: &messages.Catalogue{RequestId: "1", Snapshot: listed},
 			}}, begin)
 			got := effects[0].(reply).message.(*messages.Answered)
@@ -301,8 +300,8 @@ func TestToolsThatTheAskerHasDoNotTravel(t *testing.T) {
 	}
 }
 
-// A field that is added to a snapshot is not forgotten here.
-func TestOfASnapshotAllButItsToolsTravels(t *testing.T) {
+// The test uses reflection to cover fields that are added later.
+func TestWithoutTools_KeepsAllOtherFields(t *testing.T) {
 	snapshot := &messages.Snapshot{}
 	fields := snapshot.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
@@ -316,10 +315,10 @@ func TestOfASnapshotAllButItsToolsTravels(t *testing.T) {
 		case protoreflect.MessageKind:
 			snapshot.Tools = []*messages.Tool{{Name: "x"}}
 		default:
-			t.Fatalf("nothing stands for the field %s", field.Name())
+			t.Fatalf("no test value for the field %s", field.Name())
 		}
 	}
-	snapshot.ProtoReflect().SetUnknown(laterQuestion("").ProtoReflect().GetUnknown())
+	snapshot.ProtoReflect().SetUnknown(futureRequest("").ProtoReflect().GetUnknown())
 	want := proto.CloneOf(snapshot)
 	want.Tools = nil
 	if bare := withoutTools(snapshot); !proto.Equal(bare, want) || len(snapshot.GetTools()) != 1 {
@@ -327,42 +326,42 @@ func TestOfASnapshotAllButItsToolsTravels(t *testing.T) {
 	}
 }
 
-func TestWhatIsKeptIsForgottenAfterAWhile(t *testing.T) {
-	d := deskOf(t, 10)
+func TestMachine_ExpiresResponsesAndTombstones(t *testing.T) {
+	d := newFixture(t, 10)
 	d.carry(d.call("open"))
 	d.carry(d.call("1"))
 	d.done("1")
 	d.inquire(self, begin, "2")
-	d.onSweep(begin.Add(kept))
+	d.onSweep(begin.Add(retention))
 	expect(t, d.inquire(self, begin, "1", "2"), "heard n0-1", callEnd, "refused 2 NOT_OWNER")
-	d.onSweep(begin.Add(kept + 1))
+	d.onSweep(begin.Add(retention + 1))
 	expect(t, d.inquire(self, begin, "1"), "heard n0-1", unknownEnd)
-	if _, remembered := d.past.ends["2"]; remembered || d.load() != 1 {
-		t.Error("a refusal is remembered for ever, or an open question was forgotten")
+	if _, remembered := d.finished.byID["2"]; remembered || d.load() != 1 {
+		t.Error("a rejection did not expire, or an open request did")
 	}
-	d.onSweep(begin.Add(3 * kept))
-	if len(d.past.ends) != 0 || len(d.past.order) != 0 {
-		t.Errorf("%d ends are remembered for ever", len(d.past.ends))
+	d.onSweep(begin.Add(3 * retention))
+	if len(d.finished.byID) != 0 || len(d.finished.order) != 0 {
+		t.Errorf("%d tombstones did not expire", len(d.finished.byID))
 	}
 }
 
-func TestWhatIsKeptIsBounded(t *testing.T) {
-	d := deskOf(t, mostAnswered)
-	for i := range mostAnswered + 3 {
+func TestMachine_LimitsResponsesAndTombstones(t *testing.T) {
+	d := newFixture(t, maxAnswered)
+	for i := range maxAnswered + 3 {
 		id := fmt.Sprint(i)
-		d.onCarry(asker, d.call(id), begin)
-		d.onAnswer(id, &messages.Answered{Content: &messages.Answered_CallDone{}}, begin.Add(time.Duration(i)))
+		d.onCarry(testRouter, d.call(id), begin)
+		d.onResponse(id, &messages.Answered{Content: &messages.Answered_CallDone{}}, begin.Add(time.Duration(i)))
 	}
-	if len(d.questions) != mostAnswered || d.answered != mostAnswered || d.load() != 0 {
-		t.Errorf("%d answers are kept (counted %d), %d are open", len(d.questions), d.answered, d.load())
+	if len(d.requests) != maxAnswered || d.answered != maxAnswered || d.load() != 0 {
+		t.Errorf("%d responses are stored (counted %d), %d are open", len(d.requests), d.answered, d.load())
 	}
-	if d.keeps("2") || !d.keeps("3") {
-		t.Error("it is not the oldest that were given up")
+	if d.hasResponse("2") || !d.hasResponse("3") {
+		t.Error("the dropped responses are not the oldest")
 	}
-	for i := range mostPast + 5 {
+	for i := range maxTombstones + 5 {
 		d.inquire(self, begin, fmt.Sprint("x", i))
 	}
-	if len(d.past.ends) != mostPast || len(d.past.order) != mostPast {
-		t.Errorf("%d ends are remembered in %d places", len(d.past.ends), len(d.past.order))
+	if len(d.finished.byID) != maxTombstones || len(d.finished.order) != maxTombstones {
+		t.Errorf("%d tombstones, %d ordered IDs", len(d.finished.byID), len(d.finished.order))
 	}
 }

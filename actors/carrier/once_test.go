@@ -10,31 +10,30 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// TestNoQuestionIsDoneTwiceOrAfterItWasRefused has messages come in any order, late and
-// again, and the carrier fail in between.
-func TestNoQuestionIsDoneTwiceOrAfterItWasRefused(t *testing.T) {
+// Messages are reordered, delayed and duplicated, and the carrier restarts in between.
+func TestMachine_NeverRunsRequestTwiceOrAfterRejection(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		d := deskOf(t, rapid.IntRange(1, 4).Draw(r, "most open"))
+		d := newFixture(t, rapid.IntRange(1, 4).Draw(r, "max open"))
 		now := begin
 		done, refused := map[string]bool{}, map[string]bool{}
 		take := func(effects []effect) {
 			for _, one := range effects {
 				switch e := one.(type) {
-				case askPool:
+				case sendToPool:
 					call, isCall := e.message.(*messages.CallTool)
 					if isCall && (done[call.GetCallId()] || refused[call.GetCallId()]) {
-						r.Fatalf("%s is done; it was done before: %v, refused: %v", call.GetCallId(), done[call.GetCallId()], refused[call.GetCallId()])
+						r.Fatalf("%s runs; ran before: %v, refused: %v", call.GetCallId(), done[call.GetCallId()], refused[call.GetCallId()])
 					}
 					if isCall {
 						done[call.GetCallId()] = true
 					}
 				case reply:
-					said, isRefused := e.message.(*messages.Refused)
-					if isRefused && done[said.GetId()] {
-						r.Fatalf("%s was done and is refused", said.GetId())
+					message, isRefused := e.message.(*messages.Refused)
+					if isRefused && done[message.GetId()] {
+						r.Fatalf("%s ran but is rejected", message.GetId())
 					}
 					if isRefused {
-						refused[said.GetId()] = true
+						refused[message.GetId()] = true
 					}
 				}
 			}
@@ -47,13 +46,13 @@ func TestNoQuestionIsDoneTwiceOrAfterItWasRefused(t *testing.T) {
 			carry.From = from
 			switch rapid.IntRange(0, 6).Draw(r, "what") {
 			case 0, 1:
-				take(d.onCarry(asker, carry, now))
+				take(d.onCarry(testRouter, carry, now))
 			case 2:
-				take(d.onInquire(asker, &messages.Inquire{To: self, From: from, Ids: []string{id}}, now))
+				take(d.onInquire(testRouter, &messages.Inquire{To: self, From: from, Ids: []string{id}}, now))
 			case 3:
-				take(d.onCarry(asker, d.cancel(id), now))
+				take(d.onCarry(testRouter, d.cancel(id), now))
 			case 4:
-				take(d.onAnswer(id, &messages.Answered{Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{}}}, now))
+				take(d.onResponse(id, &messages.Answered{Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{}}}, now))
 			case 5:
 				d.onSettled([]string{id}, now)
 				d.onSweep(now)
@@ -63,18 +62,18 @@ func TestNoQuestionIsDoneTwiceOrAfterItWasRefused(t *testing.T) {
 				}
 			}
 			open, answered := map[string]int{}, 0
-			for id, one := range d.questions {
-				if one.answer == nil {
+			for id, one := range d.requests {
+				if one.response == nil {
 					open[one.from]++
 				} else {
 					answered++
 				}
-				if _, ended := d.past.ends[id]; ended {
-					r.Fatalf("%s is kept and over", id)
+				if _, ended := d.finished.byID[id]; ended {
+					r.Fatalf("%s has both a request and a tombstone", id)
 				}
 			}
-			if fmt.Sprint(open) != fmt.Sprint(d.open) || answered != d.answered || d.load() != open["n1-1"]+open["n2-1"] || len(d.past.ends) != len(d.past.order) {
-				r.Fatalf("open are %v, counted %v; answered %d, counted %d; %d ends in %d places", open, d.open, answered, d.answered, len(d.past.ends), len(d.past.order))
+			if fmt.Sprint(open) != fmt.Sprint(d.open) || answered != d.answered || d.load() != open["n1-1"]+open["n2-1"] || len(d.finished.byID) != len(d.finished.order) {
+				r.Fatalf("open are %v, counted %v; answered %d, counted %d; %d tombstones, %d ordered IDs", open, d.open, answered, d.answered, len(d.finished.byID), len(d.finished.order))
 			}
 		}
 	})

@@ -5,10 +5,9 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// viewed is a snapshot as it travels to an asker with a view: the tools that the view takes
-// away are there by name and class only. Its etag is that of the tools and the view.
-// Snapshots are shared and not changed.
-func viewed(snapshot *messages.Snapshot, view *messages.View) *messages.Snapshot {
+// applyView returns a copy of snapshot in which the tools that the view excludes have only a name and class.
+// Its ETag covers both the list and the view. The shared snapshot is not modified.
+func applyView(snapshot *messages.Snapshot, view *messages.View) *messages.Snapshot {
 	if snapshot == nil || view.IsWhole() {
 		return snapshot
 	}

@@ -9,8 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// TestAViewTakesAwayBeforeToolsTravel narrows one list for several askers.
-func TestAViewTakesAwayBeforeToolsTravel(t *testing.T) {
+func TestApplyView_StripsExcludedTools(t *testing.T) {
 	all, find := &messages.Names{All: true}, &messages.Names{Patterns: []string{"find_*"}}
 	whole := &messages.Snapshot{Etag: "e", CacheScope: "public", Tools: []*messages.Tool{
 		{Name: "find_one", Description: "Finds.", InputSchema: []byte(`{"type":"object"}`), Class: "read-only", Chars: 30},
@@ -19,32 +18,32 @@ func TestAViewTakesAwayBeforeToolsTravel(t *testing.T) {
 	before := proto.CloneOf(whole)
 	for name, row := range map[string]struct {
 		view *messages.View
-		// left is the tools that are whole.
+		// left names the tools that keep their definitions.
 		left string
 	}{
 		"no view":                {nil, "find_one drop"},
 		"everything":             {&messages.View{Tenant: all, Spec: all}, "find_one drop"},
-		"what the Spec leaves":   {&messages.View{Tenant: all, Spec: find}, "find_one"},
-		"what the tenant leaves": {&messages.View{Tenant: find, Spec: all}, "find_one"},
+		"narrowed by the Spec":   {&messages.View{Tenant: all, Spec: find}, "find_one"},
+		"narrowed by the tenant": {&messages.View{Tenant: find, Spec: all}, "find_one"},
 		"nothing":                {&messages.View{Tenant: &messages.Names{}, Spec: all}, ""},
-		"no word":                {&messages.View{}, ""},
+		"empty view":             {&messages.View{}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			seen := viewed(whole, row.view)
+			seen := applyView(whole, row.view)
 			var left []string
 			for i, tool := range seen.GetTools() {
 				if tool.GetName() != whole.GetTools()[i].GetName() || tool.GetClass() != whole.GetTools()[i].GetClass() {
 					t.Errorf("the tool %d is %v", i, tool)
 				}
 				if tool.GetNarrowed() != (tool.GetDescription() == "" && tool.GetInputSchema() == nil) {
-					t.Errorf("%s is neither whole nor taken away", tool.GetName())
+					t.Errorf("%s is neither complete nor narrowed", tool.GetName())
 				}
 				if !tool.GetNarrowed() {
 					left = append(left, tool.GetName())
 				}
 			}
 			if got := strings.Join(left, " "); got != row.left {
-				t.Errorf("left are %q, want %q", got, row.left)
+				t.Errorf("complete tools = %q, want %q", got, row.left)
 			}
 			if same := seen.GetEtag() == whole.GetEtag(); same != row.view.IsWhole() {
 				t.Errorf("the etag is %s", seen.GetEtag())
