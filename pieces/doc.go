@@ -1,7 +1,7 @@
 // Package pieces splits large messages between nodes into chunks, and limits the data
 // queued for a slow peer.
 //
-// The library that carries messages between nodes has no backpressure: what a stopped peer
-// is sent stays in the sender's memory. So a large message travels in pieces, of which a
-// few are on their way at a time; each that arrived makes room for the next.
+// Proto.Actor's remoting has no backpressure: messages to a stalled peer stay in the sender's memory. So a
+// large message is sent in chunks (messages.Piece) with a sliding window: each acknowledged chunk lets the
+// next one be sent.
 package pieces

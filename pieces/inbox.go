@@ -8,89 +8,88 @@ import (
 )
 
 const (
-	// mostGathered bounds the bytes of one peer's messages that are not whole.
-	mostGathered = 256 << 20
-	// mostPieces bounds the pieces of one message.
-	mostPieces = mostGathered / Size
-	// mostWholes bounds the messages of which pieces have come.
-	mostWholes = 1024
-	// forgotten is after how long without a piece a message is given up.
-	forgotten = time.Minute
+	// maxInboxBytes limits the total size of one peer's incomplete messages.
+	maxInboxBytes = 256 << 20
+	// maxChunks limits the chunks of one message.
+	maxChunks = maxInboxBytes / Size
+	// maxIncomplete limits the number of one peer's incomplete messages.
+	maxIncomplete = 1024
+	// idleTimeout is how long an incomplete message is kept without a new chunk.
+	idleTimeout = time.Minute
 )
 
-// Inbox is what comes in pieces from one peer. Its zero value is empty.
+// Inbox reassembles the chunked messages from one peer. The zero value is ready to use.
 type Inbox struct {
-	wholes map[string]*arriving
-	held   int
+	pending map[string]*incoming
+	size    int
 }
 
-// arriving is a message of which pieces have come.
-type arriving struct {
-	pieces [][]byte
-	come   int
-	size   int
-	last   time.Time
+// incoming is a partly received message.
+type incoming struct {
+	pieces   [][]byte
+	received int
+	size     int
+	last     time.Time
 }
 
-// Add takes a piece and returns the message that it makes whole, nil for none yet. A
-// piece that came already is ignored. It fails where a piece contradicts those before it,
-// or where the peer sends more than is kept for it.
+// Add stores a chunk, and returns the whole message once it is complete. It ignores duplicates. It fails if
+// the chunk is invalid, contradicts earlier ones, or exceeds the peer's limits.
 func (i *Inbox) Add(piece *messages.Piece, now time.Time) ([]byte, error) {
 	index, count := piece.GetIndex(), piece.GetCount()
-	if count == 0 || count > mostPieces || index >= count || len(piece.GetData()) > Size {
+	if count == 0 || count > maxChunks || index >= count || len(piece.GetData()) > Size {
 		return nil, fmt.Errorf("pieces: invalid chunk %d of %d with %d bytes", index, count, len(piece.GetData()))
 	}
-	if i.wholes == nil {
-		i.wholes = map[string]*arriving{}
+	if i.pending == nil {
+		i.pending = map[string]*incoming{}
 	}
-	whole, known := i.wholes[piece.GetWhole()]
-	if !known && len(i.wholes) >= mostWholes {
-		return nil, fmt.Errorf("pieces: peer has more than %d incomplete messages", mostWholes)
+	message, known := i.pending[piece.GetWhole()]
+	if !known && len(i.pending) >= maxIncomplete {
+		return nil, fmt.Errorf("pieces: peer has more than %d incomplete messages", maxIncomplete)
 	}
 	if !known {
-		whole = &arriving{pieces: make([][]byte, count)}
-		i.wholes[piece.GetWhole()] = whole
+		message = &incoming{pieces: make([][]byte, count)}
+		i.pending[piece.GetWhole()] = message
 	}
 	switch {
-	case len(whole.pieces) != int(count):
-		return nil, fmt.Errorf("pieces: chunk count changed from %d to %d", len(whole.pieces), count)
-	case whole.pieces[index] != nil:
+	case len(message.pieces) != int(count):
+		return nil, fmt.Errorf("pieces: chunk count changed from %d to %d", len(message.pieces), count)
+	case message.pieces[index] != nil:
 		return nil, nil
-	case i.held+len(piece.GetData()) > mostGathered:
+	case i.size+len(piece.GetData()) > maxInboxBytes:
 		i.drop(piece.GetWhole())
-		return nil, fmt.Errorf("pieces: peer has more than %d bytes of incomplete messages", mostGathered)
+		return nil, fmt.Errorf("pieces: peer has more than %d bytes of incomplete messages", maxInboxBytes)
 	}
-	whole.pieces[index] = append([]byte{}, piece.GetData()...)
-	whole.last = now
-	whole.come++
-	whole.size += len(piece.GetData())
-	i.held += len(piece.GetData())
-	if whole.come < int(count) {
+	message.pieces[index] = append([]byte{}, piece.GetData()...)
+	message.last = now
+	message.received++
+	message.size += len(piece.GetData())
+	i.size += len(piece.GetData())
+	if message.received < int(count) {
 		return nil, nil
 	}
-	data := make([]byte, 0, whole.size)
-	for _, part := range whole.pieces {
+	data := make([]byte, 0, message.size)
+	for _, part := range message.pieces {
 		data = append(data, part...)
 	}
 	i.drop(piece.GetWhole())
 	return data, nil
 }
 
-// Sweep gives up the messages of which no piece has come for a while.
+// Sweep drops the messages that have received no chunk for a minute.
 func (i *Inbox) Sweep(now time.Time) {
-	for name, whole := range i.wholes {
-		if now.Sub(whole.last) > forgotten {
+	for name, message := range i.pending {
+		if now.Sub(message.last) > idleTimeout {
 			i.drop(name)
 		}
 	}
 }
 
-// Empty reports whether no message is waited for.
-func (i *Inbox) Empty() bool { return len(i.wholes) == 0 }
+// Empty reports whether there are no incomplete messages.
+func (i *Inbox) Empty() bool { return len(i.pending) == 0 }
 
 func (i *Inbox) drop(name string) {
-	if whole, known := i.wholes[name]; known {
-		i.held -= whole.size
-		delete(i.wholes, name)
+	if message, known := i.pending[name]; known {
+		i.size -= message.size
+		delete(i.pending, name)
 	}
 }

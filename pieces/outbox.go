@@ -8,132 +8,129 @@ import (
 )
 
 const (
-	// Size is the bytes of one piece at most; a message up to it travels whole.
+	// Size is the maximum size of a chunk, in bytes. A message up to this size need not be split.
 	Size = 192 << 10
-	// window is how many pieces are on their way to one peer.
+	// window limits the unacknowledged chunks to one peer.
 	window = 16
-	// mostHeld bounds the bytes that wait for one peer.
-	mostHeld = 256 << 20
+	// maxOutboxBytes limits the data queued for one peer.
+	maxOutboxBytes = 256 << 20
 )
 
-// Outbox is what one peer is sent in pieces. Its zero value is empty.
+// Outbox splits the messages for one peer into chunks. The zero value is ready to use.
 type Outbox struct {
-	wholes []*leaving
-	// onTheWay counts the pieces that were sent and not taken.
-	onTheWay int
-	held     int
+	pending []*outgoing
+	// inFlight counts the unacknowledged chunks.
+	inFlight int
+	size     int
 }
 
-// leaving is a message that is being sent.
-type leaving struct {
+// outgoing is a message that is being sent.
+type outgoing struct {
 	name string
 	data []byte
-	// next is the piece that is sent next; taken are those that arrived.
+	// next is the index of the next chunk to send, and acked holds the acknowledged indexes.
 	next  uint32
 	count uint32
-	taken map[uint32]bool
-	// moved says that a piece was taken since the last Sweep.
-	moved bool
+	acked map[uint32]bool
+	// progressed is true if the message is new, still queued, or had a chunk acknowledged since the last
+	// Sweep.
+	progressed bool
 }
 
-// Put begins to send a message under a name and returns the pieces that leave at once. A
-// name has one message: if it is sent already, it is sent anew. It fails with
-// failure.Busy where too much waits for the peer. The data must not change until the
-// message has left.
+// Put queues a message, replacing any with the same name, and returns the chunks to send now. It fails with
+// failure.Busy if the queue is full. data must not be modified until the message has been sent.
 func (o *Outbox) Put(name string, data []byte) ([]*messages.Piece, error) {
-	held, at := o.held, o.find(name)
+	held, at := o.size, o.find(name)
 	if at >= 0 {
-		held -= len(o.wholes[at].data)
+		held -= len(o.pending[at].data)
 	}
-	if held+len(data) > mostHeld {
+	if held+len(data) > maxOutboxBytes {
 		return nil, failure.New(failure.KindBusy, "the send queue to another node is full", nil)
 	}
 	if at >= 0 {
 		o.remove(at)
 	}
 	count := max(1, (len(data)+Size-1)/Size)
-	o.wholes = append(o.wholes, &leaving{
-		name: name, data: data, count: uint32(count), taken: map[uint32]bool{}, moved: true, //nolint:gosec // mostHeld bounds it
+	o.pending = append(o.pending, &outgoing{
+		name: name, data: data, count: uint32(count), acked: map[uint32]bool{}, progressed: true, //nolint:gosec // limited by maxOutboxBytes
 	})
-	o.held += len(data)
-	return o.more(), nil
+	o.size += len(data)
+	return o.fillWindow(), nil
 }
 
-// Taken takes note that a piece arrived and returns those that leave now.
+// Taken records the acknowledgement of a chunk, and returns the chunks to send now.
 func (o *Outbox) Taken(name string, index uint32) []*messages.Piece {
 	at := o.find(name)
 	if at < 0 {
 		return nil
 	}
-	whole := o.wholes[at]
-	if index >= whole.next || whole.taken[index] {
+	message := o.pending[at]
+	if index >= message.next || message.acked[index] {
 		return nil
 	}
-	whole.taken[index], whole.moved = true, true
-	o.onTheWay--
-	if len(whole.taken) == int(whole.count) {
+	message.acked[index], message.progressed = true, true
+	o.inFlight--
+	if len(message.acked) == int(message.count) {
 		o.remove(at)
 	}
-	return o.more()
+	return o.fillWindow()
 }
 
-// Drop gives a message up that is being sent, and returns the pieces that leave in its
-// place.
+// Drop abandons a message, and returns the chunks to send now.
 func (o *Outbox) Drop(name string) []*messages.Piece {
 	if at := o.find(name); at >= 0 {
 		o.remove(at)
 	}
-	return o.more()
+	return o.fillWindow()
 }
 
-// Sweep gives up the messages that are not wanted any more, and those of which pieces are
-// on their way and none was taken since the Sweep before: their pieces are lost. It
-// returns the pieces that leave in their place.
+// Sweep abandons the messages that are no longer wanted, and those with chunks in flight but no
+// acknowledgement since the previous Sweep. It returns the chunks to send now.
 func (o *Outbox) Sweep(wanted func(name string) bool) []*messages.Piece {
-	for at := len(o.wholes) - 1; at >= 0; at-- {
-		whole := o.wholes[at]
-		if !wanted(whole.name) || !whole.moved {
+	for at := len(o.pending) - 1; at >= 0; at-- {
+		message := o.pending[at]
+		if !wanted(message.name) || !message.progressed {
 			o.remove(at)
 			continue
 		}
-		whole.moved = whole.next == 0
+		message.progressed = message.next == 0
 	}
-	return o.more()
+	return o.fillWindow()
 }
 
-// Leaving is the names of the messages that are being sent, in order.
+// Leaving returns the names of the queued messages, oldest first.
 func (o *Outbox) Leaving() []string {
-	names := make([]string, 0, len(o.wholes))
-	for _, whole := range o.wholes {
-		names = append(names, whole.name)
+	names := make([]string, 0, len(o.pending))
+	for _, message := range o.pending {
+		names = append(names, message.name)
 	}
 	return names
 }
 
 // Empty reports whether nothing is being sent.
-func (o *Outbox) Empty() bool { return len(o.wholes) == 0 }
+func (o *Outbox) Empty() bool { return len(o.pending) == 0 }
 
 func (o *Outbox) find(name string) int {
-	return slices.IndexFunc(o.wholes, func(w *leaving) bool { return w.name == name })
+	return slices.IndexFunc(o.pending, func(w *outgoing) bool { return w.name == name })
 }
 
 func (o *Outbox) remove(at int) {
-	whole := o.wholes[at]
-	o.onTheWay -= int(whole.next) - len(whole.taken)
-	o.held -= len(whole.data)
-	o.wholes = slices.Delete(o.wholes, at, at+1)
+	message := o.pending[at]
+	o.inFlight -= int(message.next) - len(message.acked)
+	o.size -= len(message.data)
+	o.pending = slices.Delete(o.pending, at, at+1)
 }
 
-// more is the pieces for which there is room, of the messages that wait for longest.
-func (o *Outbox) more() []*messages.Piece {
+// fillWindow returns as many chunks as the window allows, oldest message first.
+func (o *Outbox) fillWindow() []*messages.Piece {
 	var pieces []*messages.Piece
-	for _, whole := range o.wholes {
-		for ; whole.next < whole.count && o.onTheWay < window; whole.next++ {
-			from := int(whole.next) * Size
+	for _, message := range o.pending {
+		for ; message.next < message.count && o.inFlight < window; message.next++ {
+			from := int(message.next) * Size
 			pieces = append(pieces, &messages.Piece{
-				Whole: whole.name, Index: whole.next, Count: whole.count, Data: whole.data[from:min(from+Size, len(whole.data))],
+				Whole: message.name, Index: message.next, Count: message.count, Data: message.data[from:min(from+Size, len(message.data))],
 			})
-			o.onTheWay++
+			o.inFlight++
 		}
 	}
 	return pieces

@@ -16,7 +16,7 @@ import (
 
 var begin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// dataOf is bytes of a length of which no two pieces are alike.
+// dataOf returns pseudorandom bytes, so that all chunks differ.
 func dataOf(name string, size int) []byte {
 	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte([]byte(fmt.Sprintf("%32s", name)))).Read(data)
@@ -32,8 +32,7 @@ func put(t *testing.T, o *Outbox, name string, size int) []*messages.Piece {
 	return pieces
 }
 
-// named are pieces in words.
-func named(pieces []*messages.Piece) []string {
+func describe(pieces []*messages.Piece) []string {
 	var names []string
 	for _, piece := range pieces {
 		names = append(names, fmt.Sprintf("%s%d/%d", piece.GetWhole(), piece.GetIndex(), piece.GetCount()))
@@ -43,43 +42,43 @@ func named(pieces []*messages.Piece) []string {
 
 func expect(t *testing.T, got []*messages.Piece, want ...string) {
 	t.Helper()
-	if !slices.Equal(named(got), want) {
-		t.Errorf("left %q, want %q", named(got), want)
+	if !slices.Equal(describe(got), want) {
+		t.Errorf("sent %q, want %q", describe(got), want)
 	}
 }
 
-func TestAMessageOfAnySizeArrivesWhole(t *testing.T) {
+func TestRoundTrip_AnySize(t *testing.T) {
 	for _, size := range []int{0, 1, Size - 1, Size, Size + 1, 2 * Size, window*Size + 1, 40 * Size} {
 		t.Run(fmt.Sprint(size, " bytes"), func(t *testing.T) {
 			var out Outbox
 			var in Inbox
-			leaving := put(t, &out, "a", size)
-			for len(leaving) > 0 {
-				piece := leaving[0]
-				whole, err := in.Add(piece, begin)
-				leaving = append(leaving[1:], out.Taken("a", piece.GetIndex())...)
-				if err != nil || (whole != nil) != (len(leaving) == 0) {
-					t.Fatalf("piece %d of %d: %d bytes (%v)", piece.GetIndex(), piece.GetCount(), len(whole), err)
+			chunks := put(t, &out, "a", size)
+			for len(chunks) > 0 {
+				piece := chunks[0]
+				message, err := in.Add(piece, begin)
+				chunks = append(chunks[1:], out.Taken("a", piece.GetIndex())...)
+				if err != nil || (message != nil) != (len(chunks) == 0) {
+					t.Fatalf("piece %d of %d: %d bytes (%v)", piece.GetIndex(), piece.GetCount(), len(message), err)
 				}
-				if whole != nil && !bytes.Equal(whole, dataOf("a", size)) {
+				if message != nil && !bytes.Equal(message, dataOf("a", size)) {
 					t.Error("what arrived is not what was sent")
 				}
 			}
-			if !out.Empty() || !in.Empty() || out.held != 0 || out.onTheWay != 0 || in.held != 0 {
-				t.Errorf("left behind are %+v and %+v", out, in)
+			if !out.Empty() || !in.Empty() || out.size != 0 || out.inFlight != 0 || in.size != 0 {
+				t.Errorf("state remains: %+v and %+v", out, in)
 			}
 		})
 	}
 }
 
-func TestAFewPiecesAreOnTheirWayAndThoseThatArrivedMakeRoom(t *testing.T) {
+func TestOutbox_AcknowledgementsAdvanceWindow(t *testing.T) {
 	var out Outbox
-	if leaving := put(t, &out, "a", 20*Size); len(leaving) != window || leaving[window-1].GetIndex() != window-1 {
-		t.Fatalf("left %q", named(leaving))
+	if chunks := put(t, &out, "a", 20*Size); len(chunks) != window || chunks[window-1].GetIndex() != window-1 {
+		t.Fatalf("sent %q", describe(chunks))
 	}
 	expect(t, put(t, &out, "b", 1))
 	expect(t, out.Taken("a", 3), "a16/20")
-	expect(t, out.Taken("a", 3))  // told twice
+	expect(t, out.Taken("a", 3))  // duplicate
 	expect(t, out.Taken("a", 19)) // not sent yet
 	expect(t, out.Taken("c", 0))
 	for index := range uint32(3) {
@@ -88,15 +87,15 @@ func TestAFewPiecesAreOnTheirWayAndThoseThatArrivedMakeRoom(t *testing.T) {
 	expect(t, out.Taken("a", 19), "b0/1")
 }
 
-// all wants every message.
+// all is a Sweep predicate that keeps every message.
 func all(string) bool { return true }
 
-func TestWhatIsGivenUpMakesRoom(t *testing.T) {
+func TestOutbox_AbandonedMessageFreesWindow(t *testing.T) {
 	for name, giveUp := range map[string]func(o *Outbox) []*messages.Piece{
-		"dropped":            func(o *Outbox) []*messages.Piece { return o.Drop("a") },
-		"not wanted":         func(o *Outbox) []*messages.Piece { return o.Sweep(func(name string) bool { return name != "a" }) },
-		"lost on its way":    func(o *Outbox) []*messages.Piece { o.Sweep(all); return o.Sweep(all) },
-		"sent anew, smaller": func(o *Outbox) []*messages.Piece { pieces, _ := o.Put("a", nil); return pieces[:1] },
+		"dropped":                       func(o *Outbox) []*messages.Piece { return o.Drop("a") },
+		"not wanted":                    func(o *Outbox) []*messages.Piece { return o.Sweep(func(name string) bool { return name != "a" }) },
+		"lost in transit":               func(o *Outbox) []*messages.Piece { o.Sweep(all); return o.Sweep(all) },
+		"replaced by a smaller message": func(o *Outbox) []*messages.Piece { pieces, _ := o.Put("a", nil); return pieces[:1] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out Outbox
@@ -104,19 +103,19 @@ func TestWhatIsGivenUpMakesRoom(t *testing.T) {
 			put(t, &out, "b", 1)
 			expect(t, giveUp(&out), "b0/1")
 			out.Drop("a")
-			if out.onTheWay != 1 || out.held != 1 || !slices.Equal(out.Leaving(), []string{"b"}) {
-				t.Errorf("left behind is %+v", out)
+			if out.inFlight != 1 || out.size != 1 || !slices.Equal(out.Leaving(), []string{"b"}) {
+				t.Errorf("state remains: %+v", out)
 			}
-			expect(t, out.Taken("a", 0)) // comes too late
+			expect(t, out.Taken("a", 0)) // too late
 			expect(t, out.Taken("b", 0))
-			if !out.Empty() || out.onTheWay != 0 || out.held != 0 {
-				t.Errorf("left behind is %+v", out)
+			if !out.Empty() || out.inFlight != 0 || out.size != 0 {
+				t.Errorf("state remains: %+v", out)
 			}
 		})
 	}
 }
 
-func TestWhatMovesOrWaitsForItsTurnIsNotGivenUp(t *testing.T) {
+func TestOutbox_SweepKeepsProgressingAndQueuedMessages(t *testing.T) {
 	var out Outbox
 	put(t, &out, "a", 20*Size)
 	put(t, &out, "b", 1)
@@ -125,14 +124,14 @@ func TestWhatMovesOrWaitsForItsTurnIsNotGivenUp(t *testing.T) {
 		out.Taken("a", index)
 	}
 	if !slices.Equal(out.Leaving(), []string{"a", "b"}) {
-		t.Errorf("leaving are %q", out.Leaving())
+		t.Errorf("queued = %q", out.Leaving())
 	}
 }
 
-func TestWhatWaitsForAPeerIsBounded(t *testing.T) {
+func TestOutbox_LimitsQueuedBytes(t *testing.T) {
 	var out Outbox
-	half := make([]byte, mostHeld/2)
-	for _, name := range []string{"a", "b", "b"} { // the second b takes the place of the first
+	half := make([]byte, maxOutboxBytes/2)
+	for _, name := range []string{"a", "b", "b"} { // the second b replaces the first
 		if _, err := out.Put(name, half); err != nil {
 			t.Fatal(err)
 		}
@@ -142,78 +141,78 @@ func TestWhatWaitsForAPeerIsBounded(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := out.Put("b", append(half, 1)); failure.KindOf(err) != failure.KindBusy || !slices.Equal(out.Leaving(), []string{"a", "b"}) {
-		t.Errorf("got %v, and %q are sent on", err, out.Leaving())
+		t.Errorf("got %v, and %q are still queued", err, out.Leaving())
 	}
 }
 
-func TestPiecesThatCannotBeAreRefused(t *testing.T) {
+func TestInbox_RejectsInvalidChunks(t *testing.T) {
 	for name, piece := range map[string]*messages.Piece{
-		"of nothing":         {Whole: "b"},
-		"beyond its message": {Whole: "b", Index: 2, Count: 2},
-		"of too many":        {Whole: "b", Count: mostPieces + 1},
+		"zero count":         {Whole: "b"},
+		"index out of range": {Whole: "b", Index: 2, Count: 2},
+		"too many chunks":    {Whole: "b", Count: maxChunks + 1},
 		"too large":          {Whole: "b", Count: 1, Data: make([]byte, Size+1)},
-		"of another count":   {Whole: "a", Index: 1, Count: 3},
+		"count changed":      {Whole: "a", Index: 1, Count: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var in Inbox
-			if whole, err := in.Add(&messages.Piece{Whole: "a", Count: 2, Data: []byte("a")}, begin); whole != nil || err != nil {
-				t.Fatal(whole, err)
+			if message, err := in.Add(&messages.Piece{Whole: "a", Count: 2, Data: []byte("a")}, begin); message != nil || err != nil {
+				t.Fatal(message, err)
 			}
-			if whole, err := in.Add(piece, begin); whole != nil || err == nil {
-				t.Errorf("got %q, %v", whole, err)
+			if message, err := in.Add(piece, begin); message != nil || err == nil {
+				t.Errorf("got %q, %v", message, err)
 			}
-			if whole, err := in.Add(&messages.Piece{Whole: "a", Index: 1, Count: 2, Data: []byte("b")}, begin); string(whole) != "ab" || err != nil {
-				t.Errorf("the message before is %q, %v", whole, err)
+			if message, err := in.Add(&messages.Piece{Whole: "a", Index: 1, Count: 2, Data: []byte("b")}, begin); string(message) != "ab" || err != nil {
+				t.Errorf("the earlier message is %q, %v", message, err)
 			}
-			if !in.Empty() || in.held != 0 {
-				t.Errorf("left behind is %+v", in)
+			if !in.Empty() || in.size != 0 {
+				t.Errorf("state remains: %+v", in)
 			}
 		})
 	}
 }
 
-func TestWhatIsKeptOfAPeerIsBoundedAndForgotten(t *testing.T) {
+func TestInbox_LimitsAndExpiresIncompleteMessages(t *testing.T) {
 	var in Inbox
 	var err error
 	for at := 0; err == nil; at++ {
-		if at > mostWholes {
-			t.Fatal("there is no bound of messages")
+		if at > maxIncomplete {
+			t.Fatal("the number of messages is not limited")
 		}
 		_, err = in.Add(&messages.Piece{Whole: fmt.Sprint(at), Count: 2}, begin)
 	}
-	in.Sweep(begin.Add(forgotten))
-	if len(in.wholes) != mostWholes {
-		t.Errorf("%d are kept", len(in.wholes))
+	in.Sweep(begin.Add(idleTimeout))
+	if len(in.pending) != maxIncomplete {
+		t.Errorf("%d are kept", len(in.pending))
 	}
-	in.Sweep(begin.Add(forgotten + 1))
+	in.Sweep(begin.Add(idleTimeout + 1))
 	if !in.Empty() {
-		t.Errorf("%d are kept", len(in.wholes))
+		t.Errorf("%d are kept", len(in.pending))
 	}
 	data := make([]byte, Size)
 	for err, at := error(nil), uint32(0); err == nil; at++ {
-		if at > mostPieces {
-			t.Fatal("there is no bound of bytes")
+		if at > maxChunks {
+			t.Fatal("the size is not limited")
 		}
-		_, err = in.Add(&messages.Piece{Whole: fmt.Sprint(at % 2), Index: at / 2, Count: mostPieces, Data: data}, begin)
+		_, err = in.Add(&messages.Piece{Whole: fmt.Sprint(at % 2), Index: at / 2, Count: maxChunks, Data: data}, begin)
 	}
-	if in.held > mostGathered {
-		t.Errorf("%d bytes are kept", in.held)
+	if in.size > maxInboxBytes {
+		t.Errorf("%d bytes are kept", in.size)
 	}
 }
 
-// network is what is on its way between an outbox and an inbox.
+// network holds the messages in flight between an outbox and an inbox.
 type network struct {
 	t      *rapid.T
 	out    Outbox
 	in     Inbox
 	pieces []*messages.Piece
-	takens []*messages.PieceTaken
-	// data is what was sent by name, arrived how often it arrived.
+	acks   []*messages.PieceTaken
+	// data holds each message by name, and arrived counts its deliveries.
 	data    map[string][]byte
 	arrived map[string]int
 }
 
-func (n *network) leave(pieces []*messages.Piece) {
+func (n *network) send(pieces []*messages.Piece) {
 	for _, piece := range pieces {
 		if len(piece.GetData()) > Size {
 			n.t.Fatalf("a piece has %d bytes", len(piece.GetData()))
@@ -227,65 +226,63 @@ func (n *network) put(name string) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	n.leave(pieces)
+	n.send(pieces)
 }
 
-// deliver brings one piece or one receipt to where it belongs; it stays on its way where
-// it comes twice.
+// deliver delivers one chunk or acknowledgement. If twice is true, a copy stays in flight.
 func (n *network) deliver(at int, twice bool) {
 	if at < len(n.pieces) {
 		piece := n.pieces[at]
 		if !twice {
 			n.pieces = slices.Delete(n.pieces, at, at+1)
 		}
-		n.takens = append(n.takens, &messages.PieceTaken{Whole: piece.GetWhole(), Index: piece.GetIndex()})
-		whole, err := n.in.Add(piece, begin)
+		n.acks = append(n.acks, &messages.PieceTaken{Whole: piece.GetWhole(), Index: piece.GetIndex()})
+		message, err := n.in.Add(piece, begin)
 		if err != nil {
 			n.t.Fatal(err)
 		}
-		if whole != nil {
-			if !bytes.Equal(whole, n.data[piece.GetWhole()]) {
-				n.t.Fatalf("%s arrived otherwise than it was sent", piece.GetWhole())
+		if message != nil {
+			if !bytes.Equal(message, n.data[piece.GetWhole()]) {
+				n.t.Fatalf("%s was corrupted", piece.GetWhole())
 			}
 			n.arrived[piece.GetWhole()]++
 		}
 		return
 	}
 	at -= len(n.pieces)
-	taken := n.takens[at]
+	taken := n.acks[at]
 	if !twice {
-		n.takens = slices.Delete(n.takens, at, at+1)
+		n.acks = slices.Delete(n.acks, at, at+1)
 	}
-	n.leave(n.out.Taken(taken.GetWhole(), taken.GetIndex()))
+	n.send(n.out.Taken(taken.GetWhole(), taken.GetIndex()))
 }
 
-// check counts what the outbox and the inbox say of themselves.
+// check verifies the counters of the outbox and the inbox.
 func (n *network) check() {
-	onTheWay, held := 0, 0
-	for _, whole := range n.out.wholes {
-		onTheWay += int(whole.next) - len(whole.taken)
-		held += len(whole.data)
+	inFlight, held := 0, 0
+	for _, message := range n.out.pending {
+		inFlight += int(message.next) - len(message.acked)
+		held += len(message.data)
 	}
-	if onTheWay != n.out.onTheWay || onTheWay > window || onTheWay < 0 || held != n.out.held {
-		n.t.Fatalf("%d pieces (counted %d) and %d bytes (counted %d) are on their way", onTheWay, n.out.onTheWay, held, n.out.held)
+	if inFlight != n.out.inFlight || inFlight > window || inFlight < 0 || held != n.out.size {
+		n.t.Fatalf("%d pieces (counted %d) and %d bytes (counted %d) are in flight", inFlight, n.out.inFlight, held, n.out.size)
 	}
-	if waits := slices.ContainsFunc(n.out.wholes, func(w *leaving) bool { return w.next < w.count }); waits && onTheWay < window {
-		n.t.Fatalf("pieces wait although only %d are on their way", onTheWay)
+	if waits := slices.ContainsFunc(n.out.pending, func(w *outgoing) bool { return w.next < w.count }); waits && inFlight < window {
+		n.t.Fatalf("pieces wait although only %d are in flight", inFlight)
 	}
 	kept := 0
-	for _, whole := range n.in.wholes {
-		for _, part := range whole.pieces {
+	for _, message := range n.in.pending {
+		for _, part := range message.pieces {
 			kept += len(part)
 		}
 	}
-	if kept != n.in.held {
-		n.t.Fatalf("%d bytes are kept (counted %d)", kept, n.in.held)
+	if kept != n.in.size {
+		n.t.Fatalf("%d bytes are kept (counted %d)", kept, n.in.size)
 	}
 }
 
-// TestWhateverTheNetworkDoesAMessageArrivesEqualOrNotAtAll loses, repeats and reorders
-// pieces and receipts, gives messages up, and in the end sends what did not arrive again.
-func TestWhateverTheNetworkDoesAMessageArrivesEqualOrNotAtAll(t *testing.T) {
+// Chunks and acknowledgements are lost, duplicated and reordered, and messages are abandoned.
+func TestRoundTrip_NoCorruptionOnUnreliableNetwork(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		n := &network{t: r, data: map[string][]byte{}, arrived: map[string]int{}}
 		names := []string{"a", "b", "c"}
@@ -293,53 +290,53 @@ func TestWhateverTheNetworkDoesAMessageArrivesEqualOrNotAtAll(t *testing.T) {
 			n.data[name] = dataOf(name, rapid.IntRange(0, 12*Size).Draw(r, "size"))
 		}
 		for range rapid.IntRange(1, 80).Draw(r, "steps") {
-			onTheWay := len(n.pieces) + len(n.takens)
+			inFlight := len(n.pieces) + len(n.acks)
 			what := rapid.SampledFrom([]string{"put", "drop", "sweep", "lose", "deliver", "deliver", "deliver", "repeat"}).Draw(r, "what")
 			name := rapid.SampledFrom(names).Draw(r, "name")
 			switch {
 			case what == "put":
 				n.put(name)
 			case what == "drop":
-				n.leave(n.out.Drop(name))
+				n.send(n.out.Drop(name))
 			case what == "sweep":
-				n.leave(n.out.Sweep(func(one string) bool { return one != name }))
-			case onTheWay == 0:
+				n.send(n.out.Sweep(func(one string) bool { return one != name }))
+			case inFlight == 0:
 			default:
-				at := rapid.IntRange(0, onTheWay-1).Draw(r, "at")
+				at := rapid.IntRange(0, inFlight-1).Draw(r, "at")
 				if what == "lose" && at < len(n.pieces) {
 					n.pieces = slices.Delete(n.pieces, at, at+1)
 				} else if what == "lose" {
-					n.takens = slices.Delete(n.takens, at-len(n.pieces), at-len(n.pieces)+1)
+					n.acks = slices.Delete(n.acks, at-len(n.pieces), at-len(n.pieces)+1)
 				} else {
 					n.deliver(at, what == "repeat")
 				}
 			}
 			n.check()
 		}
-		// The network heals: what is sent again arrives.
-		n.pieces, n.takens = nil, nil
+		// On a healthy network, resent messages arrive.
+		n.pieces, n.acks = nil, nil
 		for _, name := range names {
 			clear(n.arrived)
 			n.put(name)
-			// What was lost may leave no room, until two sweeps have found that out.
+			// Lost chunks may fill the window until two sweeps have passed.
 			for range 3 {
-				for len(n.pieces)+len(n.takens) > 0 {
+				for len(n.pieces)+len(n.acks) > 0 {
 					n.deliver(0, false)
 					n.check()
 				}
-				n.leave(n.out.Sweep(all))
+				n.send(n.out.Sweep(all))
 			}
 			if n.arrived[name] != 1 {
 				r.Fatalf("%s arrived %d times", name, n.arrived[name])
 			}
 		}
 		if !n.out.Empty() {
-			r.Fatalf("%q are still leaving", n.out.Leaving())
+			r.Fatalf("%q are still queued", n.out.Leaving())
 		}
 	})
 }
 
-// Foreign bytes are gathered within the bounds, refused, or make what its pieces say.
+// Arbitrary chunks must keep the inbox's accounting consistent.
 func FuzzInbox(f *testing.F) {
 	f.Add([]byte{0, 0, 2, 1, 0, 1, 2, 3})
 	f.Add([]byte{1, 0, 1, 0, 1, 0, 1, 0, 0, 3, 9, 1})
@@ -353,22 +350,22 @@ func FuzzInbox(f *testing.F) {
 				count = 1 << 31
 			}
 			size = min(size, len(script))
-			whole, err := in.Add(&messages.Piece{Whole: fmt.Sprint(name % 4), Index: index, Count: count, Data: script[:size]}, now)
-			if whole != nil && err != nil {
-				t.Fatalf("%d bytes came with %v", len(whole), err)
+			message, err := in.Add(&messages.Piece{Whole: fmt.Sprint(name % 4), Index: index, Count: count, Data: script[:size]}, now)
+			if message != nil && err != nil {
+				t.Fatalf("%d bytes came with %v", len(message), err)
 			}
 			script = script[size:]
 			now = now.Add(time.Duration(name) * time.Second / 4)
 			in.Sweep(now)
 			held := 0
-			for _, one := range in.wholes {
+			for _, one := range in.pending {
 				held += one.size
-				if one.come >= len(one.pieces) || now.Sub(one.last) > forgotten {
-					t.Fatalf("kept is %+v", one)
+				if one.received >= len(one.pieces) || now.Sub(one.last) > idleTimeout {
+					t.Fatalf("complete or expired message remains: %+v", one)
 				}
 			}
-			if held != in.held || len(in.wholes) > 4 {
-				t.Fatalf("%d bytes of %d messages are kept, counted are %d", held, len(in.wholes), in.held)
+			if held != in.size || len(in.pending) > 4 {
+				t.Fatalf("%d bytes of %d messages are kept, counted are %d", held, len(in.pending), in.size)
 			}
 		}
 	})
