@@ -51,8 +51,8 @@ func (r *Runtime) Lost() <-chan struct{} {
 var errLost = failure.New(failure.KindMcpServerUnreachable,
 	"this node is not a member of its cluster at the moment; retry, or use another node", messages.ErrOwnFault)
 
-// checkCluster refuses options that make no node, as they were given: what is left out is
-// filled with stores in memory.
+// checkCluster validates the options of a cluster node. It must run before withDefaults, which replaces
+// missing stores with in-memory ones.
 func checkCluster(options Options) error {
 	invalid := func(why string) error { return failure.New(failure.KindInvalidArguments, why, nil) }
 	switch c := options.Cluster; {

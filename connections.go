@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 )
@@ -46,18 +47,18 @@ type Connection struct {
 
 // Connections lists a tenant's connections, or all of them for "".
 func (r *Runtime) Connections(ctx context.Context, tenant string) ([]Connection, error) {
-	return connectionsOf(ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRunID(), Tenant: tenant}))
+	return connectionsOf(ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant}))
 }
 
-func connectionsOf(answer *messages.Connections, err error) ([]Connection, error) {
+func connectionsOf(response *messages.Connections, err error) ([]Connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := answer.GetFailure().Err(); err != nil {
+	if err := response.GetFailure().Err(); err != nil {
 		return nil, err
 	}
-	connections := make([]Connection, len(answer.GetConnections()))
-	for i, status := range answer.GetConnections() {
+	connections := make([]Connection, len(response.GetConnections()))
+	for i, status := range response.GetConnections() {
 		connections[i] = connectionOf(status, time.Now())
 	}
 	return connections, nil
@@ -65,7 +66,7 @@ func connectionsOf(answer *messages.Connections, err error) ([]Connection, error
 
 func connectionOf(status *messages.ConnectionStatus, now time.Time) Connection {
 	key := status.GetKey()
-	shown := Connection{
+	result := Connection{
 		ID: status.GetId(), Scope: messages.Scope{Tenant: key.GetTenant(), Principal: key.GetPrincipal()},
 		Server: status.GetServer(), URL: key.GetUrl(), Transport: messages.Transport(key.GetTransport()),
 		State: status.GetState(), Revision: status.GetProtocolVersion(), Tools: int(status.GetToolCount()), CatalogueBytes: status.GetCatalogueBytes(),
@@ -75,38 +76,38 @@ func connectionOf(status *messages.ConnectionStatus, now time.Time) Connection {
 		Restarts: int(status.GetRestarts()), Grant: grantOf(status.GetGrant()), Node: status.GetNode(),
 	}
 	if fetched := status.GetCatalogueFetchedUnixMs(); fetched > 0 {
-		shown.CatalogueAge = now.Sub(time.UnixMilli(fetched))
+		result.CatalogueAge = now.Sub(time.UnixMilli(fetched))
 	}
-	return shown
+	return result
 }
 
 // Reconnect is like [Runtime.Disconnect], but keeps the OAuth grants for the next
 // connection.
 func (r *Runtime) Reconnect(ctx context.Context, scope messages.Scope, serverURL string) (int, error) {
-	question, err := leaving(scope, serverURL)
+	request, err := disconnectRequest(scope, serverURL)
 	if err != nil {
 		return 0, err
 	}
-	return r.disconnect(ctx, question)
+	return r.disconnect(ctx, request)
 }
 
-// leaving names the connections of a scope to a server, or to all for "".
-func leaving(scope messages.Scope, serverURL string) (*messages.Disconnect, error) {
-	question := &messages.Disconnect{RequestId: newRunID(), Tenant: scope.Tenant, Principal: scope.Principal}
+// disconnectRequest selects a scope's connections to a server, or to all servers for "".
+func disconnectRequest(scope messages.Scope, serverURL string) (*messages.Disconnect, error) {
+	request := &messages.Disconnect{RequestId: newRequestID(), Tenant: scope.Tenant, Principal: scope.Principal}
 	if serverURL == "" {
-		return question, nil
+		return request, nil
 	}
 	canonical, err := messages.CanonicalAddress(serverURL)
-	question.Url = canonical
-	return question, err
+	request.Url = canonical
+	return request, err
 }
 
-func (r *Runtime) disconnect(ctx context.Context, question *messages.Disconnect) (int, error) {
-	answer, err := ask[*messages.Disconnected](ctx, r, question)
+func (r *Runtime) disconnect(ctx context.Context, request *messages.Disconnect) (int, error) {
+	response, err := ask[*messages.Disconnected](ctx, r, request)
 	if err != nil {
 		return 0, err
 	}
-	return int(answer.GetClosed()), answer.GetFailure().Err()
+	return int(response.GetClosed()), response.GetFailure().Err()
 }
 
 // Disconnect closes a scope's connections to a server and returns their number. An empty
@@ -114,30 +115,30 @@ func (r *Runtime) disconnect(ctx context.Context, question *messages.Disconnect)
 // call in flight gets an outcome. OAuth grants and consents are deleted, and revoked if
 // the authorization server supports RFC 7009. The next use reconnects.
 func (r *Runtime) Disconnect(ctx context.Context, scope messages.Scope, serverURL string) (int, error) {
-	question, err := leaving(scope, serverURL)
+	request, err := disconnectRequest(scope, serverURL)
 	if err != nil {
 		return 0, err
 	}
-	return r.targets.Revoke(ctx, question, false, r.disconnect)
+	return r.targets.Revoke(ctx, request, false, r.disconnect)
 }
 
 // Held lists this process's connections, excluding those of other cluster nodes.
 func (r *Runtime) Held(ctx context.Context) ([]Connection, error) {
-	return connectionsOf(askAt[*messages.Connections](ctx, r, r.pool, &messages.ListConnections{RequestId: newRunID()}))
+	return connectionsOf(askAt[*messages.Connections](ctx, r, r.pool, &messages.ListConnections{RequestId: newRequestID()}))
 }
 
-// askLimit bounds a question to the pool whose asker brought no deadline.
-const askLimit = time.Minute
+// defaultRequestTimeout limits a request to the pool if the caller's context has no deadline.
+const defaultRequestTimeout = time.Minute
 
-// ask puts one question to the connections from outside of the actors, of a cluster's node
-// to those of all nodes, and waits for the answer.
-func ask[Answer any](ctx context.Context, r *Runtime, question any) (Answer, error) {
-	return askAt[Answer](ctx, r, r.front, question)
+// ask sends a request to the connection pool and waits for the response. On a cluster node, the router
+// forwards it to the nodes that it concerns.
+func ask[Response any](ctx context.Context, r *Runtime, request any) (Response, error) {
+	return askAt[Response](ctx, r, r.front, request)
 }
 
-// askAt is ask of one actor, nil in a runtime without connections.
-func askAt[Answer any](ctx context.Context, r *Runtime, at *actor.PID, question any) (Answer, error) {
-	var none Answer
+// askAt is like ask, but sends to the given actor, which is nil in a runtime without MCP.
+func askAt[Response any](ctx context.Context, r *Runtime, at *actor.PID, request any) (Response, error) {
+	var none Response
 	if at == nil {
 		return none, errNoPool
 	}
@@ -146,26 +147,28 @@ func askAt[Answer any](ctx context.Context, r *Runtime, at *actor.PID, question 
 	}
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, askLimit)
+		ctx, cancel = context.WithTimeout(ctx, defaultRequestTimeout)
 		defer cancel()
 	}
-	answer, err := supervision.Ask(ctx, r.system.Root, at, question)
-	if typed, ok := answer.(Answer); ok && err == nil {
+	response, err := supervision.Ask(ctx, r.system.Root, at, request)
+	if typed, ok := response.(Response); ok && err == nil {
 		return typed, nil
 	}
 	if ctx.Err() != nil {
-		return none, gaveUp(ctx.Err())
+		return none, contextFailure(ctx.Err())
 	}
 	return none, failure.New(failure.KindMcpServerUnreachable, "the connection timed out", err)
 }
 
-// gaveUp is why an asker stopped waiting.
-func gaveUp(cause error) error {
+// contextFailure converts the error of a caller's context to a failure.
+func contextFailure(cause error) error {
 	if errors.Is(cause, context.Canceled) {
 		return failure.New(failure.KindCancelled, "the request was cancelled", cause)
 	}
 	return failure.New(failure.KindDeadlineExceeded, "the connection timed out", cause)
 }
+
+func newRequestID() string { return admission.NewRunID() }
 
 var errNoPool = failure.New(failure.KindSpecInvalid, "the runtime has no connections: Options.MCP is not set", nil)
 
@@ -200,11 +203,11 @@ func grantOf(status *messages.GrantStatus) *Grant {
 	if status == nil {
 		return nil
 	}
-	shown := &Grant{State: status.GetState(), Why: status.GetWhy(), Issuer: status.GetIssuer(), Scopes: status.GetScopes()}
+	result := &Grant{State: status.GetState(), Why: status.GetWhy(), Issuer: status.GetIssuer(), Scopes: status.GetScopes()}
 	if until := status.GetValidUntilUnixMs(); until > 0 {
-		shown.ValidUntil = time.UnixMilli(until)
+		result.ValidUntil = time.UnixMilli(until)
 	}
-	return shown
+	return result
 }
 
 // StoredGrant describes an OAuth grant in the token store. It holds no secret.
@@ -225,6 +228,6 @@ func (r *Runtime) DisconnectGrant(ctx context.Context, stored StoredGrant) (int,
 		return 0, failure.New(failure.KindInvalidArguments, "cannot disconnect a grant without a tenant and a URL", nil)
 	}
 	return r.targets.Revoke(ctx, &messages.Disconnect{
-		RequestId: newRunID(), Tenant: stored.Scope.Tenant, Principal: stored.Scope.Principal, Url: stored.URL,
+		RequestId: newRequestID(), Tenant: stored.Scope.Tenant, Principal: stored.Scope.Principal, Url: stored.URL,
 	}, true, r.disconnect)
 }

@@ -24,7 +24,7 @@ type Check struct {
 func (r *Runtime) Checks(ctx context.Context) []Check {
 	checks := r.ChecksWithoutModel(ctx)
 	if endpoint, ok := r.model.(model.Reacher); ok {
-		checks = append(checks, Check{"model", sentence(endpoint.Reach(ctx))})
+		checks = append(checks, Check{"model", errorText(endpoint.Reach(ctx))})
 	}
 	return checks
 }
@@ -33,7 +33,7 @@ func (r *Runtime) Checks(ctx context.Context) []Check {
 // and written. Use it for load balancing: during a model outage a process still serves
 // reads and approvals, and its durable Runs wait.
 func (r *Runtime) ChecksWithoutModel(ctx context.Context) []Check {
-	return []Check{{"runtime", r.Ready().Why}, {"store", sentence(r.checkStore(ctx))}}
+	return []Check{{"runtime", r.Ready().Why}, {"store", errorText(r.checkStore(ctx))}}
 }
 
 // checkStore checks the writes first: a store with a full disk or a locked records table
@@ -48,7 +48,7 @@ func (r *Runtime) checkStore(ctx context.Context) error {
 	return err
 }
 
-func sentence(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -60,7 +60,7 @@ func sentence(err error) string {
 func (r *Runtime) Ready() control.Readiness {
 	refusal := r.refusal()
 	readiness := control.Readiness{
-		Ready: refusal == nil, Why: sentence(refusal), Member: r.cluster != nil && r.cluster.Valid(), Draining: r.draining.Load(),
+		Ready: refusal == nil, Why: errorText(refusal), Member: r.cluster != nil && r.cluster.Valid(), Draining: r.draining.Load(),
 	}
 	if r.cluster != nil {
 		readiness.Node = r.cluster.Name()
@@ -95,7 +95,7 @@ type MemoryUsage struct {
 	// Limit is the budget, InFlight the part that responses, requests and reads use, and Histories the
 	// part that executing Runs use. All are estimates in bytes.
 	Limit, InFlight, Histories int64
-	// Waiting counts the responses, requests and reads that wait for room.
+	// Waiting counts the responses, requests and reads that wait for memory.
 	Waiting int
 }
 

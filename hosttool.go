@@ -82,16 +82,16 @@ func CallIDs(ctx context.Context) (runID, callID string) {
 	return info.RunID, info.CallID
 }
 
-// toolError is a host tool's error as the model reads it.
+// toolError converts a host tool's error to the failure that the model receives.
 func toolError(name string, err error) error {
 	if _, typed := errors.AsType[failure.Failure](err); typed {
 		return err
 	}
-	sentence := err.Error()
-	if sentence == "" {
-		sentence = fmt.Sprintf("tool %s failed without an error message", name)
+	message := err.Error()
+	if message == "" {
+		message = fmt.Sprintf("tool %s failed without an error message", name)
 	}
-	return failure.New(failure.KindMcpToolError, sentence, err)
+	return failure.New(failure.KindMcpToolError, message, err)
 }
 
 func hostResult(name string, out any) (run.HostResult, error) {
@@ -110,7 +110,7 @@ func hostResult(name string, out any) (run.HostResult, error) {
 	return run.HostResult{Text: string(encoded), Structured: encoded}, nil
 }
 
-// hosts is the registered host tools by name.
+// hosts holds the registered host tools by name.
 type hosts map[string]HostTool
 
 func newHosts(tools []HostTool) (hosts, error) {

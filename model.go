@@ -14,13 +14,11 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/anthropic"
 	"github.com/psych-systems/psych-go/model/endpoint"
 	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 const defaultFirstByteTimeout = 10 * time.Minute
@@ -66,7 +64,7 @@ type Endpoint struct {
 	// model requests only.
 	BaseURL string
 	// Key returns the API key for each request; nil sends none. It is not called for a
-	// tenant that has its own key in [Tenant.ModelCredentials].
+	// tenant that has its own key in Tenant.ModelCredentials.
 	Key func(ctx context.Context) (secret.Text, error)
 	// CredentialHeader is the header that carries the key; "" is the API's usual one.
 	CredentialHeader string
@@ -116,8 +114,8 @@ func httpModel[P model.Port](e Endpoint, newPort func(endpoint.Options) (P, erro
 // price is invalid, SetPrices fails and changes nothing.
 func (r *Runtime) SetPrices(prices map[string]model.Prices) error { return r.budgets.SetPrices(prices) }
 
-// connectModels returns the port that serves the model requests of all Runs.
-func (r *Runtime) connectModels() (model.Port, error) {
+// connectModels returns the port of each model endpoint by name, where "" is the default one.
+func (r *Runtime) connectModels() (map[string]model.Port, error) {
 	ports := map[string]model.Port{}
 	var err error
 	if r.options.Model != nil {
@@ -136,27 +134,5 @@ func (r *Runtime) connectModels() (model.Port, error) {
 			return nil, failure.New(failure.KindOf(err), fmt.Sprintf("model endpoint %q: %v", name, err), err)
 		}
 	}
-	return modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets), nil
+	return ports, nil
 }
-
-// admitModels rejects a Spec with an endpoint that is unknown or forbidden to the tenant.
-// A runtime without models only queues Runs for others, so it checks only the policy.
-func (r *Runtime) admitModels(scope messages.Scope, definition spec.Spec) error {
-	for _, candidate := range definition.Model.Candidates() {
-		name := candidate.Endpoint
-		if _, err := r.planes.AdmitModel(scope.Tenant, name); err != nil {
-			return err
-		}
-		connect := r.options.Model
-		if name != "" {
-			connect = r.options.Models[name]
-		}
-		if connect == nil && r.hasModel() {
-			return modelrouter.Unknown(failure.KindSpecInvalid, name)
-		}
-	}
-	return nil
-}
-
-// hasModel reports whether the runtime has any model endpoint.
-func (r *Runtime) hasModel() bool { return r.options.Model != nil || len(r.options.Models) > 0 }

@@ -49,7 +49,7 @@ type Options struct {
 	// Tenants holds each tenant's policy. An unlisted tenant uses the entry "*", or is
 	// unrestricted if there is none. [Runtime.SetTenants] replaces the policies.
 	Tenants map[string]Tenant
-	// Launchers defines the stdio servers, by name. [Tenant.Launchers] grants them.
+	// Launchers defines the stdio servers, by name. Tenant.Launchers grants them.
 	Launchers map[string]launcher.Config
 	// Egress limits outbound connections. The zero value allows HTTPS to public addresses.
 	Egress egress.Policy
@@ -120,7 +120,7 @@ type MCP struct {
 	// Secrets resolves the credentials that Specs name; nil resolves none.
 	Secrets secret.Resolver
 	// Describe returns a server's description for the model. It is called on each turn and
-	// must not block. If it is nil or returns "", [Tenant.Describe] applies, and then the
+	// must not block. If it is nil or returns "", Tenant.Describe applies, and then the
 	// server's own instructions.
 	Describe func(scope messages.Scope, server string) string
 	// CatalogueTTL is how long a tool list is cached if the server specifies no TTL; 0 means 5
@@ -169,7 +169,7 @@ const (
 	defaultPatience         = 24 * time.Hour
 	defaultLease            = 10 * time.Second
 	defaultMaxRuns          = 4000
-	shortestLease           = time.Second
+	minLease                = time.Second
 )
 
 func (o Options) withDefaults() Options {
@@ -188,7 +188,7 @@ func (o Options) withDefaults() Options {
 	o.Patience = cmp.Or(o.Patience, defaultPatience)
 	o.MaxRuns = cmp.Or(o.MaxRuns, defaultMaxRuns)
 	o.MaxRunsPerTenant = cmp.Or(o.MaxRunsPerTenant, max(1, o.MaxRuns/2))
-	o.Lease = max(cmp.Or(o.Lease, defaultLease), shortestLease)
+	o.Lease = max(cmp.Or(o.Lease, defaultLease), minLease)
 	o.Store = o.Faults.Journal(o.Store)
 	if o.MCP != nil {
 		mcp := o.MCP.withDefaults()
@@ -218,7 +218,7 @@ func (m MCP) withDefaults() MCP {
 	return m
 }
 
-// noSecrets resolves nothing.
+// noSecrets is the resolver of a runtime without MCP.Secrets.
 type noSecrets struct{}
 
 func (noSecrets) Resolve(_ context.Context, scope messages.Scope, name string) (secret.Credential, error) {
@@ -226,7 +226,7 @@ func (noSecrets) Resolve(_ context.Context, scope messages.Scope, name string) (
 		fmt.Sprintf("no credential named %q is known for %s", name, scope), nil)
 }
 
-// noSandbox stands for the sandbox of a program that has none.
+// noSandbox rejects all programs. It is the default of Options.Sandbox.
 type noSandbox struct{}
 
 var errNoSandbox = failure.New(failure.KindAccessDenied, "cannot run programs: no sandbox is configured", nil)

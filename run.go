@@ -27,7 +27,7 @@ import (
 type Run struct {
 	id     string
 	cancel func()
-	onText func(piece string)
+	onText func(delta string)
 	// store has the content that abridged records omit.
 	store journal.Store
 
@@ -36,8 +36,7 @@ type Run struct {
 	reading context.Context
 	// records holds the records so far, abridged; record n is at index n-1.
 	records []journal.Record
-	// ended says that no more records follow; err is why, nil when the last record
-	// tells it.
+	// ended means that no more records follow. err is the reason, or nil if the last record has it.
 	ended bool
 	err   error
 	// changed is closed at the next change; nil while no caller waits for one.
@@ -99,7 +98,7 @@ func (r *Run) whole(record journal.Record) journal.Record {
 	}
 }
 
-// await waits for record index; false says that there will be none, or that ctx has ended.
+// await waits for the record at index. It reports false if the Run ends first or ctx is done.
 func (r *Run) await(ctx context.Context, index int) (journal.Record, bool) {
 	for {
 		r.mu.Lock()
@@ -194,14 +193,14 @@ func (r *Run) usage() (total model.Usage, cost float64) {
 	return total, spend.Cost
 }
 
-// rested waits out the moment between a Run's last word here, that it rests, and its end,
-// and reports whether it has ended: whoever resumes it in that moment wants it to go on.
-func (r *Run) rested(ctx context.Context) bool {
+// awaitSuspension reports whether the handle has ended. If the Run has just recorded a suspension, it first
+// waits for the handle to end, so that Resume does not return a handle that is about to.
+func (r *Run) awaitSuspension(ctx context.Context) bool {
 	for {
 		r.mu.Lock()
-		ended, resting, changed := r.ended, len(r.waits()) > 0, r.nextChange()
+		ended, suspended, changed := r.ended, len(r.waits()) > 0, r.nextChange()
 		r.mu.Unlock()
-		if ended || !resting {
+		if ended || !suspended {
 			return ended
 		}
 		select {
@@ -212,7 +211,7 @@ func (r *Run) rested(ctx context.Context) bool {
 	}
 }
 
-// waits is what the Run rests on: its last records, if they say so.
+// waits returns the Suspended entries at the end of the log. r.mu is held.
 func (r *Run) waits() []journal.Suspended {
 	var waits []journal.Suspended
 	for _, record := range slices.Backward(r.records) {
@@ -238,9 +237,9 @@ func (r *Run) Recorded(record journal.Record) {
 }
 
 // Said is called by the runtime for each text delta. Applications must not call it.
-func (r *Run) Said(piece string) {
+func (r *Run) Said(delta string) {
 	if r.onText != nil {
-		r.onText(piece)
+		r.onText(delta)
 	}
 }
 
@@ -258,7 +257,7 @@ func (r *Run) Ended(err error) {
 	r.announce()
 }
 
-// announce wakes all who wait; r.mu is held.
+// announce wakes all waiting callers; r.mu is held.
 func (r *Run) announce() {
 	if r.changed != nil {
 		close(r.changed)
@@ -297,10 +296,10 @@ type follower struct {
 	partial atomic.Bool
 }
 
-func (r *Runtime) newFollower(id string, chosen startOptions) *follower {
+func (r *Runtime) newFollower(id string, notify callbacks) *follower {
 	return &follower{
-		Run:    newRun(id, r.store, chosen.onText, func() { r.scheduler.Cancel(id) }),
-		events: r.events.Publisher(id), onReset: chosen.onReset, onProgress: chosen.onProgress,
+		Run:    newRun(id, r.store, notify.onText, func() { r.scheduler.Cancel(id) }),
+		events: r.events.Publisher(id), onReset: notify.onReset, onProgress: notify.onProgress,
 	}
 }
 

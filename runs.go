@@ -16,13 +16,16 @@ import (
 
 // Runs reads and manages the Runs in a store, whichever process executes them. It does not
 // need a runtime; see [NewRuns].
-type Runs struct{ store journal.Store }
+type Runs struct {
+	store    journal.Store
+	features storeext.Features
+}
 
 // NewRuns returns the Runs of a store.
-func NewRuns(store journal.Store) Runs { return Runs{store} }
+func NewRuns(store journal.Store) Runs { return Runs{store, storeext.Resolve(store)} }
 
 // Runs returns the Runs in this runtime's store.
-func (r *Runtime) Runs() Runs { return Runs{r.store} }
+func (r *Runtime) Runs() Runs { return Runs{r.store, r.features} }
 
 // Store returns the underlying store, possibly in wrappers that have an Unwrap method.
 func (r Runs) Store() journal.Store { return r.store }
@@ -36,31 +39,28 @@ func (r Runs) List(ctx context.Context, query journal.Query) ([]journal.Summary,
 // Search lists the Runs that match filter, newest first. The store must implement
 // [journal.Searcher], as the built-in stores do.
 func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	searcher, err := storeext.As[journal.Searcher](r.store, "search")
-	if err != nil {
-		return nil, err
+	if r.features.Searcher == nil {
+		return nil, storeext.Unsupported("search")
 	}
-	found, err := searcher.Search(ctx, filter)
+	found, err := r.features.Searcher.Search(ctx, filter)
 	return found, runstore.Failure(err)
 }
 
 // Conversations lists conversations; see [journal.Searcher].
 func (r Runs) Conversations(ctx context.Context, filter journal.Filter) ([]journal.Conversation, error) {
-	searcher, err := storeext.As[journal.Searcher](r.store, "conversations")
-	if err != nil {
-		return nil, err
+	if r.features.Searcher == nil {
+		return nil, storeext.Unsupported("conversations")
 	}
-	found, err := searcher.Conversations(ctx, filter)
+	found, err := r.features.Searcher.Conversations(ctx, filter)
 	return found, runstore.Failure(err)
 }
 
 // Stats totals Runs by start time; see [journal.Searcher].
 func (r Runs) Stats(ctx context.Context, filter journal.Filter, step time.Duration) ([]journal.Bucket, error) {
-	searcher, err := storeext.As[journal.Searcher](r.store, "statistics")
-	if err != nil {
-		return nil, err
+	if r.features.Searcher == nil {
+		return nil, storeext.Unsupported("statistics")
 	}
-	found, err := searcher.Stats(ctx, filter, step)
+	found, err := r.features.Searcher.Stats(ctx, filter, step)
 	return found, runstore.Failure(err)
 }
 
@@ -80,11 +80,10 @@ func (r Runs) Follow(ctx context.Context, id string, after int64) iter.Seq2[jour
 // Usage returns totals of model usage, including that of deleted Runs. It requires a
 // [journal.UsageLedger], such as the SQLite or PostgreSQL store.
 func (r Runs) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.UsageTotal, error) {
-	ledger, err := storeext.As[journal.UsageLedger](r.store, "usage reports")
-	if err != nil {
-		return nil, err
+	if r.features.Ledger == nil {
+		return nil, storeext.Unsupported("usage reports")
 	}
-	totals, err := ledger.Usage(ctx, query)
+	totals, err := r.features.Ledger.Usage(ctx, query)
 	return totals, runstore.Failure(err)
 }
 
@@ -130,8 +129,8 @@ func (r Runs) Decline(ctx context.Context, id, callID, by string, options ...Dec
 }
 
 func (r Runs) decide(ctx context.Context, id string, decision approval.Decision, options []DecisionOption) error {
-	for _, choose := range options {
-		choose(&decision)
+	for _, apply := range options {
+		apply(&decision)
 	}
 	return runstore.Decide(ctx, r.store, id, decision)
 }
@@ -147,8 +146,7 @@ func (r Runs) Cancel(ctx context.Context, id, by string) error {
 // history. If the store has an audit log, it records by as the actor. The error for an unfinished Run
 // matches [journal.ErrUnfinished]. The store must be a [journal.Deleter], as the built-in stores are.
 func (r Runs) Delete(ctx context.Context, id, by string) error {
-	audit, _ := storeext.As[journal.AdminStore](r.store, "")
-	return runstore.Delete(ctx, r.store, audit, Scope{Tenant: admin.Platform, Principal: by}, id)
+	return runstore.Delete(ctx, r.store, r.features.Deleter, r.features.Admin, Scope{Tenant: admin.Platform, Principal: by}, id)
 }
 
 // Follow is like [Runs.Follow], but does not poll the store while the Run executes in this

@@ -21,11 +21,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/engine/targets"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
@@ -54,19 +56,21 @@ type Runtime struct {
 	// registered caches the hashes of the Versions that Register accepted.
 	registered *cache.Cache[string, struct{}]
 	store      journal.Store
+	features   storeext.Features
+	admitter   *admission.Admitter
 	model      model.Port
 	budgets    *budget.Enforcer
 	memory     *memory.Budget
 	// reloading serializes reloads and guards egressPolicy.
 	reloading    sync.Mutex
 	egressPolicy egress.Policy
-	// approvals is what holds calls back now.
+	// approvals holds the current approval rules.
 	approvals atomic.Pointer[approval.Rules]
-	// pool is the connections of this process; nil in a runtime without MCP. Whoever asks
-	// a connection asks front: the pool itself, or the router of a node.
+	// pool is the actor that owns this process's connections; nil without MCP. Requests for a connection go to
+	// front, which is the pool or, on a cluster node, the router.
 	pool, front *actor.PID
 	runs        *actor.PID
-	// cluster is what the runtime is as a node; nil in a process of its own.
+	// cluster is nil in a standalone process.
 	cluster *clusternode.Node
 	// owner names this runtime in the journal.
 	owner string
@@ -76,7 +80,7 @@ type Runtime struct {
 	appends   *scheduler.Monitor
 	scheduler *scheduler.Scheduler
 	events    live.Hub
-	// ended is closed when the runtime has been closed to its end.
+	// ended is closed when Close has finished.
 	ended chan struct{}
 	// closed is set by Close and draining by Drain.
 	closed, draining atomic.Bool
@@ -96,6 +100,7 @@ func New(options Options) (*Runtime, error) {
 		return nil, err
 	}
 	r := &Runtime{options: options, hosts: hosts, store: options.Store, owner: newOwner(), ended: make(chan struct{})}
+	r.features = storeext.Resolve(r.store)
 	r.memory = memory.New(options.MemoryBytes)
 	const cachedVersions = 4096
 	r.registered = cache.New[string, struct{}](cachedVersions)
@@ -114,7 +119,7 @@ func New(options Options) (*Runtime, error) {
 		return nil, err
 	}
 	r.planes, r.egressPolicy = policy.NewPlanes(compiled, mcp.Describe), options.Egress
-	r.budgets = &budget.Enforcer{Store: r.store, Owner: r.owner, Budget: r.planes.Budget, Now: options.Faults.Now(nil), Logger: options.Logger}
+	r.budgets = &budget.Enforcer{Ledger: r.features.Ledger, Owner: r.owner, Budget: r.planes.Budget, Now: options.Faults.Now(nil), Logger: options.Logger}
 	if err := r.SetPrices(options.Prices); err != nil {
 		return nil, err
 	}
@@ -134,12 +139,12 @@ func New(options Options) (*Runtime, error) {
 		r.egress.Close()
 		return nil, err
 	}
-	port, err := r.connectModels()
+	ports, err := r.connectModels()
 	if err != nil {
 		r.egress.Close()
 		return nil, err
 	}
-	r.model = options.Faults.Model(port)
+	r.model = options.Faults.Model(modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets))
 	r.targets, err = targets.New(targets.Options{
 		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory, ExchangeTimeout: r.hooks.ExchangeTimeout,
 		Elicitation: mcp.Elicitation, Fenced: r.fenced,
@@ -156,6 +161,10 @@ func New(options Options) (*Runtime, error) {
 			r.egress.Close()
 			return nil, err
 		}
+	}
+	r.admitter = &admission.Admitter{
+		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Register: r.Register,
+		Models: ports, HistoryLimit: r.memory.HistoryLimit(), HasApprovalPolicy: options.Policy != nil,
 	}
 	r.system = supervision.NewSystem(options.Logger)
 	if options.Cluster != nil {
@@ -235,7 +244,7 @@ func (r *Runtime) Register(version spec.Version) error {
 }
 
 // Meter returns a context under which reading Runs counts against a tenant's share of
-// [Options.MemoryBytes], and waits for room. What a read returns stays counted until done is called,
+// [Options.MemoryBytes], and waits while that is used up. What a read returns stays counted until done is called,
 // except that iterators refund each page. Use it for one request of a client at a time.
 func (r *Runtime) Meter(ctx context.Context, tenant string) (metered context.Context, done func()) {
 	return r.memory.Ensure(ctx, tenant)
@@ -293,7 +302,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 	if r.cluster == nil {
 		return err
 	}
-	// Nothing is driven here any more, so that the others take the Runs up now.
+	// No Run executes here any more. Releasing the lease lets other nodes claim the Runs immediately.
 	r.scheduler.Leave(ctx)
 	return errors.Join(err, r.cluster.WaitIdle(ctx))
 }
@@ -302,13 +311,13 @@ func (r *Runtime) Drain(ctx context.Context) error {
 // admitted or decided, whose wait is over, or whose process is dead. It requires a model
 // and a durable store. Runs that are executing when ctx ends continue until
 // [Runtime.Close] hands them over. Tenants take turns, each with at most MaxRunsPerTenant
-// slots. Serve also delivers [Tenant.Webhooks], applies [Options.Retention] and finishes erasures.
+// slots. Serve also delivers Tenant.Webhooks, applies [Options.Retention] and finishes erasures.
 // On a cluster node, Serve returns an error when [Runtime.Lost] is closed.
 func (r *Runtime) Serve(ctx context.Context) error {
-	switch {
-	case !r.hasModel():
-		return errNoModel
-	case !r.store.Durable():
+	if err := r.admitter.CheckHasModel(); err != nil {
+		return err
+	}
+	if !r.store.Durable() {
 		return failure.New(failure.KindInvalidArguments, "Serve needs a durable store; set Options.Store", nil)
 	}
 	defer r.deliverWebhooks(ctx)()
@@ -326,11 +335,10 @@ func (r *Runtime) Serve(ctx context.Context) error {
 // deliverWebhooks sends the store's webhook events until ctx ends, the runtime is closed or stop
 // is called.
 func (r *Runtime) deliverWebhooks(ctx context.Context) (stop func()) {
-	outbox, err := storeext.As[journal.Outbox](r.store, "webhooks")
-	if err != nil {
-		return func() {} // admitStore rejects the Runs that would need it
+	if r.features.Outbox == nil {
+		return func() {} // admission rejects the Runs that would need it
 	}
-	d := &webhook.Dispatcher{Outbox: outbox, Webhooks: r.planes.Webhooks, Client: r.egress.Client, Secrets: r.admin.Secrets, Logger: r.options.Logger}
+	d := &webhook.Dispatcher{Outbox: r.features.Outbox, Webhooks: r.planes.Webhooks, Client: r.egress.Client, Secrets: r.admin.Secrets, Logger: r.options.Logger}
 	return r.background(ctx, d.Run)
 }
 
@@ -349,22 +357,11 @@ func (r *Runtime) background(ctx context.Context, work func(context.Context)) (s
 	return func() { cancel(); running.Wait() }
 }
 
-// admitStore rejects a Run whose tenant needs a feature that the store lacks.
-func (r *Runtime) admitStore(tenant string) (err error) {
-	if r.planes.Budget(tenant) != (model.Budget{}) {
-		_, err = storeext.As[journal.UsageLedger](r.store, "tenant budgets")
-	}
-	if err == nil && len(r.planes.Webhooks(tenant)) > 0 {
-		_, err = storeext.As[journal.Outbox](r.store, "webhooks")
-	}
-	return err
-}
-
 func (r *Runtime) newScheduler() *scheduler.Scheduler {
 	deps := scheduler.Deps{
-		Root: r.system.Root, Runs: r.runs, Store: r.store, Owner: r.owner, Lease: r.lease, Memory: r.memory,
+		Root: r.system.Root, Runs: r.runs, Store: r.store, OwnedLister: r.features.OwnedLister, Owner: r.owner, Lease: r.lease, Memory: r.memory,
 		MaxRuns: r.options.MaxRuns, MaxRunsPerTenant: r.options.MaxRunsPerTenant, Refusal: r.refusal, Register: r.Register, Refresh: r.admin.Sync,
-		NewHandle: func(id string) scheduler.Handle { return r.newFollower(id, startOptions{}) },
+		NewHandle: func(id string) scheduler.Handle { return r.newFollower(id, callbacks{}) },
 		Logger:    r.options.Logger, Observe: r.options.OnSupervision, Middleware: r.hooks.Scheduler,
 	}
 	if c := r.cluster; c != nil {
@@ -390,7 +387,6 @@ func (r *Runtime) isClosed() bool { return r.closed.Load() }
 func newOwner() string { return "owner_" + strings.ToLower(rand.Text()) + sessionkey.OwnerSuffix }
 
 var (
-	errNoModel  = failure.New(failure.KindModelError, "the runtime has no model; set Options.Model", nil)
 	errDraining = failure.New(failure.KindBusy, "the runtime is draining and accepts no new Runs", nil)
 	errClosed   = runstore.ErrClosed
 )

@@ -1,30 +1,15 @@
 package psych
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/guard"
-	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/tracecontext"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
-	"github.com/psych-systems/psych-go/internal/tenant/webhook"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -35,35 +20,26 @@ import (
 // Cancelling ctx cancels the Run; otherwise it finishes by the Spec's deadline. Start
 // fails as [Runtime.Register] does, or if the journal cannot be written.
 func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (*Run, error) {
-	asked, err := newAdmission(scope, version, input, options)
-	if err != nil {
-		return nil, err
-	}
-	if !r.hasModel() && asked.call == nil {
-		return nil, errNoModel
-	}
-	if err := r.Register(version); err != nil {
-		return nil, err
-	}
-	loading, loaded := r.memory.Ensure(ctx, scope.Tenant)
-	defer loaded()
+	return r.start(ctx, newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options))
+}
+
+func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
+	metered, done := r.memory.Ensure(ctx, o.Scope.Tenant)
+	defer done()
 	defer refundLoads(ctx)()
-	records, err := r.firstRecords(loading, asked, r.owner)
+	request := &o.Request
+	records, err := r.admitter.Check(metered, request, r.owner)
 	if err != nil {
 		return nil, err
 	}
-	offered := r.newFollower(asked.id, asked.startOptions)
-	drive := run.Drive{RunID: asked.id, Version: version, Scope: scope, Log: runlog.Abridge(r.store, records), Client: asked.call}
-	var handle scheduler.Handle
-	// Launch delays the first append, so nothing else may know the Run's ID or be due to cancel it.
-	if asked.call != nil && asked.key == "" && len(asked.attachments) == 0 && r.options.Policy == nil && ctx.Err() == nil && r.store.Durable() {
-		handle, err = r.scheduler.Launch(drive, offered, func(log []journal.Record) error { return r.create(ctx, asked, log) })
-	} else {
-		handle, err = r.scheduler.Start(drive, offered, asked.key != "", func() error { return r.create(ctx, asked, records) })
-	}
+	offered := r.newFollower(o.ID, o.callbacks)
+	drive := run.Drive{RunID: o.ID, Version: o.Version, Scope: o.Scope, Log: runlog.Abridge(r.store, records), Client: o.Call}
+	handle, err := r.scheduler.Start(drive, offered, r.admitter.StartMode(ctx, request), records, func(log []journal.Record) error {
+		return r.admitter.Write(ctx, request, log)
+	})
 	switch {
-	case errors.Is(err, errRunExists):
-		return r.Resume(ctx, asked.id, options...)
+	case errors.Is(err, admission.ErrExists):
+		return r.resume(ctx, o.ID, o)
 	case err != nil:
 		return nil, err
 	}
@@ -72,26 +48,23 @@ func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.
 
 // Admit queues a Run and returns its ID. A process that calls [Runtime.Serve] claims the
 // Run, and its deadline starts then. With [Key], a repeated call returns the same ID.
-// Admit fails as [Runtime.Start] does.
+// Admit fails as [Runtime.Start] does, but needs no model.
 func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (string, error) {
-	if err := r.Register(version); err != nil {
-		return "", err
-	}
-	asked, err := newAdmission(scope, version, input, options)
-	if err != nil {
-		return "", err
-	}
-	ctx, done := r.memory.Ensure(ctx, scope.Tenant)
+	return r.enqueue(ctx, &newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options).Request)
+}
+
+func (r *Runtime) enqueue(ctx context.Context, request *admission.Request) (string, error) {
+	ctx, done := r.memory.Ensure(ctx, request.Scope.Tenant)
 	defer done()
-	records, err := r.firstRecords(ctx, asked, "")
+	records, err := r.admitter.Check(ctx, request, "")
 	if err != nil {
-		return asked.id, err
+		return request.ID, err
 	}
-	if err := r.create(ctx, asked, records); err != nil && !errors.Is(err, errRunExists) {
-		return asked.id, err
+	if err := r.admitter.Write(ctx, request, records); err != nil && !errors.Is(err, admission.ErrExists) {
+		return request.ID, err
 	}
 	r.scheduler.Admitted()
-	return asked.id, nil
+	return request.ID, nil
 }
 
 // Resume continues a Run from its journal: one that was decided, that waits for consent, or
@@ -102,19 +75,19 @@ func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.
 // If another process owns the Run, Resume waits for one lease and then fails with
 // [failure.Busy]. It also fails as [Runtime.Register] does for the Run's Spec.
 func (r *Runtime) Resume(ctx context.Context, id string, options ...StartOption) (*Run, error) {
-	var chosen startOptions
-	for _, choose := range options {
-		choose(&chosen)
+	return r.resume(ctx, id, newStartOptions(admission.Request{}, options))
+}
+
+func (r *Runtime) resume(ctx context.Context, id string, o *startOptions) (*Run, error) {
+	if err := r.admitter.CheckHasModel(); err != nil && o.Call == nil {
+		return nil, err
 	}
-	if !r.hasModel() && chosen.call == nil {
-		return nil, errNoModel
-	}
-	if here, ok := r.scheduler.Lookup(ctx, id, true).(*follower); ok && !here.rested(ctx) {
+	if here, ok := r.scheduler.Lookup(ctx, id, true).(*follower); ok && !here.awaitSuspension(ctx) {
 		return here.Run, nil
 	}
 	defer refundLoads(ctx)()
-	offered := r.newFollower(id, chosen)
-	handle, err := r.scheduler.Resume(ctx, id, offered, chosen.call)
+	offered := r.newFollower(id, o.callbacks)
+	handle, err := r.scheduler.Resume(ctx, id, offered, o.Call)
 	if err != nil {
 		return nil, err
 	}
@@ -139,97 +112,58 @@ func refundLoads(ctx context.Context) func() {
 // retried or if options include [Key], [Following], [Attach] or [ByClient]. Otherwise it
 // fails as [Runtime.Start] does.
 func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, options ...StartOption) (*Run, error) {
-	var chosen startOptions
-	for _, choose := range options {
-		choose(&chosen)
-	}
-	if chosen.key != "" || chosen.follows != "" || chosen.call != nil || len(chosen.attachments) > 0 {
+	o := newStartOptions(admission.Request{Version: version}, options)
+	if o.Key != "" || o.Follows != "" || o.Call != nil || len(o.Attachments) > 0 {
 		return nil, failure.New(failure.KindInvalidArguments, "a retry does not accept Key, Following, Attach or ByClient", nil)
 	}
-	plan, err := r.planRetry(ctx, id, version)
-	if err != nil {
+	if err := r.planRetry(ctx, &o.Request, id); err != nil {
 		return nil, err
 	}
-	return r.Start(ctx, plan.scope, plan.version, plan.input, append(slices.Clip(options), plan.link)...)
+	return r.start(ctx, o)
 }
 
 // AdmitRetry is like [Runtime.Retry], but only records the new Run, as [Runtime.Admit]
 // does, and returns its ID.
 func (r *Runtime) AdmitRetry(ctx context.Context, id string, version spec.Version) (string, error) {
-	plan, err := r.planRetry(ctx, id, version)
-	if err != nil {
+	request := &admission.Request{Version: version}
+	if err := r.planRetry(ctx, request, id); err != nil {
 		return "", err
 	}
-	return r.Admit(ctx, plan.scope, plan.version, plan.input, plan.link)
+	return r.enqueue(ctx, request)
 }
 
-// retryPlan holds the arguments that start a retry.
-type retryPlan struct {
-	scope   messages.Scope
-	version spec.Version
-	input   string
-	link    StartOption
-}
-
-func (r *Runtime) planRetry(ctx context.Context, id string, version spec.Version) (retryPlan, error) {
+func (r *Runtime) planRetry(ctx context.Context, request *admission.Request, id string) error {
 	defer refundLoads(ctx)()
-	state, err := runstore.State(ctx, r.store, id, r.memory.HistoryLimit())
-	if err != nil {
-		return retryPlan{}, err
-	}
-	history, err := runstore.RetryHistory(state)
-	if err != nil {
-		return retryPlan{}, err
-	}
-	// The idempotency key allows one retry per Run. A second one would start from the same
-	// turn and repeat the calls of the first.
-	key, pinned := "psych.retry:"+id, *state.Started
-	earlier, err := runstore.Start(ctx, r.store, keyedRunID(pinned.Scope, key))
-	if err != nil {
-		return retryPlan{}, err
-	}
-	if earlier != nil {
-		pinned = *earlier
-	}
-	if earlier != nil || version.Hash() == "" {
-		if version, err = spec.Parse("the Spec of run "+id, pinned.Definition); err != nil {
-			return retryPlan{}, err
-		}
-	}
-	state.Conversation = history
-	return retryPlan{state.Started.Scope, version, state.Started.Input, func(o *startOptions) {
-		o.key, o.retries, o.retried = key, id, state
-		if o.metadata == nil {
-			o.metadata = pinned.Metadata
-		}
-	}}, nil
+	return r.admitter.PlanRetry(ctx, request, id)
 }
 
 // StartOption changes how a Run is started.
 type StartOption func(*startOptions)
 
 type startOptions struct {
-	onText      func(string)
-	onReset     func()
-	onProgress  func(Progress)
-	attachments []model.Part
-	key         string
-	follows     string
-	metadata    map[string]string
-	// traceParent and traceState are the caller's trace context, not yet validated.
-	traceParent, traceState string
-	// retries is the Run that is retried, and retried its state with the history to continue from.
-	retries string
-	retried *journal.State
-	// client is the name of who drives the Run in the place of the model.
-	client string
-	call   *run.Client
+	admission.Request
+	callbacks
+}
+
+// callbacks receive the live updates of a Run. Each may be nil.
+type callbacks struct {
+	onText     func(string)
+	onReset    func()
+	onProgress func(Progress)
+}
+
+func newStartOptions(request admission.Request, options []StartOption) *startOptions {
+	o := &startOptions{Request: request}
+	for _, apply := range options {
+		apply(o)
+	}
+	return o
 }
 
 // OnText registers a function that receives the model's text as it streams. The function
 // must not block.
-func OnText(tell func(piece string)) StartOption {
-	return func(o *startOptions) { o.onText = tell }
+func OnText(receive func(delta string)) StartOption {
+	return func(o *startOptions) { o.onText = receive }
 }
 
 // OnTextReset registers a function that is called when a model request fails in the middle
@@ -253,7 +187,7 @@ func OnProgress(report func(Progress)) StartOption {
 // Type and Data; its MediaType is detected if it is empty. A model that does not accept an
 // attachment receives a one-line placeholder.
 func Attach(parts ...model.Part) StartOption {
-	return func(o *startOptions) { o.attachments = append(o.attachments, parts...) }
+	return func(o *startOptions) { o.Attachments = append(o.Attachments, parts...) }
 }
 
 // Key sets an idempotency key: starts with the same key and scope return the same Run.
@@ -261,23 +195,23 @@ func Attach(parts ...model.Part) StartOption {
 // start fails after the Run was recorded, [Runtime.Serve] or a retry with the same key
 // continues the Run.
 func Key(key string) StartOption {
-	return func(o *startOptions) { o.key = key }
+	return func(o *startOptions) { o.Key = key }
 }
 
 // Following continues the conversation of a finished Run in the same scope, with the input
 // as the next message. The Spec may differ.
 func Following(runID string) StartOption {
-	return func(o *startOptions) { o.follows = runID }
+	return func(o *startOptions) { o.Follows = runID }
 }
 
 // Metadata labels the Run, so that [Runs.Search] can find it. A Run has at most 16 labels, with
 // keys of up to 64 bytes and values of up to 512. A retry inherits them; a follow-up does not.
 func Metadata(labels map[string]string) StartOption {
 	return func(o *startOptions) {
-		if o.metadata == nil && len(labels) > 0 {
-			o.metadata = map[string]string{}
+		if o.Metadata == nil && len(labels) > 0 {
+			o.Metadata = map[string]string{}
 		}
-		maps.Copy(o.metadata, labels)
+		maps.Copy(o.Metadata, labels)
 	}
 }
 
@@ -285,7 +219,7 @@ func Metadata(labels map[string]string) StartOption {
 // values. Invalid values are ignored. Without this option, the Run joins the OpenTelemetry
 // span in the context, if any.
 func TracedBy(traceparent, tracestate string) StartOption {
-	return func(o *startOptions) { o.traceParent, o.traceState = traceparent, tracestate }
+	return func(o *startOptions) { o.TraceParent, o.TraceState = traceparent, tracestate }
 }
 
 // Client describes a tool call that a program makes directly; see [ByClient].
@@ -297,147 +231,5 @@ type Client = run.Client
 // waiting. After a decision, pass the same option to [Runtime.Resume] within one lease; a
 // process that claims the Run without its client aborts it.
 func ByClient(name string, call Client) StartOption {
-	return func(o *startOptions) { o.client, o.call = name, &call }
-}
-
-// admission is a Run that is asked for.
-type admission struct {
-	startOptions
-
-	id      string
-	scope   messages.Scope
-	version spec.Version
-	input   string
-}
-
-func newAdmission(scope messages.Scope, version spec.Version, input string, options []StartOption) (admission, error) {
-	asked := admission{id: newRunID(), scope: scope, version: version, input: input}
-	if _, err := messages.NewScope(scope.Tenant, scope.Principal); err != nil {
-		return asked, err
-	}
-	for _, choose := range options {
-		choose(&asked.startOptions)
-	}
-	if asked.client == "" && strings.TrimSpace(input) == "" {
-		return asked, failure.New(failure.KindInvalidArguments, "the input is empty", nil)
-	}
-	if err := runstore.CheckMetadata(asked.metadata); err != nil {
-		return asked, err
-	}
-	attachments, err := content.Normalize(asked.attachments)
-	if err != nil {
-		return asked, err
-	}
-	asked.attachments = content.WithDigests(scope.Tenant, attachments)
-	if asked.key != "" {
-		asked.id = keyedRunID(scope, asked.key)
-	}
-	return asked, nil
-}
-
-// keyedRunID names the Run of an idempotency key: two who come with one key meet at one
-// log, whose first record only one of them can write.
-func keyedRunID(scope messages.Scope, key string) string {
-	written, _ := json.Marshal([]string{scope.Tenant, scope.Principal, key})
-	sum := sha256.Sum256(written)
-	return "run_" + hex.EncodeToString(sum[:16])
-}
-
-// noHistory is the read-only history of a Run that starts a conversation.
-var noHistory journal.State
-
-// historyOf is the conversation that a Run goes on with. One of another scope is not there.
-func (r *Runtime) historyOf(ctx context.Context, asked admission) (*journal.State, error) {
-	if asked.follows == "" {
-		return cmp.Or(asked.retried, &noHistory), nil
-	}
-	state, err := runstore.State(ctx, r.store, asked.follows, r.memory.HistoryLimit())
-	switch {
-	case err != nil:
-		return nil, err
-	case state.Started.Scope != asked.scope:
-		return nil, runlog.UnknownRun(asked.follows)
-	case state.Finished == nil:
-		return nil, failure.New(failure.KindInvalidArguments,
-			fmt.Sprintf("cannot continue the conversation of run %s: it has not finished", asked.follows), nil)
-	default:
-		return state, nil
-	}
-}
-
-// same checks that a key comes with what it came with first.
-func (r *Runtime) same(ctx context.Context, asked admission) error {
-	first, err := runstore.Start(ctx, r.store, asked.id)
-	if err != nil {
-		return err
-	}
-	if first != nil {
-		if first.Version == asked.version.Hash() && first.Input == asked.input && first.Scope == asked.scope && first.Follows == asked.follows && first.Retries == asked.retries &&
-			maps.Equal(first.Metadata, asked.metadata) &&
-			slices.EqualFunc(first.Attachments, asked.attachments, func(a, b model.Part) bool { return a.Digest == b.Digest && a.Text == b.Text }) {
-			return nil
-		}
-	}
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
-		"idempotency key %q was used for run %s with a different Spec or input, or different metadata", asked.key, asked.id), nil)
-}
-
-// firstRecords returns the records that start a Run.
-func (r *Runtime) firstRecords(ctx context.Context, asked admission, owner string) (records []journal.Record, err error) {
-	if err := r.admin.Fresh(ctx); err != nil {
-		return nil, err
-	}
-	if err := r.planes.AdmitSpec(asked.scope.Tenant, asked.version.Name()); err != nil {
-		return nil, err
-	}
-	if err := r.admin.CheckErasure(asked.scope); err != nil {
-		return nil, err
-	}
-	if err := r.admitStore(asked.scope.Tenant); err != nil {
-		return nil, err
-	}
-	if asked.call == nil {
-		if err := r.admitModels(asked.scope, asked.version.Spec()); err != nil {
-			return nil, err
-		}
-	}
-	history, err := r.historyOf(ctx, asked)
-	if err != nil {
-		return nil, err
-	}
-	conversation, err := runstore.ConversationID(ctx, r.store, history)
-	if err != nil {
-		return nil, err
-	}
-	traceParent, traceState := tracecontext.Caller(ctx, asked.traceParent, asked.traceState)
-	records = []journal.Record{{RunID: asked.id, Seq: 1, At: time.Now().UTC(), Entry: journal.RunStarted{
-		Spec: asked.version.Name(), Version: asked.version.Hash(), Scope: asked.scope, Input: asked.input,
-		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(r.planes.Webhooks(asked.scope.Tenant)), Metadata: asked.metadata,
-		Key: asked.key, Owner: owner, Definition: asked.version.Canonical(), Client: asked.client, Follows: asked.follows, Retries: asked.retries,
-		Conversation: conversation, History: history.Conversation, Compaction: history.Compaction, Attachments: asked.attachments, Guard: int(guard.CountRepeats),
-	}}}
-	return records, nil
-}
-
-// newRunID returns an ID with 115 random bits. Its first three characters come from the clock,
-// so that the Runs of one commit share a page of the store's index instead of writing one each.
-func newRunID() string {
-	const digits = "234567abcdefghijklmnopqrstuvwxyz"
-	tick := time.Now().UnixMilli() >> 5
-	return "run_" + string([]byte{digits[tick>>10&31], digits[tick>>5&31], digits[tick&31]}) + strings.ToLower(rand.Text()[3:])
-}
-
-// errRunExists means that an identical request with the same key has created the Run.
-var errRunExists = errors.New("the run already exists")
-
-// create writes the first records of a Run.
-func (r *Runtime) create(ctx context.Context, asked admission, records []journal.Record) error {
-	// A cancelled append could store a Run that the caller never learns about.
-	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
-	defer cancel()
-	err := r.store.Append(fair.WithTenant(writing, asked.scope.Tenant), asked.id, 0, records)
-	if _, taken := errors.AsType[*journal.Conflict](err); taken && asked.key != "" {
-		return cmp.Or(r.same(ctx, asked), errRunExists)
-	}
-	return runstore.Failure(err)
+	return func(o *startOptions) { o.Client, o.Call = name, &call }
 }

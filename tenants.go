@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
@@ -21,7 +22,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -30,45 +30,20 @@ import (
 //
 // In a map of tenants, the entry "*" applies to every tenant without an entry of its own.
 // Entries are not merged. Patterns are exact names, or prefixes followed by "*".
-type Tenant struct {
-	// Servers reserves aliases: a Spec may use such an alias only for the given URL.
-	Servers map[string]string
-	// Allow lists patterns of permitted tools, by alias. Nil permits everything. Otherwise
-	// a server without patterns is closed: it offers no tools and receives no request.
-	Allow map[string][]string
-	// DenyHosts narrows the process's egress for this tenant.
-	DenyHosts []string
-	// Describe tells the model what each server is for, by alias.
-	Describe map[string]string
-	// Credentials binds secrets, by name, to the URLs of the MCP servers that they may be
-	// used for. It covers bearer tokens, OAuth client secrets and private keys. The entry
-	// "*" applies to unlisted secrets, which are otherwise unrestricted.
-	Credentials map[string][]string
-	// Specs lists patterns of the Specs that the tenant may see and start. Nil permits all.
-	Specs []string
-	// Models lists patterns of the model endpoints that the tenant may use, where "default"
-	// is [Options.Model]. Nil permits all.
-	Models []string
-	// ModelCredentials names the tenant's own key for a model endpoint, by endpoint name.
-	// These secrets are never sent to an MCP server or an authorization server.
-	ModelCredentials map[string]string
-	// Launchers lists patterns of the [Options.Launchers] that the tenant may use. Nil permits
-	// none. In Servers and Credentials, a launcher's URL is "stdio:NAME".
-	Launchers []string
-	// MaxProcesses limits the tenant's stdio servers on each node. The default is 32.
-	MaxProcesses int
-	// Budget limits the tenant's model usage across all processes. It requires the SQLite or
-	// PostgreSQL store.
-	Budget model.Budget
-	// Webhooks, by name, are notified when a Run suspends or finishes. They require the SQLite
-	// or PostgreSQL store, and [Runtime.Serve] delivers them.
-	Webhooks map[string]journal.Webhook
-	// Retention overrides [Options.Retention], field by field.
-	Retention journal.Retention
-	// DeleteRuns is who may delete a Run through the API: "owner", which is the default and includes
-	// admins, or "admin".
-	DeleteRuns string
-}
+//
+// Tenant has the fields of [config.Tenant], which documents them, except that DenyHosts []string
+// takes the place of Egress:
+//
+//	psych.Tenant{
+//		Allow:     map[string][]string{"github": {"get_*", "search"}},
+//		DenyHosts: []string{"*.internal.example.com"},
+//	}
+//
+// In Models and ModelCredentials, the endpoint "default" is [Options.Model]. Model keys are never
+// sent to an MCP server or an authorization server. In Servers and Credentials, the URL of one of the
+// [Options.Launchers] is "stdio:NAME". Budget and Webhooks require the SQLite or PostgreSQL store,
+// and [Runtime.Serve] delivers the webhooks. Retention overrides [Options.Retention].
+type Tenant policy.Tenant
 
 func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
 	settings := make(map[string]policy.Tenant, len(tenants))
@@ -78,7 +53,7 @@ func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
 	return policy.New(settings)
 }
 
-// PermitsSpec reports whether a tenant may see and start the named Spec; see [Tenant.Specs].
+// PermitsSpec reports whether a tenant may see and start the named Spec; see Tenant.Specs.
 func (r *Runtime) PermitsSpec(tenant, name string) bool {
 	return r.planes.AdmitSpec(tenant, name) == nil
 }
@@ -117,7 +92,7 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	for name := range r.options.Models {
 		r.admin.Config.Models[name] = config.Model{}
 	}
-	store := cmp.Or(r.options.AdminStore, r.store)
+	store := storeext.Find[journal.AdminStore](cmp.Or(r.options.AdminStore, r.store))
 	if r.admin.Registry, err = registry.Load(context.Background(), store, r.applyStored, r.options.Logger); err != nil {
 		return err
 	}
@@ -128,12 +103,12 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 
 // manageData sets up retention, export and erasure.
 func (r *Runtime) manageData(mcp MCP) error {
-	sessionKey, err := sessionkey.New(r.store, r.options.SecretKeys)
+	sessionKey, err := sessionkey.New(r.features, r.options.SecretKeys)
 	if err != nil {
 		return err
 	}
 	r.data = &lifecycle.Manager{
-		Store: r.store, Tokens: mcp.TokenStore, Registry: r.admin.Registry, Planes: r.planes, SessionKey: sessionKey,
+		Store: r.store, Features: r.features, Tokens: mcp.TokenStore, Registry: r.admin.Registry, Planes: r.planes, SessionKey: sessionKey,
 		Launchers: stdio.Normalize(r.options.Launchers, "."), Logger: r.options.Logger,
 		Disconnect: func(ctx context.Context, scope messages.Scope) (err error) {
 			if r.pool != nil {

@@ -50,7 +50,7 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 	if err != nil {
 		return Tools{}, err
 	}
-	// Both are lists in JSON too where there is nothing in them.
+	// Empty lists must encode as [] and not as null.
 	return Tools{
 		Servers: append([]journal.OfferedServer{}, resolved.Servers...), Tools: append([]offer.Explained{}, resolved.Explain()...),
 		Definitions: resolved.Definitions(),
@@ -95,12 +95,12 @@ func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definitio
 	return resolved.WithPrograms(definition.CodeExecution), nil
 }
 
-// servers asks the servers of a Spec for their tools, all at once.
+// servers lists the tools of a Spec's servers concurrently.
 func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition spec.Spec, session string) []offer.Server {
 	servers := make([]offer.Server, len(definition.MCPServers))
-	var asking sync.WaitGroup
+	var listing sync.WaitGroup
 	for i, server := range definition.MCPServers {
-		asking.Go(func() {
+		listing.Go(func() {
 			snapshot, err := r.snapshot(ctx, scope, server, session)
 			servers[i] = offer.Server{
 				Alias: server.Name, Snapshot: snapshot, Unreachable: err,
@@ -109,7 +109,7 @@ func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition 
 			}
 		})
 	}
-	asking.Wait()
+	listing.Wait()
 	return servers
 }
 
@@ -130,8 +130,8 @@ func (r *Runtime) snapshot(ctx context.Context, scope messages.Scope, server spe
 	return snapshot, err
 }
 
-// catalogueAt asks the connection of a key for its tools, and makes the key anew
-// where that is stale: its credential was rotated, or its grant consented to.
+// catalogueAt returns the tool list of the target that find resolves. It resolves the target again if its pool
+// key is stale, because the credential was rotated or the user gave consent.
 func (r *Runtime) catalogueAt(ctx context.Context, authorize bool, find func() (*messages.Target, error)) (*messages.Snapshot, error) {
 	for rekeyed := 0; ; rekeyed++ {
 		target, err := find()
@@ -145,17 +145,17 @@ func (r *Runtime) catalogueAt(ctx context.Context, authorize bool, find func() (
 	}
 }
 
-// catalogue asks a connection for its tools.
+// catalogue requests the tool list from a target's connection.
 func (r *Runtime) catalogue(ctx context.Context, target *messages.Target, authorize bool) (*messages.Snapshot, error) {
-	question := &messages.GetCatalogue{RequestId: newRunID(), Target: target, Authorize: authorize}
+	request := &messages.GetCatalogue{RequestId: newRequestID(), Target: target, Authorize: authorize}
 	if deadline, ok := ctx.Deadline(); ok {
-		question.DeadlineUnixMs = deadline.UnixMilli()
+		request.DeadlineUnixMs = deadline.UnixMilli()
 	}
-	answer, err := ask[*messages.Catalogue](ctx, r, question)
+	response, err := ask[*messages.Catalogue](ctx, r, request)
 	if err != nil {
 		return nil, err
 	}
-	return answer.GetSnapshot(), answer.GetFailure().Err()
+	return response.GetSnapshot(), response.GetFailure().Err()
 }
 
 // ProbeTarget is a server to connect to.
@@ -245,14 +245,13 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 }
 
 const (
-	// settleTime is how long the owner of a grant may take to tell of a token that was used
-	// already, and settlePoll how often it is asked.
+	// settleTime limits how long Probe waits for a grant's status, and settlePoll is the polling interval.
 	settleTime = time.Second
 	settlePoll = 10 * time.Millisecond
 )
 
-// settled is a grant with whose token a server was just reached: its owner's word of it may
-// come after the server's answer.
+// settled waits until a grant has left the acquiring state. A server's response can arrive before the status
+// update for the token that the request used.
 func (r *Runtime) settled(ctx context.Context, target *messages.Target, seen *Grant) *Grant {
 	for until := time.Now().Add(settleTime); seen != nil && seen.State == "acquiring" && time.Now().Before(until); seen = r.grantAt(ctx, target) {
 		select {
@@ -264,7 +263,7 @@ func (r *Runtime) settled(ctx context.Context, target *messages.Target, seen *Gr
 	return seen
 }
 
-// grantAt is the grant of a key as its connection tells of it; nil when it does not.
+// grantAt returns the grant that a target's connection reports, or nil.
 func (r *Runtime) grantAt(ctx context.Context, target *messages.Target) *Grant {
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
 // Journal wraps a journal store with the plan's faults. It returns store if there are none.
-// Of the store's optional methods, the wrapper keeps only Owned.
+// Of the store's optional methods, only Owned and ReadPage are subject to faults.
 func (p *Plan) Journal(store journal.Store) journal.Store {
 	if !p.faulty(Journal) {
 		return store
@@ -105,10 +106,8 @@ func (s *faultyJournal) Orphans(ctx context.Context, now time.Time, limit int, e
 
 // Owned calls the store's optional method, or fails with [errors.ErrUnsupported].
 func (s *faultyJournal) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
-	lister, ok := s.Store.(interface {
-		Owned(ctx context.Context, owner string) ([]journal.Orphan, error)
-	})
-	if !ok {
+	lister := storeext.Find[storeext.OwnedLister](s.Store)
+	if lister == nil {
 		return nil, errors.ErrUnsupported
 	}
 	if err := s.plan.inject(ctx, Journal, "Owned"); err != nil {

@@ -158,8 +158,8 @@ func One(ctx context.Context, store journal.Store, id string, seq int64, detail 
 
 // Document returns content that an abridged record refers to. The caller charges its size first.
 func Document(ctx context.Context, store journal.Store, digest string) ([]byte, error) {
-	pager, found := storeext.Find[journal.Pager](store)
-	if !found {
+	pager := storeext.Find[journal.Pager](store)
+	if pager == nil {
 		return nil, &journal.UnknownDocument{Digest: digest}
 	}
 	return pager.ReadDocument(ctx, digest)

@@ -104,7 +104,7 @@ func (s *Scheduler) perform(effect any) {
 	case inspect:
 		s.workers.Go(func() {
 			result := inspected{id: e.id, attempt: e.attempt, permanent: true}
-			release, err := s.inspections.Acquire(fair.WithTenant(s.life, e.tenant), 1)
+			release, err := s.inspections.Acquire(fair.WithTenant(s.lifetime, e.tenant), 1)
 			if err != nil {
 				return
 			}
@@ -133,7 +133,7 @@ func (s *Scheduler) perform(effect any) {
 		s.workers.Go(func() {
 			var result ownedListed
 			result.err = s.work("cannot list the runs of this process", func(ctx context.Context) (err error) {
-				result.runs, err = owned(ctx, s.deps.Store, s.deps.Owner)
+				result.runs, err = s.deps.owned(ctx)
 				return err
 			})
 			s.post(result)
@@ -143,20 +143,20 @@ func (s *Scheduler) perform(effect any) {
 
 // tick posts a tick unless one is queued, so that none pile up during a restart.
 func (s *Scheduler) tick() {
-	if s.life.Err() == nil && !s.ticking.Swap(true) {
+	if s.lifetime.Err() == nil && !s.ticking.Swap(true) {
 		s.post(tick{cancelled: s.deps.Lease.takeCancelled()})
 	}
 }
 
 // work runs a store operation with a timeout, turns its panic into an error and logs it.
 func (s *Scheduler) work(failed string, do func(context.Context) error, fields ...zap.Field) (err error) {
-	ctx, stop := context.WithTimeout(s.life, runstore.Timeout)
+	ctx, stop := context.WithTimeout(s.lifetime, runstore.Timeout)
 	defer stop()
 	defer func() {
 		if reason := recover(); reason != nil {
 			err, fields = errPanicked, append(fields, zap.String("reason", fmt.Sprint(reason)), zap.Stack("stack"))
 		}
-		if err != nil && s.life.Err() == nil && !errors.Is(err, runstore.ErrClosed) {
+		if err != nil && s.lifetime.Err() == nil && !errors.Is(err, runstore.ErrClosed) {
 			s.deps.Logger.Warn(failed, append(fields, zap.Error(err))...)
 		}
 	}()

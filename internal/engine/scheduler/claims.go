@@ -136,7 +136,7 @@ func (m *machine) onInspected(e inspected) {
 	}
 }
 
-// wants reports whether an unfinished Run is still this process's concern.
+// wants reports whether this process should claim or keep tracking an unfinished Run.
 func (m *machine) wants(r *entry, s snapshot) bool {
 	switch expires := s.standing.ExpiresAt; {
 	case s.standing.Status == journal.StatusSuspended:
@@ -162,7 +162,7 @@ func (m *machine) claim(r *entry, s snapshot) {
 		m.park(r, s.standing.RetryAt)
 	case r.client == nil && m.now.Before(s.clientUntil):
 		m.park(r, s.clientUntil)
-	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaim(), !r.hasSlot && !m.hasRoom(r.tenant):
+	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaim(), !r.hasSlot && !m.hasCapacity(r.tenant):
 		m.park(r, r.claimAt)
 	case s.ownership == ownerExpired && s.ends:
 		m.inspectAndTake(r, s.takeover)

@@ -130,12 +130,12 @@ type (
 		tenant  string
 		attempt uint64
 		handle  Handle
-		// cancel records a cancellation. release gives up this process's ownership.
+		// cancel records a cancellation. release drops this process's ownership.
 		cancel, release bool
 		// takeover, if set, is recorded. fail, if set, finishes the Run.
 		takeover takeover
 		fail     error
-		// forCaller loads the log even if the Run has finished or its tenant has no room.
+		// forCaller loads the log even if the Run has finished or its tenant's memory budget is full.
 		forCaller bool
 	}
 	listOrphans struct {
@@ -166,8 +166,8 @@ type snapshot struct {
 	cancelled bool
 	// clientUntil is how long a decided gateway call is left to its client.
 	clientUntil time.Time
-	// takeovers counts those without progress. If the owner has expired, takeover describes the next
-	// one, and ends means that it would finish the Run instead of executing it.
+	// takeovers counts the consecutive takeovers without progress. If the owner has expired, takeover
+	// describes the next one, and ends means that it would finish the Run instead of executing it.
 	takeovers int
 	takeover  takeover
 	ends      bool

@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// inspect performs the effect of that name.
 func (s *Scheduler) inspect(ctx context.Context, e inspect) inspected {
 	result := inspected{id: e.id, attempt: e.attempt, snapshot: snapshot{at: time.Now()}}
 	result.err = s.fill(ctx, e, &result.snapshot)
@@ -94,8 +93,8 @@ func isPermanent(err error) bool {
 	return corrupt || incomplete || newer || errors.Is(err, journal.ErrClosed) || failure.KindOf(err) == failure.KindInvalidArguments
 }
 
-// update appends what the inspection requires, and returns the Run's summary. It also returns the log
-// if that was at hand.
+// update appends what the inspection requires, and returns the Run's summary. It also returns the log if it
+// had to load it.
 func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []journal.Record, error) {
 	if e.takeover.from != "" { // the inspection may have waited
 		if current, err := s.ownership(ctx, e.takeover.from); err != nil {

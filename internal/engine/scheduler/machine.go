@@ -17,11 +17,11 @@ type settings struct {
 	// preferred reports whether a Run's ID hashes to this process.
 	preferred func(id string) bool
 	newHandle func(id string) Handle
-	// hasMemory reports whether a tenant's histories leave room for another Run.
+	// hasMemory reports whether a tenant's memory budget can hold another Run's history.
 	hasMemory func(tenant string) bool
 }
 
-// conditions are the inputs that the shell samples for each event.
+// conditions are the inputs that the actor samples for each event.
 type conditions struct {
 	now time.Time
 	// refusal is why the process may not start or claim Runs; nil if it may.
@@ -47,8 +47,7 @@ type entry struct {
 
 	handle Handle
 	client *run.Client
-	// held means that a caller has the handle, and waited that the handle has outlived
-	// an execution.
+	// held means that a caller has the handle, and waited that the handle has outlived an execution.
 	held, waited bool
 	// tracked means that the machine wakes the Run at claimAt. For any other waiting Run,
 	// claimAt only suppresses the store's listings.
@@ -85,7 +84,7 @@ type machine struct {
 	draining bool
 	drains   []request
 
-	// effects is the output. The shell removes what it has performed.
+	// effects is the output. The actor removes those that it has performed.
 	effects []any
 }
 
@@ -188,7 +187,7 @@ func (m *machine) onStartFailed(e startFailed) {
 	}
 }
 
-// withdraw has a Run aborted if it turns out to be stored.
+// withdraw marks a Run to be aborted if it turns out to be stored.
 func (m *machine) withdraw(id string) {
 	m.withdrawn[id] = withdrawnRounds
 	m.reconcileSoon()
@@ -323,6 +322,6 @@ func (m *machine) freeSlot(r *entry) {
 	m.count(r.tenant, -1)
 }
 
-func (m *machine) hasRoom(tenant string) bool {
+func (m *machine) hasCapacity(tenant string) bool {
 	return m.slots < m.maxRuns && m.byTenant[tenant] < m.maxPerTenant && m.hasMemory(tenant)
 }

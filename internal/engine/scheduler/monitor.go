@@ -46,11 +46,6 @@ func (m *Monitor) ReadPage(ctx context.Context, runID string, after int64, detai
 	return runlog.Page(ctx, m.Store, runID, after, detail)
 }
 
-// Owned lists the unfinished Runs of an owner.
-func (m *Monitor) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
-	return owned(ctx, m.Store, owner)
-}
-
 func (m *Monitor) begin() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

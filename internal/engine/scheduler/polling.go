@@ -104,7 +104,7 @@ func (m *machine) wake() {
 }
 
 func (m *machine) claimable(r *entry) bool {
-	return r.phase == waiting && !m.now.Before(r.claimAt) && m.mayClaim() && m.hasRoom(r.tenant)
+	return r.phase == waiting && !m.now.Before(r.claimAt) && m.mayClaim() && m.hasCapacity(r.tenant)
 }
 
 func (m *machine) poll() {
@@ -113,7 +113,7 @@ func (m *machine) poll() {
 	}
 	var full []string
 	for tenant := range m.byTenant {
-		if !m.hasRoom(tenant) {
+		if !m.hasCapacity(tenant) {
 			full = append(full, tenant)
 		}
 	}
@@ -142,7 +142,7 @@ func (m *machine) onOrphans(e orphansListed) {
 				continue
 			}
 		}
-		if m.starting[id] > 0 || !m.hasRoom(orphan.Tenant) {
+		if m.starting[id] > 0 || !m.hasCapacity(orphan.Tenant) {
 			continue
 		}
 		if r := m.entry(orphan); m.claimable(r) {

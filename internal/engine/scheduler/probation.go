@@ -8,8 +8,8 @@ import (
 // maxProbation is how long a suspect that neither makes progress nor stops delays the next one.
 const maxProbation = time.Minute
 
-// probation recovers suspects one at a time. A suspect is a Run that has lost a second owner without
-// progress in between. If one of them crashes the process, the others are not counted as its cause.
+// probation recovers suspects one at a time. A suspect is a Run that has lost a second owner without progress
+// in between. If one of them crashes the process, the crash does not count against the others.
 type probation struct {
 	// onProbation is the suspect that is being recovered until probationUntil, or nil.
 	onProbation    *entry
@@ -49,7 +49,7 @@ func (m *machine) nextSuspect() {
 	var next *entry
 	waiters := false
 	for _, r := range m.parked {
-		if waiters = waiters || r.suspect; !r.suspect || r.phase != waiting || !m.hasRoom(r.tenant) {
+		if waiters = waiters || r.suspect; !r.suspect || r.phase != waiting || !m.hasCapacity(r.tenant) {
 			continue
 		}
 		if next == nil || cmp.Or(cmp.Compare(m.suspectTurns[r.tenant], m.suspectTurns[next.tenant]), cmp.Compare(r.attempt, next.attempt)) < 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -26,6 +27,8 @@ type Deps struct {
 	// Runs is the supervisor of the Run actors.
 	Runs  *actor.PID
 	Store journal.Store
+	// OwnedLister is nil if the store has no Owned method.
+	OwnedLister storeext.OwnedLister
 	// Owner identifies this process in the store.
 	Owner string
 	// Lease is nil if the store is not durable.
@@ -65,8 +68,8 @@ type Scheduler struct {
 	machine *machine
 	events  []any
 
-	// life ends the workers and the unanswered requests.
-	life        context.Context
+	// lifetime is cancelled by Close, which stops the workers and fails the pending requests.
+	lifetime    context.Context
 	stop        context.CancelFunc
 	workers     sync.WaitGroup
 	inspections *fair.Semaphore
@@ -84,11 +87,11 @@ func New(deps Deps) *Scheduler {
 	if deps.Lease != nil {
 		fixed.durable, fixed.lease = true, deps.Lease.length
 	}
-	life, stop := context.WithCancel(context.Background())
-	s := &Scheduler{deps: deps, machine: newMachine(fixed), life: life, stop: stop, inspections: fair.New(fair.Limits{Total: maxInspections})}
+	lifetime, stop := context.WithCancel(context.Background())
+	s := &Scheduler{deps: deps, machine: newMachine(fixed), lifetime: lifetime, stop: stop, inspections: fair.New(fair.Limits{Total: maxInspections})}
 	s.pid = deps.Root.Spawn(s.props())
 	if fixed.durable {
-		s.workers.Go(func() { every(life, tickInterval, s.tick) })
+		s.workers.Go(func() { every(lifetime, tickInterval, s.tick) })
 	}
 	return s
 }
@@ -101,23 +104,41 @@ func (s *Scheduler) call(ctx context.Context, to request, event any) response {
 		return got
 	case <-ctx.Done():
 		return response{err: ctx.Err()}
-	case <-s.life.Done():
+	case <-s.lifetime.Done():
 		return response{err: runstore.ErrClosed}
 	}
 }
 
-// Start reserves a slot, calls write to append drive.Log, and executes the Run. If keyed,
-// other callers may start the same ID: the result may then be their handle, and a Run that
-// is stored although write failed continues instead of being aborted.
-func (s *Scheduler) Start(drive run.Drive, handle Handle, keyed bool, write func() error) (Handle, error) {
+// StartMode specifies when [Scheduler.Start] writes a new Run's first record.
+type StartMode int
+
+const (
+	// WriteFirst stores the record before the Run executes. If the write reports an error but stored
+	// the Run, the Run is aborted.
+	WriteFirst StartMode = iota
+	// WriteFirstKeyed is WriteFirst for an ID that other callers may start too. Start may return their
+	// handle, and a Run that is stored despite an error continues.
+	WriteFirstKeyed
+	// WriteBatched executes the Run first, and stores its records up to the first one with an effect in
+	// one append. A client's call then needs one commit instead of three before it is sent. Nothing else
+	// may know the Run's ID or be due to cancel it.
+	WriteBatched
+)
+
+// Start reserves a slot, calls write once with the Run's first records, and executes the Run. first is
+// the unabridged form of drive.Log.
+func (s *Scheduler) Start(drive run.Drive, handle Handle, mode StartMode, first []journal.Record, write func([]journal.Record) error) (Handle, error) {
+	if mode == WriteBatched {
+		return s.startBatched(drive, handle, write)
+	}
 	// The requests cannot be abandoned, because that would leak the slot.
 	ctx, to := context.Background(), make(request, 1)
 	id, tenant := drive.RunID, drive.Scope.Tenant
 	if got := s.call(ctx, to, reserve{to, id, tenant, drive.Client != nil}); got.err != nil {
 		return nil, got.err
 	}
-	if err := write(); err != nil {
-		s.post(startFailed{id: id, tenant: tenant, withdraw: !keyed})
+	if err := write(first); err != nil {
+		s.post(startFailed{id: id, tenant: tenant, withdraw: mode != WriteFirstKeyed})
 		return nil, err
 	}
 	drive.Begun = true
@@ -211,7 +232,7 @@ func (s *Scheduler) Leave(ctx context.Context) {
 	if len(withdrawn) == 0 {
 		return
 	}
-	runs, err := owned(ctx, s.deps.Store, s.deps.Owner)
+	runs, err := s.deps.owned(ctx)
 	for _, one := range runs {
 		if _, found := slices.BinarySearch(withdrawn, one.RunID); found {
 			err = errors.Join(err, s.inspect(ctx, inspect{id: one.RunID, cancel: true}).err)

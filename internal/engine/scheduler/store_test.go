@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 )
@@ -32,7 +33,8 @@ func TestOwned_FallsBackToPagedQueries(t *testing.T) {
 		}
 	}
 	for _, view := range []journal.Store{store, struct{ journal.Store }{store}, withoutOwned{store}} {
-		if runs, err := owned(t.Context(), view, "owner0"); err != nil || len(runs) != pageSize/2+5 {
+		deps := Deps{Store: view, OwnedLister: storeext.Resolve(view).OwnedLister, Owner: "owner0"}
+		if runs, err := deps.owned(t.Context()); err != nil || len(runs) != pageSize/2+5 {
 			t.Errorf("%T: %d runs, %v", view, len(runs), err)
 		}
 	}

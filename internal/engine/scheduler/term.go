@@ -2,7 +2,7 @@ package scheduler
 
 import "time"
 
-// term is what a process knows from the renewals of its lease.
+// term holds the deadlines that follow from the renewals of this process's lease.
 type term struct {
 	// until is the start of the last successful renewal plus the lease.
 	until time.Time

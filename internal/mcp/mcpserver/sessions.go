@@ -67,8 +67,8 @@ type verifiedSession struct {
 
 // NewSessions returns the sessions of all processes that use store.
 func NewSessions(store journal.Store, key *sessionkey.Key) *Sessions {
-	notes, err := storeext.As[journal.NoteStore](store, "gateway sessions")
-	if err != nil && !store.Durable() {
+	notes := storeext.Find[journal.NoteStore](store)
+	if notes == nil && !store.Durable() {
 		notes = &memoryNotes{notes: map[noteKey]note{}}
 	}
 	return &Sessions{notes: notes, key: key, verified: map[string]verifiedSession{}, waiting: map[Address]*subscription{}}

@@ -28,16 +28,10 @@ const (
 	purpose      = "psych-go gateway session key 1"
 )
 
-// migrator is implemented by the SQL stores. In other stores the key stays unsealed.
-type migrator interface {
-	LiveOwners(ctx context.Context) ([]string, error)
-	DeleteNote(ctx context.Context, scope messages.Scope, name string) error
-}
-
 // Key is a deployment's session key. It is safe for concurrent use.
 type Key struct {
 	notes journal.NoteStore
-	store migrator
+	store storeext.KeyMigrator
 	// tokenKeys is empty if the key is not to be sealed. The first one seals, and all of them open.
 	tokenKeys []seal.Key
 	cached    atomic.Pointer[[]byte]
@@ -45,16 +39,15 @@ type Key struct {
 	deleted atomic.Bool
 }
 
-// New returns the key of all processes that use store. It performs no I/O. If the store cannot hold
+// New returns the key of all processes that share a store. It performs no I/O. If the store cannot hold
 // notes, the key is private to this process.
-func New(store journal.Store, tokenKeys []secret.Text) (*Key, error) {
-	k := &Key{}
-	var err error
-	if k.notes, err = storeext.As[journal.NoteStore](store, ""); err != nil {
+func New(features storeext.Features, tokenKeys []secret.Text) (*Key, error) {
+	k := &Key{notes: features.Notes, store: features.KeyMigrator}
+	if k.notes == nil {
 		k.cached.Store(new([]byte(rand.Text())))
-		tokenKeys = nil
-	} else if k.store, err = storeext.As[migrator](store, ""); err != nil {
-		tokenKeys = nil
+	}
+	if k.notes == nil || k.store == nil {
+		return k, nil
 	}
 	for _, tokenKey := range tokenKeys {
 		derived, err := seal.Derive(tokenKey, purpose)

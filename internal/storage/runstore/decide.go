@@ -19,7 +19,7 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
 	}
 	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
-		// What comes to wait while others write was not decided by anybody.
+		// If the append is retried, the decision must not apply to a wait that was added in the meantime.
 		decision.Seen = cmp.Or(decision.Seen, state.Seq)
 		resumed, err := approval.Decide(state, decision, now)
 		if expired, late := errors.AsType[*approval.Expired](err); late {
@@ -29,15 +29,15 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 			return approval.Abandon(state, expired.Wait), err
 		}
 		if err == nil && resumed.Reason == journal.ReasonInput {
-			err = fit(&resumed, state.Call(resumed.CallID).Wait, state.Started.Client == "")
+			err = checkAnswer(&resumed, state.Call(resumed.CallID).Wait, state.Started.Client == "")
 		}
 		return []journal.Entry{resumed}, err
 	})
 }
 
-// fit holds an answer against what a server asked for; what is declined is declined as a
-// whole. A gateway client applies defaults itself, so its answer is not completed.
-func fit(resumed *journal.Resumed, wait *journal.Suspended, addDefaults bool) error {
+// checkAnswer validates an answer against a server's input requests. A refusal declines all of them. A gateway
+// client applies defaults itself, so its answer is not completed.
+func checkAnswer(resumed *journal.Resumed, wait *journal.Suspended, addDefaults bool) error {
 	requests, err := elicitation.Parse(wait.Input.Requests)
 	if err != nil {
 		return failure.New(failure.KindInternal, fmt.Sprintf("cannot parse the input request of call %s: %v", wait.CallID, err), err)
@@ -74,11 +74,11 @@ func Cancel(ctx context.Context, store journal.Store, id, by string) error {
 	})
 }
 
-// mostAttempts bounds how often a decision is made again because others wrote.
-const mostAttempts = 20
+// maxAttempts limits the attempts of a write that conflicts with other appends.
+const maxAttempts = 20
 
-// write appends what the state of a Run calls for; where others have written meanwhile,
-// it looks again. The error comes back although entries are written.
+// write appends the entries that decide returns for a Run's state, and starts over after a conflict. It
+// returns the error of decide even if it has written entries.
 func write(ctx context.Context, store journal.Store, id string, decide func(*journal.State, time.Time) ([]journal.Entry, error)) error {
 	for attempt := 1; ; attempt++ {
 		summary, err := Summarize(ctx, store, id)
@@ -96,7 +96,7 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 			records[i] = journal.Record{RunID: id, Seq: state.Seq + int64(i) + 1, At: now, Entry: entry}
 		}
 		err = store.Append(ctx, id, state.Seq, records)
-		if _, moved := errors.AsType[*journal.Conflict](err); moved && attempt < mostAttempts {
+		if _, conflict := errors.AsType[*journal.Conflict](err); conflict && attempt < maxAttempts {
 			continue
 		}
 		if err != nil {

@@ -13,10 +13,9 @@ import (
 )
 
 // Delete deletes a finished Run. If log is not nil, it records the attempt and its outcome.
-func Delete(ctx context.Context, store journal.Store, log journal.AdminStore, actor messages.Scope, id string) error {
-	deleter, err := storeext.As[journal.Deleter](store, "deletion")
-	if err != nil {
-		return err
+func Delete(ctx context.Context, store journal.Store, deleter journal.Deleter, log journal.AdminStore, actor messages.Scope, id string) error {
+	if deleter == nil {
+		return storeext.Unsupported("deletion")
 	}
 	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	switch {

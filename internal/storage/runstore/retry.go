@@ -14,7 +14,7 @@ import (
 // stays in it with its outcome. RetryHistory fails with [failure.InvalidArguments] if the Run
 // cannot be retried.
 func RetryHistory(state *journal.State) ([]model.Message, error) {
-	if why := obstacle(state); why != "" {
+	if why := whyNotRetryable(state); why != "" {
 		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), nil)
 	}
 	history := slices.Clone(state.Conversation)
@@ -45,7 +45,7 @@ func appendText(result *model.Message, text string) {
 	}
 }
 
-func obstacle(state *journal.State) string {
+func whyNotRetryable(state *journal.State) string {
 	switch {
 	case state.Finished == nil:
 		return "it has not finished"

@@ -20,7 +20,7 @@ func apply(t *testing.T, state *journal.State, log ...journal.Entry) {
 	}
 }
 
-func TestHistory_EndsAtLastGoodTurn(t *testing.T) {
+func TestRetryHistory_EndsAtLastGoodTurn(t *testing.T) {
 	calls := []journal.RequestedCall{{CallID: "a", Name: "pay"}}
 	request := journal.ModelCallFinished{Turn: 1, Text: "paying", ToolCalls: calls}
 	started := journal.ToolCallStarted{CallID: "a", Name: "pay"}
@@ -61,7 +61,7 @@ func TestHistory_EndsAtLastGoodTurn(t *testing.T) {
 	}
 }
 
-func TestHistory_RejectsRunsThatCannotBeRetried(t *testing.T) {
+func TestRetryHistory_RejectsRunsThatCannotBeRetried(t *testing.T) {
 	for want, log := range map[string]entries{
 		"has not finished": {journal.RunStarted{}},
 		"completed":        {journal.RunStarted{}, journal.RunFinished{State: journal.StateCompleted}},

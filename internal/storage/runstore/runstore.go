@@ -19,7 +19,7 @@ func Records(ctx context.Context, store journal.Store, id string, after int64) (
 		return nil, Failure(err)
 	}
 	if len(records) == 0 {
-		_, err = standing(ctx, store, id)
+		_, err = statusOf(ctx, store, id)
 	}
 	return records, err
 }
@@ -28,7 +28,7 @@ func Records(ctx context.Context, store journal.Store, id string, after int64) (
 // an unknown Run.
 func Each(ctx context.Context, store journal.Store, id string, after int64) iter.Seq2[journal.Record, error] {
 	return func(yield func(journal.Record, error) bool) {
-		if _, err := standing(ctx, store, id); err != nil {
+		if _, err := statusOf(ctx, store, id); err != nil {
 			yield(journal.Record{}, err)
 			return
 		}
@@ -44,7 +44,7 @@ func Each(ctx context.Context, store journal.Store, id string, after int64) iter
 func Page(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
 	records, more, err := runlog.Page(ctx, store, id, after, detail)
 	if err == nil && len(records) == 0 {
-		_, err = standing(ctx, store, id)
+		_, err = statusOf(ctx, store, id)
 	}
 	return records, more, Failure(err)
 }
@@ -85,8 +85,8 @@ func Start(ctx context.Context, store journal.Store, id string) (*journal.RunSta
 	return nil, nil
 }
 
-// standing tells where a Run stands, without its records.
-func standing(ctx context.Context, store journal.Store, id string) (journal.Status, error) {
+// statusOf returns a Run's status without reading its records.
+func statusOf(ctx context.Context, store journal.Store, id string) (journal.Status, error) {
 	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	switch {
 	case err != nil:
@@ -98,14 +98,14 @@ func standing(ctx context.Context, store journal.Store, id string) (journal.Stat
 	}
 }
 
-// followPoll is how often a Run is looked at that is followed.
+// followPoll is the polling interval of Follow.
 const followPoll = 200 * time.Millisecond
 
 // Follow polls for records after a sequence number until the Run finishes or ctx is done.
 func Follow(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) iter.Seq2[journal.Record, error] {
 	return func(yield func(journal.Record, error) bool) {
-		// Of a Run that has ended there may be nothing behind what was seen, not even its end.
-		status, err := standing(ctx, store, id)
+		// The status is needed because a finished Run may have no record after the given one.
+		status, err := statusOf(ctx, store, id)
 		for polls := 1; ; polls++ {
 			if err != nil && ctx.Err() == nil {
 				yield(journal.Record{}, err)
@@ -128,7 +128,7 @@ func Follow(ctx context.Context, store journal.Store, id string, after int64, de
 			case <-time.After(followPoll):
 			}
 			if polls%10 == 0 { // the Run may have finished and been deleted between two polls
-				status, err = standing(ctx, store, id)
+				status, err = statusOf(ctx, store, id)
 			}
 		}
 	}

@@ -24,9 +24,8 @@ import (
 const (
 	// pollInterval is the time between the checks of an idle request.
 	pollInterval = time.Second
-	// A check stays valid for reuseFactor times its duration, and at most for maxReuse. That is
-	// microseconds for a local lookup, and spares a remote authenticator on short requests and
-	// fast streams.
+	// A check stays valid for reuseFactor times its duration, and at most for maxReuse. That is microseconds
+	// for a local lookup, and limits the load on a remote authenticator from short requests and fast streams.
 	reuseFactor = 8
 	maxReuse    = 100 * time.Millisecond
 	// outageLimit is how long a request waits, without reading or writing, for an authenticator

@@ -42,8 +42,10 @@ func (m *Manager) checkErasable() error {
 	if !m.Store.Durable() {
 		return failure.New(failure.KindInvalidArguments, "erasure needs a durable store; set Options.Store", errors.ErrUnsupported)
 	}
-	_, err := storeext.As[journal.Deleter](m.Store, "erasure")
-	return err
+	if m.Features.Deleter == nil {
+		return storeext.Unsupported("erasure")
+	}
+	return nil
 }
 
 // revokeGrants precedes the erasure, because it needs the Scope's policy and client secrets.
@@ -117,18 +119,12 @@ func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.T
 	return !pending, nil
 }
 
-// scrubber is implemented by the SQL stores.
-type scrubber interface {
-	Rebuild(ctx context.Context) error
-	ClearLog(ctx context.Context) error
-}
-
 // scrub removes the copies of deleted data from SQLite's files. It fails while the write-ahead log
 // has some. A failed rebuild is only logged, so that a full disk does not block an erasure.
 func (m *Manager) scrub(ctx context.Context) error {
-	store, unsupported := storeext.As[scrubber](m.Store, "")
-	if unsupported != nil {
-		return nil //nolint:nilerr // the store has no files to scrub
+	store := m.Features.Scrubber
+	if store == nil {
+		return nil
 	}
 	if err := store.ClearLog(ctx); err != nil { // so that retries do not fill the log with rebuilds
 		return err
@@ -158,7 +154,7 @@ func (m *Manager) deleteLeftovers(ctx context.Context) error {
 		}
 		pace(0).pause(ctx, start)
 	}
-	if store, err := storeext.As[scrubber](m.Store, ""); err == nil {
+	if store := m.Features.Scrubber; store != nil {
 		failed = cmp.Or(failed, store.ClearLog(ctx))
 	}
 	return failed

@@ -97,7 +97,7 @@ func (m *Manager) exportGrants(ctx context.Context, scope messages.Scope, w *Wri
 }
 
 func (m *Manager) exportUsage(ctx context.Context, scope messages.Scope, w *Writer) error {
-	ledger, _ := storeext.As[journal.UsageLedger](m.Store, "")
+	ledger := m.Features.Ledger
 	if ledger == nil || scope.Principal != "" {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (m *Manager) exportUsage(ctx context.Context, scope messages.Scope, w *Writ
 }
 
 func (m *Manager) exportDeliveries(ctx context.Context, scope messages.Scope, w *Writer) error {
-	outbox, _ := storeext.As[journal.Outbox](m.Store, "")
+	outbox := m.Features.Outbox
 	for after := ""; outbox != nil && w.err == nil; {
 		page, err := outbox.Deliveries(ctx, scope, after, exportPage)
 		if len(page) == 0 {
@@ -125,9 +125,9 @@ func (m *Manager) exportDeliveries(ctx context.Context, scope messages.Scope, w 
 
 // exportRuns pages by start time, because a Run that served as the cursor could be deleted meanwhile.
 func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Writer) error {
-	searcher, err := storeext.As[journal.Searcher](m.Store, "export")
-	if err != nil {
-		return err
+	searcher := m.Features.Searcher
+	if searcher == nil {
+		return storeext.Unsupported("export")
 	}
 	filter := journal.Filter{Query: journal.Query{Tenant: scope.Tenant, Principal: scope.Principal}}
 	written := map[string]bool{} // the Runs with the oldest start time so far

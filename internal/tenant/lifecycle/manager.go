@@ -11,6 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -26,6 +28,7 @@ const pollInterval = time.Second
 // Manager manages the data of one runtime. It is safe for concurrent use.
 type Manager struct {
 	Store    journal.Store
+	Features storeext.Features
 	Tokens   tokenstore.Store
 	Registry *registry.Registry
 	Planes   *policy.Planes
@@ -83,11 +86,7 @@ func (m *Manager) warn(ctx context.Context, message string, err error, fields ..
 
 // sleep reports false if ctx has ended.
 func sleep(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(duration):
-	}
-	return ctx.Err() == nil
+	return backoff.Sleep(ctx, duration) == nil && ctx.Err() == nil
 }
 
 // pace limits the share of time that deletion occupies the store. Each level doubles the batch size

@@ -10,7 +10,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
@@ -97,9 +96,9 @@ func (p pass) unfinished(ctx context.Context, id string) bool {
 }
 
 func (p pass) deleteRuns(ctx context.Context) error {
-	deleter, err := storeext.As[journal.Deleter](p.Store, "erasure")
-	if err != nil {
-		return err
+	deleter := p.Features.Deleter
+	if deleter == nil {
+		return storeext.Unsupported("erasure")
 	}
 	batches := 0
 	return p.repeat(ctx, func() (int64, error) {
@@ -124,33 +123,25 @@ func (p pass) deleteTokenRecords(ctx context.Context) error {
 }
 
 func (p pass) deleteDeliveries(ctx context.Context) error {
-	return deleteRows(ctx, p, func(outbox journal.Outbox) (int64, error) { return outbox.DeleteDeliveries(ctx, p.Scope, rowBatch) })
-}
-
-func (p pass) deleteUsage(ctx context.Context) error {
-	if p.Scope.Principal != "" {
-		return nil // totals name no principal, and the tenant's budget depends on them
+	if p.Features.Outbox == nil {
+		return nil
 	}
-	return deleteRows(ctx, p, func(ledger journal.UsageLedger) (int64, error) {
-		return ledger.DeleteUsage(ctx, p.Scope.Tenant, rowBatch)
-	})
+	return p.repeat(ctx, func() (int64, error) { return p.Features.Outbox.DeleteDeliveries(ctx, p.Scope, rowBatch) })
 }
 
-// noteDeleter is implemented by the SQL stores. In other stores, a Scope's notes only expire.
-type noteDeleter interface {
-	DeleteNotes(ctx context.Context, scope messages.Scope, limit int) (int64, error)
+// deleteUsage skips a principal: totals name none, and the tenant's budget depends on them.
+func (p pass) deleteUsage(ctx context.Context) error {
+	if p.Features.Ledger == nil || p.Scope.Principal != "" {
+		return nil
+	}
+	return p.repeat(ctx, func() (int64, error) { return p.Features.Ledger.DeleteUsage(ctx, p.Scope.Tenant, rowBatch) })
 }
 
 func (p pass) deleteNotes(ctx context.Context) error {
-	return deleteRows(ctx, p, func(notes noteDeleter) (int64, error) { return notes.DeleteNotes(ctx, p.Scope, rowBatch) })
-}
-
-// deleteRows deletes the data of an optional feature, if the store has it.
-func deleteRows[T any](ctx context.Context, p pass, batch func(T) (int64, error)) error {
-	if store, err := storeext.As[T](p.Store, ""); err == nil {
-		return p.repeat(ctx, func() (int64, error) { return batch(store) })
+	if p.Features.NoteDeleter == nil {
+		return nil
 	}
-	return nil
+	return p.repeat(ctx, func() (int64, error) { return p.Features.NoteDeleter.DeleteNotes(ctx, p.Scope, rowBatch) })
 }
 
 // repeat calls batch, with pauses, until it deletes nothing.

@@ -31,11 +31,11 @@ func (m *Manager) SetRetention(defaults journal.Retention) error {
 }
 
 // CheckStore fails if a retention period is set and the store cannot delete Runs.
-func (m *Manager) CheckStore(tenants *policy.Policy, defaults journal.Retention) (err error) {
-	if tenants.ShortestRetention(defaults) != journal.Forever {
-		_, err = storeext.As[journal.Deleter](m.Store, "retention")
+func (m *Manager) CheckStore(tenants *policy.Policy, defaults journal.Retention) error {
+	if m.Features.Deleter == nil && tenants.ShortestRetention(defaults) != journal.Forever {
+		return storeext.Unsupported("retention")
 	}
-	return err
+	return nil
 }
 
 // Retention returns the default periods.
@@ -85,9 +85,9 @@ func (m *Manager) Sweep(ctx context.Context) (int, error) { return m.sweep(ctx, 
 // sweep gives each tenant one batch in turn. One tenant's error does not stop the others.
 func (m *Manager) sweep(ctx context.Context, speed pace) (total int, failed error) {
 	now := time.Now()
-	deleter, err := storeext.As[journal.Deleter](m.Store, "retention")
-	if err != nil {
-		return 0, err
+	deleter := m.Features.Deleter
+	if deleter == nil {
+		return 0, storeext.Unsupported("retention")
 	}
 	queue, err := deletions(ctx, deleter, speed.batch())
 	if err := cmp.Or(err, m.Registry.Sync(ctx)); err != nil {

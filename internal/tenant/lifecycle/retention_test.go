@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -47,8 +48,8 @@ func TestSweep_IsPacedAndKeepsUp(t *testing.T) {
 	for perSecond, maxShare := range map[int]float64{6: 0.1, 50: 0.35} {
 		synctest.Test(t, func(t *testing.T) {
 			store := &steadyStore{start: time.Now(), perSecond: perSecond}
-			replica, err := registry.Load(t.Context(), store, nil, zap.NewNop())
-			m := &Manager{Store: store, Registry: replica, Planes: policy.NewPlanes(&policy.Policy{}, nil), Logger: zap.NewNop()}
+			replica, err := registry.Load(t.Context(), nil, nil, zap.NewNop())
+			m := &Manager{Store: store, Features: storeext.Resolve(store), Registry: replica, Planes: policy.NewPlanes(&policy.Policy{}, nil), Logger: zap.NewNop()}
 			if err := errors.Join(err, m.SetRetention(journal.Retention{Runs: journal.Period(time.Minute)})); err != nil {
 				t.Fatal(err)
 			}

@@ -14,7 +14,6 @@ import (
 
 // fixedStore serves a list of resources.
 type fixedStore struct {
-	journal.Store
 	journal.AdminStore
 	head      int64
 	resources []journal.Resource

@@ -55,16 +55,16 @@ type Registry struct {
 	index index
 }
 
-// Load returns a replica that has loaded all resources.
-func Load(ctx context.Context, store journal.Store, apply ApplyTenants, logger *zap.Logger) (*Registry, error) {
+// Load returns a replica that has loaded all resources. The store may be nil.
+func Load(ctx context.Context, store journal.AdminStore, apply ApplyTenants, logger *zap.Logger) (*Registry, error) {
 	r := &Registry{
-		applyTenants: apply, logger: logger, stop: func() {}, index: newIndex(),
+		store: store, applyTenants: apply, logger: logger, stop: func() {}, index: newIndex(),
 		syncing: make(chan struct{}, 1), writing: fair.New(fair.Limits{Total: 1}),
 	}
-	if r.store, r.unsupported = storeext.As[journal.AdminStore](store, "administration"); r.unsupported == nil {
-		if err := r.load(ctx); err != nil {
-			return nil, failure.New(failure.KindInternal, "cannot load the stored tenant policies: "+err.Error(), err)
-		}
+	if store == nil {
+		r.unsupported = storeext.Unsupported("administration")
+	} else if err := r.load(ctx); err != nil {
+		return nil, failure.New(failure.KindInternal, "cannot load the stored tenant policies: "+err.Error(), err)
 	}
 	return r, nil
 }

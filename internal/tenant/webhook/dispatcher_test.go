@@ -40,7 +40,7 @@ func newDispatcher(respond transport) *Dispatcher {
 	}
 }
 
-func TestAttempt_RetriesEnd(t *testing.T) {
+func TestAttempt_LimitsRetries(t *testing.T) {
 	for _, test := range []struct {
 		status, requests int
 		retryAfter       string
@@ -71,7 +71,7 @@ func TestSigners_RejectsInvalidSecretsWithoutQuotingThem(t *testing.T) {
 	}
 }
 
-func TestDispatcher_SlowReceiverDelaysNoOther(t *testing.T) {
+func TestDispatcher_SlowReceiverDoesNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "psych.db"))
 		if err != nil {

@@ -25,7 +25,8 @@ const (
 // Enforcer is shared by the Runs of a process. Set all fields and call [Enforcer.SetPrices]
 // before its first use.
 type Enforcer struct {
-	Store journal.Store
+	// Ledger is nil if the store does not support tenant budgets.
+	Ledger journal.UsageLedger
 	// Owner names this process in the store.
 	Owner string
 	// Budget returns a tenant's current budget.
@@ -59,9 +60,8 @@ var errReserved = errors.New("the rest of the budget is reserved")
 // reserve returns nil once a request may be sent. It waits while the rest of the budget is reserved
 // or the store is unavailable. The Run has already used unrecorded, which the store does not have.
 func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorded journal.Spend) error {
-	ledger, err := storeext.As[journal.UsageLedger](e.Store, "tenant budgets")
-	if err != nil {
-		return err
+	if e.Ledger == nil {
+		return storeext.Unsupported("tenant budgets")
 	}
 	stored, _ := e.queues.LoadOrStore(r.Tenant, &queue{store: make(chan struct{}, 1), poll: make(chan struct{}, 1)})
 	q := stored.(*queue)
@@ -72,7 +72,7 @@ func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorde
 		}
 		defer func() { <-q.store }()
 		for first := true; ; first = false {
-			verdict, err := e.transact(ctx, ledger, r, unrecorded)
+			verdict, err := e.transact(ctx, r, unrecorded)
 			if err == nil {
 				return verdict
 			}
@@ -103,12 +103,12 @@ func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorde
 }
 
 // transact tries to reserve once. The verdict is valid if the store's error is nil.
-func (e *Enforcer) transact(ctx context.Context, ledger journal.UsageLedger, r journal.Reservation, unrecorded journal.Spend) (verdict, err error) {
+func (e *Enforcer) transact(ctx context.Context, r journal.Reservation, unrecorded journal.Spend) (verdict, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	budget := e.Budget(r.Tenant)
 	r.Owner, r.At, r.Spend = e.Owner, e.Now(), r.Add(unrecorded)
-	err = ledger.ReserveUsage(ctx, r, func(balance journal.Balance) bool {
+	err = e.Ledger.ReserveUsage(ctx, r, func(balance journal.Balance) bool {
 		verdict = checkTenant(budget, balance, unrecorded, r.At)
 		if unrecorded != (journal.Spend{}) {
 			// Only the reservation accounts for this usage, so the Run keeps it. It must not wait

@@ -45,7 +45,7 @@ func (m *smallModel) Generate(_ context.Context, request model.Request, _ func(s
 	return response, nil
 }
 
-// conversation plays a Run's turns against a smallModel.
+// conversation simulates a Run's turns against a smallModel.
 type conversation struct {
 	smallModel
 	step Step
@@ -58,8 +58,8 @@ func newConversation(window int, reportsCounts bool) *conversation {
 	}}
 }
 
-func (c *conversation) add(said int, results ...int) {
-	response, replies := model.Message{Role: model.RoleAssistant, Text: strings.Repeat("s", said)}, []model.Message(nil)
+func (c *conversation) add(textBytes int, results ...int) {
+	response, replies := model.Message{Role: model.RoleAssistant, Text: strings.Repeat("s", textBytes)}, []model.Message(nil)
 	for i, size := range results {
 		id := fmt.Sprintf("c%d-%d", len(c.step.History.Messages), i)
 		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: id, Name: "read"})
@@ -92,7 +92,7 @@ func TestOverflow_AlwaysRecoversWithValidHistory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newConversation(rapid.IntRange(3000, 60_000).Draw(t, "window"), rapid.Bool().Draw(t, "counts"))
 		for range rapid.IntRange(1, 12).Draw(t, "turns") {
-			c.add(rapid.IntRange(0, 8000).Draw(t, "said"), rapid.SliceOfN(rapid.IntRange(0, 40_000), 0, 4).Draw(t, "results")...)
+			c.add(rapid.IntRange(0, 8000).Draw(t, "text bytes"), rapid.SliceOfN(rapid.IntRange(0, 40_000), 0, 4).Draw(t, "results")...)
 			before := c.last
 			compactions, err := c.turn()
 			if err != nil {
@@ -146,7 +146,7 @@ func TestOverflow_ContextTokensAvoidsRejections(t *testing.T) {
 	}
 }
 
-func TestOverflow_LargeWindowIsUsedWhole(t *testing.T) {
+func TestOverflow_NoCompactionWhileHistoryFits(t *testing.T) {
 	c := newConversation(4_000_000, true)
 	for range 100 {
 		c.add(10, 30_000)

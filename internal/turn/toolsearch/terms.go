@@ -41,16 +41,16 @@ func split(text string) (words []string) {
 
 // stem removes English inflections. The result is always a prefix of the word.
 func stem(word string) string {
-	const shortest = 3
+	const minLength = 3
 	for _, suffixes := range [][]string{{"s"}, {"ing", "ion", "ed", "e"}, {"y", "i"}} {
 		for _, suffix := range suffixes {
-			if rest, ok := strings.CutSuffix(word, suffix); ok && len(rest) >= shortest {
+			if rest, ok := strings.CutSuffix(word, suffix); ok && len(rest) >= minLength {
 				word = rest
 				break
 			}
 		}
 	}
-	if n := len(word); n > shortest && word[n-1] == word[n-2] && 'a' <= word[n-1] && word[n-1] <= 'z' {
+	if n := len(word); n > minLength && word[n-1] == word[n-2] && 'a' <= word[n-1] && word[n-1] <= 'z' {
 		return word[:n-1]
 	}
 	return word

@@ -11,22 +11,20 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// maxDraftAge is how long a Run may go unrecorded while it waits for a server's tool list.
-const maxDraftAge = 25 * time.Millisecond
+// maxBatchAge is how long a Run may go unrecorded while it waits for a server's tool list.
+const maxBatchAge = 25 * time.Millisecond
 
-// Launch is like [Scheduler.Start] for a client's Run without an idempotency key, but needs
-// one commit instead of three before the call is sent. The Run starts executing first, and
-// write receives all its records up to the first one that has an effect.
-func (s *Scheduler) Launch(drive run.Drive, handle Handle, write func([]journal.Record) error) (Handle, error) {
-	d, to := newDraft(s.deps.Store, drive.Log), make(request, 1)
-	drive.Begun, drive.Store = true, d
+// startBatched implements [WriteBatched].
+func (s *Scheduler) startBatched(drive run.Drive, handle Handle, write func([]journal.Record) error) (Handle, error) {
+	b, to := newBatch(s.deps.Store, drive.Log), make(request, 1)
+	drive.Begun, drive.Store = true, b
 	if got := s.call(context.Background(), to, launch{to, drive, handle}); got.err != nil {
-		d.resolve(got.err)
+		b.resolve(got.err)
 		return nil, got.err
 	}
-	err := write(d.collect())
+	err := write(b.collect())
 	s.post(launched{id: drive.RunID, failed: err != nil})
-	d.resolve(err)
+	b.resolve(err)
 	return handle, err
 }
 
@@ -57,14 +55,14 @@ func (m *machine) onLaunched(e launched) {
 	delete(m.starting, e.id)
 	if e.failed {
 		m.withdraw(e.id)
-		m.emit(forward{run.CancelRequested{RunID: e.id}}) // the actor reads the draft and stops
+		m.emit(forward{run.CancelRequested{RunID: e.id}}) // the actor reads the batch and stops
 	}
 }
 
-// draft is the store of one Run whose first append is delayed. It acknowledges records that
+// batch is the store of one Run whose first append is delayed. Its Buffer method accepts records that
 // only prepare a call without writing them. That is safe because no caller knows the Run's ID
 // yet, so there is no other reader or writer, and a crash loses nothing that had an effect.
-type draft struct {
+type batch struct {
 	journal.Store
 	// sealed is done when records is complete, and resolved is closed when failed is set.
 	sealed   sync.WaitGroup
@@ -76,60 +74,60 @@ type draft struct {
 	isSealed bool
 }
 
-func newDraft(store journal.Store, log []journal.Record) *draft {
+func newBatch(store journal.Store, log []journal.Record) *batch {
 	const usual = 4 // up to tool_call_started
-	d := &draft{Store: store, records: append(make([]journal.Record, 0, usual), log...), resolved: make(chan struct{})}
-	d.sealed.Add(1)
-	return d
+	b := &batch{Store: store, records: append(make([]journal.Record, 0, usual), log...), resolved: make(chan struct{})}
+	b.sealed.Add(1)
+	return b
 }
 
 // collect waits until the records must be written, and returns them.
-func (d *draft) collect() []journal.Record {
-	timer := time.AfterFunc(maxDraftAge, d.seal)
+func (b *batch) collect() []journal.Record {
+	timer := time.AfterFunc(maxBatchAge, b.seal)
 	defer timer.Stop()
-	d.sealed.Wait()
-	return d.records
+	b.sealed.Wait()
+	return b.records
 }
 
-func (d *draft) seal() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.isSealed {
-		d.isSealed = true
-		d.sealed.Done()
+func (b *batch) seal() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.isSealed {
+		b.isSealed = true
+		b.sealed.Done()
 	}
 }
 
 // resolve reports the result of the first append.
-func (d *draft) resolve(err error) {
-	d.failed = err != nil
-	close(d.resolved)
+func (b *batch) resolve(err error) {
+	b.failed = err != nil
+	close(b.resolved)
 }
 
 // Buffer adds records to the first append, unless one has an effect or that append has started.
-func (d *draft) Buffer(expected int64, records []journal.Record) bool {
-	return !slices.ContainsFunc(records, hasEffect) && d.add(expected, records)
+func (b *batch) Buffer(expected int64, records []journal.Record) bool {
+	return !slices.ContainsFunc(records, hasEffect) && b.add(expected, records)
 }
 
-func (d *draft) add(expected int64, records []journal.Record) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.isSealed || expected != int64(len(d.records)) {
+func (b *batch) add(expected int64, records []journal.Record) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.isSealed || expected != int64(len(b.records)) {
 		return false
 	}
-	d.records = append(d.records, records...)
+	b.records = append(b.records, records...)
 	return true
 }
 
 // Append implements [journal.Store].
-func (d *draft) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	added := d.add(expected, records)
-	if err := d.flush(ctx, runID); err != nil || added {
+func (b *batch) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	added := b.add(expected, records)
+	if err := b.flush(ctx, runID); err != nil || added {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
 	defer cancel()
-	return d.Store.Append(ctx, runID, expected, records)
+	return b.Store.Append(ctx, runID, expected, records)
 }
 
 func hasEffect(record journal.Record) bool {
@@ -138,26 +136,26 @@ func hasEffect(record journal.Record) bool {
 }
 
 // Read implements [journal.Store].
-func (d *draft) Read(ctx context.Context, runID string, after int64) ([]journal.Record, error) {
-	if err := d.flush(ctx, runID); err != nil {
+func (b *batch) Read(ctx context.Context, runID string, after int64) ([]journal.Record, error) {
+	if err := b.flush(ctx, runID); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
 	defer cancel()
-	return d.Store.Read(ctx, runID, after)
+	return b.Store.Read(ctx, runID, after)
 }
 
 // flush waits for the first append. If that failed, it returns a conflict, which stops the
 // Run's actor without a retry.
-func (d *draft) flush(ctx context.Context, runID string) error {
-	d.seal()
+func (b *batch) flush(ctx context.Context, runID string) error {
+	b.seal()
 	select {
-	case <-d.resolved:
+	case <-b.resolved:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if d.failed {
-		return &journal.Conflict{RunID: runID, Expected: int64(len(d.records))}
+	if b.failed {
+		return &journal.Conflict{RunID: runID, Expected: int64(len(b.records))}
 	}
 	return nil
 }

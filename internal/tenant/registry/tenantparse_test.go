@@ -15,8 +15,8 @@ const omitted = ""
 // fields has, for each field of a policy, a value and the changes that a tenant's admin may and may
 // not make.
 var fields = map[string]struct {
-	value              string
-	permitted, refused []string
+	value               string
+	permitted, rejected []string
 }{
 	"servers":           {`{a: "https://a.example"}`, []string{`{a: "https://a.example", b: "https://b.example"}`}, []string{omitted, `{a: "https://b.example"}`, `{a: "https://a.example", b: "https://a.example"}`}},
 	"allow":             {`{a: [get_*], b: []}`, []string{`{}`, `{a: [get_one]}`}, []string{omitted, `{a: [get*]}`, `{b: [get_one]}`}},
@@ -86,11 +86,11 @@ func TestEscalations_CoverEveryField(t *testing.T) {
 		if !listed {
 			t.Errorf("decide whether a tenant's admin may change %s, and add it to fields", name)
 		}
-		for refused, values := range map[bool][]string{false: append(field.permitted, field.value), true: field.refused} {
+		for rejected, values := range map[bool][]string{false: append(field.permitted, field.value), true: field.rejected} {
 			for _, value := range values {
 				got, err := current.Escalations("acme", settingsWith(t, map[string]string{name: value}))
-				if err != nil || refused != (len(got) > 0) || refused && !strings.HasPrefix(got[0], name) {
-					t.Errorf("%s: %s gives %q, %v; want refused = %v", name, value, got, err, refused)
+				if err != nil || rejected != (len(got) > 0) || rejected && !strings.HasPrefix(got[0], name) {
+					t.Errorf("%s: %s gives %q, %v; want rejected = %v", name, value, got, err, rejected)
 				}
 			}
 		}

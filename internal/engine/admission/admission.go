@@ -1,0 +1,208 @@
+// Package admission checks a request for a new Run and writes the Run's first record.
+package admission
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/guard"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/tenant/webhook"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// ErrExists means that an identical request with the same key has created the Run.
+var ErrExists = errors.New("the run already exists")
+
+var errNoModel = failure.New(failure.KindModelError, "the runtime has no model; set Options.Model", nil)
+
+// Admitter admits the Runs of one runtime. It is safe for concurrent use.
+type Admitter struct {
+	Store    journal.Store
+	Features storeext.Features
+	Registry *registry.Registry
+	Planes   *policy.Planes
+	// Register checks that the runtime is open and can execute a Spec.
+	Register func(spec.Version) error
+	// Models holds the runtime's model endpoints by name, where "" is the default one.
+	Models map[string]model.Port
+	// HistoryLimit is the maximum size, in bytes, of a conversation that a Run continues.
+	HistoryLimit int64
+	// HasApprovalPolicy means that application code sees each call, and with it the Run's ID.
+	HasApprovalPolicy bool
+}
+
+// Check applies all checks for a new Run, in order, and returns the Run's first record. The owner is
+// this process if it executes the Run now, or "" if the Run is queued for any process.
+func (a *Admitter) Check(ctx context.Context, r *Request, owner string) ([]journal.Record, error) {
+	queued := owner == ""
+	register := func() error { return a.Register(r.Version) }
+	for _, check := range [...]struct {
+		applies bool
+		run     func() error
+	}{
+		{queued, register}, // a queued Run reports this error first
+		{true, r.validate},
+		{!queued && r.Call == nil, a.CheckHasModel},
+		{!queued, register},
+		{true, func() error { return a.Registry.Fresh(ctx) }},
+		{true, func() error { return a.Planes.AdmitSpec(r.Scope.Tenant, r.Version.Name()) }},
+		{true, func() error { return a.Registry.CheckErasure(r.Scope) }},
+		{true, func() error { return a.checkStoreFeatures(r.Scope.Tenant) }},
+		{r.Call == nil, func() error { return a.checkEndpoints(r) }},
+		{r.Follows != "", func() error { return a.loadFollowed(ctx, r) }},
+	} {
+		if check.applies {
+			if err := check.run(); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return a.firstRecord(ctx, r, owner)
+}
+
+// CheckHasModel fails if the runtime has no model endpoint.
+func (a *Admitter) CheckHasModel() error {
+	if len(a.Models) == 0 {
+		return errNoModel
+	}
+	return nil
+}
+
+// checkStoreFeatures rejects a tenant whose policy needs a feature that the store lacks.
+func (a *Admitter) checkStoreFeatures(tenant string) error {
+	switch {
+	case a.Features.Ledger == nil && a.Planes.Budget(tenant) != (model.Budget{}):
+		return storeext.Unsupported("tenant budgets")
+	case a.Features.Outbox == nil && len(a.Planes.Webhooks(tenant)) > 0:
+		return storeext.Unsupported("webhooks")
+	default:
+		return nil
+	}
+}
+
+// checkEndpoints rejects a Spec with a model endpoint that is unknown or forbidden to the tenant.
+// A runtime without models only queues Runs for others, so it checks only the policy.
+func (a *Admitter) checkEndpoints(r *Request) error {
+	for _, candidate := range r.Version.Spec().Model.Candidates() {
+		if _, err := a.Planes.AdmitModel(r.Scope.Tenant, candidate.Endpoint); err != nil {
+			return err
+		}
+		if _, known := a.Models[candidate.Endpoint]; !known && len(a.Models) > 0 {
+			return modelrouter.Unknown(failure.KindSpecInvalid, candidate.Endpoint)
+		}
+	}
+	return nil
+}
+
+// loadFollowed loads the conversation that r continues. A Run of another Scope is reported as unknown.
+func (a *Admitter) loadFollowed(ctx context.Context, r *Request) error {
+	state, err := runstore.State(ctx, a.Store, r.Follows, a.HistoryLimit)
+	switch {
+	case err != nil:
+		return err
+	case state.Started.Scope != r.Scope:
+		return runlog.UnknownRun(r.Follows)
+	case state.Finished == nil:
+		return failure.New(failure.KindInvalidArguments,
+			fmt.Sprintf("cannot continue the conversation of run %s: it has not finished", r.Follows), nil)
+	}
+	r.history = state
+	return nil
+}
+
+// noHistory is the read-only history of a Run that starts a conversation.
+var noHistory journal.State
+
+func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) ([]journal.Record, error) {
+	history := cmp.Or(r.history, &noHistory)
+	conversation, err := runstore.ConversationID(ctx, a.Store, history)
+	if err != nil {
+		return nil, err
+	}
+	traceParent, traceState := tracecontext.Caller(ctx, r.TraceParent, r.TraceState)
+	return []journal.Record{{RunID: r.ID, Seq: 1, At: time.Now().UTC(), Entry: journal.RunStarted{
+		Spec: r.Version.Name(), Version: r.Version.Hash(), Definition: r.Version.Canonical(), Scope: r.Scope, Owner: owner,
+		Input: r.Input, Attachments: r.Attachments, Metadata: r.Metadata, Key: r.Key, Client: r.Client,
+		Follows: r.Follows, Retries: r.retries, Conversation: conversation, History: history.Conversation, Compaction: history.Compaction,
+		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountRepeats),
+	}}}, nil
+}
+
+// StartMode chooses when the first record of a checked request is written.
+func (a *Admitter) StartMode(ctx context.Context, r *Request) scheduler.StartMode {
+	switch {
+	case r.Key != "":
+		return scheduler.WriteFirstKeyed
+	case r.Call == nil, !a.Store.Durable(): // batching would save no commit
+		return scheduler.WriteFirst
+	case len(r.Attachments) > 0: // a batch starts from the abridged record, which lacks their data
+		return scheduler.WriteFirst
+	case a.HasApprovalPolicy, ctx.Err() != nil: // the Run could be read or cancelled before it is stored
+		return scheduler.WriteFirst
+	default:
+		return scheduler.WriteBatched
+	}
+}
+
+// Write stores the first records of a Run. It returns [ErrExists] for a repeated request.
+func (a *Admitter) Write(ctx context.Context, r *Request, records []journal.Record) error {
+	// A cancelled append could store a Run that the caller never learns about.
+	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
+	defer cancel()
+	err := a.Store.Append(fair.WithTenant(writing, r.Scope.Tenant), r.ID, 0, records)
+	if _, conflict := errors.AsType[*journal.Conflict](err); !conflict || r.Key == "" {
+		return runstore.Failure(err)
+	}
+	first, err := runstore.Start(ctx, a.Store, r.ID)
+	switch {
+	case err != nil:
+		return err
+	case first != nil && r.matches(first):
+		return ErrExists
+	default:
+		return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
+			"idempotency key %q was used for run %s with a different Spec or input, or different metadata", r.Key, r.ID), nil)
+	}
+}
+
+// PlanRetry completes r so that it continues the Run id from its last good turn. A zero r.Version
+// selects the original one.
+func (a *Admitter) PlanRetry(ctx context.Context, r *Request, id string) error {
+	state, err := runstore.State(ctx, a.Store, id, a.HistoryLimit)
+	if err != nil {
+		return err
+	}
+	if state.Conversation, err = runstore.RetryHistory(state); err != nil {
+		return err
+	}
+	// The idempotency key allows one retry per Run. A second one would start from the same
+	// turn and repeat the calls of the first.
+	r.Key, r.Scope, r.Input, r.retries, r.history = "psych.retry:"+id, state.Started.Scope, state.Started.Input, id, state
+	earlier, err := runstore.Start(ctx, a.Store, keyedRunID(r.Scope, r.Key))
+	if err != nil {
+		return err
+	}
+	pinned := cmp.Or(earlier, state.Started)
+	if r.Metadata == nil {
+		r.Metadata = pinned.Metadata
+	}
+	if earlier != nil || r.Version.Hash() == "" {
+		r.Version, err = spec.Parse("the Spec of run "+id, pinned.Definition)
+	}
+	return err
+}

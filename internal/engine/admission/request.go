@@ -1,0 +1,91 @@
+package admission
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Request describes a new Run. The start options of package psych document the fields.
+type Request struct {
+	// ID is set by [Admitter.Check] once the arguments are valid.
+	ID          string
+	Scope       messages.Scope
+	Version     spec.Version
+	Input       string
+	Attachments []model.Part
+	Metadata    map[string]string
+	Key         string
+	Follows     string
+	// TraceParent and TraceState are the caller's trace context, not yet validated.
+	TraceParent, TraceState string
+	// Call is the tool call of a Run without a model, and Client names the program that makes it.
+	Call   *run.Client
+	Client string
+
+	// retries is the ID of the Run that is retried.
+	retries string
+	// history is the state of the retried or followed Run.
+	history *journal.State
+}
+
+// validate checks the arguments, normalizes the attachments and assigns the ID.
+func (r *Request) validate() error {
+	if _, err := messages.NewScope(r.Scope.Tenant, r.Scope.Principal); err != nil {
+		return err
+	}
+	if r.Client == "" && strings.TrimSpace(r.Input) == "" {
+		return failure.New(failure.KindInvalidArguments, "the input is empty", nil)
+	}
+	if err := runstore.CheckMetadata(r.Metadata); err != nil {
+		return err
+	}
+	attachments, err := content.Normalize(r.Attachments)
+	if err != nil {
+		return err
+	}
+	r.Attachments = content.WithDigests(r.Scope.Tenant, attachments)
+	if r.Key != "" {
+		r.ID = keyedRunID(r.Scope, r.Key)
+	} else {
+		r.ID = NewRunID()
+	}
+	return nil
+}
+
+// matches reports whether a stored Run was started by an identical request.
+func (r *Request) matches(first *journal.RunStarted) bool {
+	return first.Version == r.Version.Hash() && first.Input == r.Input && first.Scope == r.Scope &&
+		first.Follows == r.Follows && first.Retries == r.retries && maps.Equal(first.Metadata, r.Metadata) &&
+		slices.EqualFunc(first.Attachments, r.Attachments, func(a, b model.Part) bool { return a.Digest == b.Digest && a.Text == b.Text })
+}
+
+// keyedRunID derives a Run's ID from an idempotency key. Requests with the same key therefore append
+// to the same log, and only one of them can write its first record.
+func keyedRunID(scope messages.Scope, key string) string {
+	encoded, _ := json.Marshal([]string{scope.Tenant, scope.Principal, key})
+	sum := sha256.Sum256(encoded)
+	return "run_" + hex.EncodeToString(sum[:16])
+}
+
+// NewRunID returns an ID with 115 random bits. Its first three characters come from the clock,
+// so that the Runs of one commit share a page of the store's index instead of writing one each.
+func NewRunID() string {
+	const digits = "234567abcdefghijklmnopqrstuvwxyz"
+	tick := time.Now().UnixMilli() >> 5
+	return "run_" + string([]byte{digits[tick>>10&31], digits[tick>>5&31], digits[tick&31]}) + strings.ToLower(rand.Text()[3:])
+}
