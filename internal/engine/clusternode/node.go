@@ -33,7 +33,7 @@ type Node struct {
 	// and one for its successor to take over.
 	budget time.Duration
 	node   cluster.Node
-	// router and carrier are set once they are there: members are told of before.
+	// router, carrier and relay are nil until they are spawned. Membership callbacks can run before that.
 	router, carrier atomic.Pointer[actor.PID]
 	relay           atomic.Pointer[actor.PID]
 }
@@ -43,7 +43,7 @@ type Node struct {
 func Join(system *actor.ActorSystem, join cluster.Join, options cluster.Options) (*Node, error) {
 	c := &Node{system: system, logger: options.Logger, budget: 2 * options.Lease}
 	options.Targets = func(id string) bool { return id == router.Name || id == carrier.Name || id == live.RelayName }
-	options.Types, options.MembersChanged, options.Moved = carried(), c.tell, c.moved
+	options.Types, options.MembersChanged, options.Moved = messageTypes(), c.notifyMembers, c.moved
 	options.Unreachable = func(address string) { c.send(&c.router, router.Unreachable{Address: address}) }
 	node, err := join(context.Background(), system, options)
 	if err != nil {
@@ -62,8 +62,8 @@ func (c *Node) Valid() bool { return c.node.Valid() }
 // Lost is closed when the node cannot rejoin its cluster.
 func (c *Node) Lost() <-chan struct{} { return c.node.Lost() }
 
-// carried are the messages that routers, carriers and relays send.
-func carried() []protoreflect.FullName {
+// messageTypes lists the messages that routers, carriers and relays send.
+func messageTypes() []protoreflect.FullName {
 	var names []protoreflect.FullName
 	for _, one := range []proto.Message{
 		&messages.Carry{}, &messages.Taken{}, &messages.Refused{}, &messages.Answered{}, &messages.Settled{},
@@ -86,8 +86,7 @@ func (c *Node) send(to *atomic.Pointer[actor.PID], message any) {
 	}
 }
 
-// tell sends the member list to the router.
-func (c *Node) tell(members []membership.Member) {
+func (c *Node) notifyMembers(members []membership.Member) {
 	peers := make([]router.Peer, len(members))
 	for i, one := range members {
 		peers[i] = router.Peer{ID: one.ID, Node: one.Node, Address: one.Address, Epoch: one.Epoch}
@@ -105,7 +104,7 @@ func (c *Node) moved(kind, identity string) {
 // Spawn starts the router and the carrier in front of pool, and returns the router.
 func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), plan *faults.Plan) *actor.PID {
 	root, self, logger := c.system.Root, c.node.Self(), c.logger
-	carrying, err := root.SpawnNamed(carrier.Props(carrier.Deps{
+	carrierPID, err := root.SpawnNamed(carrier.Props(carrier.Deps{
 		Pool: pool, Self: self.ID, Clock: time.Now, Logger: logger, Valid: c.node.Valid,
 		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Carrier),
 		Epoch: func() int64 { return c.node.Self().Epoch },
@@ -114,25 +113,25 @@ func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(superv
 	if err != nil {
 		panic(fmt.Errorf("cannot start the carrier: %w", err))
 	}
-	routing, err := root.SpawnNamed(router.Props(router.Deps{
-		Locator: located{c.node}, Pool: pool, Self: router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
+	routerPID, err := root.SpawnNamed(router.Props(router.Deps{
+		Locator: locator{c.node}, Pool: pool, Self: router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
 		Carrier: carrier.Name, Valid: c.node.Valid, Reached: c.node.Reached, Budget: c.budget, Clock: time.Now, Logger: logger,
 		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Router),
 	}), router.Name)
 	if err != nil {
 		panic(fmt.Errorf("cannot start the router: %w", err))
 	}
-	c.carrier.Store(carrying)
-	c.router.Store(routing)
-	c.tell(c.node.Members())
-	return routing
+	c.carrier.Store(carrierPID)
+	c.router.Store(routerPID)
+	c.notifyMembers(c.node.Members())
+	return routerPID
 }
 
-// located finds the nodes of connections.
-type located struct{ node cluster.Node }
+// locator finds the node that owns a connection.
+type locator struct{ node cluster.Node }
 
 // Locate implements [router.Locator].
-func (l located) Locate(_ context.Context, digest string) (string, error) {
+func (l locator) Locate(_ context.Context, digest string) (string, error) {
 	return l.node.Locate(cluster.KindConnection, digest), nil
 }
 
@@ -149,11 +148,11 @@ func (c *Node) WaitIdle(ctx context.Context) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		carrying := c.carrier.Load()
-		if carrying == nil {
+		carrierPID := c.carrier.Load()
+		if carrierPID == nil {
 			return nil // the node has left meanwhile
 		}
-		open, err := supervision.Ask(ctx, c.system.Root, carrying, carrier.Load{})
+		open, err := supervision.Ask(ctx, c.system.Root, carrierPID, carrier.Load{})
 		if err != nil || open == 0 {
 			return err
 		}

@@ -19,7 +19,6 @@ func (c *Node) UnmarkConnection(key messages.PoolKey) {
 	c.node.Disown(cluster.KindConnection, key.Digest())
 }
 
-// runIdentity is a Run's identity in the cluster.
 func runIdentity(id string) string {
 	sum := sha256.Sum256([]byte(id))
 	return hex.EncodeToString(sum[:16])
@@ -55,12 +54,12 @@ func (c *Node) Status(executing int) control.Cluster {
 }
 
 func (c *Node) addOwned(node *control.Member) {
-	for _, seat := range c.node.Owned() {
-		if seat.Kind == cluster.KindConnection {
+	for _, owned := range c.node.Owned() {
+		if owned.Kind == cluster.KindConnection {
 			node.Connections++
 		}
 		node.Owned = append(node.Owned, control.Owned{
-			Kind: seat.Kind, Identity: seat.Identity, Epoch: seat.Epoch, Since: seat.Since, About: seat.About,
+			Kind: owned.Kind, Identity: owned.Identity, Epoch: owned.Epoch, Since: owned.Since, About: owned.About,
 		})
 	}
 }

@@ -36,7 +36,7 @@ type peerWatch struct {
 	age   int
 }
 
-// request asks peers for news of a Run, if it still has watchers here.
+// request asks peers for updates of a Run, if it still has watchers here.
 func (e *exchange) request(id string, peers ...string) {
 	t := e.hub.find(id)
 	if t == nil || t.watchers.Load() == 0 {
@@ -68,7 +68,7 @@ func (e *exchange) onRequest(peer string, request *messages.WatchRun) (first boo
 	return !known
 }
 
-// respond responds to a pending request if there is news.
+// respond responds to a pending request if this process has newer state.
 func (e *exchange) respond(key watchKey) {
 	watch := e.watches[key]
 	if watch == nil || watch.request == nil {

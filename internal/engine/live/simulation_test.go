@@ -198,7 +198,7 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 	}
 }
 
-func TestWatchers_EndWithTheExactText(t *testing.T) {
+func TestWatchers_ReceiveExactTextDespiteFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSimulation(t)
 		t.Repeat(s.actions())

@@ -21,10 +21,10 @@ type sessionClients struct {
 }
 
 // clients returns the clients for a new session, which add DPoP proofs if the grant uses them.
-func (k *keyed) clients(ctx context.Context, target *messages.Target) (sessionClients, error) {
+func (k *keyDialer) clients(ctx context.Context, target *messages.Target) (sessionClients, error) {
 	clients, err := k.egressClients(ctx, target)
 	if err == nil && target.GetGrant() != nil {
-		keeper := k.keep(target.GetGrant(), target.GetServer())
+		keeper := k.keeperFor(target.GetGrant(), target.GetServer())
 		clients.streams, clients.calls = keeper.Client(clients.streams), keeper.Client(clients.calls)
 	}
 	return clients, err
@@ -32,7 +32,7 @@ func (k *keyed) clients(ctx context.Context, target *messages.Target) (sessionCl
 
 // egressClients returns the tenant's clients. With a client certificate, their
 // connections are private to one session.
-func (k *keyed) egressClients(ctx context.Context, target *messages.Target) (sessionClients, error) {
+func (k *keyDialer) egressClients(ctx context.Context, target *messages.Target) (sessionClients, error) {
 	tenant := k.key.Scope().Tenant
 	client := k.egress.Client(tenant) // with its own TLS session cache
 	shared := sessionClients{client, client, func() {}}

@@ -62,9 +62,8 @@ func (a serverAccess) RoundTrip(request *http.Request) (*http.Response, error) {
 	return a.targets.egress.Client(a.use.Tenant).Transport.RoundTrip(request)
 }
 
-// authorize returns what reads a connection's credential at each request. The
-// value is handed out only while it is still the one that the key was made
-// from: a token can therefore not leave under another key.
+// authorize returns a function that resolves a connection's credential for each request. It returns the value
+// only while its identity matches the pool key, so a token is never sent under another key.
 func (t *Targets) authorize(key messages.PoolKey, use policy.Use) func(context.Context, string) (mcpwire.Token, error) {
 	return func(ctx context.Context, credential string) (mcpwire.Token, error) {
 		if credential == "" {

@@ -7,38 +7,33 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
-// gate counts what has to end before what it needs is closed. A WaitGroup alone must not be
-// entered while somebody waits for it, and whoever stops an actor does not wait for its work.
+// gate tracks the work that must finish before its resources are closed. Stopping an actor does not wait for
+// its work, and a plain WaitGroup must not be added to during Wait.
 type gate struct {
 	mu     sync.Mutex
 	closed bool
-	inside sync.WaitGroup
+	active sync.WaitGroup
 }
 
-// enter counts one more, until it leaves. It fails once the gate is closed.
+// enter registers work until leave is called. It fails once the gate is closed.
 func (g *gate) enter() (leave func(), err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
 		return nil, runstore.ErrClosed
 	}
-	g.inside.Add(1)
-	return g.inside.Done, nil
+	g.active.Add(1)
+	return g.active.Done, nil
 }
 
-// close lets nobody in any more and waits until nobody is inside, or for ctx.
+// close rejects new work and waits until the registered work has finished or ctx is done.
 func (g *gate) close(ctx context.Context) error {
 	g.mu.Lock()
 	g.closed = true
 	g.mu.Unlock()
-	return await(ctx, &g.inside)
-}
-
-// await waits until what is counted has ended, or for ctx.
-func await(ctx context.Context, counted *sync.WaitGroup) error {
 	ended := make(chan struct{})
 	go func() {
-		counted.Wait()
+		g.active.Wait()
 		close(ended)
 	}()
 	select {

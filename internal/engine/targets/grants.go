@@ -25,9 +25,8 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// configurationOf is a Spec's OAuth settings as messages carry them, defaults
-// written out.
-func configurationOf(o *spec.OAuth) *messages.Grant {
+// grantConfig converts a Spec's OAuth settings to their message form, with defaults filled in.
+func grantConfig(o *spec.OAuth) *messages.Grant {
 	config := &messages.Grant{
 		Type: cmp.Or(o.Grant, spec.GrantClientCredentials), ClientId: o.PreregisteredClientID,
 		ClientSecretCredential: o.ClientSecretCredential, Issuer: o.Issuer, Scopes: o.Scopes,
@@ -48,20 +47,20 @@ func configurationOf(o *spec.OAuth) *messages.Grant {
 	return config
 }
 
-// grants is what all grants of a process share.
+// grants holds what all grants of a process share.
 type grants struct {
 	store         tokenstore.Store
 	registrations *grant.Registrations
 	consents      *grant.Consents
 	redirect      grant.AuthorizationRedirect
-	// overrides is by canonical URL.
+	// overrides is keyed by canonical URL.
 	overrides map[string]oauth.Override
-	// node is this process among the owners of grants.
+	// node identifies this process as an owner of grants.
 	node string
 }
 
 func newGrants(options Options) (*grants, error) {
-	made := &grants{
+	g := &grants{
 		store: options.TokenStore, registrations: grant.NewRegistrations(options.TokenStore), consents: grant.NewConsents(options.TokenStore),
 		redirect: options.Redirect, overrides: map[string]oauth.Override{}, node: nodeName(),
 	}
@@ -73,12 +72,11 @@ func newGrants(options Options) (*grants, error) {
 		if err := override.Validate(); err != nil {
 			return nil, failure.New(failure.KindSpecInvalid, "invalid authorization override: "+err.Error(), err)
 		}
-		made.overrides[canonical] = override
+		g.overrides[canonical] = override
 	}
-	return made, nil
+	return g, nil
 }
 
-// nodeName is what a process is called where owners of a grant are told apart.
 func nodeName() string {
 	host, err := os.Hostname()
 	if err != nil {
@@ -87,13 +85,13 @@ func nodeName() string {
 	return fmt.Sprintf("%s/%d", host, os.Getpid())
 }
 
-// keyed is what the sessions of one connection share with the owner of its grant:
-// the tokens of that key, and of no other.
-type keyed struct {
+// keyDialer opens the sessions of one pool key. It shares that key's tokens, and no others, with the actor
+// that refreshes its grant.
+type keyDialer struct {
 	*Targets
 	key messages.PoolKey
 	jar cookies.Jar
-	// saved keeps the sessions that durable Runs need.
+	// saved stores the sessions that durable Runs need.
 	saved sessionstore.Store
 	// connectTimeout limits opening or renewing a session.
 	connectTimeout time.Duration
@@ -102,9 +100,9 @@ type keyed struct {
 	keeper *grant.Keeper
 }
 
-// keep returns the keeper of the key's grant. The configuration is the key's own,
-// which the connection has checked.
-func (k *keyed) keep(config *messages.Grant, server string) *grant.Keeper {
+// keeperFor returns the token manager of the key's grant, which it creates on first use. The connection has
+// checked that config belongs to the key.
+func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keeper {
 	k.once.Do(func() {
 		override, overridden := k.grants.overrides[k.key.URL()]
 		if overridden {
@@ -125,11 +123,11 @@ func (k *keyed) keep(config *messages.Grant, server string) *grant.Keeper {
 	return k.keeper
 }
 
-// owner makes the actor that owns the key's grant.
-func (k *keyed) owner(middleware, delivery []actor.ReceiverMiddleware) func(*messages.Grant, string) *actor.Props {
+// grantProps returns a function that builds the actor that owns the key's grant.
+func (k *keyDialer) grantProps(middleware, delivery []actor.ReceiverMiddleware) func(*messages.Grant, string) *actor.Props {
 	return func(config *messages.Grant, server string) *actor.Props {
 		return tokenrefresh.Props(tokenrefresh.Deps{
-			Keeper:      keeping{k.keep(config, server)},
+			Keeper:      keeperAdapter{k.keeperFor(config, server)},
 			Scopes:      scopesOf,
 			Interactive: config.GetType() == spec.GrantAuthorizationCode, Reachable: k.grants.redirect != nil,
 			Server: server, Logger: k.logger, Middleware: middleware, Delivery: delivery,
@@ -142,17 +140,17 @@ func scopesOf(challenge []string) []string {
 }
 
 // Dial implements [connection.Dialer].
-func (k *keyed) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
+func (k *keyDialer) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
 	return k.open(ctx, target, k)
 }
 
-// token is the credential of one request.
-func (k *keyed) token(target *messages.Target) func(context.Context, string) (mcpwire.Token, error) {
+// token returns the function that supplies each request's token.
+func (k *keyDialer) token(target *messages.Target) func(context.Context, string) (mcpwire.Token, error) {
 	use := policy.UseOfTarget(k.key, target)
 	if target.GetGrant() == nil {
 		return k.authorize(k.baseKey(target.GetHttp()), use)
 	}
-	keeper := k.keep(target.GetGrant(), target.GetServer())
+	keeper := k.keeperFor(target.GetGrant(), target.GetServer())
 	return func(ctx context.Context, _ string) (mcpwire.Token, error) {
 		value, version, err := keeper.Value(ctx)
 		if denied := k.planes.Admit(use); denied != nil {
@@ -162,32 +160,32 @@ func (k *keyed) token(target *messages.Target) func(context.Context, string) (mc
 	}
 }
 
-func (k *keyed) accepted(target *messages.Target) func(uint64) {
+func (k *keyDialer) accepted(target *messages.Target) func(uint64) {
 	if target.GetGrant() == nil {
 		return nil
 	}
-	return k.keep(target.GetGrant(), target.GetServer()).Accept
+	return k.keeperFor(target.GetGrant(), target.GetServer()).Accept
 }
 
-// keeping is a keeper as the owner of a grant uses it.
-type keeping struct{ *grant.Keeper }
+// keeperAdapter adapts a [grant.Keeper] to [tokenrefresh.Keeper].
+type keeperAdapter struct{ *grant.Keeper }
 
-var _ tokenrefresh.Keeper = keeping{}
+var _ tokenrefresh.Keeper = keeperAdapter{}
 
 // Restore implements [tokenrefresh.Keeper].
-func (k keeping) Restore(ctx context.Context) (tokenrefresh.Token, error) {
+func (k keeperAdapter) Restore(ctx context.Context) (tokenrefresh.Token, error) {
 	token, err := k.Keeper.Restore(ctx)
 	return tokenrefresh.Token(token), err
 }
 
 // Renew implements [tokenrefresh.Keeper].
-func (k keeping) Renew(ctx context.Context, have uint64, refusal tokenrefresh.Refusal) (tokenrefresh.Token, error) {
+func (k keeperAdapter) Renew(ctx context.Context, have uint64, refusal tokenrefresh.Refusal) (tokenrefresh.Token, error) {
 	token, err := k.Keeper.Renew(ctx, have, grant.Refusal(refusal))
 	return tokenrefresh.Token(token), err
 }
 
 // Obtain implements [tokenrefresh.Keeper].
-func (k keeping) Obtain(ctx context.Context, wanted []string, refusal tokenrefresh.Refusal, person bool) (tokenrefresh.Token, error) {
-	token, err := k.Keeper.Obtain(ctx, wanted, grant.Refusal(refusal), person)
+func (k keeperAdapter) Obtain(ctx context.Context, wanted []string, refusal tokenrefresh.Refusal, interactive bool) (tokenrefresh.Token, error) {
+	token, err := k.Keeper.Obtain(ctx, wanted, grant.Refusal(refusal), interactive)
 	return tokenrefresh.Token(token), err
 }

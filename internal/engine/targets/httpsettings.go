@@ -32,8 +32,7 @@ func httpSettingsOf(server spec.Server) *messages.HTTPSettings {
 	return settings
 }
 
-// httpSecrets is a server's HTTP settings with their secrets resolved. The zero value
-// stands for no settings.
+// httpSecrets is a server's HTTP settings with their secrets resolved. The zero value means no settings.
 type httpSecrets struct {
 	settings *messages.HTTPSettings
 	values   map[string]secret.Text
@@ -72,7 +71,7 @@ func (s httpSecrets) headers() *mcpwire.Headers {
 
 // baseKey returns the pool key without the suffix of the HTTP settings. Grants are stored
 // under it, so rotating a header's secret or a certificate needs no new consent.
-func (k *keyed) baseKey(settings *messages.HTTPSettings) messages.PoolKey {
+func (k *keyDialer) baseKey(settings *messages.HTTPSettings) messages.PoolKey {
 	if settings == nil {
 		return k.key
 	}
@@ -83,7 +82,7 @@ func (k *keyed) baseKey(settings *messages.HTTPSettings) messages.PoolKey {
 
 // currentHTTP resolves a target's HTTP settings. It fails with [messages.ErrStaleKey] if a
 // secret has changed since the key was derived.
-func (k *keyed) currentHTTP(ctx context.Context, target *messages.Target) (httpSecrets, error) {
+func (k *keyDialer) currentHTTP(ctx context.Context, target *messages.Target) (httpSecrets, error) {
 	resolved, err := serverAccess{k.Targets, policy.UseOfTarget(k.key, target)}.resolveHTTP(ctx, k.key.Scope(), target.GetHttp())
 	if err == nil && !strings.HasSuffix(k.key.CredentialIdentity(), resolved.identity) {
 		return httpSecrets{}, messages.ErrStaleKey
@@ -92,7 +91,7 @@ func (k *keyed) currentHTTP(ctx context.Context, target *messages.Target) (httpS
 }
 
 // credentials returns the function that supplies each request's token and headers.
-func (k *keyed) credentials(target *messages.Target) func(context.Context, string) (mcpwire.Token, error) {
+func (k *keyDialer) credentials(target *messages.Target) func(context.Context, string) (mcpwire.Token, error) {
 	tokenOf := k.token(target)
 	if target.GetHttp() == nil {
 		return tokenOf

@@ -28,7 +28,7 @@ type oauthTransport struct {
 }
 
 // grantClient returns the client for a grant's OAuth requests.
-func (k *keyed) grantClient(access serverAccess, config *messages.Grant, override oauth.Override) *http.Client {
+func (k *keyDialer) grantClient(access serverAccess, config *messages.Grant, override oauth.Override) *http.Client {
 	if config.GetHttp() == nil {
 		return access.oauthClient()
 	}

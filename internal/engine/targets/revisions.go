@@ -6,25 +6,24 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// maxRevisions bounds what is remembered; beyond it, all is forgotten, which
-// costs one request at each next connect.
+// maxRevisions limits the cache. A full cache is cleared, which costs each key one more request when it next
+// connects.
 const maxRevisions = 10_000
 
-// revisions remembers the protocol revision that each key's server negotiated
-// last. A server that was changed meanwhile is asked anew by the connecting
-// itself.
+// revisions caches the protocol revision that each key's server last negotiated. If the server has changed
+// since, connecting negotiates again.
 type revisions struct {
 	mu    sync.Mutex
 	known map[messages.PoolKey]string
 }
 
-func (r *revisions) of(key messages.PoolKey) string {
+func (r *revisions) get(key messages.PoolKey) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.known[key]
 }
 
-func (r *revisions) note(key messages.PoolKey, revision string) {
+func (r *revisions) set(key messages.PoolKey, revision string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.known == nil || len(r.known) >= maxRevisions {

@@ -9,9 +9,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// open opens a session behind a key, with the tokens of that key.
-func (t *Targets) open(ctx context.Context, target *messages.Target, tokens *keyed) (connection.Session, error) {
-	clients, err := tokens.clients(ctx, target)
+// open opens a session for a pool key, with that key's tokens.
+func (t *Targets) open(ctx context.Context, target *messages.Target, dialer *keyDialer) (connection.Session, error) {
+	clients, err := dialer.clients(ctx, target)
 	if err != nil {
 		return nil, err
 	}
@@ -20,24 +20,24 @@ func (t *Targets) open(ctx context.Context, target *messages.Target, tokens *key
 		clients.close()
 		return nil, err
 	}
-	ctx, done := t.memory.Ensure(ctx, tokens.key.Scope().Tenant)
+	ctx, done := t.memory.Ensure(ctx, dialer.key.Scope().Tenant)
 	defer done()
-	session, err := t.dial(ctx, target, tokens, clients)
+	session, err := t.dial(ctx, target, dialer, clients)
 	if err != nil {
 		clients.close()
 		leave()
 		return nil, err
 	}
-	t.crowd.Join()
+	t.population.Join()
 	closed := func() {
 		clients.close()
-		t.crowd.Leave()
+		t.population.Leave()
 		leave()
 	}
-	return &countedSession{Session: session, closed: closed, fenced: t.fenced, planes: t.planes, key: tokens.key}, nil
+	return &countedSession{Session: session, closed: closed, fenced: t.fenced, planes: t.planes, key: dialer.key}, nil
 }
 
-// countedSession is a session that counts until it is closed, which happens once.
+// countedSession is a session that [Targets.Close] waits for. It must be closed exactly once.
 type countedSession struct {
 	connection.Session
 	planes *policy.Planes
@@ -46,8 +46,8 @@ type countedSession struct {
 	fenced func() error
 }
 
-// CallTool implements [connection.Session]. A node that is not sure that it is a member
-// calls nothing: another may have its place.
+// CallTool implements [connection.Session]. A fenced node sends no call, because another node may already own
+// the connection.
 func (s *countedSession) CallTool(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	if err := s.fenced(); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (s *countedSession) Close() {
 	s.Session.Close()
 }
 
-func (t *Targets) dial(ctx context.Context, target *messages.Target, tokens *keyed, clients sessionClients) (*mcpwire.Session, error) {
+func (t *Targets) dial(ctx context.Context, target *messages.Target, dialer *keyDialer, clients sessionClients) (*mcpwire.Session, error) {
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {
 		return nil, err
@@ -75,17 +75,17 @@ func (t *Targets) dial(ctx context.Context, target *messages.Target, tokens *key
 	}
 	session, err := mcpwire.Connect(ctx, mcpwire.Options{
 		URL: key.URL(), Transport: key.Transport(), Server: target.GetServer(),
-		Client: clients.streams, Calls: clients.calls, Jar: tokens.jar.Fork(),
-		Authorize: tokens.credentials(target), Granted: target.GetGrant() != nil, Accepted: tokens.accepted(target),
-		MaxResponseBytes: t.egress.MaxResponseBytes, ConnectTimeout: tokens.connectTimeout, Logger: t.logger,
-		Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.of(key),
+		Client: clients.streams, Calls: clients.calls, Jar: dialer.jar.Fork(),
+		Authorize: dialer.credentials(target), Granted: target.GetGrant() != nil, Accepted: dialer.accepted(target),
+		MaxResponseBytes: t.egress.MaxResponseBytes, ConnectTimeout: dialer.connectTimeout, Logger: t.logger,
+		Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.get(key),
 	}, target.GetCredential())
 	if err != nil {
 		return nil, err
 	}
-	t.revisions.note(key, session.ProtocolVersion())
-	if tokens.saved.Journal.Durable() {
-		if err := session.Persist(ctx, tokens.saved, target.GetSession()); err != nil {
+	t.revisions.set(key, session.ProtocolVersion())
+	if dialer.saved.Journal.Durable() {
+		if err := session.Persist(ctx, dialer.saved, target.GetSession()); err != nil {
 			session.Close()
 			return nil, err
 		}

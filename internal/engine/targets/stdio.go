@@ -73,12 +73,12 @@ func (t *Targets) launch(ctx context.Context, key messages.PoolKey, target *mess
 	}
 	session, err := mcpwire.ConnectStdio(ctx, mcpwire.Options{
 		Server: target.GetServer(), Authorize: recheck, MaxResponseBytes: t.egress.MaxResponseBytes,
-		Logger: t.logger, Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.of(key),
+		Logger: t.logger, Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.get(key),
 	}, start)
 	if err == nil {
-		t.revisions.note(key, session.ProtocolVersion())
+		t.revisions.set(key, session.ProtocolVersion())
 	} else if errors.Is(err, context.DeadlineExceeded) {
-		t.revisions.note(key, initializeRevision) // an older server may hang on server/discover
+		t.revisions.set(key, initializeRevision) // an older server may hang on server/discover
 	}
 	return session, err
 }

@@ -44,8 +44,8 @@ func (t *Targets) Revoke(ctx context.Context, request *messages.Disconnect, exac
 	if exact {
 		store = exactPrincipal{store}
 	}
-	// Before, so that no connection which is made meanwhile takes them up; and after,
-	// for what the connections stored while they ended.
+	// Delete before disconnecting, so that no new connection loads the grants, and again afterwards, for what
+	// the connections stored while they closed.
 	before, err := t.forget(ctx, store, request)
 	if err != nil {
 		return 0, err
@@ -59,7 +59,7 @@ func (t *Targets) Revoke(ctx context.Context, request *messages.Disconnect, exac
 	return closed, errors.Join(err, failed)
 }
 
-// forget deletes what is stored of the grants that a request names.
+// forget deletes the stored grants that a request names, and returns them.
 func (t *Targets) forget(ctx context.Context, store tokenstore.Store, request *messages.Disconnect) ([]grant.Forgotten, error) {
 	forgotten, err := grant.Forget(ctx, store, t.grants.consents, tokenstore.Owner{
 		Tenant: request.GetTenant(), Principal: request.GetPrincipal(), URL: request.GetUrl(),

@@ -32,25 +32,23 @@ type Targets struct {
 	secrets Secrets
 	planes  *policy.Planes
 	egress  *egress.Egress
-	// elicits says that somebody answers what servers ask for.
+	// elicits means that servers may request user input.
 	elicits bool
 	// fenced returns an error while this process must not call tools.
 	fenced func() error
 	logger *zap.Logger
-	// revisions is what servers negotiated before, so that an old one is not asked
-	// for the newest again at each connect.
+	// revisions avoids offering an old server the newest protocol revision on every connect.
 	revisions revisions
-	// grants is what all OAuth grants share.
-	grants *grants
-	// lists is the tool lists that servers call public, once each.
+	grants    *grants
+	// lists deduplicates the tool lists that servers mark as public.
 	lists mcpwire.ToolLists
-	// dials and listings bound what connections do at once.
+	// dials and listings limit concurrent connection attempts and fetches of tool lists.
 	dials, listings *limiter.Limiter
-	// sessions counts those that are being opened or stand open, or whose end the
-	// server is being told, and the exchanges for their tokens.
+	// sessions tracks the sessions that are opening, open or closing, and their token requests.
 	sessions gate
-	// crowd is the open sessions, whose servers may tell all of them of a change at once.
-	crowd limiter.Crowd
+	// population counts the open sessions, to spread out refetches when a server notifies all of them of a
+	// change.
+	population limiter.Crowd
 	// processes starts stdio servers.
 	processes       *stdio.Manager
 	memory          *memory.Budget
@@ -156,9 +154,9 @@ func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.
 	return target, nil
 }
 
-// grant is the configuration of a server's grant and the consent that it stands on.
+// grant returns the configuration of a server's grant, with the user's latest consent if it needs one.
 func (t *Targets) grant(ctx context.Context, scope messages.Scope, canonical string, server spec.Server) (*messages.Grant, error) {
-	config := configurationOf(server.OAuth)
+	config := grantConfig(server.OAuth)
 	config.Http = httpSettingsOf(server)
 	if config.GetType() != spec.GrantAuthorizationCode {
 		return config, nil
