@@ -65,5 +65,5 @@ func (u *Unknown) Error() string { return "the token is not valid: " + u.Why }
 // Kind is [failure.KindAccessDenied].
 func (u *Unknown) Kind() failure.Kind { return failure.KindAccessDenied }
 
-// Unwrap is nil.
+// Unwrap returns nil.
 func (u *Unknown) Unwrap() error { return nil }

@@ -39,22 +39,21 @@ type OIDC struct {
 	options OIDCOptions
 	client  *http.Client
 
-	// asking has a place for the one who looks for the provider.
-	asking   chan struct{}
-	verifier *oidc.IDTokenVerifier
-	// failed is when the provider could not be found last, and why.
-	failed time.Time
-	why    error
+	// discoveryLock serializes discovery and guards the fields below.
+	discoveryLock chan struct{}
+	verifier      *oidc.IDTokenVerifier
+	// failedAt and lastErr describe the last failed discovery.
+	failedAt time.Time
+	lastErr  error
 }
 
 const (
-	// askTimeout bounds one question to the provider.
-	askTimeout = 10 * time.Second
-	// askAgain is how long a provider is let be that could not be found.
-	askAgain = 5 * time.Second
-	// mostAsked is how many questions the provider is asked at once; for long it is one in
-	// askAgain.
-	mostAsked = 10
+	// requestTimeout limits one request to the provider.
+	requestTimeout = 10 * time.Second
+	// retryInterval is the delay after a failed discovery, and the sustained interval between requests.
+	retryInterval = 5 * time.Second
+	// requestBurst is the number of requests that may exceed that rate.
+	requestBurst = 10
 )
 
 // NewOIDC returns an authenticator without contacting the provider.
@@ -70,29 +69,28 @@ func NewOIDC(options OIDCOptions) *OIDC {
 			*name.field = name.fallback
 		}
 	}
-	return &OIDC{options: options, asking: make(chan struct{}, 1), client: &http.Client{
-		Timeout: askTimeout, Transport: &sparing{
-			RoundTripper: &http.Transport{IdleConnTimeout: askTimeout}, // without a proxy: the provider is the deployment's own
-			questions:    rate.NewLimiter(rate.Every(askAgain), mostAsked),
+	return &OIDC{options: options, discoveryLock: make(chan struct{}, 1), client: &http.Client{
+		Timeout: requestTimeout, Transport: &limitedTransport{
+			RoundTripper: &http.Transport{IdleConnTimeout: requestTimeout}, // no proxy: the provider belongs to the deployment
+			limiter:      rate.NewLimiter(rate.Every(retryInterval), requestBurst),
 		},
 	}}
 }
 
-// sparing bounds how often the provider is asked. The library asks it at each token whose
-// signature fits no key, and anybody can make such tokens. What one of them has found out
-// is there for all.
-type sparing struct {
+// limitedTransport rate-limits requests to the provider. go-oidc fetches the keys for each token whose
+// signature matches none, and anyone can forge such tokens. Fetched keys are cached for all callers.
+type limitedTransport struct {
 	http.RoundTripper
 
-	questions *rate.Limiter
+	limiter *rate.Limiter
 }
 
-var errSpared = errors.New("too many requests to the identity provider")
+var errRateLimited = errors.New("too many requests to the identity provider")
 
 // RoundTrip implements [http.RoundTripper].
-func (s *sparing) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !s.questions.Allow() {
-		return nil, errSpared
+func (s *limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if !s.limiter.Allow() {
+		return nil, errRateLimited
 	}
 	return s.RoundTripper.RoundTrip(r)
 }
@@ -107,10 +105,10 @@ func (o *OIDC) Authenticate(ctx context.Context, token string) (Caller, error) {
 	if err != nil {
 		return Caller{}, err
 	}
-	read := &keysRead{}
-	verified, err := verifier.Verify(context.WithValue(ctx, keysRead{}, read), token)
-	if read.err != nil {
-		return Caller{}, unreachable(o.options.Issuer, read.err)
+	fetch := &keyFetch{}
+	verified, err := verifier.Verify(context.WithValue(ctx, keyFetch{}, fetch), token)
+	if fetch.err != nil {
+		return Caller{}, unreachable(o.options.Issuer, fetch.err)
 	}
 	if err != nil {
 		return Caller{}, &Unknown{Why: err.Error()}
@@ -125,7 +123,7 @@ func (o *OIDC) Authenticate(ctx context.Context, token string) (Caller, error) {
 	return o.callerOf(claims)
 }
 
-// callerOf reads who a token is about.
+// callerOf maps a token's claims to a caller.
 func (o *OIDC) callerOf(claims map[string]any) (Caller, error) {
 	tenant, _ := claim(claims, o.options.Tenant).(string)
 	principal, _ := claim(claims, o.options.Principal).(string)
@@ -134,7 +132,7 @@ func (o *OIDC) callerOf(claims map[string]any) (Caller, error) {
 		return Caller{}, &Unknown{Why: fmt.Sprintf("the tenant claim %q or the principal claim %q is missing or invalid", o.options.Tenant, o.options.Principal)}
 	}
 	caller := Caller{Scope: scope}
-	named := texts(claim(claims, o.options.Roles))
+	named := stringList(claim(claims, o.options.Roles))
 	for role, is := range map[Role]string{Operator: o.options.OperatorIs, Approver: o.options.ApproverIs, Admin: o.options.AdminIs} {
 		if is != "" && slices.Contains(named, is) {
 			caller.Roles = append(caller.Roles, role)
@@ -144,7 +142,7 @@ func (o *OIDC) callerOf(claims map[string]any) (Caller, error) {
 	return caller, nil
 }
 
-// claim finds a claim by its whole name, or by its way through others.
+// claim returns the claim with the exact name, or else the nested claim at that dotted path.
 func claim(claims map[string]any, name string) any {
 	if value, found := claims[name]; found {
 		return value
@@ -156,8 +154,8 @@ func claim(claims map[string]any, name string) any {
 	return nil
 }
 
-// texts reads a list of texts, or several in one, which spaces divide.
-func texts(value any) []string {
+// stringList reads a claim that is a list of strings or one space-separated string.
+func stringList(value any) []string {
 	switch value := value.(type) {
 	case string:
 		return strings.Fields(value)
@@ -174,23 +172,23 @@ func texts(value any) []string {
 	}
 }
 
-// provider returns what verifies tokens; one asks for it, and the others wait.
+// provider returns the token verifier. The first caller runs discovery while the others wait.
 func (o *OIDC) provider(ctx context.Context) (*oidc.IDTokenVerifier, error) {
 	select {
-	case o.asking <- struct{}{}:
-		defer func() { <-o.asking }()
+	case o.discoveryLock <- struct{}{}:
+		defer func() { <-o.discoveryLock }()
 	case <-ctx.Done():
 		return nil, unreachable(o.options.Issuer, ctx.Err())
 	}
 	if o.verifier != nil {
 		return o.verifier, nil
 	}
-	if time.Since(o.failed) < askAgain {
-		return nil, o.why
+	if time.Since(o.failedAt) < retryInterval {
+		return nil, o.lastErr
 	}
 	verifier, err := o.discover(ctx)
 	if err != nil && ctx.Err() == nil {
-		o.failed, o.why = time.Now(), unreachable(o.options.Issuer, err)
+		o.failedAt, o.lastErr = time.Now(), unreachable(o.options.Issuer, err)
 	}
 	if err != nil {
 		return nil, unreachable(o.options.Issuer, err)
@@ -199,41 +197,41 @@ func (o *OIDC) provider(ctx context.Context) (*oidc.IDTokenVerifier, error) {
 	return verifier, nil
 }
 
-// discover asks the provider for what it says of itself (OpenID Connect Discovery 1.0).
+// discover fetches the provider's metadata (OpenID Connect Discovery 1.0).
 func (o *OIDC) discover(ctx context.Context) (*oidc.IDTokenVerifier, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	provider, err := oidc.NewProvider(oidc.ClientContext(ctx, o.client), o.options.Issuer)
 	if err != nil {
 		return nil, err
 	}
-	var about struct {
+	var metadata struct {
 		Keys string `json:"jwks_uri"`
 	}
-	if err := provider.Claims(&about); err != nil {
+	if err := provider.Claims(&metadata); err != nil {
 		return nil, err
 	}
-	return oidc.NewVerifier(o.options.Issuer, &keys{
-		oidc.NewRemoteKeySet(oidc.ClientContext(context.Background(), o.client), about.Keys),
+	return oidc.NewVerifier(o.options.Issuer, &keySet{
+		oidc.NewRemoteKeySet(oidc.ClientContext(context.Background(), o.client), metadata.Keys),
 	}, &oidc.Config{SkipClientIDCheck: true, SupportedSigningAlgs: algorithms}), nil
 }
 
-// algorithms are those with a public key.
+// algorithms lists the accepted signature algorithms, all of which are asymmetric.
 var algorithms = []string{
 	oidc.RS256, oidc.RS384, oidc.RS512, oidc.ES256, oidc.ES384, oidc.ES512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.EdDSA,
 }
 
-// keys tells a signature that is wrong from keys that could not be had, which the library
-// tells by text alone.
-type keys struct{ oidc.KeySet }
+// keySet distinguishes a failure to fetch the keys from an invalid signature. go-oidc's verifier reports the
+// difference only in its error text.
+type keySet struct{ oidc.KeySet }
 
-// keysRead is why the keys could not be had; it is its own key in a context.
-type keysRead struct{ err error }
+// keyFetch receives the error of fetching the keys. Its zero value is its context key.
+type keyFetch struct{ err error }
 
-func (k *keys) VerifySignature(ctx context.Context, token string) ([]byte, error) {
+func (k *keySet) VerifySignature(ctx context.Context, token string) ([]byte, error) {
 	payload, err := k.KeySet.VerifySignature(ctx, token)
-	if read, asked := ctx.Value(keysRead{}).(*keysRead); asked && errors.Unwrap(err) != nil {
-		read.err = err
+	if fetch, ok := ctx.Value(keyFetch{}).(*keyFetch); ok && errors.Unwrap(err) != nil {
+		fetch.err = err
 	}
 	return payload, err
 }

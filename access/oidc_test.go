@@ -23,11 +23,11 @@ import (
 type provider struct {
 	*httptest.Server
 
-	// asked is how often its keys were asked for.
-	asked   atomic.Int64
-	key     atomic.Pointer[rsa.PrivateKey]
-	keyID   atomic.Pointer[string]
-	without atomic.Bool
+	// keyRequests counts the requests for its keys.
+	keyRequests atomic.Int64
+	key         atomic.Pointer[rsa.PrivateKey]
+	keyID       atomic.Pointer[string]
+	keysDown    atomic.Bool
 }
 
 func newProvider(t *testing.T) *provider {
@@ -37,8 +37,8 @@ func newProvider(t *testing.T) *provider {
 		switch {
 		case r.URL.Path == "/.well-known/openid-configuration":
 			_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.URL, "jwks_uri": p.URL + "/keys"})
-		case r.URL.Path == "/keys" && !p.without.Load():
-			p.asked.Add(1)
+		case r.URL.Path == "/keys" && !p.keysDown.Load():
+			p.keyRequests.Add(1)
 			_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: p.key.Load().Public(), KeyID: *p.keyID.Load(), Use: "sig"}}})
 		default:
 			w.WriteHeader(http.StatusBadGateway)
@@ -58,7 +58,7 @@ func (p *provider) rotate(t *testing.T, id string) {
 	p.keyID.Store(&id)
 }
 
-// sign makes a token of claims over those of a good one.
+// sign returns a token with valid default claims, which claims overrides.
 func (p *provider) sign(t *testing.T, with jose.SigningKey, claims map[string]any) string {
 	t.Helper()
 	all := map[string]any{
@@ -89,14 +89,14 @@ func (p *provider) sign(t *testing.T, with jose.SigningKey, claims map[string]an
 	return token
 }
 
-func TestATokenOfAProviderStandsForItsSubject(t *testing.T) {
+func TestOIDC_AcceptsOnlyValidTokens(t *testing.T) {
 	p := newProvider(t)
 	callers := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"other resource", "psych"}, Tenant: "org.id", Roles: "groups", ApproverIs: "deciders"})
 	caller, err := callers.Authenticate(t.Context(), p.sign(t, jose.SigningKey{}, nil))
 	if err != nil || caller.Scope != (messages.Scope{Tenant: "acme", Principal: "ann"}) || !slices.Equal(caller.Roles, []access.Role{access.Approver}) {
 		t.Fatalf("%+v, %v", caller, err)
 	}
-	stranger, err := rsa.GenerateKey(rand.Reader, 2048)
+	untrustedKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,20 +105,20 @@ func TestATokenOfAProviderStandsForItsSubject(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, token := range map[string]string{
-		"of another audience":        p.sign(t, jose.SigningKey{}, map[string]any{"aud": "other"}),
-		"of no audience":             p.sign(t, jose.SigningKey{}, map[string]any{"aud": nil}),
-		"of another issuer":          p.sign(t, jose.SigningKey{}, map[string]any{"iss": "https://id.example.com"}),
-		"that has expired":           p.sign(t, jose.SigningKey{}, map[string]any{"exp": time.Now().Add(-time.Minute).Unix()}),
-		"without an end":             p.sign(t, jose.SigningKey{}, map[string]any{"exp": nil}),
-		"that begins later":          p.sign(t, jose.SigningKey{}, map[string]any{"nbf": time.Now().Add(time.Hour).Unix()}),
-		"without a tenant":           p.sign(t, jose.SigningKey{}, map[string]any{"org": nil}),
-		"without a subject":          p.sign(t, jose.SigningKey{}, map[string]any{"sub": ""}),
-		"of a stranger":              p.sign(t, jose.SigningKey{Algorithm: jose.RS256, Key: stranger}, nil),
-		"of a stranger with its key": p.sign(t, jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: stranger, KeyID: "first"}}, nil),
-		"signed with the public key": p.sign(t, jose.SigningKey{Algorithm: jose.HS256, Key: public}, nil),
-		"without a signature":        "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbm4ifQ.",
-		"that is none":               "a.b.c",
-		"that is of another kind":    "psych_x",
+		"for another audience":         p.sign(t, jose.SigningKey{}, map[string]any{"aud": "other"}),
+		"without an audience":          p.sign(t, jose.SigningKey{}, map[string]any{"aud": nil}),
+		"from another issuer":          p.sign(t, jose.SigningKey{}, map[string]any{"iss": "https://id.example.com"}),
+		"that has expired":             p.sign(t, jose.SigningKey{}, map[string]any{"exp": time.Now().Add(-time.Minute).Unix()}),
+		"without an expiry":            p.sign(t, jose.SigningKey{}, map[string]any{"exp": nil}),
+		"that is not valid yet":        p.sign(t, jose.SigningKey{}, map[string]any{"nbf": time.Now().Add(time.Hour).Unix()}),
+		"without a tenant":             p.sign(t, jose.SigningKey{}, map[string]any{"org": nil}),
+		"without a subject":            p.sign(t, jose.SigningKey{}, map[string]any{"sub": ""}),
+		"signed with an untrusted key": p.sign(t, jose.SigningKey{Algorithm: jose.RS256, Key: untrustedKey}, nil),
+		"with a forged key ID":         p.sign(t, jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: untrustedKey, KeyID: "first"}}, nil),
+		"signed with the public key":   p.sign(t, jose.SigningKey{Algorithm: jose.HS256, Key: public}, nil),
+		"without a signature":          "eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbm4ifQ.",
+		"that is malformed":            "a.b.c",
+		"that is not a JWT":            "psych_x",
 	} {
 		if caller, err := callers.Authenticate(t.Context(), token); !isUnknown(err) {
 			t.Errorf("a token %s: %+v, %v", name, caller, err)
@@ -126,48 +126,48 @@ func TestATokenOfAProviderStandsForItsSubject(t *testing.T) {
 	}
 	p.rotate(t, "second")
 	if _, err := callers.Authenticate(t.Context(), p.sign(t, jose.SigningKey{}, nil)); err != nil {
-		t.Errorf("after the provider has another key: %v", err)
+		t.Errorf("after key rotation: %v", err)
 	}
 }
 
-// A provider that is away makes nobody a stranger.
-func TestAProviderThatIsAwayIsNoRefusal(t *testing.T) {
+// An outage must not be reported as an invalid token.
+func TestOIDC_ReportsOutageAsBusy(t *testing.T) {
 	p := newProvider(t)
 	token := p.sign(t, jose.SigningKey{}, nil)
-	p.without.Store(true)
+	p.keysDown.Store(true)
 	callers := access.Chain{access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"other resource", "psych"}}), access.Chain{}}
 	if _, err := callers.Authenticate(t.Context(), token); isUnknown(err) || failure.KindOf(err) != failure.KindBusy {
-		t.Errorf("without its keys: %v", err)
+		t.Errorf("keys unavailable: %v", err)
 	}
 	p.Close()
 	callers[0] = access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"other resource", "psych"}})
 	for range 2 {
 		if _, err := callers.Authenticate(t.Context(), token); isUnknown(err) || failure.KindOf(err) != failure.KindBusy {
-			t.Errorf("without an answer: %v", err)
+			t.Errorf("provider unreachable: %v", err)
 		}
 	}
 }
 
-// Whoever makes up tokens has the provider not asked for each, and keeps nobody out.
-func TestForgedTokensCostTheProviderLittle(t *testing.T) {
+// Forged tokens must neither cause a request each nor lock out valid ones.
+func TestOIDC_RateLimitsKeyFetches(t *testing.T) {
 	p := newProvider(t)
 	good := p.sign(t, jose.SigningKey{}, nil)
-	stranger, err := rsa.GenerateKey(rand.Reader, 2048)
+	untrustedKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
 	callers := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, Tenant: "org.id"})
 	for i := range 200 {
-		forged := p.sign(t, jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: stranger, KeyID: strconv.Itoa(i)}}, nil)
+		forged := p.sign(t, jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: untrustedKey, KeyID: strconv.Itoa(i)}}, nil)
 		if caller, err := callers.Authenticate(t.Context(), forged); err == nil {
-			t.Fatalf("a forged token stands for %+v", caller)
+			t.Fatalf("a forged token authenticated %+v", caller)
 		}
 	}
-	if asked := p.asked.Load(); asked > 15 {
-		t.Errorf("200 forged tokens had the provider asked %d times", asked)
+	if keyRequests := p.keyRequests.Load(); keyRequests > 15 {
+		t.Errorf("200 forged tokens caused %d key requests", keyRequests)
 	}
 	if _, err := callers.Authenticate(t.Context(), good); err != nil {
-		t.Errorf("meanwhile a good token is refused: %v", err)
+		t.Errorf("a valid token was rejected: %v", err)
 	}
 }
 

@@ -22,8 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// prefix begins every token of [New], so that one which was published is found by those
-// who look for such things.
+// prefix starts every token from [New], so that secret scanners can detect a leaked one.
 const prefix = "psych_"
 
 // New returns a random token and its digest for the tokens file.
@@ -32,7 +31,7 @@ func New() (token secret.Text, digest string) {
 	return secret.NewText(value), digestOf(value)
 }
 
-// digestOf is how a token is known. It needs no salt and no slowness: a token is random.
+// digestOf returns a token's SHA-256 digest. Tokens are random, so they need no salt or slow hash.
 func digestOf(token string) string {
 	sum := sha256.Sum256([]byte(token))
 	return string(hex.AppendEncode(make([]byte, 0, 2*sha256.Size), sum[:]))
@@ -91,8 +90,8 @@ func (t *Tokens) Authenticate(_ context.Context, token string) (Caller, error) {
 	return caller, nil
 }
 
-// holder is one entry of the file.
-type holder struct {
+// tokenEntry is one entry of the file.
+type tokenEntry struct {
 	SHA256    string `yaml:"sha256"`
 	Tenant    string `yaml:"tenant"`
 	Principal string `yaml:"principal"`
@@ -183,18 +182,18 @@ const duplicateToken = "duplicate token"
 
 // parseTokens parses a list of entries and fails if any is invalid.
 func parseTokens(path string, data []byte) (map[string]Caller, error) {
-	var holders []holder
-	source, err := document.Decode(path, data, &holders)
+	var entries []tokenEntry
+	source, err := document.Decode(path, data, &entries)
 	if err != nil {
 		return nil, err
 	}
-	callers := make(map[string]Caller, len(holders))
+	callers := make(map[string]Caller, len(entries))
 	var found document.Problems
-	for i, one := range holders {
+	for i, one := range entries {
 		at := document.Index("$", i)
 		digest := strings.ToLower(one.SHA256)
 		scope, err := messages.NewScope(one.Tenant, one.Principal)
-		if sum, wrong := hex.DecodeString(digest); wrong != nil || len(sum) != sha256.Size {
+		if sum, decodeErr := hex.DecodeString(digest); decodeErr != nil || len(sum) != sha256.Size {
 			found.Add(at, "sha256 must be the digest of a token (64 hexadecimal digits); create one with runtime token")
 		}
 		if _, twice := callers[digest]; twice {

@@ -20,8 +20,8 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// A token stands for its holder for as long as it is in the file, which does not have it.
-func TestATokenStandsForItsHolder(t *testing.T) {
+// A token is valid while the file lists its digest. The file never holds the token itself.
+func TestTokens_AuthenticatesListedToken(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	token, digest := access.New()
 	other, _ := access.New()
@@ -42,11 +42,11 @@ func TestATokenStandsForItsHolder(t *testing.T) {
 	}
 	write(t, path, "[]")
 	if _, err := tokens.Authenticate(t.Context(), token.Reveal()); !isUnknown(err) {
-		t.Errorf("it was taken back: %v", err)
+		t.Errorf("revoked token: %v", err)
 	}
 	write(t, path, "- {")
 	if _, err := tokens.Authenticate(t.Context(), token.Reveal()); isUnknown(err) || failure.KindOf(err) != failure.KindSpecInvalid {
-		t.Errorf("nobody can know: %v", err)
+		t.Errorf("unreadable file: %v", err)
 	}
 }
 
@@ -55,10 +55,10 @@ func isUnknown(err error) bool {
 	return unknown
 }
 
-func TestAFileOfTokensIsRead(t *testing.T) {
+func TestTokens_CheckReportsInvalidEntries(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	_, digest := access.New()
-	for text, says := range map[string]string{
+	for text, want := range map[string]string{
 		"- {sha256: abc, tenant: acme, principal: ann}":                                                "1: sha256 must be the digest of a token",
 		"- {sha256: " + digest + ", principal: ann}":                                                   "1: a scope needs a tenant",
 		"- {sha256: " + digest + ", tenant: acme}":                                                     "1: principal is missing",
@@ -69,8 +69,8 @@ func TestAFileOfTokensIsRead(t *testing.T) {
 	} {
 		write(t, path, text)
 		err := access.NewTokens(path).Check()
-		if (err == nil) != (says == "") || err != nil && !strings.HasPrefix(err.Error(), path+":"+says) {
-			t.Errorf("%s: %v, want %q", text, err, says)
+		if (err == nil) != (want == "") || err != nil && !strings.HasPrefix(err.Error(), path+":"+want) {
+			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
 }

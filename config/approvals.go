@@ -8,8 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// longestWait is for how long a Run may be suspended.
-const longestWait = 365 * 24 * time.Hour
+// maxSuspension is the upper limit of approvals.expire_after.
+const maxSuspension = 365 * 24 * time.Hour
 
 func (a Approvals) validate(found *document.Problems) {
 	for i, selector := range a.Selectors {
@@ -19,7 +19,7 @@ func (a Approvals) validate(found *document.Problems) {
 			found.Add(document.Index("$.approvals.selectors", i), "the approval selector %.80q must be @read-only, @write or @destructive", selector)
 		}
 	}
-	if a.ExpireAfter < time.Second || a.ExpireAfter > longestWait {
+	if a.ExpireAfter < time.Second || a.ExpireAfter > maxSuspension {
 		found.Add("$.approvals.expire_after", "approvals.expire_after must be from 1s to 8760h")
 	}
 	validatePublicPatterns("$.approvals.always", a.Always, found)
@@ -31,8 +31,8 @@ func (a Approvals) validate(found *document.Problems) {
 	validatePublicPatterns("$.approvals.never", a.Never, found)
 }
 
-// validatePublicPatterns refuses what can match no public name: a rule that
-// holds nothing is a rule that somebody relies on in vain.
+// validatePublicPatterns rejects patterns that cannot match any public tool name, because the operator would
+// rely on a rule that has no effect.
 func validatePublicPatterns(path string, patterns []string, found *document.Problems) {
 	for i, pattern := range patterns {
 		stem, open := strings.CutSuffix(pattern, "*")

@@ -52,15 +52,14 @@ const (
 	maxLease     = time.Hour
 )
 
-// fillDefaults writes the defaults out.
+// fillDefaults sets the default lease and resolves the TLS paths against the directory of file.
 func (c *Cluster) fillDefaults(file string) {
 	if c.Lease == 0 {
 		c.Lease = defaultLease
 	}
-	c.TLS.CA, c.TLS.Certificate, c.TLS.Key = beside(file, c.TLS.CA), beside(file, c.TLS.Certificate), beside(file, c.TLS.Key)
+	c.TLS.CA, c.TLS.Certificate, c.TLS.Key = resolvePath(file, c.TLS.CA), resolvePath(file, c.TLS.Certificate), resolvePath(file, c.TLS.Key)
 }
 
-// validate finds what makes no node.
 func (c Cluster) validate(w written, found *document.Problems) {
 	if w.Store == nil || w.Store.Kind != Postgres {
 		found.Add("$.cluster", "a cluster requires a shared PostgreSQL database; write store: postgres://USER@HOST/DATABASE")
@@ -102,7 +101,7 @@ func isAddress(address string) bool {
 	return err == nil
 }
 
-// isUnspecified reports whether an address says no host.
+// isUnspecified reports whether an address has no host, or a wildcard host such as 0.0.0.0.
 func isUnspecified(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	ip := net.ParseIP(host)

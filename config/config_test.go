@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-const whole = `
+const fullConfig = `
 store: sqlite:psych.db
 model: {api: openai, base_url: http://127.0.0.1:9000/v1, credential: model-key}
 secrets: {file: secrets.yaml, environment: true, identity_key: identity, token_key: tokens, former_token_keys: [tokens-2025]}
@@ -54,7 +54,7 @@ serve: {runs: 100, runs_per_tenant: 10, connections: 20000, connections_per_tena
 telemetry: {otlp: http://127.0.0.1:4318, sample: 0.25}
 `
 
-func TestEveryFieldIsRead(t *testing.T) {
+func TestParse_ReadsEveryField(t *testing.T) {
 	want := config.Config{
 		Store:      config.Store{Kind: config.SQLite, Path: "/etc/psych/psych.db"},
 		Model:      &config.Model{API: config.APIOpenAI, BaseURL: "http://127.0.0.1:9000/v1", Credential: "model-key"},
@@ -93,13 +93,13 @@ func TestEveryFieldIsRead(t *testing.T) {
 		Serve:     config.Serving{Runs: 100, RunsPerTenant: 10, Connections: 20_000, ConnectionsPerTenant: 500, Drain: 2 * time.Minute},
 		Telemetry: config.Telemetry{OTLP: "http://127.0.0.1:4318", Sample: 0.25},
 	}
-	got, err := config.Parse("/etc/psych/runtime.yaml", []byte(whole))
+	got, err := config.Parse("/etc/psych/runtime.yaml", []byte(fullConfig))
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v\ngot  %+v\nwant %+v", err, got, want)
 	}
 }
 
-func TestWhatIsLeftOutHasItsDefault(t *testing.T) {
+func TestParse_AppliesDefaults(t *testing.T) {
 	for name, text := range map[string]string{
 		"everything left out": "{}",
 		"parts left out":      "{secrets: {}, egress: {}, approvals: {}, catalogue: {}, tenants: null, model: null}",
@@ -115,7 +115,7 @@ catalogue: {ttl: 300s, budget_chars: 20000, max_response_bytes: 16777216}
 	} {
 		got, err := config.Parse("f", []byte(text))
 		if unnamed := name != "defaults written out"; got.StoreUnnamed != unnamed {
-			t.Errorf("%s: that the store is not named is %v", name, got.StoreUnnamed)
+			t.Errorf("%s: StoreUnnamed = %v", name, got.StoreUnnamed)
 		}
 		got.StoreUnnamed = true
 		if err != nil || !reflect.DeepEqual(got, config.Default()) {
@@ -124,7 +124,7 @@ catalogue: {ttl: 300s, budget_chars: 20000, max_response_bytes: 16777216}
 	}
 }
 
-func TestAbsentAndEmptyAreToldApart(t *testing.T) {
+func TestParse_DistinguishesAbsentFromEmpty(t *testing.T) {
 	got, err := config.Parse("f", []byte(`
 approvals: {selectors: []}
 tenants: {open: {}, closed: {allow: {}}, shut: {allow: {github: []}}}
@@ -143,7 +143,7 @@ tenants: {open: {}, closed: {allow: {}}, shut: {allow: {github: []}}}
 	}
 }
 
-func TestModelsHaveTheirEndpoints(t *testing.T) {
+func TestParse_ModelEndpointDefaults(t *testing.T) {
 	for text, want := range map[string]config.Model{
 		"{}":               {API: "openai", BaseURL: "https://api.openai.com/v1"},
 		"{credential: k}":  {API: "openai", BaseURL: "https://api.openai.com/v1", Credential: "k"},
@@ -159,7 +159,7 @@ func TestModelsHaveTheirEndpoints(t *testing.T) {
 	}
 }
 
-func TestAStorePrintsNoPassword(t *testing.T) {
+func TestStore_PrintsNoPassword(t *testing.T) {
 	const url = "postgres://psych:hunter2@db.example.com:5432/psych?password=hunter2&sslmode=verify-full"
 	got, err := config.Parse("f", []byte("store: "+url+"\ntoken_store: "+url+"\nsecrets: {token_key: k}"))
 	if err != nil || got.Store.Kind != config.Postgres || got.Store.URL != url || got.TokenStore != got.Store {
@@ -206,21 +206,20 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestWhatIsRefusedAndWhere reads every file of testdata/refused. Its name says
-// what is wrong; its whole sentence stands in refused.txt.
-func TestWhatIsRefusedAndWhere(t *testing.T) {
+// The name of each file in testdata/refused describes its mistake, and refused.txt has the expected error.
+func TestParse_RejectsInvalidFiles(t *testing.T) {
 	listed, err := os.ReadFile("testdata/refused/refused.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	sentences := map[string]string{}
+	wantErrors := map[string]string{}
 	for line := range strings.Lines(string(listed)) {
 		file, _, _ := strings.Cut(line, ":")
-		sentences[file] = strings.TrimSuffix(line, "\n")
+		wantErrors[file] = strings.TrimSuffix(line, "\n")
 	}
 	files, err := filepath.Glob("testdata/refused/*.yaml")
-	if err != nil || len(files) != len(sentences) {
-		t.Fatalf("%d files and %d sentences: %v", len(files), len(sentences), err)
+	if err != nil || len(files) != len(wantErrors) {
+		t.Fatalf("%d files and %d expected errors: %v", len(files), len(wantErrors), err)
 	}
 	for _, path := range files {
 		file := filepath.Base(path)
@@ -229,13 +228,13 @@ func TestWhatIsRefusedAndWhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = config.Parse(file, data)
-		if _, is := errors.AsType[*failure.SpecInvalid](err); !is || err.Error() != sentences[file] {
-			t.Errorf("got  %v\nwant %s", err, sentences[file])
+		if _, is := errors.AsType[*failure.SpecInvalid](err); !is || err.Error() != wantErrors[file] {
+			t.Errorf("got  %v\nwant %s", err, wantErrors[file])
 			continue
 		}
 		for cause := err; cause != nil; cause = errors.Unwrap(cause) {
 			if strings.Contains(cause.Error(), "hunter2") {
-				t.Errorf("%s: a secret is repeated: %v", file, cause)
+				t.Errorf("%s: the error quotes a secret: %v", file, cause)
 			}
 		}
 	}
@@ -253,7 +252,7 @@ func FuzzParse(f *testing.F) {
 		}
 		f.Add(data)
 	}
-	f.Add([]byte(whole))
+	f.Add([]byte(fullConfig))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		got, err := config.Parse("f", data)
 		switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 )
 
-// writtenEgress is [Egress] as a file holds it.
+// writtenEgress is the file form of [Egress].
 type writtenEgress struct {
 	// AllowCIDRs lists private networks or addresses to allow.
 	AllowCIDRs []string `yaml:"allow_cidrs"`
@@ -74,8 +74,7 @@ func (e writtenEgress) read(found *document.Problems) Egress {
 	return read
 }
 
-// hostPattern is a host name, or one behind "*."; letters may be of any script
-// (RFC 5890).
+// hostPattern matches a host name with an optional "*." prefix. Letters may be of any script (RFC 5890).
 var hostPattern = regexp.MustCompile(`^(\*\.)?[\pL\pN_]([\pL\pM\pN_-]*)(\.[\pL\pN_][\pL\pM\pN_-]*)*\.?$`)
 
 func validateHosts(path string, hosts []string, found *document.Problems) {

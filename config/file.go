@@ -25,7 +25,7 @@ const (
 	maxResponseBytes = 1 << 30
 )
 
-// written is a configuration as a file holds it.
+// written is the file form of [Config].
 type written struct {
 	Store            *Store                     `yaml:"store"`
 	Retention        journal.Retention          `yaml:"retention"`
@@ -80,7 +80,7 @@ func Load(path string) (Config, error) {
 	return Parse(path, data)
 }
 
-// read reads a file as far as it may reach, and one byte more.
+// read reads at most one byte more than the size limit, so that the parser can reject a larger file.
 func read(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -108,25 +108,25 @@ func Parse(file string, data []byte) (Config, error) {
 	in.validate(&found)
 	config.Launchers = in.readLaunchers(file, &found)
 	config.Egress = in.Egress.read(&found)
-	config.Proxy, config.CAFile = in.Egress.proxy(&found), beside(file, in.Egress.CAFile)
+	config.Proxy, config.CAFile = in.Egress.proxy(&found), resolvePath(file, in.Egress.CAFile)
 	if err := source.First(found); err != nil {
 		return Config{}, err
 	}
 	if in.Store != nil {
-		config.Store, config.StoreUnnamed = in.Store.beside(file), false
+		config.Store, config.StoreUnnamed = in.Store.resolvePath(file), false
 	}
-	config.TokenStore = in.TokenStore.beside(file)
+	config.TokenStore = in.TokenStore.resolvePath(file)
 	config.Secrets, config.Retention = in.Secrets, in.Retention
-	config.Secrets.File = beside(file, in.Secrets.File)
+	config.Secrets.File = resolvePath(file, in.Secrets.File)
 	if in.Model != nil {
 		config.Model = in.Model
 		config.Model.fillDefaults()
-		config.Model.Script = beside(file, in.Model.Script)
+		config.Model.Script = resolvePath(file, in.Model.Script)
 	}
 	config.Models = in.Models
 	for name, named := range in.Models {
 		named.fillDefaults()
-		named.Script = beside(file, named.Script)
+		named.Script = resolvePath(file, named.Script)
 		config.Models[name] = named
 	}
 	config.Authorization, config.Timeouts = in.Authorization, in.Timeouts
@@ -135,12 +135,12 @@ func Parse(file string, data []byte) (Config, error) {
 		config.Cluster = in.Cluster
 		config.Cluster.fillDefaults(file)
 	}
-	config.Sandbox, config.Serve, config.Specs = in.Sandbox, in.Serve, beside(file, in.Specs)
+	config.Sandbox, config.Serve, config.Specs = in.Sandbox, in.Serve, resolvePath(file, in.Specs)
 	if in.HTTP != nil {
 		config.HTTP = in.HTTP
 		config.HTTP.PublicURL = strings.TrimRight(in.HTTP.PublicURL, "/")
-		config.HTTP.Tokens = beside(file, in.HTTP.Tokens)
-		config.HTTP.TLS = HTTPTLS{beside(file, in.HTTP.TLS.Certificate), beside(file, in.HTTP.TLS.Key)}
+		config.HTTP.Tokens = resolvePath(file, in.HTTP.Tokens)
+		config.HTTP.TLS = HTTPTLS{resolvePath(file, in.HTTP.TLS.Certificate), resolvePath(file, in.HTTP.TLS.Key)}
 	}
 	config.TrustAnnotations, config.Elicitation, config.Telemetry = in.TrustAnnotations, in.Elicitation, in.Telemetry
 	return config, nil
@@ -179,13 +179,13 @@ func (w written) validate(found *document.Problems) {
 
 func (s Secrets) validate(found *document.Problems) {
 	for field, name := range map[string]string{"identity_key": s.IdentityKey, "token_key": s.TokenKey} {
-		if fault := spec.CredentialFault(name); name != "" && fault != "" {
-			found.Add("$.secrets."+field, "secrets.%s %s", field, fault)
+		if problem := spec.CredentialFault(name); name != "" && problem != "" {
+			found.Add("$.secrets."+field, "secrets.%s %s", field, problem)
 		}
 	}
 	for _, name := range s.FormerTokenKeys {
-		if fault := spec.CredentialFault(name); fault != "" {
-			found.Add("$.secrets.former_token_keys", "each of secrets.former_token_keys %s", fault)
+		if problem := spec.CredentialFault(name); problem != "" {
+			found.Add("$.secrets.former_token_keys", "each of secrets.former_token_keys %s", problem)
 		}
 	}
 }
@@ -202,15 +202,15 @@ func (c Catalogue) validate(found *document.Problems) {
 	}
 }
 
-// beside resolves a path against the directory of a file; "" stays "".
-func beside(file, path string) string {
+// resolvePath resolves a path against the directory of a file; "" stays "".
+func resolvePath(file, path string) string {
 	if path == "" || filepath.IsAbs(path) {
 		return path
 	}
 	return filepath.Join(filepath.Dir(file), path)
 }
 
-func (s Store) beside(file string) Store {
-	s.Path = beside(file, s.Path)
+func (s Store) resolvePath(file string) Store {
+	s.Path = resolvePath(file, s.Path)
 	return s
 }

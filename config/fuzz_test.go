@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/model/openai"
 )
 
-// A host that a configuration may name is one that egress can hold calls to: a
-// file that is accepted is one that a process can start with.
+// Egress must accept every host that the configuration accepts, so that a valid file can always start a
+// process.
 func FuzzHosts(f *testing.F) {
 	for _, seed := range []string{
 		"example.com", "*.example.com", "bücher.example", "10.0.0.7", "[::1]", "::1", "*.10.0.0.1", "example.com.", "-a.example", "a_b.example",
@@ -29,13 +29,13 @@ func FuzzHosts(f *testing.F) {
 		}
 		out, err := egress.New(egress.Options{Policy: egress.Policy{DenyHosts: got.Egress.DenyHosts, AllowHosts: got.Egress.DenyHosts}})
 		if err != nil {
-			t.Fatalf("%q is accepted, and the process does not start: %v", host, err)
+			t.Fatalf("%q is accepted, but egress rejects it: %v", host, err)
 		}
 		out.Close()
 	})
 }
 
-// An endpoint that a configuration may name is one that a model can be made of.
+// A model client must accept every endpoint that the configuration accepts.
 func FuzzEndpoint(f *testing.F) {
 	for _, seed := range []string{
 		"https://api.openai.com/v1", "http://127.0.0.1:9000/v1", "https://[::1]:80/", "https://h:0/", "https://h:99999/", "https://h:/", "https://%41/", "https://größe.example/", "https://.", "https://h\u00ad/", "https://a b/", "https://[fe80::1%25lo]/v1",
@@ -56,7 +56,7 @@ func FuzzEndpoint(f *testing.F) {
 			return
 		}
 		if _, err := openai.New(openai.Options{BaseURL: base, Client: http.DefaultClient}); err != nil {
-			t.Fatalf("%q is accepted, and no model can be made of it: %v", base, err)
+			t.Fatalf("%q is accepted, but the model client rejects it: %v", base, err)
 		}
 		out, err := egress.New(egress.Options{})
 		if err != nil {
@@ -64,7 +64,7 @@ func FuzzEndpoint(f *testing.F) {
 		}
 		defer out.Close()
 		if _, err := out.ModelClient(base); err != nil {
-			t.Fatalf("%q is accepted, and it cannot be reached: %v", base, err)
+			t.Fatalf("%q is accepted, but egress rejects it: %v", base, err)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func (h HTTP) validate(found *document.Problems) {
 	case h.TLS.Certificate == "" && !h.BehindProxy && !isLoopback(h.Listen):
 		found.Add("$.http.listen", "tokens would be sent unencrypted; configure http.tls, or set behind_proxy: true if a proxy terminates TLS")
 	}
-	if h.PublicURL != "" && !isSafe(h.PublicURL) {
+	if h.PublicURL != "" && !isSecureURL(h.PublicURL) {
 		found.Add("$.http.public_url", "http.public_url must be the URL that browsers use, such as https://agents.example.com; plain http is allowed only on loopback")
 	}
 	if (h.TLS.Certificate == "") != (h.TLS.Key == "") {
@@ -74,7 +74,7 @@ func (h HTTP) validate(found *document.Problems) {
 	if h.Tokens == "" && h.OIDC == nil {
 		found.Add("$.http", "http requires authentication; set http.tokens (see runtime token) or http.oidc")
 	}
-	if h.OIDC != nil && (!isSafe(h.OIDC.Issuer) || len(h.OIDC.Audiences) == 0) {
+	if h.OIDC != nil && (!isSecureURL(h.OIDC.Issuer) || len(h.OIDC.Audiences) == 0) {
 		found.Add("$.http.oidc", "http.oidc requires issuer (an https URL, or http on loopback) and a list of audiences")
 	}
 	h.CORS.validate(found)
@@ -83,8 +83,9 @@ func (h HTTP) validate(found *document.Problems) {
 	}
 }
 
-// isSafe reports whether nobody between can change what comes from a URL.
-func isSafe(raw string) bool {
+// isSecureURL reports whether raw is an https URL, or an http URL on loopback, without user, query or
+// fragment.
+func isSecureURL(raw string) bool {
 	parsed, err := url.Parse(raw)
 	if err != nil || parsed.Host == "" || parsed.User != nil || strings.ContainsAny(raw, "?#") {
 		return false
@@ -92,7 +93,6 @@ func isSafe(raw string) bool {
 	return parsed.Scheme == "https" || parsed.Scheme == "http" && hostname.IsLoopback(parsed.Hostname())
 }
 
-// isLoopback reports whether an address is on this machine only.
 func isLoopback(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	return hostname.IsLoopback(host)

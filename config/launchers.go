@@ -43,7 +43,7 @@ func (w written) validateHidden(file string, launchers map[string]launcher.Confi
 		private = append(private, w.HTTP.Tokens, w.HTTP.TLS.Key)
 	}
 	for _, name := range private {
-		path, err := filepath.Abs(beside(file, name))
+		path, err := filepath.Abs(resolvePath(file, name))
 		if name == "" || err != nil {
 			continue
 		}

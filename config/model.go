@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// The APIs of models.
+// The values of [Model.API].
 const (
 	// APIOpenAI is chat completions, of OpenAI or of any compatible endpoint.
 	APIOpenAI = "openai"
@@ -92,7 +92,6 @@ func (m *Model) fillDefaults() {
 // endpointName matches the names that a Spec can select.
 var endpointName = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_.-]{0,127}$`)
 
-// validateModels validates the named endpoints.
 func validateModels(models map[string]Model, found *document.Problems) {
 	for name, m := range models {
 		path := document.Join("$.models", name)
@@ -151,7 +150,7 @@ func (m Model) validateHTTP(path string, found *document.Problems) {
 		found.Add(path+".script", "only the scripted model has a script; write api: scripted for it")
 	}
 	if m.BaseURL != "" {
-		report("base_url", endpointFault(m.BaseURL))
+		report("base_url", endpointProblem(m.BaseURL))
 	}
 	if m.Credential != "" {
 		report("credential", spec.CredentialFault(m.Credential))
@@ -223,9 +222,9 @@ func carriesKey(name string) bool {
 	return slices.Contains([]string{"authorization", "x-api-key", "x-goog-api-key", "api-key", "api_key", "key"}, strings.ToLower(name))
 }
 
-// endpointFault says what keeps a text from being the URL of an endpoint, in
-// words that follow on the field's name; "" when nothing does.
-func endpointFault(raw string) string {
+// endpointProblem returns why raw is not a valid endpoint URL, or "". The text follows the field's name in an
+// error message.
+func endpointProblem(raw string) string {
 	lower := strings.ToLower(raw)
 	if !strings.HasPrefix(lower, "https://") && !strings.HasPrefix(lower, "http://") {
 		return "must begin with https:// or http://"

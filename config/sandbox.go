@@ -41,7 +41,7 @@ const (
 	maxCount        = 1_000_000
 )
 
-// validate finds what makes no sandbox; what is left out has its default.
+// validate checks the fields that are set.
 func (s Sandbox) validate(found *document.Problems) {
 	for field, path := range map[string]string{"bwrap": s.Bwrap, "python": s.Python, "cgroup": s.Cgroup} {
 		if path != "" && !strings.HasPrefix(path, "/") {

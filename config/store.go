@@ -81,7 +81,7 @@ func isPostgres(written string) bool {
 	return err == nil && parsed.Scheme == "postgres" && strings.HasPrefix(written, "postgres://") && parsed.Host+strings.Trim(parsed.Path, "/") != "" && parsed.Fragment == ""
 }
 
-// String is the store as it is written, without a password.
+// String returns the store in its configuration syntax, without a password.
 func (s Store) String() string {
 	switch s.Kind {
 	case SQLite:

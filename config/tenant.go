@@ -66,8 +66,8 @@ func (TenantEgress) WhyNot(field string) string {
 func validateTenants(tenants map[string]Tenant, models map[string]Model, found *document.Problems) {
 	for name, tenant := range tenants {
 		path := document.Join("$.tenants", name)
-		if fault := tenantFault(name); fault != "" {
-			found.Add(path, "the tenant %.80q %s", name, fault)
+		if problem := tenantNameProblem(name); problem != "" {
+			found.Add(path, "the tenant %.80q %s", name, problem)
 		}
 		tenant.validate(path, found)
 		tenant.validateCredentials(path, found)
@@ -75,7 +75,7 @@ func validateTenants(tenants map[string]Tenant, models map[string]Model, found *
 	}
 }
 
-func tenantFault(name string) string {
+func tenantNameProblem(name string) string {
 	if _, err := messages.NewScope(name, ""); err != nil || strings.TrimSpace(name) != name {
 		return "must be a name without control characters and without surrounding spaces"
 	}
@@ -117,8 +117,8 @@ func (t Tenant) validate(path string, found *document.Problems) {
 func (t Tenant) validateCredentials(path string, found *document.Problems) {
 	for name, urls := range t.Credentials {
 		at := document.Join(path+".credentials", name)
-		if fault := spec.CredentialFault(name); fault != "" && name != policy.Unlisted {
-			found.Add(at, "each key of credentials %s", fault)
+		if problem := spec.CredentialFault(name); problem != "" && name != policy.Unlisted {
+			found.Add(at, "each key of credentials %s", problem)
 		}
 		for i, url := range urls {
 			if _, err := messages.CanonicalAddress(url); err != nil {
@@ -143,8 +143,8 @@ func (t Tenant) validateModelAccess(path string, models map[string]Model, found 
 	for endpoint, name := range t.ModelCredentials {
 		at := document.Join(path+".model_credentials", endpoint)
 		checkEndpoint(at, endpoint)
-		if fault := spec.CredentialFault(name); fault != "" {
-			found.Add(at, "each value of model_credentials %s", fault)
+		if problem := spec.CredentialFault(name); problem != "" {
+			found.Add(at, "each value of model_credentials %s", problem)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func validatePatterns(path string, patterns []string, found *document.Problems) 
 }
 
 func validateAlias(path, alias string, found *document.Problems) {
-	if fault := spec.AliasFault(alias); fault != "" {
-		found.Add(path, "the server alias %.80q %s", alias, fault)
+	if problem := spec.AliasFault(alias); problem != "" {
+		found.Add(path, "the server alias %.80q %s", alias, problem)
 	}
 }
