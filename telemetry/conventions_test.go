@@ -50,19 +50,19 @@ func wantMetrics(t *testing.T, p *process, lines ...string) {
 
 func TestTraces_JoinTheCallerAcrossProcesses(t *testing.T) {
 	shop := mcptest.NewServer(t, mcptest.Tools(tool("find", `{"readOnlyHint":true}`)))
-	model, file, traces := asks(t, mcptest.ModelCall{ID: "one", Name: "shop__find", Arguments: `{}`}), database(t), newCollector(t)
+	model, file, traces := callingModel(t, mcptest.ModelCall{ID: "one", Name: "shop__find", Arguments: `{}`}), database(t), newCollector(t)
 	version := agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})
 	ctx := oteltrace.ContextWithSpanContext(t.Context(), tracecontext.Parse(sampled, "vendor=1"))
-	id, err := newProcess(t, file, telemetry.Options{}, model, nil).Admit(ctx, somebody, version, hush)
+	id, err := newProcess(t, file, telemetry.Options{}, model, nil).Admit(ctx, testScope, version, canary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	worker := newProcess(t, file, telemetry.Options{OTLP: traces.URL, Sample: 0}, model, nil)
 	run, err := worker.Resume(t.Context(), id)
-	ran(t, run, err)
-	worker.ending()
+	awaitRun(t, run, err)
+	worker.shutdown()
 
-	spans := traces.told(t)
+	spans := traces.received(t)
 	if len(traces.spans) != 4 || hex.EncodeToString(spans["invoke_agent support"].GetParentSpanId()) != callerSpan {
 		t.Fatalf("got %v", traces.spans)
 	}
@@ -79,25 +79,25 @@ func TestTraces_JoinTheCallerAcrossProcesses(t *testing.T) {
 }
 
 func TestTraces_UnsampledAndInvalidCallers(t *testing.T) {
-	for traceparent, want := range map[string]int{unsampled: 0, hush: 2, "00-" + strings.Repeat("0", 32) + "-" + callerSpan + "-00": 2} {
+	for traceparent, want := range map[string]int{unsampled: 0, canary: 2, "00-" + strings.Repeat("0", 32) + "-" + callerSpan + "-00": 2} {
 		traces := newCollector(t)
-		p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, asks(t), nil)
-		run, err := p.Start(t.Context(), somebody, agent(t, nil), hush, psych.TracedBy(traceparent, hush))
-		ran(t, run, err)
-		p.ending()
-		if root := traces.told(t)["invoke_agent support"]; len(traces.spans) != want || len(root.GetParentSpanId()) != 0 {
+		p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, callingModel(t), nil)
+		run, err := p.Start(t.Context(), testScope, agent(t, nil), canary, psych.TracedBy(traceparent, canary))
+		awaitRun(t, run, err)
+		p.shutdown()
+		if root := traces.received(t)["invoke_agent support"]; len(traces.spans) != want || len(root.GetParentSpanId()) != 0 {
 			t.Errorf("%s: got %v", traceparent, traces.spans)
 		}
 	}
 }
 
 func TestTraces_FailedModelCallAndItsFallback(t *testing.T) {
-	traces, model := newCollector(t), mcptest.NewModel(t, mcptest.ModelFailure(403, hush), mcptest.Say(hush).Costs(mcptest.ModelUsage{Prompt: 9, Completion: 2}))
+	traces, model := newCollector(t), mcptest.NewModel(t, mcptest.ModelFailure(403, canary), mcptest.Say(canary).Costs(mcptest.ModelUsage{Prompt: 9, Completion: 2}))
 	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1, Provider: "openai"}, model, nil)
-	run, err := p.Start(t.Context(), somebody, agent(t, func(s *spec.Spec) {
+	run, err := p.Start(t.Context(), testScope, agent(t, func(s *spec.Spec) {
 		s.Model.Temperature, s.Model.Fallback = new(0.5), &[]spec.Fallback{{Model: "spare"}}
-	}), hush)
-	ran(t, run, err)
+	}), canary)
+	awaitRun(t, run, err)
 	const labels = `gen_ai_operation_name="chat",gen_ai_provider_name="openai",gen_ai_request_model=`
 	wantMetrics(t, p,
 		`gen_ai_client_operation_duration_seconds_count{error_type="ModelError",`+labels+`"_OTHER"} 1`,
@@ -107,8 +107,8 @@ func TestTraces_FailedModelCallAndItsFallback(t *testing.T) {
 	if !regexp.MustCompile(`time_per_output_chunk_seconds_count\{` + labels + `"spare"\} [1-9]`).MatchString(p.metrics()) {
 		t.Error("the time between chunks was not measured")
 	}
-	p.ending()
-	spans := traces.told(t)
+	p.shutdown()
+	spans := traces.received(t)
 	wantAttributes(t, spans["chat gpt-5"], "error.type=ModelError", "server.address=127.0.0.1", "!gen_ai.usage.input_tokens")
 	wantAttributes(t, spans["chat spare"], "!error.type", "gen_ai.request.temperature", "gen_ai.request.stream", "gen_ai.response.id",
 		"gen_ai.response.model", "gen_ai.response.finish_reasons", "gen_ai.response.time_to_first_chunk", "gen_ai.usage.input_tokens")
@@ -117,15 +117,15 @@ func TestTraces_FailedModelCallAndItsFallback(t *testing.T) {
 
 func TestTraces_FollowUpsShareAConversation(t *testing.T) {
 	traces := newCollector(t)
-	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, asks(t), nil)
+	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, callingModel(t), nil)
 	ids := []string{""}
 	for i := range 3 {
-		run, err := p.Start(t.Context(), somebody, agent(t, nil), hush, psych.Following(ids[i]), psych.TracedBy(sampled, ""))
-		ran(t, run, err)
+		run, err := p.Start(t.Context(), testScope, agent(t, nil), canary, psych.Following(ids[i]), psych.TracedBy(sampled, ""))
+		awaitRun(t, run, err)
 		ids = append(ids, run.ID())
 	}
-	p.ending()
-	last := traces.told(t)["invoke_agent support"]
+	p.shutdown()
+	last := traces.received(t)["invoke_agent support"]
 	wantAttributes(t, last, "gen_ai.conversation.id="+ids[1], "psych.run.id="+ids[3])
 	if links := last.GetLinks(); len(links) != 1 || hex.EncodeToString(links[0].GetTraceId()) != callerTrace {
 		t.Errorf("got links %v", links)
@@ -134,16 +134,16 @@ func TestTraces_FollowUpsShareAConversation(t *testing.T) {
 
 func TestTraces_GatewayCallIsAServerSpan(t *testing.T) {
 	shop, traces := mcptest.NewServer(t, mcptest.Tools(tool("find", `{"readOnlyHint":true}`))), newCollector(t)
-	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, asks(t), nil)
-	for _, name := range []string{"shop__find", hush} {
-		run, err := p.Start(t.Context(), somebody, agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()}), name, psych.ByClient(hush, psych.Client{Tool: name}))
-		ran(t, run, err)
+	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, callingModel(t), nil)
+	for _, name := range []string{"shop__find", canary} {
+		run, err := p.Start(t.Context(), testScope, agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()}), name, psych.ByClient(canary, psych.Client{Tool: name}))
+		awaitRun(t, run, err)
 	}
 	const labels = `gen_ai_operation_name="execute_tool",mcp_method_name="tools/call"} 1`
 	wantMetrics(t, p, `psych_model_call_seconds_count 0`, `mcp_client_operation_duration_seconds_count{error_type="",`+labels,
 		`mcp_server_operation_duration_seconds_count{error_type="",`+labels, `mcp_server_operation_duration_seconds_count{error_type="UnknownTool",`+labels)
-	p.ending()
-	spans := traces.told(t)
+	p.shutdown()
+	spans := traces.received(t)
 	if len(spans) != 4 || spans["tools/call shop__find"].GetKind() != trace.Span_SPAN_KIND_SERVER {
 		t.Errorf("got %v", spans)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/telemetry"
 )
 
-// The dashboard that is shipped asks in a form that Prometheus takes, for what is exported.
-func TestTheDashboardAsksForWhatThereIs(t *testing.T) {
+// The shipped dashboard's queries are valid PromQL and use only exported metrics.
+func TestDashboard_QueriesOnlyExportedMetrics(t *testing.T) {
 	text, err := os.ReadFile("../deploy/grafana.json")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestTheDashboardAsksForWhatThereIs(t *testing.T) {
 	if err := json.Unmarshal(text, &dashboard); err != nil {
 		t.Fatal(err)
 	}
-	exported := newProcess(t, database(t), telemetry.Options{}, asks(t), nil).metrics()
+	exported := newProcess(t, database(t), telemetry.Options{}, callingModel(t), nil).metrics()
 	rules, queries := "groups:\n- name: dashboard\n  rules:\n", 0
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
@@ -37,7 +37,7 @@ func TestTheDashboardAsksForWhatThereIs(t *testing.T) {
 			rules += fmt.Sprintf("  - {record: query_%d, expr: %q}\n", queries, target.Expr)
 			for _, name := range regexp.MustCompile(`\b(psych|go|process)_\w+`).FindAllString(target.Expr, -1) {
 				if !strings.Contains(exported, "\n"+name+"{") && !strings.Contains(exported, "\n"+name+" ") {
-					t.Errorf("%s: nobody exports %s", panel.Title, name)
+					t.Errorf("%s: metric %s is not exported", panel.Title, name)
 				}
 			}
 		}
@@ -50,7 +50,7 @@ func TestTheDashboardAsksForWhatThereIs(t *testing.T) {
 	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := exec.CommandContext(t.Context(), promtool, "check", "rules", file).CombinedOutput(); err != nil || !strings.Contains(string(said), fmt.Sprintf("%d rules found", queries)) {
-		t.Errorf("promtool: %v\n%s", err, said)
+	if output, err := exec.CommandContext(t.Context(), promtool, "check", "rules", file).CombinedOutput(); err != nil || !strings.Contains(string(output), fmt.Sprintf("%d rules found", queries)) {
+		t.Errorf("promtool: %v\n%s", err, output)
 	}
 }

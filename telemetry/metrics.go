@@ -12,13 +12,14 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// metrics is what is counted as it happens, and what is looked at when somebody asks.
+// metrics holds the counters, which are updated as events happen, and the gauges, which are collected on a
+// scrape.
 type metrics struct {
 	registry *prometheus.Registry
 
 	turns, startedRuns, failedAppends, untraced      prometheus.Counter
 	modelCalls, toolCalls, appends                   prometheus.Histogram
-	finishedRuns, rests, outcomes, failures          *prometheus.CounterVec
+	finishedRuns, suspensions, outcomes, failures    *prometheus.CounterVec
 	tokens, exchanges, restarts                      *prometheus.CounterVec
 	runs, connections, breakers, grants, serverCalls *prometheus.GaugeVec
 	tools, catalogueBytes                            *prometheus.GaugeVec
@@ -27,16 +28,16 @@ type metrics struct {
 	memory, memoryWaiting                            *prometheus.GaugeVec
 	waiting, nextRetry                               *prometheus.GaugeVec
 
-	look look
+	collection collection
 }
 
-// Values of labels. Whatever has none of its own here is never a label.
+// The values of labels. Any other value is reported as "other".
 var (
-	usages      = []string{"input", "output", "cache_read", "cache_write", "reasoning"}
-	actors      = []string{"connection", "catalog", "tokenrefresh", "run", "scheduler", supervision.Pool, supervision.Runs, supervision.Router, supervision.Carrier}
-	connecting  = []string{"idle", "connecting", "ready", "backing-off", "closed"}
-	breaking    = []string{"closed", "half-open", "open"}
-	authorizing = []string{"none", "acquiring", "valid", "refreshing", "backing-off", "needs-authorization"}
+	tokenKinds       = []string{"input", "output", "cache_read", "cache_write", "reasoning"}
+	actors           = []string{"connection", "catalog", "tokenrefresh", "run", "scheduler", supervision.Pool, supervision.Runs, supervision.Router, supervision.Carrier}
+	connectionStates = []string{"idle", "connecting", "ready", "backing-off", "closed"}
+	breakerStates    = []string{"closed", "half-open", "open"}
+	grantStates      = []string{"none", "acquiring", "valid", "refreshing", "backing-off", "needs-authorization"}
 
 	dependencies = []string{
 		string(journal.DependencyModel), string(journal.DependencyMCPServer), string(journal.DependencySecrets),
@@ -44,7 +45,6 @@ var (
 	}
 )
 
-// other is the value of a label for what is not known here.
 const other = "other"
 
 func newMetrics() *metrics {
@@ -67,7 +67,7 @@ func newMetrics() *metrics {
 		registry:      registry,
 		startedRuns:   counter("psych_runs_started_total", "Runs started or queued."),
 		finishedRuns:  counters("psych_runs_finished_total", "Runs finished, by final state.", "state"),
-		rests:         counters("psych_runs_suspended_total", "Run suspensions, by reason.", "reason"),
+		suspensions:   counters("psych_runs_suspended_total", "Run suspensions, by reason.", "reason"),
 		turns:         counter("psych_turns_total", "Turns started."),
 		modelCalls:    seconds("psych_model_call_seconds", "Duration of model calls.", 0.05),
 		tokens:        counters("psych_model_tokens_total", "Tokens reported by model endpoints. Output includes reasoning.", "kind"),
@@ -96,19 +96,19 @@ func newMetrics() *metrics {
 		memoryWaiting:   gauges("psych_memory_waiting", "Responses, requests and reads that wait for memory."),
 		nextRetry:       gauges("psych_next_retry_timestamp_seconds", "Unix time of the earliest scheduled retry, or 0 if there is none.", "dependency"),
 	}
-	m.beginAtZero()
+	m.initSeries()
 	return m
 }
 
-// beginAtZero has every series there from the start, so that the first of something is seen
-// as a change. Of the kinds of failures only the one is there that points to a fault of ours.
-func (m *metrics) beginAtZero() {
+// initSeries creates every series at zero, so that its first increment shows as a change. Of the failure kinds
+// it creates only the internal one, which indicates a bug in the runtime.
+func (m *metrics) initSeries() {
 	for vector, values := range map[*prometheus.CounterVec][]string{
 		m.finishedRuns: {string(journal.StateCompleted), string(journal.StateFailed), string(journal.StateAborted), string(journal.StateAbandoned)},
-		m.rests:        {string(journal.ReasonApproval), string(journal.ReasonAuthorization), string(journal.ReasonInput)},
+		m.suspensions:  {string(journal.ReasonApproval), string(journal.ReasonAuthorization), string(journal.ReasonInput)},
 		m.outcomes:     {string(journal.OutcomeOK), string(journal.OutcomeError), string(journal.OutcomeRefused), string(journal.OutcomeUnknown)},
 		m.waits:        dependencies,
-		m.tokens:       usages,
+		m.tokens:       tokenKinds,
 		m.exchanges:    {"first", "refresh"},
 	} {
 		for _, value := range values {
@@ -123,9 +123,9 @@ func (m *metrics) beginAtZero() {
 	m.failures.WithLabelValues("call", string(failure.KindInternal))
 }
 
-// recorded counts what records say.
+// recorded updates the counters with appended records.
 func (m *metrics) recorded(records []journal.Record, gateway bool) {
-	rested := false
+	suspended := false
 	for _, record := range records {
 		switch entry := record.Entry.(type) {
 		case journal.RunStarted:
@@ -137,13 +137,13 @@ func (m *metrics) recorded(records []journal.Record, gateway bool) {
 				continue
 			}
 			m.modelCalls.Observe(float64(entry.DurationMS) / 1000)
-			m.used(entry.Usage)
+			m.countTokens(entry.Usage)
 			m.omittedTools.Add(float64(len(entry.OmittedTools)))
 		case journal.ContextCompacted:
 			m.compactions.Inc()
-			m.used(entry.Usage)
+			m.countTokens(entry.Usage)
 		case journal.ModelCallDiscarded:
-			m.used(entry.Usage)
+			m.countTokens(entry.Usage)
 		case journal.OutputRejected:
 			m.rejectedOutputs.Inc()
 		case journal.RetryScheduled:
@@ -155,10 +155,10 @@ func (m *metrics) recorded(records []journal.Record, gateway bool) {
 			}
 			m.failed("call", entry.Error)
 		case journal.Suspended:
-			if !rested { // there is one record for each wait
-				m.rests.WithLabelValues(string(entry.Reason)).Inc()
+			if !suspended { // there is one record for each wait
+				m.suspensions.WithLabelValues(string(entry.Reason)).Inc()
 			}
-			rested = true
+			suspended = true
 		case journal.RunFinished:
 			m.finishedRuns.WithLabelValues(string(entry.State)).Inc()
 			m.failed("run", entry.Error)
@@ -166,16 +166,15 @@ func (m *metrics) recorded(records []journal.Record, gateway bool) {
 	}
 }
 
-func (m *metrics) used(usage model.Usage) {
+func (m *metrics) countTokens(usage model.Usage) {
 	for i, count := range []*int64{usage.Input, usage.Output, usage.CacheRead, usage.CacheWrite, usage.Reasoning} {
 		if count != nil && *count > 0 {
-			m.tokens.WithLabelValues(usages[i]).Add(float64(*count))
+			m.tokens.WithLabelValues(tokenKinds[i]).Add(float64(*count))
 		}
 	}
 }
 
-// failed counts a failure. A kind that has no type of its own is counted as internal, so that
-// there are never more kinds than types.
+// failed counts a failure. An unknown kind counts as internal, which limits the label's values.
 func (m *metrics) failed(of string, why *journal.Error) {
 	if why != nil {
 		m.failures.WithLabelValues(of, string(failure.New(why.Kind, "", nil).Kind())).Inc()
@@ -190,7 +189,7 @@ func (m *metrics) obtained(refreshed bool) {
 	m.exchanges.WithLabelValues(kind).Inc()
 }
 
-// supervised counts what is decided of an actor that failed.
+// supervised counts a supervisor's decision about a failed actor.
 func (m *metrics) supervised(event psych.Supervision) {
 	switch event.Decision {
 	case supervision.Restart, supervision.RestartTop:

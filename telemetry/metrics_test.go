@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/telemetry"
 )
 
-// labels is every label that there is, with all its values. A value of "#" is any number.
+// labels lists every label with its allowed values. A value of "#" is any number.
 var labels = map[string][]string{
 	"state": {
 		"completed", "failed", "aborted", "abandoned", "driven", "waiting", "running", "idle", "connecting", "ready", "backing-off",
@@ -34,41 +34,40 @@ var labels = map[string][]string{
 	"le":   {"#", "+Inf"}, "quantile": {"#"}, "dependency": {"model", "mcp_server", "secrets", "token_store", "lease", "task", "memory"},
 }
 
-// However many tenants, tools and errors there are, the metrics have the same few series,
-// and nothing in them that anybody said.
-func TestNoMetricHoldsWhatSomebodyChose(t *testing.T) {
+// The set of series does not depend on tenants, tools or errors, and no label holds their content.
+func TestMetrics_LabelsHoldNoTenantContent(t *testing.T) {
 	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
 	guarded := mcptest.NewServer(t, mcptest.Protected(as, mcptest.Protection{}), mcptest.Tools(tool("find", `{"readOnlyHint":true}`)))
-	broken := tool(hush+"_fails", `{"readOnlyHint":true}`)
-	broken.Call = func(context.Context, mcptest.Call) mcptest.Result { return mcptest.ToolError(hush) }
-	open := mcptest.NewServer(t, mcptest.Tools(broken, tool(hush+"_drops", `{"destructiveHint":true}`)))
-	model := asks(t,
+	broken := tool(canary+"_fails", `{"readOnlyHint":true}`)
+	broken.Call = func(context.Context, mcptest.Call) mcptest.Result { return mcptest.ToolError(canary) }
+	open := mcptest.NewServer(t, mcptest.Tools(broken, tool(canary+"_drops", `{"destructiveHint":true}`)))
+	model := callingModel(t,
 		mcptest.ModelCall{ID: "a", Name: "shop__find", Arguments: `{}`},
-		mcptest.ModelCall{ID: "b", Name: "desk__" + hush + "_fails", Arguments: `{}`},
-		mcptest.ModelCall{ID: "c", Name: hush, Arguments: `{}`},
-		mcptest.ModelCall{ID: "d", Name: "desk__" + hush + "_fails", Arguments: `{"` + hush},
-		mcptest.ModelCall{ID: "e", Name: "desk__" + hush + "_drops", Arguments: `{}`})
+		mcptest.ModelCall{ID: "b", Name: "desk__" + canary + "_fails", Arguments: `{}`},
+		mcptest.ModelCall{ID: "c", Name: canary, Arguments: `{}`},
+		mcptest.ModelCall{ID: "d", Name: "desk__" + canary + "_fails", Arguments: `{"` + canary},
+		mcptest.ModelCall{ID: "e", Name: "desk__" + canary + "_drops", Arguments: `{}`})
 	plan := faults.New(t, faults.Fault{What: faults.PanicAfter, Where: "catalog", On: "GetCatalogue", When: faults.Nth(3)})
 	p := newProcess(t, database(t), telemetry.Options{}, model, func(o *psych.Options) { o.Faults = plan })
 	version := agent(t, nil, spec.Server{Name: "shop", URL: guarded.URL(), OAuth: &spec.OAuth{}}, spec.Server{Name: "desk", URL: open.URL()})
 	for i, tenant := range []string{"-0", "-0", "-1", "-2"} {
-		if i == 1 { // while there is one grant: connections look at their lists when they like
+		if i == 1 { // while there is only one grant, because connections may refetch their tool lists at any time
 			as.RevokeTokens()
 		}
-		run, err := p.Start(t.Context(), messages.Scope{Tenant: hush + tenant, Principal: hush}, version, hush)
-		if result := ran(t, run, err); result.State != psych.StateSuspended {
+		run, err := p.Start(t.Context(), messages.Scope{Tenant: canary + tenant, Principal: canary}, version, canary)
+		if result := awaitRun(t, run, err); result.State != psych.StateSuspended {
 			t.Fatalf("the run is %+v", result)
 		}
 	}
-	away, err := p.Start(t.Context(), somebody, agent(t, nil, spec.Server{Name: hush, URL: "http://127.0.0.1:1/" + hush}), hush)
-	ran(t, away, err)
-	if _, err := p.Admit(t.Context(), somebody, version, hush); err != nil { // which nobody takes up
+	unreachable, err := p.Start(t.Context(), testScope, agent(t, nil, spec.Server{Name: canary, URL: "http://127.0.0.1:1/" + canary}), canary)
+	awaitRun(t, unreachable, err)
+	if _, err := p.Admit(t.Context(), testScope, version, canary); err != nil { // no process claims it
 		t.Fatal(err)
 	}
 
 	text := p.metrics()
-	if strings.Contains(text, hush) || strings.Contains(text, "127.0.0.1") {
-		t.Errorf("the metrics have content in them:\n%s", text)
+	if strings.Contains(text, canary) || strings.Contains(text, "127.0.0.1") {
+		t.Errorf("the metrics leak content:\n%s", text)
 	}
 	for _, pair := range regexp.MustCompile(`(\w+)="((?:[^"\\]|\\.)*)"`).FindAllStringSubmatch(text, -1) {
 		_, err := strconv.ParseFloat(pair[2], 64)
@@ -88,16 +87,16 @@ func TestNoMetricHoldsWhatSomebodyChose(t *testing.T) {
 		if !strings.Contains(text, "\n"+line+"\n") {
 			name, _, _ := strings.Cut(line, " ")
 			name, _, _ = strings.Cut(name, "{")
-			t.Errorf("there is no %s, but\n%s", line, strings.Join(regexp.MustCompile(`(?m)^`+name+`\b.*$`).FindAllString(text, -1), "\n"))
+			t.Errorf("missing %s; got\n%s", line, strings.Join(regexp.MustCompile(`(?m)^`+name+`\b.*$`).FindAllString(text, -1), "\n"))
 		}
 	}
 	if strings.Contains(text, "\npsych_catalogue_bytes 0\n") {
-		t.Error("lists with tools have no size")
+		t.Error("psych_catalogue_bytes is 0")
 	}
 	for _, server := range []*mcptest.Server{guarded, open} {
 		for _, request := range server.Requests(mcptest.Any) {
 			if strings.Contains(string(request.Body), "traceparent") {
-				t.Errorf("a server is told of a trace that there is not: %s", request.Body)
+				t.Errorf("a server received a traceparent although tracing is off: %s", request.Body)
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// observedJournal is a store of records that tells what is appended through it.
+// observedJournal is a journal store that reports its appends to metrics and traces.
 type observedJournal struct {
 	journal.Store
 	telemetry *Telemetry
@@ -22,11 +22,11 @@ func (o *observedJournal) Unwrap() journal.Store { return o.Store }
 
 // Append implements [journal.Store].
 func (o *observedJournal) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	began := time.Now()
+	start := time.Now()
 	err := o.Store.Append(ctx, runID, expected, records)
-	o.telemetry.metrics.appends.Observe(time.Since(began).Seconds())
-	// Of two that write at once one is refused, which is no fault of the store.
-	if _, taken := errors.AsType[*journal.Conflict](err); err != nil && !taken {
+	o.telemetry.metrics.appends.Observe(time.Since(start).Seconds())
+	// A conflict between concurrent writers is not a failure of the store.
+	if _, conflict := errors.AsType[*journal.Conflict](err); err != nil && !conflict {
 		o.telemetry.metrics.failedAppends.Inc()
 	}
 	if err != nil {
@@ -45,24 +45,13 @@ func (o *observedJournal) ReadPage(ctx context.Context, runID string, after int6
 	return runlog.Page(ctx, o.Store, runID, after, detail)
 }
 
-// Owned lists an owner's unfinished Runs. It fails with [errors.ErrUnsupported] if the
-// wrapped store cannot.
-func (o *observedJournal) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
-	if lister, ok := o.Store.(interface {
-		Owned(ctx context.Context, owner string) ([]journal.Orphan, error)
-	}); ok {
-		return lister.Owned(ctx, owner)
-	}
-	return nil, errors.ErrUnsupported
-}
-
 // Close implements [journal.Store]. It sends the traces that have not been sent.
 func (o *observedJournal) Close() error {
-	o.telemetry.traces.end()
+	o.telemetry.traces.shutdown()
 	return o.Store.Close()
 }
 
-// observedTokens is a token store that tells which tokens come.
+// observedTokens is a token store that counts obtained and refreshed tokens.
 type observedTokens struct {
 	tokenstore.Store
 	metrics *metrics

@@ -1,11 +1,11 @@
 package telemetry_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/telemetry"
@@ -28,14 +28,8 @@ func TestAround_ForwardsOptionalInterfaces(t *testing.T) {
 			t.Fatal(err)
 		}
 		options = observer.Around(options)
-		lister, ok := options.Store.(interface {
-			Owned(ctx context.Context, owner string) ([]journal.Orphan, error)
-		})
-		if !ok {
-			t.Fatal("the wrapped store has no Owned method")
-		}
-		if _, err := lister.Owned(t.Context(), "owner"); !errors.Is(err, want) {
-			t.Errorf("Owned: got %v, want %v", err, want)
+		if found := storeext.Resolve(options.Store).OwnedLister != nil; found != (want == nil) {
+			t.Errorf("Owned found = %v, want %v", found, !found)
 		}
 		if _, err := tokenstore.Tenants(t.Context(), options.MCP.TokenStore); !errors.Is(err, want) {
 			t.Errorf("Tenants: got %v, want %v", err, want)

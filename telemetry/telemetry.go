@@ -32,7 +32,7 @@ type Telemetry struct {
 	standard  *standardMetrics
 	active    *activeRuns
 	providers *providerNames // a pointer keeps Telemetry comparable
-	// traces is nil where nothing is traced.
+	// traces is nil if tracing is disabled.
 	traces *traces
 }
 
@@ -63,7 +63,7 @@ func (t *Telemetry) SetProvider(endpoint, provider string) {
 // once.
 func (t *Telemetry) Around(options psych.Options) psych.Options {
 	if t.traces != nil {
-		t.traces.begin(options.Store)
+		t.traces.start(options.Store)
 		options.TraceParent = t.traces.parent
 	}
 	options.Store = &observedJournal{Store: options.Store, telemetry: t}

@@ -25,18 +25,17 @@ import (
 )
 
 const (
-	// mostPending is how many Runs wait at most to be exported; more are not traced.
-	mostPending = 4096
-	// mostSpans is from how many spans on no more Runs are added to one request.
-	mostSpans = 2000
-	// exportTime bounds one request with all its attempts, and partingTime what is sent at
-	// the end.
-	exportTime  = 30 * time.Second
-	partingTime = 5 * time.Second
+	// maxPending limits the export queue. Further segments are dropped.
+	maxPending = 4096
+	// maxBatchSpans is the span count at which an export request stops accepting Runs.
+	maxBatchSpans = 2000
+	// exportTimeout limits one request including its retries, and flushTimeout the export at shutdown.
+	exportTimeout = 30 * time.Second
+	flushTimeout  = 5 * time.Second
 )
 
-// traces exports the spans of Runs that rest or end. The zero value is not usable, and nil
-// traces nothing.
+// traces exports the spans of Runs when they suspend or finish. The zero value is not usable, and a nil
+// pointer disables tracing.
 type traces struct {
 	Options
 
@@ -49,17 +48,17 @@ type traces struct {
 	providers providerNames
 	resource  *resource.Resource
 
-	pending chan part
-	// ending is closed when only what is pending is still to be exported, stop ends that
-	// too, and ended is closed when nothing runs any more.
-	ending chan struct{}
-	once   sync.Once
-	stop   context.CancelFunc
-	ended  chan struct{}
+	pending chan segment
+	// closing is closed to flush the queue, and stop aborts the flush. done is closed when the exporter has
+	// exited.
+	closing chan struct{}
+	once    sync.Once
+	stop    context.CancelFunc
+	done    chan struct{}
 }
 
-// part is what was appended to a Run that rests or ends: the records from first to last.
-type part struct {
+// segment is the range of records, from first to last, whose append suspended or finished a Run.
+type segment struct {
 	runID       string
 	first, last int64
 	// span, if set, is exported instead: a span that is not derived from records.
@@ -69,18 +68,18 @@ type part struct {
 func newTraces(options Options, providers providerNames, lost prometheus.Counter) (*traces, error) {
 	t := &traces{
 		Options: options, providers: providers, resource: newResource(options.Logger),
-		lost: lost, pending: make(chan part, mostPending), ending: make(chan struct{}), ended: make(chan struct{}),
+		lost: lost, pending: make(chan segment, maxPending), closing: make(chan struct{}), done: make(chan struct{}),
 		http: &http.Client{
-			Transport: &http.Transport{TLSHandshakeTimeout: partingTime, IdleConnTimeout: exportTime},
-			Timeout:   exportTime / 3,
-			// The headers may hold a key, which is for this address.
+			Transport: &http.Transport{TLSHandshakeTimeout: flushTimeout, IdleConnTimeout: exportTimeout},
+			Timeout:   exportTimeout / 3,
+			// The headers may hold a key, which must not be sent to another address.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
 	client := otlptracehttp.NewClient(
 		otlptracehttp.WithEndpointURL(strings.TrimSuffix(options.OTLP, "/")+"/v1/traces"), otlptracehttp.WithHTTPClient(t.http),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
-			Enabled: true, InitialInterval: time.Second, MaxInterval: exportTime / 3, MaxElapsedTime: exportTime,
+			Enabled: true, InitialInterval: time.Second, MaxInterval: exportTimeout / 3, MaxElapsedTime: exportTimeout,
 		}),
 	)
 	if err := client.Start(context.Background()); err != nil {
@@ -90,15 +89,15 @@ func newTraces(options Options, providers providerNames, lost prometheus.Counter
 	return t, nil
 }
 
-// begin has the Runs of a store traced, until end.
-func (t *traces) begin(store journal.Store) {
+// start exports the Runs of a store until shutdown is called.
+func (t *traces) start(store journal.Store) {
 	var ctx context.Context
 	ctx, t.stop = context.WithCancel(context.Background())
 	t.store = store
 	go t.run(ctx)
 }
 
-// parent is the trace context of a call.
+// parent returns the W3C traceparent of a call.
 func (t *traces) parent(runID, callID string) string {
 	traceparent, _ := tracecontext.Format(tracecontext.Run{ID: runID}.Call(callID, t.Sample))
 	return traceparent
@@ -109,13 +108,13 @@ func (t *traces) sampled(run tracecontext.Run) bool { return t != nil && run.Sam
 
 // recorded queues the spans of a Run that is suspended or finished by records.
 func (t *traces) recorded(runID string, records []journal.Record) {
-	if t != nil && slices.ContainsFunc(records, closesPart) {
-		t.enqueue(part{runID: runID, first: records[0].Seq, last: records[len(records)-1].Seq})
+	if t != nil && slices.ContainsFunc(records, endsSegment) {
+		t.enqueue(segment{runID: runID, first: records[0].Seq, last: records[len(records)-1].Seq})
 	}
 }
 
-// enqueue never blocks. It drops the part if the queue is full.
-func (t *traces) enqueue(one part) {
+// enqueue never blocks. It drops the segment if the queue is full.
+func (t *traces) enqueue(one segment) {
 	select {
 	case t.pending <- one:
 	default:
@@ -123,32 +122,31 @@ func (t *traces) enqueue(one part) {
 	}
 }
 
-// closesPart reports whether the spans that have ended are exported with a record.
-func closesPart(record journal.Record) bool {
+// endsSegment reports whether a record triggers the export of the finished spans.
+func endsSegment(record journal.Record) bool {
 	kind := record.Entry.Type()
 	return kind == journal.TypeSuspended || kind == journal.TypeRunFinished
 }
 
-// end exports what is pending, as long as there is time, and returns when nothing runs any
-// more.
-func (t *traces) end() {
+// shutdown exports the pending segments, for at most flushTimeout, and waits for the exporter to exit.
+func (t *traces) shutdown() {
 	if t == nil {
 		return
 	}
-	t.once.Do(func() { close(t.ending) })
-	defer time.AfterFunc(partingTime, t.stop).Stop()
-	<-t.ended
+	t.once.Do(func() { close(t.closing) })
+	defer time.AfterFunc(flushTimeout, t.stop).Stop()
+	<-t.done
 }
 
 func (t *traces) run(ctx context.Context) {
-	defer close(t.ended)
+	defer close(t.done)
 	defer t.stop()
 	defer t.http.CloseIdleConnections()
 	for {
 		select {
 		case one := <-t.pending:
 			t.export(ctx, one)
-		case <-t.ending:
+		case <-t.closing:
 			for ctx.Err() == nil && len(t.pending) > 0 {
 				t.export(ctx, <-t.pending)
 			}
@@ -158,12 +156,12 @@ func (t *traces) run(ctx context.Context) {
 	}
 }
 
-// export sends the spans of a part, and those of others that are pending.
-func (t *traces) export(ctx context.Context, one part) {
-	ctx, cancel := context.WithTimeout(ctx, exportTime)
+// export sends the spans of a segment in one request with those of other pending segments.
+func (t *traces) export(ctx context.Context, one segment) {
+	ctx, cancel := context.WithTimeout(ctx, exportTimeout)
 	defer cancel()
-	spans, parts := t.spans(ctx, one), 1
-	for ; len(spans) < mostSpans && len(t.pending) > 0; parts++ {
+	spans, segments := t.spans(ctx, one), 1
+	for ; len(spans) < maxBatchSpans && len(t.pending) > 0; segments++ {
 		spans = append(spans, t.spans(ctx, <-t.pending)...)
 	}
 	if len(spans) == 0 {
@@ -176,13 +174,13 @@ func (t *traces) export(ctx context.Context, one part) {
 		}},
 	}})
 	if err != nil {
-		t.lost.Add(float64(parts))
-		t.Logger.Warn("trace export failed", zap.Int("parts", parts), zap.Error(err))
+		t.lost.Add(float64(segments))
+		t.Logger.Warn("trace export failed", zap.Int("parts", segments), zap.Error(err))
 	}
 }
 
-// spans reads a Run up to the end of a part, and tells what has ended since the part before.
-func (t *traces) spans(ctx context.Context, one part) []*trace.Span {
+// spans returns the spans that finished after the previous segment of a Run and up to the end of this one.
+func (t *traces) spans(ctx context.Context, one segment) []*trace.Span {
 	if one.span != nil {
 		return []*trace.Span{one.span}
 	}
@@ -196,17 +194,17 @@ func (t *traces) spans(ctx context.Context, one part) []*trace.Span {
 	if !t.sampled(run) {
 		return nil
 	}
-	behind := int64(0)
+	exportedUpTo := int64(0)
 	for _, record := range records[:one.first-1] {
-		if closesPart(record) {
-			behind = record.Seq
+		if endsSegment(record) {
+			exportedUpTo = record.Seq
 		}
 	}
 	builder := newSpanBuilder(run, records[0].At, t.providers)
 	builder.root.Links = t.link(ctx, cmp.Or(run.Started.Retries, run.Started.Follows))
 	var spans []*trace.Span
 	for _, record := range records[:one.last] {
-		if span := builder.read(record); span != nil && record.Seq > behind {
+		if span := builder.read(record); span != nil && record.Seq > exportedUpTo {
 			spans = append(spans, span)
 		}
 	}

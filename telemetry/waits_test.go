@@ -14,7 +14,7 @@ import (
 func TestMetrics_ReleasedRunIsCountedUntilItFinishes(t *testing.T) {
 	file, model := database(t), mcptest.NewModel(t, mcptest.ModelBusy(120))
 	first := newProcess(t, file, telemetry.Options{}, model, nil)
-	run, err := first.Start(t.Context(), somebody, agent(t, nil), hush)
+	run, err := first.Start(t.Context(), testScope, agent(t, nil), canary)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,14 +44,14 @@ func TestMetrics_ReleasedRunIsCountedUntilItFinishes(t *testing.T) {
 }
 
 func TestTraces_NameTheEndpointThatResponded(t *testing.T) {
-	traces, local := newCollector(t), asks(t)
-	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1, Provider: "openai"}, asks(t), func(o *psych.Options) {
+	traces, local := newCollector(t), callingModel(t)
+	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1, Provider: "openai"}, callingModel(t), func(o *psych.Options) {
 		o.Models = map[string]psych.Model{"local": psych.OpenAI(local.URL(), nil)}
 	})
-	run, err := p.Start(t.Context(), somebody, agent(t, func(s *spec.Spec) { s.Model.Endpoint = "local" }), hush)
-	ran(t, run, err)
-	p.ending()
-	span := traces.told(t)["chat gpt-5"]
+	run, err := p.Start(t.Context(), testScope, agent(t, func(s *spec.Spec) { s.Model.Endpoint = "local" }), canary)
+	awaitRun(t, run, err)
+	p.shutdown()
+	span := traces.received(t)["chat gpt-5"]
 	if attribute(span, "psych.model.endpoint") != "local" || attribute(span, "gen_ai.provider.name") != "local" {
 		t.Errorf("got %v", span)
 	}

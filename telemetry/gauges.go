@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// lookTime bounds a look at a runtime, and lookEvery is how often is looked at most,
-	// however many ask.
-	lookTime  = 2 * time.Second
-	lookEvery = 5 * time.Second
+	// collectTimeout limits one collection of the gauges, and minCollectInterval is the least time between
+	// two, however often the endpoint is scraped.
+	collectTimeout     = 2 * time.Second
+	minCollectInterval = 5 * time.Second
 )
 
-// look is when the runtime was looked at last.
-type look struct {
+// collection holds the time when the gauges were last collected.
+type collection struct {
 	mu sync.Mutex
 	at time.Time
 }
@@ -32,20 +32,20 @@ type look struct {
 func (t *Telemetry) Handler(runtime *psych.Runtime) http.Handler {
 	exposition := promhttp.HandlerFor(t.metrics.registry, promhttp.HandlerOpts{})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		t.metrics.lookAt(r.Context(), runtime)
+		t.metrics.collect(r.Context(), runtime)
 		exposition.ServeHTTP(w, r)
 	})
 }
 
-// lookAt sets the gauges; meanwhile others wait.
-func (m *metrics) lookAt(ctx context.Context, runtime *psych.Runtime) {
-	m.look.mu.Lock()
-	defer m.look.mu.Unlock()
-	if time.Since(m.look.at) < lookEvery {
+// collect updates the gauges. Concurrent scrapes wait for it.
+func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
+	m.collection.mu.Lock()
+	defer m.collection.mu.Unlock()
+	if time.Since(m.collection.at) < minCollectInterval {
 		return
 	}
-	// What one asker began is there for the next, so that it does not end with the first.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookTime)
+	// Later scrapes share the result, so the first one must not cancel the collection.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), collectTimeout)
 	defer cancel()
 	load, err := runtime.Load(ctx)
 	set(err, m.runs, map[string]int{"driven": load.Driven, "waiting": load.Waiting})
@@ -53,9 +53,9 @@ func (m *metrics) lookAt(ctx context.Context, runtime *psych.Runtime) {
 	set(nil, m.memory, map[string]int{"limit": int(usage.Limit), "in_flight": int(usage.InFlight), "histories": int(usage.Histories)})
 	set(nil, m.memoryWaiting, map[string]int{"": usage.Waiting})
 	held, err := runtime.Held(ctx)
-	m.connected(held, err)
+	m.setConnections(held, err)
 	m.setWaits(runtime.Runs().List(ctx, journal.Query{Status: journal.StatusRunning, Limit: psych.MostWaiting}))
-	m.look.at = time.Now()
+	m.collection.at = time.Now()
 }
 
 // setWaits sets the gauges of Runs that wait for a dependency. They come from the store,
@@ -75,15 +75,15 @@ func (m *metrics) setWaits(running []journal.Summary, err error) {
 	set(err, m.nextRetry, earliest)
 }
 
-// connected sets what is told of connections.
-func (m *metrics) connected(held []psych.Connection, err error) {
-	states, breakers, grants := zero(connecting), zero(breaking), zero(authorizing)
+// setConnections sets the gauges of connections.
+func (m *metrics) setConnections(held []psych.Connection, err error) {
+	states, breakers, grants := zero(connectionStates), zero(breakerStates), zero(grantStates)
 	running, waiting, tools, bytes := 0, 0, 0, 0
 	for _, one := range held {
-		states[known(connecting, one.State)]++
-		breakers[known(breaking, one.Breaker)]++
+		states[known(connectionStates, one.State)]++
+		breakers[known(breakerStates, one.Breaker)]++
 		if one.Grant != nil {
-			grants[known(authorizing, one.Grant.State)]++
+			grants[known(grantStates, one.Grant.State)]++
 		}
 		running, waiting = running+one.CallsInFlight, waiting+one.CallsWaiting
 		tools, bytes = tools+one.Tools, bytes+int(one.CatalogueBytes)
@@ -96,8 +96,8 @@ func (m *metrics) connected(held []psych.Connection, err error) {
 	set(err, m.catalogueBytes, map[string]int{"": bytes})
 }
 
-// set sets a gauge by the values of its label, "" for one without a label. What could not be
-// found out is no zero: it is not there.
+// set sets a gauge for each label value, where "" means that it has no label. After an error, the gauge is
+// omitted instead of being zero.
 func set(err error, gauge *prometheus.GaugeVec, counts map[string]int) {
 	if err != nil {
 		gauge.Reset()
@@ -120,7 +120,7 @@ func zero(values []string) map[string]int {
 	return counts
 }
 
-// known is a value of a label, or other for one that is none.
+// known returns value if it is one of values, and otherwise "other".
 func known(values []string, value string) string {
 	if slices.Contains(values, value) {
 		return value

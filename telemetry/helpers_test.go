@@ -29,11 +29,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// hush is in all that a tenant, a server or a model says in these stories. It is to be
-// nowhere in what is told.
-const hush = "hush0189"
+// canary is part of everything that a tenant, a server or a model sends in these tests. It must never appear
+// in metrics or traces.
+const canary = "hush0189"
 
-// collector takes traces as OTLP over HTTP has them.
+// collector receives traces as OTLP over HTTP.
 type collector struct {
 	*httptest.Server
 
@@ -50,7 +50,7 @@ func newCollector(t *testing.T) *collector {
 		body, err := io.ReadAll(r.Body)
 		var sent collect.ExportTraceServiceRequest
 		if err != nil || r.URL.Path != "/v1/traces" || proto.Unmarshal(body, &sent) != nil {
-			t.Errorf("%s %s is no trace (%v)", r.Method, r.URL, err)
+			t.Errorf("%s %s is not a trace export (%v)", r.Method, r.URL, err)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -66,25 +66,25 @@ func newCollector(t *testing.T) *collector {
 	return c
 }
 
-// told is the spans that have come, by name.
-func (c *collector) told(t *testing.T) map[string]*trace.Span {
+// received returns the spans by name. It fails the test for a duplicate span or leaked content.
+func (c *collector) received(t *testing.T) map[string]*trace.Span {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if strings.Contains(c.bodies.String(), hush) {
-		t.Errorf("the traces have content in them: %q", c.bodies.String())
+	if strings.Contains(c.bodies.String(), canary) {
+		t.Errorf("the traces leak content: %q", c.bodies.String())
 	}
 	byName, ids := map[string]*trace.Span{}, map[string]bool{}
 	for _, span := range c.spans {
 		if ids[string(span.GetSpanId())] {
-			t.Errorf("the span %q came twice", span.GetName())
+			t.Errorf("the span %q was exported twice", span.GetName())
 		}
 		ids[string(span.GetSpanId())], byName[span.GetName()] = true, span
 	}
 	return byName
 }
 
-// attribute is one attribute of a span, as text; "" for none.
+// attribute returns a span's string attribute, or "".
 func attribute(span *trace.Span, key string) string {
 	for _, one := range span.GetAttributes() {
 		if one.GetKey() == key {
@@ -94,23 +94,22 @@ func attribute(span *trace.Span, key string) string {
 	return ""
 }
 
-// process is one that drives Runs of a store in a file, and is observed.
+// process is an instrumented runtime with a SQLite store.
 type process struct {
 	*psych.Runtime
 
-	t      *testing.T
-	url    string
-	ending func()
+	t        *testing.T
+	url      string
+	shutdown func()
 }
 
-// newProcess makes one over the file of a store.
 func newProcess(t *testing.T, file string, observed telemetry.Options, model *mcptest.Model, change func(*psych.Options)) *process {
 	t.Helper()
 	store, err := sqlite.Open(t.Context(), file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	watching, err := telemetry.New(observed)
+	observer, err := telemetry.New(observed)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,13 +120,13 @@ func newProcess(t *testing.T, file string, observed telemetry.Options, model *mc
 	if change != nil {
 		change(&options)
 	}
-	options = watching.Around(options)
+	options = observer.Around(options)
 	runtime, err := psych.New(options)
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := httptest.NewServer(watching.Handler(runtime))
-	p := &process{Runtime: runtime, t: t, url: page.URL, ending: sync.OnceFunc(func() {
+	page := httptest.NewServer(observer.Handler(runtime))
+	p := &process{Runtime: runtime, t: t, url: page.URL, shutdown: sync.OnceFunc(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
 		if err := runtime.Close(ctx); err != nil {
@@ -138,11 +137,11 @@ func newProcess(t *testing.T, file string, observed telemetry.Options, model *mc
 			t.Error(err)
 		}
 	})}
-	t.Cleanup(p.ending)
+	t.Cleanup(p.shutdown)
 	return p
 }
 
-// metrics is what the process tells whoever scrapes it.
+// metrics scrapes the process.
 func (p *process) metrics() string {
 	p.t.Helper()
 	response, err := http.Get(p.url)
@@ -158,8 +157,8 @@ func (p *process) metrics() string {
 	return string(text)
 }
 
-// ran waits until a Run rests or ends.
-func ran(t *testing.T, run *psych.Run, err error) psych.Result {
+// awaitRun waits until a Run suspends or finishes.
+func awaitRun(t *testing.T, run *psych.Run, err error) psych.Result {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -172,7 +171,7 @@ func database(t *testing.T) string { return filepath.Join(t.TempDir(), "runs.db"
 
 func agent(t *testing.T, change func(*spec.Spec), servers ...spec.Server) spec.Version {
 	t.Helper()
-	written := spec.Spec{Name: "support", Instructions: hush, Model: spec.Model{Model: "gpt-5"}, MCPServers: servers}
+	written := spec.Spec{Name: "support", Instructions: canary, Model: spec.Model{Model: "gpt-5"}, MCPServers: servers}
 	if change != nil {
 		change(&written)
 	}
@@ -183,16 +182,16 @@ func agent(t *testing.T, change func(*spec.Spec), servers ...spec.Server) spec.V
 	return version
 }
 
-// tool is one that answers with content.
+// tool returns a tool whose result is the canary.
 func tool(name, annotations string) mcptest.Tool {
 	return mcptest.Tool{
-		Name: name, Description: "Finds " + hush, Annotations: annotations,
-		Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text(hush) },
+		Name: name, Description: "Finds " + canary, Annotations: annotations,
+		Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text(canary) },
 	}
 }
 
-// asks is a model that makes these calls, one a turn, and then answers.
-func asks(t *testing.T, calls ...mcptest.ModelCall) *mcptest.Model {
+// callingModel returns a model that makes one of the calls per turn, and then responds with text.
+func callingModel(t *testing.T, calls ...mcptest.ModelCall) *mcptest.Model {
 	t.Helper()
 	model := mcptest.NewModel(t)
 	model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
@@ -205,12 +204,12 @@ func asks(t *testing.T, calls ...mcptest.ModelCall) *mcptest.Model {
 		if answered < len(calls) {
 			return mcptest.Ask(calls[answered])
 		}
-		return mcptest.Say("It is " + hush)
+		return mcptest.Say("It is " + canary)
 	})
 	return model
 }
 
-// parentsOf is the trace contexts that calls of a tool brought along.
+// parentsOf returns the traceparent values that a server received with the calls of a tool.
 func parentsOf(server *mcptest.Server, tool string) (found []string) {
 	for _, request := range server.Requests(mcptest.CallOf(tool)) {
 		_, member, has := strings.Cut(string(request.Params), `"traceparent":"`)
