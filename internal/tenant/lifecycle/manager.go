@@ -86,7 +86,7 @@ func (m *Manager) warn(ctx context.Context, message string, err error, fields ..
 
 // sleep reports false if ctx has ended.
 func sleep(ctx context.Context, duration time.Duration) bool {
-	return backoff.Sleep(ctx, duration) == nil && ctx.Err() == nil
+	return backoff.Sleep(ctx, duration) == nil
 }
 
 // pace limits the share of time that deletion occupies the store. Each level doubles the batch size
