@@ -28,40 +28,40 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// desk is a node that says what a test has it say.
-type desk struct {
+// fakeNode is a [control.Node] whose responses the test sets.
+type fakeNode struct {
 	ready   atomic.Pointer[control.Readiness]
 	cluster func(context.Context) (control.Cluster, error)
 	drain   func(context.Context) error
 	drains  atomic.Int64
 }
 
-func (d *desk) Ready() control.Readiness { return *d.ready.Load() }
+func (d *fakeNode) Ready() control.Readiness { return *d.ready.Load() }
 
-func (d *desk) Cluster(ctx context.Context) (control.Cluster, error) { return d.cluster(ctx) }
+func (d *fakeNode) Cluster(ctx context.Context) (control.Cluster, error) { return d.cluster(ctx) }
 
-func (d *desk) Drain(ctx context.Context) error {
+func (d *fakeNode) Drain(ctx context.Context) error {
 	d.drains.Add(1)
 	return d.drain(ctx)
 }
 
-// endpoint is a server in front of a desk, and who may ask it.
+// endpoint is a server for a fakeNode, with its CA and log.
 type endpoint struct {
 	*control.Server
-	desk      *desk
+	node      *fakeNode
 	authority *linktest.CA
 	logged    *observer.ObservedLogs
 }
 
 func serve(t *testing.T) *endpoint {
 	t.Helper()
-	e := &endpoint{desk: &desk{}, authority: linktest.NewCA(t)}
-	e.desk.ready.Store(&control.Readiness{Ready: true, Node: "a", Member: true})
+	e := &endpoint{node: &fakeNode{}, authority: linktest.NewCA(t)}
+	e.node.ready.Store(&control.Readiness{Ready: true, Node: "a", Member: true})
 	core, logged := observer.New(zap.InfoLevel)
 	e.logged = logged
 	ca, cert, key := e.authority.Files(t, "a", "127.0.0.1")
 	server, err := control.Serve(t.Context(), control.Options{
-		Listen: "127.0.0.1:0", TLS: control.TLS{CA: ca, Certificate: cert, Key: key}, Node: e.desk, Logger: zap.New(core),
+		Listen: "127.0.0.1:0", TLS: control.TLS{CA: ca, Certificate: cert, Key: key}, Node: e.node, Logger: zap.New(core),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func serve(t *testing.T) *endpoint {
 	return e
 }
 
-// client holds a certificate of an authority, and believes only that.
+// client returns a client that has a certificate from authority and trusts only it.
 func (e *endpoint) client(t *testing.T, authority *linktest.CA) *control.Client {
 	t.Helper()
 	ca, cert, key := authority.Files(t, "operator")
@@ -83,8 +83,8 @@ func (e *endpoint) client(t *testing.T, authority *linktest.CA) *control.Client 
 	return client
 }
 
-// secured is a bare connection with TLS as change has it.
-func (e *endpoint) secured(certificates ...tls.Certificate) *tls.Config {
+// tlsConfig returns a client configuration that trusts the endpoint.
+func (e *endpoint) tlsConfig(certificates ...tls.Certificate) *tls.Config {
 	return &tls.Config{RootCAs: e.authority.Pool(), ServerName: "127.0.0.1", Certificates: certificates, MinVersion: tls.VersionTLS12}
 }
 
@@ -92,7 +92,7 @@ func (e *endpoint) operator() tls.Certificate {
 	return e.authority.Issue(linktest.Certificate{Node: "operator"})
 }
 
-func TestANodeTellsWhetherItIsReady(t *testing.T) {
+func TestClient_Ready(t *testing.T) {
 	e := serve(t)
 	client := e.client(t, e.authority)
 	for _, want := range []control.Readiness{
@@ -100,12 +100,12 @@ func TestANodeTellsWhetherItIsReady(t *testing.T) {
 		{Node: "a", Member: true, Draining: true, Why: "the node drains"},
 		{Node: "a", Why: "the lease was lost"},
 	} {
-		e.desk.ready.Store(&want)
+		e.node.ready.Store(&want)
 		if got, err := client.Ready(t.Context()); err != nil || got != want {
 			t.Errorf("got %+v, %v", got, err)
 		}
 	}
-	transport := &http.Transport{TLSClientConfig: e.secured(e.operator())}
+	transport := &http.Transport{TLSClientConfig: e.tlsConfig(e.operator())}
 	defer transport.CloseIdleConnections()
 	response, err := (&http.Client{Transport: transport}).Get("https://" + e.Address() + "/readyz")
 	if err != nil {
@@ -118,7 +118,7 @@ func TestANodeTellsWhetherItIsReady(t *testing.T) {
 	}
 }
 
-func TestANodeTellsOfItsCluster(t *testing.T) {
+func TestClient_Cluster(t *testing.T) {
 	e := serve(t)
 	client := e.client(t, e.authority)
 	joined := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
@@ -130,24 +130,24 @@ func TestANodeTellsOfItsCluster(t *testing.T) {
 	for range 20_000 {
 		want.Nodes[0].Owned = append(want.Nodes[0].Owned, control.Owned{Kind: "run", Identity: strings.Repeat("f", 64), Epoch: 1, Since: joined})
 	}
-	e.desk.cluster = func(context.Context) (control.Cluster, error) { return want, nil }
+	e.node.cluster = func(context.Context) (control.Cluster, error) { return want, nil }
 	got, err := client.Cluster(t.Context())
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("a cluster of %d nodes came as %d (%v)", len(want.Nodes), len(got.Nodes), err)
 	}
 
-	e.desk.cluster = func(context.Context) (control.Cluster, error) {
+	e.node.cluster = func(context.Context) (control.Cluster, error) {
 		return control.Cluster{}, failure.New(failure.KindBusy, "the node is busy", errors.New("hunter2"))
 	}
 	var busy *failure.Busy
 	if _, err := client.Cluster(t.Context()); !errors.As(err, &busy) || err.Error() != "the node is busy" {
 		t.Errorf("a busy node: %v", err)
 	}
-	e.desk.cluster = func(context.Context) (control.Cluster, error) { return control.Cluster{}, errors.New("hunter2") }
+	e.node.cluster = func(context.Context) (control.Cluster, error) { return control.Cluster{}, errors.New("hunter2") }
 	if _, err := client.Cluster(t.Context()); failure.KindOf(err) != failure.KindInternal || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("a node that fails: %v", err)
 	}
-	e.desk.cluster = func(context.Context) (control.Cluster, error) { panic("hunter2") }
+	e.node.cluster = func(context.Context) (control.Cluster, error) { panic("hunter2") }
 	if _, err := client.Cluster(t.Context()); failure.KindOf(err) != failure.KindInternal || strings.Contains(err.Error(), "hunter2") {
 		t.Errorf("a node that panics: %v", err)
 	}
@@ -156,13 +156,13 @@ func TestANodeTellsOfItsCluster(t *testing.T) {
 	}
 }
 
-// However many ask, the node drains once; who leaves does not stop it, and who asks
-// again after a failure has it tried again.
-func TestANodeDrainsOnce(t *testing.T) {
+// Concurrent requests share one drain. A disconnect does not stop it, and a request after a failure retries
+// it.
+func TestServer_DrainsOnce(t *testing.T) {
 	e := serve(t)
 	client := e.client(t, e.authority)
 	began, finish := make(chan struct{}, 8), make(chan error)
-	e.desk.drain = func(ctx context.Context) error {
+	e.node.drain = func(ctx context.Context) error {
 		began <- struct{}{}
 		select {
 		case err := <-finish:
@@ -171,61 +171,61 @@ func TestANodeDrainsOnce(t *testing.T) {
 			return ctx.Err()
 		}
 	}
-	impatient, leave := context.WithCancel(t.Context())
+	cancelable, leave := context.WithCancel(t.Context())
 	left := make(chan error, 1)
-	go func() { left <- client.Drain(impatient) }()
+	go func() { left <- client.Drain(cancelable) }()
 	<-began
 	leave()
 	var unreachable *control.Unreachable
 	if err := <-left; !errors.As(err, &unreachable) {
-		t.Errorf("who leaves is told %v", err)
+		t.Errorf("canceled Drain = %v, want Unreachable", err)
 	}
 
-	answers := make(chan error, 3)
-	for range cap(answers) {
-		go func() { answers <- client.Drain(t.Context()) }()
+	results := make(chan error, 3)
+	for range cap(results) {
+		go func() { results <- client.Drain(t.Context()) }()
 	}
 	finish <- failure.New(failure.KindInternal, "a Run would not stop", nil)
-	for range cap(answers) {
+	for range cap(results) {
 		select {
-		case err := <-answers:
+		case err := <-results:
 			if err == nil || err.Error() != "a Run would not stop" {
 				t.Errorf("a failed drain: %v", err)
 			}
-		case <-began: // who asked after the failure has it tried again
+		case <-began: // a request that arrived after the failure started a retry
 			finish <- failure.New(failure.KindInternal, "a Run would not stop", nil)
-			if err := <-answers; err == nil {
-				t.Error("a failed drain is told as done")
+			if err := <-results; err == nil {
+				t.Error("a failed drain reported success")
 			}
 		}
 	}
-	go func() { answers <- client.Drain(t.Context()) }()
+	go func() { results <- client.Drain(t.Context()) }()
 	<-began
 	finish <- nil
-	if err := <-answers; err != nil {
+	if err := <-results; err != nil {
 		t.Errorf("a drain: %v", err)
 	}
-	before := e.desk.drains.Load()
-	if err := client.Drain(t.Context()); err != nil || e.desk.drains.Load() != before {
+	before := e.node.drains.Load()
+	if err := client.Drain(t.Context()); err != nil || e.node.drains.Load() != before {
 		t.Errorf("a node that has drained was drained again (%v)", err)
 	}
 }
 
-func TestAClosedEndpointCallsADrainOff(t *testing.T) {
+func TestServer_CloseCancelsDrain(t *testing.T) {
 	e := serve(t)
 	client := e.client(t, e.authority)
 	began := make(chan struct{})
-	e.desk.drain = func(ctx context.Context) error {
+	e.node.drain = func(ctx context.Context) error {
 		close(began)
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	asked := make(chan error, 1)
-	go func() { asked <- client.Drain(t.Context()) }()
+	result := make(chan error, 1)
+	go func() { result <- client.Drain(t.Context()) }()
 	<-began
 	e.Close()
-	if err := <-asked; err == nil {
-		t.Error("a drain that was called off is told as done")
+	if err := <-result; err == nil {
+		t.Error("a canceled drain reported success")
 	}
 	var unreachable *control.Unreachable
 	if _, err := client.Ready(t.Context()); !errors.As(err, &unreachable) || !strings.Contains(err.Error(), "connection refused") {
@@ -233,15 +233,15 @@ func TestAClosedEndpointCallsADrainOff(t *testing.T) {
 	}
 }
 
-func TestWhoIsNotOfTheClusterIsNotAnswered(t *testing.T) {
+func TestServer_RejectsUntrustedClients(t *testing.T) {
 	e := serve(t)
-	older := e.secured(e.operator())
+	older := e.tlsConfig(e.operator())
 	older.MaxVersion = tls.VersionTLS12
 	for name, config := range map[string]*tls.Config{
-		"without a certificate": e.secured(),
-		"of another authority":  e.secured(linktest.NewCA(t).Issue(linktest.Certificate{Node: "b"})),
-		"expired":               e.secured(e.authority.Issue(linktest.Certificate{Node: "b", NotAfter: time.Now().Add(-time.Hour)})),
-		"for a client only":     e.secured(e.authority.Issue(linktest.Certificate{Node: "b", Usage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})),
+		"without a certificate": e.tlsConfig(),
+		"of another authority":  e.tlsConfig(linktest.NewCA(t).Issue(linktest.Certificate{Node: "b"})),
+		"expired":               e.tlsConfig(e.authority.Issue(linktest.Certificate{Node: "b", NotAfter: time.Now().Add(-time.Hour)})),
+		"for a client only":     e.tlsConfig(e.authority.Issue(linktest.Certificate{Node: "b", Usage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})),
 		"with TLS 1.2":          older,
 	} {
 		transport := &http.Transport{TLSClientConfig: config}
@@ -258,14 +258,14 @@ func TestWhoIsNotOfTheClusterIsNotAnswered(t *testing.T) {
 	}
 	http.DefaultClient.CloseIdleConnections()
 	if e.logged.Len() != 0 {
-		t.Errorf("strangers filled the log: %v", e.logged.All())
+		t.Errorf("untrusted clients were logged: %v", e.logged.All())
 	}
 	if _, err := e.client(t, e.authority).Ready(t.Context()); err != nil {
 		t.Errorf("afterwards: %v", err)
 	}
 }
 
-func TestAClientSaysWhatIsWrong(t *testing.T) {
+func TestClient_ClassifiesErrors(t *testing.T) {
 	e, other := serve(t), linktest.NewCA(t)
 	ca, cert, key := other.Files(t, "b", "127.0.0.1")
 	own, _, _ := e.authority.Files(t, "x")
@@ -282,13 +282,13 @@ func TestAClientSaysWhatIsWrong(t *testing.T) {
 	if err := dial(e.Address(), control.TLS{CA: ca, Certificate: cert, Key: key}); !errors.As(err, &refused) || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("a node of another authority: %v", err)
 	}
-	// It believes the node, which does not believe it. A connection that is torn down
-	// at once may lose the node's word.
+	// The client trusts the node, but not vice versa. The TLS alert may be lost if the connection closes
+	// immediately.
 	both := t.TempDir() + "/both.pem"
-	join(t, both, ca, own)
+	concatFiles(t, both, ca, own)
 	var unreachable *control.Unreachable
 	if err := dial(e.Address(), control.TLS{CA: both, Certificate: cert, Key: key}); !errors.As(err, &refused) && !errors.As(err, &unreachable) {
-		t.Errorf("a node that does not believe the client: %v", err)
+		t.Errorf("a node that does not trust the client: %v", err)
 	}
 	nodeCA, nodeCert, nodeKey := e.authority.Files(t, "operator")
 	files := control.TLS{CA: nodeCA, Certificate: nodeCert, Key: nodeKey}
@@ -316,29 +316,28 @@ func TestAClientSaysWhatIsWrong(t *testing.T) {
 			connection.Close()
 		}
 	}()
-	var odd *control.NotANode
-	if err := dial(plain.Addr().String(), files); !errors.As(err, &odd) {
+	var notANode *control.NotANode
+	if err := dial(plain.Addr().String(), files); !errors.As(err, &notANode) {
 		t.Errorf("what is not a node: %v", err)
 	}
-	if _, err := control.Serve(t.Context(), control.Options{Listen: e.Address(), TLS: files, Node: e.desk}); !errors.As(err, &invalid) || !strings.Contains(err.Error(), "in use") {
+	if _, err := control.Serve(t.Context(), control.Options{Listen: e.Address(), TLS: files, Node: e.node}); !errors.As(err, &invalid) || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("an address that is taken: %v", err)
 	}
 }
 
-// A peer of the cluster that is slow, or says too much, is hung up on, and others do not
-// notice.
-func TestASlowPeerIsBounded(t *testing.T) {
+// A slow client or an oversized request is disconnected without affecting other clients.
+func TestServer_DisconnectsSlowClients(t *testing.T) {
 	e := serve(t)
 	for name, request := range map[string]string{
-		"half a header":        "GET /readyz HTTP/1.1\r\nHost: x\r\n",
-		"nothing":              "",
-		"a header without end": "GET /readyz HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("y", 32<<10),
-		"a body":               "POST /drain HTTP/1.1\r\nHost: x\r\nContent-Length: 100000000\r\n\r\nxxx",
-		"a body in chunks":     "POST /drain HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nxx",
+		"half a header":       "GET /readyz HTTP/1.1\r\nHost: x\r\n",
+		"nothing":             "",
+		"an oversized header": "GET /readyz HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("y", 32<<10),
+		"a body":              "POST /drain HTTP/1.1\r\nHost: x\r\nContent-Length: 100000000\r\n\r\nxxx",
+		"a body in chunks":    "POST /drain HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nxx",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			connection, err := tls.Dial("tcp", e.Address(), e.secured(e.operator()))
+			connection, err := tls.Dial("tcp", e.Address(), e.tlsConfig(e.operator()))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -349,26 +348,26 @@ func TestASlowPeerIsBounded(t *testing.T) {
 			if err := connection.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
 				t.Fatal(err)
 			}
-			said, err := io.ReadAll(bufio.NewReader(connection))
+			response, err := io.ReadAll(bufio.NewReader(connection))
 			if wait, ok := err.(net.Error); ok && wait.Timeout() {
 				t.Error("the node did not hang up")
 			}
-			if strings.HasPrefix(string(said), "HTTP/1.1 200") {
-				t.Errorf("answered %s", said)
+			if strings.HasPrefix(string(response), "HTTP/1.1 200") {
+				t.Errorf("answered %s", response)
 			}
 			if _, err := e.client(t, e.authority).Ready(t.Context()); err != nil {
 				t.Errorf("meanwhile: %v", err)
 			}
 		})
 	}
-	if e.desk.drains.Load() != 0 {
+	if e.node.drains.Load() != 0 {
 		t.Error("the node was drained")
 	}
 }
 
-func TestOnlyWhatIsOffered(t *testing.T) {
+func TestServer_RejectsUnknownRoutes(t *testing.T) {
 	e := serve(t)
-	transport := &http.Transport{TLSClientConfig: e.secured(e.operator())}
+	transport := &http.Transport{TLSClientConfig: e.tlsConfig(e.operator())}
 	defer transport.CloseIdleConnections()
 	for _, one := range []struct {
 		method, path string
@@ -390,12 +389,12 @@ func TestOnlyWhatIsOffered(t *testing.T) {
 			t.Errorf("%s %s has the status %d", one.method, one.path, response.StatusCode)
 		}
 	}
-	if e.desk.drains.Load() != 0 {
+	if e.node.drains.Load() != 0 {
 		t.Error("the node was drained")
 	}
 }
 
-func join(t *testing.T, into string, paths ...string) {
+func concatFiles(t *testing.T, into string, paths ...string) {
 	t.Helper()
 	var text []byte
 	for _, path := range paths {

@@ -22,13 +22,12 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 )
 
-// attacker holds a certificate of the cluster, and speaks with its nodes without the
-// library: it says what no library would.
+// attacker has a cluster certificate and uses gRPC directly, to send what Proto.Actor never would.
 type attacker struct {
 	t         *testing.T
 	authority *linktest.CA
 	identity  tls.Certificate
-	// address is its own, where nobody may be made to connect.
+	// address is the attacker's listener, to which no node may be made to connect.
 	address string
 	visits  atomic.Int64
 }
@@ -74,31 +73,31 @@ func (a *attacker) connect(to string, options ...grpc.DialOption) *grpc.ClientCo
 	return connection
 }
 
-// stream opens a stream and says who the attacker is.
+// stream opens a stream and completes the handshake.
 func (a *attacker) stream(ctx context.Context, to string) remote.Remoting_ReceiveClient {
 	a.t.Helper()
 	stream, err := remote.NewRemotingClient(a.connect(to)).Receive(ctx)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	if err := stream.Send(greeting("c", a.address)); err != nil {
+	if err := stream.Send(connectRequest("c", a.address)); err != nil {
 		a.t.Fatal(err)
 	}
 	if answered, err := stream.Recv(); err != nil || answered.GetConnectResponse() == nil {
-		a.t.Fatalf("a node with a certificate is not let in: %v, %v", answered, err)
+		a.t.Fatalf("handshake with a valid certificate = %v, %v", answered, err)
 	}
 	return stream
 }
 
-// end is how the node ends a stream on which it was sent something. What it says may
-// hold nothing that the attacker wrote.
-func end(t *testing.T, stream remote.Remoting_ReceiveClient) error {
+// closeStatus waits for the node to close a stream and returns the status, which must not contain
+// secretPayload.
+func closeStatus(t *testing.T, stream remote.Remoting_ReceiveClient) error {
 	t.Helper()
 	for {
 		message, err := stream.Recv()
 		if err != nil {
 			if strings.Contains(err.Error(), secretPayload) {
-				t.Errorf("the status tells what was sent: %v", err)
+				t.Errorf("the status contains the payload: %v", err)
 			}
 			return err
 		}
@@ -106,7 +105,7 @@ func end(t *testing.T, stream remote.Remoting_ReceiveClient) error {
 	}
 }
 
-// sends is an attack by one message after an honest greeting.
+// sends returns an attack that sends messages after a valid handshake.
 func sends(messages ...*remote.RemoteMessage) func(*attacker, string) error {
 	return func(a *attacker, to string) error {
 		ctx, cancel := context.WithTimeout(a.t.Context(), 20*time.Second)
@@ -117,11 +116,11 @@ func sends(messages ...*remote.RemoteMessage) func(*attacker, string) error {
 				return err
 			}
 		}
-		return end(a.t, stream)
+		return closeStatus(a.t, stream)
 	}
 }
 
-// opens is an attack by the first message of a stream.
+// opens returns an attack that sends a message instead of the handshake.
 func opens(message *remote.RemoteMessage) func(*attacker, string) error {
 	return func(a *attacker, to string) error {
 		ctx, cancel := context.WithTimeout(a.t.Context(), 20*time.Second)
@@ -133,12 +132,12 @@ func opens(message *remote.RemoteMessage) func(*attacker, string) error {
 		if err := stream.Send(message); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		return end(a.t, stream)
+		return closeStatus(a.t, stream)
 	}
 }
 
-// batch is what a node sends, of one message; spoil may be nil.
-func (a *attacker) batch(node, target string, message proto.Message, spoil func(*remote.MessageBatch)) *remote.RemoteMessage {
+// batch returns a valid batch of one message, modified by corrupt if that is not nil.
+func (a *attacker) batch(node, target string, message proto.Message, corrupt func(*remote.MessageBatch)) *remote.RemoteMessage {
 	raw, err := proto.Marshal(message)
 	if err != nil {
 		a.t.Fatal(err)
@@ -149,19 +148,19 @@ func (a *attacker) batch(node, target string, message proto.Message, spoil func(
 		Senders:   []*actor.PID{{Address: a.address, Id: "future$1"}},
 		Envelopes: []*remote.MessageEnvelope{{MessageData: raw, Sender: 1}},
 	}
-	if spoil != nil {
-		spoil(made)
+	if corrupt != nil {
+		corrupt(made)
 	}
 	return &remote.RemoteMessage{MessageType: &remote.RemoteMessage_MessageBatch{MessageBatch: made}}
 }
 
-func greeting(system, address string) *remote.RemoteMessage {
+func connectRequest(system, address string) *remote.RemoteMessage {
 	return &remote.RemoteMessage{MessageType: &remote.RemoteMessage_ConnectRequest{ConnectRequest: &remote.ConnectRequest{
 		ConnectionType: &remote.ConnectRequest_ServerConnection{ServerConnection: &remote.ServerConnection{SystemId: system, Address: address}},
 	}}}
 }
 
-// rawBytes is a codec that sends what it is given, and reads nothing.
+// rawBytes is a codec that sends bytes unchanged and discards what it receives.
 type rawBytes struct{}
 
 func (rawBytes) Marshal(v any) ([]byte, error) { return v.([]byte), nil }
@@ -170,7 +169,7 @@ func (rawBytes) Unmarshal([]byte, any) error { return nil }
 
 func (rawBytes) Name() string { return "proto" }
 
-// raw is an attack by bytes that are no message.
+// raw returns an attack that sends bytes that are not a protobuf message.
 func raw(data []byte) func(*attacker, string) error {
 	return func(a *attacker, to string) error {
 		ctx, cancel := context.WithTimeout(a.t.Context(), 20*time.Second)

@@ -28,37 +28,36 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link"
 )
 
-// childVariable holds what makes this program a node instead of a test.
+// childVariable, if set to JSON settings, makes the test binary run as a node.
 const childVariable = "PSYCH_LINK_NODE"
 
-// settings is a node's.
 type settings struct {
 	Name, Address string
 	TLS           link.TLS
-	// Members are all nodes, name to address.
+	// Members maps the name of each node to its address.
 	Members map[string]string
 }
 
-// command is what a test has a node do, and answer what it says then.
+// command is an instruction from the test to a node, which replies with a response.
 type command struct {
 	Do, Identity, Address, Text string
 	Bytes                       int
-	// Brief has a question wait a second only, which is for one that has no answer.
+	// Brief shortens the timeout to one second, for requests that get no response.
 	Brief bool
 }
 
-type answer struct {
+type response struct {
 	Text, Error string
 	Refused     map[link.Reason]uint64
-	// Lost counts the peers that were lost, Ended the activations that ended on peers.
+	// Lost counts broken peer streams, and Ended counts activations that terminated on peers.
 	Lost, Ended int64
-	// Watched tells of actors that the node's own watched, by why they ended.
+	// Watched counts terminated actors that this node watched, by reason.
 	Watched map[string]int64
 }
 
 func TestMain(m *testing.M) {
 	if text := os.Getenv(childVariable); text != "" {
-		if err := beNode(text); err != nil {
+		if err := runNode(text); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -67,7 +66,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// node is one process of a cluster of the library.
+// node is one process of a Proto.Actor cluster.
 type node struct {
 	settings
 	cluster     *cluster.Cluster
@@ -78,7 +77,7 @@ type node struct {
 	unreachable atomic.Int64
 }
 
-func beNode(text string) error {
+func runNode(text string) error {
 	n := &node{}
 	if err := json.Unmarshal([]byte(text), &n.settings); err != nil {
 		return err
@@ -109,23 +108,22 @@ func beNode(text string) error {
 	n.cluster.StartMember()
 	fmt.Fprintln(os.Stdout, "{}")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		var asked command
-		if err := json.Unmarshal(lines.Bytes(), &asked); err != nil {
+		var cmd command
+		if err := json.Unmarshal(lines.Bytes(), &cmd); err != nil {
 			return err
 		}
-		said, err := n.do(asked)
+		got, err := n.do(cmd)
 		if err != nil {
-			said.Error = err.Error()
+			got.Error = err.Error()
 		}
-		if err := json.NewEncoder(os.Stdout).Encode(said); err != nil {
+		if err := json.NewEncoder(os.Stdout).Encode(got); err != nil {
 			return err
 		}
 	}
 	return nil // the test has ended
 }
 
-// StartMember makes every node a member at once: what a lease would say is not what is
-// tested here.
+// StartMember uses a static member list, because leases are not under test here.
 func (n *node) StartMember(c *cluster.Cluster) error {
 	var members cluster.Members
 	for name, address := range n.Members {
@@ -147,7 +145,7 @@ func (n *node) StartClient(*cluster.Cluster) error { return errors.ErrUnsupporte
 
 func (n *node) Shutdown(bool) error { return nil }
 
-// echo is an actor that answers with the name of its node.
+// echo is an actor that responds with its node's name and the request text.
 func (n *node) echo(ctx actor.Context) {
 	switch message := ctx.Message().(type) {
 	case *wrapperspb.StringValue:
@@ -171,64 +169,64 @@ func (n *node) echo(ctx actor.Context) {
 	}
 }
 
-func (n *node) do(asked command) (answer, error) {
+func (n *node) do(cmd command) (response, error) {
 	root := n.cluster.ActorSystem.Root
-	switch asked.Do {
-	case "find": // an identity that is owned at an address, and its actor
+	switch cmd.Do {
+	case "find": // returns an identity that is placed at an address, and its actor's ID
 		for i := range 1000 {
-			identity := asked.Identity + strconv.Itoa(i)
-			if pid := n.cluster.Get(identity, "echo"); pid != nil && pid.GetAddress() == asked.Address {
-				return answer{Text: identity + " " + pid.GetId()}, nil
+			identity := cmd.Identity + strconv.Itoa(i)
+			if pid := n.cluster.Get(identity, "echo"); pid != nil && pid.GetAddress() == cmd.Address {
+				return response{Text: identity + " " + pid.GetId()}, nil
 			}
 		}
-		return answer{}, errors.New("no identity is owned at " + asked.Address)
+		return response{}, errors.New("no identity is owned at " + cmd.Address)
 	case "ask":
-		pid := n.cluster.Get(asked.Identity, "echo")
+		pid := n.cluster.Get(cmd.Identity, "echo")
 		if pid == nil {
-			return answer{}, errors.New("the identity was not activated")
+			return response{}, errors.New("the identity was not activated")
 		}
-		return n.request(pid, asked)
-	case "call": // an actor by its address
-		return n.request(actor.NewPID(asked.Address, asked.Identity), asked)
+		return n.request(pid, cmd)
+	case "call": // addresses an actor by PID
+		return n.request(actor.NewPID(cmd.Address, cmd.Identity), cmd)
 	case "tell":
-		root.Send(actor.NewPID(asked.Address, asked.Identity), wrapperspb.String(asked.Text))
-	case "blunder": // what peers do not take
-		root.Send(actor.NewPID(asked.Address, asked.Identity), durationpb.New(time.Second))
-		root.Send(actor.NewPID(asked.Address, asked.Identity), wrapperspb.String(strings.Repeat("x", asked.Bytes)))
+		root.Send(actor.NewPID(cmd.Address, cmd.Identity), wrapperspb.String(cmd.Text))
+	case "invalid": // sends messages that peers reject
+		root.Send(actor.NewPID(cmd.Address, cmd.Identity), durationpb.New(time.Second))
+		root.Send(actor.NewPID(cmd.Address, cmd.Identity), wrapperspb.String(strings.Repeat("x", cmd.Bytes)))
 	case "storm":
-		return n.storm(asked)
+		return n.storm(cmd)
 	case "evict":
-		n.cluster.Remote.BlockList().Block(asked.Text)
+		n.cluster.Remote.BlockList().Block(cmd.Text)
 	case "leave":
 		n.cluster.Shutdown(true)
 	case "silent":
-		n.silent.Store(asked.Text == "yes")
+		n.silent.Store(cmd.Text == "yes")
 	}
-	return answer{
+	return response{
 		Refused: n.refusals.Counts(), Lost: n.lost.Load(), Ended: n.ended.Load(),
 		Watched: map[string]int64{"stopped": n.stopped.Load(), "unreachable": n.unreachable.Load()},
 	}, nil
 }
 
-func (n *node) request(pid *actor.PID, asked command) (answer, error) {
-	text := asked.Text + strings.Repeat("x", asked.Bytes)
-	patience := 30 * time.Second
-	if asked.Brief {
-		patience = time.Second
+func (n *node) request(pid *actor.PID, cmd command) (response, error) {
+	text := cmd.Text + strings.Repeat("x", cmd.Bytes)
+	timeout := 30 * time.Second
+	if cmd.Brief {
+		timeout = time.Second
 	}
-	result, err := n.cluster.ActorSystem.Root.RequestFuture(pid, wrapperspb.String(text), patience).Result()
+	result, err := n.cluster.ActorSystem.Root.RequestFuture(pid, wrapperspb.String(text), timeout).Result()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	said, ok := result.(*wrapperspb.StringValue)
+	got, ok := result.(*wrapperspb.StringValue)
 	if !ok {
-		return answer{}, fmt.Errorf("answered with %T", result)
+		return response{}, fmt.Errorf("answered with %T", result)
 	}
-	return answer{Text: said.GetValue()}, nil
+	return response{Text: got.GetValue()}, nil
 }
 
-// storm asks an actor from many sides at once, and compares each answer with its question.
-func (n *node) storm(asked command) (answer, error) {
+// storm sends many concurrent requests to an actor, and checks that each gets its own response.
+func (n *node) storm(cmd command) (response, error) {
 	const sides, each = 64, 250
 	var wrong atomic.Int64
 	var done sync.WaitGroup
@@ -237,8 +235,8 @@ func (n *node) storm(asked command) (answer, error) {
 		done.Go(func() {
 			for i := range each {
 				text := fmt.Sprintf("%d-%d", side, i)
-				said, err := n.request(actor.NewPID(asked.Address, asked.Identity), command{Text: text})
-				if err != nil || !strings.HasSuffix(said.Text, ":"+text) {
+				got, err := n.request(actor.NewPID(cmd.Address, cmd.Identity), command{Text: text})
+				if err != nil || !strings.HasSuffix(got.Text, ":"+text) {
 					wrong.Add(1)
 				}
 			}
@@ -246,7 +244,7 @@ func (n *node) storm(asked command) (answer, error) {
 	}
 	done.Wait()
 	if count := wrong.Load(); count > 0 {
-		return answer{}, fmt.Errorf("%d of %d questions were not answered, or with another's answer", count, sides*each)
+		return response{}, fmt.Errorf("%d of %d requests got no response or the wrong one", count, sides*each)
 	}
-	return answer{Text: fmt.Sprintf("%d questions in %v", sides*each, time.Since(began))}, nil
+	return response{Text: fmt.Sprintf("%d requests in %v", sides*each, time.Since(began))}, nil
 }

@@ -19,14 +19,14 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 )
 
-// impostor is a server that a node is made to dial. It answers a greeting as it likes.
+// impostor is a server that a node is made to dial. The test chooses its handshake response.
 type impostor struct {
 	remote.UnimplementedRemotingServer
 	address string
-	answer  func(remote.Remoting_ReceiveServer) error
-	// heard counts what the node said to it.
-	heard atomic.Int64
-	ended chan struct{}
+	respond func(remote.Remoting_ReceiveServer) error
+	// received counts the handshakes that the node sent.
+	received atomic.Int64
+	ended    chan struct{}
 }
 
 func (i *impostor) Receive(stream remote.Remoting_ReceiveServer) error {
@@ -34,22 +34,22 @@ func (i *impostor) Receive(stream remote.Remoting_ReceiveServer) error {
 	if _, err := stream.Recv(); err != nil {
 		return err
 	}
-	i.heard.Add(1)
-	if err := i.answer(stream); err != nil {
+	i.received.Add(1)
+	if err := i.respond(stream); err != nil {
 		return err
 	}
-	_, err := stream.Recv() // until the node ends the stream, or sends what it has
+	_, err := stream.Recv() // wait until the node closes the stream or sends its message
 	return err
 }
 
-// impersonate listens with a certificate, and TLS as config changes it.
+// impersonate starts an impostor with the given certificate.
 func impersonate(t *testing.T, certificate tls.Certificate, answer func(remote.Remoting_ReceiveServer) error) *impostor {
 	t.Helper()
 	listener, err := net.Listen("tcp", attackersHost+":0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := &impostor{address: listener.Addr().String(), answer: answer, ended: make(chan struct{}, 16)}
+	i := &impostor{address: listener.Addr().String(), respond: answer, ended: make(chan struct{}, 16)}
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{
 		Certificates: []tls.Certificate{certificate}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS13,
 	})))
@@ -59,7 +59,7 @@ func impersonate(t *testing.T, certificate tls.Certificate, answer func(remote.R
 	return i
 }
 
-func says(messages ...*remote.RemoteMessage) func(remote.Remoting_ReceiveServer) error {
+func responds(messages ...*remote.RemoteMessage) func(remote.Remoting_ReceiveServer) error {
 	return func(stream remote.Remoting_ReceiveServer) error {
 		for _, message := range messages {
 			if err := stream.Send(message); err != nil {
@@ -70,13 +70,12 @@ func says(messages ...*remote.RemoteMessage) func(remote.Remoting_ReceiveServer)
 	}
 }
 
-func welcome(blocked bool) *remote.RemoteMessage {
+func connectResponse(blocked bool) *remote.RemoteMessage {
 	return &remote.RemoteMessage{MessageType: &remote.RemoteMessage_ConnectResponse{ConnectResponse: &remote.ConnectResponse{MemberId: "c", Blocked: blocked}}}
 }
 
-// A peer that is dialled may answer what it likes: the node that dialled it lives, and
-// its other peers do not notice.
-func TestAPeerThatIsDialledAttacks(t *testing.T) {
+// No response from a dialed peer may crash the node or affect its other peers.
+func TestLink_RejectsInvalidResponsesFromDialedPeer(t *testing.T) {
 	t.Parallel()
 	authority := linktest.NewCA(t)
 	a, b := pair(t, authority)
@@ -89,45 +88,44 @@ func TestAPeerThatIsDialledAttacks(t *testing.T) {
 		reason link.Reason
 		answer func(remote.Remoting_ReceiveServer) error
 	}{
-		"a batch in place of a welcome": {link.ReasonOrder, says(batch)},
-		"nothing in place of a welcome": {link.ReasonOrder, says(&remote.RemoteMessage{})},
-		"a welcome of nobody":           {"", says(&remote.RemoteMessage{MessageType: &remote.RemoteMessage_ConnectResponse{}})},
-		"a greeting of its own":         {link.ReasonOrder, says(greeting("c", attacker.address))},
-		"a batch after the welcome":     {link.ReasonOrder, says(welcome(false), batch)},
-		"two welcomes":                  {link.ReasonOrder, says(welcome(false), welcome(false))},
-		"a message that it is blocked":  {link.ReasonEvicted, says(welcome(true))},
-		"a welcome that is too large":   {"", says(large)},
-		"an error":                      {"", func(remote.Remoting_ReceiveServer) error { return errors.New("out of order") }},
+		"a batch as the response":    {link.ReasonOrder, responds(batch)},
+		"an empty message":           {link.ReasonOrder, responds(&remote.RemoteMessage{})},
+		"an empty response":          {"", responds(&remote.RemoteMessage{MessageType: &remote.RemoteMessage_ConnectResponse{}})},
+		"a handshake request":        {link.ReasonOrder, responds(connectRequest("c", attacker.address))},
+		"a batch after the response": {link.ReasonOrder, responds(connectResponse(false), batch)},
+		"two responses":              {link.ReasonOrder, responds(connectResponse(false), connectResponse(false))},
+		"a blocked response":         {link.ReasonEvicted, responds(connectResponse(true))},
+		"an oversized response":      {"", responds(large)},
+		"an error":                   {"", func(remote.Remoting_ReceiveServer) error { return errors.New("out of order") }},
 	} {
-		before := a.say(command{Do: "state"})
+		before := a.send(command{Do: "state"})
 		impostor := impersonate(t, certificate, attack.answer)
-		a.say(command{Do: "tell", Address: impostor.address, Identity: "x", Text: "hello"})
+		a.send(command{Do: "tell", Address: impostor.address, Identity: "x", Text: "hello"})
 		select {
 		case <-impostor.ended:
 		case <-time.After(time.Minute):
 			t.Fatalf("%s: the node did not dial, or did not end the stream", name)
 		}
-		if said := b.say(command{Do: "ask", Identity: identity, Text: name}); said.Text != "a:"+name {
-			t.Fatalf("%s: afterwards a peer was answered %+v", name, said)
+		if got := b.send(command{Do: "ask", Identity: identity, Text: name}); got.Text != "a:"+name {
+			t.Fatalf("%s: the real peer then got %+v", name, got)
 		}
 		if attack.reason != "" {
-			a.until("a refusal of "+name, command{Do: "state"}, func(s answer) bool { return s.Refused[attack.reason] > before.Refused[attack.reason] })
+			a.until("a refusal of "+name, command{Do: "state"}, func(s response) bool { return s.Refused[attack.reason] > before.Refused[attack.reason] })
 		}
 	}
-	if said := b.say(command{Do: "state"}); said.Lost != 0 {
-		t.Errorf("the peer lost its stream %d times", said.Lost)
+	if got := b.send(command{Do: "state"}); got.Lost != 0 {
+		t.Errorf("the peer lost its stream %d times", got.Lost)
 	}
 	if strings.Contains(a.logged.String(), secretPayload) {
 		t.Error("the log has what an attacker wrote")
 	}
-	a.until("a line that says why a peer ended a stream", command{Do: "state"}, func(answer) bool {
+	a.until("a log line with the peer's error", command{Do: "state"}, func(response) bool {
 		return strings.Contains(a.logged.String(), "out of order")
 	})
 }
 
-// A node says nothing, not even who it is, to a server that cannot show that it is the
-// host that was dialled.
-func TestANodeDialsOnlyWhomItKnows(t *testing.T) {
+// A node sends nothing, not even its handshake, to a server without a node certificate for the dialed host.
+func TestLink_SendsNothingToUntrustedServer(t *testing.T) {
 	t.Parallel()
 	authority := linktest.NewCA(t)
 	a, b := pair(t, authority)
@@ -137,17 +135,17 @@ func TestANodeDialsOnlyWhomItKnows(t *testing.T) {
 		"another authority": linktest.NewCA(t).Issue(linktest.Certificate{Node: "c", Hosts: []string{attackersHost}}),
 		"a server only":     authority.Issue(linktest.Certificate{Node: "c", Hosts: []string{attackersHost}, Usage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}),
 	} {
-		before := a.say(command{Do: "state"})
-		impostor := impersonate(t, certificate, says(welcome(false)))
-		a.say(command{Do: "tell", Address: impostor.address, Identity: "x", Text: "hello"})
-		a.until("a refusal of "+name, command{Do: "state"}, func(s answer) bool {
+		before := a.send(command{Do: "state"})
+		impostor := impersonate(t, certificate, responds(connectResponse(false)))
+		a.send(command{Do: "tell", Address: impostor.address, Identity: "x", Text: "hello"})
+		a.until("a refusal of "+name, command{Do: "state"}, func(s response) bool {
 			return s.Refused[link.ReasonHandshake] > before.Refused[link.ReasonHandshake] && s.Lost > before.Lost
 		})
-		if heard := impostor.heard.Load(); heard != 0 {
-			t.Errorf("a server with a certificate of %s heard %d messages", name, heard)
+		if count := impostor.received.Load(); count != 0 {
+			t.Errorf("a server with a certificate of %s received %d messages", name, count)
 		}
-		if said := b.say(command{Do: "ask", Identity: identity, Text: name}); said.Text != "a:"+name {
-			t.Fatalf("afterwards a peer was answered %+v", said)
+		if got := b.send(command{Do: "ask", Identity: identity, Text: name}); got.Text != "a:"+name {
+			t.Fatalf("the real peer then got %+v", got)
 		}
 	}
 }

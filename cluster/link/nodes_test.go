@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// process is a node in a process of its own.
+// process is a node in a child process.
 type process struct {
 	t       *testing.T
 	name    string
@@ -26,36 +26,35 @@ type process struct {
 	running *exec.Cmd
 	input   io.WriteCloser
 	output  *bufio.Reader
-	logged  lines
+	logged  syncBuffer
 }
 
-// lines is what a process logs.
-type lines struct {
+// syncBuffer collects a process's log.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *lines) Write(text []byte) (int, error) {
+func (l *syncBuffer) Write(text []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(text)
 }
 
-func (l *lines) String() string {
+func (l *syncBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// pair starts a cluster of two nodes, each at a loopback address of its own, which its
-// certificate names.
+// pair starts a cluster of two nodes. Each has its own loopback address and a certificate for it.
 func pair(t *testing.T, authority *linktest.CA) (a, b *process) {
 	t.Helper()
 	path := testenv.SelfWithoutRace(t)
 	members := map[string]string{"a": testenv.ReservePort(t, "127.0.0.1").String(), "b": testenv.ReservePort(t, "127.0.0.2").String()}
 	a, b = launch(t, authority, path, "a", members), launch(t, authority, path, "b", members)
 	for _, one := range []*process{a, b} {
-		one.heard()
+		one.receive()
 	}
 	return a, b
 }
@@ -95,53 +94,53 @@ func launch(t *testing.T, authority *linktest.CA, path, name string, members map
 	return p
 }
 
-// say has the node do something, and returns its answer. It must be alive.
-func (p *process) say(asked command) answer {
+// send sends a command and returns the response. It fails the test if the node has exited.
+func (p *process) send(cmd command) response {
 	p.t.Helper()
-	text, err := json.Marshal(asked)
+	text, err := json.Marshal(cmd)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	if _, err := p.input.Write(append(text, '\n')); err != nil {
-		p.t.Fatalf("node %s does not live any more: %v", p.name, err)
+		p.t.Fatalf("node %s has exited: %v", p.name, err)
 	}
-	return p.heard()
+	return p.receive()
 }
 
-func (p *process) heard() answer {
+func (p *process) receive() response {
 	p.t.Helper()
 	line, err := p.output.ReadBytes('\n')
 	if err != nil {
-		p.t.Fatalf("node %s does not live any more: %v", p.name, err)
+		p.t.Fatalf("node %s has exited: %v", p.name, err)
 	}
-	var said answer
-	if err := json.Unmarshal(line, &said); err != nil {
-		p.t.Fatalf("node %s said %q: %v", p.name, line, err)
+	var got response
+	if err := json.Unmarshal(line, &got); err != nil {
+		p.t.Fatalf("node %s printed %q: %v", p.name, line, err)
 	}
-	return said
+	return got
 }
 
-// find is an identity that a node owns, and the id of its actor there.
+// find returns an identity that is placed on owner, and the ID of its actor.
 func (p *process) find(prefix string, owner *process) (identity, id string) {
 	p.t.Helper()
-	said := p.say(command{Do: "find", Identity: prefix, Address: owner.address})
-	if said.Error != "" {
-		p.t.Fatal(said.Error)
+	got := p.send(command{Do: "find", Identity: prefix, Address: owner.address})
+	if got.Error != "" {
+		p.t.Fatal(got.Error)
 	}
-	identity, id, _ = strings.Cut(said.Text, " ")
+	identity, id, _ = strings.Cut(got.Text, " ")
 	return identity, id
 }
 
-// until asks again and again, for as long as a slow machine may take.
-func (p *process) until(what string, asked command, is func(answer) bool) answer {
+// until repeats a command until the response satisfies a condition.
+func (p *process) until(what string, cmd command, is func(response) bool) response {
 	p.t.Helper()
-	var said answer
+	var got response
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
-		if said = p.say(asked); is(said) {
-			return said
+		if got = p.send(cmd); is(got) {
+			return got
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	p.t.Fatalf("node %s: %s did not come about; it says %+v", p.name, what, said)
-	return said
+	p.t.Fatalf("node %s: timed out waiting for %s; last response: %+v", p.name, what, got)
+	return got
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-func TestOptionsThatCannotBeAreToldAtTheStart(t *testing.T) {
+func TestConfigure_RejectsInvalidOptions(t *testing.T) {
 	ca, cert, key := linktest.NewCA(t).Files(t, "a", "a.example", "127.0.0.1")
 	good := link.Options{Listen: "0.0.0.0:7000", Advertise: "a.example:7000", TLS: link.TLS{CA: ca, Certificate: cert, Key: key}}
-	for says, change := range map[string]func(*link.Options){
+	for want, change := range map[string]func(*link.Options){
 		`not ""`:                       func(o *link.Options) { o.Listen = "" },
 		`not "0.0.0.0"`:                func(o *link.Options) { o.Listen = "0.0.0.0" },
 		`not "127.0.0.1:0"`:            func(o *link.Options) { o.Listen = "127.0.0.1:0" },
@@ -33,8 +33,8 @@ func TestOptionsThatCannotBeAreToldAtTheStart(t *testing.T) {
 		change(&options)
 		_, err := link.Configure(options)
 		var invalid *failure.SpecInvalid
-		if !errors.As(err, &invalid) || !strings.Contains(err.Error(), says) {
-			t.Errorf("%v does not say %q", err, says)
+		if !errors.As(err, &invalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v does not say %q", err, want)
 		}
 	}
 	config, err := link.Configure(good)

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// However many look at the fence while it is put later, nobody sees it stand again after
-// somebody saw it passed.
-func TestAFenceThatWasSeenToPassStaysSo(t *testing.T) {
+// Valid must never return true after it returned false, even while the fence is being extended.
+func TestValid_StaysFalseDuringExtension(t *testing.T) {
 	for range 200 {
 		m := &Membership{began: time.Now()}
 		m.fence.Store(int64(50 * time.Microsecond))
@@ -20,18 +19,18 @@ func TestAFenceThatWasSeenToPassStaysSo(t *testing.T) {
 				for after := false; !after; {
 					after = passed.Load()
 					if valid := m.Valid(); valid && after {
-						t.Error("it stands again")
+						t.Error("Valid returned true after false")
 					} else if !valid {
 						passed.Store(true)
 					}
 				}
 			})
 		}
-		for stands := true; stands; {
-			stands = m.extend(m.now() + 20*time.Microsecond)
+		for extended := true; extended; {
+			extended = m.extend(m.now() + 20*time.Microsecond)
 		}
 		if m.Valid() {
-			t.Error("a fence that could not be put later stands")
+			t.Error("Valid is true after extend failed")
 		}
 		looking.Wait()
 	}

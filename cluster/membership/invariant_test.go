@@ -9,9 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// world is a store and nodes in one simulated time. Each node's clock and the store's run
-// at one rate and show different times. Calls and answers are on the way for as long as the
-// draw says, nodes stand still, calls are lost.
+// world simulates a store and its nodes. All clocks run at the same rate, with different offsets. Requests and
+// responses are randomly delayed or lost, and nodes pause.
 type world struct {
 	now    time.Duration
 	lease  time.Duration
@@ -26,26 +25,26 @@ type storedLease struct {
 	until  time.Duration
 }
 
-// node is a machine with what its surroundings would do.
+// node is a machine with the state that Membership would keep for it.
 type node struct {
 	id      string
 	machine *machine
 	// born is the world's time at the node's moment 0.
 	born time.Duration
-	// stands is until when the process is stopped; its fence goes on.
-	stands time.Duration
-	// fence is the last one that the machine was seen to want, as the shell keeps it.
+	// pausedUntil is when the process resumes. Its clock keeps running.
+	pausedUntil time.Duration
+	// fence is the latest one from the machine's effects.
 	fence time.Duration
 	why   error
-	// seen says that somebody saw the fence pass.
+	// seen is set once the node was observed to be invalid.
 	seen bool
-	// cut is the peers that it cannot reach.
+	// cut holds the peers that it cannot reach.
 	cut map[string]bool
-	// away says that it does not reach the store.
-	away bool
+	// storeDown is set if it cannot reach the store.
+	storeDown bool
 }
 
-// flight is a call on its way to the store, or its answer on the way back.
+// flight is a request to the store, or its response, in transit.
 type flight struct {
 	node     *node
 	at       time.Duration
@@ -58,7 +57,7 @@ type flight struct {
 
 func (w *world) join(id string, delay time.Duration) *node {
 	n := &node{id: id, born: w.now, cut: map[string]bool{}}
-	w.now += delay // on the way to the store
+	w.now += delay // the request's latency
 	w.epoch++
 	w.leases = append(w.leases, storedLease{member: Member{ID: id, Node: id, Epoch: w.epoch}, until: w.now + w.lease})
 	n.machine = newMachine(rules{id: id, lease: w.lease}, 0)
@@ -82,10 +81,10 @@ func (w *world) isLiving(id string) bool {
 
 func (n *node) now(w *world) moment { return w.now - n.born }
 
-// valid is what Valid says: it needs no goroutine.
+// valid mirrors Membership.Valid, which works even while the process is paused.
 func (n *node) valid(w *world) bool { return n.now(w) < n.fence }
 
-// execute is a call at the store.
+// execute applies a request at the store.
 func (w *world) execute(f *flight) {
 	f.answered = true
 	at := slices.IndexFunc(w.leases, func(one storedLease) bool { return one.member.ID == f.node.id && w.now < one.until })
@@ -100,7 +99,7 @@ func (w *world) execute(f *flight) {
 	}
 }
 
-// apply does what a machine wants; delay is for how long its calls are on the way.
+// apply performs a machine's effects. Its requests arrive after delay.
 func (w *world) apply(n *node, effects []effect, delay time.Duration) {
 	for _, one := range effects {
 		switch wanted := one.(type) {
@@ -117,8 +116,8 @@ func (w *world) apply(n *node, effects []effect, delay time.Duration) {
 	}
 }
 
-// check is the promise: when the store counts a lease as ended, its holder has not been valid
-// any more before, for good; so of two nodes that are valid each is in the other's list at the store.
+// check verifies the invariant: a node is permanently invalid before the store expires its lease. The store
+// therefore lists every valid node.
 func (w *world) check(t *rapid.T) {
 	for _, n := range w.nodes {
 		if n.valid(w) && !w.isLiving(n.id) {
@@ -131,8 +130,7 @@ func (w *world) check(t *rapid.T) {
 	}
 }
 
-// tick lets time pass to the next thing that happens, at most so long, and checks every
-// lease's end on the way.
+// tick advances time by span, and checks the invariant at each lease expiry on the way.
 func (w *world) tick(t *rapid.T, span time.Duration) {
 	until := w.now + span
 	ends := []time.Duration{until}
@@ -148,25 +146,25 @@ func (w *world) tick(t *rapid.T, span time.Duration) {
 	}
 }
 
-// passes is a time in the order of a lease's parts.
-func passes(t *rapid.T, lease time.Duration, name string) time.Duration {
+// drawDuration returns a random fraction of a lease.
+func drawDuration(t *rapid.T, lease time.Duration, name string) time.Duration {
 	return lease * time.Duration(rapid.SampledFrom([]int{0, 1, 2, 7, 14, 21, 30}).Draw(t, name)) / 60
 }
 
-// Whatever is slow, lost, stopped or late: nobody is valid whom the store counts as gone.
-func TestNobodyIsValidWhoseLeaseHasEnded(t *testing.T) {
+// The invariant holds under any delay, loss or pause.
+func TestMachine_NeverValidAfterLeaseExpires(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{lease: rapid.SampledFrom([]time.Duration{s, 9 * s, 30 * s}).Draw(t, "lease")}
 		for i := range rapid.IntRange(1, 3).Draw(t, "nodes") {
-			w.join(fmt.Sprint("n", i), passes(t, w.lease, "joining"))
+			w.join(fmt.Sprint("n", i), drawDuration(t, w.lease, "joining"))
 		}
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			n := rapid.SampledFrom(w.nodes).Draw(t, "node")
 			switch what := rapid.IntRange(0, 13).Draw(t, "what"); {
 			case what < 4:
-				w.tick(t, passes(t, w.lease, "passes"))
+				w.tick(t, drawDuration(t, w.lease, "passes"))
 			case what < 8 && len(w.flying) > 0:
-				// Any call may arrive at any time, and an answer too.
+				// Requests and responses may arrive in any order.
 				at := rapid.IntRange(0, len(w.flying)-1).Draw(t, "call")
 				f := w.flying[at]
 				w.flying = slices.Delete(w.flying, at, at+1)
@@ -182,8 +180,8 @@ func TestNobodyIsValidWhoseLeaseHasEnded(t *testing.T) {
 					w.apply(f.node, f.node.machine.onRenewed(f.sent, f.node.now(w), f.members), 0)
 				}
 			case what == 8:
-				// The renewal is given up, and may reach the store all the same.
-				w.apply(n, n.machine.onRenewalFailed(n.now(w), errAway), 0)
+				// The renewal times out, but may still reach the store.
+				w.apply(n, n.machine.onRenewalFailed(n.now(w), errUnavailable), 0)
 			case what == 9:
 				peer := rapid.SampledFrom(w.nodes).Draw(t, "peer")
 				n.machine.onReached(peer.id, rapid.Bool().Draw(t, "ok"), n.now(w))
@@ -201,8 +199,8 @@ func TestNobodyIsValidWhoseLeaseHasEnded(t *testing.T) {
 	})
 }
 
-// run plays the world as its parts would by themselves, for so long: each node is called when
-// it is due, and each call takes delay in each direction.
+// run simulates normal operation for span. Each node is called when it is due, and each request takes delay in
+// each direction.
 func (w *world) run(t *rapid.T, span, delay time.Duration) {
 	const step = 20 * time.Millisecond
 	for end := w.now + span; w.now < end; w.tick(t, step) {
@@ -212,8 +210,8 @@ func (w *world) run(t *rapid.T, span, delay time.Duration) {
 			switch {
 			case f.at > w.now:
 				w.flying = append(w.flying, f)
-			case f.node.away && !f.answered:
-				f.answered, f.err, f.at = true, errAway, w.now+f.node.machine.rules.timeout()
+			case f.node.storeDown && !f.answered:
+				f.answered, f.err, f.at = true, errUnavailable, w.now+f.node.machine.rules.timeout()
 				w.flying = append(w.flying, f)
 			case !f.answered:
 				w.execute(&f)
@@ -221,7 +219,7 @@ func (w *world) run(t *rapid.T, span, delay time.Duration) {
 				if !f.leaving {
 					w.flying = append(w.flying, f)
 				}
-			case f.node.stands > w.now:
+			case f.node.pausedUntil > w.now:
 				w.flying = append(w.flying, f)
 			case f.err != nil:
 				w.apply(f.node, f.node.machine.onRenewalFailed(f.node.now(w), f.err), delay)
@@ -230,12 +228,12 @@ func (w *world) run(t *rapid.T, span, delay time.Duration) {
 			}
 		}
 		for _, n := range w.nodes {
-			if n.machine.over() || n.stands > w.now {
+			if n.machine.over() || n.pausedUntil > w.now {
 				continue
 			}
 			for _, peer := range w.nodes {
-				// A peer that stands, is cut off, or has gone does not answer.
-				ok := !n.cut[peer.id] && peer.stands <= w.now && !peer.machine.over()
+				// A paused, partitioned or lost peer does not respond.
+				ok := !n.cut[peer.id] && peer.pausedUntil <= w.now && !peer.machine.over()
 				n.machine.onReached(peer.id, ok, n.now(w))
 			}
 			w.apply(n, n.machine.onTime(n.now(w)), delay)
@@ -260,9 +258,8 @@ func drawWorld(t *rapid.T) *world {
 	return w
 }
 
-// Nobody is lost because another node died, stood still or was cut off from the store, and
-// nobody without a reason; whoever stood still or was cut off for a lease is out.
-func TestOnlyWhoeverIsInTroubleIsLost(t *testing.T) {
+// A node that is paused or cannot reach the store for a lease is lost, and no other node is.
+func TestMachine_LosesOnlyFailedNodes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := drawWorld(t)
 		delay := time.Duration(rapid.Int64Range(0, int64(w.lease/12)).Draw(t, "delay"))
@@ -272,13 +269,13 @@ func TestOnlyWhoeverIsInTroubleIsLost(t *testing.T) {
 		}
 		var want []string
 		for _, n := range w.nodes {
-			switch rapid.SampledFrom([]string{"fine", "fine", "stands", "away", "hesitates"}).Draw(t, n.id) {
-			case "stands":
-				n.stands = w.now + 2*w.lease
-			case "away":
-				n.away = true
-			case "hesitates":
-				n.stands = w.now + w.lease/4
+			switch rapid.SampledFrom([]string{"fine", "fine", "paused", "store down", "briefly paused"}).Draw(t, n.id) {
+			case "paused":
+				n.pausedUntil = w.now + 2*w.lease
+			case "store down":
+				n.storeDown = true
+			case "briefly paused":
+				n.pausedUntil = w.now + w.lease/4
 				want = append(want, n.id)
 			default:
 				want = append(want, n.id)
@@ -296,9 +293,9 @@ func TestOnlyWhoeverIsInTroubleIsLost(t *testing.T) {
 	})
 }
 
-// Of two sides that reach the store and not each other, one goes on: the larger, and of
-// two alike the one with the oldest member.
-func TestOfTwoSidesOneGoesOn(t *testing.T) {
+// If two sides reach the store but not each other, the larger survives. On a tie, the side with the oldest
+// member does.
+func TestMachine_OneSideSurvivesPartition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := drawWorld(t)
 		w.run(t, s, 0)

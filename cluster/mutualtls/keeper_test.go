@@ -25,17 +25,17 @@ func files(t *testing.T, authority *linktest.CA, c linktest.Certificate) mutualt
 	return mutualtls.Files{CA: ca, Certificate: cert, Key: key}
 }
 
-func open(t *testing.T, files mutualtls.Files, complain func(error)) *mutualtls.Keeper {
+func open(t *testing.T, files mutualtls.Files, onError func(error)) *mutualtls.Keeper {
 	t.Helper()
-	keeper, err := mutualtls.Open(files, complain)
+	keeper, err := mutualtls.Open(files, onError)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return keeper
 }
 
-// speak has one end accept what the other sends, and returns what each says of it.
-func speak(t *testing.T, server, client *tls.Config) (accepted, dialled error) {
+// handshake connects a client to a server, and returns the error of each side.
+func handshake(t *testing.T, server, client *tls.Config) (accepted, dialled error) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -66,27 +66,27 @@ func speak(t *testing.T, server, client *tls.Config) (accepted, dialled error) {
 	return accepted, dialled
 }
 
-func TestNodesOfOneAuthoritySpeak(t *testing.T) {
+func TestKeeper_ConnectsNodesOfOneCA(t *testing.T) {
 	authority := linktest.NewCA(t)
 	a := open(t, files(t, authority, linktest.Certificate{Node: "a", Hosts: []string{"127.0.0.1", "a.example"}}), nil)
 	b := open(t, files(t, authority, linktest.Certificate{Node: "b", Hosts: []string{"b.example"}}), nil)
 	for _, host := range []string{"127.0.0.1", "a.example"} {
-		if accepted, dialled := speak(t, a.Server(), b.Client(host)); accepted != nil || dialled != nil {
-			t.Errorf("a node is not let in as %s: %v, %v", host, accepted, dialled)
+		if accepted, dialled := handshake(t, a.Server(), b.Client(host)); accepted != nil || dialled != nil {
+			t.Errorf("handshake with host %s: %v, %v", host, accepted, dialled)
 		}
 	}
 	if err := a.Covers("a.example"); err != nil {
 		t.Error(err)
 	}
 	for host, name := range map[string]string{"c.example": "DNS:c.example", "127.0.0.9": "IP:127.0.0.9"} {
-		says := `is for the hosts ["a.example" "127.0.0.1"] and not for ` + host + `, which peers dial; make one with subjectAltName=` + name
-		if err := a.Covers(host); failure.KindOf(err) != failure.KindSpecInvalid || !strings.Contains(err.Error(), says) {
+		want := `is for the hosts ["a.example" "127.0.0.1"] and not for ` + host + `, which peers dial; make one with subjectAltName=` + name
+		if err := a.Covers(host); failure.KindOf(err) != failure.KindSpecInvalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("a host that the certificate does not name: %v", err)
 		}
 	}
 }
 
-func TestAStrangerIsRefusedAtTheDoor(t *testing.T) {
+func TestServer_RejectsInvalidClientCertificates(t *testing.T) {
 	authority := linktest.NewCA(t)
 	keeper := open(t, files(t, authority, linktest.Certificate{Node: "a", Hosts: []string{"127.0.0.1"}}), nil)
 	with := func(certificate tls.Certificate) *tls.Config {
@@ -106,13 +106,13 @@ func TestAStrangerIsRefusedAtTheDoor(t *testing.T) {
 		"with an older TLS":         older,
 		"of the authority, but old": with(authority.Issue(linktest.Certificate{Node: "b", NotAfter: time.Now().Add(-time.Second)})),
 	} {
-		if accepted, _ := speak(t, keeper.Server(), client); accepted == nil {
-			t.Errorf("a peer %s was let in", name)
+		if accepted, _ := handshake(t, keeper.Server(), client); accepted == nil {
+			t.Errorf("a peer %s was accepted", name)
 		}
 	}
 }
 
-func TestWhoeverDialsComparesTheName(t *testing.T) {
+func TestClient_RejectsInvalidServerCertificates(t *testing.T) {
 	authority := linktest.NewCA(t)
 	keeper := open(t, files(t, authority, linktest.Certificate{Node: "a", Hosts: []string{"127.0.0.1"}}), nil)
 	server := func(authority *linktest.CA, c linktest.Certificate) *tls.Config {
@@ -127,13 +127,13 @@ func TestWhoeverDialsComparesTheName(t *testing.T) {
 		"for a server only":    server(authority, linktest.Certificate{Hosts: []string{"127.0.0.1"}, Usage: both[:1]}),
 		"with an older TLS":    older,
 	} {
-		if _, dialled := speak(t, config, keeper.Client("127.0.0.1")); dialled == nil {
-			t.Errorf("a server %s was believed", name)
+		if _, dialled := handshake(t, config, keeper.Client("127.0.0.1")); dialled == nil {
+			t.Errorf("a server %s was trusted", name)
 		}
 	}
 }
 
-func TestFilesThatCannotBeUsedAreNamed(t *testing.T) {
+func TestOpen_NamesInvalidFiles(t *testing.T) {
 	authority := linktest.NewCA(t)
 	good := files(t, authority, linktest.Certificate{Node: "a", Hosts: []string{"a.example"}})
 	other := files(t, linktest.NewCA(t), linktest.Certificate{Node: "b"})
@@ -145,17 +145,17 @@ func TestFilesThatCannotBeUsedAreNamed(t *testing.T) {
 		files mutualtls.Files
 		names []string
 	}{
-		"nothing named":      {mutualtls.Files{}, []string{"authority", "not configured"}},
-		"no key named":       {mutualtls.Files{CA: good.CA, Certificate: good.Certificate}, []string{"key", "not configured"}},
-		"missing":            {mutualtls.Files{CA: "/no/such.pem", Certificate: good.Certificate, Key: good.Key}, []string{"/no/such.pem", "no such file"}},
-		"no PEM":             {mutualtls.Files{CA: empty, Certificate: good.Certificate, Key: good.Key}, []string{empty, "PEM"}},
-		"no certificate":     {mutualtls.Files{CA: good.CA, Certificate: empty, Key: good.Key}, []string{empty}},
-		"another key":        {mutualtls.Files{CA: good.CA, Certificate: good.Certificate, Key: other.Key}, []string{good.Certificate, other.Key}},
-		"another authority":  {mutualtls.Files{CA: other.CA, Certificate: good.Certificate, Key: good.Key}, []string{good.Certificate, other.CA}},
-		"ended":              {files(t, authority, linktest.Certificate{NotAfter: time.Now().Add(-time.Hour)}), []string{"expired at"}},
-		"for a server only":  {files(t, authority, linktest.Certificate{Usage: both[:1]}), []string{"clientAuth"}},
-		"the key is the CA":  {mutualtls.Files{CA: good.CA, Certificate: good.Certificate, Key: good.CA}, []string{good.CA}},
-		"a directory for it": {mutualtls.Files{CA: filepath.Dir(good.CA), Certificate: good.Certificate, Key: good.Key}, []string{filepath.Dir(good.CA), "directory"}},
+		"nothing named":         {mutualtls.Files{}, []string{"authority", "not configured"}},
+		"no key named":          {mutualtls.Files{CA: good.CA, Certificate: good.Certificate}, []string{"key", "not configured"}},
+		"missing":               {mutualtls.Files{CA: "/no/such.pem", Certificate: good.Certificate, Key: good.Key}, []string{"/no/such.pem", "no such file"}},
+		"no PEM":                {mutualtls.Files{CA: empty, Certificate: good.Certificate, Key: good.Key}, []string{empty, "PEM"}},
+		"no certificate":        {mutualtls.Files{CA: good.CA, Certificate: empty, Key: good.Key}, []string{empty}},
+		"another key":           {mutualtls.Files{CA: good.CA, Certificate: good.Certificate, Key: other.Key}, []string{good.Certificate, other.Key}},
+		"another authority":     {mutualtls.Files{CA: other.CA, Certificate: good.Certificate, Key: good.Key}, []string{good.Certificate, other.CA}},
+		"expired":               {files(t, authority, linktest.Certificate{NotAfter: time.Now().Add(-time.Hour)}), []string{"expired at"}},
+		"for a server only":     {files(t, authority, linktest.Certificate{Usage: both[:1]}), []string{"clientAuth"}},
+		"the key is the CA":     {mutualtls.Files{CA: good.CA, Certificate: good.Certificate, Key: good.CA}, []string{good.CA}},
+		"a directory as the CA": {mutualtls.Files{CA: filepath.Dir(good.CA), Certificate: good.Certificate, Key: good.Key}, []string{filepath.Dir(good.CA), "directory"}},
 	} {
 		_, err := mutualtls.Open(want.files, nil)
 		var invalid *failure.SpecInvalid
@@ -169,16 +169,16 @@ func TestFilesThatCannotBeUsedAreNamed(t *testing.T) {
 			}
 		}
 		if strings.Contains(err.Error(), "BEGIN") {
-			t.Errorf("%s: the error tells what a file holds: %v", name, err)
+			t.Errorf("%s: the error contains file content: %v", name, err)
 		}
 	}
 }
 
-func TestARenewedCertificateIsShown(t *testing.T) {
+func TestKeeper_ReloadsRenewedCertificate(t *testing.T) {
 	authority, directory := linktest.NewCA(t), t.TempDir()
 	ca, cert, key := authority.Write(t, directory, linktest.Certificate{Node: "a", Hosts: []string{"a.example"}})
-	var complaints []error
-	keeper := open(t, mutualtls.Files{CA: ca, Certificate: cert, Key: key}, func(err error) { complaints = append(complaints, err) })
+	var reported []error
+	keeper := open(t, mutualtls.Files{CA: ca, Certificate: cert, Key: key}, func(err error) { reported = append(reported, err) })
 	later := func(path string) {
 		t.Helper()
 		when := time.Now().Add(time.Hour)
@@ -187,7 +187,7 @@ func TestARenewedCertificateIsShown(t *testing.T) {
 		}
 	}
 
-	// Half of it is written: the node goes on with what it had, and complains once.
+	// With a half-written file, the keeper uses the previous certificate and reports one error.
 	if err := os.WriteFile(cert, []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -196,8 +196,8 @@ func TestARenewedCertificateIsShown(t *testing.T) {
 			t.Fatalf("a broken file took away the certificate: %v", err)
 		}
 	}
-	if len(complaints) != 1 || !strings.Contains(complaints[0].Error(), cert) {
-		t.Errorf("complained %v", complaints)
+	if len(reported) != 1 || !strings.Contains(reported[0].Error(), cert) {
+		t.Errorf("reported errors = %v, want one", reported)
 	}
 
 	authority.Write(t, directory, linktest.Certificate{Node: "a", Hosts: []string{"renewed.example"}})
@@ -206,7 +206,7 @@ func TestARenewedCertificateIsShown(t *testing.T) {
 		t.Errorf("a renewed certificate is not used: %v", err)
 	}
 	peer := open(t, files(t, authority, linktest.Certificate{Node: "b", Hosts: []string{"b.example"}}), nil)
-	if accepted, dialled := speak(t, keeper.Server(), peer.Client("renewed.example")); accepted != nil || dialled != nil {
+	if accepted, dialled := handshake(t, keeper.Server(), peer.Client("renewed.example")); accepted != nil || dialled != nil {
 		t.Errorf("after the renewal: %v, %v", accepted, dialled)
 	}
 }

@@ -21,24 +21,23 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// calledOff is leases under which the join is called off as soon as it was made.
-type calledOff struct {
+// cancelOnRenew is a store that cancels the join's context right after the lease is acquired.
+type cancelOnRenew struct {
 	membership.Leases
-	off context.CancelFunc
+	cancel context.CancelFunc
 }
 
-func (l calledOff) Renew(ctx context.Context, id string, lease time.Duration) ([]membership.Member, error) {
+func (l cancelOnRenew) Renew(ctx context.Context, id string, lease time.Duration) ([]membership.Member, error) {
 	members, err := l.Leases.Renew(ctx, id, lease)
-	l.off()
+	l.cancel()
 	return members, err
 }
 
-// gossips is a goroutine of the library, one a node, that counts for a minute what its
-// gossip logs.
-var gossips = goleak.IgnoreAnyFunction("github.com/asynkron/protoactor-go/cluster.(*Gossiper).StartGossiping.NewThrottle.func3.1")
+// gossipThrottle ignores a goroutine that Proto.Actor runs for a minute per node, to throttle gossip logs.
+var gossipThrottle = goleak.IgnoreAnyFunction("github.com/asynkron/protoactor-go/cluster.(*Gossiper).StartGossiping.NewThrottle.func3.1")
 
-// Of a node that could not join nothing is left: no lease, no port, no goroutine.
-func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
+// A failed join leaves no lease, open port or goroutine.
+func TestJoin_CleansUpOnFailure(t *testing.T) {
 	authority := linktest.NewCA(t)
 	ca, certificate, key := authority.Files(t, "n1", "127.0.0.1")
 	join := func(ctx context.Context, leases membership.Leases, lease time.Duration, address string) error {
@@ -50,7 +49,7 @@ func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
 	}
 	isTaken := func(err error) bool { _, taken := errors.AsType[*membership.Taken](err); return taken }
 	holder := membership.Member{ID: "another", Node: "n1", Address: "127.0.0.1:1"}
-	for name, story := range map[string]struct {
+	for name, test := range map[string]struct {
 		try    func(leases membership.Leases, address string) error
 		fails  func(err error) bool
 		others []membership.Member
@@ -62,7 +61,7 @@ func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
 			isTaken,
 			[]membership.Member{holder},
 		},
-		"nobody waits for it while its name is taken": {
+		"timeout while its name is taken": {
 			func(leases membership.Leases, address string) error {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -71,11 +70,11 @@ func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
 			isTaken,
 			[]membership.Member{holder},
 		},
-		"nobody waits for it when it has just joined": {
+		"canceled just after joining": {
 			func(leases membership.Leases, address string) error {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				return join(ctx, calledOff{leases, cancel}, time.Hour, address)
+				return join(ctx, cancelOnRenew{leases, cancel}, time.Hour, address)
 			},
 			func(err error) bool { return errors.Is(err, context.Canceled) },
 			nil,
@@ -84,17 +83,17 @@ func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			before := goleak.IgnoreCurrent()
 			leases := memory.New().Open()
-			for _, other := range story.others {
+			for _, other := range test.others {
 				if _, err := leases.Join(t.Context(), other, time.Hour); err != nil {
 					t.Fatal(err)
 				}
 			}
 			address := testenv.ReservePort(t, "127.0.0.1").String()
-			if err := story.try(leases, address); !story.fails(err) {
+			if err := test.try(leases, address); !test.fails(err) {
 				t.Errorf("it fails with %v", err)
 			}
 			members, err := leases.Members(t.Context())
-			if err != nil || len(members) != len(story.others) {
+			if err != nil || len(members) != len(test.others) {
 				t.Errorf("the members are %v, %v", members, err)
 			}
 			listener, err := net.Listen("tcp", address)
@@ -102,10 +101,9 @@ func TestOfANodeThatCannotJoinNothingIsLeft(t *testing.T) {
 				t.Fatalf("its port is taken: %v", err)
 			}
 			_ = listener.Close()
-			goleak.VerifyNone(t, before, gossips)
+			goleak.VerifyNone(t, before, gossipThrottle)
 		})
 	}
 }
 
-// actorSystem is one without actors.
 func actorSystem() *actor.ActorSystem { return supervision.NewSystem(zap.NewNop()) }

@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 )
 
-// process is a node in a process of its own.
+// process is a node in a child process.
 type process struct {
 	t       *testing.T
 	name    string
@@ -24,22 +24,22 @@ type process struct {
 	running *exec.Cmd
 	input   io.WriteCloser
 	output  *bufio.Reader
-	logged  lines
+	logged  syncBuffer
 }
 
-// lines is what a process logs.
-type lines struct {
+// syncBuffer collects a process's log.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (l *lines) Write(text []byte) (int, error) {
+func (l *syncBuffer) Write(text []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(text)
 }
 
-func (l *lines) String() string {
+func (l *syncBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
@@ -79,54 +79,54 @@ func launch(t *testing.T, program string, authority *linktest.CA, given settings
 			t.Logf("node %s logged:\n%s", p.name, p.logged.String())
 		}
 	})
-	p.heard()
+	p.receive()
 	return p
 }
 
-// say has the node do something, and returns its answer. It must be alive.
-func (p *process) say(asked command) answer {
+// send sends a command and returns the response. It fails the test if the node has exited.
+func (p *process) send(cmd command) response {
 	p.t.Helper()
-	text, err := json.Marshal(asked)
+	text, err := json.Marshal(cmd)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	if _, err := p.input.Write(append(text, '\n')); err != nil {
-		p.t.Fatalf("node %s does not live any more: %v", p.name, err)
+		p.t.Fatalf("node %s has exited: %v", p.name, err)
 	}
-	return p.heard()
+	return p.receive()
 }
 
-func (p *process) heard() answer {
+func (p *process) receive() response {
 	p.t.Helper()
 	line, err := p.output.ReadBytes('\n')
 	if err != nil {
-		p.t.Fatalf("node %s does not live any more: %v", p.name, err)
+		p.t.Fatalf("node %s has exited: %v", p.name, err)
 	}
-	var said answer
-	if err := json.Unmarshal(line, &said); err != nil {
-		p.t.Fatalf("node %s said %q: %v", p.name, line, err)
+	var got response
+	if err := json.Unmarshal(line, &got); err != nil {
+		p.t.Fatalf("node %s printed %q: %v", p.name, line, err)
 	}
-	return said
+	return got
 }
 
-// until asks for its state again and again, for as long as a slow machine may take.
-func (p *process) until(what string, is func(answer) bool) answer {
+// until polls the node's state until it satisfies a condition.
+func (p *process) until(what string, is func(response) bool) response {
 	p.t.Helper()
-	var said answer
+	var got response
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if said = p.say(command{Do: "state"}); is(said) {
-			return said
+		if got = p.send(command{Do: "state"}); is(got) {
+			return got
 		}
 	}
-	p.t.Fatalf("node %s: %s did not come about", p.name, what)
-	return said
+	p.t.Fatalf("node %s: timed out waiting for %s", p.name, what)
+	return got
 }
 
-// owned is a tenant whose connection a node owns, as the process sees it.
+// owned returns a tenant whose connection p places on the node by.
 func (p *process) owned(by *process) int {
 	p.t.Helper()
 	for tenant := range tenants {
-		if p.say(command{Do: "owner", Tenant: tenant}).Text == by.address {
+		if p.send(command{Do: "owner", Tenant: tenant}).Text == by.address {
 			return tenant
 		}
 	}

@@ -37,89 +37,83 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// childVariable holds what makes this program a node instead of a test.
+// childVariable, if set to JSON settings, makes the test binary run as a node.
 const childVariable = "PSYCH_CLUSTER_NODE"
 
 const (
 	// laterType is a message that only the later release has.
 	laterType = "psych.messages.v1.Forecast"
-	// laterField is the number of a field that only the later release has, in each message
-	// of which the story speaks.
+	// laterField is a field number that only the later release uses.
 	laterField = 1000
-	// laterTool is what stands for a question that only the later release has: the earlier
-	// one reads it as a field that it does not know.
+	// laterTool simulates a request type that only the later release has. The earlier one sees an unknown
+	// field.
 	laterTool = "forecast"
-	// almanac is whom the later release asks with the later type.
-	almanac = "almanac"
-	// tenants is how many connections there are, and workers how many calls of one node are
-	// on their way at once.
+	// forecaster is the actor that receives laterType.
+	forecaster = "almanac"
+	// tenants is the number of connections, and workers the number of concurrent calls per node.
 	tenants, workers = 24, 8
-	// slowest is how long a tool takes at most.
-	slowest = 20 * time.Millisecond
-	// budget is that of every router, and askTime how long who asks waits at most.
-	budget, askTime = 18 * time.Second, time.Second
+	maxToolTime      = 20 * time.Millisecond
+	// budget is the routers' time budget, and requestTimeout limits a laterType request.
+	budget, requestTimeout = 18 * time.Second, time.Second
 )
 
-// settings is a node's.
 type settings struct {
 	Name, Listen, Database string
 	TLS                    link.TLS
-	// Later says that the node is of the later release.
+	// Later makes the node behave as the later release.
 	Later bool
 }
 
-// command is what a test has a node do, and answer what it says then.
+// command is an instruction from the test to a node, which replies with a response.
 type command struct {
 	Do, Text, Address string
 	Tenant            int
 }
 
-type answer struct {
+type response struct {
 	Text, Kind, Error string
-	// Field is what the later release wrote into the answer.
+	// Field is the value of laterField in a call's result.
 	Field string
-	// Members, Lost and Doubled count the nodes that there are, the peers whose stream
-	// was lost, and the answers that came to what was answered.
+	// Members counts nodes, Lost counts broken peer streams, and Doubled counts duplicate responses.
 	Members, Lost, Doubled int64
-	// Ended counts how calls ended, Done how often each was done here.
+	// Ended counts calls by outcome, and Done counts each call's executions on this node.
 	Ended, Done map[string]int
 }
 
 func TestMain(m *testing.M) {
 	if text := os.Getenv(childVariable); text != "" {
-		if err := beNode(text); err != nil {
+		if err := runNode(text); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		return
 	}
-	goleak.VerifyTestMain(m, gossips)
+	goleak.VerifyTestMain(m, gossipThrottle)
 }
 
-// node is one process of a cluster: its router and its carrier are real, its connections
-// are played.
+// peer is one process of a cluster, with a real router and carrier and simulated connections.
 type peer struct {
 	settings
 	system          *actor.ActorSystem
 	cluster         cluster.Node
 	router, carrier atomic.Pointer[actor.PID]
-	pool, asker     *actor.PID
+	pool, collector *actor.PID
 	lost, doubled   atomic.Int64
-	// later makes a message of the later type; nil in the earlier release.
+	// later creates a message of laterType. It is nil in the earlier release.
 	later func(text string) proto.Message
 
 	mu sync.Mutex
-	// done is how often each call was done here, waiting who waits for an answer, ended how
-	// calls of the load ended.
-	done    map[string]int
-	waiting map[string]chan proto.Message
-	ended   map[string]int
-	asked   int
-	rest    chan struct{}
-	working sync.WaitGroup
+	// done counts executions per call, waiting holds the calls in flight, and ended counts the load's
+	// outcomes.
+	done     map[string]int
+	waiting  map[string]chan proto.Message
+	ended    map[string]int
+	started  int
+	stopLoad chan struct{}
+	working  sync.WaitGroup
 }
 
-func beNode(text string) error {
+func runNode(text string) error {
 	n := &peer{done: map[string]int{}, waiting: map[string]chan proto.Message{}, ended: map[string]int{}}
 	if err := json.Unmarshal([]byte(text), &n.settings); err != nil {
 		return err
@@ -129,25 +123,25 @@ func beNode(text string) error {
 	}
 	fmt.Fprintln(os.Stdout, "{}")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		var asked command
-		if err := json.Unmarshal(lines.Bytes(), &asked); err != nil {
+		var cmd command
+		if err := json.Unmarshal(lines.Bytes(), &cmd); err != nil {
 			return err
 		}
-		said, err := n.do(asked)
+		got, err := n.do(cmd)
 		if err != nil {
-			said.Error = err.Error()
+			got.Error = err.Error()
 		}
-		if err := json.NewEncoder(os.Stdout).Encode(said); err != nil {
+		if err := json.NewEncoder(os.Stdout).Encode(got); err != nil {
 			return err
 		}
-		if asked.Do == "leave" {
+		if cmd.Do == "leave" {
 			return nil
 		}
 	}
 	return nil // the test has ended
 }
 
-// join does what an embedding runtime does.
+// join starts the node as a runtime would.
 func (n *peer) join() error {
 	logger, err := zap.NewProduction()
 	if err != nil {
@@ -157,9 +151,9 @@ func (n *peer) join() error {
 	if err != nil {
 		return err
 	}
-	types := carried()
+	types := routedTypes()
 	if n.Later {
-		later, err := registered()
+		later, err := registerLaterType()
 		if err != nil {
 			return err
 		}
@@ -177,8 +171,8 @@ func (n *peer) join() error {
 		}
 	})
 	n.cluster, err = node.Join(context.Background(), n.system, cluster.Options{
-		Node: n.Name, Listen: n.Listen, TLS: n.TLS, Leases: leases, Types: types, MembersChanged: n.tell, Logger: logger,
-		Targets:     func(id string) bool { return id == router.Name || id == carrier.Name || n.Later && id == almanac },
+		Node: n.Name, Listen: n.Listen, TLS: n.TLS, Leases: leases, Types: types, MembersChanged: n.onMembers, Logger: logger,
+		Targets:     func(id string) bool { return id == router.Name || id == carrier.Name || n.Later && id == forecaster },
 		Unreachable: func(address string) { n.send(&n.router, router.Unreachable{Address: address}) },
 	})
 	if err != nil {
@@ -187,8 +181,8 @@ func (n *peer) join() error {
 	return n.spawn(logger)
 }
 
-// registered makes the later type known to this process.
-func registered() (protoreflect.MessageType, error) {
+// registerLaterType adds laterType to this process's protobuf registry.
+func registerLaterType() (protoreflect.MessageType, error) {
 	file, err := protodesc.NewFile(&descriptorpb.FileDescriptorProto{
 		Name: proto.String("later.proto"), Package: proto.String("psych.messages.v1"), Syntax: proto.String("proto3"),
 		MessageType: []*descriptorpb.DescriptorProto{{Name: proto.String("Forecast"), Field: []*descriptorpb.FieldDescriptorProto{{
@@ -203,8 +197,8 @@ func registered() (protoreflect.MessageType, error) {
 	return made, protoregistry.GlobalTypes.RegisterMessage(made)
 }
 
-// carried are the messages that routers and carriers send, of both releases.
-func carried() []protoreflect.FullName {
+// routedTypes returns the messages that routers and carriers send in both releases.
+func routedTypes() []protoreflect.FullName {
 	var names []protoreflect.FullName
 	for i, all := 0, messages.File_carrying_proto.Messages(); i < all.Len(); i++ {
 		names = append(names, all.Get(i).FullName())
@@ -215,13 +209,13 @@ func carried() []protoreflect.FullName {
 func (n *peer) spawn(logger *zap.Logger) error {
 	self, root := n.cluster.Self(), n.system.Root
 	n.pool = root.Spawn(actor.PropsFromFunc(n.work))
-	n.asker = root.Spawn(actor.PropsFromFunc(n.note))
+	n.collector = root.Spawn(actor.PropsFromFunc(n.collect))
 	carriers := carrier.Deps{
 		Pool: n.pool, Self: self.ID, Valid: n.cluster.Valid, Clock: time.Now, Logger: logger,
 		Owns: func(digest string) bool { return n.cluster.IsOwn(cluster.KindConnection, digest) },
 	}
 	if n.Later {
-		if _, err := root.SpawnNamed(actor.PropsFromFunc(n.foretell), almanac); err != nil {
+		if _, err := root.SpawnNamed(actor.PropsFromFunc(n.forecast), forecaster); err != nil {
 			return err
 		}
 	} else {
@@ -240,12 +234,12 @@ func (n *peer) spawn(logger *zap.Logger) error {
 	}
 	n.carrier.Store(carrying)
 	n.router.Store(routing)
-	n.tell(n.cluster.Members())
+	n.onMembers(n.cluster.Members())
 	return nil
 }
 
-// earlier reads what comes as the earlier release does: the later question is a field that
-// it does not know.
+// earlier is middleware that turns a laterTool request into an unknown field, as the earlier release would
+// decode it.
 func earlier(next actor.ReceiverFunc) actor.ReceiverFunc {
 	return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 		if carry, ok := envelope.Message.(*messages.Carry); ok && carry.GetCallTool().GetTool() == laterTool {
@@ -257,7 +251,7 @@ func earlier(next actor.ReceiverFunc) actor.ReceiverFunc {
 	}
 }
 
-// write sets the later field of a message, and read reads it.
+// write sets laterField in a message, and read returns it.
 func write(into proto.Message, text string) {
 	into.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, laterField, protowire.BytesType), text))
 }
@@ -276,8 +270,8 @@ func (n *peer) Locate(_ context.Context, digest string) (string, error) {
 	return n.cluster.Locate(cluster.KindConnection, digest), nil
 }
 
-// tell tells the router and the carrier of the members.
-func (n *peer) tell(members []membership.Member) {
+// onMembers passes the member list to the router and the carrier.
+func (n *peer) onMembers(members []membership.Member) {
 	ids, peers := make([]string, len(members)), make([]router.Peer, len(members))
 	for i, one := range members {
 		ids[i], peers[i] = one.ID, router.Peer{ID: one.ID, Node: one.Node, Address: one.Address}
@@ -292,8 +286,7 @@ func (n *peer) send(to *atomic.Pointer[actor.PID], message any) {
 	}
 }
 
-// work is the connections: a call takes a moment, and its answer tells what was asked for in
-// a field that this release may not know.
+// work simulates the connections. After a short delay it echoes the tool name and the request's laterField.
 func (n *peer) work(ctx actor.Context) {
 	call, ok := ctx.Message().(*messages.CallTool)
 	if !ok {
@@ -306,19 +299,19 @@ func (n *peer) work(ctx actor.Context) {
 	if n.Later {
 		write(done, "signed by "+n.Name)
 	}
-	asker, root := ctx.Sender(), ctx.ActorSystem().Root
-	time.AfterFunc(rand.N(slowest), func() { root.Send(asker, done) })
+	caller, root := ctx.Sender(), ctx.ActorSystem().Root
+	time.AfterFunc(rand.N(maxToolTime), func() { root.Send(caller, done) })
 }
 
-// foretell is an actor that knows the later type.
-func (n *peer) foretell(ctx actor.Context) {
-	if asked, ok := ctx.Message().(proto.Message); ok && proto.MessageName(asked) == laterType {
+// forecast is an actor that responds to laterType.
+func (n *peer) forecast(ctx actor.Context) {
+	if message, ok := ctx.Message().(proto.Message); ok && proto.MessageName(message) == laterType {
 		ctx.Respond(n.later(n.Name + " says rain"))
 	}
 }
 
-// note gives answers to who waits for them, and counts those that nobody does.
-func (n *peer) note(ctx actor.Context) {
+// collect passes responses to their callers, and counts duplicates.
+func (n *peer) collect(ctx actor.Context) {
 	if done, ok := ctx.Message().(*messages.CallDone); ok {
 		n.mu.Lock()
 		waits := n.waiting[done.GetCallId()]
@@ -332,36 +325,35 @@ func (n *peer) note(ctx actor.Context) {
 	}
 }
 
-func (n *peer) do(asked command) (answer, error) {
-	switch asked.Do {
+func (n *peer) do(cmd command) (response, error) {
+	switch cmd.Do {
 	case "owner": // the node that owns a tenant's connection
-		return answer{Text: n.cluster.Locate(cluster.KindConnection, keyOf(asked.Tenant).Digest())}, nil
+		return response{Text: n.cluster.Locate(cluster.KindConnection, keyOf(cmd.Tenant).Digest())}, nil
 	case "call":
-		return n.call(asked.Tenant, asked.Text), nil
+		return n.call(cmd.Tenant, cmd.Text), nil
 	case "ask": // with a message of the later type
-		return n.ask(asked.Address)
+		return n.ask(cmd.Address)
 	case "load":
 		n.load()
-	case "rest":
-		close(n.rest)
+	case "stop load":
+		close(n.stopLoad)
 		n.working.Wait()
 	case "drain":
-		return answer{}, n.drain()
+		return response{}, n.drain()
 	case "leave":
 		_ = n.system.Root.StopFuture(n.router.Swap(nil)).Wait()
 		_ = n.system.Root.StopFuture(n.carrier.Swap(nil)).Wait()
 		n.cluster.Leave(context.Background())
-		return answer{}, nil
+		return response{}, nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return answer{
+	return response{
 		Members: int64(len(n.cluster.Members())), Lost: n.lost.Load(), Doubled: n.doubled.Load(),
 		Ended: maps.Clone(n.ended), Done: maps.Clone(n.done),
 	}, nil
 }
 
-// keyOf is the key of a tenant's connection.
 func keyOf(tenant int) messages.PoolKey {
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: fmt.Sprint("t", tenant)}, "https://mcp.example.com/", messages.TransportHTTP, "")
 	if err != nil {
@@ -370,8 +362,8 @@ func keyOf(tenant int) messages.PoolKey {
 	return key
 }
 
-// call calls a tool of a tenant's connection, and waits for its end.
-func (n *peer) call(tenant int, tool string) answer {
+// call calls a tool on a tenant's connection and waits for the result.
+func (n *peer) call(tenant int, tool string) response {
 	call := &messages.CallTool{CallId: fmt.Sprintf("%s-%d", n.Name, rand.Uint64()), Tool: tool, Target: &messages.Target{Key: keyOf(tenant).Message()}}
 	if n.Later {
 		write(call, " in style")
@@ -380,58 +372,57 @@ func (n *peer) call(tenant int, tool string) answer {
 	n.mu.Lock()
 	n.waiting[call.GetCallId()] = waits
 	n.mu.Unlock()
-	n.system.Root.RequestWithCustomSender(n.router.Load(), call, n.asker)
+	n.system.Root.RequestWithCustomSender(n.router.Load(), call, n.collector)
 	select {
-	case said := <-waits:
-		done := said.(*messages.CallDone)
-		return answer{Text: done.GetResult().GetText() + done.GetFailure().GetMessage(), Kind: done.GetFailure().GetKind(), Field: read(done)}
+	case got := <-waits:
+		done := got.(*messages.CallDone)
+		return response{Text: done.GetResult().GetText() + done.GetFailure().GetMessage(), Kind: done.GetFailure().GetKind(), Field: read(done)}
 	case <-time.After(2 * budget):
-		return answer{Kind: "no answer"}
+		return response{Kind: "no answer"}
 	}
 }
 
-// ask asks another node's almanac.
-func (n *peer) ask(address string) (answer, error) {
-	result, err := n.system.Root.RequestFuture(actor.NewPID(address, almanac), n.later(""), askTime).Result()
+// ask sends laterType to another node's forecaster.
+func (n *peer) ask(address string) (response, error) {
+	result, err := n.system.Root.RequestFuture(actor.NewPID(address, forecaster), n.later(""), requestTimeout).Result()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	said, ok := result.(proto.Message)
+	got, ok := result.(proto.Message)
 	if !ok {
-		return answer{}, fmt.Errorf("answered with %T", result)
+		return response{}, fmt.Errorf("answered with %T", result)
 	}
-	return answer{Text: said.ProtoReflect().Get(said.ProtoReflect().Descriptor().Fields().ByName("text")).String()}, nil
+	return response{Text: got.ProtoReflect().Get(got.ProtoReflect().Descriptor().Fields().ByName("text")).String()}, nil
 }
 
-// load calls tools of all tenants' connections without a pause, each once.
+// load continuously makes uniquely named calls to all tenants' connections.
 func (n *peer) load() {
-	n.rest = make(chan struct{})
+	n.stopLoad = make(chan struct{})
 	for range workers {
 		n.working.Go(func() {
 			for {
 				select {
-				case <-n.rest:
+				case <-n.stopLoad:
 					return
 				default:
 				}
 				n.mu.Lock()
-				number := n.asked
-				n.asked++
+				number := n.started
+				n.started++
 				n.mu.Unlock()
-				said := n.call(number%tenants, fmt.Sprintf("%s's call %d", n.Name, number))
-				if said.Kind == "" {
-					said.Kind = "ok"
+				got := n.call(number%tenants, fmt.Sprintf("%s's call %d", n.Name, number))
+				if got.Kind == "" {
+					got.Kind = "ok"
 				}
 				n.mu.Lock()
-				n.ended[said.Kind]++
+				n.ended[got.Kind]++
 				n.mu.Unlock()
 			}
 		})
 	}
 }
 
-// drain has the others own what this node would, and waits until what they asked it is
-// answered.
+// drain drains the node, and waits until it has responded to all calls from its peers.
 func (n *peer) drain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), budget)
 	defer cancel()
@@ -445,8 +436,8 @@ func (n *peer) drain() error {
 		}
 		select {
 		case <-ctx.Done():
-			return errors.New("what other nodes asked is not answered")
-		case <-time.After(slowest):
+			return errors.New("calls from other nodes are still in flight")
+		case <-time.After(maxToolTime):
 		}
 	}
 }

@@ -11,88 +11,87 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-// refusals is how often the earlier release is sent what it does not know.
+// refusals is how many messages of an unknown type are sent to the earlier release.
 const refusals = 4
 
-// A cluster is upgraded node by node, and the later release sends what the earlier one does
-// not know too early. That costs who asked it an answer, and no call anything, whatever
-// was on its way beside it.
-func TestANodeOfALaterReleaseAndOneOfAnEarlierOne(t *testing.T) {
+// During a rolling upgrade, the later release sends a new message type too early. Only that request goes
+// unanswered; tool calls in flight on the same stream are not affected.
+func TestRollingUpgrade_ToleratesUnknownMessages(t *testing.T) {
 	program, authority, database := testenv.SelfWithoutRace(t), linktest.NewCA(t), postgrestest.Start(t).Database()
 	given := settings{Name: "a", Listen: testenv.ReservePort(t, "127.0.0.2").String(), Database: database, Later: true}
 	a := launch(t, program, authority, given)
 	given = settings{Name: "b", Listen: testenv.ReservePort(t, "127.0.0.3").String(), Database: database}
 	b := launch(t, program, authority, given)
 	for _, one := range []*process{a, b} {
-		one.until("a cluster of two", func(s answer) bool { return s.Members == 2 })
-		one.say(command{Do: "load"})
+		one.until("a cluster of two", func(s response) bool { return s.Members == 2 })
+		one.send(command{Do: "load"})
 	}
 	ofA, ofB := a.owned(a), a.owned(b)
-	b.until("a call of the other node", func(s answer) bool { return hasCallOf("a", s) })
-	a.until("a call of the other node", func(s answer) bool { return hasCallOf("b", s) })
+	b.until("a call of the other node", func(s response) bool { return hasCallOf("a", s) })
+	a.until("a call of the other node", func(s response) bool { return hasCallOf("b", s) })
 
 	for i := range refusals {
-		if said := a.say(command{Do: "ask", Address: b.address}); !strings.Contains(said.Error, "timeout") {
-			t.Errorf("what the earlier release does not know is answered by %+v", said)
+		if got := a.send(command{Do: "ask", Address: b.address}); !strings.Contains(got.Error, "timeout") {
+			t.Errorf("unknown message type = %+v, want a timeout", got)
 		}
-		a.until("the end of the stream that it was sent on", func(s answer) bool { return s.Lost > int64(i) })
-		if said := a.say(command{Do: "call", Tenant: ofB, Text: "known"}); said.Text != "b did known in style" || said.Kind != "" {
-			t.Errorf("what it knows is answered by %+v", said)
+		a.until("the end of the stream that it was sent on", func(s response) bool { return s.Lost > int64(i) })
+		if got := a.send(command{Do: "call", Tenant: ofB, Text: "known"}); got.Text != "b did known in style" || got.Kind != "" {
+			t.Errorf("known message type = %+v", got)
 		}
 	}
-	if said := b.say(command{Do: "state"}); said.Lost != 0 {
-		t.Errorf("the earlier release lost its own stream %d times", said.Lost)
+	if got := b.send(command{Do: "state"}); got.Lost != 0 {
+		t.Errorf("the earlier release lost its own stream %d times", got.Lost)
 	}
 	if refused := strings.Count(b.logged.String(), "peers may not send type "); refused != refusals || !strings.Contains(b.logged.String(), laterType) {
 		t.Errorf("the earlier release refused %d messages", refused)
 	}
 
-	// A field that the earlier release does not know arrives through it, both ways.
-	if said := b.say(command{Do: "call", Tenant: ofA, Text: "known"}); said.Text != "a did known" || said.Field != "signed by a" {
-		t.Errorf("the later release answers %+v", said)
+	// Unknown fields pass through the earlier release in both directions.
+	if got := b.send(command{Do: "call", Tenant: ofA, Text: "known"}); got.Text != "a did known" || got.Field != "signed by a" {
+		t.Errorf("the later release answers %+v", got)
 	}
-	if said := a.say(command{Do: "call", Tenant: ofB, Text: laterTool}); said.Kind != string(failure.KindMcpServerUnreachable) ||
-		said.Text != "node b runs an earlier release that does not support this request" {
-		t.Errorf("a question that the earlier release does not know is answered by %+v", said)
+	if got := a.send(command{Do: "call", Tenant: ofB, Text: laterTool}); got.Kind != string(failure.KindMcpServerUnreachable) ||
+		got.Text != "node b runs an earlier release that does not support this request" {
+		t.Errorf("unknown request type = %+v", got)
 	}
 
-	// The earlier release leaves, and the later one comes in its place.
-	ended := []answer{b.say(command{Do: "rest"})}
-	if said := b.say(command{Do: "drain"}); said.Error != "" {
-		t.Fatal(said.Error)
+	// Replace the earlier release with the later one.
+	ended := []response{b.send(command{Do: "stop load"})}
+	if got := b.send(command{Do: "drain"}); got.Error != "" {
+		t.Fatal(got.Error)
 	}
-	ended = append(ended, b.say(command{Do: "state"}))
-	b.say(command{Do: "leave"})
+	ended = append(ended, b.send(command{Do: "state"}))
+	b.send(command{Do: "leave"})
 	if err := b.running.Wait(); err != nil {
 		t.Errorf("the earlier release ends with %v", err)
 	}
-	a.until("the end of the earlier release", func(s answer) bool { return s.Members == 1 })
+	a.until("the end of the earlier release", func(s response) bool { return s.Members == 1 })
 	given.Later = true
 	c := launch(t, program, authority, given)
-	a.until("a cluster of two", func(s answer) bool { return s.Members == 2 })
-	c.until("a call of the other node", func(s answer) bool { return hasCallOf("a", s) })
+	a.until("a cluster of two", func(s response) bool { return s.Members == 2 })
+	c.until("a call of the other node", func(s response) bool { return hasCallOf("a", s) })
 	for from, to := range map[*process]*process{a: c, c: a} {
 		// This message bypasses the router, so nothing resends it if the link is reconnecting.
-		said := from.say(command{Do: "ask", Address: to.address})
-		for retries := 0; retries < 10 && strings.Contains(said.Error, "timeout"); retries++ {
-			said = from.say(command{Do: "ask", Address: to.address})
+		got := from.send(command{Do: "ask", Address: to.address})
+		for retries := 0; retries < 10 && strings.Contains(got.Error, "timeout"); retries++ {
+			got = from.send(command{Do: "ask", Address: to.address})
 		}
-		if said.Text != to.name+" says rain" {
-			t.Errorf("of one release, the node %s is answered by %+v", from.name, said)
+		if got.Text != to.name+" says rain" {
+			t.Errorf("after the upgrade, node %s got %+v", from.name, got)
 		}
 	}
-	if said := a.say(command{Do: "call", Tenant: a.owned(c), Text: laterTool}); said.Text != "b did forecast in style" || said.Field != "signed by b" {
-		t.Errorf("of one release, a question is answered by %+v", said)
+	if got := a.send(command{Do: "call", Tenant: a.owned(c), Text: laterTool}); got.Text != "b did forecast in style" || got.Field != "signed by b" {
+		t.Errorf("new request type after the upgrade = %+v", got)
 	}
 
-	// Whatever was on its way meanwhile was done once, and answered once.
-	ended = append(ended, a.say(command{Do: "rest"}))
-	judge(t, map[string]answer{"a": ended[2], "b": ended[0]}, []answer{ended[1], a.say(command{Do: "state"}), c.say(command{Do: "state"})})
+	// Every call made in the meantime was executed once and got one response.
+	ended = append(ended, a.send(command{Do: "stop load"}))
+	checkCalls(t, map[string]response{"a": ended[2], "b": ended[0]}, []response{ended[1], a.send(command{Do: "state"}), c.send(command{Do: "state"})})
 }
 
-// hasCallOf reports whether a node has done a call of the load of another.
-func hasCallOf(name string, said answer) bool {
-	for call := range said.Done {
+// hasCallOf reports whether a node has executed a call from the named node's load.
+func hasCallOf(name string, got response) bool {
+	for call := range got.Done {
 		if strings.HasPrefix(call, name+"'s call ") {
 			return true
 		}
@@ -100,8 +99,8 @@ func hasCallOf(name string, said answer) bool {
 	return false
 }
 
-// judge holds what the nodes asked for against what was done.
-func judge(t *testing.T, asked map[string]answer, last []answer) {
+// checkCalls verifies that each call that the nodes made was executed exactly once.
+func checkCalls(t *testing.T, asked map[string]response, last []response) {
 	t.Helper()
 	for name, of := range asked {
 		calls := of.Ended["ok"]
@@ -111,17 +110,17 @@ func judge(t *testing.T, asked map[string]answer, last []answer) {
 		t.Logf("%s called %d times", name, calls)
 		for number := range calls {
 			done := 0
-			for _, said := range last {
-				done += said.Done[fmt.Sprintf("%s's call %d", name, number)]
+			for _, got := range last {
+				done += got.Done[fmt.Sprintf("%s's call %d", name, number)]
 			}
 			if done != 1 {
 				t.Errorf("the call %d of %s was done %d times", number, name, done)
 			}
 		}
 	}
-	for _, said := range last {
-		if said.Doubled != 0 {
-			t.Errorf("%d answers came to what was answered", said.Doubled)
+	for _, got := range last {
+		if got.Doubled != 0 {
+			t.Errorf("%d duplicate responses", got.Doubled)
 		}
 	}
 }

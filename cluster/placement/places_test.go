@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/cluster/placement"
 )
 
-// A seat that the library would have put elsewhere is stopped by it, so the two agree.
-func TestPlacesAreThoseOfTheActorLibrary(t *testing.T) {
+// The two must agree, because Proto.Actor stops a virtual actor that it would have placed elsewhere.
+func TestPlaces_MatchProtoActor(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hosts := rapid.SliceOfNDistinct(rapid.StringMatching(`[a-z0-9.-]{1,20}`), 0, 12, rapid.ID).Draw(t, "hosts")
 		nodes, members := make([]placement.Node, len(hosts)), make(library.Members, len(hosts))
@@ -27,13 +27,13 @@ func TestPlacesAreThoseOfTheActorLibrary(t *testing.T) {
 		for range 50 {
 			identity := rapid.StringMatching(`[0-9a-f]{32}`).Draw(t, "identity")
 			if own, other := ours.Of(identity), theirs.GetByClusterIdentity(library.NewClusterIdentity(identity, "connection")); own != other {
-				t.Fatalf("%s is at %q, and the library puts it at %q", identity, own, other)
+				t.Fatalf("%s is at %q, but Proto.Actor places it at %q", identity, own, other)
 			}
 		}
 	})
 }
 
-func TestOnlyWhatALostNodeOwnedMoves(t *testing.T) {
+func TestPlaces_MoveOnlyIdentitiesOfRemovedNode(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := make([]placement.Node, rapid.IntRange(2, 30).Draw(t, "nodes"))
 		for i := range nodes {
@@ -51,8 +51,8 @@ func TestOnlyWhatALostNodeOwnedMoves(t *testing.T) {
 	})
 }
 
-// With the library's way beside it in the same run.
-func BenchmarkAmongAThousand(b *testing.B) {
+// The benchmark includes Proto.Actor's placement for comparison.
+func BenchmarkPlaces_1000Nodes(b *testing.B) {
 	nodes, members := make([]placement.Node, 1000), make(library.Members, 1000)
 	for i := range nodes {
 		host := fmt.Sprintf("n%d.psych", i)

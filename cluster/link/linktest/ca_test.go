@@ -10,19 +10,19 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 )
 
-func TestTwoNodesOfOneAuthorityBelieveEachOther(t *testing.T) {
+func TestCA_NodesTrustEachOther(t *testing.T) {
 	authority := linktest.NewCA(t)
 	server, client := authority.Issue(linktest.Certificate{Node: "a", Hosts: []string{"127.0.0.1"}}), fromFiles(t, authority)
-	if err := shake(t, authority, server, client); err != nil {
+	if err := handshake(t, authority, server, client); err != nil {
 		t.Errorf("nodes of one authority refuse each other: %v", err)
 	}
 }
 
-func TestTwoAuthoritiesDoNotBelieveEachOther(t *testing.T) {
+func TestCA_RejectsNodeOfAnotherCA(t *testing.T) {
 	authority, other := linktest.NewCA(t), linktest.NewCA(t)
 	server := authority.Issue(linktest.Certificate{Node: "a", Hosts: []string{"127.0.0.1"}})
-	if err := shake(t, authority, server, fromFiles(t, other)); err == nil {
-		t.Error("a node of another authority was let in")
+	if err := handshake(t, authority, server, fromFiles(t, other)); err == nil {
+		t.Error("a node of another authority was accepted")
 	}
 }
 
@@ -40,8 +40,8 @@ func fromFiles(t *testing.T, authority *linktest.CA) tls.Certificate {
 	return loaded
 }
 
-// shake is what the server says of the client, over a real connection.
-func shake(t *testing.T, authority *linktest.CA, server, client tls.Certificate) error {
+// handshake returns the server's result of a TLS handshake over a real connection.
+func handshake(t *testing.T, authority *linktest.CA, server, client tls.Certificate) error {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -57,7 +57,7 @@ func shake(t *testing.T, authority *linktest.CA, server, client tls.Certificate)
 		secured := tls.Client(connection, &tls.Config{
 			RootCAs: authority.Pool(), ServerName: "127.0.0.1", Certificates: []tls.Certificate{client}, MinVersion: tls.VersionTLS13,
 		})
-		_, _ = secured.Read(make([]byte, 1)) // until the server has judged
+		_, _ = secured.Read(make([]byte, 1)) // wait for the server's verdict
 	}()
 	connection, err := listener.Accept()
 	if err != nil {

@@ -19,44 +19,43 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-func TestAStoreThatCannotBeOpenedSaysWhy(t *testing.T) {
+func TestOpen_ReportsCause(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	nobody := "http://" + listener.Addr().String()
+	closedURL := "http://" + listener.Addr().String()
 	if err := listener.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for _, row := range []struct {
 		options etcd.Options
 		kind    failure.Kind
-		says    string
+		want    string
 	}{
 		{etcd.Options{}, failure.KindSpecInvalid, "at least one server"},
-		{etcd.Options{Endpoints: []string{nobody}, Prefix: "/a"}, failure.KindSpecInvalid, `a prefix that ends with "/"`},
-		{etcd.Options{Endpoints: []string{nobody}}, failure.KindInternal, nobody},
-		{etcd.Options{Endpoints: []string{nobody}}, failure.KindInternal, "connection refused"},
+		{etcd.Options{Endpoints: []string{closedURL}, Prefix: "/a"}, failure.KindSpecInvalid, `a prefix that ends with "/"`},
+		{etcd.Options{Endpoints: []string{closedURL}}, failure.KindInternal, closedURL},
+		{etcd.Options{Endpoints: []string{closedURL}}, failure.KindInternal, "connection refused"},
 	} {
 		_, err := etcd.Open(t.Context(), row.options)
-		if failure.KindOf(err) != row.kind || !strings.Contains(err.Error(), row.says) {
+		if failure.KindOf(err) != row.kind || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%+v gets %v", row.options, err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := etcd.Open(ctx, etcd.Options{Endpoints: []string{nobody}}); !errors.Is(err, context.Canceled) {
+	if _, err := etcd.Open(ctx, etcd.Options{Endpoints: []string{closedURL}}); !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancelled opening gets %v", err)
 	}
 }
 
-// An etcd that speaks TLS lets in who shows a certificate of its authority.
-func TestAnEtcdWithCertificates(t *testing.T) {
+func TestStore_ClientCertificates(t *testing.T) {
 	t.Cleanup(func() { goleak.VerifyNone(t) })
 	server := etcdtest.StartTLS(t)
-	stranger := server.TLS().Clone()
-	stranger.Certificates = nil
-	for name, config := range map[string]*tls.Config{"without a certificate": stranger, "without its authority": nil} {
+	anonymous := server.TLS().Clone()
+	anonymous.Certificates = nil
+	for name, config := range map[string]*tls.Config{"without a certificate": anonymous, "without its authority": nil} {
 		if _, err := etcd.Open(t.Context(), etcd.Options{Endpoints: []string{server.URL()}, TLS: config}); failure.KindOf(err) != failure.KindInternal {
 			t.Errorf("%s it gets %v", name, err)
 		}
@@ -66,14 +65,14 @@ func TestAnEtcdWithCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	m, err := store.Join(t.Context(), membership.Member{ID: "life of a", Node: "a"}, time.Hour)
+	m, err := store.Join(t.Context(), membership.Member{ID: "id-a", Node: "a"}, time.Hour)
 	if members, listing := store.Members(t.Context()); err != nil || listing != nil || len(members) != 1 || members[0] != m {
 		t.Errorf("it joined as %v (%v), and the members are %v (%v)", m, err, members, listing)
 	}
 }
 
-// An etcd with users lets in who has the password, for all that a member does.
-func TestAnEtcdWithUsers(t *testing.T) {
+// With authentication enabled, the password must work for every operation.
+func TestStore_PasswordAuthentication(t *testing.T) {
 	const password = "open sesame"
 	server := start(t)
 	server.Do(func(ctx context.Context, client *clientv3.Client) error {
@@ -84,7 +83,7 @@ func TestAnEtcdWithUsers(t *testing.T) {
 	})
 	o := etcd.Options{Endpoints: []string{server.URL()}}
 	for name, wrong := range map[string]etcd.Options{
-		"nobody":         o,
+		"no user":        o,
 		"wrong password": {Endpoints: o.Endpoints, Username: "root", Password: secret.NewText("wrong sesame")},
 	} {
 		_, err := etcd.Open(t.Context(), wrong)
@@ -98,28 +97,28 @@ func TestAnEtcdWithUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	m, err := store.Join(t.Context(), membership.Member{ID: "life of a", Node: "a"}, time.Hour)
+	m, err := store.Join(t.Context(), membership.Member{ID: "id-a", Node: "a"}, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 	renewed, err := store.Renew(t.Context(), m.ID, time.Hour)
 	if err != nil || len(renewed) != 1 || renewed[0] != m {
-		t.Errorf("a renewal brings %v (%v)", renewed, err)
+		t.Errorf("Renew = %v, %v", renewed, err)
 	}
 	if err := errors.Join(store.Drain(t.Context(), m.ID), store.Leave(t.Context(), m.ID)); err != nil {
 		t.Error(err)
 	}
 }
 
-// A node may not count on more than etcd has granted it.
-func TestALongerLeaseThanThatOfTheJoinIsRefused(t *testing.T) {
+// A node must not rely on a longer lease than etcd granted.
+func TestRenew_RejectsLongerLease(t *testing.T) {
 	server := start(t)
 	store, err := etcd.Open(t.Context(), etcd.Options{Endpoints: []string{server.URL()}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	m, err := store.Join(t.Context(), membership.Member{ID: "life of a", Node: "a"}, time.Minute)
+	m, err := store.Join(t.Context(), membership.Member{ID: "id-a", Node: "a"}, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +127,8 @@ func TestALongerLeaseThanThatOfTheJoinIsRefused(t *testing.T) {
 	}
 }
 
-// A value that another program wrote under the prefix is told, and hides no member silently.
-func TestAForeignValueIsTold(t *testing.T) {
+// An unreadable value under the prefix is an error, so that it cannot silently hide a member.
+func TestMembers_ReportsUnrecognizedValue(t *testing.T) {
 	server := start(t)
 	store, err := etcd.Open(t.Context(), etcd.Options{Endpoints: []string{server.URL()}})
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/membershiptest"
 )
 
-// start starts a server, after the end of which nothing may run on.
+// start starts a server, and checks for leaked goroutines when the test ends.
 func start(t *testing.T) *etcdtest.Server {
 	t.Helper()
 	t.Cleanup(func() { goleak.VerifyNone(t) })
 	return etcdtest.Start(t)
 }
 
-func TestAStoreInEtcdKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	server := start(t)
 	clusters := 0
 	membershiptest.Run(t, func(t *testing.T) func() membership.Leases {

@@ -67,7 +67,7 @@ func testContext(t *testing.T) context.Context {
 
 // named returns a member with the given node name.
 func named(node string) membership.Member {
-	return membership.Member{ID: "life of " + node, Node: node, Address: node + ".example.com:7001", Control: node + ".example.com:7002"}
+	return membership.Member{ID: "id-" + node, Node: node, Address: node + ".example.com:7001", Control: node + ".example.com:7002"}
 }
 
 func join(t *testing.T, store membership.Leases, m membership.Member, lease time.Duration) membership.Member {
@@ -144,7 +144,7 @@ func testUniqueNames(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a := join(t, store, named("a"), long)
 	next := named("a")
-	next.ID = "another life of a"
+	next.ID = "another id-a"
 	refused := func(m membership.Member) {
 		t.Helper()
 		_, err := open().Join(testContext(t), m, long)
@@ -177,7 +177,7 @@ func testNameRace(t *testing.T, open func() membership.Leases) {
 		store := open()
 		racing.Go(func() {
 			m := named("a")
-			m.ID = fmt.Sprint("life ", i)
+			m.ID = fmt.Sprint("id-", i)
 			joined, err := store.Join(testContext(t), m, long)
 			if _, taken := errors.AsType[*membership.Taken](err); err == nil {
 				won.Store(joined, true)

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 )
 
-func TestAStoreInMemoryKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	t.Cleanup(func() { goleak.VerifyNone(t) })
 	membershiptest.Run(t, func(*testing.T) func() membership.Leases {
 		cluster := memory.New()

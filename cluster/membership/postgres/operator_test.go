@@ -15,11 +15,10 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-// limit bounds what a test waits for.
-const limit = time.Minute
+const waitTimeout = time.Minute
 
-// operated starts a node in a database of its own, and returns the database's name too.
-func operated(t *testing.T, server *postgrestest.Server, lease time.Duration) (node *membership.Membership, lost chan error, database string) {
+// startNode starts a node in a new database, and also returns the database's name.
+func startNode(t *testing.T, server *postgrestest.Server, lease time.Duration) (node *membership.Membership, lost chan error, database string) {
 	t.Helper()
 	address := server.Database()
 	at, err := url.Parse(address)
@@ -33,7 +32,7 @@ func operated(t *testing.T, server *postgrestest.Server, lease time.Duration) (n
 	t.Cleanup(func() { _ = store.Close() })
 	lost = make(chan error, 1)
 	node, err = membership.Start(t.Context(), membership.Options{
-		Self: membership.Member{ID: "life of a", Node: "a"}, Leases: store, Lease: lease, Lost: func(why error) { lost <- why },
+		Self: membership.Member{ID: "id-a", Node: "a"}, Leases: store, Lease: lease, Lost: func(why error) { lost <- why },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -42,45 +41,44 @@ func operated(t *testing.T, server *postgrestest.Server, lease time.Duration) (n
 	return node, lost, strings.TrimPrefix(at.Path, "/")
 }
 
-func ended(t *testing.T, lost <-chan error) error {
+func awaitLoss(t *testing.T, lost <-chan error) error {
 	t.Helper()
 	select {
 	case why := <-lost:
 		return why
-	case <-time.After(limit):
+	case <-time.After(waitTimeout):
 		t.Fatal("the node was not lost")
 		return nil
 	}
 }
 
-// A person who deletes a row takes the node out of the cluster.
-func TestARowThatIsDeletedByHandIsALeaseTakenAway(t *testing.T) {
+func TestStore_DeletingRowRevokesLease(t *testing.T) {
 	server := start(t)
-	node, lost, database := operated(t, server, 10*limit)
+	node, lost, database := startNode(t, server, 10*waitTimeout)
 	server.Do(database, `DELETE FROM psych_cluster.members WHERE node = 'a'`)
-	why := ended(t, lost)
+	why := awaitLoss(t, lost)
 	if _, is := errors.AsType[*membership.Lost](why); !is || node.Valid() {
-		t.Errorf("it was lost by %v", why)
+		t.Errorf("loss reason = %v", why)
 	}
 }
 
-// The row that a node renews is locked by somebody else for longer than its lease: it is
-// fenced in time, and what is stuck revives nothing.
-func TestANodeWhoseRowIsLockedIsFencedInTime(t *testing.T) {
+// Another transaction locks the node's row for longer than a lease. The node must be fenced before the lease
+// expires, and the blocked renewal must not revive it.
+func TestStore_LockedRowFencesNodeBeforeExpiry(t *testing.T) {
 	server := start(t)
-	node, lost, database := operated(t, server, 2*time.Second)
+	node, lost, database := startNode(t, server, 2*time.Second)
 	held, release, over := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(over)
 		server.Hold(database, `SELECT FROM psych_cluster.members FOR UPDATE`, held, release)
 	}()
 	<-held
-	why := ended(t, lost)
+	why := awaitLoss(t, lost)
 	if _, is := errors.AsType[*membership.Fenced](why); !is || !errors.Is(why, context.DeadlineExceeded) || node.Valid() {
-		t.Errorf("it was lost by %v", why)
+		t.Errorf("loss reason = %v", why)
 	}
 	if living := server.Count(database, `SELECT count(*) FROM psych_cluster.members WHERE until > clock_timestamp()`); living != 1 {
-		t.Error("its lease had ended when it was fenced")
+		t.Error("the lease expired before the node was fenced")
 	}
 	for server.Count(database, `SELECT count(*) FROM psych_cluster.members WHERE until > clock_timestamp()`) != 0 {
 		time.Sleep(20 * time.Millisecond)
@@ -92,10 +90,9 @@ func TestANodeWhoseRowIsLockedIsFencedInTime(t *testing.T) {
 	}
 }
 
-// What ended is deleted by whoever comes, and only that.
-func TestWhateverEndedIsDeletedByOthers(t *testing.T) {
+func TestRenew_DeletesOnlyExpiredRows(t *testing.T) {
 	server := start(t)
-	node, _, database := operated(t, server, 10*limit)
+	node, _, database := startNode(t, server, 10*waitTimeout)
 	server.Do(database, `INSERT INTO psych_cluster.members SELECT 'gone ' || i, 'gone ' || i, '', '', -i, false, now(), now() - i * interval '1 s' FROM generate_series(0, 99) AS i`)
 	for server.Count(database, `SELECT count(*) FROM psych_cluster.members`) != 1 {
 		time.Sleep(20 * time.Millisecond)
@@ -105,8 +102,7 @@ func TestWhateverEndedIsDeletedByOthers(t *testing.T) {
 	}
 }
 
-// Whoever watches is told when the connection ends on which the news come.
-func TestAWatchEndsWithItsConnection(t *testing.T) {
+func TestWatch_FailsWhenConnectionBreaks(t *testing.T) {
 	server := start(t)
 	address := server.Database()
 	store, err := postgres.Open(t.Context(), address)
@@ -123,20 +119,20 @@ func TestAWatchEndsWithItsConnection(t *testing.T) {
 		if failure.KindOf(err) != failure.KindInternal || !strings.Contains(err.Error(), "the membership store") {
 			t.Errorf("it ended with %v", err)
 		}
-	case <-time.After(limit):
+	case <-time.After(waitTimeout):
 		t.Error("it did not end")
 	}
 }
 
-// A node that is fenced because the server is gone says so, and says no password.
-func TestAServerThatIsGoneIsWhyANodeIsLost(t *testing.T) {
+// The loss reports the connection error, without the password.
+func TestStore_ServerCrashFencesNode(t *testing.T) {
 	server := start(t)
-	node, lost, _ := operated(t, server, time.Second)
+	node, lost, _ := startNode(t, server, time.Second)
 	server.Crash()
-	why := ended(t, lost)
-	// The fence may cut the last renewal short, before the server's host has refused it.
+	why := awaitLoss(t, lost)
+	// The fence may cancel the last renewal before the connection is refused.
 	because := strings.HasSuffix(why.Error(), "connection refused") || errors.Is(why, context.DeadlineExceeded)
 	if _, is := errors.AsType[*membership.Fenced](why); !is || !because || node.Valid() || strings.Contains(why.Error(), postgrestest.Password) {
-		t.Errorf("it was lost by %v", why)
+		t.Errorf("loss reason = %v", why)
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-// start starts a server, after the end of which nothing may run on.
+// start starts a server, and checks for leaked goroutines when the test ends.
 func start(t *testing.T) *postgrestest.Server {
 	t.Helper()
 	t.Cleanup(func() { goleak.VerifyNone(t) })
 	return postgrestest.Start(t)
 }
 
-func TestAStoreInADatabaseKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	server := start(t)
 	membershiptest.Run(t, func(t *testing.T) func() membership.Leases {
 		url := server.Database()

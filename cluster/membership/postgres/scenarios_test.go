@@ -10,15 +10,15 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 )
 
-func TestMain(m *testing.M) { os.Exit(membershiptest.Main(m, reach)) }
+func TestMain(m *testing.M) { os.Exit(membershiptest.Main(m, openStore)) }
 
-func reach(ctx context.Context, address string) (membership.Leases, error) {
+func openStore(ctx context.Context, address string) (membership.Leases, error) {
 	return postgres.Open(ctx, address)
 }
 
-func TestStoriesInADatabase(t *testing.T) {
+func TestStore_FailureScenarios(t *testing.T) {
 	server := start(t)
 	membershiptest.Stories(t, membershiptest.Store{
-		Cluster: func(*testing.T) string { return server.Database() }, Open: reach, Crash: server.Crash, Resume: server.Resume,
+		Cluster: func(*testing.T) string { return server.Database() }, Open: openStore, Crash: server.Crash, Resume: server.Resume,
 	})
 }

@@ -18,9 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 )
 
-// Whoever has no certificate of the cluster is refused before a word of the library's
-// protocol is read.
-func TestAStrangerIsNotLetIn(t *testing.T) {
+// A peer without a cluster certificate is rejected before any Proto.Actor message is read.
+func TestLink_RejectsUntrustedClients(t *testing.T) {
 	t.Parallel()
 	authority := linktest.NewCA(t)
 	a, b := pair(t, authority)
@@ -45,7 +44,7 @@ func TestAStrangerIsNotLetIn(t *testing.T) {
 		}))),
 		"with TLS 1.2": credentials.NewTLS(older),
 	} {
-		before := a.say(command{Do: "state"}).Refused[link.ReasonHandshake]
+		before := a.send(command{Do: "state"}).Refused[link.ReasonHandshake]
 		connection, err := grpc.NewClient("passthrough:///"+a.address, grpc.WithTransportCredentials(secured))
 		if err != nil {
 			t.Fatal(err)
@@ -53,24 +52,23 @@ func TestAStrangerIsNotLetIn(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		stream, err := remote.NewRemotingClient(connection).Receive(ctx)
 		if err == nil {
-			_ = stream.Send(greeting("c", attackersHost+":7000"))
+			_ = stream.Send(connectRequest("c", attackersHost+":7000"))
 			var message *remote.RemoteMessage
 			if message, err = stream.Recv(); err == nil {
-				t.Errorf("a stranger %s was answered %v", name, message)
+				t.Errorf("an untrusted peer %s got %v", name, message)
 			}
 		}
 		cancel()
 		connection.Close()
-		a.until("a refusal "+name, command{Do: "state"}, func(s answer) bool { return s.Refused[link.ReasonHandshake] > before })
-		if said := b.say(command{Do: "ask", Identity: identity, Text: name}); said.Text != "a:"+name {
-			t.Fatalf("afterwards a peer was answered %+v", said)
+		a.until("a refusal "+name, command{Do: "state"}, func(s response) bool { return s.Refused[link.ReasonHandshake] > before })
+		if got := b.send(command{Do: "ask", Identity: identity, Text: name}); got.Text != "a:"+name {
+			t.Fatalf("the real peer then got %+v", got)
 		}
 	}
 }
 
-// Bytes that are no handshake, and a peer that says nothing at all, cost the node
-// nothing but a connection for a while.
-func TestNoiseIsNotLetIn(t *testing.T) {
+// Garbage and silence only occupy a connection until the node closes it.
+func TestLink_ClosesConnectionsWithoutHandshake(t *testing.T) {
 	t.Parallel()
 	authority := linktest.NewCA(t)
 	a, b := pair(t, authority)
@@ -83,7 +81,7 @@ func TestNoiseIsNotLetIn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = connection.Write(noise) // the node may have hung up already
+		_, _ = connection.Write(noise) // the node may have closed the connection already
 		if err := connection.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
 			t.Fatal(err)
 		}
@@ -94,8 +92,8 @@ func TestNoiseIsNotLetIn(t *testing.T) {
 			t.Errorf("%s: the node did not hang up", name)
 		}
 		connection.Close()
-		if said := b.say(command{Do: "ask", Identity: identity, Text: name}); said.Text != "a:"+name {
-			t.Fatalf("afterwards a peer was answered %+v", said)
+		if got := b.send(command{Do: "ask", Identity: identity, Text: name}); got.Text != "a:"+name {
+			t.Fatalf("the real peer then got %+v", got)
 		}
 	}
 }

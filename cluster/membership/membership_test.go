@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const lease = 9 * time.Second
 
-// gate stands before a store. While it is shut, calls hang until their contexts end.
+// gate wraps a store. While it is shut, calls block until their contexts are done.
 type gate struct {
 	membership.Leases
 	mu    sync.Mutex
@@ -75,33 +75,33 @@ func (g *gate) Leave(ctx context.Context, id string) error {
 }
 
 func (g *gate) Watch(ctx context.Context, changed func()) error {
-	_ = g.pass(ctx, "watch") // a watch ends with its context, and without an error
+	_ = g.pass(ctx, "watch") // Watch returns nil when its context is done
 	return g.Leases.Watch(ctx, changed)
 }
 
-// seat is a node's membership and what it was told.
-type seat struct {
+// testNode is a membership that records its callbacks.
+type testNode struct {
 	*membership.Membership
 	gate *gate
 	mu   sync.Mutex
-	// log is the lists, and at the end the loss.
+	// log holds the member lists, followed by the loss.
 	log []string
 	why error
 }
 
-func (s *seat) told() []string {
+func (s *testNode) events() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.log)
 }
 
-func (s *seat) lost() error {
+func (s *testNode) lost() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.why
 }
 
-func words(members []membership.Member) string {
+func nodeNames(members []membership.Member) string {
 	var words []string
 	for _, one := range members {
 		if one.Draining {
@@ -112,17 +112,17 @@ func words(members []membership.Member) string {
 	return strings.Join(words, " ")
 }
 
-// options has a node's seat write down what it is told.
-func options(cluster *memory.Cluster, node string) (*seat, membership.Options) {
-	s := &seat{gate: &gate{Leases: cluster.Open(), calls: map[string]int{}}}
+// options returns a testNode and the options whose callbacks write to it.
+func options(cluster *memory.Cluster, node string) (*testNode, membership.Options) {
+	s := &testNode{gate: &gate{Leases: cluster.Open(), calls: map[string]int{}}}
 	write := func(word string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.log = append(s.log, word)
 	}
 	return s, membership.Options{
-		Self: membership.Member{ID: "life of " + node, Node: node}, Leases: s.gate, Lease: lease,
-		Changed: func(members []membership.Member) { write(words(members)) },
+		Self: membership.Member{ID: "id-" + node, Node: node}, Leases: s.gate, Lease: lease,
+		Changed: func(members []membership.Member) { write(nodeNames(members)) },
 		Lost: func(why error) {
 			write(fmt.Sprintf("lost by %T", why))
 			s.mu.Lock()
@@ -132,7 +132,7 @@ func options(cluster *memory.Cluster, node string) (*seat, membership.Options) {
 	}
 }
 
-func sit(t *testing.T, s *seat, o membership.Options) *seat {
+func mustStart(t *testing.T, s *testNode, o membership.Options) *testNode {
 	t.Helper()
 	var err error
 	if s.Membership, err = membership.Start(t.Context(), o); err != nil {
@@ -142,37 +142,37 @@ func sit(t *testing.T, s *seat, o membership.Options) *seat {
 	return s
 }
 
-// story plays nodes of one cluster in a bubble's time.
-func story(t *testing.T, names string, play func(t *testing.T, cluster *memory.Cluster, seats []*seat)) {
+// withCluster runs a test on the named nodes, in virtual time.
+func withCluster(t *testing.T, names string, play func(t *testing.T, cluster *memory.Cluster, nodes []*testNode)) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
-		var seats []*seat
+		var nodes []*testNode
 		for name := range strings.FieldsSeq(names) {
 			s, o := options(cluster, name)
-			seats = append(seats, sit(t, s, o))
-			time.Sleep(time.Second) // all have the list
+			nodes = append(nodes, mustStart(t, s, o))
+			time.Sleep(time.Second) // until all have the list
 		}
 		synctest.Wait()
-		play(t, cluster, seats)
+		play(t, cluster, nodes)
 	})
 }
 
-func expect(t *testing.T, s *seat, want ...string) {
+func expect(t *testing.T, s *testNode, want ...string) {
 	t.Helper()
 	synctest.Wait()
-	if got := s.told(); !slices.Equal(got, want) {
-		t.Errorf("%s was told %q, want %q", s.Self().Node, got, want)
+	if got := s.events(); !slices.Equal(got, want) {
+		t.Errorf("%s received %q, want %q", s.Self().Node, got, want)
 	}
 }
 
-func TestALifeOfACluster(t *testing.T) {
-	story(t, "a b", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		a, b := seats[0], seats[1]
+func TestMembership_JoinDrainLeave(t *testing.T) {
+	withCluster(t, "a b", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		a, b := nodes[0], nodes[1]
 		time.Sleep(10 * lease)
 		expect(t, a, "a", "a b")
 		expect(t, b, "a b")
-		if a.Self().Epoch >= b.Self().Epoch || words(b.Members()) != "a b" || !a.Valid() || !b.Valid() {
-			t.Errorf("a is %+v, b has %q", a.Self(), words(b.Members()))
+		if a.Self().Epoch >= b.Self().Epoch || nodeNames(b.Members()) != "a b" || !a.Valid() || !b.Valid() {
+			t.Errorf("a is %+v, b has %q", a.Self(), nodeNames(b.Members()))
 		}
 		if err := a.Drain(t.Context()); err != nil {
 			t.Error(err)
@@ -192,50 +192,49 @@ func TestALifeOfACluster(t *testing.T) {
 		expect(t, a, "a", "a b", "a! b")
 		expect(t, b, "a b", "a! b", "b")
 		if err := a.Drain(t.Context()); !isA[*membership.Lost](err) {
-			t.Errorf("a node that left drains with %v", err)
+			t.Errorf("Drain after Leave = %v, want Lost", err)
 		}
 	})
 }
 
-// Whoever has drained may leave: the others do not ask it any more, also where the store
-// tells nobody of changes. It waits for nobody where it is alone, and not for longer than
-// its caller.
-func TestWhoeverHasDrainedIsKnownToDrain(t *testing.T) {
+// After Drain returns, all peers know of it, even if the store sends no notifications. Drain returns early if
+// its context is done or the node is alone.
+func TestDrain_WaitsUntilPeersKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
-		var seats []*seat
+		var nodes []*testNode
 		for _, name := range []string{"a", "b", "c"} {
 			s, o := options(cluster, name)
 			o.Leases = unwatched{s.gate}
-			seats = append(seats, sit(t, s, o))
+			nodes = append(nodes, mustStart(t, s, o))
 			time.Sleep(lease/9 + lease/30)
 		}
 		canceled, cancel := context.WithTimeout(t.Context(), lease/90)
 		defer cancel()
-		if err := seats[0].Drain(canceled); err != nil || canceled.Err() == nil {
-			t.Errorf("it drains with %v, and its caller has %v", err, canceled.Err())
+		if err := nodes[0].Drain(canceled); err != nil || canceled.Err() == nil {
+			t.Errorf("Drain = %v, context error = %v", err, canceled.Err())
 		}
-		if err := seats[1].Drain(t.Context()); err != nil {
+		if err := nodes[1].Drain(t.Context()); err != nil {
 			t.Error(err)
 		}
-		for _, one := range seats {
-			if got := words(one.Members()); got != "a! b! c" {
+		for _, one := range nodes {
+			if got := nodeNames(one.Members()); got != "a! b! c" {
 				t.Errorf("%s knows %q", one.Self().Node, got)
 			}
 		}
-		for _, one := range seats[:2] {
+		for _, one := range nodes[:2] {
 			if err := one.Leave(t.Context()); err != nil {
 				t.Error(err)
 			}
 		}
 		began := time.Now()
-		if err := seats[2].Drain(t.Context()); err != nil || time.Since(began) > 0 {
-			t.Errorf("alone it drains with %v, for %v", err, time.Since(began))
+		if err := nodes[2].Drain(t.Context()); err != nil || time.Since(began) > 0 {
+			t.Errorf("Drain of the only member = %v after %v", err, time.Since(began))
 		}
 	})
 }
 
-// unwatched is leases that tell of no change.
+// unwatched is a store that never reports changes.
 type unwatched struct{ membership.Leases }
 
 func (unwatched) Watch(ctx context.Context, changed func()) error {
@@ -249,21 +248,21 @@ func isA[E error](err error) bool {
 	return is
 }
 
-func TestANodeThatIsCutOffIsFencedBeforeTheOthersSeeItGone(t *testing.T) {
-	story(t, "a b", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		a, b := seats[0], seats[1]
+func TestMembership_FencedBeforeLeaseExpires(t *testing.T) {
+	withCluster(t, "a b", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		a, b := nodes[0], nodes[1]
 		a.gate.set(true)
 		for a.Valid() {
-			if words(b.Members()) != "a b" {
+			if nodeNames(b.Members()) != "a b" {
 				t.Fatal("a is gone while it is valid")
 			}
 			time.Sleep(lease / 100)
 		}
 		expect(t, a, "a", "a b", "lost by *membership.Fenced")
-		if why := a.lost(); !errors.Is(why, context.DeadlineExceeded) || !strings.Contains(why.Error(), "life of a") {
-			t.Errorf("it was lost by %v", why)
+		if why := a.lost(); !errors.Is(why, context.DeadlineExceeded) || !strings.Contains(why.Error(), "id-a") {
+			t.Errorf("loss reason = %v", why)
 		}
-		if words(b.Members()) != "a b" {
+		if nodeNames(b.Members()) != "a b" {
 			t.Error("a was gone when it was fenced")
 		}
 		a.gate.set(false)
@@ -272,32 +271,32 @@ func TestANodeThatIsCutOffIsFencedBeforeTheOthersSeeItGone(t *testing.T) {
 		expect(t, a, "a", "a b", "lost by *membership.Fenced")
 		expect(t, b, "a b", "b")
 		if a.Valid() || a.gate.count("renew") != renewals {
-			t.Error("a node that was fenced goes on")
+			t.Error("a fenced node is valid or still renews")
 		}
 	})
 }
 
-func TestAStoreThatIsAwayForAWhileCostsNobody(t *testing.T) {
-	story(t, "a b", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		for _, s := range seats {
+func TestMembership_SurvivesBriefStoreOutage(t *testing.T) {
+	withCluster(t, "a b", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		for _, s := range nodes {
 			s.gate.set(true)
 		}
 		time.Sleep(lease / 3)
-		for _, s := range seats {
+		for _, s := range nodes {
 			s.gate.set(false)
 		}
 		time.Sleep(3 * lease)
-		expect(t, seats[0], "a", "a b")
-		expect(t, seats[1], "a b")
-		if !seats[0].Valid() || !seats[1].Valid() {
-			t.Error("somebody is not valid")
+		expect(t, nodes[0], "a", "a b")
+		expect(t, nodes[1], "a b")
+		if !nodes[0].Valid() || !nodes[1].Valid() {
+			t.Error("a node is not valid")
 		}
 	})
 }
 
-func TestALeaseThatIsTakenAwayIsLost(t *testing.T) {
-	story(t, "a b", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		a, b := seats[0], seats[1]
+func TestMembership_ReportsRevokedLease(t *testing.T) {
+	withCluster(t, "a b", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		a, b := nodes[0], nodes[1]
 		if err := cluster.Open().Leave(t.Context(), a.Self().ID); err != nil {
 			t.Fatal(err)
 		}
@@ -307,13 +306,13 @@ func TestALeaseThatIsTakenAwayIsLost(t *testing.T) {
 	})
 }
 
-func TestANodeThatReachesNobodyGivesItsLeaseBack(t *testing.T) {
-	story(t, "a b c", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		a, b, c := seats[0], seats[1], seats[2]
-		a.Reached("life of b", false)
-		a.Reached("life of c", false)
-		b.Reached("life of a", false)
-		c.Reached("life of a", false)
+func TestMembership_IsolatedNodeReleasesLease(t *testing.T) {
+	withCluster(t, "a b c", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		a, b, c := nodes[0], nodes[1], nodes[2]
+		a.Reached("id-b", false)
+		a.Reached("id-c", false)
+		b.Reached("id-a", false)
+		c.Reached("id-a", false)
 		time.Sleep(lease)
 		if !a.Valid() {
 			t.Error("it is not valid before a lease has passed")
@@ -321,7 +320,7 @@ func TestANodeThatReachesNobodyGivesItsLeaseBack(t *testing.T) {
 		for a.Valid() {
 			time.Sleep(lease / 100)
 		}
-		// Its lease would last on for longer than this.
+		// The lease would not have expired yet.
 		time.Sleep(lease / 9)
 		expect(t, a, "a", "a b", "a b c", "lost by *membership.Isolated")
 		expect(t, b, "a b", "a b c", "b c")
@@ -329,26 +328,26 @@ func TestANodeThatReachesNobodyGivesItsLeaseBack(t *testing.T) {
 		expect(t, c, "a b c", "b c")
 		isolated, ok := errors.AsType[*membership.Isolated](a.lost())
 		if !ok || isolated.Reached != 1 || isolated.Members != 3 {
-			t.Errorf("it was lost by %v", a.lost())
+			t.Errorf("loss reason = %v", a.lost())
 		}
 	})
 }
 
-func TestAnIsolatedNodeThatCannotGiveItsLeaseBackIsLostAllTheSame(t *testing.T) {
+func TestMembership_IsolatedNodeIsLostIfReleaseFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
 		s, o := options(cluster, "b")
 		a, other := options(cluster, "a")
-		sit(t, a, other)
+		mustStart(t, a, other)
 		o.Leases = struct{ *stuckLeave }{&stuckLeave{s.gate}}
-		sit(t, s, o)
-		s.Reached("life of a", false)
+		mustStart(t, s, o)
+		s.Reached("id-a", false)
 		time.Sleep(3 * lease)
 		expect(t, s, "a b", "lost by *membership.Isolated")
 	})
 }
 
-// stuckLeave never gives a lease back.
+// stuckLeave is a store whose Leave blocks.
 type stuckLeave struct{ *gate }
 
 func (*stuckLeave) Leave(ctx context.Context, _ string) error {
@@ -356,8 +355,8 @@ func (*stuckLeave) Leave(ctx context.Context, _ string) error {
 	return ctx.Err()
 }
 
-// Whoever is told may take long, and may end the membership while it is told.
-func TestASlowListenerDelaysNoRenewal(t *testing.T) {
+// A callback may be slow, and may stop the membership.
+func TestMembership_SlowCallbackDoesNotDelayRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
 		s, o := options(cluster, "a")
@@ -365,15 +364,15 @@ func TestASlowListenerDelaysNoRenewal(t *testing.T) {
 		o.Changed = func(members []membership.Member) { <-release; write(members) }
 		lost := o.Lost
 		o.Lost = func(why error) { s.Stop(); lost(why) }
-		sit(t, s, o)
+		mustStart(t, s, o)
 		for _, name := range []string{"b", "c"} {
 			other, o := options(cluster, name)
-			sit(t, other, o)
+			mustStart(t, other, o)
 			time.Sleep(time.Second)
 		}
 		time.Sleep(5 * lease)
-		if expect(t, s); !s.Valid() || words(s.Members()) != "a b c" {
-			t.Errorf("it is not valid, or has %q", words(s.Members()))
+		if expect(t, s); !s.Valid() || nodeNames(s.Members()) != "a b c" {
+			t.Errorf("it is not valid, or has %q", nodeNames(s.Members()))
 		}
 		release <- struct{}{}
 		release <- struct{}{}
@@ -387,14 +386,14 @@ func TestASlowListenerDelaysNoRenewal(t *testing.T) {
 	})
 }
 
-func TestANodeThatStopsWithoutAWordIsGoneWithItsLease(t *testing.T) {
-	story(t, "a b", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		a, b := seats[0], seats[1]
+func TestStop_LetsLeaseExpire(t *testing.T) {
+	withCluster(t, "a b", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		a, b := nodes[0], nodes[1]
 		for range 2 {
 			a.Stop()
 		}
-		if a.Valid() || words(b.Members()) != "a b" {
-			t.Errorf("it is valid, or the others have %q", words(b.Members()))
+		if a.Valid() || nodeNames(b.Members()) != "a b" {
+			t.Errorf("it is valid, or the others have %q", nodeNames(b.Members()))
 		}
 		time.Sleep(2 * lease)
 		expect(t, a, "a", "a b")
@@ -402,9 +401,9 @@ func TestANodeThatStopsWithoutAWordIsGoneWithItsLease(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsGoneWhileItStopsTheRenewalIsTooLate(t *testing.T) {
-	story(t, "a", func(t *testing.T, cluster *memory.Cluster, seats []*seat) {
-		a := seats[0]
+func TestLeave_TimesOutWithoutReportingLoss(t *testing.T) {
+	withCluster(t, "a", func(t *testing.T, cluster *memory.Cluster, nodes []*testNode) {
+		a := nodes[0]
 		a.gate.set(true)
 		time.Sleep(lease / 9)
 		if err := cluster.Open().Leave(t.Context(), a.Self().ID); err != nil {
@@ -413,78 +412,77 @@ func TestANodeThatIsGoneWhileItStopsTheRenewalIsTooLate(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := a.Leave(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a store that hangs is left with %v", err)
+			t.Errorf("Leave with a blocked store = %v, want a timeout", err)
 		}
 		expect(t, a, "a")
 	})
 }
 
-func TestAStartThatFailsLeavesNothing(t *testing.T) {
+func TestStart_CleansUpOnFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
-		start := func(change func(*seat, *membership.Options)) error {
+		start := func(change func(*testNode, *membership.Options)) error {
 			s, o := options(cluster, "a")
 			change(s, &o)
 			ctx, cancel := context.WithTimeout(t.Context(), 2*lease)
 			defer cancel()
 			_, err := membership.Start(ctx, o)
 			synctest.Wait()
-			if told := s.told(); len(told) > 0 {
-				t.Errorf("after a start that failed it was told %q", told)
+			if told := s.events(); len(told) > 0 {
+				t.Errorf("callbacks after a failed start: %q", told)
 			}
 			return err
 		}
-		for _, wrong := range []func(*seat, *membership.Options){
-			func(_ *seat, o *membership.Options) { o.Self.ID = "" },
-			func(_ *seat, o *membership.Options) { o.Self.Node = "" },
-			func(_ *seat, o *membership.Options) { o.Leases = nil },
-			func(_ *seat, o *membership.Options) { o.Lease = time.Millisecond },
+		for _, wrong := range []func(*testNode, *membership.Options){
+			func(_ *testNode, o *membership.Options) { o.Self.ID = "" },
+			func(_ *testNode, o *membership.Options) { o.Self.Node = "" },
+			func(_ *testNode, o *membership.Options) { o.Leases = nil },
+			func(_ *testNode, o *membership.Options) { o.Lease = time.Millisecond },
 		} {
 			if err := start(wrong); failure.KindOf(err) != failure.KindSpecInvalid {
 				t.Errorf("wrong options get %v", err)
 			}
 		}
-		if err := start(func(s *seat, _ *membership.Options) { s.gate.set(true) }); failure.KindOf(err) != failure.KindInternal || !errors.Is(err, context.DeadlineExceeded) {
+		if err := start(func(s *testNode, _ *membership.Options) { s.gate.set(true) }); failure.KindOf(err) != failure.KindInternal || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a store that hangs gets %v", err)
 		}
-		if err := start(func(s *seat, o *membership.Options) { o.Leases = &noList{s.gate} }); !isA[*membership.Fenced](err) {
+		if err := start(func(s *testNode, o *membership.Options) { o.Leases = &failingRenew{s.gate} }); !isA[*membership.Fenced](err) {
 			t.Errorf("a store that joins and does not renew gets %v", err)
 		}
 		if members, err := cluster.Open().Members(t.Context()); err != nil || len(members) != 0 {
 			t.Errorf("after starts that failed the members are %v (%v)", members, err)
 		}
 		s, o := options(cluster, "a")
-		sit(t, s, o)
-		if err := start(func(_ *seat, o *membership.Options) { o.Self.ID = "another" }); !isA[*membership.Taken](err) || !s.Valid() {
-			t.Errorf("a second start under a living name gets %v", err)
+		mustStart(t, s, o)
+		if err := start(func(_ *testNode, o *membership.Options) { o.Self.ID = "another" }); !isA[*membership.Taken](err) || !s.Valid() {
+			t.Errorf("Start with a taken name = %v, want Taken", err)
 		}
 	})
 }
 
-// noList joins and leaves, and renews nothing.
-type noList struct{ *gate }
+// failingRenew is a store whose renewals fail.
+type failingRenew struct{ *gate }
 
-var errNoList = errors.New("no list")
+var errInjected = errors.New("no list")
 
-func (*noList) Renew(context.Context, string, time.Duration) ([]membership.Member, error) {
-	return nil, errNoList
+func (*failingRenew) Renew(context.Context, string, time.Duration) ([]membership.Member, error) {
+	return nil, errInjected
 }
 
-// A store that cannot be watched is read at each renewal.
-func TestAListComesWithoutAWatch(t *testing.T) {
+func TestMembership_UpdatesListIfWatchFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
 		s, o := options(cluster, "a")
-		o.Leases = &blind{s.gate}
-		sit(t, s, o)
+		o.Leases = &failingWatch{s.gate}
+		mustStart(t, s, o)
 		b, other := options(cluster, "b")
-		sit(t, b, other)
+		mustStart(t, b, other)
 		time.Sleep(lease / 8)
 		expect(t, s, "a", "a b")
 	})
 }
 
-// blind is a store that cannot be watched.
-type blind struct{ *gate }
+// failingWatch is a store that cannot be watched.
+type failingWatch struct{ *gate }
 
-func (*blind) Watch(context.Context, func()) error { return errNoList }
+func (*failingWatch) Watch(context.Context, func()) error { return errInjected }

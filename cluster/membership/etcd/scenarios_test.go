@@ -13,10 +13,10 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/membershiptest"
 )
 
-func TestMain(m *testing.M) { os.Exit(membershiptest.Main(m, reach)) }
+func TestMain(m *testing.M) { os.Exit(membershiptest.Main(m, openStore)) }
 
-// reach takes the prefix of a cluster out of the path.
-func reach(ctx context.Context, address string) (membership.Leases, error) {
+// openStore uses the URL's path as the key prefix.
+func openStore(ctx context.Context, address string) (membership.Leases, error) {
 	at, err := url.Parse(address)
 	if err != nil {
 		return nil, err
@@ -26,11 +26,11 @@ func reach(ctx context.Context, address string) (membership.Leases, error) {
 	return etcd.Open(ctx, etcd.Options{Endpoints: []string{at.String()}, Prefix: prefix})
 }
 
-func TestStoriesInEtcd(t *testing.T) {
+func TestStore_FailureScenarios(t *testing.T) {
 	server := start(t)
 	var clusters atomic.Int64
 	membershiptest.Stories(t, membershiptest.Store{
 		Cluster: func(*testing.T) string { return fmt.Sprintf("%s/story%d/", server.URL(), clusters.Add(1)) },
-		Open:    reach, Crash: server.Crash, Resume: server.Resume,
+		Open:    openStore, Crash: server.Crash, Resume: server.Resume,
 	})
 }
