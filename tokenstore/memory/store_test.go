@@ -9,11 +9,11 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/storetest"
 )
 
-func TestAStoreInMemoryKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	storetest.Run(t, func(*testing.T) tokenstore.Store { return memory.New() })
 }
 
-func TestASealedStoreInMemoryKeepsTheContract(t *testing.T) {
+func TestSealedStore_Contract(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) tokenstore.Store {
 		sealed, err := tokenstore.Seal(memory.New(), secret.NewText("a secret of the tests"))
 		if err != nil {

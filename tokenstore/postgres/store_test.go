@@ -31,16 +31,16 @@ func open(t testing.TB, url string) *postgres.Store {
 	return store
 }
 
-// start starts a server, after the end of which nothing may run on.
+// start starts a server, and checks for leaked goroutines when the test ends.
 func start(t *testing.T) *postgrestest.Server {
 	t.Helper()
 	t.Cleanup(func() { goleak.VerifyNone(t) })
 	return postgrestest.Start(t)
 }
 
-func TestAStoreInADatabaseKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	server := start(t)
-	t.Run("as it is", func(t *testing.T) {
+	t.Run("unsealed", func(t *testing.T) {
 		storetest.Run(t, func(t *testing.T) tokenstore.Store { return open(t, server.Database()) })
 	})
 	t.Run("sealed", func(t *testing.T) {
@@ -56,9 +56,8 @@ func TestAStoreInADatabaseKeepsTheContract(t *testing.T) {
 
 var grant = tokenstore.Key{Owner: tokenstore.Owner{Tenant: "acme", Principal: "ann", URL: "https://mcp.example.com/"}, Name: "grant/default"}
 
-// Of many processes that refresh one grant at once, each time one wins, while the server
-// goes away and comes back; nobody is told a wrong version.
-func TestOfManyProcessesOneWinsEachVersionWhileTheServerIsRestarted(t *testing.T) {
+// Several stores update one grant while the server restarts. Each version has exactly one writer.
+func TestSwap_OneWriterPerVersionAcrossRestarts(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	stores := []*postgres.Store{open(t, url), open(t, url), open(t, url)}
@@ -112,9 +111,8 @@ func TestOfManyProcessesOneWinsEachVersionWhileTheServerIsRestarted(t *testing.T
 	}
 }
 
-// A change that takes long costs the changes of other grants nothing; and an earlier
-// release, whose one lock is for all changes, and this one keep out of each other's way.
-func TestAChangeWaitsForThoseOfItsOwnRecordsAlone(t *testing.T) {
+// A slow change does not block other grants. A change does wait for the global lock of an earlier release.
+func TestSwap_LocksOnlyItsOwnRecords(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	store, other := open(t, url), grant
@@ -157,8 +155,7 @@ func TestAChangeWaitsForThoseOfItsOwnRecordsAlone(t *testing.T) {
 	}
 }
 
-// What a refresh writes: the claim of its exchange and the token under the claim's
-// guard, beside the token alone.
+// A refresh writes a claim and then a token guarded by it. The baseline writes only the token.
 func BenchmarkWhatARefreshWrites(b *testing.B) {
 	store := open(b, postgrestest.Start(b).Database())
 	owner := grant
@@ -182,7 +179,7 @@ func BenchmarkWhatARefreshWrites(b *testing.B) {
 			owned = write(b, owner, owned, claim, tokenstore.Guard{Key: grant, Version: held})
 			held = write(b, grant, held, value, tokenstore.Guard{Key: owner, Version: owned})
 		}
-	}) // One lock for all changes would make these as slow as one after the other.
+	}) // A global lock would serialize the next case.
 	b.Run("a claim and a token, 64 grants at once", func(b *testing.B) {
 		var grants atomic.Int64
 		b.SetParallelism(64 / runtime.GOMAXPROCS(0))

@@ -28,10 +28,10 @@ func modes(t *testing.T, dir string) map[string]fs.FileMode {
 	return found
 }
 
-func TestEveryFileIsItsUsersAlone(t *testing.T) {
+func TestOpen_MakesFilesPrivate(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "tokens.db")
-	// A file that was put back with a looser mode is closed to others again.
+	// Open restores the mode of a file that was made readable to others.
 	for _, prepare := range []func() error{
 		func() error { return nil },
 		func() error { return os.Chmod(path, 0o666) },
@@ -57,7 +57,7 @@ func TestEveryFileIsItsUsersAlone(t *testing.T) {
 	}
 }
 
-func TestAPathThatIsNoFileIsRefusedInOneSentence(t *testing.T) {
+func TestOpen_RejectsIrregularFiles(t *testing.T) {
 	dir := t.TempDir()
 	file, link, beside := filepath.Join(dir, "real.db"), filepath.Join(dir, "link.db"), filepath.Join(dir, "beside.db")
 	open(t, file).Close()

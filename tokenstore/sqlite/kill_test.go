@@ -17,20 +17,18 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/sqlite"
 )
 
-// writerOf makes this program a process that swaps in the file it names, until it
-// is killed.
-const writerOf = "TOKENSTORE_WRITER_OF"
+// writerEnv, if set to a path, makes the test binary write to that store until it is killed.
+const writerEnv = "TOKENSTORE_WRITER_OF"
 
 func TestMain(m *testing.M) {
-	if path := os.Getenv(writerOf); path != "" {
+	if path := os.Getenv(writerEnv); path != "" {
 		fmt.Fprintln(os.Stderr, writeForever(path))
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
 }
 
-// own is the record that the other process alone writes, and both that which two
-// processes count up.
+// Only the child process writes own. Both processes increment both.
 var own, both = named("grant/own"), named("grant/both")
 
 func named(name string) tokenstore.Key { return tokenstore.Key{Owner: grant.Owner, Name: name} }
@@ -59,21 +57,20 @@ func writeForever(path string) error {
 	}
 }
 
-// acknowledged is what a process said before it was killed.
+// acknowledged is what a process reported before it was killed.
 type acknowledged struct {
 	version uint64
 	round   int
 	counted int
 }
 
-// killAfter starts a process that writes, kills it while it does, and returns what
-// it had acknowledged.
+// killAfter starts a writer, kills it mid-write, and returns what it had acknowledged.
 func killAfter(t *testing.T, path string, lines int, extra time.Duration) (last acknowledged) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	process := exec.CommandContext(ctx, os.Args[0])
-	process.Env = append(os.Environ(), writerOf+"="+path)
+	process.Env = append(os.Environ(), writerEnv+"="+path)
 	process.Stderr = os.Stderr
 	out, err := process.StdoutPipe()
 	if err != nil {
@@ -87,7 +84,7 @@ func killAfter(t *testing.T, path string, lines int, extra time.Duration) (last 
 		if scanner.Text() == "counted" {
 			last.counted++
 		} else if _, err := fmt.Sscan(scanner.Text(), &last.version, &last.round); err != nil {
-			t.Errorf("it said %q", scanner.Text())
+			t.Errorf("unexpected output %q", scanner.Text())
 		}
 		if read == lines {
 			time.AfterFunc(extra, func() { process.Process.Kill() })
@@ -103,18 +100,18 @@ func killAfter(t *testing.T, path string, lines int, extra time.Duration) (last 
 	return last
 }
 
-func TestWhatAKilledProcessHadAcknowledgedIsThere(t *testing.T) {
+func TestStore_AcknowledgedWritesSurviveKill(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.db")
-	beside := open(t, path)
+	store := open(t, path)
 	counting, stop := context.WithCancel(t.Context())
 	defer stop()
 	mine := make(chan int)
 	go func() {
 		made := 0
 		for counting.Err() == nil {
-			// The call itself is not cancelled, so that what is made is counted.
-			if err := increment(t.Context(), beside, both); err != nil {
-				t.Errorf("beside a process that is killed, an increment got %v", err)
+			// The call itself is not canceled, so that every increment is counted.
+			if err := increment(t.Context(), store, both); err != nil {
+				t.Errorf("increment while another process is killed: %v", err)
 				break
 			}
 			made++
@@ -125,7 +122,7 @@ func TestWhatAKilledProcessHadAcknowledgedIsThere(t *testing.T) {
 	for i := range killed {
 		last := killAfter(t, path, 10+7*i, time.Duration(i)*3*time.Millisecond)
 		counted += last.counted
-		got, err := beside.Load(t.Context(), own)
+		got, err := store.Load(t.Context(), own)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +131,7 @@ func TestWhatAKilledProcessHadAcknowledgedIsThere(t *testing.T) {
 		case err != nil:
 			t.Errorf("the record is %.40q", got.Value)
 		case got.Version == last.version && reached == last.round:
-		case got.Version > last.version && reached == last.round+1: // written, and killed before it could say so
+		case got.Version > last.version && reached == last.round+1: // written, but killed before it was reported
 		default:
 			t.Errorf("round %d at version %d was acknowledged, and the store has %d at %d", last.round, last.version, reached, got.Version)
 		}
@@ -145,7 +142,7 @@ func TestWhatAKilledProcessHadAcknowledgedIsThere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Each killed process may have made one increment of which it could not tell.
+	// Each killed process may have made one increment that it did not report.
 	if count, err := strconv.Atoi(string(got.Value)); err != nil || count < made+counted || count > made+counted+killed || made == 0 {
 		t.Errorf("%d and %d increments were acknowledged, and %q were made", made, counted, got.Value)
 	}

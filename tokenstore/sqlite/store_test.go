@@ -49,18 +49,18 @@ func seal(t testing.TB, store tokenstore.Store, key string, former ...string) to
 	return sealed
 }
 
-func TestAStoreInAFileKeepsTheContract(t *testing.T) {
+func TestStore_Contract(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) tokenstore.Store { return open(t, filepath.Join(t.TempDir(), "tokens.db")) })
 }
 
-func TestASealedStoreInAFileKeepsTheContract(t *testing.T) {
+func TestSealedStore_Contract(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) tokenstore.Store {
 		return seal(t, open(t, filepath.Join(t.TempDir(), "tokens.db")), "a secret of the tests")
 	})
 }
 
-func TestWhatWasStoredIsThereAfterTheStoreIsOpenedAgain(t *testing.T) {
-	// Characters that mean something in a URI are part of the name.
+func TestStore_PersistsAcrossReopen(t *testing.T) {
+	// The file name contains characters that are special in a URI.
 	path := filepath.Join(t.TempDir(), "to kens?a=b#c%20.db")
 	first := open(t, path)
 	version, err := first.Swap(t.Context(), grant, 0, []byte("one"))
@@ -90,12 +90,12 @@ func TestWhatWasStoredIsThereAfterTheStoreIsOpenedAgain(t *testing.T) {
 	}
 }
 
-func TestTwoStoresOnOneFileLoseNoUpdate(t *testing.T) {
+func TestStore_SharedFileLosesNoUpdates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.db")
 	var working sync.WaitGroup
 	const each = 25
 	for range 2 {
-		// Both make the file, at once.
+		// Both stores create the file concurrently.
 		working.Go(func() {
 			store := open(t, path)
 			for range each {
@@ -111,7 +111,7 @@ func TestTwoStoresOnOneFileLoseNoUpdate(t *testing.T) {
 	}
 }
 
-// increment adds one to the number in a record, however often it loses.
+// increment adds one to the number in a record, and retries on conflicts.
 func increment(ctx context.Context, store tokenstore.Store, key tokenstore.Key) error {
 	for {
 		have, err := store.Load(ctx, key)
@@ -127,7 +127,7 @@ func increment(ctx context.Context, store tokenstore.Store, key tokenstore.Key) 
 	}
 }
 
-// lock takes the file's write lock, as a process that hangs would.
+// lock takes the file's write lock, as a stuck process would.
 func lock(t *testing.T, path string) (unlock func()) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
@@ -149,7 +149,7 @@ func lock(t *testing.T, path string) (unlock func()) {
 	}
 }
 
-func TestALockedFileEndsACallWithItsContextAndDelaysNoReader(t *testing.T) {
+func TestStore_LockBlocksOnlyWritesUntilContextIsDone(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.db")
 	store := open(t, path)
 	version, err := store.Swap(t.Context(), grant, 0, []byte("one"))
@@ -167,14 +167,14 @@ func TestALockedFileEndsACallWithItsContextAndDelaysNoReader(t *testing.T) {
 		}()
 	}
 	if got, err := store.Load(t.Context(), grant); err != nil || string(got.Value) != "one" {
-		t.Errorf("beside a writer, a reader got %q (%v)", got.Value, err)
+		t.Errorf("Load during a blocked write = %q, %v", got.Value, err)
 	}
 	for range 2 {
 		if err := <-waiting; !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, tokenstore.ErrAway) {
 			t.Errorf("a writer got %v", err)
 		}
 	}
-	// A writer outlives a lock that is given back in time.
+	// A write succeeds if the lock is released in time.
 	patient := make(chan error)
 	go func() {
 		_, err := store.Swap(t.Context(), grant, version, []byte("three"))
@@ -183,11 +183,11 @@ func TestALockedFileEndsACallWithItsContextAndDelaysNoReader(t *testing.T) {
 	time.Sleep(150 * time.Millisecond) // longer than SQLite's own wait
 	unlock()
 	if err := <-patient; err != nil {
-		t.Errorf("a patient writer got %v", err)
+		t.Errorf("write after unlock: %v", err)
 	}
 }
 
-func TestNoPlainTextReachesTheDisk(t *testing.T) {
+func TestSealedStore_WritesNoPlaintext(t *testing.T) {
 	dir := t.TempDir()
 	const marked = "marked-refresh-token"
 	store := seal(t, open(t, filepath.Join(dir, "tokens.db")), "marked-secret-of-the-key")
@@ -220,7 +220,7 @@ func TestNoPlainTextReachesTheDisk(t *testing.T) {
 		t.Helper()
 		for _, text := range forbidden {
 			if found := search(text); len(found) > 0 {
-				t.Errorf("%s, %q stands in %v", when, text, found)
+				t.Errorf("%s, %q appears in %v", when, text, found)
 			}
 		}
 		if len(search("grant/default")) == 0 {
@@ -231,7 +231,7 @@ func TestNoPlainTextReachesTheDisk(t *testing.T) {
 	store.Close()
 	check("when it is closed")
 
-	// Without the seal all of this is found, so the search finds what is there.
+	// As a control, the search finds all of these in an unsealed store.
 	bare := open(t, filepath.Join(dir, "bare.db"))
 	if _, err := bare.Swap(t.Context(), grant, 0, []byte(marked+"marked-secret")); err != nil {
 		t.Fatal(err)
@@ -244,7 +244,7 @@ func TestNoPlainTextReachesTheDisk(t *testing.T) {
 	}
 }
 
-func TestTheFileHoldsADigestOfTheURL(t *testing.T) {
+func TestSealedStore_StoresURLDigest(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.db")
 	store := seal(t, open(t, path), "a secret of the tests")
 	for _, key := range []tokenstore.Key{grant, {Owner: tokenstore.Owner{Tenant: "acme"}, Name: "client/x"}} {
@@ -267,7 +267,7 @@ func TestTheFileHoldsADigestOfTheURL(t *testing.T) {
 	}
 }
 
-func TestAFileOfALaterLayoutAndOneOfAnotherKindAreRefused(t *testing.T) {
+func TestOpen_RejectsNewerSchemaAndOtherFormats(t *testing.T) {
 	dir := t.TempDir()
 	later := filepath.Join(dir, "later.db")
 	open(t, later).Close()
