@@ -31,13 +31,12 @@ import (
 	tokens "github.com/psych-systems/psych-go/tokenstore/postgres"
 )
 
-// tokenKey is what tokens are encrypted with.
 const tokenKey = "a-key-that-is-long-enough-for-a-test"
 
 const (
-	// patience is how long Runs have to end after the last fault.
-	patience = 2 * time.Minute
-	// longForm is how long the long form strikes.
+	// waitTimeout limits each wait, such as for Runs to finish after the last fault.
+	waitTimeout = 2 * time.Minute
+	// longForm is how long the long form injects faults.
 	longForm = time.Hour
 )
 
@@ -68,8 +67,8 @@ func testFaults(t *testing.T, until time.Duration) {
 	s := newCluster(t, testenv.RuntimeBinary(t))
 	s.outages(shortOutage, tenants)
 	s.underLoad(func() {
-		listed(t, s.nodes[0])
-		s.strike(until)
+		checkListing(t, s.nodes[0])
+		s.injectFaults(until)
 	})
 	s.report()
 }
@@ -88,13 +87,13 @@ func testUpgrade(t *testing.T) {
 			one.binary = binary
 			one.start()
 			s.awaitReady(s.nodes...)
-			s.pass(5 * time.Second)
+			s.sleep(5 * time.Second)
 			if i == 0 {
 				s.note("revoke the lease of " + one.name + ", which must rejoin its older peers")
 				s.database.Do(path.Base(s.databaseURL), "DELETE FROM psych_cluster.members WHERE node = 'n1'")
-				s.pass(5 * time.Second)
+				s.sleep(5 * time.Second)
 				s.awaitReady(one)
-				s.pass(5 * time.Second)
+				s.sleep(5 * time.Second)
 			}
 		}
 	})
@@ -102,14 +101,14 @@ func testUpgrade(t *testing.T) {
 }
 
 // newCluster starts three nodes and their dependencies.
-func newCluster(t *testing.T, binary string) *struck {
+func newCluster(t *testing.T, binary string) *testCluster {
 	t.Helper()
 	drawn := cmp.Or(*seed, rand.Int64N(1<<31))
 	t.Logf("seed %d; to repeat: make test-cluster FORM=%s SEED=%d", drawn, *form, drawn)
-	s := &struck{t: t, random: rand.New(rand.NewPCG(uint64(drawn), 1)), outside: newOutside(t), database: postgrestest.StartAt(t, hubAddress)}
+	s := &testCluster{t: t, random: rand.New(rand.NewPCG(uint64(drawn), 1)), servers: newServers(t), database: postgrestest.StartAt(t, hubAddress)}
 	s.databaseURL = s.database.Database()
 	ca := linktest.NewCA(t)
-	files := map[string]string{"runtime.yaml": configuration(s.outside, s.databaseURL), "secrets.yaml": secrets, authorities: string(mcptest.RootCAsPEM())}
+	files := map[string]string{"runtime.yaml": configuration(s.servers, s.databaseURL), "secrets.yaml": secrets, rootCAFile: string(mcptest.RootCAsPEM())}
 	for number := range 3 {
 		s.nodes = append(s.nodes, newNode(t, number+1, binary, ca, files))
 		s.nodes[number].start()
@@ -117,22 +116,22 @@ func newCluster(t *testing.T, binary string) *struck {
 	s.spare = newNode(t, 4, binary, ca, files)
 	s.awaitReady(s.nodes...)
 	// Opening the stores migrates them, after which a previous release may not start.
-	s.load = newLoad(t, s.outside, outsideOptions(t, s.databaseURL))
+	s.load = newLoad(t, s.servers, clientOptions(t, s.databaseURL))
 	s.began = time.Now()
 	return s
 }
 
 // underLoad calls inject while every tenant has a Run, then waits for the Runs to finish.
-func (s *struck) underLoad(inject func()) {
+func (s *testCluster) underLoad(inject func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var loading sync.WaitGroup
 	defer func() {
 		cancel()
 		loading.Wait()
-		s.load.settle(patience)
+		s.load.settle(waitTimeout)
 	}()
 	loading.Go(func() { s.load.run(ctx) })
-	s.pass(4 * time.Second)
+	s.sleep(4 * time.Second)
 	inject()
 	if admitted := len(s.load.all()); admitted < tenants {
 		s.t.Errorf("only %d Runs were admitted", admitted)
@@ -140,14 +139,14 @@ func (s *struck) underLoad(inject func()) {
 }
 
 // report logs the counts so far and fails the test for each violation.
-func (s *struck) report() *verdict {
-	found := judge(s.t, s.outside, s.load, append(slices.Clone(s.nodes), s.spare))
+func (s *testCluster) report() *verdict {
+	found := verify(s.t, s.servers, s.load, append(slices.Clone(s.nodes), s.spare))
 	s.t.Logf("%s", found)
 	s.fail(found.violations)
 	return found
 }
 
-func (s *struck) fail(violations []string) {
+func (s *testCluster) fail(violations []string) {
 	const shown = 20
 	if len(violations) > 0 {
 		s.t.Errorf("%d violations:\n%s", len(violations), strings.Join(violations[:min(shown, len(violations))], "\n"))
@@ -157,53 +156,53 @@ func (s *struck) fail(violations []string) {
 // await polls until a condition holds.
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !holds(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-func (s *struck) awaitReady(nodes ...*node) {
+func (s *testCluster) awaitReady(nodes ...*node) {
 	s.t.Helper()
 	for _, one := range nodes {
 		await(s.t, one.name+" is ready", func() bool { return one.readiness() == http.StatusOK })
 	}
 }
 
-// listed has a node's own network list the cluster: three members that own every tenant's
-// connection.
-func listed(t *testing.T, from *node) {
+// checkListing runs "cluster ls" in a node's network namespace. It expects three members that together own
+// every tenant's connection.
+func checkListing(t *testing.T, from *node) {
 	t.Helper()
 	printed, err := from.command("cluster ls --json")
-	var told control.Cluster
-	if err := errors.Join(err, json.Unmarshal([]byte(printed), &told)); err != nil {
+	var listing control.Cluster
+	if err := errors.Join(err, json.Unmarshal([]byte(printed), &listing)); err != nil {
 		t.Fatalf("the cluster cannot be listed: %v: %s", err, printed)
 	}
 	connections := 0
-	for i, one := range told.Nodes {
+	for i, one := range listing.Nodes {
 		connections += one.Connections
-		if one.State != control.StateMember || i > 0 && one.Epoch <= told.Nodes[i-1].Epoch {
+		if one.State != control.StateMember || i > 0 && one.Epoch <= listing.Nodes[i-1].Epoch {
 			t.Errorf("the node %d is %+v", i, one)
 		}
 	}
-	if len(told.Nodes) != 3 || connections != tenants {
-		t.Errorf("%d nodes own %d connections", len(told.Nodes), connections)
+	if len(listing.Nodes) != 3 || connections != tenants {
+		t.Errorf("%d nodes own %d connections", len(listing.Nodes), connections)
 	}
 }
 
-// outsideOptions are those of the process outside, over the same stores.
-func outsideOptions(t *testing.T, address string) psych.Options {
+// clientOptions returns options for a runtime outside the cluster that shares its stores.
+func clientOptions(t *testing.T, address string) psych.Options {
 	t.Helper()
 	records, err := journal.Open(t.Context(), address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept, err := tokens.Open(t.Context(), address)
+	tokenStore, err := tokens.Open(t.Context(), address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sealed, err := tokenstore.Seal(kept, secret.NewText(tokenKey))
+	sealed, err := tokenstore.Seal(tokenStore, secret.NewText(tokenKey))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,18 +211,17 @@ func outsideOptions(t *testing.T, address string) psych.Options {
 		_ = records.Close()
 	})
 	return psych.Options{
-		Store: records, RootCAs: mcptest.RootCAs(), MCP: &psych.MCP{TokenStore: sealed, Redirect: consenting{}},
+		Store: records, RootCAs: mcptest.RootCAs(), MCP: &psych.MCP{TokenStore: sealed, Redirect: autoConsent{}},
 		Egress: egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.77.0.0/24")}, AllowHTTP: true},
 	}
 }
 
-// secrets are those of every node.
 const secrets = `
 "*":
   "*": {tokens: ` + tokenKey + `, identities: another-key-of-some-length, model: any-key-of-a-model}
 `
 
-func configuration(o *outside, database string) string {
+func configuration(o *servers, database string) string {
 	return fmt.Sprintf(`
 store: '%s'
 token_store: '%s'

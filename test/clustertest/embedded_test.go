@@ -25,7 +25,7 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// testEmbeddedRejoin takes etcd away from an embedded node in the middle of a call.
+// testEmbeddedRejoin stops etcd while an embedded node has a call in flight.
 func testEmbeddedRejoin(t *testing.T) {
 	var calls atomic.Int64
 	release := make(chan struct{})

@@ -19,36 +19,33 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// tenants is how many tenants have Runs all the time.
+// tenants is the number of tenants, each of which always has a Run.
 const tenants = 60
 
-// load admits Runs from outside of the cluster: as soon as a tenant's Run has ended, its
-// next is admitted.
+// load admits Runs from outside the cluster. It admits a tenant's next Run when the previous one finishes.
 type load struct {
 	t       *testing.T
 	runtime *psych.Runtime
 	store   journal.Store
 	version spec.Version
-	// options are of a process of somebody's at a terminal.
-	options psych.Options
-	// numbered is the number of the last Run.
-	numbered atomic.Int64
+	// options configure the runtime that simulates a user at a terminal.
+	options    psych.Options
+	lastNumber atomic.Int64
 
 	mu sync.Mutex
-	// admitted is all Runs, by id.
+	// admitted holds all Runs by ID.
 	admitted map[string]admitted
-	// consents counts how often somebody had to consent again.
+	// consents counts how often a user had to consent again.
 	consents int
 }
 
-// admitted is a Run that was.
 type admitted struct {
 	tenant string
 	number int
 	at     time.Time
 }
 
-func newLoad(t *testing.T, o *outside, options psych.Options) *load {
+func newLoad(t *testing.T, o *servers, options psych.Options) *load {
 	t.Helper()
 	version, err := spec.Parse("accountant.yaml", []byte(specification(o.tools.URL())))
 	if err != nil {
@@ -69,34 +66,34 @@ func scopeOf(number int) messages.Scope {
 	return messages.Scope{Tenant: fmt.Sprintf("t%02d", number), Principal: "agent"}
 }
 
-// consent has every tenant authorize the server once, in a process that is gone then.
+// consent authorizes the server for every tenant, in a temporary runtime.
 func (l *load) consent(options psych.Options) {
 	l.t.Helper()
-	asking, err := psych.New(options)
+	temporary, err := psych.New(options)
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	var working sync.WaitGroup
 	for number := range tenants {
 		working.Go(func() {
-			if _, err := asking.Tools(l.t.Context(), scopeOf(number), l.version); err != nil {
+			if _, err := temporary.Tools(l.t.Context(), scopeOf(number), l.version); err != nil {
 				l.t.Errorf("the tenant %d cannot use the server: %v", number, err)
 			}
 		})
 	}
 	working.Wait()
-	if err := asking.Close(l.t.Context()); err != nil {
+	if err := temporary.Close(l.t.Context()); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// run admits Runs until ctx ends.
+// run admits Runs until ctx is done.
 func (l *load) run(ctx context.Context) {
 	var working sync.WaitGroup
 	for number := range tenants {
 		working.Go(func() {
 			for ctx.Err() == nil {
-				l.one(ctx, number)
+				l.runOne(ctx, number)
 			}
 		})
 	}
@@ -105,7 +102,7 @@ func (l *load) run(ctx context.Context) {
 
 // admit admits a Run and returns its ID, or "" if the store is unavailable.
 func (l *load) admit(ctx context.Context, tenant int) string {
-	scope, number := scopeOf(tenant), int(l.numbered.Add(1))
+	scope, number := scopeOf(tenant), int(l.lastNumber.Add(1))
 	id, err := l.runtime.Admit(context.WithoutCancel(ctx), scope, l.version, fmt.Sprintf("%s %d", scope.Tenant, number),
 		psych.Key(fmt.Sprint(number)))
 	if err != nil {
@@ -118,8 +115,8 @@ func (l *load) admit(ctx context.Context, tenant int) string {
 	return id
 }
 
-// one admits a Run and waits until it finishes or ctx ends.
-func (l *load) one(ctx context.Context, tenant int) {
+// runOne admits a Run and waits until it finishes or ctx ends.
+func (l *load) runOne(ctx context.Context, tenant int) {
 	id := l.admit(ctx, tenant)
 	for {
 		select {
@@ -127,7 +124,7 @@ func (l *load) one(ctx context.Context, tenant int) {
 			return
 		case <-time.After(500 * time.Millisecond):
 		}
-		switch standing := l.standing(id); {
+		switch standing := l.status(id); {
 		case standing.Status == journal.StatusSuspended && standing.Reason == journal.ReasonAuthorization:
 			l.authorize(id)
 		case id == "" || standing.Status.Rests():
@@ -136,8 +133,8 @@ func (l *load) one(ctx context.Context, tenant int) {
 	}
 }
 
-// standing is where a Run stands; nothing while the store cannot be asked.
-func (l *load) standing(id string) journal.Standing {
+// status returns a Run's status, or the zero value if the store is unavailable.
+func (l *load) status(id string) journal.Standing {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	records, err := l.store.Read(ctx, id, 0)
@@ -148,18 +145,17 @@ func (l *load) standing(id string) journal.Standing {
 	return standing
 }
 
-// authorize is somebody at a terminal who resumes a Run that waits for a consent, and
-// consents. So it is where a node was lost while it exchanged a refresh token: nobody knows
-// whether that was used, so it is not sent again.
+// authorize simulates a user who resumes a suspended Run and consents again. That is needed if a node died
+// while exchanging a refresh token: the token may have been used, so it is not resent.
 func (l *load) authorize(id string) {
 	l.mu.Lock()
 	l.consents++
 	l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	terminal, err := psych.New(l.options)
 	if err != nil {
-		l.t.Logf("nobody could authorize the run %s: %v", id, err)
+		l.t.Logf("cannot authorize the run %s: %v", id, err)
 		return
 	}
 	resumed, err := terminal.Resume(ctx, id)
@@ -183,7 +179,7 @@ func (l *load) settle(timeout time.Duration) {
 	for _, ids := range runs {
 		settling.Go(func() {
 			for len(ids) > 0 && time.Now().Before(deadline) {
-				switch standing := l.standing(ids[0]); {
+				switch standing := l.status(ids[0]); {
 				case standing.Status == journal.StatusSuspended && standing.Reason == journal.ReasonAuthorization:
 					l.authorize(ids[0])
 				case standing.Status.Rests():

@@ -25,11 +25,11 @@ const (
 	controlPort = 7702
 )
 
-// authorities is the file of the authorities that the nodes believe.
-const authorities = "authorities.pem"
+// rootCAFile holds the root CAs that the nodes trust.
+const rootCAFile = "authorities.pem"
 
-// node is a process of the real binary, over as many lives as a test gives it. A process
-// that ends by itself is started again, as a service is.
+// node supervises a process of the real binary. Like a service manager, it restarts a process that exits
+// unexpectedly.
 type node struct {
 	*namespace
 	name, binary, directory string
@@ -38,12 +38,12 @@ type node struct {
 
 	mu      sync.Mutex
 	process *exec.Cmd
-	// wanted says that a process that ended is started again.
+	// wanted is set while the process should be restarted if it exits.
 	wanted bool
 	ended  chan struct{}
-	// born is when each process was started, exits how many ended by themselves.
-	born  []time.Time
-	exits int
+	// starts holds each process's start time, and exits counts unexpected exits.
+	starts []time.Time
+	exits  int
 }
 
 // newNode writes a node's files; all nodes have the same configuration.
@@ -69,7 +69,7 @@ func newNode(t *testing.T, number int, binary string, ca *linktest.CA, files map
 		n.kill()
 		_ = n.output.Close()
 		if t.Failed() {
-			t.Logf("%s printed:\n%s", n.name, n.printed())
+			t.Logf("%s printed:\n%s", n.name, n.logTail())
 		}
 	})
 	return n
@@ -91,28 +91,28 @@ func (n *node) write(name, text string) {
 
 func (n *node) configuration() string { return filepath.Join(n.directory, "runtime.yaml") }
 
-func (n *node) printed() string {
+func (n *node) logTail() string {
 	text, _ := os.ReadFile(n.output.Name())
 	lines := strings.Split(string(text), "\n")
 	return strings.Join(lines[max(0, len(lines)-60):], "\n")
 }
 
-// start starts a process and keeps one going.
+// start starts the process and keeps it running.
 func (n *node) start() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.wanted = true
-	n.live()
+	n.spawn()
 }
 
-func (n *node) live() {
+func (n *node) spawn() {
 	words := strings.Fields(n.enter() + " " + n.binary + " serve --log-level info --config " + n.configuration() + " --node " + n.name +
 		" --listen " + hostPort(n.address, actorPort) + " --control " + hostPort(n.address, controlPort))
 	n.process = exec.Command(words[0], words[1:]...)
-	n.process.Env = append(os.Environ(), "SSL_CERT_FILE="+filepath.Join(n.directory, authorities))
+	n.process.Env = append(os.Environ(), "SSL_CERT_FILE="+filepath.Join(n.directory, rootCAFile))
 	n.process.Stdout, n.process.Stderr = n.output, n.output
 	n.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	n.born = append(n.born, time.Now())
+	n.starts = append(n.starts, time.Now())
 	if err := n.process.Start(); err != nil {
 		n.t.Errorf("the node %s cannot be started: %v", n.name, err)
 		return
@@ -122,19 +122,19 @@ func (n *node) live() {
 	go n.await(n.process, ended)
 }
 
-// lifeAt is how many processes had been started at a time.
-func (n *node) lifeAt(at time.Time) (life int) {
+// instanceAt returns how many processes had been started by a given time.
+func (n *node) instanceAt(at time.Time) (instance int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, began := range n.born {
+	for _, began := range n.starts {
 		if began.Before(at) {
-			life++
+			instance++
 		}
 	}
-	return life
+	return instance
 }
 
-// await starts the next process where one ended that nobody ended.
+// await waits for a process, and restarts it if the exit was unexpected.
 func (n *node) await(process *exec.Cmd, ended chan struct{}) {
 	_ = process.Wait()
 	n.mu.Lock()
@@ -147,17 +147,16 @@ func (n *node) await(process *exec.Cmd, ended chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.wanted && n.process == process {
-		n.live()
+		n.spawn()
 	}
 }
 
-// kill ends the process as a crash does.
-func (n *node) kill() { n.end(syscall.SIGKILL) }
+func (n *node) kill() { n.stop(syscall.SIGKILL) }
 
-// leave ends it as an operator does.
-func (n *node) leave() { n.end(syscall.SIGTERM) }
+// leave shuts the process down gracefully.
+func (n *node) leave() { n.stop(syscall.SIGTERM) }
 
-func (n *node) end(how syscall.Signal) {
+func (n *node) stop(how syscall.Signal) {
 	n.mu.Lock()
 	n.wanted = false
 	process, ended := n.process, n.ended
@@ -169,14 +168,14 @@ func (n *node) end(how syscall.Signal) {
 	<-ended
 }
 
-// freeze has the process stand still, and go on.
+// freeze pauses or resumes the process.
 func (n *node) freeze(still bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	_ = n.process.Process.Signal(map[bool]syscall.Signal{true: syscall.SIGSTOP, false: syscall.SIGCONT}[still])
 }
 
-// command runs another command of the binary within the node's network.
+// command runs a CLI command in the node's network namespace.
 func (n *node) command(arguments string) (string, error) {
 	words := strings.Fields(n.enter() + " " + n.binary + " " + arguments + " --config " + n.configuration())
 	output, err := exec.CommandContext(n.t.Context(), words[0], words[1:]...).Output()

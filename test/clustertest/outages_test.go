@@ -15,8 +15,8 @@ const (
 )
 
 // outages takes each dependency down in turn, each time in the middle of a new batch of Runs.
-func (s *struck) outages(length time.Duration, runs int) {
-	o := s.outside
+func (s *testCluster) outages(length time.Duration, runs int) {
+	o := s.servers
 	for _, outage := range []struct {
 		name     string
 		down, up func()
@@ -33,12 +33,12 @@ func (s *struck) outages(length time.Duration, runs int) {
 		await(s.t, "the Runs have made writes", func() bool { return o.charges() >= charges+2*runs })
 		outage.down()
 		s.note(fmt.Sprintf("%s is down with %d Runs in progress", outage.name, runs-int(o.finished.Load()-finished)))
-		s.pass(length)
+		s.sleep(length)
 		outage.up()
 		s.note(outage.name + " is back")
 		s.awaitReady(s.nodes...)
 		s.note("all nodes are ready")
-		s.load.settle(patience)
+		s.load.settle(waitTimeout)
 		s.note("batch is over")
 	}
 	// The nodes could reach each other throughout, so each knew which calls were sent.
@@ -46,19 +46,19 @@ func (s *struck) outages(length time.Duration, runs int) {
 }
 
 // admitBatch admits Runs while the model is held back, so that they progress together.
-func (s *struck) admitBatch(runs int) {
-	s.outside.gate.Lock()
-	defer s.outside.gate.Unlock()
+func (s *testCluster) admitBatch(runs int) {
+	s.servers.gate.Lock()
+	defer s.servers.gate.Unlock()
 	for i := range runs {
 		if s.load.admit(s.t.Context(), i%tenants) == "" {
 			s.t.Fatal("cannot admit the batch")
 		}
 	}
 	// A Run that has not listed its tools yet is meant to fail if its server is down.
-	await(s.t, "every Run has started its first turn", func() bool { return s.outside.gated.Load() >= int64(runs) })
+	await(s.t, "every Run has started its first turn", func() bool { return s.servers.gated.Load() >= int64(runs) })
 }
 
-func (s *struck) awaitFenced() {
+func (s *testCluster) awaitFenced() {
 	for _, one := range s.nodes {
 		await(s.t, one.name+" is unready", func() bool { return one.readiness() == http.StatusServiceUnavailable })
 	}

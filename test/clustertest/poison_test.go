@@ -31,8 +31,8 @@ type poison struct {
 	over    chan struct{}
 }
 
-// answerPoisoned is the model of that Run. It responds normally while no poison is set.
-func (o *outside) answerPoisoned(request mcptest.ModelRequest) mcptest.ModelAnswer {
+// respondPoisoned is the model of that Run. It responds normally while no poison is set.
+func (o *servers) respondPoisoned(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	p := o.poison.Load()
 	if p == nil {
 		return mcptest.Say("done")
@@ -49,17 +49,17 @@ func (o *outside) answerPoisoned(request mcptest.ModelRequest) mcptest.ModelAnsw
 // poisonousRun admits a Run that crashes every node that executes it. The cluster must fail it
 // after a few crashes, and a retry must continue it. The Runs of the load share those nodes,
 // and the final report requires all of them to complete.
-func (s *struck) poisonousRun() {
+func (s *testCluster) poisonousRun() {
 	version, err := spec.Parse("poison.yaml", []byte("{name: poison, model: {model: "+poisonModel+"}}"))
 	must(s.t, err)
 	p := &poison{make(chan string), make(chan struct{}, 1), make(chan struct{})}
 	defer close(p.over)
-	s.outside.poison.Store(p)
+	s.servers.poison.Store(p)
 	id, err := s.load.runtime.Admit(s.t.Context(), messages.Scope{Tenant: "poisoned", Principal: "agent"}, version, "go")
 	must(s.t, err)
 
 	crashes := 0
-	for deadline := time.Now().Add(patience); !s.load.standing(id).Status.Ended(); {
+	for deadline := time.Now().Add(waitTimeout); !s.load.status(id).Status.Ended(); {
 		select {
 		case host := <-p.senders:
 			one := s.nodes[slices.IndexFunc(s.nodes, func(n *node) bool { return n.address == host })]
@@ -67,16 +67,16 @@ func (s *struck) poisonousRun() {
 			p.killed <- struct{}{}
 			s.note("the poisonous Run crashed " + one.name)
 			one.start()
-			crashes, deadline = crashes+1, time.Now().Add(patience)
+			crashes, deadline = crashes+1, time.Now().Add(waitTimeout)
 		case <-time.After(200 * time.Millisecond):
 		}
 		if crashes > maxCrashes || time.Now().After(deadline) {
-			s.outside.poison.Store(nil)
+			s.servers.poison.Store(nil)
 			s.t.Errorf("the poisonous Run has not failed after %d crashes, want at most %d", crashes, maxCrashes)
 			return
 		}
 	}
-	s.outside.poison.Store(nil)
+	s.servers.poison.Store(nil)
 	if finished := s.awaitFinished(id); finished.State != journal.StateFailed || finished.Error.Kind != failure.KindRecoveryFailed || crashes < 2 {
 		s.t.Errorf("after %d crashes the poisonous Run ended %s with %+v, want RecoveryFailed after a takeover", crashes, finished.State, finished.Error)
 		return
@@ -92,8 +92,8 @@ func (s *struck) poisonousRun() {
 }
 
 // awaitFinished returns the last record of a Run once it has finished.
-func (s *struck) awaitFinished(id string) journal.RunFinished {
-	await(s.t, id+" has finished", func() bool { return s.load.standing(id).Status.Ended() })
+func (s *testCluster) awaitFinished(id string) journal.RunFinished {
+	await(s.t, id+" has finished", func() bool { return s.load.status(id).Status.Ended() })
 	records, err := s.load.store.Read(s.t.Context(), id, 0)
 	must(s.t, err)
 	return records[len(records)-1].Entry.(journal.RunFinished)

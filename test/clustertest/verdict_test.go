@@ -14,10 +14,10 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// verdict is what the logs of the servers outside and the journal say.
+// verdict is the result of comparing the servers' request logs with the journal.
 type verdict struct {
 	runs, calls, refreshes, consents int
-	// resent is how often an owner that had no answer sent a refresh token again.
+	// resent counts refresh tokens that their owner resent after getting no response.
 	resent   int
 	outcomes map[string]int
 	states   map[string]int
@@ -37,8 +37,8 @@ func (v *verdict) violate(format string, arguments ...any) {
 	v.violations = append(v.violations, fmt.Sprintf(format, arguments...))
 }
 
-// judge counts what was done.
-func judge(t *testing.T, o *outside, l *load, nodes []*node) *verdict {
+// verify checks the guarantees against everything that the servers and the journal recorded.
+func verify(t *testing.T, o *servers, l *load, nodes []*node) *verdict {
 	t.Helper()
 	v := &verdict{consents: l.consents, outcomes: map[string]int{}, states: map[string]int{}}
 	o.mu.Lock()
@@ -61,17 +61,17 @@ func judge(t *testing.T, o *outside, l *load, nodes []*node) *verdict {
 		}
 	}
 	for _, sent := range o.refreshes() {
-		v.judgeRefresh(t, sent, nodes)
+		v.checkRefresh(t, sent, nodes)
 	}
 	for id, one := range l.all() {
-		v.judgeRun(t, o, l, id, one)
+		v.checkRun(t, o, l, id, one)
 	}
 	return v
 }
 
-// judgeRefresh tells the owner that tries again, because it had no answer, from a second
-// owner: all sendings of a refresh token come out of one life of one node.
-func (v *verdict) judgeRefresh(t *testing.T, sent []sending, nodes []*node) {
+// checkRefresh distinguishes a retry from a second owner: all requests with one refresh token must come from
+// one process.
+func (v *verdict) checkRefresh(t *testing.T, sent []refreshRequest, nodes []*node) {
 	t.Helper()
 	v.refreshes++
 	if len(sent) == 1 {
@@ -81,7 +81,7 @@ func (v *verdict) judgeRefresh(t *testing.T, sent []sending, nodes []*node) {
 	t.Logf("a refresh token was sent %d times, within %s: %v", len(sent), last.at.Sub(first.at).Round(time.Millisecond), sent)
 	for _, one := range sent[1:] {
 		if one.from != first.from || !slices.ContainsFunc(nodes, func(n *node) bool {
-			return n.address == one.from && n.lifeAt(one.at) == n.lifeAt(first.at)
+			return n.address == one.from && n.instanceAt(one.at) == n.instanceAt(first.at)
 		}) {
 			v.violate("a refresh token was sent by two owners: %v", sent)
 			return
@@ -90,7 +90,7 @@ func (v *verdict) judgeRefresh(t *testing.T, sent []sending, nodes []*node) {
 	v.resent += len(sent) - 1
 }
 
-func (v *verdict) judgeRun(t *testing.T, o *outside, l *load, id string, one admitted) {
+func (v *verdict) checkRun(t *testing.T, o *servers, l *load, id string, one admitted) {
 	t.Helper()
 	records, err := l.store.Read(t.Context(), id, 0)
 	if err != nil {
@@ -112,36 +112,36 @@ func (v *verdict) judgeRun(t *testing.T, o *outside, l *load, id string, one adm
 		v.failed++
 		v.violate("the run %s of %s ended %s: %+v", id, one.tenant, state.Finished.State, state.Finished.Error)
 	}
-	v.judgeUnknown(o, id, one, records)
+	v.checkUnknown(o, id, one, records)
 	started := map[string]time.Time{}
-	told := map[string]int{}
+	outcomes := map[string]int{}
 	for _, record := range records {
 		switch entry := record.Entry.(type) {
 		case journal.ToolCallStarted:
 			started[entry.CallID] = record.At
 		case journal.ToolCallFinished:
 			v.calls++
-			told[entry.CallID]++
+			outcomes[entry.CallID]++
 			outcome := string(entry.Outcome)
 			if entry.Error != nil {
 				outcome += " " + string(entry.Error.Kind)
 			}
 			v.outcomes[outcome]++
-			v.judgeCall(o, one, entry)
+			v.checkCall(o, one, entry)
 			if begun, known := started[entry.CallID]; known {
 				v.longest = max(v.longest, record.At.Sub(begun))
 			}
 		}
 	}
-	for call, times := range told {
+	for call, times := range outcomes {
 		if times != 1 {
 			v.violate("the call %s of the run %s has %d outcomes", call, id, times)
 		}
 	}
 }
 
-// judgeUnknown classifies a Run's unknown outcomes for calls that the tool never received.
-func (v *verdict) judgeUnknown(o *outside, id string, one admitted, records []journal.Record) {
+// checkUnknown classifies a Run's unknown outcomes for calls that the tool never received.
+func (v *verdict) checkUnknown(o *servers, id string, one admitted, records []journal.Record) {
 	var standing journal.Standing
 	startedBy := map[string]string{}
 	for i, record := range records {
@@ -164,14 +164,14 @@ func (v *verdict) judgeUnknown(o *outside, id string, one admitted, records []jo
 }
 
 // executions returns how often the tool executed a call. The caller holds o.mu.
-func (o *outside) executions(one admitted, callID string) int {
+func (o *servers) executions(one admitted, callID string) int {
 	var step int
 	_, _ = fmt.Sscanf(callID, "call_%d", &step)
 	return o.charged[charge{one.tenant, one.number, step}]
 }
 
-// judgeCall compares an outcome with what the tool did.
-func (v *verdict) judgeCall(o *outside, one admitted, done journal.ToolCallFinished) {
+// checkCall compares an outcome with what the tool did.
+func (v *verdict) checkCall(o *servers, one admitted, done journal.ToolCallFinished) {
 	made := o.executions(one, done.CallID)
 	switch {
 	case done.Outcome == journal.OutcomeOK && made != 1:

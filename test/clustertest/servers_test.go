@@ -19,8 +19,8 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// outside is the servers that the nodes use, and what they saw.
-type outside struct {
+// servers holds the external servers that the nodes use, and what they received.
+type servers struct {
 	authority *mcptest.AuthorizationServer
 	tools     *mcptest.Server
 	model     *mcptest.Model
@@ -37,26 +37,26 @@ type outside struct {
 	toolsStopped time.Time
 
 	mu sync.Mutex
-	// charged counts what the tool did, by what it was told.
+	// charged counts the tool's executions by arguments.
 	charged map[charge]int
-	// foreign is the calls that came with another tenant's token.
+	// foreign describes the calls that carried another tenant's token.
 	foreign []string
 }
 
-// charge is what the tool is told to do, once.
+// charge holds the tool's arguments, which are unique per call.
 type charge struct {
 	Tenant string `json:"tenant"`
 	Run    int    `json:"run"`
 	Step   int    `json:"step"`
 }
 
-// lifetime is that of an access token: it is refreshed all the time.
-const lifetime = 5 * time.Second
+// tokenLifetime is short, so that access tokens are refreshed constantly.
+const tokenLifetime = 5 * time.Second
 
-func newOutside(t *testing.T) *outside {
+func newServers(t *testing.T) *servers {
 	t.Helper()
-	o := &outside{charged: map[charge]int{}}
-	o.authority = mcptest.NewAuthorizationServer(t, mcptest.Authority{At: hubAddress, TLS: true, Lifetime: lifetime})
+	o := &servers{charged: map[charge]int{}}
+	o.authority = mcptest.NewAuthorizationServer(t, mcptest.Authority{At: hubAddress, TLS: true, Lifetime: tokenLifetime})
 	o.tools = mcptest.NewServer(t, mcptest.At(hubAddress), mcptest.Modern(), mcptest.Protected(o.authority, mcptest.Protection{}),
 		mcptest.Tools(mcptest.Tool{
 			Name: "charge", Description: "Charges an account once.",
@@ -65,44 +65,44 @@ func newOutside(t *testing.T) *outside {
 			Call:        o.charge,
 		}))
 	o.model = mcptest.NewModelAt(t, hubAddress)
-	o.model.AnswerWith(o.answer)
+	o.model.AnswerWith(o.respond)
 	return o
 }
 
-// charge does the tool's work, which takes a while.
-func (o *outside) charge(ctx context.Context, call mcptest.Call) mcptest.Result {
-	var told charge
-	if err := json.Unmarshal(call.Arguments, &told); err != nil {
+// charge implements the tool: it records the call and responds after a delay.
+func (o *servers) charge(ctx context.Context, call mcptest.Call) mcptest.Result {
+	var args charge
+	if err := json.Unmarshal(call.Arguments, &args); err != nil {
 		return mcptest.ToolError(err.Error())
 	}
 	owner, _ := o.authority.Owner(call.Token)
 	o.mu.Lock()
-	o.charged[told]++
-	if owner.Subject != told.Tenant {
-		o.foreign = append(o.foreign, fmt.Sprintf("%+v came with the token of %q", told, owner.Subject))
+	o.charged[args]++
+	if owner.Subject != args.Tenant {
+		o.foreign = append(o.foreign, fmt.Sprintf("%+v came with the token of %q", args, owner.Subject))
 	}
 	o.mu.Unlock()
 	select {
-	case <-time.After(time.Duration(50+told.Run*37%200) * time.Millisecond):
+	case <-time.After(time.Duration(50+args.Run*37%200) * time.Millisecond):
 	case <-ctx.Done():
 	}
-	return mcptest.Text(fmt.Sprintf("charged %d", told.Step))
+	return mcptest.Text(fmt.Sprintf("charged %d", args.Step))
 }
 
 // charges returns how many distinct calls the tool has executed.
-func (o *outside) charges() int {
+func (o *servers) charges() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.charged)
 }
 
-// steps is how many turns with calls a Run has; each has two calls.
+// steps is the number of turns with tool calls in a Run; each has two calls.
 const steps = 3
 
-// answer is the model: it goes on where the conversation stands.
-func (o *outside) answer(request mcptest.ModelRequest) mcptest.ModelAnswer {
+// respond implements the model. It derives the next step from the conversation.
+func (o *servers) respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if request.Model == poisonModel {
-		return o.answerPoisoned(request)
+		return o.respondPoisoned(request)
 	}
 	o.gated.Add(1)
 	o.gate.RLock()
@@ -111,12 +111,12 @@ func (o *outside) answer(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if o.modelDown.Load() {
 		return mcptest.ModelFailure(http.StatusServiceUnavailable, "unavailable")
 	}
-	var told charge
+	var args charge
 	results, withheld := 0, false
 	for _, message := range request.Messages {
 		switch message.Role {
 		case "user":
-			_, _ = fmt.Sscanf(message.Content, "%s %d", &told.Tenant, &told.Run)
+			_, _ = fmt.Sscanf(message.Content, "%s %d", &args.Tenant, &args.Run)
 		case "tool":
 			results++
 			// Repeated crashes can lose three calls in a row. The runtime then adds this note.
@@ -129,42 +129,42 @@ func (o *outside) answer(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	}
 	var calls []mcptest.ModelCall
 	for i := range 2 {
-		told.Step = results + i
-		arguments, _ := json.Marshal(told)
-		calls = append(calls, mcptest.ModelCall{ID: fmt.Sprintf("call_%d", told.Step), Name: "ledger__charge", Arguments: string(arguments)})
+		args.Step = results + i
+		arguments, _ := json.Marshal(args)
+		calls = append(calls, mcptest.ModelCall{ID: fmt.Sprintf("call_%d", args.Step), Name: "ledger__charge", Arguments: string(arguments)})
 	}
 	return mcptest.Ask(calls...)
 }
 
-// sending is a refresh token that was sent, and from where.
-type sending struct {
+// refreshRequest records when and from where a refresh token was sent.
+type refreshRequest struct {
 	at   time.Time
 	from string
 }
 
-// refreshes is the sendings of each refresh token, in their order.
-func (o *outside) refreshes() map[string][]sending {
-	sent := map[string][]sending{}
+// refreshes returns the requests for each refresh token, oldest first.
+func (o *servers) refreshes() map[string][]refreshRequest {
+	sent := map[string][]refreshRequest{}
 	for _, request := range o.authority.Requests(mcptest.TokenEndpoint) {
 		form, err := url.ParseQuery(string(request.Body))
 		if err != nil || form.Get("grant_type") != "refresh_token" {
 			continue
 		}
 		host, _, _ := net.SplitHostPort(request.From)
-		sent[form.Get("refresh_token")] = append(sent[form.Get("refresh_token")], sending{request.At, host})
+		sent[form.Get("refresh_token")] = append(sent[form.Get("refresh_token")], refreshRequest{request.At, host})
 	}
 	return sent
 }
 
-// consenting is every person, who consents.
-type consenting struct{}
+// autoConsent simulates users who always consent.
+type autoConsent struct{}
 
 // Begin implements [psych.AuthorizationRedirect].
-func (consenting) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
+func (autoConsent) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
 	return &consent{person: mcptest.Person{Name: about.Scope.Tenant}}, nil
 }
 
-// consent is one person's.
+// consent is one user's authorization flow.
 type consent struct {
 	person mcptest.Person
 	page   string

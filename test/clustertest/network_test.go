@@ -20,28 +20,27 @@ var (
 	batch    = flag.Int("runs", 500, "Runs per outage in the outages form")
 	previous = flag.String("previous", "", "absolute path of the binary that the upgrade form starts from")
 	only     = flag.String("only", "", "inject only the fault or outage of this name")
-	keep     = flag.String("keep", "", "a directory in which what the nodes print is kept")
+	keep     = flag.String("keep", "", "directory in which to keep the nodes' logs")
 )
 
-// inWorld says that the process has a network namespace of its own.
-const inWorld = "PSYCH_CLUSTERTEST_WORLD"
+// isolatedEnv is set once the process has its own network namespace.
+const isolatedEnv = "PSYCH_CLUSTERTEST_WORLD"
 
-// hubAddress is where the servers outside of the nodes are.
+// hubAddress is the address of the external servers.
 const hubAddress = "10.77.0.1"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *form == "" || os.Getenv(inWorld) != "" {
+	if *form == "" || os.Getenv(isolatedEnv) != "" {
 		os.Exit(m.Run())
 	}
-	os.Exit(runInWorld())
+	os.Exit(runIsolated())
 }
 
-// runInWorld runs the test again in a network namespace of its own, which nothing outside
-// is reached from.
-func runInWorld() int {
+// runIsolated re-executes the test in a new network namespace without outside access.
+func runIsolated() int {
 	again := exec.Command("/proc/self/exe", os.Args[1:]...)
-	again.Env = append(os.Environ(), inWorld+"=1")
+	again.Env = append(os.Environ(), isolatedEnv+"=1")
 	again.Stdin, again.Stdout, again.Stderr = os.Stdin, os.Stdout, os.Stderr
 	again.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	err := again.Run()
@@ -55,7 +54,7 @@ func runInWorld() int {
 	return 0
 }
 
-// makeHub makes the network that all nodes are connected to.
+// makeHub creates the bridge that connects all nodes.
 func makeHub(t *testing.T) {
 	t.Helper()
 	for _, command := range []string{
@@ -68,7 +67,7 @@ func makeHub(t *testing.T) {
 	}
 }
 
-// run runs a command of words without spaces.
+// run runs a command, which it splits at spaces.
 func run(t *testing.T, command string) {
 	t.Helper()
 	words := strings.Fields(command)
@@ -77,10 +76,10 @@ func run(t *testing.T, command string) {
 	}
 }
 
-// namespace is a node's network.
+// namespace is a node's network namespace.
 type namespace struct {
 	t *testing.T
-	// holder is a process that keeps it.
+	// holder is a process that keeps the namespace alive.
 	holder  *exec.Cmd
 	number  int
 	address string
@@ -111,7 +110,7 @@ func newNamespace(t *testing.T, number int) *namespace {
 func (n *namespace) outside() string { return fmt.Sprintf("out%d", n.number) }
 func (n *namespace) inside() string  { return fmt.Sprintf("in%d", n.number) }
 
-// enter is how a command is run within.
+// enter returns the command prefix that runs a program in the namespace.
 func (n *namespace) enter() string { return fmt.Sprintf("nsenter -t %d -n", n.holder.Process.Pid) }
 
 func (n *namespace) run(command string) {
@@ -119,12 +118,12 @@ func (n *namespace) run(command string) {
 	run(n.t, n.enter()+" "+command)
 }
 
-// cut cuts the node off from everything, and joins it again.
+// cut takes the node's link down, or brings it back up.
 func (n *namespace) cut(off bool) {
 	run(n.t, fmt.Sprintf("ip link set %s %s", n.outside(), map[bool]string{true: "down", false: "up"}[off]))
 }
 
-// cutFrom drops what the node sends to another, and lets it through again.
+// cutFrom drops the node's packets to another node, or stops dropping them.
 func (n *namespace) cutFrom(other *namespace, off bool) {
 	n.run(fmt.Sprintf("ip route %s blackhole %s/32", map[bool]string{true: "add", false: "delete"}[off], other.address))
 }
