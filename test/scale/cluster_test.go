@@ -12,25 +12,25 @@ import (
 	"github.com/psych-systems/psych-go/cluster/placement"
 )
 
-// outcome is what became of a plan.
+// outcome is the result of simulating a plan.
 type outcome struct {
 	plan plan
 	load *load
-	// held is how many keys each node has at the beginning, and at the end.
+	// held and after count each node's keys at the start and at the end.
 	held, after []int
-	// moved is how many keys the losses of the node and of the zone moved, and strays how
-	// many others of those that were looked at.
-	moved          [2]int
-	strays, looked int
+	// moved counts the keys moved by the loss of the node and of the zone. strays counts keys that moved
+	// without cause, out of the number sampled.
+	moved           [2]int
+	strays, sampled int
 }
 
-// play simulates a plan. Nodes touch each other only where one leaves its keys to others,
-// so each is played by itself: first the ones that are lost first.
-func play(p plan, workers int) outcome {
+// runPlan simulates a plan. Nodes interact only when one is lost and its keys move, so each is simulated
+// separately, in the order in which they are lost.
+func runPlan(p plan, workers int) outcome {
 	result := outcome{plan: p, load: newLoad(p), held: make([]int, p.nodes), after: make([]int, p.nodes)}
 	all, own := among(p, func(int) bool { return true }), make([][]int32, p.nodes)
 	owners := make([]uint16, p.keys)
-	together(workers, workers, func(worker int) {
+	parallel(workers, workers, func(worker int) {
 		for id := worker; id < p.keys; id += workers {
 			owners[id] = all.of(p.identity(id))
 		}
@@ -51,7 +51,7 @@ func play(p plan, workers int) outcome {
 		}
 		left := make([][]arrival, len(now))
 		var adding sync.Mutex
-		together(workers, len(now), func(i int) {
+		parallel(workers, len(now), func(i int) {
 			into := newLoad(p)
 			left[i] = simulate(p, now[i], own[now[i]], arrivals[now[i]], into)
 			adding.Lock()
@@ -67,23 +67,22 @@ func play(p plan, workers int) outcome {
 			arrivals[next] = append(arrivals[next], one)
 			result.moved[wave]++
 		}
-		result.lookForStrays(rest, owners, lost)
+		result.countStrays(rest, owners, lost)
 	}
 	for i := range p.nodes {
 		if p.lostAt(i) == p.length {
 			result.after[i] = len(own[i]) + len(arrivals[i])
 		}
 	}
-	slices.Sort(result.load.faults)
+	slices.Sort(result.load.violations)
 	return result
 }
 
-// lookForStrays looks whether keys have another place although their node is there; of very
-// many keys at some.
-func (o *outcome) lookForStrays(rest places, owners []uint16, lost time.Duration) {
+// countStrays counts keys that moved although their node survived. It samples about 100,000 keys.
+func (o *outcome) countStrays(rest places, owners []uint16, lost time.Duration) {
 	for id := 0; id < len(owners); id += max(1, len(owners)/100_000) {
 		if owner := owners[id]; o.plan.lostAt(int(owner)) > lost {
-			o.looked++
+			o.sampled++
 			if rest.of(o.plan.identity(id)) != owner {
 				o.strays++
 			}
@@ -91,7 +90,7 @@ func (o *outcome) lookForStrays(rest places, owners []uint16, lost time.Duration
 	}
 }
 
-// places is where keys are, by the numbers of nodes.
+// places maps keys to node numbers.
 type places struct {
 	*placement.Places
 	numbers map[string]uint16
@@ -113,15 +112,15 @@ func among(p plan, there func(node int) bool) places {
 
 func (p places) of(identity string) uint16 { return p.numbers[p.Of(identity)] }
 
-// identity is a digest, as that of a pool key is.
+// identity returns a digest that stands in for a pool key's.
 func (p plan) identity(id int) string {
 	text := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, p.seed), uint64(id))
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:16])
 }
 
-// together does work for the numbers below many, some at a time.
-func together(workers, many int, work func(i int)) {
+// parallel calls work for each of 0 to n-1, on a fixed number of goroutines.
+func parallel(workers, n int, work func(i int)) {
 	var working sync.WaitGroup
 	numbers := make(chan int)
 	for range workers {
@@ -131,7 +130,7 @@ func together(workers, many int, work func(i int)) {
 			}
 		})
 	}
-	for i := range many {
+	for i := range n {
 		numbers <- i
 	}
 	close(numbers)

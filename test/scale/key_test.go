@@ -8,22 +8,22 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// token is what the token store has of a grant, in the time of the simulation.
-type token struct{ version, obtained uint32 } // in milliseconds
+// token is a grant's entry in the token store.
+type token struct{ version, obtained uint32 } // obtained is in simulated milliseconds
 
-// key is one pool key where it is connected: its grant, its catalog and those who use it.
-// It is the world of both.
+// key simulates one pool key on its node: its grant, its catalog and the Runs that use it. It implements the
+// World interface of both state machines.
 type key struct {
 	*node
 	id int32
-	// lost is when the node was lost that had the key before; 0 for none.
+	// lost is when the key's previous node was lost, or 0.
 	lost time.Duration
-	// wanted is since when a Run has wanted a key whose node was lost; 0 for nobody.
+	// wanted is when a Run started to wait for the key after that loss, or 0.
 	wanted time.Duration
 	token
 	// used is the version of the token that was sent last.
 	used uint32
-	// exchanging says that a request for a token is under way.
+	// exchanging is set while a token request is in flight.
 	exchanging bool
 	grant      *tokenrefresh.Virtual
 	catalog    *catalog.Virtual
@@ -36,11 +36,11 @@ var (
 	_ catalog.World      = (*key)(nil)
 )
 
-// use is a turn of a Run that wants the key's tools, and the next one later.
+// use simulates a turn of a Run that needs the key's tools, and schedules the next.
 func (k *key) use() {
-	k.After(time.Duration(k.chance.ExpFloat64()*float64(k.plan.used)), k.use)
+	k.After(time.Duration(k.random.ExpFloat64()*float64(k.plan.useInterval)), k.use)
 	if k.open {
-		k.ask()
+		k.requestTools()
 		return
 	}
 	if k.dialing {
@@ -49,20 +49,20 @@ func (k *key) use() {
 	k.dialing = true
 	k.grant = tokenrefresh.NewVirtual(k)
 	k.authorized(func() {
-		k.tell(connects, k)
+		k.record(connects, k)
 		k.After(k.plan.latency, func() {
 			k.dialing, k.open = false, true
 			k.catalog = catalog.NewVirtual(k, k.plan.ttl)
 			k.catalog.SessionOpened(1)
-			k.ask()
+			k.requestTools()
 		})
 	})
 }
 
-func (k *key) ask() {
+func (k *key) requestTools() {
 	k.catalog.Ask(func(list *messages.Snapshot, why error) {
 		if fetched := time.UnixMilli(list.GetFetchedUnixMs()); why != nil || k.Now().Sub(fetched) > k.plan.ttl+time.Millisecond {
-			k.fault("a list of %s is handed out at %s (%v)", fetched, k.Now(), why)
+			k.violation("a list fetched at %s was returned at %s (%v)", fetched, k.Now(), why)
 		}
 		if k.wanted > 0 {
 			k.load.outage.add(int((k.now - k.wanted).Milliseconds()))
@@ -71,7 +71,7 @@ func (k *key) ask() {
 	})
 }
 
-// authorized goes on once there is a token that can be sent.
+// authorized calls then once the key has a valid token.
 func (k *key) authorized(then func()) {
 	if k.version != 0 && k.now < k.expires() {
 		k.used = k.version
@@ -80,7 +80,7 @@ func (k *key) authorized(then func()) {
 	}
 	k.grant.Need(uint64(k.version), func(_ uint64, why error) {
 		if why != nil {
-			k.fault("no token: %v", why)
+			k.violation("no token: %v", why)
 			return
 		}
 		k.authorized(then)
@@ -88,60 +88,60 @@ func (k *key) authorized(then func()) {
 }
 
 func (k *key) expires() time.Duration {
-	return time.Duration(k.obtained)*time.Millisecond + k.plan.life
+	return time.Duration(k.obtained)*time.Millisecond + k.plan.tokenTTL
 }
 
 // Used implements [tokenrefresh.World].
 func (k *key) Used(version uint64) bool { return uint64(k.used) == version }
 
 // Restore implements [tokenrefresh.World]: it reads the token store.
-func (k *key) Restore(landed func(tokenrefresh.Token, error)) {
-	k.After(k.plan.latency/10, func() { landed(k.told(), nil) })
+func (k *key) Restore(done func(tokenrefresh.Token, error)) {
+	k.After(k.plan.latency/10, func() { done(k.stored(), nil) })
 }
 
 // Renew implements [tokenrefresh.World].
-func (k *key) Renew(have uint64, landed func(tokenrefresh.Token, error)) {
+func (k *key) Renew(have uint64, done func(tokenrefresh.Token, error)) {
 	if have != uint64(k.version) {
-		k.fault("version %d is refreshed, and %d is the present one", have, k.version)
+		k.violation("refresh of version %d, but the current one is %d", have, k.version)
 	}
-	k.exchange(landed)
+	k.exchange(done)
 }
 
 // Obtain implements [tokenrefresh.World].
-func (k *key) Obtain(landed func(tokenrefresh.Token, error)) { k.exchange(landed) }
+func (k *key) Obtain(done func(tokenrefresh.Token, error)) { k.exchange(done) }
 
-func (k *key) exchange(landed func(tokenrefresh.Token, error)) {
+func (k *key) exchange(done func(tokenrefresh.Token, error)) {
 	if k.exchanging {
-		k.fault("two requests for a token are under way")
+		k.violation("two token requests are in flight")
 	}
 	k.exchanging = true
 	if k.version == 0 {
-		k.tell(firsts, k)
+		k.record(firstTokens, k)
 	} else {
-		k.tell(refreshes, k)
+		k.record(refreshes, k)
 	}
 	k.After(k.plan.latency, func() {
 		k.exchanging = false
 		k.token = token{k.version + 1, uint32(k.now.Milliseconds())}
-		landed(k.told(), nil)
+		done(k.stored(), nil)
 	})
 }
 
-// told is the stored token as its owner knows it.
-func (k *key) told() tokenrefresh.Token {
+// stored converts the stored token for the state machine.
+func (k *key) stored() tokenrefresh.Token {
 	if k.version == 0 {
 		return tokenrefresh.Token{}
 	}
-	expires := begun.Add(k.expires())
-	return tokenrefresh.Token{Version: uint64(k.version), Obtained: expires.Add(-k.plan.life), Expires: expires, Renewable: true}
+	expires := epoch.Add(k.expires())
+	return tokenrefresh.Token{Version: uint64(k.version), Obtained: expires.Add(-k.plan.tokenTTL), Expires: expires, Renewable: true}
 }
 
 // ListTools implements [catalog.World].
 func (k *key) ListTools(etag string, listed func(*messages.Listing, error)) {
 	k.authorized(func() {
-		k.tell(listings, k)
+		k.record(listings, k)
 		now := "a"
-		if k.isShared() && k.now >= k.plan.changes {
+		if k.isShared() && k.now >= k.plan.changeAt {
 			now = "b"
 		}
 		if etag == now {
@@ -157,12 +157,12 @@ func (k *key) Watch(opened func()) { k.After(k.plan.latency, opened) }
 // Spread implements [catalog.World].
 func (k *key) Spread() time.Duration { return k.crowd.Spread() }
 
-// change is announced by the server that many keys use.
+// change simulates a tool list change notification from the shared server.
 func (k *key) change() {
 	if k.open {
 		k.catalog.Changed()
 	}
 }
 
-// isShared says that the key uses the server that many keys use.
+// isShared reports whether the key uses the shared server.
 func (k *key) isShared() bool { return int(k.id) < k.plan.shared }

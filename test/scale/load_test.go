@@ -7,35 +7,34 @@ import (
 	"time"
 )
 
-// kind is of what servers are asked for.
+// kind is a type of request to a server.
 type kind int
 
 const (
 	connects kind = iota
-	// firsts are requests for a grant's first token, refreshes for every further one.
-	firsts
+	// firstTokens are requests for a grant's first token, and refreshes those for later ones.
+	firstTokens
 	refreshes
 	listings
 	kinds
 )
 
-// series is how often something happened in each second.
+// series counts events per second.
 type series []int64
 
 func (s series) add(other series) {
-	for i, many := range other {
-		s[i] += many
+	for i, n := range other {
+		s[i] += n
 	}
 }
 
-// between is the part between two moments.
 func (s series) between(from, until time.Duration) series {
 	return s[from/time.Second : until/time.Second]
 }
 
 func (s series) sum() (sum int64) {
-	for _, many := range s {
-		sum += many
+	for _, n := range s {
+		sum += n
 	}
 	return sum
 }
@@ -43,44 +42,44 @@ func (s series) sum() (sum int64) {
 func (s series) mean() float64 { return float64(s.sum()) / float64(len(s)) }
 
 func (s series) peak() (peak int64) {
-	for _, many := range s {
-		peak = max(peak, many)
+	for _, n := range s {
+		peak = max(peak, n)
 	}
 	return peak
 }
 
-// until is in which second a share of all has happened.
+// until returns the second by which the given share of all events has happened.
 func (s series) until(share float64) int {
 	var sum int64
 	all := float64(s.sum())
-	for second, many := range s {
-		if sum += many; float64(sum) >= share*all {
+	for second, n := range s {
+		if sum += n; float64(sum) >= share*all {
 			return second
 		}
 	}
 	return len(s)
 }
 
-// counts is how often each number was seen.
+// counts is a histogram.
 type counts map[int]int64
 
 func (c counts) add(number int) { c[number]++ }
 
-// load is what servers were asked for. Loads of several nodes add up.
+// load counts requests to servers. The loads of several nodes can be added.
 type load struct {
 	cluster, moved [kinds]series
-	// largest is the refreshes at the largest authorization server, shared the listings at
-	// the server that many keys use.
+	// largest counts refreshes at the largest authorization server, and shared counts listings at the shared
+	// server.
 	largest, shared series
-	// seconds is the refreshes that one node made in one second, before any was lost.
+	// seconds is the histogram of one node's refreshes per second, before any loss.
 	seconds counts
-	// burst is the most connections that one node opened in one second after a loss.
+	// burst is the peak of connections that one node opened in a second, after each loss.
 	burst [2]int64
-	// outage is for how many milliseconds Runs waited for keys whose node was lost.
+	// outage is the histogram of milliseconds that Runs waited for keys of lost nodes.
 	outage counts
-	// unchanged is the listings that found the list as it was.
-	unchanged int64
-	faults    []string
+	// unchanged counts listings that returned the same list.
+	unchanged  int64
+	violations []string
 }
 
 func newLoad(p plan) *load {
@@ -99,27 +98,27 @@ func (l *load) add(other *load) {
 	}
 	l.largest.add(other.largest)
 	l.shared.add(other.shared)
-	for number, many := range other.seconds {
-		l.seconds[number] += many
+	for number, n := range other.seconds {
+		l.seconds[number] += n
 	}
-	for number, many := range other.outage {
-		l.outage[number] += many
+	for number, n := range other.outage {
+		l.outage[number] += n
 	}
 	for i := range l.burst {
 		l.burst[i] = max(l.burst[i], other.burst[i])
 	}
 	l.unchanged += other.unchanged
-	l.faults = append(l.faults, other.faults...)
+	l.violations = append(l.violations, other.violations...)
 }
 
-// fault notes something that must not be; a few of them tell enough.
-func (n *node) fault(format string, arguments ...any) {
-	if len(n.load.faults) < 10 {
-		n.load.faults = append(n.load.faults, fmt.Sprintf("node %d at %s: ", n.number, n.now)+fmt.Sprintf(format, arguments...))
+// violation records a broken invariant. Only the first ten are kept.
+func (n *node) violation(format string, arguments ...any) {
+	if len(n.load.violations) < 10 {
+		n.load.violations = append(n.load.violations, fmt.Sprintf("node %d at %s: ", n.number, n.now)+fmt.Sprintf(format, arguments...))
 	}
 }
 
-// by is the series with several seconds in the place of one.
+// by sums the series into buckets of the given number of seconds.
 func (s series) by(seconds int) series {
 	coarse := make(series, len(s)/seconds)
 	for i := range coarse {
@@ -128,11 +127,11 @@ func (s series) by(seconds int) series {
 	return coarse
 }
 
-// below is the number that a share of all is not above.
-func (c counts) below(share float64) int {
+// quantile returns the smallest value that at least the given share of samples do not exceed.
+func (c counts) quantile(share float64) int {
 	var all, sum int64
-	for _, many := range c {
-		all += many
+	for _, n := range c {
+		all += n
 	}
 	for _, number := range slices.Sorted(maps.Keys(c)) {
 		if sum += c[number]; float64(sum) >= share*float64(all) {

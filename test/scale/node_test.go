@@ -7,36 +7,36 @@ import (
 	"github.com/psych-systems/psych-go/limiter"
 )
 
-// node is one node of the cluster. Its keys have nothing to do with each other, so each is
-// played by itself from beginning to end, which a processor's cache has room for.
+// node is one simulated node. Its keys are independent, so each is simulated separately from start to end,
+// which keeps the working set in the CPU cache.
 type node struct {
 	timeline
 	plan   plan
 	number int
 	load   *load
-	// refreshes and connects are its own, by second.
+	// refreshes and connects count this node's requests per second.
 	refreshes, connects series
-	// crowd is the catalogs of the node.
+	// crowd counts the node's catalogs.
 	crowd limiter.Crowd
 }
 
-// arrival is a key whose node was lost, and what the token store has of its grant.
+// arrival is a key from a lost node, with its stored token.
 type arrival struct {
 	id   int32
 	lost time.Duration
 	token
 }
 
-// simulate plays a node's life and returns what it leaves behind where it is lost.
+// simulate runs one node. If the node is lost, it returns the keys that must move.
 func simulate(p plan, number int, own []int32, arrivals []arrival, into *load) (left []arrival) {
 	n := &node{plan: p, number: number, load: into, refreshes: make(series, p.length/time.Second+1), connects: make(series, p.length/time.Second+1)}
-	n.chance = rand.New(rand.NewPCG(p.seed, uint64(number)))
+	n.random = rand.New(rand.NewPCG(p.seed, uint64(number)))
 	lost := p.lostAt(number)
 	play := func(k *key, used time.Duration) {
-		n.begin()
+		n.reset()
 		n.After(used, k.use)
 		if k.isShared() {
-			n.After(p.changes+time.Duration(n.Draw(int64(p.latency))), k.change)
+			n.After(p.changeAt+time.Duration(n.Draw(int64(p.latency))), k.change)
 		}
 		n.runUntil(lost)
 		if lost < p.length {
@@ -47,23 +47,23 @@ func simulate(p plan, number int, own []int32, arrivals []arrival, into *load) (
 		n.crowd.Join()
 	}
 	for _, id := range own {
-		play(&key{node: n, id: id}, time.Duration(n.Draw(int64(p.begins))))
+		play(&key{node: n, id: id}, time.Duration(n.Draw(int64(p.rampUp))))
 	}
-	// The node learns of a loss when the lease has ended, at its next renewal.
+	// The node learns of a loss at its first renewal after the lease expires.
 	learns := map[time.Duration]time.Duration{}
 	for _, one := range arrivals {
 		if learns[one.lost] == 0 {
 			learns[one.lost] = one.lost + p.lease + time.Duration(n.Draw(int64(time.Second)))
 		}
-		wanted := one.lost + time.Duration(n.chance.ExpFloat64()*float64(p.used))
+		wanted := one.lost + time.Duration(n.random.ExpFloat64()*float64(p.useInterval))
 		play(&key{node: n, id: one.id, lost: one.lost, wanted: wanted, token: one.token}, max(wanted, learns[one.lost]))
 	}
 	n.sum()
 	return left
 }
 
-// tell counts what a server was asked for.
-func (n *node) tell(what kind, k *key) {
+// record counts one request to a server.
+func (n *node) record(what kind, k *key) {
 	second := n.now / time.Second
 	n.load.cluster[what][second]++
 	if k.lost > 0 {
@@ -82,10 +82,10 @@ func (n *node) tell(what kind, k *key) {
 	}
 }
 
-// sum adds up what is told of nodes one by one.
+// sum adds this node's per-node statistics to the load.
 func (n *node) sum() {
-	for _, many := range n.refreshes.between(n.plan.settled(), n.plan.lostNode) {
-		n.load.seconds.add(int(many))
+	for _, count := range n.refreshes.between(n.plan.settled(), n.plan.lostNode) {
+		n.load.seconds.add(int(count))
 	}
 	n.load.burst[0] = max(n.load.burst[0], n.connects.between(n.plan.lostNode, n.plan.lostZone).peak())
 	n.load.burst[1] = max(n.load.burst[1], n.connects.between(n.plan.lostZone, n.plan.length).peak())

@@ -17,24 +17,24 @@ func (o outcome) table() string {
 	row("measure", "found")
 	row("---", "---")
 	mean := 0
-	for _, many := range o.held {
-		mean += many
+	for _, n := range o.held {
+		mean += n
 	}
 	row("keys a node has: least, mean, most", "%d, %d, %d", slices.Min(o.held), mean/p.nodes, slices.Max(o.held))
 	row("the most after both losses", "%d", slices.Max(o.after))
 	level := func(name string, all series) {
-		steady := all.between(p.settled(), p.changes)
+		steady := all.between(p.settled(), p.changeAt)
 		row(name+" a second: mean, peak, peak over mean", "%.0f, %d, %.2f", steady.mean(), steady.peak(), float64(steady.peak())/steady.mean())
 	}
-	row("first tokens a second while all begin, within "+p.begins.String(), "%.0f", l.cluster[firsts].between(0, p.begins).mean())
+	row("first tokens a second while all begin, within "+p.rampUp.String(), "%.0f", l.cluster[firstTokens].between(0, p.rampUp).mean())
 	level("refreshes in the cluster", l.cluster[refreshes])
 	level("refreshes at the largest authorization server", l.largest)
-	row("refreshes a second of one node: p50, p99, most", "%d, %d, %d", l.seconds.below(0.5), l.seconds.below(0.99), l.seconds.below(1))
+	row("refreshes a second of one node: p50, p99, most", "%d, %d, %d", l.seconds.quantile(0.5), l.seconds.quantile(0.99), l.seconds.quantile(1))
 	level("`tools/list` in the cluster", l.cluster[listings])
 	all := l.cluster[listings].sum()
 	row("of them the list was as before", "%.1f%%", 100*float64(l.unchanged)/float64(all))
-	row("bytes a second of that, with 20 KB a list", "%.0f MB", l.cluster[listings].between(p.settled(), p.changes).mean()*0.02)
-	before, change := l.shared.between(p.settled(), p.changes), l.shared.between(p.changes, p.changes+time.Minute)
+	row("bytes a second of that, with 20 KB a list", "%.0f MB", l.cluster[listings].between(p.settled(), p.changeAt).mean()*0.02)
+	before, change := l.shared.between(p.settled(), p.changeAt), l.shared.between(p.changeAt, p.changeAt+time.Minute)
 	row(fmt.Sprintf("a change that %d keys of one server hear of: `tools/list` a second before, peak", p.shared), "%.0f, %d", before.mean(), change.peak())
 	for i, loss := range []struct {
 		name        string
@@ -49,7 +49,7 @@ func (o outcome) table() string {
 		row("refreshes and `tools/list` a second in the cluster: peaks", "%d, %d",
 			l.cluster[refreshes].between(loss.from, loss.until).peak(), l.cluster[listings].between(loss.from, loss.until).peak())
 	}
-	row("a Run waits for a key whose node was lost: p50, p99, most", "%d ms, %d ms, %d ms", l.outage.below(0.5), l.outage.below(0.99), l.outage.below(1))
-	row("of the keys of nodes that stay, moved", "%d of %d", o.strays, o.looked)
+	row("a Run waits for a key whose node was lost: p50, p99, most", "%d ms, %d ms, %d ms", l.outage.quantile(0.5), l.outage.quantile(0.99), l.outage.quantile(1))
+	row("of the keys of nodes that stay, moved", "%d of %d", o.strays, o.sampled)
 	return rows.String()
 }

@@ -5,16 +5,15 @@ import (
 	"time"
 )
 
-// timeline is a time of its own: what is to happen, in order.
+// timeline is a virtual clock with a queue of scheduled events.
 type timeline struct {
 	now     time.Duration
-	chance  *rand.Rand
+	random  *rand.Rand
 	pending []event // a heap
 	count   uint64
 }
 
-// event is something that happens at a moment. Of two at the same, the one that was set
-// first comes first.
+// event is a scheduled call. Events at the same time run in the order in which they were scheduled.
 type event struct {
 	at     time.Duration
 	number uint64
@@ -25,12 +24,12 @@ func (e event) before(other event) bool {
 	return e.at < other.at || e.at == other.at && e.number < other.number
 }
 
-// begun is when the time of every simulation begins.
-var begun = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+// epoch is the start time of every simulation.
+var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func (t *timeline) Now() time.Time { return begun.Add(t.now) }
+func (t *timeline) Now() time.Time { return epoch.Add(t.now) }
 
-func (t *timeline) Draw(below int64) int64 { return t.chance.Int64N(below) }
+func (t *timeline) Draw(below int64) int64 { return t.random.Int64N(below) }
 
 func (t *timeline) After(wait time.Duration, then func()) {
 	t.count++
@@ -38,23 +37,23 @@ func (t *timeline) After(wait time.Duration, then func()) {
 	at := len(t.pending)
 	t.pending = append(t.pending, added)
 	for at > 0 {
-		above := (at - 1) / 2
-		if !added.before(t.pending[above]) {
+		parent := (at - 1) / 2
+		if !added.before(t.pending[parent]) {
 			break
 		}
-		t.pending[at] = t.pending[above]
-		at = above
+		t.pending[at] = t.pending[parent]
+		at = parent
 	}
 	t.pending[at] = added
 }
 
-// begin goes back to the beginning, where nothing is set.
-func (t *timeline) begin() {
+// reset rewinds the clock and discards all events.
+func (t *timeline) reset() {
 	clear(t.pending)
 	t.now, t.pending = 0, t.pending[:0]
 }
 
-// runUntil has everything happen that comes before a moment.
+// runUntil runs all events scheduled before end.
 func (t *timeline) runUntil(end time.Duration) {
 	for len(t.pending) > 0 && t.pending[0].at < end {
 		next := t.take()
