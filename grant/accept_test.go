@@ -2,10 +2,10 @@ package grant
 
 import "testing"
 
-// A request that left with the token before is answered after one with the present token:
-// the present one was accepted all the same, and nobody is asked to authorize it again.
-func TestALateAnswerToAnOlderTokenSaysNothingOfTheNext(t *testing.T) {
-	keeper, before := newDesk(t).owner("one")
+// A response to a request with the previous token may arrive after one with the current token. The current
+// token must still count as accepted, or the user would be asked to authorize again.
+func TestAccept_IgnoresOlderToken(t *testing.T) {
+	keeper, before := newFixture(t).owner("one")
 	keeper.Accept(before.Version)
 	next, err := keeper.Renew(t.Context(), before.Version, Refusal{})
 	if err != nil {

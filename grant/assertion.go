@@ -17,9 +17,9 @@ func (k *Keeper) usesAssertion() bool {
 
 // requestUnattended requests a token for r with a grant type that needs no user.
 func (k *Keeper) requestUnattended(ctx context.Context, r *record, client oauth.Identity) (oauth.Token, error) {
-	steps := k.boundTo(r.proofKey)
+	oauthClient := k.boundTo(r.proofKey)
 	if !k.usesAssertion() {
-		return steps.ClientCredentials(ctx, r.server, client, r.asked, r.resource)
+		return oauthClient.ClientCredentials(ctx, r.server, client, r.requested, r.resource)
 	}
 	if r.server.Issuer != k.Config.GetIssuer() {
 		return oauth.Token{}, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
@@ -31,7 +31,7 @@ func (k *Keeper) requestUnattended(ctx context.Context, r *record, client oauth.
 	if err != nil {
 		return oauth.Token{}, err
 	}
-	return steps.JWTBearer(ctx, r.server, client, assertion, r.asked, r.resource)
+	return oauthClient.JWTBearer(ctx, r.server, client, assertion, r.requested, r.resource)
 }
 
 // assertion returns the JWT to present. Assertions are short-lived, so none is stored.
@@ -49,13 +49,13 @@ func (k *Keeper) assertion(ctx context.Context, r *record) (secret.Text, error) 
 	}
 	// The operator's issuer and endpoints describe the authorization server, not the provider.
 	issuer := k.Config.GetIdpIssuer()
-	steps := oauth.Client{HTTP: k.HTTP, Resource: issuer, Timeout: k.Timeout, Logger: k.Logger, Override: oauth.Override{Resource: k.Override.Resource}}
-	provider, err := steps.DiscoverServer(ctx, issuer, "")
+	oauthClient := oauth.Client{HTTP: k.HTTP, Resource: issuer, Timeout: k.Timeout, Logger: k.Logger, Override: oauth.Override{Resource: k.Override.Resource}}
+	provider, err := oauthClient.DiscoverServer(ctx, issuer, "")
 	if err != nil {
 		return secret.Text{}, err
 	}
 	client := oauth.Identity{ID: k.Config.GetIdpClientId(), Secret: clientSecret}
-	return steps.ExchangeIDToken(ctx, provider, client, idToken, r.server.Issuer, r.asked, r.resource)
+	return oauthClient.ExchangeIDToken(ctx, provider, client, idToken, r.server.Issuer, r.requested, r.resource)
 }
 
 // resolveJWT reads a credential without the trailing newline that token files often have.

@@ -13,74 +13,73 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
 const (
-	// exchangeTime bounds a request for a token where the options do not.
-	exchangeTime = 15 * time.Second
-	// retryTime is how long an owner that got no answer keeps a refresh token to itself:
-	// it alone may try it again.
-	retryTime = 5 * time.Second
-	// shortestPause and longestPause stand between two looks at another's claim.
-	shortestPause = 25 * time.Millisecond
-	longestPause  = 500 * time.Millisecond
+	defaultTimeout = 15 * time.Second
+	// retryWindow is how long an owner keeps its claim after a refresh got no response. Only that owner may
+	// resend the refresh token.
+	retryWindow = 5 * time.Second
+	// minPoll and maxPoll limit the delay between polls of another owner's claim.
+	minPoll = 25 * time.Millisecond
+	maxPoll = 500 * time.Millisecond
 )
 
-// errSettled says that a record has another version than the one that was to be
-// exchanged: another owner has exchanged it, or it was forgotten.
-var errSettled = errors.New("the grant was refreshed concurrently")
+// errVersionChanged reports that the record no longer has the version to be exchanged, because another owner
+// refreshed it or it was deleted.
+var errVersionChanged = errors.New("the grant was refreshed concurrently")
 
-// doubt is a refresh token that another owner has claimed and of which nothing was
-// heard any more: it may have been sent, and used.
-type doubt struct{ node string }
+// abandonedClaimError reports another owner's claim that expired without an outcome. Its refresh token may
+// have been used.
+type abandonedClaimError struct{ node string }
 
-func (d *doubt) Error() string {
+func (d *abandonedClaimError) Error() string {
 	if d.node == "" {
 		return "the process that was refreshing it"
 	}
 	return fmt.Sprintf("the process on %q that was refreshing it", d.node)
 }
 
-// claim takes the exchange of a grant's record, of which only one owner has it at a
-// time. It waits for the outcome of another's. It fails with errSettled where the
-// record is of another version, with [*doubt], with messages.SupersededError, and
-// otherwise with what may pass. Caller has the exchange.
+// claim acquires the exclusive right to exchange version have of a grant's record. If another owner holds a
+// claim, it waits for the outcome. It returns errVersionChanged, [*abandonedClaimError],
+// messages.SupersededError or a transient error. The caller must hold k.exchanging.
 func (k *Keeper) claim(ctx context.Context, key tokenstore.Key, have uint64) error {
-	wanted := &claim{Name: key.Name, Version: have, Lasts: k.Timeout + storeTime}
-	for pause := shortestPause; ; {
+	wanted := &claim{Name: key.Name, Version: have, Lasts: k.Timeout + storeTimeout}
+	for polls := 0; ; {
 		before := k.owned
 		if before.version == 0 {
 			var err error
-			if before, err = k.newest(ctx); err != nil {
-				return k.unstored(err)
+			if before, err = k.loadOwnership(ctx); err != nil {
+				return k.storeFailure(err)
 			}
-			open, err := k.isOpen(ctx, before)
+			open, err := k.hasOpenClaim(ctx, before)
 			switch {
 			case err != nil:
-				return k.unstored(err)
-			case open && before.ID != k.id && !k.isOver(before):
-				if err := k.wait(ctx, pause); err != nil {
+				return k.storeFailure(err)
+			case open && before.ID != k.id && !k.claimExpired(before):
+				polls++
+				if err := k.wait(ctx, backoff.Exponential(minPoll, maxPoll, polls)); err != nil {
 					return err
 				}
-				pause = min(2*pause, longestPause)
 				continue
 			case open && before.ID != k.id && k.interactive():
-				return &doubt{before.Node}
+				return &abandonedClaimError{before.Node}
 			}
 		}
 		began := time.Now()
-		err := k.follow(ctx, before, wanted, tokenstore.Guard{Key: key, Version: have})
-		switch conflict := met(err); {
-		case err == nil && time.Since(began) < storeTime:
+		err := k.writeOwnership(ctx, before, wanted, tokenstore.Guard{Key: key, Version: have})
+		switch conflict := asConflict(err); {
+		case err == nil && time.Since(began) < storeTimeout:
 			return nil
 		case err == nil:
-			// Others may have counted most of its time already: it is begun again.
+			// The write was slow, so other owners may consider the claim nearly expired. Write it again.
 		case conflict == nil:
-			return k.unstored(err)
+			return k.storeFailure(err)
 		case conflict.Key == key:
-			return errSettled
+			return errVersionChanged
 		case k.owned.version != 0:
 			if err := k.superseded(ctx); err != nil {
 				return err
@@ -89,8 +88,8 @@ func (k *Keeper) claim(ctx context.Context, key tokenstore.Key, have uint64) err
 	}
 }
 
-// isOpen reports whether an exchange was begun of which there is no outcome.
-func (k *Keeper) isOpen(ctx context.Context, of ownership) (bool, error) {
+// hasOpenClaim reports whether an ownership has a claim whose exchange has no outcome yet.
+func (k *Keeper) hasOpenClaim(ctx context.Context, of ownership) (bool, error) {
 	if of.Claim == nil {
 		return false, nil
 	}
@@ -98,84 +97,81 @@ func (k *Keeper) isOpen(ctx context.Context, of ownership) (bool, error) {
 	return stored.Version == of.Claim.Version, err
 }
 
-// isOver reports whether the time of another's claim is up.
-func (k *Keeper) isOver(of ownership) bool {
+// claimExpired reports whether another owner's claim has expired, counting from when k first saw it.
+func (k *Keeper) claimExpired(of ownership) bool {
 	if k.sighted.version != of.version {
 		k.sighted = sighting{of.version, time.Now()}
 	}
 	return time.Since(k.sighted.at) >= of.Claim.Lasts
 }
 
-// wait is between two looks at another's claim. It ends with whoever asked.
+// wait sleeps between polls of another owner's claim. It fails if the caller's context is done.
 func (k *Keeper) wait(ctx context.Context, pause time.Duration) error {
-	asker := askerOf(ctx)
+	caller := callerContext(ctx)
 	select {
 	case <-time.After(pause/2 + rand.N(pause/2)):
 		return nil
-	case <-asker.Done():
+	case <-caller.Done():
 		return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
-			"timed out waiting for another process to obtain the token for server %q", k.Server), asker.Err())
+			"timed out waiting for another process to obtain the token for server %q", k.Server), caller.Err())
 	}
 }
 
-// send makes a request that the grant was claimed for. Where it fails the claim is
-// given back, unless a refresh token may have been used, or the grant is about to be
-// given up.
+// send makes the token request for a claimed grant. On failure it releases the claim, unless the refresh token
+// may have been used or the grant is about to be deleted.
 func (k *Keeper) send(ctx context.Context, request func(ctx context.Context) (oauth.Token, error)) (oauth.Token, error) {
 	var connected atomic.Bool
 	token, err := request(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}))
 	claimed := *k.owned.Claim
-	if k.interactive() && connected.Load() && !isRefused(err) {
+	if k.interactive() && connected.Load() && !isRejected(err) {
 		k.exchanged = claimed
 	}
 	switch {
-	case err == nil, k.interactive() && isVerdict(err):
+	case err == nil, k.interactive() && isInvalidated(err):
 	case k.exchanged.Name == claimed.Name && k.exchanged.Version == claimed.Version:
-		claimed.Lasts = retryTime
-		k.settle(ctx, &claimed)
+		claimed.Lasts = retryWindow
+		k.replaceClaim(ctx, &claimed)
 	default:
-		k.settle(ctx, nil)
+		k.replaceClaim(ctx, nil)
 	}
 	return token, err
 }
 
-// settle leaves another claim in the place of the one that an exchange had, or none.
-// Where that cannot be written the claim ends with its time.
-func (k *Keeper) settle(ctx context.Context, left *claim) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTime)
+// replaceClaim replaces the current claim with next, or releases it if next is nil. If the write fails, the
+// current claim expires on its own.
+func (k *Keeper) replaceClaim(ctx context.Context, next *claim) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 	defer cancel()
-	if err := k.follow(ctx, k.owned, left); err != nil {
+	if err := k.writeOwnership(ctx, k.owned, next); err != nil {
 		k.Logger.Info("cannot release the claim on a grant", zap.String("server", k.Server), zap.Error(err))
 	}
 }
 
-// isVerdict reports whether an authorization server has said that a grant or its
-// client is of no use any more.
-func isVerdict(err error) bool {
+// isInvalidated reports whether the authorization server declared the grant or its client invalid.
+func isInvalidated(err error) bool {
 	_, ended := errors.AsType[*oauth.GrantEnded](err)
 	_, forgotten := errors.AsType[*oauth.ClientForgotten](err)
 	return ended || forgotten
 }
 
-// isRefused reports whether an authorization server has said that it grants nothing,
-// which leaves a refresh token as it is. What stands before it says no such thing of a
-// request that it gave up.
-func isRefused(err error) bool {
-	if later, ok := errors.AsType[*oauth.Temporary](err); ok {
-		switch later.Status {
+// isRejected reports whether the authorization server rejected a request, which leaves the refresh token
+// unused. A timeout or gateway error from a proxy does not count: the server may have processed the request.
+func isRejected(err error) bool {
+	if temporary, ok := errors.AsType[*oauth.Temporary](err); ok {
+		switch temporary.Status {
 		case 0, http.StatusRequestTimeout, http.StatusBadGateway, http.StatusGatewayTimeout:
 			return false
 		}
 		return true
 	}
 	_, denied := errors.AsType[*oauth.Denied](err)
-	return denied || isVerdict(err)
+	return denied || isInvalidated(err)
 }
 
-// doubtful is what is told of a grant in doubt. It is left where it is: its token is
-// good to its end, and the outcome may yet come.
-func (k *Keeper) doubtful(of *doubt, r *record, refusal Refusal) error {
-	if refusal.Status == 0 && !r.spent(time.Now()) {
+// abandonedFailure returns the error for a grant with an abandoned claim. The grant is not deleted, because
+// its access token is valid until it expires and the outcome may still be stored.
+func (k *Keeper) abandonedFailure(of *abandonedClaimError, r *record, refusal Refusal) error {
+	if refusal.Status == 0 && !r.expired(time.Now()) {
 		return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
 			"cannot refresh the token for server %q: %s stopped before storing the response", k.Server, of), nil)
 	}

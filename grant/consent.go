@@ -11,12 +11,12 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// rememberFor is how long a consent that another process may have renewed is taken
-// for the latest. One that is renewed here is known at once.
-const rememberFor = 2 * time.Second
+// consentCacheTTL is how long a cached consent ID is used although another process may have replaced it. A
+// replacement in this process takes effect immediately.
+const consentCacheTTL = 2 * time.Second
 
-// maxRemembered bounds what is remembered; beyond it all is forgotten.
-const maxRemembered = 10_000
+// maxCachedConsents limits the cache, which is cleared when it is full.
+const maxCachedConsents = 10_000
 
 // Consents tracks the latest consent of each grant. The consent ID is part of the pool
 // key, so a session is never reused after another login. It is safe for concurrent use.
@@ -24,26 +24,26 @@ type Consents struct {
 	store tokenstore.Store
 
 	mu    sync.Mutex
-	known map[tokenstore.Key]remembered
+	cache map[tokenstore.Key]cachedConsent
 }
 
-type remembered struct {
+type cachedConsent struct {
 	id   string
 	from time.Time
 }
 
-// NewConsents returns the consents of a store.
+// NewConsents returns a Consents backed by store.
 func NewConsents(store tokenstore.Store) *Consents {
-	return &Consents{store: replacing{store}, known: map[tokenstore.Key]remembered{}}
+	return &Consents{store: overwritingStore{store}, cache: map[tokenstore.Key]cachedConsent{}}
 }
 
 // Latest returns the ID of a grant's latest consent, or "" if there is none.
 func (c *Consents) Latest(ctx context.Context, scope messages.Scope, url string, transport messages.Transport, config *messages.Grant) (string, error) {
 	key := consentKey(scope, url, transport, config)
 	c.mu.Lock()
-	found, known := c.known[key]
+	found, known := c.cache[key]
 	c.mu.Unlock()
-	if known && time.Since(found.from) < rememberFor {
+	if known && time.Since(found.from) < consentCacheTTL {
 		return found.id, nil
 	}
 	stored, err := c.store.Load(ctx, key)
@@ -58,20 +58,19 @@ func (c *Consents) Latest(ctx context.Context, scope messages.Scope, url string,
 func (c *Consents) remember(key tokenstore.Key, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.known) >= maxRemembered {
-		clear(c.known)
+	if len(c.cache) >= maxCachedConsents {
+		clear(c.cache)
 	}
-	c.known[key] = remembered{id, time.Now()}
+	c.cache[key] = cachedConsent{id, time.Now()}
 }
 
-// forget has the next look go to the store.
 func (c *Consents) forget(key tokenstore.Key) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.known, key)
+	delete(c.cache, key)
 }
 
-// renew makes an id the latest, whatever was before.
+// renew stores id as the latest consent, replacing any previous one.
 func (c *Consents) renew(ctx context.Context, store tokenstore.Store, key tokenstore.Key, id string) error {
 	for {
 		stored, err := store.Load(ctx, key)

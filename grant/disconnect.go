@@ -15,8 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// revokeTime bounds the revocation of one grant.
-const revokeTime = 10 * time.Second
+const revokeTimeout = 10 * time.Second
 
 // Forgotten is a deleted grant that can still be revoked.
 type Forgotten struct {
@@ -32,7 +31,7 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 		return nil, err
 	}
 	var all []Forgotten
-	var wrong error
+	var errs error
 	for _, key := range keys {
 		switch {
 		case isGrant(key):
@@ -44,13 +43,13 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 			}
 		case strings.HasPrefix(key.Name, consentPrefix):
 			consents.forget(key)
-		case isOwnership(key): // whoever is exchanging now stores nothing any more
+		case isOwnership(key): // deleting it prevents an exchange in flight from storing its result
 		default:
 			continue
 		}
-		wrong = errors.Join(wrong, store.Delete(ctx, key, 0))
+		errs = errors.Join(errs, store.Delete(ctx, key, 0))
 	}
-	return all, wrong
+	return all, errs
 }
 
 // Tenant returns the grant's tenant.
@@ -62,10 +61,10 @@ func (f Forgotten) URL() string { return f.owner.URL }
 // Revoke revokes the grant's tokens if the authorization server supports it (RFC 7009).
 // Failures are logged.
 func (f Forgotten) Revoke(ctx context.Context, out *http.Client, secrets secret.Resolver, logger *zap.Logger) {
-	ctx, cancel := context.WithTimeout(ctx, revokeTime)
+	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
 	scope := messages.Scope{Tenant: f.owner.Tenant, Principal: f.owner.Principal}
-	client, err := f.record.identified(ctx, secrets, scope)
+	client, err := f.record.resolveClient(ctx, secrets, scope)
 	if err == nil {
 		err = revoke(ctx, &oauth.Client{HTTP: out, Resource: f.owner.URL, Logger: logger}, f.record, client)
 	}
@@ -74,14 +73,14 @@ func (f Forgotten) Revoke(ctx context.Context, out *http.Client, secrets secret.
 	}
 }
 
-// revoke gives both tokens back, the refresh token first: it is worth more.
-func revoke(ctx context.Context, steps *oauth.Client, r *record, client oauth.Identity) error {
+// revoke revokes both tokens, starting with the more valuable refresh token.
+func revoke(ctx context.Context, oauthClient *oauth.Client, r *record, client oauth.Identity) error {
 	if r.server.RevocationEndpoint == "" {
 		return nil
 	}
-	var wrong error
+	var errs error
 	if !r.refresh.IsZero() {
-		wrong = steps.Revoke(ctx, r.server, client, r.refresh, "refresh_token")
+		errs = oauthClient.Revoke(ctx, r.server, client, r.refresh, "refresh_token")
 	}
-	return errors.Join(wrong, steps.Revoke(ctx, r.server, client, r.access, "access_token"))
+	return errors.Join(errs, oauthClient.Revoke(ctx, r.server, client, r.access, "access_token"))
 }

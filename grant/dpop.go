@@ -41,9 +41,9 @@ func (k *Keeper) proofKey(before *record) (*dpop.Key, error) {
 // boundTo returns an OAuth client that binds tokens to key, unless key is nil.
 func (k *Keeper) boundTo(key *dpop.Key) *oauth.Client {
 	if key == nil {
-		return k.steps
+		return k.oauthClient
 	}
-	steps := *k.steps
-	steps.DPoP = dpop.Prover{Key: key, Nonce: &k.proofs.issuerNonce}
-	return &steps
+	oauthClient := *k.oauthClient
+	oauthClient.DPoP = dpop.Prover{Key: key, Nonce: &k.proofs.issuerNonce}
+	return &oauthClient
 }

@@ -5,24 +5,23 @@ import (
 	"time"
 )
 
-// exchangeGrace is how long an exchange goes on after whoever wanted it is gone.
+// exchangeGrace is how long an exchange continues after its caller's context is done.
 const exchangeGrace = 3 * time.Second
 
-// asker is the key of an exchange's context under which that of its asker is.
-type asker struct{}
+type callerKey struct{}
 
-// askerOf is the context of whoever wanted an exchange.
-func askerOf(ctx context.Context) context.Context {
-	if of, ok := ctx.Value(asker{}).(context.Context); ok {
+// callerContext returns the context of the caller that requested an exchange.
+func callerContext(ctx context.Context) context.Context {
+	if of, ok := ctx.Value(callerKey{}).(context.Context); ok {
 		return of
 	}
 	return ctx
 }
 
-// exchange runs what an authorization server does not do a second time, such as
-// rotating a refresh token, together with the storing of what came of it: one at a
-// time, and seen through although ctx is cancelled meanwhile, because its asker was
-// restarted or the process ends. ctx bounds the wait for the one before.
+// exchange runs work, which makes a request that cannot be repeated, such as rotating a refresh token, and
+// stores the result. Exchanges run one at a time, and ctx limits the wait for the previous one. Once started,
+// work continues for exchangeGrace after ctx is cancelled, as happens when the caller restarts or the process
+// shuts down.
 func (k *Keeper) exchange(ctx context.Context, work func(ctx context.Context) (Token, error)) (Token, error) {
 	select {
 	case k.exchanging <- struct{}{}:
@@ -40,15 +39,15 @@ func (k *Keeper) exchange(ctx context.Context, work func(ctx context.Context) (T
 		}
 		defer leave()
 	}
-	through, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(ctx), asker{}, ctx))
+	detached, cancel := context.WithCancel(context.WithValue(context.WithoutCancel(ctx), callerKey{}, ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
 		select {
 		case <-time.After(exchangeGrace):
 			cancel()
-		case <-through.Done():
+		case <-detached.Done():
 		}
 	})
 	defer stop()
-	return work(through)
+	return work(detached)
 }

@@ -50,33 +50,32 @@ type Options struct {
 // Keeper manages the grant of one pool key in one process. It is safe for concurrent use.
 type Keeper struct {
 	Options
-	steps  *oauth.Client
-	proofs proofState
-	// present is the grant whose token is handed out; nil when there is none.
-	present atomic.Pointer[record]
-	// restored is closed once it is known whether a grant was stored.
+	oauthClient *oauth.Client
+	proofs      proofState
+	// current is the grant whose token is in use, or nil.
+	current atomic.Pointer[record]
+	// restored is closed when the first call to Restore returns.
 	restored chan struct{}
 	once     sync.Once
-	// exchanging is held by the one exchange that there is at a time. It guards what
-	// follows.
+	// exchanging is a semaphore held during an exchange. It guards the fields from id to sighted.
 	exchanging chan struct{}
-	// id is this keeper's among all owners of the grant.
+	// id distinguishes this Keeper from the grant's other owners.
 	id string
-	// owned is the ownership that was written here and was the newest when this was last
-	// known; zero for none. followed says that another's came after one of this keeper.
-	owned    ownership
-	followed bool
-	// exchanged is the last claim whose refresh token may have been used: it is not given
-	// back any more, whatever becomes of the requests that follow.
+	// owned is this Keeper's ownership record, or zero if it has none or knows that it was replaced.
+	// wasSuperseded reports that another owner has taken over from this Keeper.
+	owned         ownership
+	wasSuperseded bool
+	// exchanged is the last claim whose refresh token may have been used. That claim is never released,
+	// whatever the outcome of later requests.
 	exchanged claim
-	// unsaved is what an exchange obtained and the store did not take; nil for nothing. The
-	// refresh token before it has been used, so it is stored before anything else is done.
+	// unsaved is an exchange result that could not be stored, or nil. The previous refresh token has been
+	// used, so the next renewal stores this result first.
 	unsaved *unsaved
-	// sighted is the ownership of another that was last waited for.
+	// sighted records when this Keeper first saw the other owner's claim that it last waited for.
 	sighted sighting
 
-	// used and accepted are the versions of the last token that was handed out, and of
-	// the last that a server took.
+	// used is the version of the last token that Value returned, and accepted that of the last token that the
+	// server accepted.
 	used, accepted atomic.Uint64
 }
 
@@ -91,7 +90,7 @@ type Token struct {
 	Renewable         bool
 }
 
-// Refusal is a response that demands a token.
+// Refusal is an MCP server's response that demands a token.
 type Refusal struct {
 	Status    int
 	Challenge []string
@@ -103,22 +102,21 @@ func NewKeeper(options Options) *Keeper {
 		options.Logger = zap.NewNop()
 	}
 	if options.Timeout <= 0 {
-		options.Timeout = exchangeTime
+		options.Timeout = defaultTimeout
 	}
-	options.Store = replacing{options.Store}
+	options.Store = overwritingStore{options.Store}
 	return &Keeper{
 		Options: options, restored: make(chan struct{}), exchanging: make(chan struct{}, 1), id: rand.Text(),
-		steps: &oauth.Client{
+		oauthClient: &oauth.Client{
 			HTTP: options.HTTP, Resource: options.Key.URL(), Timeout: options.Timeout,
 			Override: options.Override, Logger: options.Logger,
 		},
 	}
 }
 
-// interactive says that the grant begins with a person's consent.
 func (k *Keeper) interactive() bool { return k.Config.GetType() == authorizationCode }
 
-// The grants, as messages name them.
+// Grant types, as they appear in messages.Grant.
 const (
 	authorizationCode = "authorization_code"
 	clientCredentials = "client_credentials"
@@ -139,21 +137,21 @@ func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
 			return secret.Text{}, 0, ctx.Err()
 		}
 	}
-	present := k.present.Load()
+	current := k.current.Load()
 	switch {
-	case present == nil:
+	case current == nil:
 		return secret.Text{}, 0, nil
-	case present.spent(time.Now()):
-		return secret.Text{}, 0, &messages.TokenSpentError{Version: present.version}
+	case current.expired(time.Now()):
+		return secret.Text{}, 0, &messages.TokenSpentError{Version: current.version}
 	}
-	k.used.Store(present.version)
-	return present.access, present.version, nil
+	k.used.Store(current.version)
+	return current.access, current.version, nil
 }
 
 // Accept records that the server accepted a token. Versions other than the current one are
 // ignored.
 func (k *Keeper) Accept(version uint64) {
-	if present := k.present.Load(); present != nil && present.version == version && k.accepted.Load() != version {
+	if current := k.current.Load(); current != nil && current.version == version && k.accepted.Load() != version {
 		k.accepted.Store(version)
 	}
 }
@@ -168,10 +166,10 @@ func (k *Keeper) Accepted(version uint64) bool { return k.accepted.Load() == ver
 // owner finds out on its next write.
 func (k *Keeper) Restore(ctx context.Context) (Token, error) {
 	defer k.once.Do(func() { close(k.restored) })
-	k.begin(ctx)
+	k.takeOwnership(ctx)
 	keys, err := k.Store.List(ctx, ownerOf(k.Key))
 	if err != nil {
-		return Token{}, k.unstored(err)
+		return Token{}, k.storeFailure(err)
 	}
 	var latest *record
 	for _, key := range keys {
@@ -180,7 +178,7 @@ func (k *Keeper) Restore(ctx context.Context) (Token, error) {
 		}
 		found, err := k.load(ctx, key)
 		if err != nil {
-			return Token{}, k.unstored(err)
+			return Token{}, k.storeFailure(err)
 		}
 		if found != nil && (latest == nil || found.obtained.After(latest.obtained)) {
 			latest = found
@@ -189,7 +187,7 @@ func (k *Keeper) Restore(ctx context.Context) (Token, error) {
 	if latest == nil {
 		return Token{}, nil
 	}
-	return k.hold(latest), nil
+	return k.setCurrent(latest), nil
 }
 
 func (k *Keeper) load(ctx context.Context, key tokenstore.Key) (*record, error) {
@@ -200,8 +198,8 @@ func (k *Keeper) load(ctx context.Context, key tokenstore.Key) (*record, error) 
 	return decode(stored)
 }
 
-// unstored is a store that fails, which may pass.
-func (k *Keeper) unstored(err error) error {
+// storeFailure wraps a token store error as a transient failure.
+func (k *Keeper) storeFailure(err error) error {
 	if errors.Is(err, tokenstore.ErrAway) {
 		err = messages.OwnFault(err)
 	}
@@ -209,29 +207,26 @@ func (k *Keeper) unstored(err error) error {
 		fmt.Sprintf("cannot access the grant for server %q in the token store", k.Server), err)
 }
 
-// hold makes a stored grant the present one.
-func (k *Keeper) hold(r *record) Token {
+func (k *Keeper) setCurrent(r *record) Token {
 	k.proofs.key.Store(r.proofKey)
-	k.present.Store(r)
+	k.current.Store(r)
 	return Token{
 		Version: r.version, Issuer: r.server.Issuer, Scopes: r.scopes, Tried: r.tried, Obtained: r.obtained, Expires: r.expires,
 		Renewable: !k.interactive() || !r.refresh.IsZero(),
 	}
 }
 
-// drop lets go of the present grant.
-func (k *Keeper) drop() { k.present.Store(nil) }
+func (k *Keeper) clearCurrent() { k.current.Store(nil) }
 
-// unsaved is a grant that is not stored, and the one that it follows.
+// unsaved is a grant that has not been stored yet, and the grant that it replaces.
 type unsaved struct{ next, before *record }
 
-// save stores a grant over the one that it follows, nil for none, and makes it the
-// present one. Where another owner has written meanwhile, its grant is the one, and
-// ours is given back. Caller has claimed it.
+// save stores next in place of before, which may be nil, and makes it the current grant. If another owner has
+// written in the meantime, see resolveConflict. The caller must hold the claim.
 func (k *Keeper) save(ctx context.Context, next, before *record) (Token, error) {
 	value, err := next.encode()
 	if err != nil {
-		return Token{}, k.unstored(err)
+		return Token{}, k.storeFailure(err)
 	}
 	key, have := keyOf(k.Key, next.server.Issuer), uint64(0)
 	if before != nil && before.server.Issuer == next.server.Issuer {
@@ -239,19 +234,19 @@ func (k *Keeper) save(ctx context.Context, next, before *record) (Token, error) 
 	}
 	k.unsaved = nil
 	version, err := k.persist(ctx, k.Store, key, have, value, k.guard())
-	if met(err) != nil {
-		return k.yield(ctx, key, have, next, err)
+	if asConflict(err) != nil {
+		return k.resolveConflict(ctx, key, have, next, err)
 	}
 	if err != nil {
 		if have != 0 {
 			k.unsaved = &unsaved{next, before}
 		}
-		return Token{}, k.unstored(err)
+		return Token{}, k.storeFailure(err)
 	}
 	next.version = version
-	token := k.hold(next)
+	token := k.setCurrent(next)
 	if before != nil && have == 0 {
-		// The grant of the authorization server before is of no use any more.
+		// The issuer has changed, so the previous grant is obsolete.
 		if err := k.Store.Delete(ctx, keyOf(k.Key, before.server.Issuer), before.version); err != nil {
 			k.Logger.Info("cannot delete a replaced grant", zap.String("server", k.Server), zap.Error(err))
 		}
@@ -259,54 +254,53 @@ func (k *Keeper) save(ctx context.Context, next, before *record) (Token, error) 
 	return token, nil
 }
 
-// storePause is between two attempts to store what cannot be had a second time.
-const storePause = 100 * time.Millisecond
+const storeRetryDelay = 100 * time.Millisecond
 
-// persist stores a value, again and again until ctx ends: a refresh token that was
-// rotated and is not stored is lost.
+// persist stores a value, retrying until ctx is done, because a rotated refresh token cannot be obtained
+// again.
 func (k *Keeper) persist(ctx context.Context, store tokenstore.Store, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
 	for {
 		version, err := store.Swap(ctx, key, have, value, guards...)
-		if err == nil || met(err) != nil || errors.Is(err, errDisconnected) {
+		if err == nil || asConflict(err) != nil || errors.Is(err, errDisconnected) {
 			return version, err
 		}
 		k.Logger.Error("cannot store a token", zap.String("server", k.Server), zap.Error(err))
 		select {
-		case <-time.After(storePause):
+		case <-time.After(storeRetryDelay):
 		case <-ctx.Done():
 			return 0, err
 		}
 	}
 }
 
-// yield takes over what another owner has stored, and gives back what was obtained
-// for nothing.
-func (k *Keeper) yield(ctx context.Context, key tokenstore.Key, have uint64, ours *record, conflict error) (Token, error) {
+// resolveConflict handles a conflicting write of ours. It adopts a newer grant that another owner has stored.
+// If there is none, it revokes ours and fails.
+func (k *Keeper) resolveConflict(ctx context.Context, key tokenstore.Key, have uint64, ours *record, conflict error) (Token, error) {
 	theirs, err := k.load(ctx, key)
 	switch {
 	case err != nil:
-		return Token{}, k.unstored(err)
+		return Token{}, k.storeFailure(err)
 	case theirs != nil && theirs.version != have:
-		return k.hold(theirs), nil
+		return k.setCurrent(theirs), nil
 	}
 	superseded := k.superseded(ctx)
 	k.revoke(ctx, ours)
 	switch {
 	case theirs == nil:
-		k.drop()
-		return Token{}, k.forgotten(ctx)
+		k.clearCurrent()
+		return Token{}, k.deletedFailure(ctx)
 	case superseded != nil:
-		return Token{}, superseded // it has claimed what is stored
+		return Token{}, superseded // the new owner has claimed the stored grant
 	default:
-		return Token{}, k.unstored(conflict)
+		return Token{}, k.storeFailure(conflict)
 	}
 }
 
-// forgotten is a grant that is not stored any more: it was disconnected, or another
-// consent has taken its place.
-func (k *Keeper) forgotten(ctx context.Context) error {
+// deletedFailure returns the error for a grant that is no longer stored, because it was disconnected or
+// replaced by another consent.
+func (k *Keeper) deletedFailure(ctx context.Context) error {
 	if k.interactive() {
-		if moved, err := k.moved(ctx); moved || err != nil {
+		if moved, err := k.consentChanged(ctx); moved || err != nil {
 			return err
 		}
 	}
@@ -314,18 +308,18 @@ func (k *Keeper) forgotten(ctx context.Context) error {
 		fmt.Sprintf("the grant for server %q was deleted; authorize again", k.Server), nil)
 }
 
-// moved says with [messages.ErrStaleKey] that the grant stands on another consent
-// than the key's.
-func (k *Keeper) moved(ctx context.Context) (bool, error) {
+// consentChanged reports whether the latest consent differs from the pool key's. If so, it drops the current
+// grant and returns [messages.ErrStaleKey].
+func (k *Keeper) consentChanged(ctx context.Context) (bool, error) {
 	key := consentKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), k.Config)
 	stored, err := k.Store.Load(ctx, key)
 	if err != nil {
-		return false, k.unstored(err)
+		return false, k.storeFailure(err)
 	}
 	if string(stored.Value) == k.Config.GetConsent() {
 		return false, nil
 	}
 	k.Consents.forget(key)
-	k.drop()
+	k.clearCurrent()
 	return true, messages.ErrStaleKey
 }

@@ -22,21 +22,21 @@ import (
 // plus the scopes of the Spec and the challenge. Only if all are empty does it request
 // those in the resource metadata.
 //
-// If person is true it may request consent. After a consent it returns
+// If allowConsent is true it may request consent. After a consent it returns
 // [messages.ErrStaleKey], because the grant has a new pool key.
-func (k *Keeper) Obtain(ctx context.Context, wanted []string, refusal Refusal, person bool) (Token, error) {
+func (k *Keeper) Obtain(ctx context.Context, wanted []string, refusal Refusal, allowConsent bool) (Token, error) {
 	if k.interactive() {
-		return k.obtain(ctx, wanted, refusal, person) // a person may take long, and tokens are refreshed meanwhile
+		return k.obtain(ctx, wanted, refusal, allowConsent) // consent can be slow and must not block refreshes
 	}
-	return k.exchange(ctx, func(ctx context.Context) (Token, error) { return k.obtain(ctx, wanted, refusal, person) })
+	return k.exchange(ctx, func(ctx context.Context) (Token, error) { return k.obtain(ctx, wanted, refusal, allowConsent) })
 }
 
-func (k *Keeper) obtain(ctx context.Context, wanted []string, refusal Refusal, person bool) (Token, error) {
+func (k *Keeper) obtain(ctx context.Context, wanted []string, refusal Refusal, allowConsent bool) (Token, error) {
 	if k.interactive() {
-		if moved, err := k.moved(ctx); moved || err != nil {
+		if moved, err := k.consentChanged(ctx); moved || err != nil {
 			return Token{}, err
 		}
-		if !person {
+		if !allowConsent {
 			return Token{}, failure.New(failure.KindAuthorizationRequired,
 				fmt.Sprintf("server %q requires user authorization", k.Server), nil)
 		}
@@ -51,50 +51,47 @@ func (k *Keeper) obtain(ctx context.Context, wanted []string, refusal Refusal, p
 		scopes = union(resource.Scopes, nil)
 	}
 	if k.interactive() {
-		return Token{}, k.askPerson(ctx, server, resource, scopes, refusal)
+		return Token{}, k.requestConsent(ctx, server, resource, scopes, refusal)
 	}
 	return k.obtainAsClient(ctx, server, resource, scopes, refusal)
 }
 
-// union is the scopes of both, sorted.
 func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// discover finds the authorization server, and what the server says of itself as a
-// resource.
 func (k *Keeper) discover(ctx context.Context, challenge oauth.Challenge) (oauth.Server, oauth.ProtectedResource, error) {
 	issuer := k.Config.GetIssuer()
-	server, resource, err := k.steps.Discover(ctx, challenge, issuer, k.interactive())
+	server, resource, err := k.oauthClient.Discover(ctx, challenge, issuer, k.interactive())
 	if err == nil && k.usesAssertion() && resource.From == "" && k.Override.TokenEndpoint == "" && server.Issuer == issuer {
 		// Without resource metadata the endpoints came from the MCP server, which can claim
-		// any issuer. Only the issuer itself may say where its assertions go.
-		server, err = k.steps.DiscoverServer(ctx, issuer, "")
+		// any issuer. Only the issuer itself may specify where its assertions go.
+		server, err = k.oauthClient.DiscoverServer(ctx, issuer, "")
 	}
 	return server, resource, err
 }
 
-// obtainAsClient gets a token by the client's own credentials (RFC 6749 section
-// 4.4). A client that the authorization server has forgotten is registered again,
-// once.
+// obtainAsClient obtains a token with a grant type that needs no user, such as client credentials (RFC 6749
+// section 4.4). If the authorization server no longer knows a dynamically registered client, it registers
+// again, once.
 func (k *Keeper) obtainAsClient(ctx context.Context, server oauth.Server, resource oauth.ProtectedResource, scopes []string, refusal Refusal) (Token, error) {
 	for again := false; ; {
 		client, registered, err := k.identity(ctx, server, nil)
 		if err != nil {
 			return Token{}, err
 		}
-		before, have, err := k.before(ctx, server)
+		before, have, err := k.previous(ctx, server)
 		if err != nil {
 			return Token{}, err
 		}
-		if k.isAnothers(before, have, scopes) {
-			return k.hold(before), nil
+		if k.canAdopt(before, have, scopes) {
+			return k.setCurrent(before), nil
 		}
 		next := k.newRecord(server, client, registered, nil, resource.Resource, scopes)
 		if next.proofKey, err = k.proofKey(before); err != nil {
 			return Token{}, err
 		}
-		if err := k.claim(ctx, keyOf(k.Key, server.Issuer), have); errors.Is(err, errSettled) {
+		if err := k.claim(ctx, keyOf(k.Key, server.Issuer), have); errors.Is(err, errVersionChanged) {
 			continue
 		} else if err != nil {
 			return Token{}, err
@@ -105,39 +102,37 @@ func (k *Keeper) obtainAsClient(ctx context.Context, server oauth.Server, resour
 		if _, forgotten := errors.AsType[*oauth.ClientForgotten](err); forgotten && registered && !again {
 			again = true
 			if err := k.Registrations.forget(ctx, k.Key.Scope().Tenant, server, k.registration(nil), client.ID); err != nil {
-				return Token{}, k.unstored(err)
+				return Token{}, k.storeFailure(err)
 			}
 			continue
 		}
 		if err != nil {
 			return Token{}, err
 		}
-		next.take(token, time.Now())
+		next.applyToken(token, time.Now())
 		next.tried = k.tried(scopes, refusal)
 		return k.save(ctx, next, before)
 	}
 }
 
-// isAnothers reports whether a stored grant is one that another owner has obtained
-// since, and gives what is wanted here.
-func (k *Keeper) isAnothers(stored *record, version uint64, scopes []string) bool {
-	present := k.present.Load()
-	return version != 0 && (present == nil || present.version != version) && !stored.spent(time.Now()) &&
-		!slices.ContainsFunc(scopes, func(one string) bool { return !slices.Contains(stored.asked, one) })
+// canAdopt reports whether a stored grant was obtained by another owner, has not expired and covers scopes.
+func (k *Keeper) canAdopt(stored *record, version uint64, scopes []string) bool {
+	current := k.current.Load()
+	return version != 0 && (current == nil || current.version != version) && !stored.expired(time.Now()) &&
+		!slices.ContainsFunc(scopes, func(one string) bool { return !slices.Contains(stored.requested, one) })
 }
 
-// newRecord returns the record of a grant that has no token yet.
 func (k *Keeper) newRecord(server oauth.Server, client oauth.Identity, registered bool, redirectURIs []string, resource string, scopes []string) *record {
 	return &record{
-		server: server, client: client, registered: registered, redirectURIs: redirectURIs, resource: resource, asked: scopes,
+		server: server, client: client, registered: registered, redirectURIs: redirectURIs, resource: resource, requested: scopes,
 		secretName: k.Config.GetClientSecretCredential(), keyName: k.Config.GetPrivateKeyCredential(),
 	}
 }
 
-// tried is what a grant remembers of the scopes that were missing before it: the owner
-// of the one that follows would ask for them again, and again.
+// tried returns the scopes requested in step-ups so far. The new grant records them so that its owner does not
+// request them again in a loop.
 func (k *Keeper) tried(scopes []string, refusal Refusal) []string {
-	before := k.present.Load()
+	before := k.current.Load()
 	switch {
 	case before == nil:
 		return nil
@@ -148,48 +143,47 @@ func (k *Keeper) tried(scopes []string, refusal Refusal) []string {
 	}
 }
 
-// before is the grant that a new one takes the place of, nil for none, and the version
-// at which it is stored with the same authorization server; 0 for not at all.
-func (k *Keeper) before(ctx context.Context, server oauth.Server) (*record, uint64, error) {
+// previous returns the grant that a new one replaces, or nil, and its stored version. The version is 0 if no
+// grant is stored for this authorization server.
+func (k *Keeper) previous(ctx context.Context, server oauth.Server) (*record, uint64, error) {
 	stored, err := k.load(ctx, keyOf(k.Key, server.Issuer))
 	switch {
 	case err != nil:
-		return nil, 0, k.unstored(err)
+		return nil, 0, k.storeFailure(err)
 	case stored != nil:
 		return stored, stored.version, nil
 	}
-	if former := k.present.Load(); former != nil && former.server.Issuer != server.Issuer {
+	if former := k.current.Load(); former != nil && former.server.Issuer != server.Issuer {
 		return former, 0, nil
 	}
 	return nil, 0, nil
 }
 
-// identity is who the client is to an authorization server: its metadata document
-// where that is taken, else what was registered beforehand, else what is registered
-// now (MCP, "Client Registration Approaches").
+// identity returns the client's identity at an authorization server. It prefers a client ID metadata document,
+// then a preregistered client, then dynamic registration (MCP, "Client Registration Approaches").
 func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs []string) (client oauth.Identity, registered bool, err error) {
 	clientSecret, key, err := credentials(ctx, k.Secrets, k.Key.Scope(), k.Config.GetClientSecretCredential(), k.Config.GetPrivateKeyCredential())
 	if err != nil {
 		return client, false, err
 	}
-	asked := k.Config.GetTokenEndpointAuthMethod()
+	requested := k.Config.GetTokenEndpointAuthMethod()
 	switch {
 	case k.Config.GetClientIdMetadataUrl() != "" && server.ClientIDMetadataDocuments:
-		method, err := oauth.AuthMethod(asked, false, !key.IsZero(), server)
+		method, err := oauth.AuthMethod(requested, false, !key.IsZero(), server)
 		return oauth.Identity{ID: k.Config.GetClientIdMetadataUrl(), Key: key, Method: method}, false, err
 	case k.Config.GetClientId() != "":
 		if server.Issuer != k.Config.GetIssuer() {
 			return client, false, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
 				"the client for server %q is registered with %s, but the authorization server is %s", k.Server, k.Config.GetIssuer(), server.Issuer), nil)
 		}
-		method, err := oauth.AuthMethod(asked, !clientSecret.IsZero(), !key.IsZero(), server)
+		method, err := oauth.AuthMethod(requested, !clientSecret.IsZero(), !key.IsZero(), server)
 		return oauth.Identity{ID: k.Config.GetClientId(), Secret: clientSecret, Key: key, Method: method}, false, err
 	case k.Config.GetType() == jwtBearer:
 		return oauth.Identity{Method: methodNone}, false, nil // the assertion identifies the workload
 	case k.Config.GetAllowRegistration() && !k.usesAssertion() && server.RegistrationEndpoint != "":
-		client, err := k.Registrations.client(ctx, k.whileOwned(ctx, k.Registrations.store), k.steps, k.Key.Scope().Tenant, server, k.registration(redirectURIs))
+		client, err := k.Registrations.client(ctx, k.whileOwned(ctx, k.Registrations.store), k.oauthClient, k.Key.Scope().Tenant, server, k.registration(redirectURIs))
 		if errors.Is(err, tokenstore.ErrAway) {
-			err = k.unstored(err)
+			err = k.storeFailure(err)
 		}
 		return client, true, err
 	default:
@@ -198,29 +192,27 @@ func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs
 	}
 }
 
-// registration is what is asked for where a client has to be registered.
 func (k *Keeper) registration(redirectURIs []string) oauth.Registration {
-	asked := oauth.Registration{
+	requested := oauth.Registration{
 		Name: k.Config.GetClientName(), ApplicationType: k.Config.GetApplicationType(),
 		GrantTypes: []string{clientCredentials}, AuthMethod: k.Config.GetTokenEndpointAuthMethod(),
 	}
 	if k.interactive() {
-		asked.RedirectURIs = redirectURIs
-		asked.GrantTypes = []string{authorizationCode, "refresh_token"}
+		requested.RedirectURIs = redirectURIs
+		requested.GrantTypes = []string{authorizationCode, "refresh_token"}
 	}
-	return asked
+	return requested
 }
 
 const (
-	// offlineAccess is asked for where it is offered, for the sake of a refresh token.
+	// offlineAccess is the scope that yields a refresh token. It is requested if the server supports it.
 	offlineAccess = "offline_access"
-	// maxStrays bounds the callbacks of one flow that do not belong to it.
-	maxStrays = 16
+	// maxStrayCallbacks limits the callbacks with a wrong state that one flow tolerates.
+	maxStrayCallbacks = 16
 )
 
-// askPerson runs one flow of the authorization code grant, with PKCE. Its end, when
-// it ends well, is [messages.ErrStaleKey].
-func (k *Keeper) askPerson(ctx context.Context, server oauth.Server, resource oauth.ProtectedResource, scopes []string, refusal Refusal) (outcome error) {
+// requestConsent runs one authorization code flow with PKCE. On success it returns [messages.ErrStaleKey].
+func (k *Keeper) requestConsent(ctx context.Context, server oauth.Server, resource oauth.ProtectedResource, scopes []string, refusal Refusal) (outcome error) {
 	if slices.Contains(server.ScopesSupported, offlineAccess) {
 		scopes = union(scopes, []string{offlineAccess})
 	}
@@ -230,14 +222,14 @@ func (k *Keeper) askPerson(ctx context.Context, server oauth.Server, resource oa
 		RedirectURIs: k.Config.GetRedirectUris(), Until: until,
 	})
 	if err != nil {
-		return k.unasked(err)
+		return k.consentFailure(err)
 	}
 	defer func() {
-		told := outcome
+		result := outcome
 		if errors.Is(outcome, messages.ErrStaleKey) {
-			told = nil
+			result = nil
 		}
-		redirection.Finish(told)
+		redirection.Finish(result)
 	}()
 	uris := []string{redirection.RedirectURI()}
 	client, registered, err := k.identity(ctx, server, uris)
@@ -250,8 +242,8 @@ func (k *Keeper) askPerson(ctx context.Context, server oauth.Server, resource oa
 		return err
 	}
 	code, err := k.consent(ctx, redirection, server, client, flow, resource.Resource, scopes)
-	// The program that asks may have less patience than the flow.
-	unreturned := errors.Is(err, context.DeadlineExceeded)
+	// The Redirect may time out before the flow's deadline.
+	noCallback := errors.Is(err, context.DeadlineExceeded)
 	if err == nil {
 		_, err = k.exchange(ctx, func(ctx context.Context) (Token, error) {
 			token, err := k.boundTo(flow.proofKey).Exchange(ctx, server, client, code, flow.verifier, flow.redirectURI, resource.Resource)
@@ -260,31 +252,31 @@ func (k *Keeper) askPerson(ctx context.Context, server oauth.Server, resource oa
 			}
 			next := k.newRecord(server, client, registered, uris, resource.Resource, scopes)
 			next.proofKey = flow.proofKey
-			next.take(token, time.Now())
+			next.applyToken(token, time.Now())
 			next.tried = k.tried(scopes, refusal)
-			return Token{}, k.moveOn(ctx, next)
+			return Token{}, k.saveConsent(ctx, next)
 		})
 		if errors.Is(err, messages.ErrStaleKey) {
 			return err
 		}
 	}
-	// A page that never returned, or a client that is not known: it is registered anew
-	// by the next flow.
+	// If no callback arrived or the client is unknown, the registration may be invalid. Delete it so that the
+	// next flow registers again.
 	_, forgotten := errors.AsType[*oauth.ClientForgotten](err)
-	if registered && (forgotten || unreturned || ctx.Err() != nil) {
-		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTime)
+	if registered && (forgotten || noCallback || ctx.Err() != nil) {
+		clean, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
 		defer cancel()
 		if err := k.Registrations.forget(clean, k.Key.Scope().Tenant, server, k.registration(uris), client.ID); err != nil {
 			k.Logger.Info("cannot delete a client registration", zap.String("server", k.Server), zap.Error(err))
 		}
 	}
-	return k.unasked(err)
+	return k.consentFailure(err)
 }
 
-// storeTime bounds what is written to the store after a flow's own time is up.
-const storeTime = 5 * time.Second
+// storeTimeout limits store writes that must proceed after the caller's deadline.
+const storeTimeout = 5 * time.Second
 
-// flow is what belongs to one flow alone and is never used again.
+// flow holds the single-use values of one authorization code flow.
 type flow struct {
 	state, verifier, redirectURI string
 	proofKey                     *dpop.Key
@@ -301,7 +293,7 @@ func (k *Keeper) consent(ctx context.Context, redirection Redirection, server oa
 	if err := redirection.Visit(ctx, page); err != nil {
 		return "", err
 	}
-	for range maxStrays {
+	for range maxStrayCallbacks {
 		callback, err := redirection.Callback(ctx)
 		if err != nil {
 			return "", err
@@ -316,8 +308,8 @@ func (k *Keeper) consent(ctx context.Context, redirection Redirection, server oa
 		fmt.Sprintf("authorization for server %q received too many callbacks with the wrong state", k.Server), nil)
 }
 
-// unasked is why no person has consented, in a sentence.
-func (k *Keeper) unasked(err error) error {
+// consentFailure converts the error of a consent flow to a failure that can be shown to the user.
+func (k *Keeper) consentFailure(err error) error {
 	if known, ok := errors.AsType[failure.Failure](err); ok && failure.KindOf(err) != failure.KindInternal {
 		return known
 	}
@@ -329,9 +321,9 @@ func (k *Keeper) unasked(err error) error {
 		fmt.Sprintf("authorization for server %q %s", k.Server, reason), err)
 }
 
-// moveOn stores the grant of a new consent under the key of that consent, and has
-// that consent be the latest.
-func (k *Keeper) moveOn(ctx context.Context, next *record) error {
+// saveConsent stores the grant of a new consent under that consent's pool key, and makes the consent the
+// latest. On success it returns [messages.ErrStaleKey].
+func (k *Keeper) saveConsent(ctx context.Context, next *record) error {
 	moved := proto.CloneOf(k.Config)
 	moved.Consent = newConsent()
 	key, err := messages.NewPoolKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), moved.Identity())
@@ -340,18 +332,18 @@ func (k *Keeper) moveOn(ctx context.Context, next *record) error {
 	}
 	value, err := next.encode()
 	if err != nil {
-		return k.unstored(err)
+		return k.storeFailure(err)
 	}
 	if _, err := k.persist(ctx, k.whileOwned(ctx, k.Store), keyOf(key, next.server.Issuer), 0, value); err != nil {
 		if errors.Is(err, errDisconnected) {
 			k.revoke(ctx, next)
 		}
-		return k.unstored(err)
+		return k.storeFailure(err)
 	}
 	if err := k.Consents.renew(ctx, k.whileOwned(ctx, k.Consents.store), consentKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), k.Config), moved.Consent); err != nil {
-		return k.unstored(err)
+		return k.storeFailure(err)
 	}
-	if former := k.present.Swap(nil); former != nil {
+	if former := k.current.Swap(nil); former != nil {
 		if err := k.Store.Delete(ctx, keyOf(k.Key, former.server.Issuer), 0); err != nil {
 			k.Logger.Info("cannot delete a replaced grant", zap.String("server", k.Server), zap.Error(err))
 		}

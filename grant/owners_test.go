@@ -25,118 +25,112 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// move is what befalls an owner at its next step.
-type move int
+// fault is what happens to an owner at its next step.
+type fault int
 
 const (
-	goOn move = iota
-	// crashBefore and crashAfter end its process beside the step.
+	noFault fault = iota
+	// crashBefore and crashAfter kill the process before or after the step.
 	crashBefore
 	crashAfter
-	// lose makes a change or delivers a request, and loses the answer.
-	lose
-	// unreached delivers no request.
-	unreached
-	// busy and broken answer a request with 429 and 503 and do nothing.
-	busy
-	broken
-	// pass is no step of an owner: time passes, longer than any claim lasts.
-	pass
-	moves
+	// loseResponse performs the write or request, but loses the response.
+	loseResponse
+	refuseConnection
+	// rateLimit and unavailable respond with 429 and 503 without processing the request.
+	rateLimit
+	unavailable
+	// timePasses advances the clock beyond any claim's lifetime. No owner takes a step.
+	timePasses
+	faultCount
 )
 
-// play is what happens in one story, in its order; then all goes well.
-type play struct {
+// schedule is the sequence of steps in one test case. No faults occur after it ends.
+type schedule struct {
 	interactive bool
 	owners      int
 	steps       []step
 }
 
 type step struct {
-	// who is drawn among those who are about to do something.
+	// who selects one of the processes that are waiting to take a step.
 	who  int
-	what move
+	what fault
 }
 
-func plays(t *rapid.T) play {
-	return play{
+func drawSchedule(t *rapid.T) schedule {
+	return schedule{
 		interactive: rapid.Bool().Draw(t, "interactive"), owners: rapid.IntRange(2, 3).Draw(t, "owners"),
 		steps: rapid.SliceOfN(rapid.Custom(func(t *rapid.T) step {
-			what := goOn
+			what := noFault
 			if rapid.IntRange(0, 3).Draw(t, "calm") == 0 {
-				what = move(rapid.IntRange(0, int(moves)-1).Draw(t, "what"))
+				what = fault(rapid.IntRange(0, int(faultCount)-1).Draw(t, "what"))
 			}
 			return step{rapid.IntRange(0, 5).Draw(t, "who"), what}
 		}), 40, 160).Draw(t, "steps"),
 	}
 }
 
-// stage is several owners of one grant, each a process of its own, over one store and
-// one authorization server that rotates refresh tokens and ends a grant when one is
-// used twice.
-type stage struct {
-	play
+// simulation runs several owners of one grant as separate processes. They share a store and an authorization
+// server that rotates refresh tokens and revokes the grant if one is reused.
+type simulation struct {
+	schedule
 	key   messages.PoolKey
 	store *memory.Store
 
-	mu sync.Mutex
-	// wrong is what was seen that must not be.
-	wrong []string
-	// parked are those who wait for their next step.
+	mu         sync.Mutex
+	violations []string
+	// parked holds the processes that wait for their next step.
 	parked []*process
-	// living are the processes that have not ended.
-	living int
-	// issued counts the tokens, child is the refresh token that followed one, sent by whom
-	// each was sent, and ended that the grant was.
-	issued int
-	child  map[string]string
-	sent   map[string][]*sending
-	ended  bool
-	// flying is the requests under way.
-	flying map[*sending]bool
-	// harmed says that something has befallen anybody; refreshes counts what was granted.
-	harmed    bool
+	alive  int
+	// issued counts the tokens issued. child maps a refresh token to its successor, and sent to the requests
+	// that carried it. ended reports that the grant was revoked.
+	issued   int
+	child    map[string]string
+	sent     map[string][]*tokenRequest
+	ended    bool
+	inFlight map[*tokenRequest]bool
+	// faulted reports that a fault was injected. refreshes counts the successful refreshes.
+	faulted   bool
 	refreshes int
 }
 
-// sending is one request for a token.
-type sending struct {
+type tokenRequest struct {
 	by      int
 	ctx     context.Context
 	refused bool
 }
 
-// process is one owner's.
+// process is one owner. It is also that owner's token store and HTTP transport.
 type process struct {
-	*stage
+	*simulation
 	number int
-	next   chan move
+	next   chan fault
 }
 
-func (s *stage) see(format string, args ...any) {
-	s.wrong = append(s.wrong, fmt.Sprintf(format, args...))
+func (s *simulation) violate(format string, args ...any) {
+	s.violations = append(s.violations, fmt.Sprintf(format, args...))
 }
 
-// step waits for what befalls a process at its next step.
-func (p *process) step() move {
+// step parks the process until it is scheduled, and returns the fault for its next step.
+func (p *process) step() fault {
 	p.mu.Lock()
 	p.parked = append(p.parked, p)
 	p.mu.Unlock()
-	befalls := <-p.next
-	if befalls == crashBefore {
+	injected := <-p.next
+	if injected == crashBefore {
 		runtime.Goexit()
 	}
-	return befalls
+	return injected
 }
 
-var errLost = errors.New("the answer was lost")
+var errLost = errors.New("the response was lost")
 
-// after is the end of a step that was made.
-func after(befalls move, err error) error {
-	switch befalls {
+// after applies a fault once a step has been performed.
+func after(injected fault, err error) error {
+	switch injected {
 	case crashAfter:
 		runtime.Goexit()
-	case lose:
+	case loseResponse:
 		return errLost
 	}
 	return err
@@ -144,22 +138,21 @@ func after(befalls move, err error) error {
 
 // Load implements [tokenstore.Store].
 func (p *process) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record, error) {
-	befalls := p.step()
+	injected := p.step()
 	record, err := p.store.Load(ctx, key)
-	return record, after(befalls, err)
+	return record, after(injected, err)
 }
 
-// Swap implements [tokenstore.Store]. It sees that the newest owner alone stores tokens,
-// and that no stored one is lost: what takes the place of one is what it was exchanged
-// for.
+// Swap implements [tokenstore.Store]. It checks that only the current owner stores tokens, and that a refresh
+// token is replaced only by its successor.
 func (p *process) Swap(ctx context.Context, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
-	befalls := p.step()
+	injected := p.step()
 	before, _ := p.store.Load(context.Background(), key)
 	owner, _ := p.store.Load(context.Background(), ownershipKey(p.key))
 	version, err := p.store.Swap(ctx, key, have, value, guards...)
 	if err == nil && isGrant(key) && !strings.Contains(string(owner.Value), fmt.Sprintf(`"node":"%d"`, p.number)) {
 		p.mu.Lock()
-		p.see("process %d has stored a token, and the owner is %s", p.number, owner.Value)
+		p.violate("process %d has stored a token, and the owner is %s", p.number, owner.Value)
 		p.mu.Unlock()
 	}
 	if err == nil && isGrant(key) && p.interactive {
@@ -167,42 +160,42 @@ func (p *process) Swap(ctx context.Context, key tokenstore.Key, have uint64, val
 		former, _ := decode(before)
 		next, _ := decode(tokenstore.Record{Value: value})
 		if p.child[former.refresh.Reveal()] != next.refresh.Reveal() {
-			p.see("%q was stored in the place of %q", next.refresh.Reveal(), former.refresh.Reveal())
+			p.violate("%q was stored in place of %q", next.refresh.Reveal(), former.refresh.Reveal())
 		}
 		p.mu.Unlock()
 	}
-	return version, after(befalls, err)
+	return version, after(injected, err)
 }
 
 // Delete implements [tokenstore.Store].
 func (p *process) Delete(ctx context.Context, key tokenstore.Key, have uint64, guards ...tokenstore.Guard) error {
-	befalls := p.step()
+	injected := p.step()
 	err := p.store.Delete(ctx, key, have, guards...)
 	p.mu.Lock()
 	if err == nil && isGrant(key) && !p.ended {
-		p.see("a grant was deleted that has not ended")
+		p.violate("a valid grant was deleted")
 	}
 	p.mu.Unlock()
-	return after(befalls, err)
+	return after(injected, err)
 }
 
 // List implements [tokenstore.Store].
 func (p *process) List(ctx context.Context, of tokenstore.Owner) ([]tokenstore.Key, error) {
-	befalls := p.step()
+	injected := p.step()
 	keys, err := p.store.List(ctx, of)
-	return keys, after(befalls, err)
+	return keys, after(injected, err)
 }
 
 // Close implements [tokenstore.Store].
 func (p *process) Close() error { return nil }
 
-// RoundTrip is the way to the authorization server.
+// RoundTrip sends a request to the simulated authorization server.
 func (p *process) RoundTrip(request *http.Request) (*http.Response, error) {
 	if request.Method == http.MethodGet {
-		return nil, errors.New("what the server says of itself is not to be had, and changes nothing")
+		return nil, errors.New("metadata is unavailable")
 	}
-	befalls := p.step()
-	if befalls == unreached {
+	injected := p.step()
+	if injected == refuseConnection {
 		return nil, errors.New("connection refused")
 	}
 	httptrace.ContextClientTrace(request.Context()).GotConn(httptrace.GotConnInfo{})
@@ -211,18 +204,18 @@ func (p *process) RoundTrip(request *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	form, _ := url.ParseQuery(string(body))
-	status, answer, one := p.take(request.Context(), form.Get("refresh_token"), befalls)
+	status, answer, one := p.serveToken(request.Context(), form.Get("refresh_token"), injected)
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		delete(p.flying, one)
+		delete(p.inFlight, one)
 	}()
-	_ = after(befalls, nil)
+	_ = after(injected, nil)
 	back := p.step()
 	p.mu.Lock()
 	one.refused = status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable
 	p.mu.Unlock()
-	if err := after(back, nil); err != nil || befalls == lose {
+	if err := after(back, nil); err != nil || injected == loseResponse {
 		p.mu.Lock()
 		one.refused = false
 		p.mu.Unlock()
@@ -234,29 +227,28 @@ func (p *process) RoundTrip(request *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(answer))}, nil
 }
 
-// take is a request as the authorization server sees it.
-func (p *process) take(ctx context.Context, refresh string, befalls move) (int, string, *sending) {
+func (p *process) serveToken(ctx context.Context, refresh string, injected fault) (int, string, *tokenRequest) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	one := &sending{by: p.number, ctx: ctx}
-	for other := range p.flying {
+	one := &tokenRequest{by: p.number, ctx: ctx}
+	for other := range p.inFlight {
 		if other.by != p.number && other.ctx.Err() == nil {
-			p.see("process %d sends while %d does", p.number, other.by)
+			p.violate("process %d sends while %d does", p.number, other.by)
 		}
 	}
-	p.flying[one] = true
+	p.inFlight[one] = true
 	if refresh != "" {
 		for _, before := range p.sent[refresh] {
 			if before.by != p.number && !before.refused {
-				p.see("process %d sends %q, which %d has sent", p.number, refresh, before.by)
+				p.violate("process %d sends %q, which %d has sent", p.number, refresh, before.by)
 			}
 		}
 		p.sent[refresh] = append(p.sent[refresh], one)
 	}
 	switch {
-	case befalls == busy:
+	case injected == rateLimit:
 		return http.StatusTooManyRequests, `{"error":"slow_down"}`, one
-	case befalls == broken:
+	case injected == unavailable:
 		return http.StatusServiceUnavailable, ``, one
 	case p.interactive && (p.ended || p.child[refresh] != ""):
 		p.ended = true
@@ -271,20 +263,19 @@ func (p *process) take(ctx context.Context, refresh string, befalls move) (int, 
 	return http.StatusOK, fmt.Sprintf(`{"access_token":"access-%d","token_type":"Bearer","refresh_token":%q}`, p.issued, p.child[refresh]), one
 }
 
-// rounds is how many tokens each process wants one after the other.
+// rounds is how many times each process renews its token.
 const rounds = 3
 
-// live is a process from its start to its end.
-func (s *stage) live(number int) {
-	p := &process{stage: s, number: number, next: make(chan move)}
+func (s *simulation) spawn(number int) {
+	p := &process{simulation: s, number: number, next: make(chan fault)}
 	s.mu.Lock()
-	s.living++
+	s.alive++
 	s.mu.Unlock()
 	go func() {
 		defer func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.living--
+			s.alive--
 		}()
 		config := &messages.Grant{Type: clientCredentials}
 		if s.interactive {
@@ -311,21 +302,21 @@ func (s *stage) live(number int) {
 				have = 0
 			case failure.KindOf(err) == failure.KindAuthorizationRequired:
 				s.mu.Lock()
-				if !s.harmed {
-					s.see("process %d needs a person though nothing went wrong: %v", number, err)
+				if !s.faulted {
+					s.violate("process %d needs consent although no fault occurred: %v", number, err)
 				}
 				s.mu.Unlock()
 				return
 			case err != nil:
 				time.Sleep(time.Second)
 				if have != 0 {
-					got-- // it may pass
+					got-- // the error is transient
 				}
 			case token.Version == 0 && s.interactive:
-				return // the grant has ended
+				return // the grant was revoked
 			case token.Version == have:
 				s.mu.Lock()
-				s.see("process %d got the version %d that it had", number, have)
+				s.violate("process %d got the version %d that it had", number, have)
 				s.mu.Unlock()
 			default:
 				have = token.Version
@@ -334,35 +325,35 @@ func (s *stage) live(number int) {
 	}()
 }
 
-// direct plays a story to its end.
-func (s *stage) direct() {
+// run executes the schedule until all processes have exited.
+func (s *simulation) run() {
 	for number := range s.owners {
-		s.live(number)
+		s.spawn(number)
 	}
 	born := s.owners
 	for at := 0; ; at++ {
 		synctest.Wait()
 		s.mu.Lock()
-		living, parked := s.living, len(s.parked)
+		alive, parked := s.alive, len(s.parked)
 		s.mu.Unlock()
 		var next step
 		if at < len(s.steps) {
 			next = s.steps[at]
 		}
 		switch {
-		case living == 0:
+		case alive == 0:
 			return
 		case at > 20_000:
-			s.see("%d processes come to no end", living)
+			s.violate("%d processes never exit", alive)
 			return
 		case parked == 0:
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
-		if next.what != goOn {
-			s.harmed = true
+		if next.what != noFault {
+			s.faulted = true
 		}
-		if next.what == pass {
+		if next.what == timePasses {
 			time.Sleep(3 * time.Minute)
 			continue
 		}
@@ -374,25 +365,24 @@ func (s *stage) direct() {
 		p.next <- next.what
 		synctest.Wait()
 		if next.what == crashBefore || next.what == crashAfter {
-			s.live(born) // it is started again
+			s.spawn(born) // restart the process
 			born++
 		}
 	}
 }
 
-// Owners in several processes, whichever of them stops, loses an answer or is late at
-// whichever step: a refresh token is sent by one of them, one request is under way, and
-// what was stored is only replaced by what it was exchanged for.
-func TestOwnersOfOneGrantInAnyOrder(t *testing.T) {
+// Whichever owner crashes, loses a response or is delayed, at whichever step: only one owner sends a given
+// refresh token, at most one request is in flight, and a stored token is replaced only by its successor.
+func TestOwnership_InvariantsHoldUnderRandomFaults(t *testing.T) {
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme", Principal: "ann"}, "https://mcp.example.com/", "http", "a grant")
 	if err != nil {
 		t.Fatal(err)
 	}
 	rapid.Check(t, func(rt *rapid.T) {
-		drawn := plays(rt)
+		drawn := drawSchedule(rt)
 		var seen []string
 		synctest.Test(t, func(*testing.T) {
-			s := &stage{play: drawn, key: key, store: memory.New(), child: map[string]string{}, sent: map[string][]*sending{}, flying: map[*sending]bool{}}
+			s := &simulation{schedule: drawn, key: key, store: memory.New(), child: map[string]string{}, sent: map[string][]*tokenRequest{}, inFlight: map[*tokenRequest]bool{}}
 			first := &record{
 				server: oauth.Server{Issuer: "https://as.example.com", TokenEndpoint: "https://as.example.com/token"},
 				client: oauth.Identity{ID: "psych", Method: methodNone}, access: secret.NewText("access-0"), obtained: time.Now(),
@@ -407,9 +397,9 @@ func TestOwnersOfOneGrantInAnyOrder(t *testing.T) {
 			if _, err := s.store.Swap(context.Background(), keyOf(key, first.server.Issuer), 0, value); err != nil {
 				t.Fatal(err)
 			}
-			s.direct()
-			seen = s.wrong
-			if !s.harmed && s.refreshes == 0 {
+			s.run()
+			seen = s.violations
+			if !s.faulted && s.refreshes == 0 {
 				seen = append(seen, "nothing was refreshed")
 			}
 		})

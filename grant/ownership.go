@@ -14,33 +14,32 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// ownership is who keeps a grant, as the owners of all processes know it. Each change
-// of it is a compare-and-swap, and each token is stored under the guard of the version
-// that its owner wrote: an owner that another has followed writes nothing any more.
+// ownership is the stored record of which Keeper owns a grant. Every change is a compare-and-swap, and every
+// token write is guarded by the version that its owner wrote, so a superseded owner cannot write.
 type ownership struct {
-	// version is the store's; 0 where nobody has owned the grant yet.
+	// version is the record's version in the store, or 0 if the grant has never had an owner.
 	version uint64
-	// Epoch counts the owners.
+	// Epoch increases with each new owner.
 	Epoch uint64 `json:"epoch"`
-	// ID tells keepers apart, also those of one process.
+	// ID identifies the Keeper, even among those of one process.
 	ID string `json:"id"`
-	// Node is where the owner is, for whoever looks after it.
+	// Node names the owner's process, for operators.
 	Node string `json:"node,omitempty"`
-	// Claim is the exchange that was begun last; nil for none.
+	// Claim is the most recently started exchange, or nil.
 	Claim *claim `json:"claim,omitempty"`
 }
 
-// claim says that a grant's record of one version is being exchanged for the next. It
-// is settled as soon as there is another version.
+// claim indicates that one version of a grant's record is being exchanged for the next. It is settled as soon
+// as the record has another version.
 type claim struct {
 	Name    string `json:"name"`
 	Version uint64 `json:"version"`
-	// Lasts is how long the exchange may take. Whoever else wants to exchange counts it
-	// from when it has first seen the claim, so that no two clocks are compared.
+	// Lasts is how long the exchange may take. Other owners measure it from when they first see the claim, so
+	// clocks are never compared.
 	Lasts time.Duration `json:"lasts_ns"`
 }
 
-// sighting is when an ownership was first seen here.
+// sighting records when this process first saw a version of the ownership record.
 type sighting struct {
 	version uint64
 	at      time.Time
@@ -48,16 +47,13 @@ type sighting struct {
 
 const ownerPrefix = "owner/"
 
-// ownershipKey is where the ownership of a pool key's grant is stored.
 func ownershipKey(key messages.PoolKey) tokenstore.Key {
 	return tokenstore.Key{Owner: ownerOf(key), Name: ownerPrefix + key.Digest()}
 }
 
-// isOwnership reports whether a key is an ownership's.
 func isOwnership(key tokenstore.Key) bool { return strings.HasPrefix(key.Name, ownerPrefix) }
 
-// newest reads who owns the grant now.
-func (k *Keeper) newest(ctx context.Context) (ownership, error) {
+func (k *Keeper) loadOwnership(ctx context.Context) (ownership, error) {
 	stored, err := k.Store.Load(ctx, ownershipKey(k.Key))
 	if err != nil || stored.Version == 0 {
 		return ownership{}, err
@@ -69,10 +65,10 @@ func (k *Keeper) newest(ctx context.Context) (ownership, error) {
 	return found, nil
 }
 
-// follow writes this keeper's ownership in the place of one that was read, with the
-// next epoch where that was another's. Caller has the exchange.
-func (k *Keeper) follow(ctx context.Context, before ownership, claimed *claim, guards ...tokenstore.Guard) error {
-	if before.version == 0 && askerOf(ctx).Err() != nil { // the record may have been erased
+// writeOwnership replaces before with this Keeper's ownership, and increments the epoch if before had another
+// owner. The caller must hold k.exchanging.
+func (k *Keeper) writeOwnership(ctx context.Context, before ownership, claimed *claim, guards ...tokenstore.Guard) error {
+	if before.version == 0 && callerContext(ctx).Err() != nil { // the record may have been erased
 		return errDisconnected
 	}
 	next := ownership{Epoch: before.Epoch, ID: k.id, Node: k.Node, Claim: claimed}
@@ -90,57 +86,56 @@ func (k *Keeper) follow(ctx context.Context, before ownership, claimed *claim, g
 	return nil
 }
 
-// begin has this keeper be the newest owner, so that whoever was it before stops. It
-// leaves an owner alone that is exchanging, whose answer would be lost; and an owner
-// that was followed becomes the newest again only with a claim, lest two chase each
-// other.
-func (k *Keeper) begin(ctx context.Context) {
+// takeOwnership makes this Keeper the owner, which stops the previous one. It does not displace an owner with
+// an open claim, whose token response would be lost. A superseded Keeper regains ownership only through a
+// claim, so that two Keepers do not keep displacing each other.
+func (k *Keeper) takeOwnership(ctx context.Context) {
 	select {
 	case k.exchanging <- struct{}{}:
 	default:
-		return // an exchange of before a restart is under way, and has seen to it
+		return // an exchange from before a restart is in flight, and takes ownership itself
 	}
 	defer func() { <-k.exchanging }()
-	if k.owned.version != 0 || k.followed {
+	if k.owned.version != 0 || k.wasSuperseded {
 		return
 	}
-	before, err := k.newest(ctx)
+	before, err := k.loadOwnership(ctx)
 	if err == nil {
 		var open bool
-		if open, err = k.isOpen(ctx, before); open {
+		if open, err = k.hasOpenClaim(ctx, before); open {
 			return
 		}
 	}
 	if err == nil {
-		err = k.follow(ctx, before, nil)
+		err = k.writeOwnership(ctx, before, nil)
 	}
 	if err != nil {
 		k.Logger.Info("cannot take ownership of a grant yet", zap.String("server", k.Server), zap.Error(err))
 	}
 }
 
-// superseded finds out what became of a write that met another ownership than this
-// keeper's own. It is nil where that is a write of its own whose answer was lost.
+// superseded reloads the ownership record after a conflicting write, and returns messages.SupersededError if
+// another Keeper owns the grant. It returns nil if the conflict came from this Keeper's own write whose
+// response was lost.
 func (k *Keeper) superseded(ctx context.Context) error {
-	newest, err := k.newest(ctx)
+	newest, err := k.loadOwnership(ctx)
 	switch {
 	case err != nil:
-		return k.unstored(err)
+		return k.storeFailure(err)
 	case newest.ID == k.id:
 		k.owned = newest
 		return nil
 	}
-	k.owned, k.followed = ownership{}, true
+	k.owned, k.wasSuperseded = ownership{}, true
 	return &messages.SupersededError{Epoch: newest.Epoch, Node: newest.Node}
 }
 
-// guard is what a write of this keeper is conditional on.
+// guard returns the condition that this Keeper still owns the grant.
 func (k *Keeper) guard() tokenstore.Guard {
 	return tokenstore.Guard{Key: ownershipKey(k.Key), Version: k.owned.version}
 }
 
-// met is the conflict that a write ended in; nil for none.
-func met(err error) *tokenstore.Conflict {
+func asConflict(err error) *tokenstore.Conflict {
 	conflict, _ := errors.AsType[*tokenstore.Conflict](err)
 	return conflict
 }

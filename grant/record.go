@@ -15,33 +15,33 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// record is a grant as it is held and stored.
+// record is the in-memory form of a grant.
 type record struct {
-	// version is the store's, by which another owner's write is told; it names the
-	// access token too.
+	// version is the record's version in the store. It reveals writes by other owners and identifies the
+	// access token.
 	version uint64
 	server  oauth.Server
-	// client is who the grant was given to. Its secret is kept with it only where the
-	// client was registered dynamically; others are resolved by name.
+	// client is the client that the grant was issued to. Its secret is stored only if the client was
+	// registered dynamically. Other secrets are resolved by name.
 	client     oauth.Identity
 	registered bool
-	// redirectURIs are those that it was registered with, and secretName and keyName the
-	// names of its credentials.
+	// redirectURIs are the URIs that the client was registered with. secretName and keyName name its
+	// credentials.
 	redirectURIs        []string
 	secretName, keyName string
-	// resource is sent with each request for a token, as it was with the first.
+	// resource is the resource parameter of the first token request, which later requests repeat.
 	resource string
-	// scopes are what was granted, asked what was asked for, and tried all that was
-	// asked for because it was missing, of this consent and of those before it.
-	scopes, asked, tried []string
-	access, refresh      secret.Text
-	obtained, expires    time.Time
+	// scopes are the granted scopes and requested the requested ones. tried accumulates the scopes requested
+	// in step-ups, across consents.
+	scopes, requested, tried []string
+	access, refresh          secret.Text
+	obtained, expires        time.Time
 	// proofKey is the DPoP key that the tokens are bound to, or nil.
 	proofKey *dpop.Key
 }
 
-// written is a record as it is stored. It holds secrets: only the store sees it.
-type written struct {
+// recordJSON is the stored form of a record. It holds secrets and must go only to the token store.
+type recordJSON struct {
 	Server        oauth.Server `json:"server"`
 	ClientID      string       `json:"client_id"`
 	ClientMethod  string       `json:"client_method"`
@@ -63,9 +63,9 @@ type written struct {
 }
 
 func (r *record) encode() ([]byte, error) {
-	w := written{
+	w := recordJSON{
 		Server: r.server, ClientID: r.client.ID, ClientMethod: r.client.Method, Registered: r.registered,
-		RedirectURIs: r.redirectURIs, SecretName: r.secretName, KeyName: r.keyName, Resource: r.resource, Scopes: r.scopes, Asked: r.asked, Tried: r.tried,
+		RedirectURIs: r.redirectURIs, SecretName: r.secretName, KeyName: r.keyName, Resource: r.resource, Scopes: r.scopes, Asked: r.requested, Tried: r.tried,
 		Access: r.access.Reveal(), Refresh: r.refresh.Reveal(), Obtained: r.obtained, Expires: r.expires,
 	}
 	if r.proofKey != nil {
@@ -78,7 +78,7 @@ func (r *record) encode() ([]byte, error) {
 }
 
 func decode(stored tokenstore.Record) (*record, error) {
-	var w written
+	var w recordJSON
 	if err := json.Unmarshal(stored.Value, &w); err != nil {
 		return nil, fmt.Errorf("cannot decode a stored grant: %w", err)
 	}
@@ -92,13 +92,12 @@ func decode(stored tokenstore.Record) (*record, error) {
 	return &record{
 		version: stored.Version, server: w.Server, registered: w.Registered, resource: w.Resource, proofKey: proofKey,
 		client:       oauth.Identity{ID: w.ClientID, Method: w.ClientMethod, Secret: secret.NewText(w.ClientSecret), SecretExpires: w.SecretExpires},
-		redirectURIs: w.RedirectURIs, secretName: w.SecretName, keyName: w.KeyName, scopes: w.Scopes, asked: w.Asked, tried: w.Tried,
+		redirectURIs: w.RedirectURIs, secretName: w.SecretName, keyName: w.KeyName, scopes: w.Scopes, requested: w.Asked, tried: w.Tried,
 		access: secret.NewText(w.Access), refresh: secret.NewText(w.Refresh), obtained: w.Obtained, expires: w.Expires,
 	}, nil
 }
 
-// spent reports whether the access token has run out.
-func (r *record) spent(now time.Time) bool { return !r.expires.IsZero() && !now.Before(r.expires) }
+func (r *record) expired(now time.Time) bool { return !r.expires.IsZero() && !now.Before(r.expires) }
 
 const (
 	grantPrefix   = "grant/"
@@ -110,16 +109,15 @@ func ownerOf(key messages.PoolKey) tokenstore.Owner {
 	return tokenstore.Owner{Tenant: key.Scope().Tenant, Principal: key.Scope().Principal, URL: key.URL()}
 }
 
-// keyOf is where the grant of a pool key with an issuer is stored. The pool key
-// holds the grant's configuration.
+// keyOf returns the store key of the grant for a pool key and an issuer. The pool key covers the grant's
+// configuration.
 func keyOf(key messages.PoolKey, issuer string) tokenstore.Key {
 	return tokenstore.Key{Owner: ownerOf(key), Name: prefixOf(key) + digest(issuer)}
 }
 
-// prefixOf begins the names of all grants of a pool key.
 func prefixOf(key messages.PoolKey) string { return grantPrefix + key.Digest() + "/" }
 
-// digest names something by its parts.
+// digest returns an unambiguous hash of parts.
 func digest(parts ...string) string {
 	hash := sha256.New()
 	for _, part := range parts {
@@ -128,5 +126,4 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(hash.Sum(nil)[:16])
 }
 
-// isGrant reports whether a key is a grant's.
 func isGrant(key tokenstore.Key) bool { return strings.HasPrefix(key.Name, grantPrefix) }

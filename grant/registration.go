@@ -21,81 +21,80 @@ import (
 // use.
 type Registrations struct {
 	store tokenstore.Store
-	// flights has one registration at a time for one key in this process.
+	// flights merges this process's concurrent registrations of one key.
 	flights singleflight.Group
 }
 
-// NewRegistrations returns the registrations of a store.
+// NewRegistrations returns a Registrations backed by store.
 func NewRegistrations(store tokenstore.Store) *Registrations {
-	return &Registrations{store: replacing{store}}
+	return &Registrations{store: overwritingStore{store}}
 }
 
-// registered is a client as it is stored.
-type registered struct {
+// clientJSON is the stored form of a registered client.
+type clientJSON struct {
 	ID      string    `json:"id"`
 	Secret  string    `json:"secret,omitempty"`
 	Method  string    `json:"method"`
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// expiresEarly is how long before its secret's end a client is registered anew.
-const expiresEarly = time.Minute
+const secretExpiryMargin = time.Minute
 
 // client returns the tenant's client at an authorization server. If there is none or its secret
 // has expired, it registers one and writes it to store.
-func (r *Registrations) client(ctx context.Context, store tokenstore.Store, steps *oauth.Client, tenant string, server oauth.Server, asked oauth.Registration) (oauth.Identity, error) {
-	key := registrationKey(tenant, server.Issuer, asked)
+func (r *Registrations) client(ctx context.Context, store tokenstore.Store, oauthClient *oauth.Client, tenant string, server oauth.Server, requested oauth.Registration) (oauth.Identity, error) {
+	key := registrationKey(tenant, server.Issuer, requested)
 	known, err := r.load(ctx, key)
 	if err != nil || known != nil {
 		return identityOf(known), err
 	}
-	// The flight is everybody's: it does not end with the one who began it.
+	// Other callers share the registration, so cancelling the first caller must not cancel it.
 	flight := r.flights.DoChan(key.Owner.Tenant+"\n"+key.Name, func() (any, error) {
-		return r.register(context.WithoutCancel(ctx), store, steps, key, server, asked)
+		return r.register(context.WithoutCancel(ctx), store, oauthClient, key, server, requested)
 	})
 	select {
-	case landed := <-flight:
-		if landed.Err != nil {
-			return oauth.Identity{}, landed.Err
+	case result := <-flight:
+		if result.Err != nil {
+			return oauth.Identity{}, result.Err
 		}
-		return landed.Val.(oauth.Identity), nil
+		return result.Val.(oauth.Identity), nil
 	case <-ctx.Done():
 		return oauth.Identity{}, ctx.Err()
 	}
 }
 
-// load is the stored client; nil where there is none that can be used.
-func (r *Registrations) load(ctx context.Context, key tokenstore.Key) (*registered, error) {
+// load returns the stored client, or nil. It deletes a client that is invalid or about to expire.
+func (r *Registrations) load(ctx context.Context, key tokenstore.Key) (*clientJSON, error) {
 	stored, err := r.store.Load(ctx, key)
 	if err != nil || stored.Version == 0 {
 		return nil, err
 	}
-	var known registered
+	var known clientJSON
 	if err := json.Unmarshal(stored.Value, &known); err != nil || known.ID == "" {
 		return nil, r.store.Delete(ctx, key, stored.Version)
 	}
-	if !known.Expires.IsZero() && time.Until(known.Expires) < expiresEarly {
+	if !known.Expires.IsZero() && time.Until(known.Expires) < secretExpiryMargin {
 		return nil, r.store.Delete(ctx, key, stored.Version)
 	}
 	return &known, nil
 }
 
-func identityOf(known *registered) oauth.Identity {
+func identityOf(known *clientJSON) oauth.Identity {
 	if known == nil {
 		return oauth.Identity{}
 	}
 	return oauth.Identity{ID: known.ID, Secret: secret.NewText(known.Secret), Method: known.Method, SecretExpires: known.Expires}
 }
 
-func (r *Registrations) register(ctx context.Context, store tokenstore.Store, steps *oauth.Client, key tokenstore.Key, server oauth.Server, asked oauth.Registration) (oauth.Identity, error) {
+func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oauthClient *oauth.Client, key tokenstore.Key, server oauth.Server, requested oauth.Registration) (oauth.Identity, error) {
 	if known, err := r.load(ctx, key); err != nil || known != nil {
 		return identityOf(known), err
 	}
-	made, err := steps.Register(ctx, server, asked)
+	made, err := oauthClient.Register(ctx, server, requested)
 	if err != nil {
 		return oauth.Identity{}, err
 	}
-	value, err := json.Marshal(registered{ID: made.ID, Secret: made.Secret.Reveal(), Method: made.Method, Expires: made.SecretExpires})
+	value, err := json.Marshal(clientJSON{ID: made.ID, Secret: made.Secret.Reveal(), Method: made.Method, Expires: made.SecretExpires})
 	if err != nil {
 		return oauth.Identity{}, err
 	}
@@ -104,7 +103,7 @@ func (r *Registrations) register(ctx context.Context, store tokenstore.Store, st
 		if _, lost := errors.AsType[*tokenstore.Conflict](err); !lost {
 			return oauth.Identity{}, err
 		}
-		// Another process was first: its client is everybody's.
+		// Another process registered first, so use its client.
 		if known, err := r.load(ctx, key); err != nil || known != nil {
 			return identityOf(known), err
 		}
@@ -112,15 +111,15 @@ func (r *Registrations) register(ctx context.Context, store tokenstore.Store, st
 	return made, nil
 }
 
-// forget has the client registered anew that an authorization server has forgotten,
-// unless somebody has done so already.
-func (r *Registrations) forget(ctx context.Context, tenant string, server oauth.Server, asked oauth.Registration, id string) error {
-	key := registrationKey(tenant, server.Issuer, asked)
+// forget deletes the client id, which the authorization server no longer knows, so that it is registered
+// again. It does nothing if the client has already been replaced.
+func (r *Registrations) forget(ctx context.Context, tenant string, server oauth.Server, requested oauth.Registration, id string) error {
+	key := registrationKey(tenant, server.Issuer, requested)
 	stored, err := r.store.Load(ctx, key)
 	if err != nil || stored.Version == 0 {
 		return err
 	}
-	var known registered
+	var known clientJSON
 	if json.Unmarshal(stored.Value, &known) == nil && known.ID != id {
 		return nil
 	}
@@ -131,22 +130,21 @@ func (r *Registrations) forget(ctx context.Context, tenant string, server oauth.
 	return err
 }
 
-func registrationKey(tenant, issuer string, asked oauth.Registration) tokenstore.Key {
-	uris := make([]string, len(asked.RedirectURIs))
-	for i, uri := range asked.RedirectURIs {
+func registrationKey(tenant, issuer string, requested oauth.Registration) tokenstore.Key {
+	uris := make([]string, len(requested.RedirectURIs))
+	for i, uri := range requested.RedirectURIs {
 		uris[i] = withoutLoopbackPort(uri)
 	}
 	slices.Sort(uris)
 	return tokenstore.Key{
 		Owner: tokenstore.Owner{Tenant: tenant},
-		Name: clientPrefix + digest(issuer, strings.Join(uris, "\n"), asked.ApplicationType,
-			strings.Join(asked.GrantTypes, " "), asked.AuthMethod, asked.Name),
+		Name: clientPrefix + digest(issuer, strings.Join(uris, "\n"), requested.ApplicationType,
+			strings.Join(requested.GrantTypes, " "), requested.AuthMethod, requested.Name),
 	}
 }
 
-// withoutLoopbackPort is a redirect URI without the port of a loopback address,
-// which an authorization server lets differ from flow to flow (RFC 8252 section
-// 7.3).
+// withoutLoopbackPort removes the port from a loopback redirect URI, because that port may differ between
+// flows (RFC 8252 section 7.3).
 func withoutLoopbackPort(uri string) string {
 	parsed, err := url.Parse(uri)
 	if err != nil || parsed.Scheme != "http" {

@@ -27,20 +27,21 @@ func (k *Keeper) Renew(ctx context.Context, have uint64, refusal Refusal) (Token
 	return k.exchange(ctx, func(ctx context.Context) (Token, error) { return k.renew(ctx, have, refusal) })
 }
 
-// renew takes what another owner has stored rather than what went wrong here.
+// renew retries after a concurrent change. If this Keeper was superseded, it returns the new owner's token, if
+// there is one, instead of the error.
 func (k *Keeper) renew(ctx context.Context, have uint64, refusal Refusal) (Token, error) {
 	for {
 		token, err := k.renewOnce(ctx, have, refusal)
 		_, superseded := errors.AsType[*messages.SupersededError](err)
-		switch present := k.present.Load(); {
-		case errors.Is(err, errSettled):
+		switch current := k.current.Load(); {
+		case errors.Is(err, errVersionChanged):
 			continue
-		case !superseded || present == nil:
+		case !superseded || current == nil:
 			return token, err
 		default:
-			stored, unread := k.load(ctx, keyOf(k.Key, present.server.Issuer))
-			if unread == nil && stored != nil && stored.version != have && !stored.spent(time.Now()) {
-				return k.hold(stored), nil
+			stored, loadErr := k.load(ctx, keyOf(k.Key, current.server.Issuer))
+			if loadErr == nil && stored != nil && stored.version != have && !stored.expired(time.Now()) {
+				return k.setCurrent(stored), nil
 			}
 			return token, err
 		}
@@ -48,43 +49,43 @@ func (k *Keeper) renew(ctx context.Context, have uint64, refusal Refusal) (Token
 }
 
 func (k *Keeper) renewOnce(ctx context.Context, have uint64, refusal Refusal) (Token, error) {
-	present := k.present.Load()
-	if present == nil {
+	current := k.current.Load()
+	if current == nil {
 		return k.obtain(ctx, nil, refusal, false)
 	}
-	stored, err := k.load(ctx, keyOf(k.Key, present.server.Issuer))
+	stored, err := k.load(ctx, keyOf(k.Key, current.server.Issuer))
 	switch {
 	case err != nil:
-		return Token{}, k.unstored(err)
+		return Token{}, k.storeFailure(err)
 	case stored == nil && k.interactive():
-		k.drop()
-		return Token{}, k.forgotten(ctx)
+		k.clearCurrent()
+		return Token{}, k.deletedFailure(ctx)
 	case stored == nil:
-		k.drop()
-		return k.obtain(ctx, present.asked, refusal, false)
+		k.clearCurrent()
+		return k.obtain(ctx, current.requested, refusal, false)
 	case k.unsaved != nil && k.unsaved.before.version == stored.version:
 		return k.save(ctx, k.unsaved.next, k.unsaved.before)
-	case stored.version != have && !stored.spent(time.Now()):
-		return k.hold(stored), nil
+	case stored.version != have && !stored.expired(time.Now()):
+		return k.setCurrent(stored), nil
 	}
 	if refusal.Status == http.StatusUnauthorized {
-		if elsewhere, issuer := k.elsewhere(ctx, refusal, stored); elsewhere {
+		if changed, issuer := k.issuerChanged(ctx, refusal, stored); changed {
 			if k.interactive() {
 				if err := k.claim(ctx, keyOf(k.Key, stored.server.Issuer), stored.version); err != nil {
-					return Token{}, k.unclaimed(err, stored, refusal)
+					return Token{}, k.claimFailure(err, stored, refusal)
 				}
-				return Token{}, k.end(ctx, stored, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
+				return Token{}, k.discard(ctx, stored, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
 					"server %q now uses the authorization server %s; the user must authorize again", k.Server, issuer), nil))
 			}
-			return k.obtain(ctx, stored.asked, refusal, false)
+			return k.obtain(ctx, stored.requested, refusal, false)
 		}
 	}
 	return k.refresh(ctx, stored, refusal)
 }
 
-// elsewhere says whether the server names another authorization server than the
-// grant's. Where it cannot be asked, it is taken to be the same.
-func (k *Keeper) elsewhere(ctx context.Context, refusal Refusal, r *record) (bool, string) {
+// issuerChanged reports whether the MCP server now names an authorization server other than the grant's, and
+// returns its issuer. It reports false if discovery fails.
+func (k *Keeper) issuerChanged(ctx context.Context, refusal Refusal, r *record) (bool, string) {
 	if k.Override.TokenEndpoint != "" {
 		return false, "" // the operator has chosen the authorization server
 	}
@@ -95,17 +96,17 @@ func (k *Keeper) elsewhere(ctx context.Context, refusal Refusal, r *record) (boo
 	return server.Issuer != r.server.Issuer, server.Issuer
 }
 
-// refresh asks the grant's own authorization server.
+// refresh requests a new token from the authorization server that issued the grant.
 func (k *Keeper) refresh(ctx context.Context, before *record, refusal Refusal) (Token, error) {
-	client, err := k.resolved(ctx, before)
+	client, err := k.resolveClient(ctx, before)
 	if err != nil {
 		return Token{}, err
 	}
 	if err := k.claim(ctx, keyOf(k.Key, before.server.Issuer), before.version); err != nil {
-		return Token{}, k.unclaimed(err, before, refusal)
+		return Token{}, k.claimFailure(err, before, refusal)
 	}
 	if k.interactive() && before.refresh.IsZero() {
-		return Token{}, k.end(ctx, before, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
+		return Token{}, k.discard(ctx, before, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
 			"the token for server %q has expired and there is no refresh token; the user must authorize again", k.Server), nil))
 	}
 	token, err := k.send(ctx, func(ctx context.Context) (oauth.Token, error) {
@@ -115,75 +116,75 @@ func (k *Keeper) refresh(ctx context.Context, before *record, refusal Refusal) (
 		return k.requestUnattended(ctx, before, client)
 	})
 	if err != nil {
-		return k.unrefreshed(ctx, before, err)
+		return k.handleRefreshError(ctx, before, err)
 	}
 	next := *before
-	next.take(token, time.Now())
+	next.applyToken(token, time.Now())
 	return k.save(ctx, &next, before)
 }
 
-// unclaimed is why a grant could not be claimed.
-func (k *Keeper) unclaimed(why error, r *record, refusal Refusal) error {
-	if of, ok := errors.AsType[*doubt](why); ok {
-		return k.doubtful(of, r, refusal)
+func (k *Keeper) claimFailure(cause error, r *record, refusal Refusal) error {
+	if of, ok := errors.AsType[*abandonedClaimError](cause); ok {
+		return k.abandonedFailure(of, r, refusal)
 	}
-	return why
+	return cause
 }
 
-// unrefreshed decides what becomes of a grant that was not refreshed.
-func (k *Keeper) unrefreshed(ctx context.Context, before *record, why error) (Token, error) {
-	ended, isEnded := errors.AsType[*oauth.GrantEnded](why)
-	forgotten, isForgotten := errors.AsType[*oauth.ClientForgotten](why)
+// handleRefreshError adopts another owner's grant, registers the client again or deletes the grant, depending
+// on why a refresh failed.
+func (k *Keeper) handleRefreshError(ctx context.Context, before *record, cause error) (Token, error) {
+	ended, isEnded := errors.AsType[*oauth.GrantEnded](cause)
+	forgotten, isForgotten := errors.AsType[*oauth.ClientForgotten](cause)
 	if !isEnded && !isForgotten {
-		return Token{}, why
+		return Token{}, cause
 	}
-	// Another owner may have been first with the same refresh token.
+	// Another owner may have used the same refresh token first.
 	stored, err := k.load(ctx, keyOf(k.Key, before.server.Issuer))
 	switch {
 	case err != nil:
-		return Token{}, k.unstored(err)
+		return Token{}, k.storeFailure(err)
 	case stored != nil && stored.version != before.version:
-		return k.hold(stored), nil
+		return k.setCurrent(stored), nil
 	case isForgotten && before.registered:
 		if err := k.Registrations.forget(ctx, k.Key.Scope().Tenant, before.server, k.registration(before.redirectURIs), before.client.ID); err != nil {
-			return Token{}, k.unstored(err)
+			return Token{}, k.storeFailure(err)
 		}
 		if !k.interactive() {
-			return k.obtain(ctx, before.asked, Refusal{}, false)
+			return k.obtain(ctx, before.requested, Refusal{}, false)
 		}
-		return Token{}, k.end(ctx, before, forgotten)
+		return Token{}, k.discard(ctx, before, forgotten)
 	case isForgotten:
-		k.settle(ctx, nil)
+		k.replaceClaim(ctx, nil)
 		return Token{}, forgotten
 	case !k.interactive():
 		return Token{}, ended
 	default:
-		return Token{}, k.end(ctx, before, ended)
+		return Token{}, k.discard(ctx, before, ended)
 	}
 }
 
-// end gives a grant up that can only be had again by a person. Caller has claimed it.
-func (k *Keeper) end(ctx context.Context, r *record, why error) error {
+// discard deletes a grant that only a new consent can restore, and returns cause. The caller must hold the
+// claim.
+func (k *Keeper) discard(ctx context.Context, r *record, cause error) error {
 	key := keyOf(k.Key, r.server.Issuer)
 	err := k.Store.Delete(ctx, key, r.version, k.guard())
-	switch conflict := met(err); {
+	switch conflict := asConflict(err); {
 	case conflict != nil && conflict.Key == key:
-		return errSettled
+		return errVersionChanged
 	case conflict != nil:
 		if err := k.superseded(ctx); err != nil {
 			return err
 		}
-		return errSettled
+		return errVersionChanged
 	}
-	k.drop()
+	k.clearCurrent()
 	if err != nil {
-		return k.unstored(err)
+		return k.storeFailure(err)
 	}
-	return why
+	return cause
 }
 
-// take makes a record that of a token which came in answer to it.
-func (r *record) take(token oauth.Token, now time.Time) {
+func (r *record) applyToken(token oauth.Token, now time.Time) {
 	r.access, r.obtained, r.expires = token.Access, now, time.Time{}
 	if token.ExpiresIn > 0 {
 		r.expires = now.Add(token.ExpiresIn)
@@ -192,9 +193,9 @@ func (r *record) take(token oauth.Token, now time.Time) {
 		r.refresh = token.Refresh
 	}
 	if token.Scopes != nil {
-		r.scopes = splitCommas(token.Scopes, r.asked)
+		r.scopes = splitCommas(token.Scopes, r.requested)
 	} else if r.scopes == nil {
-		r.scopes = r.asked
+		r.scopes = r.requested
 	}
 }
 
@@ -212,12 +213,12 @@ func splitCommas(granted, requested []string) []string {
 	return scopes
 }
 
-// resolved is the grant's client with its secrets, which are resolved anew.
-func (k *Keeper) resolved(ctx context.Context, r *record) (oauth.Identity, error) {
-	return r.identified(ctx, k.Secrets, k.Key.Scope())
+// resolveClient returns the grant's client with freshly resolved secrets.
+func (k *Keeper) resolveClient(ctx context.Context, r *record) (oauth.Identity, error) {
+	return r.resolveClient(ctx, k.Secrets, k.Key.Scope())
 }
 
-func (r *record) identified(ctx context.Context, secrets secret.Resolver, scope messages.Scope) (oauth.Identity, error) {
+func (r *record) resolveClient(ctx context.Context, secrets secret.Resolver, scope messages.Scope) (oauth.Identity, error) {
 	client := r.client
 	if r.registered || client.Method == methodNone {
 		return client, nil
@@ -227,10 +228,9 @@ func (r *record) identified(ctx context.Context, secrets secret.Resolver, scope 
 	return client, err
 }
 
-// methodNone is how a public client authenticates: not at all.
 const methodNone = "none"
 
-// credentials resolves a client's secret and key by their names; zero for no name.
+// credentials resolves a client's secret and private key. An empty name yields a zero value.
 func credentials(ctx context.Context, secrets secret.Resolver, scope messages.Scope, secretName, keyName string) (clientSecret, key secret.Text, err error) {
 	for _, named := range []struct {
 		name string
@@ -248,12 +248,11 @@ func credentials(ctx context.Context, secrets secret.Resolver, scope messages.Sc
 	return clientSecret, key, nil
 }
 
-// revoke gives tokens back where the authorization server takes them (RFC 7009), as
-// well as it goes.
+// revoke revokes a grant's tokens if the authorization server supports it (RFC 7009). Failures are logged.
 func (k *Keeper) revoke(ctx context.Context, r *record) {
-	client, err := k.resolved(ctx, r)
+	client, err := k.resolveClient(ctx, r)
 	if err == nil {
-		err = revoke(ctx, k.steps, r, client)
+		err = revoke(ctx, k.oauthClient, r, client)
 	}
 	if err != nil {
 		k.Logger.Info("cannot revoke a grant", zap.String("server", k.Server), zap.Error(err))

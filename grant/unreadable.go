@@ -8,10 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// replacing is a view of a store in which a record that cannot be decrypted does not exist,
+// overwritingStore is a view of a store in which a record that cannot be decrypted does not exist,
 // so that it is obtained again. The record is overwritten only when its replacement is
 // ready. A process that was started with the wrong key therefore destroys no consent.
-type replacing struct {
+type overwritingStore struct {
 	tokenstore.Store
 }
 
@@ -21,7 +21,7 @@ func isUnreadable(err error) bool {
 }
 
 // Load implements [tokenstore.Store].
-func (s replacing) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record, error) {
+func (s overwritingStore) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record, error) {
 	stored, err := s.Store.Load(ctx, key)
 	if isUnreadable(err) {
 		return tokenstore.Record{}, nil
@@ -30,11 +30,11 @@ func (s replacing) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Rec
 }
 
 // Swap implements [tokenstore.Store]. An unreadable record satisfies an expected version of 0.
-func (s replacing) Swap(ctx context.Context, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
+func (s overwritingStore) Swap(ctx context.Context, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
 	expected := append([]tokenstore.Guard{{Key: key, Version: have}}, guards...)
 	for {
 		version, err := s.Store.Swap(ctx, key, expected[0].Version, value, expected[1:]...)
-		conflict := met(err)
+		conflict := asConflict(err)
 		if conflict == nil || conflict.Actual == 0 {
 			return version, err
 		}

@@ -27,17 +27,17 @@ var (
 	about = grant.Authorization{Scope: ann, Server: "crm", URL: server}
 )
 
-// two are the redirects of two processes with one store: that of the browser, and that of
-// the grant's owner.
-func two(store tokenstore.Store) (near, far *browser.Redirect) {
+// newRedirects returns the Redirects of two processes that share a store: near serves the browser, and far
+// owns the grant.
+func newRedirects(store tokenstore.Store) (near, far *browser.Redirect) {
 	const back = "https://agents.example.com/console/"
 	return &browser.Redirect{Store: store, Back: back}, &browser.Redirect{Store: store, Back: back}
 }
 
-// The browser may speak to another process than the one that owns the grant.
-func TestAFlowGoesThroughTheStore(t *testing.T) {
+// The browser may talk to a process other than the grant's owner.
+func TestFlow_WorksAcrossProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		near, far := two(memory.New())
+		near, far := newRedirects(memory.New())
 		proof, err := near.Open(t.Context(), ann, server)
 		if err != nil {
 			t.Fatal(err)
@@ -53,23 +53,23 @@ func TestAFlowGoesThroughTheStore(t *testing.T) {
 				t.Error(err)
 			}
 			if back, err := flow.Callback(t.Context()); err != nil || back.Get("code") != "c" {
-				t.Errorf("%v came back: %v", back, err)
+				t.Errorf("Callback = %v, %v", back, err)
 			}
 			flow.Finish(reason)
 		}()
 		if shown, err := near.Page(t.Context(), ann, server, proof); shown != page {
-			t.Errorf("shown is %q: %v", shown, err)
+			t.Errorf("Page = %q, %v", shown, err)
 		}
 		if err := near.Return(t.Context(), ann, server, proof, url.Values{"state": {"s"}, "code": {"c"}}); err == nil || err.Error() != reason.Error() {
-			t.Errorf("it ended %v", err)
+			t.Errorf("Return = %v", err)
 		}
 	})
 }
 
-// Nobody is asked who has not asked for it, and nobody twice for one flow.
-func TestOnlyWhoHasBegunIsAsked(t *testing.T) {
+// Consent is requested only from a user who has opened a flow, and only once per flow.
+func TestBegin_RequiresOpenFlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		redirect, _ := two(memory.New())
+		redirect, _ := newRedirects(memory.New())
 		refused := func(name string, about grant.Authorization, says string) {
 			t.Helper()
 			if _, err := redirect.Begin(t.Context(), about); failure.KindOf(err) != failure.KindAuthorizationRequired || !strings.Contains(err.Error(), says) {
@@ -81,7 +81,7 @@ func TestOnlyWhoHasBegunIsAsked(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		refused("nobody has asked", about, "acme/ann")
+		refused("no open flow", about, "acme/ann")
 		open()
 		refused("a colleague", grant.Authorization{Scope: messages.Scope{Tenant: "acme", Principal: "bob"}, URL: server}, "acme/bob")
 		refused("another server", grant.Authorization{Scope: ann, URL: server + "/other"}, "acme/ann")
@@ -93,9 +93,9 @@ func TestOnlyWhoHasBegunIsAsked(t *testing.T) {
 		refused("a second time", about, "acme/ann")
 		open()
 		if _, err := flow.Callback(t.Context()); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the flow before goes on: %v", err)
+			t.Errorf("Callback of the replaced flow: %v", err)
 		}
 		time.Sleep(11 * time.Minute)
-		refused("much later", about, "acme/ann")
+		refused("expired flow", about, "acme/ann")
 	})
 }

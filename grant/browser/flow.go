@@ -14,24 +14,23 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// record is a flow as it is stored.
+// record is the stored form of a flow.
 type record struct {
-	// Proof is the digest of what the browser holds. It tells flows apart too.
+	// Proof is the digest of the browser's proof. It also identifies the flow.
 	Proof string    `json:"proof"`
 	Until time.Time `json:"until"`
-	// Taken says that the owner of a grant has begun to ask.
+	// Taken reports that the grant's owner has started the authorization request.
 	Taken bool `json:"taken,omitempty"`
 	// Page is the authorization URL.
 	Page string `json:"page,omitempty"`
-	// Back is the query with which the person came back.
+	// Back is the query of the callback.
 	Back url.Values `json:"back,omitempty"`
-	// Ended says that the flow is over, and Kind and Why how, where it did not go well.
+	// Ended reports that the flow has finished. Kind and Why describe its error, if any.
 	Ended bool         `json:"ended,omitempty"`
 	Kind  failure.Kind `json:"kind,omitempty"`
 	Why   string       `json:"why,omitempty"`
 }
 
-// outcome is how an ended flow went.
 func (r record) outcome() error {
 	if r.Why == "" {
 		return nil
@@ -39,17 +38,16 @@ func (r record) outcome() error {
 	return failure.New(r.Kind, r.Why, nil)
 }
 
-// errGone is a flow that has run out, or was begun anew.
-var errGone = errors.New("the authorization flow no longer exists")
+// errFlowGone reports a flow that has expired or been replaced.
+var errFlowGone = errors.New("the authorization flow no longer exists")
 
-// look is between two looks at a flow that is under way.
-const look = 200 * time.Millisecond
+const pollInterval = 200 * time.Millisecond
 
-// name is what a flow's record is called. There is one for each person and server.
-const name = "flow/browser"
+// recordName is the name of a flow's record. Each user has one per server.
+const recordName = "flow/browser"
 
 func keyOf(scope messages.Scope, server string) tokenstore.Key {
-	return tokenstore.Key{Owner: tokenstore.Owner{Tenant: scope.Tenant, Principal: scope.Principal, URL: server}, Name: name}
+	return tokenstore.Key{Owner: tokenstore.Owner{Tenant: scope.Tenant, Principal: scope.Principal, URL: server}, Name: recordName}
 }
 
 func digest(proof string) string {
@@ -57,7 +55,7 @@ func digest(proof string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// load reads a flow; the zero record where there is none that lasts.
+// load reads a flow and its version. It returns the zero record if the flow is missing or expired.
 func (r *Redirect) load(ctx context.Context, key tokenstore.Key) (record, uint64, error) {
 	stored, err := r.Store.Load(ctx, key)
 	if _, unreadable := errors.AsType[*tokenstore.Unreadable](err); unreadable {
@@ -73,18 +71,18 @@ func (r *Redirect) load(ctx context.Context, key tokenstore.Key) (record, uint64
 	return record{}, stored.Version, nil
 }
 
-// change writes a flow that is still the one of a digest, "" for any. It fails with
-// errGone where it is not, and with what by fails with.
-func (r *Redirect) change(ctx context.Context, key tokenstore.Key, proof string, by func(*record) error) error {
+// update applies modify to the flow whose proof digest is proof, or to any flow if proof is "". It returns
+// errFlowGone if the digest does not match, and passes on the error of modify.
+func (r *Redirect) update(ctx context.Context, key tokenstore.Key, proof string, modify func(*record) error) error {
 	for {
 		found, version, err := r.load(ctx, key)
 		switch {
 		case err != nil:
 			return err
 		case proof != "" && found.Proof != proof:
-			return errGone
+			return errFlowGone
 		}
-		if err := by(&found); err != nil {
+		if err := modify(&found); err != nil {
 			return err
 		}
 		value, err := json.Marshal(found)
@@ -98,9 +96,10 @@ func (r *Redirect) change(ctx context.Context, key tokenstore.Key, proof string,
 	}
 }
 
-// await waits until a flow is as it is wanted. It fails with errGone where it ends before.
+// await polls a flow until it satisfies wanted or finishes. It returns errFlowGone if the flow expires or is
+// replaced first.
 func (r *Redirect) await(ctx context.Context, key tokenstore.Key, proof string, wanted func(record) bool) (record, error) {
-	tick := time.NewTicker(look)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		found, _, err := r.load(ctx, key)
@@ -108,7 +107,7 @@ func (r *Redirect) await(ctx context.Context, key tokenstore.Key, proof string, 
 		case err != nil:
 			return record{}, err
 		case found.Proof != proof:
-			return record{}, errGone
+			return record{}, errFlowGone
 		case wanted(found) || found.Ended:
 			return found, nil
 		}

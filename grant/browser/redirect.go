@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// storeTime bounds what is written after a flow's own time is up.
-const storeTime = 5 * time.Second
+// storeTimeout limits the write of a flow's result, which may happen after its deadline.
+const storeTimeout = 5 * time.Second
 
 // Redirect is a [grant.AuthorizationRedirect] for web applications.
 type Redirect struct {
@@ -34,21 +34,21 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 			"server %q requires user authorization, but its redirect_uris do not include %s", about.Server, r.Back), nil)
 	}
 	f := &flow{redirect: r, key: keyOf(about.Scope, about.URL)}
-	err := r.change(ctx, f.key, "", func(found *record) error {
+	err := r.update(ctx, f.key, "", func(found *record) error {
 		if found.Proof == "" || found.Taken {
-			return errGone
+			return errFlowGone
 		}
 		f.proof, found.Taken = found.Proof, true
 		return nil
 	})
-	if errors.Is(err, errGone) {
+	if errors.Is(err, errFlowGone) {
 		return nil, failure.New(failure.KindAuthorizationRequired,
 			fmt.Sprintf("server %q requires user authorization: %s can authorize it in the console", about.Server, about.Scope), nil)
 	}
 	return f, err
 }
 
-// flow is one flow of a [Redirect], as the owner of the grant has it.
+// flow is the grant owner's handle on one flow of a [Redirect].
 type flow struct {
 	redirect *Redirect
 	key      tokenstore.Key
@@ -60,7 +60,7 @@ func (f *flow) RedirectURI() string { return f.redirect.Back }
 
 // Visit implements [grant.Redirection].
 func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
-	return f.redirect.change(ctx, f.key, f.proof, func(found *record) error {
+	return f.redirect.update(ctx, f.key, f.proof, func(found *record) error {
 		found.Page = authorizationURL
 		return nil
 	})
@@ -69,19 +69,19 @@ func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 // Callback implements [grant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
 	found, err := f.redirect.await(ctx, f.key, f.proof, func(one record) bool { return one.Back != nil })
-	if errors.Is(err, errGone) {
-		return nil, context.DeadlineExceeded // the person has begun anew, or let it be
+	if errors.Is(err, errFlowGone) {
+		return nil, context.DeadlineExceeded // the user restarted or abandoned the flow
 	}
 	return found.Back, err
 }
 
 // Finish implements [grant.Redirection].
 func (f *flow) Finish(outcome error) {
-	ctx, cancel := context.WithTimeout(context.Background(), storeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()
-	// A flow that is not there any more has nobody who waits for its end; one whose end
-	// cannot be written runs out.
-	_ = f.redirect.change(ctx, f.key, f.proof, func(found *record) error {
+	// The error can be ignored: no caller waits for a deleted flow, and a flow whose result cannot be written
+	// expires.
+	_ = f.redirect.update(ctx, f.key, f.proof, func(found *record) error {
 		found.Ended, found.Page, found.Back = true, "", nil
 		if outcome != nil {
 			found.Kind, found.Why = failure.KindOf(outcome), outcome.Error()

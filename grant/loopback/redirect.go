@@ -15,12 +15,11 @@ import (
 )
 
 const (
-	// callbackPath is where the person comes back to where the Spec names no address.
-	callbackPath = "/callback"
-	// maxWaiting bounds the callbacks of a flow that nobody has looked at yet.
-	maxWaiting = 16
-	// closeTime bounds the end of a listener, whose last page may still be on its way.
-	closeTime = time.Second
+	// callbackPath is the path of the redirect URI if the Spec has none.
+	callbackPath        = "/callback"
+	maxPendingCallbacks = 16
+	// closeTimeout limits the listener's shutdown, which waits for the last response to be sent.
+	closeTimeout = time.Second
 )
 
 // Redirect is a [grant.AuthorizationRedirect] for a terminal.
@@ -48,19 +47,19 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 			"server %q requires user authorization: cannot listen on %s for the OAuth callback", about.Server, address.Host), err)
 	}
 	address.Host = listener.Addr().String()
-	f := &flow{redirect: r, about: about, uri: address.String(), came: make(chan url.Values, maxWaiting)}
+	f := &flow{redirect: r, about: about, uri: address.String(), callbacks: make(chan url.Values, maxPendingCallbacks)}
 	if r.Patience > 0 {
-		f.until = time.Now().Add(r.Patience)
+		f.deadline = time.Now().Add(r.Patience)
 	}
 	pages := http.NewServeMux()
-	pages.HandleFunc("GET "+address.EscapedPath(), f.take)
+	pages.HandleFunc("GET "+address.EscapedPath(), f.handleCallback)
 	f.server = &http.Server{Handler: pages, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10}
 	f.serving.Go(func() { _ = f.server.Serve(listener) })
 	return f, nil
 }
 
-// addressOf is where a flow listens: the first of the Spec's addresses that is plain
-// http on loopback, or a free port.
+// addressOf returns the URL that a flow listens on: the Spec's first plain http loopback URI or, if the Spec
+// has no URIs, one without a port.
 func addressOf(about grant.Authorization) (*url.URL, error) {
 	if len(about.RedirectURIs) == 0 {
 		return &url.URL{Scheme: "http", Host: "127.0.0.1", Path: callbackPath}, nil
@@ -89,16 +88,15 @@ func orZero(port string) string {
 	return port
 }
 
-// flow is one flow of a [Redirect].
 type flow struct {
 	redirect *Redirect
 	about    grant.Authorization
 	uri      string
-	until    time.Time
-	// came holds the callbacks that were not asked for yet.
-	came    chan url.Values
-	server  *http.Server
-	serving sync.WaitGroup
+	deadline time.Time
+	// callbacks holds the queries that Callback has not returned yet.
+	callbacks chan url.Values
+	server    *http.Server
+	serving   sync.WaitGroup
 }
 
 // RedirectURI implements [grant.Redirection].
@@ -111,13 +109,13 @@ func (f *flow) Visit(_ context.Context, authorizationURL string) error {
 
 // Callback implements [grant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
-	if !f.until.IsZero() {
+	if !f.deadline.IsZero() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, f.until)
+		ctx, cancel = context.WithDeadline(ctx, f.deadline)
 		defer cancel()
 	}
 	select {
-	case query := <-f.came:
+	case query := <-f.callbacks:
 		return query, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -126,9 +124,9 @@ func (f *flow) Callback(ctx context.Context) (url.Values, error) {
 
 // Finish implements [grant.Redirection].
 func (f *flow) Finish(outcome error) {
-	ending, cancel := context.WithTimeout(context.Background(), closeTime)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	if f.server.Shutdown(ending) != nil {
+	if f.server.Shutdown(ctx) != nil {
 		_ = f.server.Close()
 	}
 	f.serving.Wait()
@@ -137,20 +135,18 @@ func (f *flow) Finish(outcome error) {
 	}
 }
 
-// page is what the person sees. What they came back with is not on it: it may be
-// anybody's words.
+// page is the response to a callback. It does not echo the query, which is untrusted.
 const page = `<!doctype html><meta charset="utf-8"><title>Return to the terminal</title>
 <p>Authorization response received. You can close this page; the terminal shows the result.</p>
 `
 
-// take takes the person who comes back.
-func (f *flow) take(w http.ResponseWriter, r *http.Request) {
+func (f *flow) handleCallback(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Content-Security-Policy", "default-src 'none'")
 	select {
-	case f.came <- r.URL.Query():
+	case f.callbacks <- r.URL.Query():
 		_, _ = w.Write([]byte(page))
 	default:
 		w.WriteHeader(http.StatusTooManyRequests)

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// visit opens an address as a browser does, and returns the status.
+// visit sends a GET request, as a browser would, and returns the status.
 func visit(t *testing.T, address string) int {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
@@ -35,7 +35,7 @@ func visit(t *testing.T, address string) int {
 	return response.StatusCode
 }
 
-func TestAPersonComesBackToAPortOfTheFlowsOwn(t *testing.T) {
+func TestFlow_ReceivesCallbackOnItsOwnPort(t *testing.T) {
 	var shown string
 	var ended []error
 	redirect := &loopback.Redirect{
@@ -55,14 +55,14 @@ func TestAPersonComesBackToAPortOfTheFlowsOwn(t *testing.T) {
 	}
 	back, err := url.Parse(flow.RedirectURI())
 	if err != nil || back.Hostname() != "127.0.0.1" || back.Path != "/callback" || flow.RedirectURI() == another.RedirectURI() {
-		t.Errorf("the flows come back to %s and %s", flow.RedirectURI(), another.RedirectURI())
+		t.Errorf("the redirect URIs are %s and %s", flow.RedirectURI(), another.RedirectURI())
 	}
 	if status := visit(t, flow.RedirectURI()+"?state=s&code=a%2Bb"); status != http.StatusOK {
-		t.Errorf("the person sees %d", status)
+		t.Errorf("callback status = %d", status)
 	}
 	for _, elsewhere := range []string{"/", "/callback/more", "/favicon.ico"} {
 		if status := visit(t, "http://"+back.Host+elsewhere+"?code=x"); status != http.StatusNotFound {
-			t.Errorf("%s is answered %d", elsewhere, status)
+			t.Errorf("%s: status = %d", elsewhere, status)
 		}
 	}
 	callback, err := flow.Callback(t.Context())
@@ -73,15 +73,15 @@ func TestAPersonComesBackToAPortOfTheFlowsOwn(t *testing.T) {
 	reason := errors.New("no")
 	another.Finish(reason)
 	if len(ended) != 2 || ended[0] != nil || !errors.Is(ended[1], reason) {
-		t.Errorf("the ends were told as %v", ended)
+		t.Errorf("Told received %v", ended)
 	}
 	if connection, err := net.Dial("tcp", back.Host); err == nil {
 		_ = connection.Close()
-		t.Error("somebody still listens")
+		t.Error("the listener is still open")
 	}
 }
 
-func TestAPersonWhoNeverComesBack(t *testing.T) {
+func TestCallback_TimesOut(t *testing.T) {
 	redirect := &loopback.Redirect{Show: func(grant.Authorization, string) error { return nil }, Patience: 10 * time.Millisecond}
 	flow, err := redirect.Begin(t.Context(), grant.Authorization{})
 	if err != nil {
@@ -94,11 +94,11 @@ func TestAPersonWhoNeverComesBack(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := flow.Callback(gone); err == nil {
-		t.Error("the callback is waited for although nobody wants it")
+		t.Error("Callback ignored its cancelled context")
 	}
 }
 
-func TestStrayCallbacksTakeNoMoreThanTheirRoom(t *testing.T) {
+func TestFlow_LimitsPendingCallbacks(t *testing.T) {
 	redirect := &loopback.Redirect{}
 	flow, err := redirect.Begin(t.Context(), grant.Authorization{})
 	if err != nil {
@@ -116,7 +116,7 @@ func TestStrayCallbacksTakeNoMoreThanTheirRoom(t *testing.T) {
 	}
 }
 
-func TestTheSpecsAddresses(t *testing.T) {
+func TestBegin_SelectsLoopbackRedirectURI(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -124,12 +124,12 @@ func TestTheSpecsAddresses(t *testing.T) {
 	defer func() { _ = taken.Close() }()
 	for name, one := range map[string]struct {
 		addresses []string
-		path      string // "" is refused
+		path      string // "" if Begin must fail
 		words     string
 	}{
 		"a free port":          {[]string{"http://127.0.0.1/back/here"}, "/back/here", ""},
 		"no path":              {[]string{"http://127.0.0.1"}, "/", ""},
-		"the first that is":    {[]string{"https://app.example/cb", "http://127.0.0.1/cb"}, "/cb", ""},
+		"first loopback URI":   {[]string{"https://app.example/cb", "http://127.0.0.1/cb"}, "/cb", ""},
 		"none on this machine": {[]string{"https://app.example/cb", "http://10.0.0.1/cb"}, "", "no loopback address"},
 		"a port that is taken": {[]string{"http://" + taken.Addr().String() + "/cb"}, "", "cannot listen"},
 	} {
@@ -146,10 +146,10 @@ func TestTheSpecsAddresses(t *testing.T) {
 			}
 			defer flow.Finish(nil)
 			if back, err := url.Parse(flow.RedirectURI()); err != nil || back.Path != one.path || back.Port() == "" || back.Port() == "0" {
-				t.Errorf("it comes back to %s", flow.RedirectURI())
+				t.Errorf("RedirectURI = %s", flow.RedirectURI())
 			}
 			if status := visit(t, flow.RedirectURI()+"?code=c"); status != http.StatusOK {
-				t.Errorf("the person sees %d", status)
+				t.Errorf("callback status = %d", status)
 			}
 		})
 	}

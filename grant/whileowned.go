@@ -22,7 +22,7 @@ type whileOwned struct {
 
 // whileOwned returns the store for work that ctx has requested.
 func (k *Keeper) whileOwned(ctx context.Context, store tokenstore.Store) tokenstore.Store {
-	return whileOwned{store, k, askerOf(ctx).Err}
+	return whileOwned{store, k, callerContext(ctx).Err}
 }
 
 // Swap implements [tokenstore.Store].
@@ -31,7 +31,7 @@ func (s whileOwned) Swap(ctx context.Context, key tokenstore.Key, have uint64, v
 		return s.Store.Swap(ctx, key, have, value, guards...)
 	}
 	for {
-		owner, err := s.keeper.newest(ctx)
+		owner, err := s.keeper.loadOwnership(ctx)
 		if err != nil {
 			return 0, err
 		}
@@ -40,7 +40,7 @@ func (s whileOwned) Swap(ctx context.Context, key tokenstore.Key, have uint64, v
 		}
 		owned := tokenstore.Guard{Key: ownershipKey(s.keeper.Key), Version: owner.version}
 		version, err := s.Store.Swap(ctx, key, have, value, append([]tokenstore.Guard{owned}, guards...)...)
-		if conflict := met(err); conflict == nil || conflict.Key != owned.Key {
+		if conflict := asConflict(err); conflict == nil || conflict.Key != owned.Key {
 			return version, err
 		}
 	}

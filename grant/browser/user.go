@@ -11,70 +11,69 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// lasts is how long a person has for a flow.
-const lasts = 10 * time.Minute
+const flowLifetime = 10 * time.Minute
 
 // Open starts a flow for a user and a canonical server URL, replacing any earlier one. It
 // returns the proof, which must be given only to the user's browser. The next request that
 // needs this consent creates the page.
 func (r *Redirect) Open(ctx context.Context, scope messages.Scope, server string) (proof string, err error) {
 	proof = rand.Text()
-	return proof, r.change(ctx, keyOf(scope, server), "", func(found *record) error {
-		*found = record{Proof: digest(proof), Until: time.Now().Add(lasts)}
+	return proof, r.update(ctx, keyOf(scope, server), "", func(found *record) error {
+		*found = record{Proof: digest(proof), Until: time.Now().Add(flowLifetime)}
 		return nil
 	})
 }
 
-// Page waits for the authorization server's page of a flow.
+// Page waits for a flow's authorization URL and returns it.
 func (r *Redirect) Page(ctx context.Context, scope messages.Scope, server, proof string) (string, error) {
 	found, err := r.await(ctx, keyOf(scope, server), digest(proof), func(one record) bool { return one.Page != "" })
 	if err == nil {
 		err = found.outcome()
 	}
-	return found.Page, readable(err)
+	return found.Page, userError(err)
 }
 
 // Drop cancels a flow that has produced no page.
 func (r *Redirect) Drop(ctx context.Context, scope messages.Scope, server, proof string) error {
-	err := r.change(ctx, keyOf(scope, server), digest(proof), func(found *record) error {
+	err := r.update(ctx, keyOf(scope, server), digest(proof), func(found *record) error {
 		*found = record{}
 		return nil
 	})
-	if errors.Is(err, errGone) {
+	if errors.Is(err, errFlowGone) {
 		return nil
 	}
-	return readable(err)
+	return userError(err)
 }
 
 // Return delivers the callback query and returns the flow's result. It returns
 // failure.AccessDenied if the flow has ended or the user, proof or state does not match.
 func (r *Redirect) Return(ctx context.Context, scope messages.Scope, server, proof string, back url.Values) error {
 	key := keyOf(scope, server)
-	err := r.change(ctx, key, digest(proof), func(found *record) error {
+	err := r.update(ctx, key, digest(proof), func(found *record) error {
 		page, err := url.Parse(found.Page)
 		if err != nil || found.Page == "" || found.Back != nil || back.Get("state") != page.Query().Get("state") {
-			return errGone
+			return errFlowGone
 		}
 		found.Back = back
 		return nil
 	})
 	if err != nil {
-		return readable(err)
+		return userError(err)
 	}
 	found, err := r.await(ctx, key, digest(proof), func(record) bool { return false })
 	if err != nil {
-		return readable(err)
+		return userError(err)
 	}
 	return found.outcome()
 }
 
-// readable is an error that can be shown to the person.
-func readable(err error) error {
+// userError converts err to an error that can be shown to the user.
+func userError(err error) error {
 	_, known := errors.AsType[failure.Failure](err)
 	switch {
 	case err == nil, known:
 		return err
-	case errors.Is(err, errGone):
+	case errors.Is(err, errFlowGone):
 		return failure.New(failure.KindAccessDenied, "this authorization has ended or was not started in this browser; authorize again", err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return failure.New(failure.KindDeadlineExceeded, "the authorization timed out; authorize again", err)
