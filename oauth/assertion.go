@@ -20,13 +20,12 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// assertionLifetime is how long an assertion may be used. It goes out at once; the
-// rest is for clocks that disagree.
+// assertionLifetime is how long an assertion is valid. It is sent immediately, so this only allows for clock
+// skew.
 const assertionLifetime = 2 * time.Minute
 
-// assertion signs who the client is (RFC 7523 section 3). Its audience is the issuer
-// alone: an assertion for a token endpoint's URL can be had by another server that
-// claims that URL as its own.
+// assertion returns a signed client assertion (RFC 7523 section 3). Its only audience is the issuer: a
+// malicious server could obtain an assertion for a token endpoint's URL by claiming that URL as its own.
 func (i Identity) assertion(server Server) (secret.Text, error) {
 	key, err := privateKeyOf(i.Key)
 	if err != nil {
@@ -55,7 +54,7 @@ func (i Identity) assertion(server Server) (secret.Text, error) {
 	return secret.NewText(signed), nil
 }
 
-// privateKeyOf reads a key. What a parser says of one is left behind: it may quote it.
+// privateKeyOf parses a private key. It discards parser errors, which may quote the key.
 func privateKeyOf(text secret.Text) (jose.JSONWebKey, error) {
 	raw := strings.TrimSpace(text.Reveal())
 	if strings.HasPrefix(raw, "{") {
@@ -92,8 +91,8 @@ func readBlock(block *pem.Block) (crypto.PrivateKey, bool) {
 	return key, err == nil
 }
 
-// algorithmFor picks the algorithm by the key's type, within what the server names;
-// a key that says for which algorithm it is serves that one only.
+// algorithmFor selects an algorithm that suits the key's type and that the server supports. A key that
+// specifies an algorithm is used only with that one.
 func algorithmFor(key jose.JSONWebKey, server Server) (jose.SignatureAlgorithm, error) {
 	var possible []jose.SignatureAlgorithm
 	switch private := key.Key.(type) {

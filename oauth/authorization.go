@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// methodS256 is the one code challenge method in use (RFC 7636 section 4.2).
+// methodS256 is the only supported code challenge method (RFC 7636 section 4.2).
 const methodS256 = "S256"
 
 // AuthorizationRequest holds the parameters of one authorization request. State and
@@ -31,7 +31,7 @@ func NewVerifier() string { return oauth2.GenerateVerifier() }
 // NewState returns a state of 256 random bits (RFC 6749 section 10.12).
 func NewState() string {
 	random := make([]byte, 32)
-	_, _ = rand.Read(random) // it never fails; the process ends where no randomness is
+	_, _ = rand.Read(random) // crypto/rand.Read never returns an error
 	return base64.RawURLEncoding.EncodeToString(random)
 }
 
@@ -47,12 +47,12 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 	if server.AuthorizationEndpoint == "" {
 		return "", unauthorized("the authorization server %s has no authorization_endpoint; set one under authorization in the configuration", identifier(server.Issuer))
 	}
-	page, err := c.address(what, server.AuthorizationEndpoint)
+	page, err := c.parseEndpoint(what, server.AuthorizationEndpoint)
 	if err != nil {
 		return "", err
 	}
 	if page.Scheme == "http" && !hostname.MayBeLocal(page.Hostname()) {
-		return "", unusable("%s is %s; it must use https or a loopback address", what, bare(page))
+		return "", unusable("%s is %s; it must use https or a loopback address", what, displayURL(page))
 	}
 	if !server.offersS256() && !c.Override.AssumeS256 {
 		named := "is missing from its metadata"
@@ -65,7 +65,7 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 	if r.ClientID == "" || r.State == "" || r.Verifier == "" || r.RedirectURI == "" {
 		return "", unauthorized("an authorization request needs a client id, a redirect URI, a state and a code verifier")
 	}
-	// What the endpoint's own query holds stays (RFC 6749 section 3.1).
+	// Preserve the endpoint's own query parameters (RFC 6749 section 3.1).
 	query, err := url.ParseQuery(page.RawQuery)
 	if err != nil {
 		return "", unusable("%s has an invalid query", what)
@@ -83,7 +83,7 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 		query.Set("scope", strings.Join(r.Scopes, " "))
 	}
 	if slices.Contains(r.Scopes, "offline_access") {
-		// Without it the scope is ignored, and no refresh token comes (OpenID Connect Core
+		// Without prompt=consent the server ignores the scope and issues no refresh token (OpenID Connect Core
 		// 1.0 section 11).
 		query.Set("prompt", "consent")
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// maxAuthorizationCode bounds, in bytes, a code: no server's is near it.
+// maxAuthorizationCode limits a code's length in bytes. Real codes are far shorter.
 const maxAuthorizationCode = 16 << 10
 
 // ReadCallback validates an authorization response (RFC 6749 section 4.1.2) and returns
@@ -20,16 +20,16 @@ func ReadCallback(server Server, state string, callback url.Values) (code string
 		return "", unauthorized("the authorization response has the wrong state; authorize again")
 	}
 	iss, once := single(callback, "iss")
-	switch told := callback.Has("iss"); {
-	case !told && server.IssInResponse:
+	switch hasIss := callback.Has("iss"); {
+	case !hasIss && server.IssInResponse:
 		return "", unauthorized("the authorization response lacks the iss parameter that %s advertises; authorize again",
 			identifier(server.Issuer))
-	case told && (!once || server.Issuer == "" || iss != server.Issuer):
+	case hasIss && (!once || server.Issuer == "" || iss != server.Issuer):
 		return "", unauthorized("the authorization response is not from the authorization server %s; authorize again",
 			identifier(server.Issuer))
 	}
 	if callback.Has("error") {
-		return "", refusedCallback(server, state, callback)
+		return "", callbackError(server, state, callback)
 	}
 	code, once = single(callback, "code")
 	if !once || !isVisible(code) || len(code) > maxAuthorizationCode {
@@ -38,14 +38,13 @@ func ReadCallback(server Server, state string, callback url.Values) (code string
 	return code, nil
 }
 
-// refusedCallback is an error response (RFC 6749 section 4.1.2.1).
-func refusedCallback(server Server, state string, callback url.Values) error {
+func callbackError(server Server, state string, callback url.Values) error {
 	secrets := []secret.Text{secret.NewText(state)}
 	for _, code := range callback["code"] {
 		secrets = append(secrets, secret.NewText(code))
 	}
 	code := codeOf(callback.Get("error"), secrets)
-	words := saying(code, callback.Get("error_description"), secrets)
+	words := errorSuffix(code, callback.Get("error_description"), secrets)
 	switch code {
 	case "temporarily_unavailable", "server_error":
 		return temporary(nil, "the authorization server %s is temporarily unavailable%s", identifier(server.Issuer), words)
@@ -58,7 +57,7 @@ func refusedCallback(server Server, state string, callback url.Values) error {
 	return denied(code, "the authorization server %s rejected the request%s", identifier(server.Issuer), words)
 }
 
-// single is a parameter that is there exactly once.
+// single returns a parameter's value and reports whether it appears exactly once.
 func single(values url.Values, name string) (string, bool) {
 	if len(values[name]) != 1 {
 		return "", false

@@ -6,9 +6,8 @@ import (
 )
 
 const (
-	// maxFieldBytes bounds what is read of one field.
 	maxFieldBytes = 16 << 10
-	// maxFields, maxChallenges and maxParams bound what is kept.
+	// maxFields, maxChallenges and maxParams limit the parser's result.
 	maxFields, maxChallenges, maxParams = 32, 32, 32
 )
 
@@ -21,12 +20,10 @@ type Challenge struct {
 	Params map[string]string
 }
 
-// ResourceMetadata is the URL of the resource's metadata (RFC 9728 section 5.1);
-// "" where the challenge names none.
+// ResourceMetadata returns the URL of the resource's metadata (RFC 9728 section 5.1), or "".
 func (c Challenge) ResourceMetadata() string { return c.Params["resource_metadata"] }
 
-// Scopes are the scopes that the request needs (RFC 6750 section 3); nil where the
-// challenge names none.
+// Scopes returns the scopes that the request needs (RFC 6750 section 3), or nil.
 func (c Challenge) Scopes() []string {
 	if words := scopeTokens(strings.Fields(strings.ReplaceAll(c.Params["scope"], ", ", " "))); len(words) > 0 {
 		return words
@@ -34,8 +31,7 @@ func (c Challenge) Scopes() []string {
 	return nil
 }
 
-// Error is the error code (RFC 6750 section 3.1), printable ASCII of 64 characters
-// at most; "" where there is none.
+// Error returns the error code (RFC 6750 section 3.1) as at most 64 printable ASCII characters, or "".
 func (c Challenge) Error() string { return codeOf(c.Params["error"], nil) }
 
 // Bearer returns the Bearer challenge (RFC 6750) in WWW-Authenticate fields. It prefers
@@ -70,17 +66,15 @@ func ParseChallenges(fields []string) []Challenge {
 	return all[:min(len(all), maxChallenges)]
 }
 
-// knownSchemes are schemes that end an unquoted value even where the comma before
-// them is missing.
+// knownSchemes start a new challenge after an unquoted value even if the comma is missing.
 var knownSchemes = []string{"basic", "bearer", "digest", "dpop", "hoba", "mutual", "negotiate", "ntlm"}
 
-// challengeReader walks through one field.
+// challengeReader parses one field.
 type challengeReader struct {
 	text  string
 	at    int
 	found []Challenge
-	// last is the name of the parameter whose unquoted value may go on after a
-	// space; "" where none may.
+	// last names the parameter whose unquoted value may continue after a space, or is "".
 	last string
 }
 
@@ -99,13 +93,13 @@ func (r *challengeReader) read() {
 			r.at++
 			r.param(strings.ToLower(name))
 		case r.peek() == '=':
-			// A parameter of no scheme says nothing.
+			// Skip a parameter that precedes any scheme.
 			r.at++
 			r.value()
-		case !separated && r.goesOn(name):
+		case !separated && r.continuesValue(name):
 			r.at = after - len(name)
 			word, _ := r.value() // a scope may contain characters that end a token
-			r.lengthen(word)
+			r.appendWord(word)
 		default:
 			r.at = after
 			r.found = append(r.found, Challenge{Scheme: strings.ToLower(name)})
@@ -115,8 +109,8 @@ func (r *challengeReader) read() {
 	}
 }
 
-// skipSeparators passes spaces and commas; true at the field's beginning and where
-// a comma was among them.
+// skipSeparators skips spaces and commas. It reports whether it started at the beginning of the field or
+// skipped a comma.
 func (r *challengeReader) skipSeparators() bool {
 	separated := r.at == 0
 	for r.at < len(r.text) && (isSpace(r.text[r.at]) || r.text[r.at] == ',') {
@@ -126,13 +120,13 @@ func (r *challengeReader) skipSeparators() bool {
 	return separated
 }
 
-// goesOn decides whether a word that stands after a space, without a comma and
-// without "=", belongs to the unquoted value before it, or begins a challenge.
-func (r *challengeReader) goesOn(word string) bool {
+// continuesValue reports whether a word that follows a space, with no comma or "=", continues the previous
+// unquoted value instead of starting a challenge.
+func (r *challengeReader) continuesValue(word string) bool {
 	return r.last != "" && !slices.Contains(knownSchemes, strings.ToLower(word))
 }
 
-func (r *challengeReader) lengthen(word string) {
+func (r *challengeReader) appendWord(word string) {
 	params := r.found[len(r.found)-1].Params
 	params[r.last] += " " + word
 }
@@ -153,7 +147,7 @@ func (r *challengeReader) param(name string) {
 	}
 }
 
-// value reads a quoted string, or what stands up to a comma or a space.
+// value reads a quoted string, or the text up to the next comma or space.
 func (r *challengeReader) value() (text string, quoted bool) {
 	r.skipSpace()
 	quote := r.peek()
@@ -180,8 +174,7 @@ func (r *challengeReader) value() (text string, quoted bool) {
 	return out.String(), true
 }
 
-// skipToken68 passes credentials-like text after a scheme (RFC 9110 section 11.2),
-// which ends the challenge.
+// skipToken68 skips a token68 after a scheme (RFC 9110 section 11.2), which ends the challenge.
 func (r *challengeReader) skipToken68() {
 	start := r.at
 	r.skipSpace()
@@ -216,7 +209,7 @@ func (r *challengeReader) skipSpace() {
 	}
 }
 
-// peek is the byte that comes; 0 at the end.
+// peek returns the next byte, or 0 at the end.
 func (r *challengeReader) peek() byte {
 	if r.at < len(r.text) {
 		return r.text[r.at]
@@ -226,7 +219,7 @@ func (r *challengeReader) peek() byte {
 
 func isSpace(b byte) bool { return b == ' ' || b == '\t' || b == '\r' || b == '\n' }
 
-// isTokenByte is RFC 9110's tchar.
+// isTokenByte reports whether b is a tchar of RFC 9110.
 func isTokenByte(b byte) bool {
 	return 'a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || '0' <= b && b <= '9' || strings.IndexByte("!#$%&'*+-.^_`|~", b) >= 0
 }

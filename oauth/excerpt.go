@@ -11,17 +11,15 @@ import (
 )
 
 const (
-	// maxServerText bounds, in runes, what a sentence repeats of a server's words.
+	// maxServerText limits, in runes, the server text quoted in an error message.
 	maxServerText = 200
-	// maxShownURL bounds, in runes, a URL in a sentence.
+	// maxShownURL limits, in runes, a URL in an error message.
 	maxShownURL = 300
-	// maxCode bounds, in bytes, an error code.
-	maxCode = 64
+	maxCode     = 64
 )
 
-// excerpt is a stranger's text, fit for a sentence: one line of at most limit
-// runes, without control and formatting characters and without punctuation at its
-// end that leads nowhere.
+// excerpt makes untrusted text safe for an error message: one line of at most limit runes, without control
+// characters, formatting characters or dangling punctuation.
 func excerpt(text string, limit int) string {
 	cleaned := strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
@@ -32,9 +30,9 @@ func excerpt(text string, limit int) string {
 	return truncate.Line(strings.Join(strings.Fields(cleaned), " "), limit)
 }
 
-// concealed takes this client's own secrets out of a server's text, in each form
-// in which a request held them. It comes before any cut, which would leave a part.
-func concealed(text string, secrets []secret.Text) string {
+// redact removes secrets from a server's text, in every encoding that a request may have used. Call it before
+// truncating, which could leave part of a secret.
+func redact(text string, secrets []secret.Text) string {
 	for _, one := range secrets {
 		value := one.Reveal()
 		if value == "" {
@@ -47,14 +45,14 @@ func concealed(text string, secrets []secret.Text) string {
 	return text
 }
 
-// codeOf is an error code as it may be shown and compared (RFC 6749 section 5.2
-// allows printable ASCII without quotes and backslashes).
+// codeOf sanitizes an error code for display and comparison. RFC 6749 section 5.2 allows printable ASCII
+// without quotes and backslashes.
 func codeOf(text string, secrets []secret.Text) string {
 	text = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' || r == '"' || r == '\\' {
 			return -1
 		}
 		return r
-	}, concealed(text, secrets))
+	}, redact(text, secrets))
 	return strings.TrimRight(text[:min(len(text), maxCode)], ":")
 }

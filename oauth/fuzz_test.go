@@ -8,8 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// Whatever a server writes as its challenge, what is read of it is bounded and fit for
-// what it is used for.
+// For any header, the parsed challenges are limited in size and their values are safe to use.
 func FuzzChallenge(f *testing.F) {
 	for _, seed := range []string{
 		`Bearer resource_metadata="https://a/b", scope="read write", error=insufficient_scope`,
@@ -50,8 +49,8 @@ func FuzzChallenge(f *testing.F) {
 	})
 }
 
-// However a person comes back, there is a code or a sentence, and nothing of what came
-// is in the sentence before state and iss hold.
+// Any callback yields a code or a printable error. The error quotes the callback only if state and iss are
+// valid.
 func FuzzCallback(f *testing.F) {
 	for _, seed := range []string{
 		"state=s&code=c&iss=https://as", "state=s&error=access_denied&error_description=no&iss=https://as", "state=x&error=planted", "code=c",
@@ -60,33 +59,32 @@ func FuzzCallback(f *testing.F) {
 		f.Add(seed, true)
 		f.Add(seed, false)
 	}
-	f.Fuzz(func(t *testing.T, query string, promised bool) {
+	f.Fuzz(func(t *testing.T, query string, advertised bool) {
 		callback, _ := url.ParseQuery(query)
-		server := Server{Issuer: "https://as", IssInResponse: promised}
+		server := Server{Issuer: "https://as", IssInResponse: advertised}
 		code, err := ReadCallback(server, "s", callback)
 		ours := len(callback["state"]) == 1 && callback.Get("state") == "s"
-		from := !callback.Has("iss") && !promised || len(callback["iss"]) == 1 && callback.Get("iss") == server.Issuer
+		from := !callback.Has("iss") && !advertised || len(callback["iss"]) == 1 && callback.Get("iss") == server.Issuer
 		switch {
 		case err == nil && (!ours || !from || code == "" || callback.Has("error") || code != callback.Get("code")):
-			t.Fatalf("%q is taken, with the code %q", query, code)
+			t.Fatalf("%q is accepted, with the code %q", query, code)
 		case err != nil && code != "":
 			t.Fatalf("%q is a code and an error", query)
 		case err != nil && !(ours && from):
 			for _, words := range []string{callback.Get("error"), callback.Get("error_description")} {
 				if len(words) > 20 && strings.Contains(err.Error(), words) {
-					t.Fatalf("%q shows what is not from the server: %v", query, err)
+					t.Fatalf("the error for %q quotes an untrusted callback: %v", query, err)
 				}
 			}
 		}
 		if err != nil {
-			sentence(t, err)
+			checkPrintable(t, err)
 		}
 	})
 }
 
-// Whatever an endpoint answers, there is a token that fits a header field, or a
-// sentence.
-func FuzzTokenAnswer(f *testing.F) {
+// Any response yields a token that is valid in an HTTP header, or a printable error.
+func FuzzTokenResponse(f *testing.F) {
 	for _, seed := range []string{
 		`{"access_token":"a","token_type":"Bearer","expires_in":3600,"refresh_token":"r","scope":"read write"}`,
 		`{"access_token":"a","token_type":"mac"}`, `{"access_token":"a b"}`, `{"access_token":"a","expires_in":"17.5"}`, `{"access_token":"a","expires_in":1e400}`,
@@ -98,7 +96,7 @@ func FuzzTokenAnswer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte, status int) {
 		token, err := refreshAgainst(t, status, "application/json", string(body))
 		if err != nil {
-			sentence(t, err)
+			checkPrintable(t, err)
 			return
 		}
 		if access := token.Access.Reveal(); access == "" || strings.ContainsFunc(access, func(r rune) bool { return r <= ' ' || r > '~' }) || token.ExpiresIn < 0 {
@@ -107,7 +105,7 @@ func FuzzTokenAnswer(f *testing.F) {
 	})
 }
 
-// FuzzMetadata reads documents about a resource and about an authorization server.
+// FuzzMetadata parses resource metadata and selects an authorization server from it.
 func FuzzMetadata(f *testing.F) {
 	for _, seed := range []string{
 		`{"resource":"https://rs/mcp","authorization_servers":["https://as"],"scopes_supported":["read"]}`,
@@ -116,11 +114,11 @@ func FuzzMetadata(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		got := answer{status: 200, body: body}
+		got := reply{status: 200, body: body}
 		candidate := resourceCandidate{"https://rs" + resourceWellKnown + "/mcp", false}
 		resource, err := readResource(got, candidate, "https://rs/mcp")
 		if err != nil {
-			sentence(t, err)
+			checkPrintable(t, err)
 			return
 		}
 		if !sameResource(resource.Resource, "https://rs/mcp") {
@@ -131,18 +129,18 @@ func FuzzMetadata(f *testing.F) {
 				t.Fatalf("%q names %q", body, issuer)
 			}
 		} else {
-			sentence(t, err)
+			checkPrintable(t, err)
 		}
 	})
 }
 
-// sentence wants what can be shown: one line of bounded length, of printable text,
-// that does not end in a colon.
-func sentence(t *testing.T, err error) {
+// checkPrintable requires an error message to be one printable line of limited length that does not end in a
+// colon.
+func checkPrintable(t *testing.T, err error) {
 	t.Helper()
 	text := err.Error()
 	if text == "" || len(text) > 8<<10 || !utf8.ValidString(text) || strings.HasSuffix(strings.TrimSpace(text), ":") ||
 		strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		t.Fatalf("no sentence: %q", text)
+		t.Fatalf("unprintable error: %q", text)
 	}
 }

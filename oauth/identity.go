@@ -12,8 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// The ways in which a client authenticates at the token endpoint (RFC 7591 section
-// 2, OpenID Connect Core 1.0 section 9).
+// Client authentication methods at the token endpoint (RFC 7591 section 2, OpenID Connect Core 1.0 section 9).
 const (
 	methodNone       = "none"
 	methodBasic      = "client_secret_basic"
@@ -31,33 +30,33 @@ type Identity struct {
 	// Key is the private key of private_key_jwt: PEM (PKCS #8, SEC 1 or PKCS #1) or a
 	// JSON Web Key; zero for any other method.
 	Key secret.Text
-	// Method is client_secret_basic, client_secret_post, private_key_jwt or none; ""
-	// is decided by [AuthMethod].
+	// Method is client_secret_basic, client_secret_post, private_key_jwt or none. If it is "", [AuthMethod]
+	// selects one.
 	Method string
 	// SecretExpires is when the secret expires. Zero means never.
 	SecretExpires time.Time
 }
 
-// AuthMethod selects the client authentication method. If asked is empty, it selects one
+// AuthMethod selects the client authentication method. If requested is empty, it selects one
 // that the server advertises, preferring a key to a secret. A client with neither is
 // public.
-func AuthMethod(asked string, hasSecret, hasKey bool, server Server) (string, error) {
-	switch asked {
+func AuthMethod(requested string, hasSecret, hasKey bool, server Server) (string, error) {
+	switch requested {
 	case methodNone:
-		return asked, nil
+		return requested, nil
 	case methodBasic, methodPost:
 		if !hasSecret {
-			return "", unauthorized("the authentication method %s requires a client secret", asked)
+			return "", unauthorized("the authentication method %s requires a client secret", requested)
 		}
-		return asked, nil
+		return requested, nil
 	case methodPrivateKey:
 		if !hasKey {
-			return "", unauthorized("the authentication method %s requires a private key", asked)
+			return "", unauthorized("the authentication method %s requires a private key", requested)
 		}
-		return asked, nil
+		return requested, nil
 	case "":
 	default:
-		return "", unauthorized("the authentication method %s is not supported", excerpt(asked, maxCode))
+		return "", unauthorized("the authentication method %s is not supported", excerpt(requested, maxCode))
 	}
 	var possible []string
 	if hasKey {

@@ -9,18 +9,17 @@ import (
 	"time"
 )
 
-// members is a JSON object of a stranger, read one member at a time: a member of an
-// odd type counts as absent, or as what it plainly means, and spoils no other.
+// members is an untrusted JSON object, decoded one member at a time. A member of an unexpected type is
+// converted if its meaning is obvious and otherwise treated as absent. It does not affect other members.
 type members map[string]json.RawMessage
 
-// decode reads an object; false when the bytes are none.
 func decode(body []byte) (members, bool) {
 	var read members
 	err := json.Unmarshal(bytes.TrimPrefix(body, []byte("\xef\xbb\xbf")), &read)
 	return read, err == nil && read != nil
 }
 
-// text is a string; "" for anything else.
+// text returns a string member, or "" for any other type.
 func (m members) text(name string) string {
 	var value string
 	if json.Unmarshal(m[name], &value) != nil {
@@ -29,14 +28,12 @@ func (m members) text(name string) string {
 	return value
 }
 
-// has reports whether a member is there and not null.
 func (m members) has(name string) bool {
 	value, found := m[name]
 	return found && !bytes.Equal(value, []byte("null"))
 }
 
-// list is an array's strings, or the words of a single string; nil where there is
-// neither.
+// list returns the strings of an array or the space-separated words of a string, or nil for any other type.
 func (m members) list(name string) []string {
 	var words string
 	if json.Unmarshal(m[name], &words) == nil && m.has(name) {
@@ -55,7 +52,7 @@ func (m members) list(name string) []string {
 	return list
 }
 
-// flag is a boolean, or the word of one.
+// flag reports whether a member is true or "true".
 func (m members) flag(name string) bool {
 	switch strings.ToLower(strings.Trim(string(m[name]), `"`)) {
 	case "true":
@@ -64,12 +61,11 @@ func (m members) flag(name string) bool {
 	return false
 }
 
-// maxSeconds is the largest number of seconds that a time.Duration and a year of
-// four digits both hold.
+// maxSeconds fits in a time.Duration and, as a Unix time, has a four-digit year.
 const maxSeconds = 8_000_000_000
 
-// seconds is a number, whole or not, or the text of one; 0 for anything else and
-// for what is negative or no number.
+// seconds returns a number or numeric string, capped at maxSeconds. It returns 0 for negative numbers and any
+// other value.
 func (m members) seconds(name string) float64 {
 	text := strings.Trim(strings.TrimSpace(string(m[name])), `" `)
 	value, err := strconv.ParseFloat(text, 64)
@@ -79,9 +75,9 @@ func (m members) seconds(name string) float64 {
 	return min(value, maxSeconds)
 }
 
-// moment is a number of seconds since 1970 as a time; zero for 0 (RFC 7591 section
-// 3.2.1: does not expire).
-func (m members) moment(name string) time.Time {
+// unixTime returns a member in Unix seconds as a time. It returns the zero time for 0, which means no expiry
+// (RFC 7591 section 3.2.1).
+func (m members) unixTime(name string) time.Time {
 	seconds := m.seconds(name)
 	if seconds < 1 {
 		return time.Time{}
@@ -89,7 +85,7 @@ func (m members) moment(name string) time.Time {
 	return time.Unix(int64(seconds), 0)
 }
 
-// scopeTokens keeps what may stand in a scope parameter (RFC 6749 section 3.3).
+// scopeTokens returns the words that are valid in a scope parameter (RFC 6749 section 3.3).
 func scopeTokens(words []string) []string {
 	if words == nil {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A provider of OpenID Connect ignores offline_access without prompt=consent.
-func TestAPersonWhoIsAskedForOfflineAccessIsAskedToConsent(t *testing.T) {
+// An OpenID Connect provider ignores offline_access without prompt=consent.
+func TestAuthorizationURL_OfflineAccessSetsPromptConsent(t *testing.T) {
 	client := &Client{Resource: "https://mcp.example/mcp"}
 	for _, one := range []struct {
 		name, endpoint string
@@ -14,9 +14,9 @@ func TestAPersonWhoIsAskedForOfflineAccessIsAskedToConsent(t *testing.T) {
 		prompt         string
 	}{
 		{"with the scope", "https://as.example/authorize", []string{"offline_access", "read"}, "consent"},
-		{"with the scope, over what the endpoint's own query says", "https://as.example/authorize?prompt=none", []string{"offline_access"}, "consent"},
+		{"with the scope, overriding the endpoint's prompt", "https://as.example/authorize?prompt=none", []string{"offline_access"}, "consent"},
 		{"without it", "https://as.example/authorize", []string{"read"}, ""},
-		{"without it, what the endpoint's own query says stays", "https://as.example/authorize?prompt=login", nil, "login"},
+		{"without it, keeping the endpoint's prompt", "https://as.example/authorize?prompt=login", nil, "login"},
 	} {
 		t.Run(one.name, func(t *testing.T) {
 			server := Server{Issuer: "https://as.example", AuthorizationEndpoint: one.endpoint, CodeChallengeMethods: []string{methodS256}}
@@ -31,7 +31,7 @@ func TestAPersonWhoIsAskedForOfflineAccessIsAskedToConsent(t *testing.T) {
 				t.Fatal(err)
 			}
 			if prompt := parsed.Query().Get("prompt"); prompt != one.prompt {
-				t.Errorf("the person is asked with prompt=%s, not %s", prompt, one.prompt)
+				t.Errorf("prompt = %q, want %q", prompt, one.prompt)
 			}
 		})
 	}

@@ -26,7 +26,6 @@ type Registration struct {
 	AuthMethod string
 }
 
-// registrationBody is the request's form on the wire.
 type registrationBody struct {
 	Name            string   `json:"client_name,omitempty"`
 	ApplicationType string   `json:"application_type,omitempty"`
@@ -44,20 +43,20 @@ func (c *Client) Register(ctx context.Context, server Server, r Registration) (I
 	if server.RegistrationEndpoint == "" {
 		return Identity{}, unauthorized("the authorization server %s does not support dynamic registration; set preregistered_client_id", identifier(server.Issuer))
 	}
-	if _, err := c.address(what, server.RegistrationEndpoint); err != nil {
+	if _, err := c.parseEndpoint(what, server.RegistrationEndpoint); err != nil {
 		return Identity{}, err
 	}
-	asked := registrationBody{
+	request := registrationBody{
 		Name: r.Name, ApplicationType: r.ApplicationType, RedirectURIs: r.RedirectURIs, GrantTypes: r.GrantTypes,
 		Scope: strings.Join(r.Scopes, " "), AuthMethod: r.AuthMethod,
 	}
 	if slices.Contains(r.GrantTypes, "authorization_code") {
-		asked.ResponseTypes = []string{"code"}
+		request.ResponseTypes = []string{"code"}
 	}
-	if asked.AuthMethod == "" {
-		asked.AuthMethod = methodToAsk(server.TokenEndpointAuthMethods)
+	if request.AuthMethod == "" {
+		request.AuthMethod = methodToRequest(server.TokenEndpointAuthMethods)
 	}
-	body, err := json.Marshal(asked)
+	body, err := json.Marshal(request)
 	if err != nil {
 		return Identity{}, unusable("cannot encode the registration request")
 	}
@@ -66,14 +65,14 @@ func (c *Client) Register(ctx context.Context, server Server, r Registration) (I
 		return Identity{}, err
 	}
 	if document, ok := decode(got.body); !got.ok() || ok && document.text("error") != "" {
-		return Identity{}, got.refusal(what, server.RegistrationEndpoint, deniedOnly, nil)
+		return Identity{}, got.asError(what, server.RegistrationEndpoint, withoutGrant, nil)
 	}
 	return readRegistration(got, server)
 }
 
-// methodToAsk is the method to ask for where the default of RFC 7591,
-// client_secret_basic, is not among the supported ones; "" where it is.
-func methodToAsk(supported []string) string {
+// methodToRequest returns the authentication method to register with. It returns "" if the server supports the
+// default of RFC 7591, client_secret_basic, or no usable method.
+func methodToRequest(supported []string) string {
 	if len(supported) == 0 || slices.Contains(supported, methodBasic) {
 		return ""
 	}
@@ -85,7 +84,7 @@ func methodToAsk(supported []string) string {
 	return ""
 }
 
-func readRegistration(got answer, server Server) (Identity, error) {
+func readRegistration(got reply, server Server) (Identity, error) {
 	const what = "the registration endpoint"
 	document, err := got.document(what, server.RegistrationEndpoint)
 	if err != nil {
@@ -93,7 +92,7 @@ func readRegistration(got answer, server Server) (Identity, error) {
 	}
 	identity := Identity{ID: document.text("client_id"), Method: methodNone}
 	if !isVisible(identity.ID) {
-		return Identity{}, unusable("%s at %s returned no valid client_id", what, shown(server.RegistrationEndpoint))
+		return Identity{}, unusable("%s at %s returned no valid client_id", what, displayRawURL(server.RegistrationEndpoint))
 	}
 	value := document.text("client_secret")
 	if value == "" {
@@ -108,10 +107,10 @@ func readRegistration(got answer, server Server) (Identity, error) {
 	case methodBasic, methodPost:
 	default:
 		return Identity{}, unusable("%s at %s assigned the authentication method %s, which is not supported for dynamically registered clients",
-			what, shown(server.RegistrationEndpoint), excerpt(method, maxCode))
+			what, displayRawURL(server.RegistrationEndpoint), excerpt(method, maxCode))
 	}
 	identity.Method, identity.Secret = method, secret.NewText(value)
-	identity.SecretExpires = document.moment("client_secret_expires_at")
+	identity.SecretExpires = document.unixTime("client_secret_expires_at")
 	return identity, nil
 }
 

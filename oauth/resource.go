@@ -10,8 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// maxServers is how many of a resource's authorization servers are looked at where
-// nobody has named the one to use.
+// maxServers limits how many of a resource's authorization servers are considered if the Spec names no issuer.
 const maxServers = 4
 
 const resourceWellKnown = "/.well-known/oauth-protected-resource"
@@ -28,11 +27,10 @@ type ProtectedResource struct {
 	From string
 }
 
-// resourceCandidate is a place where a resource's metadata may be.
+// resourceCandidate is a possible location of a resource's metadata.
 type resourceCandidate struct {
 	url string
-	// root is the well-known location without a path, whose document may be about
-	// the whole origin.
+	// root marks the well-known location without a path, whose document may describe the whole origin.
 	root bool
 }
 
@@ -59,7 +57,7 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 	var first error
 	for _, candidate := range candidates {
 		const what = "the MCP server's resource metadata"
-		if _, err := c.address(what, candidate.url); err != nil {
+		if _, err := c.parseEndpoint(what, candidate.url); err != nil {
 			return ProtectedResource{}, false, err
 		}
 		got, err := c.get(ctx, what, candidate.url, nil)
@@ -69,20 +67,20 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 		case got.ok():
 			resource, err = readResource(got, candidate, c.Resource)
 			return resource, false, err
-		case got.busy() || got.status < 400:
-			return ProtectedResource{}, false, got.noDocument(what, candidate.url)
-		case !got.gone() && first == nil:
-			first = got.noDocument(what, candidate.url)
+		case got.transient() || got.status < 400:
+			return ProtectedResource{}, false, got.statusError(what, candidate.url)
+		case !got.notFound() && first == nil:
+			first = got.statusError(what, candidate.url)
 		}
 	}
 	if first == nil && named != "" {
-		first = unusable("the MCP server's resource metadata was not found at %s", shown(named))
+		first = unusable("the MCP server's resource metadata was not found at %s", displayRawURL(named))
 	}
 	return ProtectedResource{}, first == nil, first
 }
 
-// resourceCandidates are the well-known locations, the most specific first. Only
-// the slash of an empty path is left out (RFC 9728 section 3.1).
+// resourceCandidates returns the well-known locations, most specific first. A trailing slash is dropped only
+// if it is the whole path (RFC 9728 section 3.1).
 func resourceCandidates(own *url.URL) []resourceCandidate {
 	origin := own.Scheme + "://" + own.Host
 	root := resourceCandidate{origin + resourceWellKnown, true}
@@ -99,56 +97,52 @@ func resourceCandidates(own *url.URL) []resourceCandidate {
 	return []resourceCandidate{{origin + resourceWellKnown + path, false}, root}
 }
 
-// readResource checks a document (RFC 9728 section 3.3): it must be about the URL
-// that was asked for; the root's may be about the whole origin.
-func readResource(got answer, candidate resourceCandidate, own string) (ProtectedResource, error) {
+// readResource parses resource metadata and checks that it describes the MCP server's URL (RFC 9728 section
+// 3.3). The root document may describe the whole origin instead.
+func readResource(got reply, candidate resourceCandidate, own string) (ProtectedResource, error) {
 	const what = "the MCP server's resource metadata"
 	document, err := got.document(what, candidate.url)
 	if err != nil {
 		return ProtectedResource{}, err
 	}
-	told := document.text("resource")
+	advertised := document.text("resource")
 	switch {
-	case told == "":
-		return ProtectedResource{}, unusable("%s at %s has no resource field", what, shown(candidate.url))
-	case !sameResource(told, own) && !(candidate.root && sameResource(told, originOnly(own))):
+	case advertised == "":
+		return ProtectedResource{}, unusable("%s at %s has no resource field", what, displayRawURL(candidate.url))
+	case !sameResource(advertised, own) && !(candidate.root && sameResource(advertised, originOnly(own))):
 		return ProtectedResource{}, unusable("%s at %s describes %s, expected %s",
-			what, shown(candidate.url), identifier(told), identifier(own))
+			what, displayRawURL(candidate.url), identifier(advertised), identifier(own))
 	}
 	return ProtectedResource{
-		Resource: told,
+		Resource: advertised,
 		Servers:  document.list("authorization_servers"),
 		Scopes:   scopeTokens(document.list("scopes_supported")),
 		From:     candidate.url,
 	}, nil
 }
 
-// document reads a metadata document.
-func (a answer) document(what, where string) (members, error) {
+func (a reply) document(what, where string) (members, error) {
 	if read, ok := decode(a.body); ok {
 		return read, nil
 	}
-	if a.isPage() {
-		return nil, temporary(nil, "%s at %s returned HTML instead of JSON", what, shown(where))
+	if a.isHTML() {
+		return nil, temporary(nil, "%s at %s returned HTML instead of JSON", what, displayRawURL(where))
 	}
-	return nil, unusable("%s at %s is not a JSON object", what, shown(where))
+	return nil, unusable("%s at %s is not a JSON object", what, displayRawURL(where))
 }
 
-// noDocument is a status in place of a metadata document.
-func (a answer) noDocument(what, where string) error {
+func (a reply) statusError(what, where string) error {
 	status := strings.TrimSpace(http.StatusText(a.status))
-	if a.busy() {
-		err := temporary(nil, "%s at %s returned %d %s", what, shown(where), a.status, status)
+	if a.transient() {
+		err := temporary(nil, "%s at %s returned %d %s", what, displayRawURL(where), a.status, status)
 		err.RetryAfter = a.retryAfter()
 		return err
 	}
-	return unusable("%s at %s returned %d %s", what, shown(where), a.status, status)
+	return unusable("%s at %s returned %d %s", what, displayRawURL(where), a.status, status)
 }
 
-// sameResource compares two resource identifiers. The MCP server's URL is in its
-// canonical form, which has no case of scheme and host, no default port, no empty
-// path and no needless escapes any more; the other one is seen as it would be in
-// that form. A slash at the end of a path and a query tell two resources apart.
+// sameResource compares two resource identifiers in canonical form, which normalizes the case of scheme and
+// host, default ports, empty paths and unnecessary escapes. A trailing slash and a query are significant.
 func sameResource(a, b string) bool {
 	if a == b {
 		return true
@@ -158,7 +152,6 @@ func sameResource(a, b string) bool {
 	return errA == nil && errB == nil && canonicalA == canonicalB
 }
 
-// originOnly is a URL up to its path.
 func originOnly(raw string) string {
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -167,8 +160,8 @@ func originOnly(raw string) string {
 	return u.Scheme + "://" + u.Host
 }
 
-// identifier is a resource or an issuer as a sentence names it: a query is what
-// tells two of them apart at times, and is told by its presence alone.
+// identifier quotes a resource or issuer for an error message. It omits user information. It mentions a query
+// without showing it, because the query may be the only difference between two identifiers.
 func identifier(raw string) string {
 	before, _, query := strings.Cut(raw, "?")
 	if scheme, rest, found := strings.Cut(before, "://"); found {

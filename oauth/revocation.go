@@ -23,7 +23,7 @@ func (c *Client) Revoke(ctx context.Context, server Server, client Identity, tok
 	if hint != "" {
 		form.Set("token_type_hint", hint)
 	}
-	if _, err := c.address(what, server.RevocationEndpoint); err != nil {
+	if _, err := c.parseEndpoint(what, server.RevocationEndpoint); err != nil {
 		return err
 	}
 	// x/oauth2 does not implement revocation.
@@ -44,5 +44,5 @@ func (c *Client) Revoke(ctx context.Context, server Server, client Identity, tok
 	if err != nil || got.ok() {
 		return err
 	}
-	return got.refusal(what, server.RevocationEndpoint, aboutGrant, secretsOf(&config))
+	return got.asError(what, server.RevocationEndpoint, withGrant, secretsOf(&config))
 }

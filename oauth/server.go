@@ -55,7 +55,7 @@ func (c *Client) DiscoverServer(ctx context.Context, issuer, accept string) (Ser
 
 func (c *Client) discoverServer(ctx context.Context, issuer, accept string, header http.Header) (Server, error) {
 	const what = "the issuer of the authorization server"
-	target, err := c.address(what, issuer)
+	target, err := c.parseEndpoint(what, issuer)
 	if err != nil {
 		return Server{}, err
 	}
@@ -68,7 +68,7 @@ func (c *Client) discoverServer(ctx context.Context, issuer, accept string, head
 		if err == nil {
 			return server, nil
 		}
-		if worst == nil || weight(err) > weight(worst) {
+		if worst == nil || errorRank(err) > errorRank(worst) {
 			worst = err
 		}
 		if ctx.Err() != nil || failure.KindOf(err) == failure.KindEgressDenied {
@@ -82,8 +82,8 @@ func (c *Client) discoverServer(ctx context.Context, issuer, accept string, head
 	return Server{}, worst
 }
 
-// serverCandidates are the locations of an issuer's metadata. One terminating slash
-// is left out before a well-known part is inserted or appended (RFC 8414 section 3.1).
+// serverCandidates returns the locations of an issuer's metadata. It removes one trailing slash before it
+// inserts or appends the well-known path (RFC 8414 section 3.1).
 func serverCandidates(issuer *url.URL) []string {
 	origin := issuer.Scheme + "://" + issuer.Host
 	path := strings.TrimSuffix(issuer.EscapedPath(), "/")
@@ -93,20 +93,20 @@ func serverCandidates(issuer *url.URL) []string {
 	return []string{origin + serverWellKnown + path, origin + openIDWellKnown + path, origin + path + openIDWellKnown}
 }
 
-// noMetadata is a location that holds nothing.
+// noMetadata reports that a location returned 404 or 410.
 type noMetadata struct{ status int }
 
 func (e *noMetadata) Error() string { return http.StatusText(e.status) }
 
-// refusedDocument is a document that was read and may not be used: it tells more
-// than whatever the other locations answered.
-type refusedDocument struct{ *Unusable }
+// invalidMetadata reports a document that was fetched but failed validation. It is more informative than any
+// error from another location.
+type invalidMetadata struct{ *Unusable }
 
-func (e refusedDocument) Unwrap() error { return e.Unusable }
+func (e invalidMetadata) Unwrap() error { return e.Unusable }
 
-// weight orders what went wrong at several locations.
-func weight(err error) int {
-	if _, refused := errors.AsType[refusedDocument](err); refused {
+// errorRank ranks the errors from several locations. Higher is more informative.
+func errorRank(err error) int {
+	if _, refused := errors.AsType[invalidMetadata](err); refused {
 		return 3
 	}
 	if _, again := errors.AsType[*Temporary](err); again {
@@ -124,10 +124,10 @@ func (c *Client) serverAt(ctx context.Context, where, issuer, accept string, hea
 	switch {
 	case err != nil:
 		return Server{}, err
-	case got.gone():
+	case got.notFound():
 		return Server{}, &noMetadata{got.status}
 	case !got.ok():
-		return Server{}, got.noDocument(what, where)
+		return Server{}, got.statusError(what, where)
 	}
 	document, err := got.document(what, where)
 	if err != nil {
@@ -135,25 +135,24 @@ func (c *Client) serverAt(ctx context.Context, where, issuer, accept string, hea
 	}
 	server, err := c.readServer(document, where, issuer, accept)
 	if refused, ok := errors.AsType[*Unusable](err); ok {
-		return Server{}, refusedDocument{refused}
+		return Server{}, invalidMetadata{refused}
 	}
 	return server, err
 }
 
-// readServer checks a document.
 func (c *Client) readServer(document members, where, issuer, accept string) (Server, error) {
-	told := document.text("issuer")
+	advertised := document.text("issuer")
 	switch {
 	case c.Override.Issuer != "":
-		told = c.Override.Issuer
-	case told == "":
-		return Server{}, unusable("the authorization server's metadata at %s names no issuer", shown(where))
-	case told != issuer && (accept == "" || told != accept):
+		advertised = c.Override.Issuer
+	case advertised == "":
+		return Server{}, unusable("the authorization server's metadata at %s names no issuer", displayRawURL(where))
+	case advertised != issuer && (accept == "" || advertised != accept):
 		return Server{}, unusable("the authorization server's metadata at %s has the issuer %s, expected %s",
-			shown(where), identifier(told), identifier(issuer))
+			displayRawURL(where), identifier(advertised), identifier(issuer))
 	}
 	server := Server{
-		Issuer:                    told,
+		Issuer:                    advertised,
 		AuthorizationEndpoint:     document.text("authorization_endpoint"),
 		TokenEndpoint:             document.text("token_endpoint"),
 		RegistrationEndpoint:      document.text("registration_endpoint"),
@@ -168,7 +167,7 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	}
 	server = c.Override.apply(server)
 	if server.TokenEndpoint == "" {
-		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint", shown(where))
+		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint", displayRawURL(where))
 	}
 	for _, endpoint := range []struct{ name, url string }{
 		{"authorization_endpoint", server.AuthorizationEndpoint},
@@ -179,12 +178,11 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 		if endpoint.url == "" {
 			continue
 		}
-		if _, err := c.address("the authorization server's "+endpoint.name, endpoint.url); err != nil {
+		if _, err := c.parseEndpoint("the authorization server's "+endpoint.name, endpoint.url); err != nil {
 			return Server{}, err
 		}
 	}
 	return server, nil
 }
 
-// offersS256 reports whether PKCE with S256 is advertised.
 func (s Server) offersS256() bool { return slices.Contains(s.CodeChallengeMethods, methodS256) }

@@ -34,7 +34,7 @@ type Prover interface {
 // token requests a token of any grant type.
 func (c *Client) token(ctx context.Context, server Server, client Identity, scopes []string, resource string, form url.Values) (Token, error) {
 	server = c.Override.apply(server)
-	if _, err := c.address(tokenEndpoint, server.TokenEndpoint); err != nil {
+	if _, err := c.parseEndpoint(tokenEndpoint, server.TokenEndpoint); err != nil {
 		return Token{}, err
 	}
 	if resource = c.resource(resource); resource != "" {
@@ -75,10 +75,10 @@ func (c *Client) requestToken(ctx context.Context, server Server, client Identit
 		return Token{}, known
 	}
 	if err != nil { // its text may quote the response
-		return Token{}, unusable("%s at %s returned no access_token", tokenEndpoint, shown(config.TokenURL))
+		return Token{}, unusable("%s at %s returned no access_token", tokenEndpoint, displayRawURL(config.TokenURL))
 	}
 	if problem := c.tokenProblem(granted, form.Get("requested_token_type")); problem != "" {
-		return Token{}, unusable("%s at %s returned %s", tokenEndpoint, shown(config.TokenURL), problem)
+		return Token{}, unusable("%s at %s returned %s", tokenEndpoint, displayRawURL(config.TokenURL), problem)
 	}
 	token := Token{Access: secret.NewText(granted.AccessToken)}
 	// granted.RefreshToken repeats the request's token if the response has none.
@@ -147,10 +147,10 @@ func (t tokenTransport) RoundTrip(request *http.Request) (*http.Response, error)
 	}
 	document, ok := decodeJSONOrForm(got.body)
 	if code, description := document.errorText(); !got.ok() || cmp.Or(code, description) != "" {
-		return nil, got.refusal(tokenEndpoint, where, aboutGrant, t.secrets)
+		return nil, got.asError(tokenEndpoint, where, withGrant, t.secrets)
 	}
 	if !ok {
-		return nil, temporary(nil, "%s at %s did not return a JSON object", tokenEndpoint, shown(where))
+		return nil, temporary(nil, "%s at %s did not return a JSON object", tokenEndpoint, displayRawURL(where))
 	}
 	body, err := json.Marshal(standardToken(document))
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// detail is what every error here carries: a sentence fit to be shown, the kind
-// that it is recorded under, and the cause beneath it.
+// detail is embedded in this package's errors. It holds a message that is safe to show, the failure kind and
+// the cause.
 type detail struct {
 	message string
 	kind    failure.Kind
@@ -17,7 +17,7 @@ type detail struct {
 
 func (d detail) Error() string { return d.message }
 
-// Kind is the kind that the error is recorded under.
+// Kind implements [failure.Failure].
 func (d detail) Kind() failure.Kind { return d.kind }
 
 func (d detail) Unwrap() error { return d.cause }
@@ -67,7 +67,7 @@ func unusable(format string, args ...any) *Unusable {
 	return &Unusable{detail{fmt.Sprintf(format, args...), failure.KindMcpProtocolError, nil}}
 }
 
-// unauthorized is what keeps a person's consent, or a client, from being had.
+// unauthorized returns an error for a problem that prevents consent or client authentication.
 func unauthorized(format string, args ...any) *Unusable {
 	return &Unusable{detail{fmt.Sprintf(format, args...), failure.KindAuthorizationRequired, nil}}
 }
