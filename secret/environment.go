@@ -44,7 +44,7 @@ func (e Environment) Process(name string) (Text, error) {
 	if value, set := lookupNonEmpty(name); set {
 		return NewText(value), nil
 	}
-	return Text{}, notKept(name)
+	return Text{}, notFoundForProcess(name)
 }
 
 // EnvironmentName returns the variable that holds a credential: PSYCH_SECRET, the tenant, the

@@ -14,8 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// anyPrincipal stands for every principal of a tenant that has no entry of its own for
-// the name.
+// anyPrincipal matches every principal of a tenant that has no entry of its own for the name.
 const anyPrincipal = "*"
 
 // File resolves credentials from a YAML file that maps tenant, principal ("*"
@@ -37,7 +36,7 @@ const anyPrincipal = "*"
 // file cannot be read or parsed, every method fails with an error that wraps [ErrUnavailable].
 // So does the lookup of a secret whose referenced file is missing, unreadable or empty.
 type File struct {
-	source     *livefile.File[ledger]
+	source     *livefile.File[parsedFile]
 	identities Identities
 }
 
@@ -45,10 +44,10 @@ var _ Resolver = (*File)(nil)
 
 // NewFile returns the resolver of a file, which need not exist yet.
 func NewFile(path string, identities Identities) *File {
-	return &File{source: livefile.New(path, "the secrets file", parseLedger), identities: identities}
+	return &File{source: livefile.New(path, "the secrets file", parseFile), identities: identities}
 }
 
-// SetLogger logs what is wrong with the file: now, and once after each change.
+// SetLogger logs the file's problems now, and once after each change.
 func (f *File) SetLogger(logger *zap.Logger) { f.source.SetLogger(logger) }
 
 // Check returns the file's first invalid entry or unresolvable reference. The error contains
@@ -91,7 +90,7 @@ func (f *File) Resolve(_ context.Context, scope messages.Scope, name string) (Cr
 func (f *File) Process(name string) (Text, error) {
 	value, err := f.lookup(messages.Scope{Tenant: anyPrincipal, Principal: anyPrincipal}, name)
 	if value == "" {
-		return Text{}, cmp.Or(err, notKept(name))
+		return Text{}, cmp.Or(err, notFoundForProcess(name))
 	}
 	return NewText(value), nil
 }
@@ -129,7 +128,7 @@ func notFound(scope messages.Scope, name string) error {
 		fmt.Sprintf("no credential named %q is known for %s", name, scope), nil)
 }
 
-func notKept(name string) error {
+func notFoundForProcess(name string) error {
 	return failure.New(failure.KindCredentialNotFound,
 		fmt.Sprintf("no credential named %q is defined for the process", name), nil)
 }

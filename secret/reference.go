@@ -24,7 +24,7 @@ type reference func() (string, error)
 var shellVariable = regexp.MustCompile(`^(\$[A-Z_][A-Z0-9_]*|%[A-Z_][A-Z0-9_]*%)$`)
 
 // readSecret converts the value of one secret.
-func (r *ledgerReader) readSecret(node ast.Node) entry {
+func (r *fileReader) readSecret(node ast.Node) entry {
 	value := text(node)
 	load := r.referenceOf(node)
 	switch {
@@ -46,7 +46,7 @@ func (r *ledgerReader) readSecret(node ast.Node) entry {
 }
 
 // referenceOf returns nil if node is not a valid reference.
-func (r *ledgerReader) referenceOf(node ast.Node) reference {
+func (r *fileReader) referenceOf(node ast.Node) reference {
 	if value := text(node); envref.IsReference(strings.TrimSpace(value)) {
 		return fromTemplate(strings.TrimSpace(value))
 	}

@@ -25,7 +25,7 @@ import (
 
 const planted = "planted-value-7"
 
-func TestNoFormOfPrintingShowsTheValue(t *testing.T) {
+func TestText_IsRedactedInEveryFormat(t *testing.T) {
 	text := secret.NewText(planted)
 	type inner struct {
 		hidden secret.Text
@@ -63,7 +63,7 @@ func TestNoFormOfPrintingShowsTheValue(t *testing.T) {
 		}
 	}
 	if strings.Count(shown, "[redacted]") < 30 {
-		t.Errorf("the check looked at too little: %s", shown)
+		t.Errorf("too few redactions: %s", shown)
 	}
 	if text.Reveal() != planted || text.IsZero() || !text.Equal(secret.NewText(planted)) || text.Equal(secret.Text{}) {
 		t.Error("the value is lost")
@@ -89,7 +89,7 @@ globex:
   "*": {model-key: process}
 `
 
-func TestAFileKeepsScopesApart(t *testing.T) {
+func TestFile_IsolatesScopes(t *testing.T) {
 	ctx, resolver := context.Background(), file(t, tenants)
 	for _, test := range []struct{ tenant, principal, name, want string }{
 		{"acme", "", "token", "acme-any"},
@@ -121,7 +121,7 @@ func TestAFileKeepsScopesApart(t *testing.T) {
 	}
 }
 
-func TestIdentitiesAreEqualExactlyWhereValuesAre(t *testing.T) {
+func TestIdentities_AreEqualOnlyForEqualValues(t *testing.T) {
 	key := secret.NewText("node key")
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := rapid.String().Draw(t, "a"), rapid.String().Draw(t, "b")
@@ -135,7 +135,7 @@ func TestIdentitiesAreEqualExactlyWhereValuesAre(t *testing.T) {
 	})
 }
 
-func TestARotatedSecretIsSeenAtItsNextUseWithAnotherIdentity(t *testing.T) {
+func TestFile_RotatedSecretGetsNewIdentity(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secrets.yaml")
 	resolver := secret.NewFile(path, secret.NewIdentities(secret.Text{}))
 	resolve := func(value string) secret.Credential {
@@ -154,11 +154,11 @@ func TestARotatedSecretIsSeenAtItsNextUseWithAnotherIdentity(t *testing.T) {
 	}
 }
 
-func TestABadFileIsToldByLineAndNeverByContent(t *testing.T) {
+func TestFile_ErrorsGiveLineButNoContent(t *testing.T) {
 	for name, test := range map[string]struct{ content, want string }{
-		"a legacy letter":  {"acme:\n  ann:\n    token: m\xfcll" + planted, "the secrets file is not UTF-8 text"},
+		"not UTF-8":        {"acme:\n  ann:\n    token: m\xfcll" + planted, "the secrets file is not UTF-8 text"},
 		"no YAML":          {"acme: {\"*\": {token: " + planted, ":1: invalid YAML syntax"},
-		"a deep mistake":   {"acme:\n  ann:\n    token: '" + planted, ":3: invalid YAML syntax"},
+		"a nested error":   {"acme:\n  ann:\n    token: '" + planted, ":3: invalid YAML syntax"},
 		"a tab":            {"acme:\n\tann: " + planted, ":2: a tab indents"},
 		"two documents":    {"acme: {}\n---\nacme: {ann: {token: " + planted + "}}", ":3: a second document"},
 		"a tenant twice":   {"acme: {}\nglobex: {}\nacme: {}", ":3: duplicate key in the file"},
@@ -184,7 +184,7 @@ func TestABadFileIsToldByLineAndNeverByContent(t *testing.T) {
 	}
 }
 
-func TestAFileThatSaysNothingKeepsNothing(t *testing.T) {
+func TestFile_EmptyFileIsValid(t *testing.T) {
 	for _, content := range []string{"", "# nothing yet\n", "\ufeff---\n", "acme:\n  ann:\n"} {
 		empty := file(t, content)
 		if err := empty.Check(); err != nil {
@@ -209,7 +209,7 @@ func FuzzFileErrorsNeverShowAValue(f *testing.F) {
 	})
 }
 
-func TestTheEnvironmentKeepsScopesApart(t *testing.T) {
+func TestEnvironment_IsolatesScopes(t *testing.T) {
 	ctx, resolver := context.Background(), secret.NewEnvironment(secret.NewIdentities(secret.Text{}))
 	t.Setenv(secret.EnvironmentName(messages.Scope{Tenant: "acme", Principal: "*"}, "github-token"), "any")
 	t.Setenv("PSYCH_SECRET__acme__ann__github_2Dtoken", "ann's")
@@ -224,7 +224,7 @@ func TestTheEnvironmentKeepsScopesApart(t *testing.T) {
 	}
 }
 
-func TestNoTwoCredentialsShareAVariable(t *testing.T) {
+func TestEnvironmentName_IsUniquePerCredential(t *testing.T) {
 	part := rapid.StringMatching(`[aA_2*]{0,4}`)
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func() [3]string {
@@ -240,7 +240,7 @@ func TestNoTwoCredentialsShareAVariable(t *testing.T) {
 	})
 }
 
-func TestAChainStopsAtASourceThatCannotBeRead(t *testing.T) {
+func TestChain_StopsAtUnreadableSource(t *testing.T) {
 	ctx, identities := context.Background(), secret.NewIdentities(secret.Text{})
 	scope := messages.Scope{Tenant: "acme"}
 	chain := secret.Chain{file(t, "globex: {}"), file(t, tenants)}

@@ -11,14 +11,13 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// redacted is how a secret shows.
+// redacted is printed in place of a secret.
 const redacted = "[redacted]"
 
 // Text holds a secret. It is printed and encoded as [redacted]; only [Text.Reveal] returns the
 // value. The zero value is empty.
 type Text struct {
-	// value stands behind a function, so that no printer that walks through an
-	// enclosing struct, and no debugger-like dump, can follow it to the bytes.
+	// value is a closure so that code that prints an enclosing struct by reflection cannot reach the secret.
 	value func() string
 }
 
@@ -30,7 +29,7 @@ var (
 	_ zapcore.ObjectMarshaler = Text{}
 )
 
-// NewText returns a secret of that value.
+// NewText returns a Text that holds value.
 func NewText(value string) Text { return Text{value: func() string { return value }} }
 
 // Reveal returns the value. Call it only where the secret is used.
@@ -52,10 +51,10 @@ func (t Text) Equal(other Text) bool {
 // Format prints [redacted], whatever the verb.
 func (Text) Format(state fmt.State, _ rune) { _, _ = io.WriteString(state, redacted) }
 
-// String is [redacted].
+// String returns [redacted].
 func (Text) String() string { return redacted }
 
-// GoString is [redacted].
+// GoString returns [redacted].
 func (Text) GoString() string { return redacted }
 
 // MarshalJSON writes [redacted].
@@ -64,7 +63,7 @@ func (Text) MarshalJSON() ([]byte, error) { return json.Marshal(redacted) }
 // MarshalText writes [redacted].
 func (Text) MarshalText() ([]byte, error) { return []byte(redacted), nil }
 
-// LogValue is [redacted].
+// LogValue returns [redacted].
 func (Text) LogValue() slog.Value { return slog.StringValue(redacted) }
 
 // MarshalLogObject writes [redacted].

@@ -16,18 +16,17 @@ import (
 )
 
 const (
-	// ledgerLevels is how deep a ledger nests: tenant, principal, name.
-	ledgerLevels = 3
-	// ledgerKeys bounds the keys of a ledger: the parser's time grows with the
-	// square of the keys in one mapping.
-	ledgerKeys = 500_000
+	// fileLevels is the nesting depth of a secrets file: tenant, principal, name.
+	fileLevels = 3
+	// maxKeys limits the keys of a secrets file, because parsing is quadratic in the keys of one mapping.
+	maxKeys = 500_000
 	// maxStrayTokens limits the nesting and the unsupported syntax in invalid entries.
 	maxStrayTokens = 256
 
 	unsupportedSyntax = "unexpected list, tag or unresolved alias; quote a string that starts with a special character"
 )
 
-var levelNames = [ledgerLevels]string{"the file", "a tenant", "a principal"}
+var levelNames = [fileLevels]string{"the file", "a tenant", "a principal"}
 
 // entry is the file, a tenant, a principal or a secret. The file is parsed here, and not by
 // a general decoder, because no error may quote its content.
@@ -50,48 +49,48 @@ func (e entry) find(tenant, principal, name string) entry {
 	return e
 }
 
-// ledgerReader parses one file. Its errors give the file and line, and no content.
-type ledgerReader struct {
-	ledger
+// fileReader parses one file. Its errors give the file and line, and no content.
+type fileReader struct {
+	parsedFile
 	path string
 	// problems describes the invalid entries.
 	problems []error
 }
 
-// ledger is a parsed secrets file.
-type ledger struct {
+// parsedFile is the content of a secrets file.
+type parsedFile struct {
 	entry
 	// references has one function per reference, which reports whether it resolves now.
 	references []func() error
 	warnings   []string
 }
 
-func parseLedger(path string, data []byte) (ledger, []error, error) {
+func parseFile(path string, data []byte) (parsedFile, []error, error) {
 	data = yamlinput.Text(data)
-	reader := &ledgerReader{path: path}
+	reader := &fileReader{path: path}
 	if !utf8.Valid(data) {
-		return ledger{}, nil, reader.at(nil, "the secrets file is not UTF-8 text; save it as UTF-8")
+		return parsedFile{}, nil, reader.at(nil, "the secrets file is not UTF-8 text; save it as UTF-8")
 	}
 	body, err := reader.parse(data)
 	if err != nil || body == nil {
-		return ledger{}, nil, err
+		return parsedFile{}, nil, err
 	}
 	body, _ = yamlinput.Resolve(body) // read rejects the entries that remain unresolved
 	if reader.entry = reader.read(body, 0); reader.invalid {
-		return ledger{}, nil, reader.problems[len(reader.problems)-1]
+		return parsedFile{}, nil, reader.problems[len(reader.problems)-1]
 	}
-	return reader.ledger, reader.problems, nil
+	return reader.parsedFile, reader.problems, nil
 }
 
-// parse returns the file's one document, nil when there is none.
-func (r *ledgerReader) parse(data []byte) (body ast.Node, err error) {
-	defer func() { // the library panics on some malformed documents
+// parse returns the file's single YAML document, or nil if the file is empty.
+func (r *fileReader) parse(data []byte) (body ast.Node, err error) {
+	defer func() { // the YAML parser panics on some malformed documents
 		if recover() != nil {
 			body, err = nil, r.at(nil, "the secrets file is not YAML")
 		}
 	}()
 	tokens := yamlinput.Tokenize(string(data))
-	if err := r.admit(tokens); err != nil {
+	if err := r.checkComplexity(tokens); err != nil {
 		return nil, err
 	}
 	parsed, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
@@ -113,9 +112,8 @@ func (r *ledgerReader) parse(data []byte) (body ast.Node, err error) {
 	return body, nil
 }
 
-// admit rejects input that is too costly for the parser, which recurses at each level of
-// nesting.
-func (r *ledgerReader) admit(tokens token.Tokens) error {
+// checkComplexity rejects input that is too costly for the parser, which recurses at each level of nesting.
+func (r *fileReader) checkComplexity(tokens token.Tokens) error {
 	var open, keys, stray, chained int
 	for _, t := range tokens {
 		switch t.Type {
@@ -127,8 +125,8 @@ func (r *ledgerReader) admit(tokens token.Tokens) error {
 			open = max(open-1, 0)
 		case token.MappingValueType:
 			chained = 0
-			if keys++; keys > ledgerKeys {
-				return r.at(t, fmt.Sprintf("a secrets file has at most %d keys", ledgerKeys))
+			if keys++; keys > maxKeys {
+				return r.at(t, fmt.Sprintf("a secrets file has at most %d keys", maxKeys))
 			}
 		case token.AnchorType, token.AliasType, token.TagType:
 			if chained++; chained > maxStrayTokens {
@@ -146,12 +144,12 @@ func (r *ledgerReader) admit(tokens token.Tokens) error {
 }
 
 // read converts a node at a nesting level, where 0 is the file.
-func (r *ledgerReader) read(node ast.Node, level int) entry {
+func (r *fileReader) read(node ast.Node, level int) entry {
 	switch node.(type) {
 	case *ast.SequenceNode, *ast.AnchorNode, *ast.AliasNode, *ast.TagNode:
 		return r.reject(node, unsupportedSyntax)
 	}
-	if level == ledgerLevels {
+	if level == fileLevels {
 		return r.readSecret(node)
 	}
 	switch mapping := node.(type) {
@@ -166,7 +164,7 @@ func (r *ledgerReader) read(node ast.Node, level int) entry {
 	}
 }
 
-func (r *ledgerReader) readMapping(pairs []*ast.MappingValueNode, level int) entry {
+func (r *fileReader) readMapping(pairs []*ast.MappingValueNode, level int) entry {
 	children := make(map[string]entry, len(pairs))
 	for _, pair := range pairs {
 		switch pair.Key.(type) {
@@ -187,7 +185,7 @@ func (r *ledgerReader) readMapping(pairs []*ast.MappingValueNode, level int) ent
 }
 
 // reject records a problem and returns an invalid entry.
-func (r *ledgerReader) reject(node ast.Node, why string) entry {
+func (r *fileReader) reject(node ast.Node, why string) entry {
 	r.problems = append(r.problems, r.at(node.GetToken(), why))
 	return entry{invalid: true}
 }
@@ -204,7 +202,7 @@ func text(node ast.Node) string {
 	}
 }
 
-func (r *ledgerReader) at(t *token.Token, what string) error {
+func (r *fileReader) at(t *token.Token, what string) error {
 	line := 1
 	if t != nil && t.Position != nil {
 		line = t.Position.Line
