@@ -23,7 +23,7 @@ const (
 type tail struct {
 	// secrets holds each secret in its common encodings.
 	secrets []string
-	// capacity exceeds tailBytes so that a secret that crosses the cut is still recognized.
+	// capacity exceeds tailBytes so that a secret that straddles the truncation point is still recognized.
 	capacity int
 
 	mu   sync.Mutex
