@@ -30,17 +30,17 @@ func (a *API) admin(r request) admin.Client {
 // adminRoute returns an operation on one tenant's resources. It authorizes a write before its body
 // is read. It rejects unlisted query parameters, because a misspelled "tenant" or "principal"
 // would select a wider default.
-func adminRoute(do func(admin.Client, request) (answer, error), parameters ...string) operation {
-	return func(a *API, r request) (answer, error) {
+func adminRoute(do func(admin.Client, request) (response, error), parameters ...string) operation {
+	return func(a *API, r request) (response, error) {
 		client := a.admin(r)
 		writes := r.Method != http.MethodGet && r.Method != http.MethodHead
 		if writes {
 			if err := client.CheckWrite(r.managedTenant()); err != nil {
-				return answer{}, err
+				return response{}, err
 			}
 		}
 		if err := r.checkAdminQuery(parameters); err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 		result, err := do(client, r)
 		if writes && err == nil {
@@ -85,9 +85,9 @@ func (r request) etag() string { return r.Header.Get("If-Match") }
 func (r request) readDocument() ([]byte, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if !slices.Contains([]string{"application/json", "application/yaml", "application/x-yaml", "text/yaml"}, kind) {
-		return nil, &refused{
+		return nil, &httpError{
 			status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments,
-			why: "the body must be JSON or YAML; send Content-Type: application/json or application/yaml",
+			message: "the body must be JSON or YAML; send Content-Type: application/json or application/yaml",
 		}
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
@@ -101,28 +101,28 @@ func (r request) readDocument() ([]byte, error) {
 }
 
 // adminPage responds with the requested page of a listing.
-func adminPage[T any](r request, field string, list func(admin.Page) ([]T, string, error)) (answer, error) {
+func adminPage[T any](r request, field string, list func(admin.Page) ([]T, string, error)) (response, error) {
 	limit, err := r.number("limit")
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	items, next, err := list(admin.Page{After: r.URL.Query().Get("after"), Limit: int(limit)})
 	body := map[string]any{field: append([]T{}, items...)}
 	if next != "" {
 		body["next"] = next
 	}
-	return answer{body: body}, err
+	return response{body: body}, err
 }
 
 // stored responds to a write. One that succeeded without If-Match has created its resource.
-func (r request) stored(body any, meta admin.Meta) answer {
+func (r request) stored(body any, meta admin.Meta) response {
 	if r.etag() == "" {
-		return answer{status: http.StatusCreated, body: body, etag: meta.ETag}
+		return response{status: http.StatusCreated, body: body, etag: meta.ETag}
 	}
-	return answer{body: body, etag: meta.ETag}
+	return response{body: body, etag: meta.ETag}
 }
 
-func listAudit(c admin.Client, r request) (answer, error) {
+func listAudit(c admin.Client, r request) (response, error) {
 	return adminPage(r, "records", func(page admin.Page) ([]journal.AuditRecord, string, error) {
 		return c.Audit(r.Context(), r.URL.Query().Get("tenant"), page)
 	})

@@ -8,22 +8,22 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-func readSpec(c admin.Client, r request) (answer, error) {
+func readSpec(c admin.Client, r request) (response, error) {
 	found, err := c.Spec(r.Context(), r.managedTenant(), r.PathValue("spec"))
-	return answer{body: found, etag: found.ETag}, err
+	return response{body: found, etag: found.ETag}, err
 }
 
-func putSpec(c admin.Client, r request) (answer, error) {
+func putSpec(c admin.Client, r request) (response, error) {
 	body, err := r.readDocument()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	version, err := parseSpec(body)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if version.Name() != r.PathValue("spec") {
-		return answer{}, invalid("name is %q, but the path names the Spec %.80q", version.Name(), r.PathValue("spec"))
+		return response{}, invalid("name is %q, but the path names the Spec %.80q", version.Name(), r.PathValue("spec"))
 	}
 	written, err := c.PutSpec(r.Context(), r.managedTenant(), version, r.etag())
 	return r.stored(written, written.Meta), err
@@ -41,22 +41,22 @@ func parseSpec(body []byte) (spec.Version, error) {
 	return version, cmp.Or(fieldErr, err)
 }
 
-func deleteSpec(c admin.Client, r request) (answer, error) {
-	return answer{body: struct{}{}}, c.DeleteSpec(r.Context(), r.managedTenant(), r.PathValue("spec"), r.etag())
+func deleteSpec(c admin.Client, r request) (response, error) {
+	return response{body: struct{}{}}, c.DeleteSpec(r.Context(), r.managedTenant(), r.PathValue("spec"), r.etag())
 }
 
-func listSpecVersions(c admin.Client, r request) (answer, error) {
+func listSpecVersions(c admin.Client, r request) (response, error) {
 	return adminPage(r, "versions", func(page admin.Page) ([]admin.Spec, string, error) {
 		return c.SpecVersions(r.Context(), r.managedTenant(), r.PathValue("spec"), page)
 	})
 }
 
-func rollbackSpec(c admin.Client, r request) (answer, error) {
+func rollbackSpec(c admin.Client, r request) (response, error) {
 	var body struct {
 		Version string `json:"version"`
 	}
 	if err := r.read(&body); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	written, err := c.RollbackSpec(r.Context(), r.managedTenant(), r.PathValue("spec"), body.Version, r.etag())
 	return r.stored(written, written.Meta), err

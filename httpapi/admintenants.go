@@ -11,74 +11,74 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-func listTenants(c admin.Client, r request) (answer, error) {
+func listTenants(c admin.Client, r request) (response, error) {
 	return adminPage(r, "tenants", func(page admin.Page) ([]admin.Tenant, string, error) { return c.Tenants(r.Context(), page) })
 }
 
-func readTenant(c admin.Client, r request) (answer, error) {
+func readTenant(c admin.Client, r request) (response, error) {
 	tenant, err := c.Tenant(r.Context(), r.managedTenant())
-	return answer{body: tenant, etag: tenant.ETag}, err
+	return response{body: tenant, etag: tenant.ETag}, err
 }
 
-func putTenant(c admin.Client, r request) (answer, error) {
+func putTenant(c admin.Client, r request) (response, error) {
 	policy, err := r.readDocument()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	tenant, err := c.PutTenant(r.Context(), r.managedTenant(), policy, r.etag())
 	return r.stored(tenant, tenant.Meta), err
 }
 
-func deleteTenant(c admin.Client, r request) (answer, error) {
-	return answer{body: struct{}{}}, c.DeleteTenant(r.Context(), r.managedTenant(), r.etag())
+func deleteTenant(c admin.Client, r request) (response, error) {
+	return response{body: struct{}{}}, c.DeleteTenant(r.Context(), r.managedTenant(), r.etag())
 }
 
 func (r request) secretScope() messages.Scope {
 	return messages.Scope{Tenant: r.managedTenant(), Principal: r.URL.Query().Get("principal")}
 }
 
-func listSecrets(c admin.Client, r request) (answer, error) {
+func listSecrets(c admin.Client, r request) (response, error) {
 	return adminPage(r, "secrets", func(page admin.Page) ([]admin.Secret, string, error) {
 		return c.Secrets(r.Context(), r.managedTenant(), page)
 	})
 }
 
-func readSecret(c admin.Client, r request) (answer, error) {
+func readSecret(c admin.Client, r request) (response, error) {
 	found, err := c.Secret(r.Context(), r.secretScope(), r.PathValue("name"))
-	return answer{body: found, etag: found.ETag}, err
+	return response{body: found, etag: found.ETag}, err
 }
 
-func putSecret(c admin.Client, r request) (answer, error) {
+func putSecret(c admin.Client, r request) (response, error) {
 	var body struct {
 		Value any `json:"value"`
 	}
 	if err := r.read(&body); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	value, ok := body.Value.(string)
 	if !ok {
-		return answer{}, invalid("value must be a string; references to files and environment variables work only in the operator's files")
+		return response{}, invalid("value must be a string; references to files and environment variables work only in the operator's files")
 	}
 	written, err := c.PutSecret(r.Context(), r.secretScope(), r.PathValue("name"), secret.NewText(value), r.etag())
 	return r.stored(written, written.Meta), err
 }
 
-func deleteSecret(c admin.Client, r request) (answer, error) {
-	return answer{body: struct{}{}}, c.DeleteSecret(r.Context(), r.secretScope(), r.PathValue("name"), r.etag())
+func deleteSecret(c admin.Client, r request) (response, error) {
+	return response{body: struct{}{}}, c.DeleteSecret(r.Context(), r.secretScope(), r.PathValue("name"), r.etag())
 }
 
-func listTokens(c admin.Client, r request) (answer, error) {
+func listTokens(c admin.Client, r request) (response, error) {
 	return adminPage(r, "tokens", func(page admin.Page) ([]admin.Token, string, error) {
 		return c.Tokens(r.Context(), r.managedTenant(), page)
 	})
 }
 
-func readToken(c admin.Client, r request) (answer, error) {
+func readToken(c admin.Client, r request) (response, error) {
 	token, err := c.Token(r.Context(), r.managedTenant(), r.PathValue("name"))
-	return answer{body: token, etag: token.ETag}, err
+	return response{body: token, etag: token.ETag}, err
 }
 
-func createToken(c admin.Client, r request) (answer, error) {
+func createToken(c admin.Client, r request) (response, error) {
 	var body struct {
 		Name      string        `json:"name"`
 		Principal string        `json:"principal"`
@@ -87,14 +87,14 @@ func createToken(c admin.Client, r request) (answer, error) {
 		ExpiresAt string        `json:"expires_at"`
 	}
 	if err := r.read(&body); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	expiry, err := registry.ParseExpiry(body.ExpiresIn, body.ExpiresAt)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	token, value, err := c.CreateToken(r.Context(), r.managedTenant(), admin.Token{Name: body.Name, Principal: body.Principal, Roles: body.Roles, ExpiresAt: expiry})
-	return answer{
+	return response{
 		status: http.StatusCreated, location: r.URL.EscapedPath() + "/" + url.PathEscape(token.Name), etag: token.ETag,
 		body: struct {
 			admin.Token
@@ -103,6 +103,6 @@ func createToken(c admin.Client, r request) (answer, error) {
 	}, err
 }
 
-func revokeToken(c admin.Client, r request) (answer, error) {
-	return answer{body: struct{}{}}, c.RevokeToken(r.Context(), r.managedTenant(), r.PathValue("name"), r.etag())
+func revokeToken(c admin.Client, r request) (response, error) {
+	return response{body: struct{}{}}, c.RevokeToken(r.Context(), r.managedTenant(), r.PathValue("name"), r.etag())
 }

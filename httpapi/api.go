@@ -55,15 +55,14 @@ type API struct {
 	authority accesswatch.Authority
 	// The two readiness checks are cached separately, so a slow model delays only one.
 	health, healthWithoutModel health
-	// ending is closed when streams are to end.
-	ending    chan struct{}
-	endStream sync.Once
+	streamsDone                chan struct{}
+	endStreamsOnce             sync.Once
 }
 
-// operation answers one kind of request.
-type operation func(*API, request) (answer, error)
+// operation handles one route.
+type operation func(*API, request) (response, error)
 
-// operations are all that somebody has to be known for; openapi.yaml has each of them.
+// operations holds the routes that require authentication. openapi.yaml documents each of them.
 var operations = map[string]operation{
 	"GET /v1/specs":                                     (*API).listSpecs,
 	"GET /v1/specs/{spec}/tools":                        (*API).listTools,
@@ -130,8 +129,8 @@ func New(options Options) *API {
 	if options.Specs == nil {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}
-	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), ending: make(chan struct{})}
-	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.refuse}
+	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), streamsDone: make(chan struct{})}
+	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
 	if stored, ok := options.Access.(registry.Authenticator); ok {
 		a.authority.Erasures = stored.Registry
 	}
@@ -140,12 +139,12 @@ func New(options Options) *API {
 	}
 	a.mountFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")
-		_, _ = w.Write(Document) // who hung up does not read it
+		_, _ = w.Write(Document) // fails only if the client has disconnected
 	})
-	a.mountFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { write(w, http.StatusOK, struct{}{}) })
+	a.mountFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, struct{}{}) })
 	a.mountFunc("GET /readyz", a.ready)
 	a.mountFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
-		a.refuse(w, r, absent("no route for "+r.Method+" "+r.URL.Path+"; see /v1/openapi.yaml"))
+		a.writeError(w, r, notFound("no route for "+r.Method+" "+r.URL.Path+"; see /v1/openapi.yaml"))
 	})
 	return a
 }
@@ -177,7 +176,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // EndStreams closes all streams and stops waiting for Runs, so that clients reconnect to
 // another process.
-func (a *API) EndStreams() { a.endStream.Do(func() { close(a.ending) }) }
+func (a *API) EndStreams() { a.endStreamsOnce.Do(func() { close(a.streamsDone) }) }
 
 // Admit authenticates a request and applies its tenant's rate limit. Pass an error to
 // [API.Refuse].
@@ -198,13 +197,12 @@ func (a *API) identify(r *http.Request) (access.Caller, error) {
 }
 
 // Refuse writes an error response. It keeps a WWW-Authenticate header that is already set.
-func (a *API) Refuse(w http.ResponseWriter, r *http.Request, err error) { a.refuse(w, r, err) }
+func (a *API) Refuse(w http.ResponseWriter, r *http.Request, err error) { a.writeError(w, r, err) }
 
-// serve finds out who calls, and has the operation done on their behalf.
 func (a *API) serve(w http.ResponseWriter, r *http.Request, do operation) {
 	caller, err := a.Admit(r)
 	if err != nil {
-		a.refuse(w, r, err)
+		a.writeError(w, r, err)
 		return
 	}
 	if a.Runtime != nil {
@@ -212,19 +210,19 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request, do operation) {
 		defer done()
 		r = r.WithContext(ctx)
 	}
-	told, err := do(a, request{r, caller, http.NewResponseController(w)})
+	result, err := do(a, request{r, caller, http.NewResponseController(w)})
 	switch {
 	case err != nil:
-		a.refuse(w, r, err)
-	case told.stream != nil:
-		told.stream(w)
+		a.writeError(w, r, err)
+	case result.stream != nil:
+		result.stream(w)
 	default:
-		if told.location != "" {
-			w.Header().Set("Location", told.location)
+		if result.location != "" {
+			w.Header().Set("Location", result.location)
 		}
-		if told.etag != "" {
-			w.Header().Set("ETag", told.etag)
+		if result.etag != "" {
+			w.Header().Set("ETag", result.etag)
 		}
-		write(w, max(told.status, http.StatusOK), told.body)
+		writeJSON(w, max(result.status, http.StatusOK), result.body)
 	}
 }

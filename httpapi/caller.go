@@ -5,9 +5,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// readCaller tells whoever asks who they are here.
-func (*API) readCaller(r request) (answer, error) {
-	return answer{body: struct {
+func (*API) readCaller(r request) (response, error) {
+	return response{body: struct {
 		Scope messages.Scope `json:"scope"`
 		Roles []access.Role  `json:"roles"`
 	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...)}}, nil

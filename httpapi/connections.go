@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/report"
 )
 
-// seen narrows what is asked for to what the caller may see.
-func (r request) seen(tenant, principal string) (string, string) {
+// restrict narrows the requested tenant and principal to those that the caller may see.
+func (r request) restrict(tenant, principal string) (string, string) {
 	if r.caller.Is(access.Operator) {
 		return tenant, principal
 	}
@@ -20,53 +20,53 @@ func (r request) seen(tenant, principal string) (string, string) {
 	return r.caller.Scope.Tenant, principal
 }
 
-func (a *API) listConnections(r request) (answer, error) {
-	tenant, principal := r.seen(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
+func (a *API) listConnections(r request) (response, error) {
+	tenant, principal := r.restrict(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
 	connections, err := a.Runtime.Connections(r.Context(), tenant)
-	told := []report.Connection{}
+	visible := []report.Connection{}
 	for _, one := range connections {
 		if r.caller.Sees(one.Scope) && (principal == "" || principal == one.Scope.Principal) {
-			told = append(told, report.ConnectionOf(one))
+			visible = append(visible, report.ConnectionOf(one))
 		}
 	}
-	return answer{body: struct {
+	return response{body: struct {
 		Connections []report.Connection `json:"connections"`
-	}{told}}, err
+	}{visible}}, err
 }
 
-func (a *API) reconnect(r request) (answer, error) { return a.close(r, a.Runtime.Reconnect) }
+func (a *API) reconnect(r request) (response, error) { return a.closeByID(r, a.Runtime.Reconnect) }
 
-func (a *API) disconnect(r request) (answer, error) { return a.close(r, a.Runtime.Disconnect) }
+func (a *API) disconnect(r request) (response, error) { return a.closeByID(r, a.Runtime.Disconnect) }
 
-// close closes a connection of the caller's own, or any for an operator.
-func (a *API) close(r request, by func(context.Context, messages.Scope, string) (int, error)) (answer, error) {
+// closeByID closes one of the caller's connections, or any connection for an operator.
+func (a *API) closeByID(r request, by func(context.Context, messages.Scope, string) (int, error)) (response, error) {
 	if err := r.read(&struct{}{}); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	tenant, _ := r.seen("", "")
+	tenant, _ := r.restrict("", "")
 	connections, err := a.Runtime.Connections(r.Context(), tenant)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	id := r.PathValue("connection")
 	for _, one := range connections {
 		if one.ID == id && r.caller.Sees(one.Scope) {
-			return a.closed(r, one, by)
+			return a.closeConnection(r, one, by)
 		}
 	}
-	return answer{}, absent("there is no connection " + id)
+	return response{}, notFound("there is no connection " + id)
 }
 
-func (a *API) closed(r request, one psych.Connection, by func(context.Context, messages.Scope, string) (int, error)) (answer, error) {
+func (a *API) closeConnection(r request, one psych.Connection, by func(context.Context, messages.Scope, string) (int, error)) (response, error) {
 	if one.Scope != r.caller.Scope && !r.caller.Is(access.Operator) {
-		return answer{}, forbidden("only an operator may close the connections of others")
+		return response{}, forbidden("only an operator may close the connections of others")
 	}
 	if one.Scope.Principal == "" {
-		// The runtime would take this for all principals, and forget what each has authorized.
-		return answer{}, forbidden("this connection belongs to the tenant as a whole; closing it would also close the connections of all its users")
+		// The runtime treats an empty principal as all principals, and would delete all their grants.
+		return response{}, forbidden("this connection belongs to the tenant as a whole; closing it would also close the connections of all its users")
 	}
 	count, err := by(r.Context(), one.Scope, one.URL)
-	return answer{body: struct {
+	return response{body: struct {
 		Closed int `json:"closed"`
 	}{count}}, err
 }

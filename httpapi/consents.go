@@ -18,21 +18,19 @@ import (
 )
 
 const (
-	// pageTime bounds the way to an authorization server's page.
-	pageTime = 30 * time.Second
-	// moreTime is how long Runs have to ask for more than there is.
-	moreTime = 5 * time.Second
-	// idleTime is how long a connection may take to be used by nobody, looked at every
-	// idleLook.
-	idleTime = time.Second
-	idleLook = 20 * time.Millisecond
-	// mostResumed bounds the Runs that go on after one consent; others are found by the
-	// next.
-	mostResumed = 100
+	pageTimeout = 30 * time.Second
+	// stepUpTimeout is how long resumed Runs have to request additional scopes.
+	stepUpTimeout = 5 * time.Second
+	// idleTimeout limits the wait for a connection to become idle, which is checked every idlePoll.
+	idleTimeout = time.Second
+	idlePoll    = 20 * time.Millisecond
+	// maxResumed limits the Runs that one consent resumes. The next consent resumes the rest.
+	maxResumed = 100
 )
 
-// consenting is a server that the caller may authorize, and its canonical URL.
-func (a *API) consenting(r request) (spec.Server, string, error) {
+// consentServer returns the request's server and its canonical URL. It fails unless a user can authorize that
+// server.
+func (a *API) consentServer(r request) (spec.Server, string, error) {
 	server, err := a.server(r)
 	switch {
 	case err != nil:
@@ -40,56 +38,57 @@ func (a *API) consenting(r request) (spec.Server, string, error) {
 	case server.OAuth == nil || server.OAuth.Grant != spec.GrantAuthorizationCode:
 		return server, "", invalid("server %s does not use user authorization", server.Name)
 	case a.Consents == nil:
-		return server, "", &refused{
+		return server, "", &httpError{
 			status: http.StatusNotImplemented, kind: failure.KindAuthorizationRequired,
-			why: "user authorization is unavailable: http.public_url is missing in the configuration",
+			message: "user authorization is unavailable: http.public_url is missing in the configuration",
 		}
 	}
-	at, err := messages.CanonicalURL(server.URL)
-	return server, at, err
+	serverURL, err := messages.CanonicalURL(server.URL)
+	return server, serverURL, err
 }
 
-// authorize begins the caller's authorization of a server: a connection is made as for a
-// Run, which leads to the authorization server's page, or needs none.
-func (a *API) authorize(r request) (answer, error) {
-	server, at, err := a.consenting(r)
+// authorize starts the caller's authorization of a server. It connects as a Run would, and returns the
+// authorization URL, or "" if no consent is needed.
+func (a *API) authorize(r request) (response, error) {
+	server, serverURL, err := a.consentServer(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if err := r.read(&struct{}{}); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), pageTime)
+	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)
 	defer cancel()
-	if err := a.refresh(ctx, r.caller.Scope, at); err != nil {
-		return answer{}, err
+	if err := a.resetIfIdle(ctx, r.caller.Scope, serverURL); err != nil {
+		return response{}, err
 	}
-	proof, err := a.Consents.Open(ctx, r.caller.Scope, at)
+	proof, err := a.Consents.Open(ctx, r.caller.Scope, serverURL)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	// A challenge names the narrowest scopes, so the listing and suspended Runs go first.
 	target := targetOf(server)
 	target.ListOnly = true
-	page, err := a.page(ctx, r.caller.Scope, target, at, proof)
+	page, err := a.probeForPage(ctx, r.caller.Scope, target, serverURL, proof)
 	if err == nil && page == "" {
-		page, err = a.more(ctx, r.caller.Scope, at, proof)
+		page, err = a.stepUpPage(ctx, r.caller.Scope, serverURL, proof)
 	}
 	if err == nil && page == "" {
 		target.ListOnly = false
-		page, err = a.page(ctx, r.caller.Scope, target, at, proof)
+		page, err = a.probeForPage(ctx, r.caller.Scope, target, serverURL, proof)
 	}
 	if err == nil && page == "" {
-		err = a.Consents.Drop(ctx, r.caller.Scope, at, proof)
+		err = a.Consents.Drop(ctx, r.caller.Scope, serverURL, proof)
 	}
-	return answer{body: struct {
+	return response{body: struct {
 		Page  string `json:"page"`
 		Proof string `json:"proof"`
 	}{page, proof}}, err
 }
 
-// page connects until there is a page for a flow, or without one: then it is "".
-func (a *API) page(ctx context.Context, scope messages.Scope, target psych.ProbeTarget, at, proof string) (string, error) {
+// probeForPage probes a server and returns the flow's authorization URL, or "" if the probe succeeds without
+// consent.
+func (a *API) probeForPage(ctx context.Context, scope messages.Scope, target psych.ProbeTarget, serverURL, proof string) (string, error) {
 	ctx, stop := context.WithCancel(ctx)
 	var connecting sync.WaitGroup
 	defer func() { stop(); connecting.Wait() }()
@@ -102,37 +101,38 @@ func (a *API) page(ctx context.Context, scope messages.Scope, target psych.Probe
 		connected <- err
 		stop()
 	})
-	page, err := a.Consents.Page(ctx, scope, at, proof)
+	page, err := a.Consents.Page(ctx, scope, serverURL, proof)
 	if err != nil {
 		select {
-		case err = <-connected: // which says more
+		case err = <-connected: // the probe's error is more specific
 		default:
 		}
 	}
 	return page, err
 }
 
-// more is the page for what Runs need besides what there is. They wait for a consent to a
-// server that can be connected: one that has come meanwhile, or one to more, for which each
-// of them asks by the call that needs it.
-func (a *API) more(ctx context.Context, scope messages.Scope, at, proof string) (page string, err error) {
+// stepUpPage resumes the Runs that wait for consent although the server accepts connections. Either the
+// consent has been given since, or they need more scopes and request them by repeating their call. It returns
+// the resulting authorization URL, or "".
+func (a *API) stepUpPage(ctx context.Context, scope messages.Scope, serverURL, proof string) (page string, err error) {
 	resumed, err := a.resume(ctx, scope)
 	if err == nil && len(resumed) > 0 {
-		asking, cancel := context.WithTimeout(ctx, moreTime)
+		waitCtx, cancel := context.WithTimeout(ctx, stepUpTimeout)
 		defer cancel()
-		page, err = a.Consents.Page(asking, scope, at, proof)
-		if asking.Err() != nil {
-			err = nil // they go on with what there is
+		page, err = a.Consents.Page(waitCtx, scope, serverURL, proof)
+		if waitCtx.Err() != nil {
+			err = nil // the Runs continue with the existing grant
 		}
 	}
 	return page, err
 }
 
-// refresh has what failed before not be waited out, where nobody uses the connection. A
-// call whose Run has just come to rest may still be counted for a moment.
-func (a *API) refresh(ctx context.Context, scope messages.Scope, server string) error {
-	for until := time.Now().Add(idleTime); ; {
-		used, err := a.used(ctx, scope, server)
+// resetIfIdle reconnects to a server if the connection is idle, which clears the backoff from earlier
+// failures. It waits briefly, because the call of a Run that has just been suspended may still count as in
+// flight.
+func (a *API) resetIfIdle(ctx context.Context, scope messages.Scope, server string) error {
+	for until := time.Now().Add(idleTimeout); ; {
+		used, err := a.hasCallsInFlight(ctx, scope, server)
 		switch {
 		case err != nil:
 			return err
@@ -143,52 +143,50 @@ func (a *API) refresh(ctx context.Context, scope messages.Scope, server string) 
 			return nil
 		}
 		select {
-		case <-time.After(idleLook):
+		case <-time.After(idlePoll):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// used reports whether a call of the caller's is on its way to a server.
-func (a *API) used(ctx context.Context, scope messages.Scope, server string) (bool, error) {
+func (a *API) hasCallsInFlight(ctx context.Context, scope messages.Scope, server string) (bool, error) {
 	connections, err := a.Runtime.Connections(ctx, scope.Tenant)
 	return slices.ContainsFunc(connections, func(one psych.Connection) bool {
 		return one.Scope == scope && one.URL == server && one.CallsInFlight > 0
 	}), err
 }
 
-// authorized takes the caller who comes back from an authorization server, and has their
-// Runs go on that wait for a consent.
-func (a *API) authorized(r request) (answer, error) {
-	_, at, err := a.consenting(r)
+// authorized delivers the caller's OAuth callback and resumes their Runs that wait for consent.
+func (a *API) authorized(r request) (response, error) {
+	_, serverURL, err := a.consentServer(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	var asked struct {
+	var body struct {
 		Proof string `json:"proof"`
 		Query string `json:"query"`
 	}
-	if err := r.read(&asked); err != nil {
-		return answer{}, err
+	if err := r.read(&body); err != nil {
+		return response{}, err
 	}
-	back, err := url.ParseQuery(asked.Query)
+	back, err := url.ParseQuery(body.Query)
 	if err != nil {
-		return answer{}, invalid("query must be the query string of the OAuth callback URL")
+		return response{}, invalid("query must be the query string of the OAuth callback URL")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), lookTime)
+	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	if err := a.Consents.Return(ctx, r.caller.Scope, at, asked.Proof, back); err != nil {
-		return answer{}, err
+	if err := a.Consents.Return(ctx, r.caller.Scope, serverURL, body.Proof, back); err != nil {
+		return response{}, err
 	}
 	resumed, err := a.resume(ctx, r.caller.Scope)
-	return answer{body: struct {
+	return response{body: struct {
 		Resumed []string `json:"resumed"`
 	}{resumed}}, err
 }
 
-// resume goes on with a person's Runs that wait for a consent: nobody tells them of one.
-// Those that wait for something else are passed over, however many there are.
+// resume resumes a user's Runs that wait for consent, because nothing else notifies them. It skips any number
+// of Runs that wait for something else.
 func (a *API) resume(ctx context.Context, scope messages.Scope) ([]string, error) {
 	resumed := []string{}
 	query := journal.Query{Tenant: scope.Tenant, Principal: scope.Principal, Status: journal.StatusSuspended}
@@ -206,7 +204,7 @@ func (a *API) resume(ctx context.Context, scope messages.Scope) ([]string, error
 				a.Logger.Warn("cannot resume run after consent", zap.String("run", one.RunID), zap.Error(err))
 				continue
 			}
-			if resumed = append(resumed, one.RunID); len(resumed) == mostResumed {
+			if resumed = append(resumed, one.RunID); len(resumed) == maxResumed {
 				return resumed, nil
 			}
 		}

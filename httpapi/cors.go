@@ -22,7 +22,7 @@ func (a *API) handleCORS(w http.ResponseWriter, r *http.Request) (preflight bool
 	preflight = r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != ""
 	if !slices.ContainsFunc(a.CORSOrigins, func(allowed string) bool { return allowed == "*" || hostname.NormalizeOrigin(allowed) == from }) {
 		if preflight {
-			a.refuse(w, r, forbidden("this origin is not allowed; add it to http.cors.origins"))
+			a.writeError(w, r, forbidden("this origin is not allowed; add it to http.cors.origins"))
 		}
 		return preflight
 	}

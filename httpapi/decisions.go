@@ -7,71 +7,70 @@ import (
 	psych "github.com/psych-systems/psych-go"
 )
 
-// decision is what somebody says of a call that waits.
+// decision holds the fields common to all decisions about a suspended call.
 type decision struct {
 	CallID string `json:"call_id"`
-	// Seen is the seq of the Run as the decider has read it; 0 is whatever waits.
+	// Seen is the Run's seq when the client last read it. 0 applies the decision to the current wait.
 	Seen int64 `json:"seen"`
 }
 
-func (a *API) approve(r request) (answer, error) {
-	var asked decision
-	return a.decide(r, &asked, true, func(ctx context.Context, runs psych.Runs, id, by string) error {
-		return runs.Approve(ctx, id, asked.CallID, by, psych.Seen(asked.Seen))
+func (a *API) approve(r request) (response, error) {
+	var body decision
+	return a.decide(r, &body, true, func(ctx context.Context, runs psych.Runs, id, by string) error {
+		return runs.Approve(ctx, id, body.CallID, by, psych.Seen(body.Seen))
 	})
 }
 
-func (a *API) deny(r request) (answer, error) {
-	var asked struct {
+func (a *API) deny(r request) (response, error) {
+	var body struct {
 		decision
 
 		Why string `json:"why"`
 	}
-	return a.decide(r, &asked, false, func(ctx context.Context, runs psych.Runs, id, by string) error {
-		return runs.Deny(ctx, id, asked.CallID, by, asked.Why, psych.Seen(asked.Seen))
+	return a.decide(r, &body, false, func(ctx context.Context, runs psych.Runs, id, by string) error {
+		return runs.Deny(ctx, id, body.CallID, by, body.Why, psych.Seen(body.Seen))
 	})
 }
 
-func (a *API) answer(r request) (answer, error) {
-	var asked struct {
+func (a *API) answer(r request) (response, error) {
+	var body struct {
 		decision
 
 		Answer  json.RawMessage `json:"answer"`
 		Decline bool            `json:"decline"`
 	}
-	return a.decide(r, &asked, false, func(ctx context.Context, runs psych.Runs, id, by string) error {
+	return a.decide(r, &body, false, func(ctx context.Context, runs psych.Runs, id, by string) error {
 		switch {
-		case asked.Decline == (len(asked.Answer) > 0):
+		case body.Decline == (len(body.Answer) > 0):
 			return invalid("set either answer or decline: true, but not both")
-		case asked.Decline:
-			return runs.Decline(ctx, id, asked.CallID, by, psych.Seen(asked.Seen))
+		case body.Decline:
+			return runs.Decline(ctx, id, body.CallID, by, psych.Seen(body.Seen))
 		default:
-			return runs.Answer(ctx, id, asked.CallID, by, asked.Answer, psych.Seen(asked.Seen))
+			return runs.Answer(ctx, id, body.CallID, by, body.Answer, psych.Seen(body.Seen))
 		}
 	})
 }
 
-func (a *API) cancel(r request) (answer, error) {
+func (a *API) cancel(r request) (response, error) {
 	return a.decide(r, &struct{}{}, false, func(ctx context.Context, runs psych.Runs, id, by string) error {
 		return runs.Cancel(ctx, id, by)
 	})
 }
 
-// decide reads what is asked into what asked points to, has it done in the caller's name,
-// and tells the Run as it is then.
-func (a *API) decide(r request, asked any, approves bool, do func(ctx context.Context, runs psych.Runs, id, by string) error) (answer, error) {
+// decide decodes the request into body, calls do on the caller's behalf, and responds with the updated Run.
+func (a *API) decide(r request, body any, approves bool, do func(ctx context.Context, runs psych.Runs, id, by string) error) (response, error) {
 	found, err := a.find(r, r.PathValue("run"))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if approves && !r.caller.Approves(found.Scope) {
-		return answer{}, forbidden("only an approver may approve a call")
+		return response{}, forbidden("only an approver may approve a call")
 	}
-	if err := r.readOptional(asked); err != nil {
-		return answer{}, err
+	if err := r.readOptional(body); err != nil {
+		return response{}, err
 	}
 	if err := do(r.Context(), a.Runtime.Runs(), found.RunID, r.caller.Scope.Principal); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	return a.readRun(r)
 }

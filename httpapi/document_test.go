@@ -17,23 +17,22 @@ import (
 	"github.com/psych-systems/psych-go/httpapi"
 )
 
-// described is openapi.yaml as the tests hold the interface against it.
-type described struct {
+// apiDocument is the part of openapi.yaml that the tests validate requests and responses against.
+type apiDocument struct {
 	Paths      map[string]map[string]json.RawMessage `json:"paths"`
 	Components struct {
-		Schemas   json.RawMessage      `json:"schemas"`
-		Responses map[string]exchanged `json:"responses"`
+		Schemas   json.RawMessage       `json:"schemas"`
+		Responses map[string]bodySchema `json:"responses"`
 	} `json:"components"`
 }
 
-// operation is one operation of the document.
 type operation struct {
-	RequestBody exchanged            `json:"requestBody"`
-	Responses   map[string]exchanged `json:"responses"`
+	RequestBody bodySchema            `json:"requestBody"`
+	Responses   map[string]bodySchema `json:"responses"`
 }
 
-// exchanged is a body, or the reference to one.
-type exchanged struct {
+// bodySchema describes a request or response body, or refers to a shared description.
+type bodySchema struct {
 	Ref      string `json:"$ref"`
 	Required bool   `json:"required"`
 	Content  map[string]struct {
@@ -41,21 +40,20 @@ type exchanged struct {
 	} `json:"content"`
 }
 
-func readDocument(t *testing.T) described {
+func readDocument(t *testing.T) apiDocument {
 	t.Helper()
 	text, err := yaml.YAMLToJSON(httpapi.Document)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var document described
+	var document apiDocument
 	if err := json.Unmarshal(text, &document); err != nil {
 		t.Fatal(err)
 	}
 	return document
 }
 
-// find is the operation of a request.
-func (d described) find(t *testing.T, method, path string) operation {
+func (d apiDocument) find(t *testing.T, method, path string) operation {
 	t.Helper()
 	for template, methods := range d.Paths {
 		pattern := regexp.MustCompile(`\{[a-z]+\}`).ReplaceAllString(template, `[^/]+`)
@@ -73,15 +71,14 @@ func (d described) find(t *testing.T, method, path string) operation {
 	return operation{}
 }
 
-// holds checks a body against what the document says of it.
-func (d described) holds(said exchanged, contentType string, body []byte) error {
-	if name, refers := strings.CutPrefix(said.Ref, "#/components/responses/"); refers {
-		said = d.Components.Responses[name]
+func (d apiDocument) validate(schema bodySchema, contentType string, body []byte) error {
+	if name, refers := strings.CutPrefix(schema.Ref, "#/components/responses/"); refers {
+		schema = d.Components.Responses[name]
 	}
 	contentType, _, _ = strings.Cut(contentType, ";")
-	content, described := said.Content[contentType]
+	content, described := schema.Content[contentType]
 	if !described {
-		return fmt.Errorf("nothing is said of %s", contentType)
+		return fmt.Errorf("content type %s is not documented", contentType)
 	}
 	if contentType != "application/json" {
 		return nil
@@ -111,36 +108,36 @@ func compile(text string) (*jsonschema.Resolved, error) {
 	return once.(func() (*jsonschema.Resolved, error))()
 }
 
-// check holds one exchange against the document.
-func (d described) check(t *testing.T, request *http.Request, sent []byte, response *http.Response, got []byte) {
+// check validates a request and its response against the document.
+func (d apiDocument) check(t *testing.T, request *http.Request, sent []byte, response *http.Response, got []byte) {
 	t.Helper()
 	operation := d.find(t, request.Method, request.URL.Path)
-	said, own := operation.Responses[strconv.Itoa(response.StatusCode)]
+	schema, own := operation.Responses[strconv.Itoa(response.StatusCode)]
 	if !own {
-		said = operation.Responses["default"]
+		schema = operation.Responses["default"]
 	}
-	if err := d.holds(said, response.Header.Get("Content-Type"), got); err != nil {
-		t.Errorf("%s %s answers %d, %s, of which the document says something else: %v", request.Method, request.URL.Path, response.StatusCode, got, err)
+	if err := d.validate(schema, response.Header.Get("Content-Type"), got); err != nil {
+		t.Errorf("%s %s returned %d, %s, which violates the document: %v", request.Method, request.URL.Path, response.StatusCode, got, err)
 	}
 	if response.StatusCode < http.StatusBadRequest && len(operation.RequestBody.Content) > 0 && (operation.RequestBody.Required || len(sent) > 0) {
-		if err := d.holds(operation.RequestBody, "application/json", sent); err != nil {
-			t.Errorf("%s %s takes %s, and the document does not: %v", request.Method, request.URL.Path, sent, err)
+		if err := d.validate(operation.RequestBody, "application/json", sent); err != nil {
+			t.Errorf("%s %s accepted %s, which violates the document: %v", request.Method, request.URL.Path, sent, err)
 		}
 	}
 }
 
-func TestTheDocumentHasEveryOperationAndNoOther(t *testing.T) {
+func TestOpenAPI_ListsExactlyTheRoutes(t *testing.T) {
 	open := []string{"GET /healthz", "GET /readyz", "GET /v1/openapi.yaml"}
-	var told []string
+	var got []string
 	for path, methods := range readDocument(t).Paths {
 		for method := range methods {
 			if one := strings.ToUpper(method) + " " + path; method != "parameters" && !slices.Contains(open, one) {
-				told = append(told, one)
+				got = append(got, one)
 			}
 		}
 	}
-	slices.Sort(told)
-	if done := httpapi.Operations(); !slices.Equal(told, done) {
-		t.Errorf("the document has\n%v\nand there are\n%v", told, done)
+	slices.Sort(got)
+	if done := httpapi.Operations(); !slices.Equal(got, done) {
+		t.Errorf("documented:\n%v\nimplemented:\n%v", got, done)
 	}
 }

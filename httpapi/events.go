@@ -27,13 +27,13 @@ type progressEvent struct {
 	Message  string  `json:"message"`
 }
 
-func (a *API) readEvents(r request) (answer, error) {
+func (a *API) readEvents(r request) (response, error) {
 	id, after, err := a.streamPosition(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	done, err := a.limits.open(r.caller.Scope.Tenant)
-	return answer{stream: func(w http.ResponseWriter) {
+	return response{stream: func(w http.ResponseWriter) {
 		defer done()
 		a.streamEvents(w, r, id, after)
 	}}, err

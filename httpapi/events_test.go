@@ -18,7 +18,7 @@ import (
 )
 
 // send makes a request as ann and leaves the response open. Headers are name-value pairs.
-func (s *stage) send(method, path, body string, headers ...string) *http.Response {
+func (s *fixture) send(method, path, body string, headers ...string) *http.Response {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	s.t.Cleanup(cancel)
@@ -73,7 +73,7 @@ func (c *chatClient) until(kind string) gjson.Result {
 
 func TestEvents_TextArrivesBeforeTheResponseEnds(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	const text = "one\n\ndata: two three four five six seven eight nine ten"
 	s.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.Say(text).IdlesAfter(2) })
 	response := s.send("POST", "/v1/runs", `{"spec":"support","input":"count","stream":true}`)
@@ -85,10 +85,10 @@ func TestEvents_TextArrivesBeforeTheResponseEnds(t *testing.T) {
 	if delta := client.until("text_delta"); !strings.HasPrefix(text, client.text) || delta.Get("turn").Int() != 1 {
 		t.Errorf("text after reconnecting: %q, from %s", client.text, delta)
 	}
-	if got := s.ask("ann", "GET", path+"/records", nil); strings.Contains(got.Raw, "text_delta") || strings.Contains(got.Raw, "_finished") {
+	if got := s.do("ann", "GET", path+"/records", nil); strings.Contains(got.Raw, "text_delta") || strings.Contains(got.Raw, "_finished") {
 		t.Errorf("records: %s", got.Raw)
 	}
-	s.ask("ann", "POST", path+"/cancel", nil)
+	s.do("ann", "POST", path+"/cancel", nil)
 	if client.until("run_finished"); client.text != "" {
 		t.Errorf("the cancelled response remains: %q", client.text)
 	}
@@ -108,7 +108,7 @@ func TestEvents_TextArrivesBeforeTheResponseEnds(t *testing.T) {
 
 func TestEvents_ContinueAfterApprovalWithProgress(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	reported := make(chan struct{})
 	s.server.On(mcptest.CallOf("drop"), mcptest.Do("report progress", func(x *mcptest.Exchange) {
 		token := gjson.GetBytes(x.Request.Body, "params._meta.progressToken").Raw
@@ -119,8 +119,8 @@ func TestEvents_ContinueAfterApprovalWithProgress(t *testing.T) {
 		}
 		x.Event(x.Reply())
 	}))
-	start := func() asked {
-		return s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true},
+	start := func() apiResponse {
+		return s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true},
 			func(r *http.Request) { r.Header.Set("Idempotency-Key", "once") })
 	}
 	held := start()
@@ -130,7 +130,7 @@ func TestEvents_ContinueAfterApprovalWithProgress(t *testing.T) {
 	path := held.header.Get("Location")
 	client := newChatClient(t, s.send("GET", path+"/events", ""))
 	client.until("suspended")
-	if got := s.ask("cho", "POST", path+"/approve", nil); got.status != http.StatusOK {
+	if got := s.do("cho", "POST", path+"/approve", nil); got.status != http.StatusOK {
 		t.Fatalf("approval without a body: %d %s", got.status, got.Raw)
 	}
 	if got := client.until("tool_progress").Get("[call_id,name,progress,total,message]").Raw; got != `["call","shop__drop",1,4,"busy"]` {
@@ -149,7 +149,7 @@ func (r *revocable) Authenticate(ctx context.Context, token string) (access.Call
 	if r.revoked.Load() {
 		token = "revoked"
 	}
-	caller, err := everybody.Authenticate(ctx, token)
+	caller, err := callers.Authenticate(ctx, token)
 	if r.demoted.Load() {
 		caller.Roles = nil
 	}
@@ -157,12 +157,12 @@ func (r *revocable) Authenticate(ctx context.Context, token string) (access.Call
 }
 
 func TestEvents_StreamLimitAndRevocation(t *testing.T) {
-	httpapi.SetMostStreams(t, 1)
+	httpapi.SetMaxStreams(t, 1)
 	var tokens revocable
-	s := newStage(t, func(o *httpapi.Options) { o.Access = &tokens })
+	s := newFixture(t, func(o *httpapi.Options) { o.Access = &tokens })
 	open := s.send("POST", "/v1/runs?stream=true", `{"spec":"support","input":"drop"}`)
-	rejected := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "hi", "wait": true})
-	if runs := s.ask("ann", "GET", "/v1/runs", nil).Get("runs.#").Int(); rejected.status != http.StatusTooManyRequests || runs != 1 {
+	rejected := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "hi", "wait": true})
+	if runs := s.do("ann", "GET", "/v1/runs", nil).Get("runs.#").Int(); rejected.status != http.StatusTooManyRequests || runs != 1 {
 		t.Errorf("over the limit: status %d, %d Runs", rejected.status, runs)
 	}
 	tokens.revoked.Store(true)
@@ -173,8 +173,8 @@ func TestEvents_StreamLimitAndRevocation(t *testing.T) {
 
 func TestEvents_CloseAfterLossOfRoleOrDeletion(t *testing.T) {
 	var tokens revocable
-	s := newStage(t, func(o *httpapi.Options) { o.Access = &tokens })
-	id := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true}).Get("run_id").Str
+	s := newFixture(t, func(o *httpapi.Options) { o.Access = &tokens })
+	id := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true}).Get("run_id").Str
 	path := "/v1/runs/" + id
 	owner, approver := s.send("GET", path+"/events", ""), s.send("GET", path+"/events", "", "Authorization", "Bearer cho")
 	newChatClient(t, owner).until("suspended")
@@ -184,8 +184,8 @@ func TestEvents_CloseAfterLossOfRoleOrDeletion(t *testing.T) {
 	if _, err := io.Copy(io.Discard, approver.Body); err != nil {
 		t.Errorf("the stream outlived the approver role: %v", err)
 	}
-	s.ask("ann", "POST", path+"/cancel", nil)
-	s.comesTo("ann", id, "aborted")
+	s.do("ann", "POST", path+"/cancel", nil)
+	s.awaitStatus("ann", id, "aborted")
 	if err := s.runtime.Runs().Delete(t.Context(), id, "test"); err != nil {
 		t.Fatal(err)
 	}

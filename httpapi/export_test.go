@@ -7,20 +7,19 @@ import (
 	"time"
 )
 
-// Operations is the patterns of all operations.
+// Operations returns the patterns of all operations.
 func Operations() []string { return slices.Sorted(maps.Keys(operations)) }
 
-// SetPatience bounds how long a request may take to come and a reader for one event, until
-// the test ends.
-func SetPatience(t *testing.T, patience time.Duration) {
-	before, beforeReading := arrival, slowest
-	arrival, slowest = patience, patience
-	t.Cleanup(func() { arrival, slowest = before, beforeReading })
+// SetTimeouts sets the timeouts for reading a request and writing an event, until the test ends.
+func SetTimeouts(t *testing.T, timeout time.Duration) {
+	before, beforeReading := readTimeout, streamWriteTimeout
+	readTimeout, streamWriteTimeout = timeout, timeout
+	t.Cleanup(func() { readTimeout, streamWriteTimeout = before, beforeReading })
 }
 
-// SetMostStreams bounds the streams of a tenant until the test ends.
-func SetMostStreams(t *testing.T, most int) {
-	before := mostStreams
-	mostStreams = most
-	t.Cleanup(func() { mostStreams = before })
+// SetMaxStreams limits a tenant's streams until the test ends.
+func SetMaxStreams(t *testing.T, limit int) {
+	before := maxStreams
+	maxStreams = limit
+	t.Cleanup(func() { maxStreams = before })
 }

@@ -11,40 +11,40 @@ import (
 
 // visibleGrants returns the stored grants that match the query and that the caller may see.
 func (a *API) visibleGrants(r request) ([]psych.StoredGrant, error) {
-	tenant, principal := r.seen(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
+	tenant, principal := r.restrict(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
 	return a.Runtime.Grants(r.Context(), messages.Scope{Tenant: tenant, Principal: principal})
 }
 
-func (a *API) listGrants(r request) (answer, error) {
+func (a *API) listGrants(r request) (response, error) {
 	grants, err := a.visibleGrants(r)
 	listed := make([]report.StoredGrant, len(grants))
 	for i, one := range grants {
 		listed[i] = report.StoredGrantOf(one)
 	}
-	return answer{body: struct {
+	return response{body: struct {
 		Grants []report.StoredGrant `json:"grants"`
 	}{listed}}, err
 }
 
 // disconnectGrant deletes one of the caller's grants, or any grant for an operator.
-func (a *API) disconnectGrant(r request) (answer, error) {
+func (a *API) disconnectGrant(r request) (response, error) {
 	if err := r.read(&struct{}{}); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	grants, err := a.visibleGrants(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	id := r.PathValue("grant")
 	at := slices.IndexFunc(grants, func(one psych.StoredGrant) bool { return one.ID == id })
 	if at < 0 {
-		return answer{}, absent("there is no grant " + id)
+		return response{}, notFound("there is no grant " + id)
 	}
 	if grants[at].Scope != r.caller.Scope && !r.caller.Is(access.Operator) {
-		return answer{}, forbidden("only an operator may disconnect another user's grant")
+		return response{}, forbidden("only an operator may disconnect another user's grant")
 	}
 	closed, err := a.Runtime.DisconnectGrant(r.Context(), grants[at])
-	return answer{body: struct {
+	return response{body: struct {
 		Closed int `json:"closed"`
 	}{closed}}, err
 }

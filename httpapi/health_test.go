@@ -17,66 +17,64 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Whoever watches a process learns whether it begins what it is asked for, and why not.
-func TestAProcessTellsWhetherItIsReady(t *testing.T) {
-	s := newStage(t)
-	if told := s.ask("", "GET", "/readyz", nil); told.status != http.StatusOK || told.Get("checks.#.what").Raw != `["runtime","store","model"]` {
-		t.Errorf("%d %s", told.status, told.Raw)
+func TestReadyz_FailsWhileDraining(t *testing.T) {
+	s := newFixture(t)
+	if got := s.do("", "GET", "/readyz", nil); got.status != http.StatusOK || got.Get("checks.#.what").Raw != `["runtime","store","model"]` {
+		t.Errorf("%d %s", got.status, got.Raw)
 	}
 	if err := s.runtime.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if told := s.ask("", "GET", "/readyz", nil); told.status != http.StatusServiceUnavailable || told.Get("checks.0.why").String() == "" {
-		t.Errorf("it drains: %d %s", told.status, told.Raw)
+	if got := s.do("", "GET", "/readyz", nil); got.status != http.StatusServiceUnavailable || got.Get("checks.0.why").String() == "" {
+		t.Errorf("/readyz while draining: %d %s", got.status, got.Raw)
 	}
-	if told := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find"}); told.status != http.StatusServiceUnavailable {
-		t.Errorf("it begins a Run: %d %s", told.status, told.Raw)
+	if got := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find"}); got.status != http.StatusServiceUnavailable {
+		t.Errorf("starting a Run while draining: %d %s", got.status, got.Raw)
 	}
-	if told := s.ask("", "GET", "/healthz", nil); told.status != http.StatusOK {
-		t.Errorf("it lives: %d", told.status)
+	if got := s.do("", "GET", "/healthz", nil); got.status != http.StatusOK {
+		t.Errorf("/healthz while draining: %d", got.status)
 	}
 }
 
-// A Spec's tools are a list also where its server is away.
-func TestTheToolsOfAServerThatIsAway(t *testing.T) {
-	s := newStage(t)
+// The tools are a JSON array even if the server is down.
+func TestTools_SucceedsWhileServerIsDown(t *testing.T) {
+	s := newFixture(t)
 	s.server.Stop()
-	told := s.ask("ann", "GET", "/v1/specs/support/tools", nil)
-	if told.status != http.StatusOK || !told.Get("tools").IsArray() || told.Get("servers.#").Int() != 1 {
-		t.Errorf("%d %s", told.status, told.Raw)
+	got := s.do("ann", "GET", "/v1/specs/support/tools", nil)
+	if got.status != http.StatusOK || !got.Get("tools").IsArray() || got.Get("servers.#").Int() != 1 {
+		t.Errorf("%d %s", got.status, got.Raw)
 	}
 }
 
-// distant is a model's endpoint that cannot be reached, and counts who tries.
-type distant struct {
+// unreachableModel is a model endpoint that fails and counts its readiness checks.
+type unreachableModel struct {
 	model.Port
 
-	asked atomic.Int64
+	checks atomic.Int64
 }
 
-func (d *distant) Reach(context.Context) error {
-	d.asked.Add(1)
+func (d *unreachableModel) Reach(context.Context) error {
+	d.checks.Add(1)
 	return errors.New("model.internal:9000 refuses")
 }
 
-// However often anybody asks, what Runs need is looked at now and then; and nobody learns
-// from it where that is.
-func TestAnybodyMayAskWhetherAProcessIsReady(t *testing.T) {
-	endpoint := &distant{}
+// /readyz needs no authentication, so it caches its checks and does not reveal addresses.
+func TestReadyz_CachesChecksAndHidesDetails(t *testing.T) {
+	endpoint := &unreachableModel{}
 	runtime, err := psych.New(psych.Options{Model: psych.UseModel(endpoint)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = runtime.Close(context.Background()) })
 	core, logs := observer.New(zap.WarnLevel)
-	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: everybody, Logger: zap.New(core)})
+	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: callers, Logger: zap.New(core)})
 	look := func(says string) {
 		t.Helper()
 		for range 50 {
-			told := httptest.NewRecorder()
-			api.ServeHTTP(told, httptest.NewRequest(http.MethodGet, "/readyz", nil))
-			if body := told.Body.String(); told.Code != http.StatusServiceUnavailable || !strings.Contains(body, says) || strings.Contains(body, "model.internal") {
-				t.Fatalf("%d %s", told.Code, body)
+			got := httptest.NewRecorder()
+			api.ServeHTTP(got, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+			if body := got.Body.String(); got.Code != http.StatusServiceUnavailable || !strings.Contains(body, says) || strings.Contains(body, "model.internal") {
+				t.Fatalf("%d %s", got.Code, body)
 			}
 		}
 	}
@@ -85,8 +83,8 @@ func TestAnybodyMayAskWhetherAProcessIsReady(t *testing.T) {
 		t.Fatal(err)
 	}
 	look("drain")
-	if asked := endpoint.asked.Load(); asked > 4 {
-		t.Errorf("the model's endpoint was asked %d times", asked)
+	if asked := endpoint.checks.Load(); asked > 4 {
+		t.Errorf("the model endpoint was checked %d times", asked)
 	}
 	if logs.FilterField(zap.String("why", "model.internal:9000 refuses")).Len() == 0 {
 		t.Errorf("the log says %v", logs.All())
@@ -94,13 +92,13 @@ func TestAnybodyMayAskWhetherAProcessIsReady(t *testing.T) {
 }
 
 func TestReadyz_CanExcludeTheModel(t *testing.T) {
-	endpoint := &distant{}
+	endpoint := &unreachableModel{}
 	runtime, err := psych.New(psych.Options{Model: psych.UseModel(endpoint)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = runtime.Close(context.Background()) })
-	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: everybody})
+	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: callers})
 	expect := func(path string, status int) {
 		t.Helper()
 		response := httptest.NewRecorder()
@@ -116,7 +114,7 @@ func TestReadyz_CanExcludeTheModel(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("/readyz?exclude=model", http.StatusServiceUnavailable)
-	if probes := endpoint.asked.Load(); probes != 1 {
+	if probes := endpoint.checks.Load(); probes != 1 {
 		t.Errorf("got %d model probes, want 1", probes)
 	}
 }

@@ -17,8 +17,7 @@ const (
 	maxInputBody = 32 << 20
 	// maxAttachmentName limits an attachment's name and media type, in bytes.
 	maxAttachmentName = 255
-	// maxAttachments limits the number of attachments in one request.
-	maxAttachments = 100
+	maxAttachments    = 100
 )
 
 // userInput is the user's message in a request that starts a Run.
@@ -30,7 +29,6 @@ type userInput struct {
 	Metadata    labels  `json:"metadata"`
 }
 
-// labels is the metadata in a request.
 type labels map[string]string
 
 // UnmarshalJSON names the key of a value that is not a string.
@@ -53,7 +51,6 @@ func (l *labels) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// upload is one attachment in a request.
 type upload struct {
 	MediaType string `json:"media_type"`
 	Data      string `json:"data"`

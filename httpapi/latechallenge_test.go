@@ -9,23 +9,23 @@ import (
 
 func TestAuthorize_ReturnsPageWhenListingIsOpen(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	for method, result := range map[string]string{
 		"server/discover": `{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}}`,
 		"tools/list":      `{"resultType":"complete","tools":[]}`,
 	} {
 		s.crm.On(method, mcptest.JSON(`{"jsonrpc":"2.0","id":$ID,"result":`+result+`}`))
 	}
-	if got := s.ask("ann", "POST", "/v1/specs/sales/servers/crm/probe", nil); !got.Get("ok").Bool() || got.Get("grant.state").String() != "needs-authorization" {
+	if got := s.do("ann", "POST", "/v1/specs/sales/servers/crm/probe", nil); !got.Get("ok").Bool() || got.Get("grant.state").String() != "needs-authorization" {
 		t.Fatalf("probe: %s", got.Raw)
 	}
-	started := s.ask("ann", "POST", authorize, object{})
+	started := s.do("ann", "POST", authorize, object{})
 	callback, err := mcptest.Person{Name: "ann"}.Visit(t.Context(), started.Get("page").String())
 	if err != nil {
 		t.Fatalf("%s: %v", started.Raw, err)
 	}
-	s.ask("ann", "POST", authorized, object{"proof": started.Get("proof").String(), "query": callback.Encode()})
-	if got := s.ask("ann", "POST", authorize, object{}); got.status != http.StatusOK || got.Get("page").String() != "" {
+	s.do("ann", "POST", authorized, object{"proof": started.Get("proof").String(), "query": callback.Encode()})
+	if got := s.do("ann", "POST", authorize, object{}); got.status != http.StatusOK || got.Get("page").String() != "" {
 		t.Errorf("authorize with a grant: %d %s", got.status, got.Raw)
 	}
 }

@@ -16,11 +16,11 @@ import (
 // erasureWait is how long a request works on an erasure before it leaves the rest to the background.
 const erasureWait = 15 * time.Second
 
-func (a *API) deleteRun(r request) (answer, error) {
+func (a *API) deleteRun(r request) (response, error) {
 	if err := r.checkAdminQuery(nil); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return answer{body: struct{}{}}, a.admin(r).DeleteRun(r.Context(), r.PathValue("run"))
+	return response{body: struct{}{}}, a.admin(r).DeleteRun(r.Context(), r.PathValue("run"))
 }
 
 // dataScope returns the scope to export or erase. It rejects every request that may have been meant
@@ -36,36 +36,36 @@ func (a *API) dataScope(r request) (messages.Scope, error) {
 	return scope, r.readOptional(&struct{}{})
 }
 
-func (a *API) erase(r request) (answer, error) {
+func (a *API) erase(r request) (response, error) {
 	scope, err := a.dataScope(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if err := a.admin(r).StartErasure(r.Context(), scope); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	accesswatch.Release(r.Context()) // the caller may be erasing itself
 	ctx, cancel := context.WithTimeout(r.Context(), erasureWait)
 	defer cancel()
 	if a.admin(r).FinishErasure(ctx, scope) == nil { // the background worker retries and logs errors
-		return answer{body: map[string]any{"scope": scope, "status": "erased"}}, nil
+		return response{body: map[string]any{"scope": scope, "status": "erased"}}, nil
 	}
-	return answer{status: http.StatusAccepted, location: "/v1/erasures", body: map[string]any{"scope": scope, "status": "erasing"}}, nil
+	return response{status: http.StatusAccepted, location: "/v1/erasures", body: map[string]any{"scope": scope, "status": "erasing"}}, nil
 }
 
-func listErasures(c admin.Client, r request) (answer, error) {
+func listErasures(c admin.Client, r request) (response, error) {
 	erasures, err := c.Erasures(r.Context())
-	return answer{body: map[string]any{"erasures": erasures}}, err
+	return response{body: map[string]any{"erasures": erasures}}, err
 }
 
-func (a *API) export(r request) (answer, error) {
+func (a *API) export(r request) (response, error) {
 	scope, err := a.dataScope(r)
-	return answer{stream: func(w http.ResponseWriter) {
+	return response{stream: func(w http.ResponseWriter) {
 		out := &exportWriter{response: w}
 		switch err := a.admin(r).Export(r.Context(), scope, out); {
 		case err == nil:
 		case !out.started:
-			a.refuse(w, r.Request, err)
+			a.writeError(w, r.Request, err)
 		default:
 			a.Logger.Warn("an export is incomplete", zap.Stringer("scope", scope), zap.Error(err))
 			panic(http.ErrAbortHandler) // so that the client sees a failed transfer
@@ -85,7 +85,7 @@ func (w *exportWriter) Write(line []byte) (int, error) {
 		w.response.Header().Set("Content-Type", "application/x-ndjson")
 		w.response.Header().Set("Content-Disposition", `attachment; filename="export.jsonl"`)
 	}
-	limit := slowest * time.Duration(1+len(line)>>20)
+	limit := streamWriteTimeout * time.Duration(1+len(line)>>20)
 	_ = http.NewResponseController(w.response).SetWriteDeadline(time.Now().Add(limit)) // not every writer supports it
 	return w.response.Write(line)
 }

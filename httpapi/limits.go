@@ -14,24 +14,20 @@ import (
 const (
 	defaultRate  = 100
 	defaultBurst = 200
-	// forgetAfter is after how long without a request a tenant's bucket is full again and
-	// need not be kept.
-	forgetAfter = 10 * time.Minute
+	// bucketTTL is how long an unused bucket is kept. By then it is full again.
+	bucketTTL = 10 * time.Minute
 )
 
-// mostStreams is how many streams a tenant may read at once in this process.
-var mostStreams = 1000
+// maxStreams limits a tenant's concurrent streams in this process.
+var maxStreams = 1000
 
-// limits bounds how fast the requests of each tenant come, and how many of its streams are
-// open.
 type limits struct {
 	rate, burst int
 
 	mu      sync.Mutex
 	buckets map[string]*bucket
-	// swept is when buckets were forgotten last.
-	swept time.Time
-	// streams is how many each tenant reads.
+	// swept is when unused buckets were last deleted.
+	swept   time.Time
 	streams map[string]int
 }
 
@@ -47,15 +43,14 @@ func newLimits(perSecond, burst int) *limits {
 	}
 }
 
-// admit takes one request of a tenant from its bucket.
 func (l *limits) admit(tenant string) error {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.swept) > forgetAfter {
+	if now.Sub(l.swept) > bucketTTL {
 		l.swept = now
 		for name, one := range l.buckets {
-			if now.Sub(one.used) > forgetAfter {
+			if now.Sub(one.used) > bucketTTL {
 				delete(l.buckets, name)
 			}
 		}
@@ -69,20 +64,20 @@ func (l *limits) admit(tenant string) error {
 	if one.AllowN(now, 1) {
 		return nil
 	}
-	return &refused{
-		status: http.StatusTooManyRequests, kind: failure.KindBusy, after: 1,
-		why: "the tenant's rate limit is exceeded; try again later",
+	return &httpError{
+		status: http.StatusTooManyRequests, kind: failure.KindBusy, retryAfter: 1,
+		message: "the tenant's rate limit is exceeded; try again later",
 	}
 }
 
-// open counts one more stream of a tenant, until done is called.
+// open reserves one of a tenant's stream slots until done is called.
 func (l *limits) open(tenant string) (done func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.streams[tenant] >= mostStreams {
-		return nil, &refused{
-			status: http.StatusTooManyRequests, kind: failure.KindBusy, after: 1,
-			why: "the tenant has too many open streams; close one and try again",
+	if l.streams[tenant] >= maxStreams {
+		return nil, &httpError{
+			status: http.StatusTooManyRequests, kind: failure.KindBusy, retryAfter: 1,
+			message: "the tenant has too many open streams; close one and try again",
 		}
 	}
 	l.streams[tenant]++

@@ -6,13 +6,13 @@ import (
 	"github.com/psych-systems/psych-go/access"
 )
 
-// metrics tells how the whole process fares, which is an operator's affair.
-func (a *API) metrics(r request) (answer, error) {
+// metrics serves the process's metrics. They cover all tenants, so only operators may read them.
+func (a *API) metrics(r request) (response, error) {
 	switch {
 	case !r.caller.Is(access.Operator):
-		return answer{}, forbidden("only an operator may read the metrics")
+		return response{}, forbidden("only an operator may read the metrics")
 	case a.Metrics == nil:
-		return answer{}, absent("metrics are not enabled in this process")
+		return response{}, notFound("metrics are not enabled in this process")
 	}
-	return answer{stream: func(w http.ResponseWriter) { a.Metrics.ServeHTTP(w, r.Request) }}, nil
+	return response{stream: func(w http.ResponseWriter) { a.Metrics.ServeHTTP(w, r.Request) }}, nil
 }

@@ -17,16 +17,16 @@ var inlineTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp"}
 
 // readPart returns an image or file. The lookup goes through the Run's records, so knowing a
 // digest gives no access.
-func (a *API) readPart(r request) (answer, error) {
+func (a *API) readPart(r request) (response, error) {
 	found, err := a.find(r, r.PathValue("run"))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	ctx, store, digest := r.Context(), a.Runtime.Runs().Store(), r.PathValue("digest")
 	var part model.Part
 	for record, err := range runlog.Each(ctx, store, found.RunID, 0, journal.DetailAbridged) {
 		if err != nil {
-			return answer{}, runstore.Failure(err)
+			return response{}, runstore.Failure(err)
 		}
 		parts := runlog.Parts(record)
 		if i := slices.IndexFunc(parts, func(part model.Part) bool { return part.Digest == digest }); i >= 0 {
@@ -36,9 +36,9 @@ func (a *API) readPart(r request) (answer, error) {
 	}
 	if part.Digest != "" {
 		part.Data, err = runlog.Data(ctx, store, part)
-		return answer{stream: func(w http.ResponseWriter) { writePart(w, part) }}, runstore.Failure(err)
+		return response{stream: func(w http.ResponseWriter) { writePart(w, part) }}, runstore.Failure(err)
 	}
-	return answer{}, absent("run " + found.RunID + " has no part " + digest)
+	return response{}, notFound("run " + found.RunID + " has no part " + digest)
 }
 
 func writePart(w http.ResponseWriter, part model.Part) {

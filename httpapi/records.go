@@ -14,16 +14,16 @@ import (
 )
 
 // readRecords lists a Run's records, or streams them if the client accepts server-sent events.
-func (a *API) readRecords(r request) (answer, error) {
+func (a *API) readRecords(r request) (response, error) {
 	id, after, err := a.streamPosition(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if !strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
-		return answer{stream: func(w http.ResponseWriter) { a.listRecords(w, r, id, after) }}, nil
+		return response{stream: func(w http.ResponseWriter) { a.listRecords(w, r, id, after) }}, nil
 	}
 	done, err := a.limits.open(r.caller.Scope.Tenant)
-	return answer{stream: func(w http.ResponseWriter) {
+	return response{stream: func(w http.ResponseWriter) {
 		defer done()
 		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
 			for event, err := range a.Runtime.Watch(ctx, id, after, journal.DetailJSON) {
@@ -49,11 +49,11 @@ func (a *API) listRecords(w http.ResponseWriter, r request, id string, after int
 			data, err = record.MarshalJSON()
 		}
 		if err != nil && prefix == start {
-			a.refuse(w, r.Request, runstore.Failure(err))
+			a.writeError(w, r.Request, runstore.Failure(err))
 			return
 		}
 		if err == nil {
-			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(slowest)) // not every writer supports it
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // not every writer supports it
 			_, _ = io.WriteString(w, prefix)
 			_, err = w.Write(data)
 		}

@@ -21,10 +21,10 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// maxBody bounds what a request says, in bytes.
+// maxBody limits a request body, in bytes.
 const maxBody = 1 << 20
 
-// request is somebody's request.
+// request is an authenticated HTTP request.
 type request struct {
 	*http.Request
 
@@ -33,8 +33,8 @@ type request struct {
 	controller *http.ResponseController
 }
 
-// authenticate finds out who calls. A caller without a name is nobody: what is selected by
-// an empty one is everybody's.
+// authenticate identifies the caller. It rejects a caller without a tenant or principal, because an empty name
+// would match all of them in queries.
 func (a *API) authenticate(r *http.Request) (access.Caller, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") || token == "" {
@@ -46,8 +46,8 @@ func (a *API) authenticate(r *http.Request) (access.Caller, error) {
 	case err == nil && (caller.Scope.Tenant == "" || caller.Scope.Principal == ""):
 		return access.Caller{}, &access.Unknown{Why: "it has no tenant or principal"}
 	case errors.Is(err, secret.ErrUnavailable):
-		return access.Caller{}, &refused{
-			status: http.StatusServiceUnavailable, kind: failure.KindBusy, after: 1, why: "authentication is temporarily unavailable",
+		return access.Caller{}, &httpError{
+			status: http.StatusServiceUnavailable, kind: failure.KindBusy, retryAfter: 1, message: "authentication is temporarily unavailable",
 		}
 	case err == nil, unknown, failure.KindOf(err) == failure.KindBusy, failure.KindOf(err) == failure.KindAccessDenied:
 		return caller, err
@@ -56,8 +56,7 @@ func (a *API) authenticate(r *http.Request) (access.Caller, error) {
 	}
 }
 
-// read reads the body into what into points to. An unknown field is an error: what it asks
-// for would not be done.
+// read decodes the JSON body. It rejects unknown fields, which would otherwise be silently ignored.
 func (r request) read(into any) error { return r.readUpTo(into, maxBody) }
 
 // readOptional is like read, but accepts an empty body of any content type.
@@ -76,9 +75,9 @@ func (r request) readOptional(into any) error {
 // readUpTo is read with a body limit in bytes.
 func (r request) readUpTo(into any, limit int64) error {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-		return &refused{
+		return &httpError{
 			status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments,
-			why: "the body must be JSON; send Content-Type: application/json",
+			message: "the body must be JSON; send Content-Type: application/json",
 		}
 	}
 	if limit <= maxBody { // a larger body stays charged until its attachments are stored
@@ -114,7 +113,7 @@ func (r request) readBody(limit int64) ([]byte, error) {
 	if account := memory.From(r.Context()); account != nil {
 		account.OnWait = func() {
 			_ = r.controller.SetReadDeadline(time.Now().Add(maxWait))
-			_ = r.controller.SetWriteDeadline(time.Now().Add(maxWait + departure))
+			_ = r.controller.SetWriteDeadline(time.Now().Add(maxWait + writeTimeout))
 		}
 		defer func() {
 			if account.OnWait = nil; account.Waited() > 0 {
@@ -125,7 +124,7 @@ func (r request) readBody(limit int64) ([]byte, error) {
 	return io.ReadAll(memory.Reader(r.Context(), http.MaxBytesReader(nil, r.Body, limit)))
 }
 
-// number reads a number of the query, 0 where it is left out.
+// number returns a non-negative integer query parameter, or 0 if it is absent.
 func (r request) number(name string) (int64, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
@@ -139,9 +138,9 @@ func (r request) number(name string) (int64, error) {
 }
 
 func tooLarge(what string, limit int64) error {
-	return &refused{
+	return &httpError{
 		status: http.StatusRequestEntityTooLarge, kind: failure.KindInvalidArguments,
-		why: fmt.Sprintf("%s is too large: more than %d bytes", what, limit),
+		message: fmt.Sprintf("%s is too large: more than %d bytes", what, limit),
 	}
 }
 

@@ -15,12 +15,12 @@ import (
 )
 
 // failedRun returns a Run that called find and then received a truncated response.
-func (s *stage) failedRun() string {
+func (s *fixture) failedRun() string {
 	s.t.Helper()
 	s.model.AnswerWith(nil)
 	s.model.Play(mcptest.Ask(mcptest.ModelCall{ID: "call", Name: "shop__find", Arguments: `{}`}), mcptest.Say("I fou").Finishes("length"))
 	id := s.start("ann", "find")
-	s.comesTo("ann", id, "failed")
+	s.awaitStatus("ann", id, "failed")
 	s.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Say("I read: " + request.Messages[len(request.Messages)-1].Content)
 	})
@@ -28,17 +28,17 @@ func (s *stage) failedRun() string {
 }
 
 func TestRetry_ConcurrentRequestsStartOneRunAndRepeatNoCall(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	id := s.failedRun()
-	responses := make([]asked, 4)
+	responses := make([]apiResponse, 4)
 	var requests sync.WaitGroup
 	for i, who := range []string{"root", "ann", "root", "ann"} {
-		requests.Go(func() { responses[i] = s.ask(who, "POST", "/v1/runs/"+id+"/retry", nil) })
+		requests.Go(func() { responses[i] = s.do(who, "POST", "/v1/runs/"+id+"/retry", nil) })
 	}
 	requests.Wait()
 	next := responses[0].Get("run_id").String()
-	finished := s.comesTo("ann", next, "completed")
-	for _, response := range append(responses, s.ask("ann", "POST", "/v1/runs/"+id+"/retry", object{})) {
+	finished := s.awaitStatus("ann", next, "completed")
+	for _, response := range append(responses, s.do("ann", "POST", "/v1/runs/"+id+"/retry", object{})) {
 		if response.status != http.StatusAccepted || response.Get("run_id").String() != next {
 			t.Errorf("got %d %s, want run %s", response.status, response.Raw, next)
 		}
@@ -49,14 +49,14 @@ func TestRetry_ConcurrentRequestsStartOneRunAndRepeatNoCall(t *testing.T) {
 	if calls, turns := len(s.server.Requests(mcptest.CallOf("find"))), len(s.model.Requests()); calls != 1 || turns != 3 {
 		t.Errorf("got %d tool calls and %d model requests, want 1 and 3", calls, turns)
 	}
-	if response := s.ask("ann", "POST", "/v1/runs/"+next+"/retry", nil); response.status != http.StatusBadRequest {
+	if response := s.do("ann", "POST", "/v1/runs/"+next+"/retry", nil); response.status != http.StatusBadRequest {
 		t.Errorf("retry of a completed Run: %d %s", response.status, response.Raw)
 	}
 }
 
 func TestRetry_EnforcesRolesAndTenantPolicy(t *testing.T) {
 	var unpublished atomic.Bool
-	s := newStage(t, func(o *httpapi.Options) {
+	s := newFixture(t, func(o *httpapi.Options) {
 		specs := o.Specs()
 		o.Specs = func() map[string]spec.Version {
 			if unpublished.Load() {
@@ -68,7 +68,7 @@ func TestRetry_EnforcesRolesAndTenantPolicy(t *testing.T) {
 	id := s.failedRun()
 	expect := func(who string, status int) {
 		t.Helper()
-		if response := s.ask(who, "POST", "/v1/runs/"+id+"/retry", nil); response.status != status {
+		if response := s.do(who, "POST", "/v1/runs/"+id+"/retry", nil); response.status != status {
 			t.Errorf("%s: got %d %s, want %d", who, response.status, response.Raw, status)
 		}
 	}
@@ -88,11 +88,11 @@ func TestRetry_EnforcesRolesAndTenantPolicy(t *testing.T) {
 }
 
 func TestRun_ShowsDependencyWait(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	s.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.ModelBusy(120) })
 	id := s.start("ann", "hello")
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		listed := s.ask("ann", "GET", "/v1/runs", nil).Get("runs.0")
+		listed := s.do("ann", "GET", "/v1/runs", nil).Get("runs.0")
 		if listed.Get("waits_for").String() == "model" && listed.Get("retry_at").Time().After(time.Now()) {
 			break
 		}
@@ -100,13 +100,13 @@ func TestRun_ShowsDependencyWait(t *testing.T) {
 			t.Fatalf("the Run does not wait for the model: %s", listed.Raw)
 		}
 	}
-	if run := s.ask("ann", "GET", "/v1/runs/"+id, nil); run.Get("retry.attempt").Int() != 1 || run.Get("retry.because").String() == "" {
+	if run := s.do("ann", "GET", "/v1/runs/"+id, nil); run.Get("retry.attempt").Int() != 1 || run.Get("retry.because").String() == "" {
 		t.Errorf("got %s", run.Raw)
 	}
-	if records := s.ask("ann", "GET", "/v1/runs/"+id+"/records", nil); !strings.Contains(records.Raw, `"retry_scheduled"`) {
+	if records := s.do("ann", "GET", "/v1/runs/"+id+"/records", nil); !strings.Contains(records.Raw, `"retry_scheduled"`) {
 		t.Errorf("got %s", records.Raw)
 	}
-	if run := s.ask("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); run.Get("retry").Exists() || run.Get("waits_for").Exists() {
+	if run := s.do("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); run.Get("retry").Exists() || run.Get("waits_for").Exists() {
 		t.Errorf("a cancelled Run still waits: %s", run.Raw)
 	}
 }

@@ -13,17 +13,16 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// mostListed bounds a page.
-const mostListed = 1000
+const maxPageSize = 1000
 
-// run is a Run as it is told.
+// run is the JSON form of a Run.
 type run struct {
 	journal.Summary
 
-	// Seq is the last record's number; whoever decides gives it back as seen.
+	// Seq is the last record's sequence number. A client sends it back as seen in a decision.
 	Seq   int64  `json:"seq"`
 	Input string `json:"input"`
-	// Follows is the Run whose conversation this one goes on with; absent for none.
+	// Follows is the Run whose conversation this one continues, if any.
 	Follows string `json:"follows,omitempty"`
 	// Waits is what a suspended Run waits for.
 	Waits []journal.Suspended `json:"waits"`
@@ -39,71 +38,71 @@ type run struct {
 	Metadata    map[string]string       `json:"metadata,omitempty"`
 }
 
-// find looks a Run up that the caller may see; any other is not there.
+// find looks up a Run. One that the caller may not see is reported as not found.
 func (a *API) find(r request, id string) (journal.Summary, error) {
 	found, err := a.Runtime.Runs().List(r.Context(), journal.Query{RunID: id, Limit: 1})
 	if err != nil {
 		return journal.Summary{}, err
 	}
 	if id == "" || len(found) == 0 || !r.caller.Sees(found[0].Scope) {
-		return journal.Summary{}, absent("there is no run " + id)
+		return journal.Summary{}, notFound("there is no run " + id)
 	}
 	return found[0], nil
 }
 
-func (a *API) startRun(r request) (answer, error) {
-	var asked struct {
+func (a *API) startRun(r request) (response, error) {
+	var body struct {
 		userInput
 
 		Spec string `json:"spec"`
 	}
-	if err := r.readUpTo(&asked, maxInputBody); err != nil {
-		return answer{}, err
+	if err := r.readUpTo(&body, maxInputBody); err != nil {
+		return response{}, err
 	}
-	version, err := a.visibleSpec(r, asked.Spec)
+	version, err := a.visibleSpec(r, body.Spec)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return a.admit(r, version, asked.userInput)
+	return a.admit(r, version, body.userInput)
 }
 
-func (a *API) followUp(r request) (answer, error) {
+func (a *API) followUp(r request) (response, error) {
 	before, err := a.find(r, r.PathValue("run"))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if before.Scope != r.caller.Scope {
-		return answer{}, forbidden("only the Run's owner may send a follow-up")
+		return response{}, forbidden("only the Run's owner may send a follow-up")
 	}
-	var asked userInput
-	if err := r.readUpTo(&asked, maxInputBody); err != nil {
-		return answer{}, err
+	var body userInput
+	if err := r.readUpTo(&body, maxInputBody); err != nil {
+		return response{}, err
 	}
 	version, err := a.visibleSpec(r, before.Spec)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return a.admit(r, version, asked, psych.Following(before.RunID))
+	return a.admit(r, version, body, psych.Following(before.RunID))
 }
 
 // retry continues a Run with the published Version of its Spec. If the Spec is not
 // published, only an operator may retry the Run, with its original Version.
-func (a *API) retry(r request) (answer, error) {
+func (a *API) retry(r request) (response, error) {
 	before, err := a.find(r, r.PathValue("run"))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	operator := r.caller.Is(access.Operator)
 	if before.Scope != r.caller.Scope && !operator {
-		return answer{}, forbidden("only the Run's owner or an operator may retry it")
+		return response{}, forbidden("only the Run's owner or an operator may retry it")
 	}
 	var mode responseMode
 	if err := r.readOptional(&mode); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	version, published := a.Runtime.PublishedSpec(before.Scope.Tenant, before.Spec, a.Specs())
 	if !published && !operator {
-		return answer{}, forbidden("the Spec " + before.Spec + " is not published; only an operator may retry this Run")
+		return response{}, forbidden("the Spec " + before.Spec + " is not published; only an operator may retry this Run")
 	}
 	return a.launch(r, mode, func(ctx context.Context) (string, error) { return a.Runtime.AdmitRetry(ctx, before.RunID, version) })
 }
@@ -111,16 +110,16 @@ func (a *API) retry(r request) (answer, error) {
 // accepting fails while the runtime accepts no new Runs.
 func (a *API) accepting() error {
 	if why := a.Runtime.Ready().Why; why != "" {
-		return &refused{status: http.StatusServiceUnavailable, kind: failure.KindBusy, why: why, after: 1}
+		return &httpError{status: http.StatusServiceUnavailable, kind: failure.KindBusy, message: why, retryAfter: 1}
 	}
 	return nil
 }
 
 // admit queues a Run in the caller's Scope.
-func (a *API) admit(r request, version spec.Version, message userInput, options ...psych.StartOption) (answer, error) {
+func (a *API) admit(r request, version spec.Version, message userInput, options ...psych.StartOption) (response, error) {
 	attachments, err := message.validate()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	options = append(options, psych.Attach(attachments...), psych.Metadata(message.Metadata))
 	if key := r.Header.Get("Idempotency-Key"); key != "" {
@@ -133,13 +132,13 @@ func (a *API) admit(r request, version spec.Version, message userInput, options 
 	})
 }
 
-func (a *API) readRun(r request) (answer, error) {
-	told, err := a.tell(r, r.PathValue("run"))
-	return answer{body: told}, err
+func (a *API) readRun(r request) (response, error) {
+	result, err := a.loadRun(r, r.PathValue("run"))
+	return response{body: result}, err
 }
 
-// tell reads a Run.
-func (a *API) tell(r request, id string) (run, error) {
+// loadRun returns the JSON form of a Run that the caller may see.
+func (a *API) loadRun(r request, id string) (run, error) {
 	summary, err := a.find(r, id)
 	if err != nil {
 		return run{}, err
@@ -154,12 +153,12 @@ func (a *API) describeRun(ctx context.Context, summary journal.Summary) (run, er
 		return run{}, err
 	}
 	summary.Standing = state.Standing // the Run may have advanced since the summary was read
-	told := run{
+	result := run{
 		Summary: summary, Seq: state.Seq, Input: state.Started.Input, Attachments: state.Started.Attachments, Metadata: state.Started.Metadata,
 		Follows: state.Started.Follows, Retries: state.Started.Retries, Waits: state.Waits(), Retry: state.Retry, Usage: state.Usage,
 	}
 	if state.Finished != nil {
-		told.Text, told.Output, told.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error
+		result.Text, result.Output, result.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error
 	}
-	return told, nil
+	return result, nil
 }

@@ -15,51 +15,50 @@ import (
 	"github.com/psych-systems/psych-go/httpapi"
 )
 
-// A Run is started once for one key, read, and gone on with.
-func TestARunOverHTTP(t *testing.T) {
-	s := newStage(t)
+func TestRuns_StartReadAndFollowUp(t *testing.T) {
+	s := newFixture(t)
 	keyed := func(r *http.Request) { r.Header.Set("Idempotency-Key", "order 7") }
-	first := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find"}, keyed)
-	again := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find"}, keyed)
+	first := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find"}, keyed)
+	again := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find"}, keyed)
 	id := first.Get("run_id").String()
 	if first.status != http.StatusAccepted || again.Get("run_id").String() != id {
 		t.Fatalf("%s %s", first.Raw, again.Raw)
 	}
-	if other := s.ask("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop"}, keyed); other.status != http.StatusBadRequest {
-		t.Errorf("the key comes with another input: %d %s", other.status, other.Raw)
+	if other := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "drop"}, keyed); other.status != http.StatusBadRequest {
+		t.Errorf("same key with another input: %d %s", other.status, other.Raw)
 	}
-	if ended := s.comesTo("ann", id, "completed"); ended.Get("text").String() != "I read: a teapot" || ended.Get("waits.#").Int() != 0 {
+	if ended := s.awaitStatus("ann", id, "completed"); ended.Get("text").String() != "I read: a teapot" || ended.Get("waits.#").Int() != 0 {
 		t.Errorf("%s", ended.Raw)
 	}
-	followed := s.ask("ann", "POST", "/v1/runs/"+id+"/follow-up", object{"input": "thanks"})
-	if ended := s.comesTo("ann", followed.Get("run_id").String(), "completed"); ended.Get("follows").String() != id || ended.Get("text").String() != "I read: thanks" {
+	followed := s.do("ann", "POST", "/v1/runs/"+id+"/follow-up", object{"input": "thanks"})
+	if ended := s.awaitStatus("ann", followed.Get("run_id").String(), "completed"); ended.Get("follows").String() != id || ended.Get("text").String() != "I read: thanks" {
 		t.Errorf("%s", ended.Raw)
 	}
 	requests := s.model.Requests()
-	var told []string
+	var got []string
 	for _, message := range requests[len(requests)-1].Messages[1:] {
-		told = append(told, message.Role+" "+message.Content)
+		got = append(got, message.Role+" "+message.Content)
 	}
-	if got := strings.Join(told, "|"); got != "user find|assistant null|tool a teapot|assistant I read: a teapot|user thanks" {
-		t.Errorf("the model is told %s", got)
+	if got := strings.Join(got, "|"); got != "user find|assistant null|tool a teapot|assistant I read: a teapot|user thanks" {
+		t.Errorf("the model received %s", got)
 	}
-	list := s.ask("ann", "GET", "/v1/runs?limit=1", nil)
-	next := s.ask("ann", "GET", "/v1/runs?before="+list.Get("runs.0.run_id").String(), nil)
+	list := s.do("ann", "GET", "/v1/runs?limit=1", nil)
+	next := s.do("ann", "GET", "/v1/runs?before="+list.Get("runs.0.run_id").String(), nil)
 	if list.Get("runs.0.run_id").String() != followed.Get("run_id").String() || next.Get("runs.#.run_id").Raw != `["`+id+`"]` {
 		t.Errorf("%s %s", list.Raw, next.Raw)
 	}
-	if called := s.ask("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); called.status != http.StatusBadRequest {
-		t.Errorf("a Run that has ended is called off: %d %s", called.status, called.Raw)
+	if called := s.do("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); called.status != http.StatusBadRequest {
+		t.Errorf("cancelling a finished Run: %d %s", called.status, called.Raw)
 	}
 }
 
-// events reads a stream's events, at most so many; each is "id type data".
-func (s *stage) events(who, id, last string, most int) []string {
+// events reads up to limit events from a Run's record stream, each as "id type data".
+func (s *fixture) events(who, id, last string, limit int) []string {
 	s.t.Helper()
-	return readEvents(s.openEvents(who, id, last), most)
+	return readEvents(s.openEvents(who, id, last), limit)
 }
 
-func (s *stage) openEvents(who, id, last string) *http.Response {
+func (s *fixture) openEvents(who, id, last string) *http.Response {
 	s.t.Helper()
 	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, s.url+"/v1/runs/"+id+"/records", http.NoBody)
 	if err != nil {
@@ -77,7 +76,7 @@ func (s *stage) openEvents(who, id, last string) *http.Response {
 	return response
 }
 
-func readEvents(response *http.Response, most int) (events []string) {
+func readEvents(response *http.Response, limit int) (events []string) {
 	defer response.Body.Close()
 	one := ""
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
@@ -87,7 +86,7 @@ func readEvents(response *http.Response, most int) (events []string) {
 			one += value + " "
 		case "data":
 			events = append(events, one+value)
-			if one = ""; len(events) == most {
+			if one = ""; len(events) == limit {
 				return events
 			}
 		}
@@ -95,19 +94,19 @@ func readEvents(response *http.Response, most int) (events []string) {
 	return events
 }
 
-// Whoever is cut off from a Run's records comes again and misses none.
-func TestAStreamOfRecordsGoesOnWhereItWasCutOff(t *testing.T) {
-	s := newStage(t)
+// A client that reconnects with Last-Event-ID misses no record.
+func TestRecords_StreamResumesFromLastEventID(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "drop")
 	before := s.events("ann", id, "", 3)
-	s.comesTo("ann", id, "suspended")
+	s.awaitStatus("ann", id, "suspended")
 	done := make(chan []string)
 	go func() { done <- s.events("ann", id, "3", 100) }()
-	if approved := s.ask("cho", "POST", "/v1/runs/"+id+"/approve", object{"call_id": "call"}); approved.status != http.StatusOK {
+	if approved := s.do("cho", "POST", "/v1/runs/"+id+"/approve", object{"call_id": "call"}); approved.status != http.StatusOK {
 		t.Fatalf("%s", approved.Raw)
 	}
 	all := append(before, <-done...)
-	records := s.ask("ann", "GET", "/v1/runs/"+id+"/records", nil).Get("records").Array()
+	records := s.do("ann", "GET", "/v1/runs/"+id+"/records", nil).Get("records").Array()
 	if len(all) != len(records) || len(all) < 8 {
 		t.Fatalf("%d events and %d records: %v", len(all), len(records), all)
 	}
@@ -116,7 +115,7 @@ func TestAStreamOfRecordsGoesOnWhereItWasCutOff(t *testing.T) {
 			t.Errorf("event %d is %s, want %s", i+1, all[i], want)
 		}
 	}
-	if rest := s.ask("ann", "GET", fmt.Sprintf("/v1/runs/%s/records?after=%d", id, len(records)-1), nil); rest.Get("records.#.type").Raw != `["run_finished"]` {
+	if rest := s.do("ann", "GET", fmt.Sprintf("/v1/runs/%s/records?after=%d", id, len(records)-1), nil); rest.Get("records.#.type").Raw != `["run_finished"]` {
 		t.Errorf("%s", rest.Raw)
 	}
 	if again := s.events("ann", id, fmt.Sprint(len(records)-1), 100); len(again) != 1 || gjson.Get(again[0][strings.Index(again[0], "{"):], "state").String() != "completed" {
@@ -124,12 +123,12 @@ func TestAStreamOfRecordsGoesOnWhereItWasCutOff(t *testing.T) {
 	}
 }
 
-// A server that closes has its streams end at once; whoever reads one comes again elsewhere.
-func TestStreamsEndWithTheirServer(t *testing.T) {
-	s := newStage(t)
+// Closing a server ends its streams immediately, so that clients reconnect to another one.
+func TestServer_CloseEndsStreams(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "drop")
-	s.comesTo("ann", id, "suspended")
-	other, err := httpapi.New(httpapi.Options{Runtime: s.runtime, Access: everybody}).Listen(t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
+	s.awaitStatus("ann", id, "suspended")
+	other, err := httpapi.New(httpapi.Options{Runtime: s.runtime, Access: callers}).Listen(t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,18 +149,18 @@ func TestStreamsEndWithTheirServer(t *testing.T) {
 	}
 }
 
-// A held call goes when an approver says so, who is its author, and not before.
-func TestACallIsApprovedByWhoMay(t *testing.T) {
-	s := newStage(t)
+// A held call is made only after an approver approves it, and the decision records who did.
+func TestApprove_RequiresApprover(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "drop")
-	waits := s.comesTo("ann", id, "suspended")
+	waits := s.awaitStatus("ann", id, "suspended")
 	if waits.Get("waits.0.name").String() != "shop__drop" || waits.Get("waits.0.class").String() != "destructive" || waits.Get("reason").String() != "approval" {
 		t.Errorf("%s", waits.Raw)
 	}
 	decide := func(who, how string, body object, want int) {
 		t.Helper()
-		if told := s.ask(who, "POST", "/v1/runs/"+id+"/"+how, body); told.status != want {
-			t.Errorf("%s may %s: %d %s", who, how, told.status, told.Raw)
+		if got := s.do(who, "POST", "/v1/runs/"+id+"/"+how, body); got.status != want {
+			t.Errorf("%s may %s: %d %s", who, how, got.status, got.Raw)
 		}
 	}
 	decide("ann", "approve", object{"call_id": "call"}, http.StatusForbidden)
@@ -172,21 +171,21 @@ func TestACallIsApprovedByWhoMay(t *testing.T) {
 	decide("cho", "approve", object{"call_id": "call", "seen": 1}, http.StatusConflict)
 	decide("cho", "approve", object{"call_id": "other"}, http.StatusConflict)
 	decide("cho", "approve", object{"call_id": "call", "seen": waits.Get("seq").Int()}, http.StatusOK)
-	if ended := s.comesTo("ann", id, "completed"); ended.Get("text").String() != "I read: dropped" {
+	if ended := s.awaitStatus("ann", id, "completed"); ended.Get("text").String() != "I read: dropped" {
 		t.Errorf("%s", ended.Raw)
 	}
 	decide("cho", "approve", object{"call_id": "call"}, http.StatusConflict)
-	if by := s.ask("ann", "GET", "/v1/runs/"+id+"/records", nil).Get(`records.#(type=="resumed").by`).String(); by != "cho" {
+	if by := s.do("ann", "GET", "/v1/runs/"+id+"/records", nil).Get(`records.#(type=="resumed").by`).String(); by != "cho" {
 		t.Errorf("it was approved by %q", by)
 	}
 	id = s.start("ann", "drop")
-	s.comesTo("ann", id, "suspended")
+	s.awaitStatus("ann", id, "suspended")
 	decide("ann", "deny", object{"call_id": "call", "why": "I was wrong"}, http.StatusOK)
-	if ended := s.comesTo("ann", id, "completed"); !strings.Contains(ended.Get("text").String(), "ann denied the call of shop__drop: I was wrong") {
+	if ended := s.awaitStatus("ann", id, "completed"); !strings.Contains(ended.Get("text").String(), "ann denied the call of shop__drop: I was wrong") {
 		t.Errorf("%s", ended.Raw)
 	}
 	id = s.start("ann", "drop")
-	s.comesTo("ann", id, "suspended")
+	s.awaitStatus("ann", id, "suspended")
 	decide("ann", "cancel", object{}, http.StatusOK)
-	s.comesTo("ann", id, "aborted")
+	s.awaitStatus("ann", id, "aborted")
 }

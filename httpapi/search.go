@@ -34,8 +34,8 @@ func (a *API) visibleFilter(r request, query url.Values) (journal.Filter, error)
 	if err != nil {
 		return filter, err
 	}
-	filter.Limit = min(filter.Limit, mostListed)
-	filter.Tenant, filter.Principal = r.seen(filter.Tenant, filter.Principal)
+	filter.Limit = min(filter.Limit, maxPageSize)
+	filter.Tenant, filter.Principal = r.restrict(filter.Tenant, filter.Principal)
 	if filter.Before != "" {
 		_, err = a.find(r, filter.Before)
 	}
@@ -43,8 +43,8 @@ func (a *API) visibleFilter(r request, query url.Values) (journal.Filter, error)
 }
 
 // listOf is a response with one member, an array that is never null.
-func listOf[T any](name string, items []T) answer {
-	return answer{body: map[string][]T{name: append([]T{}, items...)}}
+func listOf[T any](name string, items []T) response {
+	return response{body: map[string][]T{name: append([]T{}, items...)}}
 }
 
 // runList is the response of GET /v1/runs.
@@ -55,18 +55,18 @@ type runList struct {
 
 // listRuns warns about the parameters that earlier releases accepted, where the other routes with
 // filters reject them.
-func (a *API) listRuns(r request) (answer, error) {
+func (a *API) listRuns(r request) (response, error) {
 	query, warnings := lenientQuery(r.URL.RawQuery)
 	if status := query.Get("status"); status != "" && !slices.Contains(runstore.Statuses, status) {
 		warnings = append(warnings, fmt.Sprintf("no Run has the status %.80q; use one of %s", status, strings.Join(runstore.Statuses, ", ")))
-		return answer{body: runList{[]journal.RunInfo{}, warnings}}, nil
+		return response{body: runList{[]journal.RunInfo{}, warnings}}, nil
 	}
 	filter, err := a.visibleFilter(r, query)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	runs, err := a.searchRuns(r.Context(), filter)
-	return answer{body: runList{runs, warnings}}, err
+	return response{body: runList{runs, warnings}}, err
 }
 
 // lenientQuery returns the first value of each filter, and a warning for everything else.
@@ -97,10 +97,10 @@ func (a *API) searchRuns(ctx context.Context, filter journal.Filter) (any, error
 	return append([]journal.RunInfo{}, found...), err
 }
 
-func (a *API) listConversations(r request) (answer, error) {
+func (a *API) listConversations(r request) (response, error) {
 	filter, err := a.runFilter(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	found, err := a.Runtime.Runs().Conversations(r.Context(), filter)
 	return listOf("conversations", found), err
@@ -113,19 +113,19 @@ type conversation struct {
 	Runs []run `json:"runs"`
 }
 
-func (a *API) readConversation(r request) (answer, error) {
+func (a *API) readConversation(r request) (response, error) {
 	filter, err := a.runFilter(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	found, err := a.findConversation(r, r.PathValue("conversation"))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	filter.Conversation, filter.Limit = found.ID, min(filter.Limit, journal.DefaultLimit)
 	page, err := a.Runtime.Runs().Search(r.Context(), filter)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	result := conversation{found, []run{}}
 	for _, info := range slices.Backward(page) {
@@ -134,17 +134,17 @@ func (a *API) readConversation(r request) (answer, error) {
 			err = memory.Charge(r.Context(), int64(len(described.Input)+len(described.Text)+len(described.Output))*memory.Copies)
 		}
 		if err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 		result.Runs = append(result.Runs, described)
 	}
-	return answer{body: result}, nil
+	return response{body: result}, nil
 }
 
 // findConversation looks up a visible conversation by its ID or by the ID of any of its Runs.
 func (a *API) findConversation(r request, id string) (journal.Conversation, error) {
 	visible := journal.Query{Limit: 1}
-	visible.Tenant, visible.Principal = r.seen("", "")
+	visible.Tenant, visible.Principal = r.restrict("", "")
 	byRun, byConversation := journal.Filter{Query: visible}, journal.Filter{Query: visible, Conversation: id}
 	byRun.RunID = id
 	runs, err := a.Runtime.Runs().Search(r.Context(), byRun)
@@ -159,7 +159,7 @@ func (a *API) findConversation(r request, id string) (journal.Conversation, erro
 		return journal.Conversation{}, err
 	}
 	if len(found) == 0 {
-		return journal.Conversation{}, absent("there is no conversation " + id)
+		return journal.Conversation{}, notFound("there is no conversation " + id)
 	}
 	return found[0], nil
 }

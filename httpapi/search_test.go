@@ -11,29 +11,29 @@ import (
 
 func TestRuns_FiltersConversationsAndParts(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	const png = "\x89PNG\r\n\x1a\n"
-	started := s.ask("ann", "POST", "/v1/runs", object{
+	started := s.do("ann", "POST", "/v1/runs", object{
 		"spec": "support", "input": "first", "wait": true, "metadata": object{"ticket": "7", "a.b": "ü &"},
 		"attachments": []object{{"data": []byte(png)}, {"data": []byte("<svg/>\x00"), "media_type": "image/svg+xml", "name": "a\"\r\n.svg"}},
 	})
 	first := started.Get("run_id").Str
-	second := s.ask("ann", "POST", "/v1/runs/"+first+"/follow-up", object{"input": "second", "wait": true, "metadata": object{"ticket": "8"}}).Get("run_id").Str
+	second := s.do("ann", "POST", "/v1/runs/"+first+"/follow-up", object{"input": "second", "wait": true, "metadata": object{"ticket": "8"}}).Get("run_id").Str
 	s.startOf("eve", "sales", "other")
 	for query, want := range map[string]string{
 		"spec=sales": `["other"]`, "spec=crm": `[]`, "tenant=acme&since=1d&until=9999-01-01": `["second","first"]`, "until=1d": `[]`,
 		"metadata.ticket=8": `["second"]`, "metadata.ticket=7&metadata.a.b=%C3%BC+%26": `["first"]`, "q=SECOND&status=": `["second"]`,
 		"kind=gateway": `[]`, "conversation=" + first + "&before=" + second: `["first"]`,
 	} {
-		if got := s.ask("root", "GET", "/v1/runs?"+query, nil); got.Get("runs.#.input_preview").Raw != want {
+		if got := s.do("root", "GET", "/v1/runs?"+query, nil); got.Get("runs.#.input_preview").Raw != want {
 			t.Errorf("%s: got %s, want %s", query, got.Raw, want)
 		}
 	}
-	if got := s.ask("ann", "GET", "/v1/conversations", nil); got.Get("conversations.#.[id,run_count]").Raw != `[["`+first+`",2]]` {
+	if got := s.do("ann", "GET", "/v1/conversations", nil); got.Get("conversations.#.[id,run_count]").Raw != `[["`+first+`",2]]` {
 		t.Errorf("conversations: %s", got.Raw)
 	}
 	for path, want := range map[string]string{first: `["7","8"]`, second: `["7","8"]`, first + "?limit=1": `["8"]`, first + "?before=" + second: `["7"]`} {
-		if got := s.ask("ann", "GET", "/v1/conversations/"+path, nil); got.Get("runs.#.metadata.ticket").Raw != want || got.Get("id").Str != first {
+		if got := s.do("ann", "GET", "/v1/conversations/"+path, nil); got.Get("runs.#.metadata.ticket").Raw != want || got.Get("id").Str != first {
 			t.Errorf("conversation %s: %s", path, got.Raw)
 		}
 	}
@@ -49,11 +49,11 @@ func TestRuns_FiltersConversationsAndParts(t *testing.T) {
 	}
 	for _, who := range []string{"bob", "eve"} {
 		for _, path := range []string{"conversations/" + first, "runs/" + first + "/events", "runs/" + first + image, "runs/" + s.start(who, "own") + image} {
-			if got := s.ask(who, "GET", "/v1/"+path, nil); got.status != http.StatusNotFound {
+			if got := s.do(who, "GET", "/v1/"+path, nil); got.status != http.StatusNotFound {
 				t.Errorf("%s reads %s: %d", who, path, got.status)
 			}
 		}
-		if got := s.ask(who, "GET", "/v1/conversations?tenant=acme&principal=ann&conversation="+first, nil); strings.Contains(got.Raw, first) {
+		if got := s.do(who, "GET", "/v1/conversations?tenant=acme&principal=ann&conversation="+first, nil); strings.Contains(got.Raw, first) {
 			t.Errorf("%s lists %s", who, got.Raw)
 		}
 	}
@@ -61,7 +61,7 @@ func TestRuns_FiltersConversationsAndParts(t *testing.T) {
 
 func TestRuns_AcceptsReleasedQueriesWithAWarning(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	s.start("ann", "hello")
 	for query, want := range map[string]struct {
 		runs    int64
@@ -70,7 +70,7 @@ func TestRuns_AcceptsReleasedQueriesWithAWarning(t *testing.T) {
 		"limit=5": {1, ""}, "_=1700000000": {1, `"_"`}, "spce=crm": {1, `"spce"`}, "note=100%": {1, "malformed"},
 		"tenant=acme&tenant=globex": {1, `"tenant"`}, "tenant=globex&tenant=acme": {0, `"tenant"`}, "status=done": {0, "completed"},
 	} {
-		got := s.ask("root", "GET", "/v1/runs?"+query, nil)
+		got := s.do("root", "GET", "/v1/runs?"+query, nil)
 		if got.status != http.StatusOK || got.Get("runs.#").Int() != want.runs ||
 			got.Get("warnings").Exists() != (want.warning != "") || !strings.Contains(got.Get("warnings.0").Str, want.warning) {
 			t.Errorf("%s: %d %s", query, got.status, got.Raw)
@@ -80,8 +80,8 @@ func TestRuns_AcceptsReleasedQueriesWithAWarning(t *testing.T) {
 
 func TestRuns_ErrorsNameTheBadInput(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	expect := func(got asked, name string) {
+	s := newFixture(t)
+	expect := func(got apiResponse, name string) {
 		t.Helper()
 		if got.status != http.StatusBadRequest || !strings.Contains(got.Get("error.message").Str, name) {
 			t.Errorf("%s: %d %s", name, got.status, got.Raw)
@@ -90,42 +90,42 @@ func TestRuns_ErrorsNameTheBadInput(t *testing.T) {
 	for _, query := range []string{
 		"since=yesterday", "until=01/02/2026", "since=1h&until=2h", "kind=x", "limit=-1", "tenant=%00", "metadata.=x",
 	} {
-		expect(s.ask("ann", "GET", "/v1/runs?"+query, nil), query[:strings.IndexAny(query, ".=")])
+		expect(s.do("ann", "GET", "/v1/runs?"+query, nil), query[:strings.IndexAny(query, ".=")])
 	}
 	for _, query := range []string{"status=done", "spce=crm", "spec=a&spec=b", "spec=%zz"} {
-		expect(s.ask("ann", "GET", "/v1/conversations?"+query, nil), query[:strings.IndexByte(query, '=')])
+		expect(s.do("ann", "GET", "/v1/conversations?"+query, nil), query[:strings.IndexByte(query, '=')])
 	}
 	for name, body := range map[string]object{
 		"wait must be true or false": {"wait": "30s"}, "not both": {"wait": true, "stream": true}, "metadata must be": {"metadata": "a"},
 		"metadata.n": {"metadata": object{"n": 1}}, "metadata.long": {"metadata": object{"long": strings.Repeat("x", 513)}},
 	} {
 		body["spec"], body["input"] = "support", "hi"
-		expect(s.ask("ann", "POST", "/v1/runs", body), name)
+		expect(s.do("ann", "POST", "/v1/runs", body), name)
 	}
-	if got := s.ask("ann", "GET", "/v1/runs", nil); got.Get("runs").Raw != "[]" {
+	if got := s.do("ann", "GET", "/v1/runs", nil); got.Get("runs").Raw != "[]" {
 		t.Errorf("a rejected request started a Run: %s", got.Raw)
 	}
 }
 
 func TestStart_RecordsTraceAndMetadataOnEveryRoute(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	start := func(path string, body object, digit, wantTicket string) string {
 		t.Helper()
 		parent := "00-" + strings.Repeat(digit, 32) + "-00f067aa0ba902b7-01"
 		body["wait"] = true
-		location := s.ask("ann", "POST", path, body, func(r *http.Request) {
+		location := s.do("ann", "POST", path, body, func(r *http.Request) {
 			r.Header["Traceparent"], r.Header["Tracestate"] = []string{parent}, []string{"a=1", "b=2"}
 		}).header.Get("Location")
-		got := s.ask("ann", "GET", location+"/records", nil).Get("records.0")
+		got := s.do("ann", "GET", location+"/records", nil).Get("records.0")
 		if got.Get("traceparent").Str != parent || got.Get("tracestate").Str != "a=1,b=2" || got.Get("metadata.ticket").Str != wantTicket {
 			t.Errorf("%s: %s", path, got)
 		}
 		return location
 	}
 	path := start("/v1/runs", object{"spec": "support", "input": "drop", "metadata": object{"ticket": "7"}}, "1", "7")
-	s.ask("ann", "POST", path+"/cancel", nil)
-	s.comesTo("ann", strings.TrimPrefix(path, "/v1/runs/"), "aborted")
+	s.do("ann", "POST", path+"/cancel", nil)
+	s.awaitStatus("ann", strings.TrimPrefix(path, "/v1/runs/"), "aborted")
 	start(path+"/retry", object{}, "2", "7")
 	start(path+"/follow-up", object{"input": "hi"}, "3", "")
 }
@@ -133,7 +133,7 @@ func TestStart_RecordsTraceAndMetadataOnEveryRoute(t *testing.T) {
 func TestCORS_AllowsOnlyConfiguredOrigins(t *testing.T) {
 	t.Parallel()
 	const allowed = "https://app.example.com"
-	s := newStage(t, func(o *httpapi.Options) { o.CORSOrigins = []string{"https://App.example.com:443/"} })
+	s := newFixture(t, func(o *httpapi.Options) { o.CORSOrigins = []string{"https://App.example.com:443/"} })
 	for origin, want := range map[string]string{allowed: allowed, allowed + ".example.org": "", "http://app.example.com": "", "null": ""} {
 		preflight := s.send("OPTIONS", "/v1/runs", "", "Origin", origin, "Authorization", "", "Access-Control-Request-Method", "POST")
 		accepted := preflight.StatusCode == http.StatusNoContent && strings.Contains(preflight.Header.Get("Access-Control-Allow-Headers"), "traceparent, tracestate")

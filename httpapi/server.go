@@ -16,16 +16,14 @@ import (
 )
 
 const (
-	// maxHeader bounds a request's header, in bytes.
+	// maxHeader limits a request's header, in bytes.
 	maxHeader = 16 << 10
-	// departure bounds an operation and its answer; a stream has its own bound for each event.
-	departure = lookTime + 30*time.Second
-	// idle is how long a connection without a request stays.
-	idle = 2 * time.Minute
+	// writeTimeout limits an operation and its response. A stream has a separate timeout for each event.
+	writeTimeout     = probeTimeout + 30*time.Second
+	keepAliveTimeout = 2 * time.Minute
 )
 
-// arrival bounds how long a request may take to come.
-var arrival = 30 * time.Second
+var readTimeout = 30 * time.Second
 
 // Listening configures the API's listener.
 type Listening struct {
@@ -46,26 +44,26 @@ type Server struct {
 // Listen serves the API until [Server.Close]. It fails with [failure.SpecInvalid] if the
 // address or the certificate cannot be used.
 func (a *API) Listen(ctx context.Context, at Listening) (*Server, error) {
-	secured := &tls.Config{MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if at.Certificate != "" {
 		pair, err := tls.LoadX509KeyPair(at.Certificate, at.Key)
 		if err != nil {
 			return nil, failure.New(failure.KindSpecInvalid, "cannot load the HTTP server's certificate: "+err.Error(), err)
 		}
-		secured.Certificates = []tls.Certificate{pair}
+		tlsConfig.Certificates = []tls.Certificate{pair}
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", at.Address)
 	if err != nil {
 		return nil, failure.New(failure.KindSpecInvalid, "the HTTP server cannot listen on "+strconv.Quote(at.Address)+": "+err.Error(), err)
 	}
-	complaints, err := zap.NewStdLogAt(a.Logger, zap.DebugLevel) // anybody can make net/http write a line
+	errorLog, err := zap.NewStdLogAt(a.Logger, zap.DebugLevel) // debug level, because any client can make net/http log a line
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
 	s := &Server{api: a, address: listener.Addr().String()}
 	s.http = &http.Server{
-		Handler: a, MaxHeaderBytes: maxHeader, ReadHeaderTimeout: arrival, ReadTimeout: arrival, WriteTimeout: departure, IdleTimeout: idle,
-		TLSConfig: secured, ErrorLog: complaints,
+		Handler: a, MaxHeaderBytes: maxHeader, ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: keepAliveTimeout,
+		TLSConfig: tlsConfig, ErrorLog: errorLog,
 	}
 	s.done.Go(func() {
 		serve := func() error { return s.http.Serve(listener) }
@@ -87,7 +85,7 @@ func (s *Server) Address() string { return s.address }
 func (s *Server) Close(ctx context.Context) {
 	s.api.EndStreams()
 	if s.http.Shutdown(ctx) != nil {
-		_ = s.http.Close() // what is left is hung up on, which has no error that helps
+		_ = s.http.Close() // disconnects the remaining clients; its error is not actionable
 	}
 	s.done.Wait()
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// dial opens a connection of its own to the interface.
-func (s *stage) dial() *net.TCPConn {
+// dial opens a raw connection to the API.
+func (s *fixture) dial() *net.TCPConn {
 	s.t.Helper()
 	connection, err := net.Dial("tcp", strings.TrimPrefix(s.url, "http://"))
 	if err != nil {
@@ -26,10 +26,10 @@ func (s *stage) dial() *net.TCPConn {
 	return connection.(*net.TCPConn)
 }
 
-// A request that does not come whole in its time is given up, and begins nothing.
-func TestASlowRequestIsGivenUp(t *testing.T) {
-	httpapi.SetPatience(t, 300*time.Millisecond)
-	s := newStage(t)
+// A request that does not arrive completely in time is dropped and starts no Run.
+func TestServer_TimesOutSlowRequest(t *testing.T) {
+	httpapi.SetTimeouts(t, 300*time.Millisecond)
+	s := newFixture(t)
 	const head = "POST /v1/runs HTTP/1.1\r\nHost: psych\r\nAuthorization: Bearer ann\r\nContent-Type: application/json\r\n"
 	body := `{"spec":"support","input":"find"}`
 	for name, test := range map[string]struct{ sent, told string }{
@@ -41,27 +41,27 @@ func TestASlowRequestIsGivenUp(t *testing.T) {
 		if _, err := io.WriteString(connection, test.sent); err != nil {
 			t.Fatal(err)
 		}
-		told, err := io.ReadAll(connection)
-		if err != nil || !strings.Contains(string(told), test.told) || test.told == "" && len(told) > 0 {
-			t.Errorf("one that is slow %s is told %q, %v", name, told, err)
+		got, err := io.ReadAll(connection)
+		if err != nil || !strings.Contains(string(got), test.told) || test.told == "" && len(got) > 0 {
+			t.Errorf("a request that stalls %s got %q, %v", name, got, err)
 		}
 	}
-	if list := s.ask("root", "GET", "/v1/runs", nil); list.Get("runs.#").Int() != 0 {
-		t.Errorf("something was begun: %s", list.Raw)
+	if list := s.do("root", "GET", "/v1/runs", nil); list.Get("runs.#").Int() != 0 {
+		t.Errorf("a Run was started: %s", list.Raw)
 	}
 }
 
-// A reader who does not read is hung up on, and its place is free again.
-func TestASlowReaderIsHungUpOn(t *testing.T) {
-	httpapi.SetMostStreams(t, 1)
-	httpapi.SetPatience(t, time.Second)
-	s := newStage(t)
-	large := strings.Repeat("x", 6<<20) // more than lies between two sockets, of which one takes little
+// A client that does not read its stream is disconnected, which frees its stream slot.
+func TestServer_DisconnectsSlowReader(t *testing.T) {
+	httpapi.SetMaxStreams(t, 1)
+	httpapi.SetTimeouts(t, time.Second)
+	s := newFixture(t)
+	large := strings.Repeat("x", 6<<20) // more than the socket buffers hold
 	s.server.SetTools(mcptest.Tool{
 		Name: "find", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text(large) },
 	})
 	id := s.start("ann", "find")
-	s.comesTo("ann", id, "completed")
+	s.awaitStatus("ann", id, "completed")
 	slow := s.dial()
 	if err := slow.SetReadBuffer(4 << 10); err != nil {
 		t.Fatal(err)
@@ -70,12 +70,12 @@ func TestASlowReaderIsHungUpOn(t *testing.T) {
 	if _, err := io.ReadFull(slow, make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(300 * time.Millisecond) // in which all that can be sent is
+	time.Sleep(300 * time.Millisecond) // let the socket buffers fill
 	second := func() int {
-		return s.ask("ann", "GET", "/v1/runs/"+id+"/records?after=1000", nil, func(r *http.Request) { r.Header.Set("Accept", "text/event-stream") }).status
+		return s.do("ann", "GET", "/v1/runs/"+id+"/records?after=1000", nil, func(r *http.Request) { r.Header.Set("Accept", "text/event-stream") }).status
 	}
 	if status := second(); status != http.StatusTooManyRequests {
-		t.Errorf("a second stream is answered %d", status)
+		t.Errorf("a second stream got %d", status)
 	}
 	for deadline := time.Now().Add(time.Minute); second() != http.StatusOK; time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {

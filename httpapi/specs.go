@@ -12,20 +12,20 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// lookTime bounds a look at servers.
-const lookTime = time.Minute
+// probeTimeout limits an operation that contacts MCP servers.
+const probeTimeout = time.Minute
 
-// visibleSpec returns a published Spec. One that the caller's tenant may not use is absent.
+// visibleSpec returns a published Spec. One that the caller's tenant may not use is reported as not found.
 func (a *API) visibleSpec(r request, name string) (spec.Version, error) {
 	version, known := a.Runtime.PublishedSpec(r.caller.Scope.Tenant, name, a.Specs())
 	if !known {
-		return spec.Version{}, absent("there is no Spec " + name)
+		return spec.Version{}, notFound("there is no Spec " + name)
 	}
 	return version, nil
 }
 
 // listSpecs returns all pages at once unless the request has a limit.
-func (a *API) listSpecs(r request) (answer, error) {
+func (a *API) listSpecs(r request) (response, error) {
 	type listed struct {
 		Name    string          `json:"name"`
 		Version string          `json:"version"`
@@ -47,19 +47,19 @@ func (a *API) listSpecs(r request) (answer, error) {
 	})
 }
 
-// listTools tells what a Run of the caller's would be offered now.
-func (a *API) listTools(r request) (answer, error) {
+// listTools returns the tools that a Run of the caller would be offered now.
+func (a *API) listTools(r request) (response, error) {
 	version, err := a.visibleSpec(r, r.PathValue("spec"))
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), lookTime)
+	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	tools, err := a.Runtime.Tools(ctx, r.caller.Scope, version)
-	return answer{body: describeTools(tools)}, err
+	return response{body: describeTools(tools)}, err
 }
 
-// server is the one that a request names, of a published Spec.
+// server returns the server of a published Spec that the request's path names.
 func (a *API) server(r request) (spec.Server, error) {
 	version, err := a.visibleSpec(r, r.PathValue("spec"))
 	if err != nil {
@@ -68,23 +68,23 @@ func (a *API) server(r request) (spec.Server, error) {
 	servers := version.Spec().MCPServers
 	at := slices.IndexFunc(servers, func(one spec.Server) bool { return one.Name == r.PathValue("server") })
 	if at < 0 {
-		return spec.Server{}, absent("the Spec has no server " + r.PathValue("server"))
+		return spec.Server{}, notFound("the Spec has no server " + r.PathValue("server"))
 	}
 	return servers[at], nil
 }
 
-// probe connects to a Spec's server as a Run of the caller's would. That it fails is an
-// answer.
-func (a *API) probe(r request) (answer, error) {
+// probe connects to a Spec's server as a Run of the caller would. A failed probe is reported in the body of a
+// successful response.
+func (a *API) probe(r request) (response, error) {
 	server, err := a.server(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), lookTime)
+	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	target := targetOf(server)
 	found, err := a.Runtime.Probe(ctx, r.caller.Scope, target)
-	return answer{body: report.ProbeOf(target, found, err)}, nil
+	return response{body: report.ProbeOf(target, found, err)}, nil
 }
 
 func targetOf(server spec.Server) psych.ProbeTarget {

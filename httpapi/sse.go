@@ -14,8 +14,8 @@ import (
 // heartbeat is the interval of the comments that keep an idle stream open.
 const heartbeat = 15 * time.Second
 
-// slowest is how long a client may take to read one event.
-var slowest = 30 * time.Second
+// streamWriteTimeout is how long a client may take to read one event.
+var streamWriteTimeout = 30 * time.Second
 
 // sseWriter writes server-sent events. A failed write cancels the stream's context.
 type sseWriter struct {
@@ -29,7 +29,7 @@ func (a *API) untilShutdown(ctx context.Context) (context.Context, context.Cance
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		select {
-		case <-a.ending:
+		case <-a.streamsDone:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -80,7 +80,7 @@ func (s *sseWriter) printf(format string, arguments ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	controller := http.NewResponseController(s.w)
-	_ = controller.SetWriteDeadline(time.Now().Add(slowest)) // not every writer supports it
+	_ = controller.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // not every writer supports it
 	if _, err := fmt.Fprintf(s.w, format, arguments...); err != nil || controller.Flush() != nil {
 		s.cancel()
 	}

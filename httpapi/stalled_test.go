@@ -35,7 +35,7 @@ func TestReadyz_FailsWhileAppendsAreStalled(t *testing.T) {
 	t.Cleanup(func() { _ = store.Close() })
 	stall, release := context.WithCancel(t.Context())
 	defer release()
-	runtime, err := psych.New(psych.Options{Model: psych.UseModel(&distant{}), Store: stalledStore{store, stall.Done()}})
+	runtime, err := psych.New(psych.Options{Model: psych.UseModel(&unreachableModel{}), Store: stalledStore{store, stall.Done()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestReadyz_FailsWhileAppendsAreStalled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: everybody})
+	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: callers})
 	await := func(status int) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
@@ -61,7 +61,7 @@ func TestReadyz_FailsWhileAppendsAreStalled(t *testing.T) {
 	await(http.StatusOK)
 	admitted := make(chan error, 1)
 	go func() {
-		_, err := runtime.Admit(t.Context(), everybody["ann"].Scope, version, "hello")
+		_, err := runtime.Admit(t.Context(), callers["ann"].Scope, version, "hello")
 		admitted <- err
 	}()
 	await(http.StatusServiceUnavailable)

@@ -41,16 +41,16 @@ func (m *responseMode) resolve(r request) (err error) {
 }
 
 // launch queues a Run with admit, in the caller's trace, and responds as mode selects.
-func (a *API) launch(r request, mode responseMode, admit func(context.Context) (id string, err error)) (answer, error) {
+func (a *API) launch(r request, mode responseMode, admit func(context.Context) (id string, err error)) (response, error) {
 	if err := mode.resolve(r); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if err := a.accepting(); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return answer{stream: func(w http.ResponseWriter) {
+	return response{stream: func(w http.ResponseWriter) {
 		if err := a.admitAndRespond(w, r, mode, admit); err != nil {
-			a.refuse(w, r.Request, err)
+			a.writeError(w, r.Request, err)
 		}
 	}}, nil
 }
@@ -75,10 +75,10 @@ func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMod
 		return nil
 	}
 	if mode.Wait {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + departure)) // not every writer supports it
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + writeTimeout)) // not every writer supports it
 		a.await(r, id)
 	}
-	current, err := a.tell(r, id)
+	current, err := a.loadRun(r, id)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMod
 	if mode.Wait && current.Status.Rests() {
 		status = http.StatusOK
 	}
-	write(w, status, current)
+	writeJSON(w, status, current)
 	return nil
 }
 

@@ -6,14 +6,14 @@ import (
 )
 
 // readStats totals Runs by start time. It takes the filters of listRuns, and step.
-func (a *API) readStats(r request) (answer, error) {
+func (a *API) readStats(r request) (response, error) {
 	step, err := time.ParseDuration(cmp.Or(r.URL.Query().Get("step"), "1h"))
 	if err != nil || step < time.Second {
-		return answer{}, invalid("step must be a duration of at least one second, such as 5m or 1h")
+		return response{}, invalid("step must be a duration of at least one second, such as 5m or 1h")
 	}
 	filter, err := a.runFilter(r, "step")
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if filter.Until.IsZero() {
 		filter.Until = time.Now().UTC()

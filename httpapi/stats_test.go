@@ -6,9 +6,9 @@ import (
 )
 
 func TestStats_CountsOnlyVisibleRuns(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	s.failedRun()
-	s.comesTo("ann", s.start("ann", "hello"), "completed")
+	s.awaitStatus("ann", s.start("ann", "hello"), "completed")
 	for _, test := range []struct {
 		who, query   string
 		runs, failed int64
@@ -19,7 +19,7 @@ func TestStats_CountsOnlyVisibleRuns(t *testing.T) {
 		{"root", "?tenant=acme", 2, 1},
 		{"root", "?tenant=globex", 0, 0},
 	} {
-		response := s.ask(test.who, "GET", "/v1/stats"+test.query, nil)
+		response := s.do(test.who, "GET", "/v1/stats"+test.query, nil)
 		var runs, failed int64
 		for _, bucket := range response.Get("buckets").Array() {
 			runs += bucket.Get("runs").Int()
@@ -30,7 +30,7 @@ func TestStats_CountsOnlyVisibleRuns(t *testing.T) {
 		}
 	}
 	for _, query := range []string{"step=0s", "step=-1h", "step=soon", "step=1s", "since=2200-01-01", "color=red"} {
-		if response := s.ask("ann", "GET", "/v1/stats?"+query, nil); response.status != http.StatusBadRequest {
+		if response := s.do("ann", "GET", "/v1/stats?"+query, nil); response.status != http.StatusBadRequest {
 			t.Errorf("%s: got %d %s, want 400", query, response.status, response.Raw)
 		}
 	}

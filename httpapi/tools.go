@@ -8,7 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-// toolList is the response of listTools.
 type toolList struct {
 	Servers []journal.OfferedServer `json:"servers"`
 	Tools   []describedTool         `json:"tools"`

@@ -14,18 +14,18 @@ import (
 const defaultUsageDays, maxUsageRows = 31, 50_000
 
 // readUsage reports totals. They cover all principals, so they need a role that sees the tenant.
-func (a *API) readUsage(r request) (answer, error) {
+func (a *API) readUsage(r request) (response, error) {
 	operator, own := r.caller.Is(access.Operator), r.caller.Scope.Tenant
 	if !operator && !r.caller.Is(access.Admin) && !r.caller.Is(access.Approver) {
-		return answer{}, forbidden("usage reports require the admin, approver or operator role")
+		return response{}, forbidden("usage reports require the admin, approver or operator role")
 	}
 	query, err := usageQuery(r)
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	if !operator {
 		if query.Tenant = cmp.Or(query.Tenant, own); query.Tenant != own || own == "" {
-			return answer{}, forbidden("only an operator may read another tenant's usage")
+			return response{}, forbidden("only an operator may read another tenant's usage")
 		}
 	}
 	rows, err := a.Runtime.Runs().Usage(r.Context(), query)
@@ -33,7 +33,7 @@ func (a *API) readUsage(r request) (answer, error) {
 		err = failure.New(failure.KindInvalidArguments,
 			fmt.Sprintf("the report has more than %d rows; narrow tenant, since or until, or shorten group_by", maxUsageRows), nil)
 	}
-	return answer{body: struct {
+	return response{body: struct {
 		Usage []journal.UsageTotal `json:"usage"`
 		Total journal.UsageTotal   `json:"total"`
 	}{append([]journal.UsageTotal{}, rows...), sumUsage(rows)}}, err

@@ -14,31 +14,28 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// answer is what an operation tells.
-type answer struct {
-	// status is 200 when it is 0.
+type response struct {
+	// status is the HTTP status. 0 means 200.
 	status   int
 	location string
 	etag     string
 	body     any
-	// stream writes the whole response instead.
+	// stream, if set, writes the whole response, and the other fields are ignored.
 	stream func(http.ResponseWriter)
 }
 
-// refusal is the body of every answer that is an error.
-type refusal struct {
+type errorBody struct {
 	Error journal.Error `json:"error"`
 }
 
-// write writes a JSON answer. Whoever hung up does not read it.
-func write(w http.ResponseWriter, status int, body any) {
+// writeJSON writes a JSON response. It ignores write errors, which mean that the client has disconnected.
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(body)
 }
 
-// refuse answers with an error.
-func (a *API) refuse(w http.ResponseWriter, r *http.Request, err error) {
+func (a *API) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	status := statusOf(err)
 	kind, message := failure.KindOf(err), err.Error()
 	if unknown, ok := errors.AsType[*access.Unknown](err); ok {
@@ -48,11 +45,11 @@ func (a *API) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		a.Logger.Info("authentication failed", zap.String("path", r.URL.Path), zap.String("why", unknown.Why))
 		message = "the request needs a valid bearer token"
 	}
-	if own, ok := errors.AsType[*refused](err); ok && own.after > 0 {
-		w.Header().Set("Retry-After", strconv.Itoa(own.after))
+	if own, ok := errors.AsType[*httpError](err); ok && own.retryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.Itoa(own.retryAfter))
 	}
 	if status == http.StatusInternalServerError {
-		// What it says of databases and files is the operator's affair.
+		// The message may reveal databases and files, so only the log gets it.
 		message = "internal error; see the process log for details"
 		if r.Context().Err() == nil {
 			a.Logger.Error("request failed", zap.String("path", r.URL.Path), zap.Error(err))
@@ -61,12 +58,11 @@ func (a *API) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if cause := errors.Unwrap(err); kind == failure.KindBusy && cause != nil && r.Context().Err() == nil { // such as a full disk
 		a.Logger.Warn("request rejected", zap.String("path", r.URL.Path), zap.Error(err), zap.NamedError("cause", cause))
 	}
-	write(w, status, refusal{journal.Error{Kind: kind, Message: message}})
+	writeJSON(w, status, errorBody{journal.Error{Kind: kind, Message: message}})
 }
 
-// statusOf is the HTTP status of an error, by what its caller can do about it.
 func statusOf(err error) int {
-	if own, ok := errors.AsType[*refused](err); ok {
+	if own, ok := errors.AsType[*httpError](err); ok {
 		return own.status
 	}
 	if _, unknown := errors.AsType[*access.Unknown](err); unknown {
@@ -99,29 +95,29 @@ func statusOf(err error) int {
 	}
 }
 
-// refused is an error with a status of its own.
-type refused struct {
-	status int
-	kind   failure.Kind
-	why    string
-	// after is when to try again, in seconds; 0 says nothing of it.
-	after int
+// httpError is an error with an explicit HTTP status.
+type httpError struct {
+	status  int
+	kind    failure.Kind
+	message string
+	// retryAfter is the Retry-After header in seconds. 0 omits it.
+	retryAfter int
 }
 
-func (r *refused) Error() string { return r.why }
+func (r *httpError) Error() string { return r.message }
 
 // Kind implements [failure.Failure].
-func (r *refused) Kind() failure.Kind { return r.kind }
+func (r *httpError) Kind() failure.Kind { return r.kind }
 
 // Unwrap implements [failure.Failure].
-func (*refused) Unwrap() error { return nil }
+func (*httpError) Unwrap() error { return nil }
 
-// absent is what is not there, or not for the caller.
-func absent(what string) error {
-	return &refused{status: http.StatusNotFound, kind: failure.KindInvalidArguments, why: what}
+// notFound returns the error for a resource that does not exist or that the caller may not see.
+func notFound(what string) error {
+	return &httpError{status: http.StatusNotFound, kind: failure.KindInvalidArguments, message: what}
 }
 
-// forbidden is what the caller sees and may not do.
+// forbidden returns the error for an action that the caller may not take on a visible resource.
 func forbidden(why string) error {
-	return &refused{status: http.StatusForbidden, kind: failure.KindAccessDenied, why: why}
+	return &httpError{status: http.StatusForbidden, kind: failure.KindAccessDenied, message: why}
 }

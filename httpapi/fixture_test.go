@@ -32,8 +32,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// everybody is a tenant's users, its approver, another tenant, and an operator.
-var everybody = access.Known{
+// callers maps tokens to a tenant's users and approver, another tenant's approver, and an operator.
+var callers = access.Known{
 	"ann":  {Scope: messages.Scope{Tenant: "acme", Principal: "ann"}},
 	"bob":  {Scope: messages.Scope{Tenant: "acme", Principal: "bob"}},
 	"cho":  {Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}},
@@ -41,27 +41,26 @@ var everybody = access.Known{
 	"root": {Scope: messages.Scope{Tenant: "platform", Principal: "root"}, Roles: []access.Role{access.Operator}},
 }
 
-// stage is a runtime that serves, reached over HTTP.
-type stage struct {
+// fixture is a serving runtime behind the HTTP API.
+type fixture struct {
 	t        *testing.T
 	url      string
-	document described
+	document apiDocument
 	server   *mcptest.Server
 	model    *mcptest.Model
 	runtime  *psych.Runtime
 	store    journal.Store
-	// crm is a server that a person authorizes at authority.
+	// crm is a server that users authorize at authority.
 	crm       *mcptest.Server
 	authority *mcptest.AuthorizationServer
-	// logs is all that the runtime and the interface log.
-	logs *observer.ObservedLogs
+	logs      *observer.ObservedLogs
 }
 
-// newStage has one server, whose tool find reads and drop destroys, and a model that
-// asks for what the input names and then says what it has read.
-func newStage(t *testing.T, change ...func(*httpapi.Options)) *stage {
+// newFixture starts a server with the read-only tool find and the destructive tool drop. Its model calls the
+// tool that the input names and then repeats the result.
+func newFixture(t *testing.T, change ...func(*httpapi.Options)) *fixture {
 	t.Helper()
-	s := &stage{t: t, document: readDocument(t), server: mcptest.NewServer(t, mcptest.Tools(
+	s := &fixture{t: t, document: readDocument(t), server: mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "find", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text("a teapot") }},
 		mcptest.Tool{Name: "drop", Annotations: `{"destructiveHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text("dropped") }},
 	)), model: mcptest.NewModel(t), authority: mcptest.NewAuthorizationServer(t, mcptest.Authority{})}
@@ -108,7 +107,7 @@ func newStage(t *testing.T, change ...func(*httpapi.Options)) *stage {
 		specs[name] = version
 	}
 	options := httpapi.Options{
-		Runtime: s.runtime, Access: everybody, Consents: consents, Specs: func() map[string]spec.Version { return specs }, Logger: zap.New(core),
+		Runtime: s.runtime, Access: callers, Consents: consents, Specs: func() map[string]spec.Version { return specs }, Logger: zap.New(core),
 	}
 	for _, one := range change {
 		one(&options)
@@ -140,16 +139,16 @@ func newStage(t *testing.T, change ...func(*httpapi.Options)) *stage {
 	return s
 }
 
-// asked is an answer: its status, and its body as JSON.
-type asked struct {
+// apiResponse is a response with its body parsed as JSON.
+type apiResponse struct {
 	gjson.Result
 
 	status int
 	header http.Header
 }
 
-// ask makes a request of somebody's, and holds it against the document.
-func (s *stage) ask(who, method, path string, body any, change ...func(*http.Request)) asked {
+// do sends a request with the token who, and validates the exchange against the OpenAPI document.
+func (s *fixture) do(who, method, path string, body any, change ...func(*http.Request)) apiResponse {
 	s.t.Helper()
 	var sent []byte
 	if body != nil {
@@ -176,36 +175,34 @@ func (s *stage) ask(who, method, path string, body any, change ...func(*http.Req
 		s.t.Fatal(err)
 	}
 	s.document.check(s.t, request, sent, response, got)
-	return asked{gjson.ParseBytes(got), response.StatusCode, response.Header}
+	return apiResponse{gjson.ParseBytes(got), response.StatusCode, response.Header}
 }
 
 type object = map[string]any
 
-// start begins a Run and returns its id.
-func (s *stage) start(who, input string) string {
+func (s *fixture) start(who, input string) string {
 	s.t.Helper()
 	return s.startOf(who, "support", input)
 }
 
-func (s *stage) startOf(who, spec, input string) string {
+func (s *fixture) startOf(who, spec, input string) string {
 	s.t.Helper()
-	started := s.ask(who, "POST", "/v1/runs", object{"spec": spec, "input": input})
+	started := s.do(who, "POST", "/v1/runs", object{"spec": spec, "input": input})
 	if started.status != http.StatusAccepted || started.header.Get("Location") != "/v1/runs/"+started.Get("run_id").String() {
 		s.t.Fatalf("%d %s", started.status, started.Raw)
 	}
 	return started.Get("run_id").String()
 }
 
-// comesTo waits until a Run has a status.
-func (s *stage) comesTo(who, id, status string) asked {
+func (s *fixture) awaitStatus(who, id, status string) apiResponse {
 	s.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		told := s.ask(who, "GET", "/v1/runs/"+id, nil)
-		if told.Get("status").String() == status {
-			return told
+		got := s.do(who, "GET", "/v1/runs/"+id, nil)
+		if got.Get("status").String() == status {
+			return got
 		}
 		if time.Now().After(deadline) {
-			s.t.Fatalf("it does not come to %s: %s", status, told.Raw)
+			s.t.Fatalf("the Run did not reach the status %s: %s", status, got.Raw)
 		}
 	}
 }
