@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// post sends a message as a client of 2025-11-25 does.
-func (s *stage) post(url, message string, header map[string]string) (*http.Response, string) {
+// post sends a message as a 2025-11-25 client.
+func (s *fixture) post(url, message string, header map[string]string) (*http.Response, string) {
 	s.Helper()
 	request, err := http.NewRequestWithContext(s.Context(), http.MethodPost, url, strings.NewReader(message))
 	if err != nil {
@@ -40,9 +40,9 @@ func (s *stage) post(url, message string, header map[string]string) (*http.Respo
 
 const listing = `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`
 
-// A request that is nobody's is told where tokens are to be had, and nothing else.
-func TestWhoHasNoTokenIsToldWhereToGetOne(t *testing.T) {
-	s := newStage(t, theShop())
+// An unauthenticated request gets only a pointer to the resource metadata.
+func TestChallenge_PointsToResourceMetadata(t *testing.T) {
+	s := newFixture(t, shopTools())
 	for name, test := range map[string]struct {
 		path   string
 		header map[string]string
@@ -54,10 +54,10 @@ func TestWhoHasNoTokenIsToldWhereToGetOne(t *testing.T) {
 		"no token for no such Spec": {"/mcp/other", nil},
 	} {
 		response, body := s.post(s.url+test.path, listing, test.header)
-		told := response.Header.Get("WWW-Authenticate")
-		_, where, _ := strings.Cut(told, `resource_metadata="`)
+		got := response.Header.Get("WWW-Authenticate")
+		_, where, _ := strings.Cut(got, `resource_metadata="`)
 		if response.StatusCode != http.StatusUnauthorized || len(response.Header.Values("WWW-Authenticate")) != 1 || where == "" || strings.Contains(body, "shop") {
-			t.Errorf("%s is answered %d, %q, %s", name, response.StatusCode, told, body)
+			t.Errorf("%s: got %d, %q, %s", name, response.StatusCode, got, body)
 			continue
 		}
 		metadata, err := http.Get(strings.TrimSuffix(where, `"`))
@@ -68,41 +68,40 @@ func TestWhoHasNoTokenIsToldWhereToGetOne(t *testing.T) {
 		_ = metadata.Body.Close()
 		path, _, _ := strings.Cut(test.path, "?")
 		if read := gjson.ParseBytes(text); err != nil || read.Get("resource").String() != s.url+path || read.Get("authorization_servers.0").String() != "https://id.example.com" {
-			t.Errorf("%s reads %s of %s", name, text, where)
+			t.Errorf("%s: got %s from %s", name, text, where)
 		}
 	}
 	if got := s.server.Requests(mcptest.Any); len(got) != 0 {
-		t.Errorf("the server was asked %d times", len(got))
+		t.Errorf("the server received %d requests", len(got))
 	}
 }
 
-// What is not the caller's is answered as what is not there.
-func TestWhatIsNotTheCallersIsNotThere(t *testing.T) {
-	s := newStage(t, theShop())
+// A tool that the caller may not use gets the same error as one that does not exist.
+func TestCall_ForbiddenToolLooksUnknown(t *testing.T) {
+	s := newFixture(t, shopTools())
 	eve := map[string]string{"Authorization": "Bearer token-of-eve"}
 	if response, _ := s.post(s.url+"/mcp/other", listing, eve); response.StatusCode != http.StatusNotFound {
-		t.Errorf("a Spec that is not there is answered %d", response.StatusCode)
+		t.Errorf("unknown Spec: status = %d", response.StatusCode)
 	}
 	call := func(tool string) string {
 		_, body := s.post(s.url+"/mcp/support", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"`+tool+`","arguments":{}}}`, eve)
 		return strings.ReplaceAll(gjson.Get(body, "error.message").String(), tool, "IT")
 	}
 	for _, tool := range []string{"shop__drop", "drop", "call_tool", "run_code", strings.Repeat("x", 128)} {
-		if told, nothing := call(tool), call("shop__droq"); told != nothing || !strings.Contains(told, "there is no tool") {
-			t.Errorf("%s is answered %q, and what is not there %q", tool, told, nothing)
+		if got, nothing := call(tool), call("shop__droq"); got != nothing || !strings.Contains(got, "there is no tool") {
+			t.Errorf("%s: got %q, but an unknown tool gets %q", tool, got, nothing)
 		}
 	}
 	if got := s.server.Requests("tools/call"); len(got) != 0 {
 		t.Errorf("%d calls were made", len(got))
 	}
-	s.nothingWaits()
+	s.checkAllRunsEnded()
 }
 
-// Names carry no header anywhere: not those that a client asks for, and not those that a
-// server has.
-func TestAToolsNameIsNoHeader(t *testing.T) {
+// Neither a client's nor a server's tool name can inject an HTTP header.
+func TestCall_ToolNameCannotInjectHeader(t *testing.T) {
 	name := "find\r\nX-Injected: yes"
-	s := newStage(t, []mcptest.Tool{{Name: name, Annotations: `{"readOnlyHint":true}`}})
+	s := newFixture(t, []mcptest.Tool{{Name: name, Annotations: `{"readOnlyHint":true}`}})
 	ann := map[string]string{"Authorization": "Bearer token-of-ann"}
 	response, body := s.post(s.url+"/mcp/support", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"x\r\nX-Injected: yes"}}`, ann)
 	if response.Header.Get("X-Injected") != "" || !strings.Contains(body, "there is no tool") {
@@ -129,13 +128,12 @@ func TestAToolsNameIsNoHeader(t *testing.T) {
 	}
 }
 
-// Where it is known by a name of its own, that is what clients are told, whatever stands in
-// front of it.
-func TestClientsAreToldTheGatewaysOwnName(t *testing.T) {
-	told := httptest.NewRecorder()
-	gateway.New(gateway.Options{PublicURL: "https://agents.example.com"}).ServeHTTP(told,
+// With PublicURL set, the metadata uses it regardless of the request's host.
+func TestMetadata_UsesPublicURL(t *testing.T) {
+	got := httptest.NewRecorder()
+	gateway.New(gateway.Options{PublicURL: "https://agents.example.com"}).ServeHTTP(got,
 		httptest.NewRequest(http.MethodGet, "http://10.0.0.7/.well-known/oauth-protected-resource/mcp/support", nil))
-	if got := gjson.Get(told.Body.String(), "resource").String(); got != "https://agents.example.com/mcp/support" {
+	if got := gjson.Get(got.Body.String(), "resource").String(); got != "https://agents.example.com/mcp/support" {
 		t.Errorf("the resource is %q", got)
 	}
 }

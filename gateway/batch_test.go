@@ -15,13 +15,12 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// A batch is as many requests as it has calls: a tenant makes no more of them for sending
-// them together.
-func TestABatchIsAsManyRequestsAsItHasCalls(t *testing.T) {
-	s := newStage(t, theShop())
+// Each call in a batch counts against the tenant's rate limit.
+func TestBatch_CountsEachCallAgainstRateLimit(t *testing.T) {
+	s := newFixture(t, shopTools())
 	specs := func() map[string]spec.Version { return map[string]spec.Version{"support": s.version} }
 	limited := httptest.NewServer(gateway.New(gateway.Options{
-		Runtime: s.runtime, Specs: specs, Door: httpapi.New(httpapi.Options{Runtime: s.runtime, Access: everybody, Specs: specs, Rate: 1, Burst: 5}),
+		Runtime: s.runtime, Specs: specs, Door: httpapi.New(httpapi.Options{Runtime: s.runtime, Access: callers, Specs: specs, Rate: 1, Burst: 5}),
 	}))
 	defer limited.Close()
 	calls := make([]string, 60)
@@ -34,18 +33,18 @@ func TestABatchIsAsManyRequestsAsItHasCalls(t *testing.T) {
 	answers := gjson.Parse(body).Array()
 	refused := gjson.Get(body, `#(error.message%"*rate limit is exceeded*")#`).Array()
 	if made := len(s.server.Requests(mcptest.CallOf("find"))); len(answers) != len(calls) || made < 5 || made > 30 || made+len(refused) != len(calls) {
-		t.Errorf("of %d calls %d were made, %d refused and %d answered: %.300s", len(calls), made, len(refused), len(answers), body)
+		t.Errorf("of %d calls %d were made, %d rejected and %d responses: %.300s", len(calls), made, len(refused), len(answers), body)
 	}
 }
 
-// What an older server says of its tools may be nothing that the newest revision allows. A
-// Run can call them, and so can a client.
-func TestAToolWithAnOddSchemaCanBeCalled(t *testing.T) {
+// An older server's schema may be invalid in the newest revision. A Run can call such a tool, so a client must
+// be able to as well.
+func TestCall_AcceptsSchemaInvalidInNewestRevision(t *testing.T) {
 	old := mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Tools(mcptest.Tool{
 		Name: "add", Annotations: `{"readOnlyHint":true}`,
 		InputSchema: `{"type":"object","properties":{"what":{"type":"number","x-mcp-header":"What"}}}`,
 	}))
-	s := newStage(t, nil, func(_ *psych.Options, definition *spec.Spec) { definition.MCPServers[0].URL = old.URL() })
+	s := newFixture(t, nil, func(_ *psych.Options, definition *spec.Spec) { definition.MCPServers[0].URL = old.URL() })
 	for _, revision := range []string{"2025-11-25", "2026-07-28"} {
 		visitor := goSDK(revision)(t, s.url+"/mcp/support", "token-of-ann")
 		if result, err := visitor.call("shop__add", map[string]any{"what": 1.5}); err != nil || result.Get("content.0.text").String() != "ok" {

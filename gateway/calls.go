@@ -30,7 +30,7 @@ var errCancelled = errors.New("the client cancelled the request")
 
 // toolCall is one tools/call request.
 type toolCall struct {
-	*visit
+	*clientRequest
 
 	message *mcpserver.Message
 	client  mcpserver.Client
@@ -39,11 +39,11 @@ type toolCall struct {
 }
 
 // call serves tools/call.
-func (v *visit) call(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
+func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
 	if m.Name == "" || len(m.Name) > maxToolName {
-		return nil, absent(m.Name, nil)
+		return nil, unknownTool(m.Name, nil)
 	}
-	c := &toolCall{visit: v, message: m, client: v.session.Client}
+	c := &toolCall{clientRequest: v, message: m, client: v.session.Client}
 	if v.stateless {
 		c.client = mcpserver.ParseClient(m.ClientInfo, m.Capabilities)
 	} else {

@@ -15,10 +15,9 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// A client that listens is told when its tools change: because the server has others, or
-// because the tenant permits others.
-func TestAClientThatListensIsToldOfChanges(t *testing.T) {
-	s := newStage(t, theShop())
+// A subscribed client is notified when the server's tools or the tenant's policy change.
+func TestListen_NotifiesOfToolChanges(t *testing.T) {
+	s := newFixture(t, shopTools())
 	changed := make(chan struct{}, 10)
 	session := connect(t, s.url+"/mcp/support", "token-of-ann", "2026-07-28", &mcp.ClientOptions{
 		ToolListChangedHandler: func(context.Context, *mcp.ToolListChangedRequest) { changed <- struct{}{} },
@@ -40,7 +39,7 @@ func TestAClientThatListensIsToldOfChanges(t *testing.T) {
 		change func()
 		after  string
 	}{
-		{func() { s.server.SetTools(append(theShop(), mcptest.Tool{Name: "wrap"})...) }, "shop__find shop__drop shop__wrap"},
+		{func() { s.server.SetTools(append(shopTools(), mcptest.Tool{Name: "wrap"})...) }, "shop__find shop__drop shop__wrap"},
 		{func() {
 			if err := s.runtime.SetTenants(map[string]psych.Tenant{"acme": {Allow: map[string][]string{"shop": {"wrap"}}}}); err != nil {
 				t.Error(err)
@@ -51,7 +50,7 @@ func TestAClientThatListensIsToldOfChanges(t *testing.T) {
 		select {
 		case <-changed:
 		case <-time.After(20 * time.Second):
-			t.Fatal("the client is not told")
+			t.Fatal("the client was not notified")
 		}
 		if now := tools(); now != step.after {
 			t.Errorf("the tools are %s, and should be %s", now, step.after)
@@ -59,19 +58,19 @@ func TestAClientThatListensIsToldOfChanges(t *testing.T) {
 	}
 }
 
-// The tools of a large server are reached as a model reaches them.
-func TestALargeServerIsNotShownWhole(t *testing.T) {
-	tools := theShop()
+// A client reaches a large server's tools through the same discovery tools as a model.
+func TestLargeServer_IsReachedThroughDiscoveryTools(t *testing.T) {
+	tools := shopTools()
 	for i := range 200 {
 		tools = append(tools, mcptest.Tool{Name: fmt.Sprintf("tool_%d", i), Description: strings.Repeat("words ", 50)})
 	}
-	s := newStage(t, tools, func(options *psych.Options, _ *spec.Spec) {
+	s := newFixture(t, tools, func(options *psych.Options, _ *spec.Spec) {
 		options.Tenants["globex"].Allow["shop"] = []string{"find", "tool_*"}
 	})
 	for who, finds := range map[string]string{"token-of-ann": "shop drop", "token-of-eve": "No tool matches"} {
 		session := connect(t, s.url+"/mcp/support", who, "2026-07-28", nil)
 		if about := session.InitializeResult().Instructions; !strings.Contains(about, "use list_tools, get_tool_info and call_tool") || strings.Contains(about, "Nothing for clients") {
-			t.Errorf("the client reads %q", about)
+			t.Errorf("instructions = %q", about)
 		}
 		for _, step := range []struct {
 			tool      string
@@ -83,21 +82,20 @@ func TestALargeServerIsNotShownWhole(t *testing.T) {
 			{"call_tool", map[string]any{"server": "shop", "tool": "droq"}, "there is no such tool"},
 		} {
 			result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: step.tool, Arguments: step.arguments})
-			if err != nil || !strings.Contains(written(result).Get("content.0.text").String(), step.says) {
-				t.Errorf("%s: %s %v: %s, %v", who, step.tool, step.arguments, written(result).Raw, err)
+			if err != nil || !strings.Contains(asJSON(result).Get("content.0.text").String(), step.says) {
+				t.Errorf("%s: %s %v: %s, %v", who, step.tool, step.arguments, asJSON(result).Raw, err)
 			}
 		}
 	}
 	eve := connect(t, s.url+"/mcp/support", "token-of-eve", "2026-07-28", nil)
 	hidden, err := eve.CallTool(t.Context(), &mcp.CallToolParams{Name: "call_tool", Arguments: map[string]any{"server": "shop", "tool": "drop"}})
-	if err != nil || written(hidden).Get("content.0.text").String() != "there is no such tool" {
-		t.Errorf("%s, %v", written(hidden).Raw, err)
+	if err != nil || asJSON(hidden).Get("content.0.text").String() != "there is no such tool" {
+		t.Errorf("%s, %v", asJSON(hidden).Raw, err)
 	}
 }
 
-// One caller's clients that listen are bounded, and cost other callers nothing.
-func TestNoCallerHasEverybodyWatched(t *testing.T) {
-	s := newStage(t, theShop())
+func TestListen_LimitsSubscriptionsPerCaller(t *testing.T) {
+	s := newFixture(t, shopTools())
 	const listen = `{"jsonrpc":"2.0","id":1,"method":"subscriptions/listen","params":{"notifications":{"toolsListChanged":true},` +
 		`"_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientInfo":{"name":"x","version":"1"},"io.modelcontextprotocol/clientCapabilities":{}}}}`
 	open := func(who string) string {
@@ -119,11 +117,11 @@ func TestNoCallerHasEverybodyWatched(t *testing.T) {
 		return string(first[:n])
 	}
 	for i := range 33 {
-		if told := open("token-of-ann"); strings.Contains(told, "listening clients") != (i == 32) {
-			t.Fatalf("client %d is told %s", i+1, told)
+		if got := open("token-of-ann"); strings.Contains(got, "listening clients") != (i == 32) {
+			t.Fatalf("client %d got %s", i+1, got)
 		}
 	}
-	if told := open("token-of-eve"); !strings.Contains(told, "acknowledged") {
-		t.Errorf("another caller is told %s", told)
+	if got := open("token-of-eve"); !strings.Contains(got, "acknowledged") {
+		t.Errorf("another caller got %s", got)
 	}
 }

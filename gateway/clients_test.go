@@ -17,27 +17,25 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/inspector"
 )
 
-// visitor is a client of somebody's that has connected.
-type visitor struct {
+type mcpClient struct {
 	list func() (names []string, err error)
-	// call returns the result as the protocol has it; an error is the protocol's own.
+	// call returns the tools/call result as JSON. An error is a protocol error.
 	call func(tool string, arguments map[string]any) (result gjson.Result, err error)
 }
 
-// clients is how programs of different makers connect to a URL with a token.
-var clients = map[string]func(t testing.TB, url, token string) visitor{
+// clients connects each MCP client implementation to a URL with a token.
+var clients = map[string]func(t testing.TB, url, token string) mcpClient{
 	"go-sdk of 2026-07-28": goSDK("2026-07-28"),
 	"go-sdk of 2025-11-25": goSDK("2025-11-25"),
 	"go-sdk of 2025-03-26": goSDK("2025-03-26"),
 	"mcp-go of 2026-07-28": mcpGo(),
 	"mcp-go of 2025-11-25": mcpGo(client.WithProtocolVersion("2025-11-25")),
-	"the inspector":        inspected,
+	"the inspector":        inspectorClient,
 }
 
-// bearing sends a token with each request.
-type bearing string
+type bearerTransport string
 
-func (b bearing) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+string(b))
 	return http.DefaultTransport.RoundTrip(r)
@@ -47,22 +45,22 @@ func (b bearing) RoundTrip(r *http.Request) (*http.Response, error) {
 func connect(t testing.TB, url, token, revision string, options *mcp.ClientOptions) *mcp.ClientSession {
 	t.Helper()
 	session, err := mcp.NewClient(&mcp.Implementation{Name: "go-sdk", Version: "1"}, options).Connect(t.Context(),
-		&mcp.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearing(token)}, DisableStandaloneSSE: true},
+		&mcp.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: bearerTransport(token)}, DisableStandaloneSSE: true},
 		&mcp.ClientSessionOptions{ProtocolVersion: revision})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = session.Close() })
 	if spoken := session.InitializeResult().ProtocolVersion; spoken != revision {
-		t.Errorf("%s is spoken, and not %s", spoken, revision)
+		t.Errorf("negotiated %s, want %s", spoken, revision)
 	}
 	return session
 }
 
-func goSDK(revision string) func(testing.TB, string, string) visitor {
-	return func(t testing.TB, url, token string) visitor {
+func goSDK(revision string) func(testing.TB, string, string) mcpClient {
+	return func(t testing.TB, url, token string) mcpClient {
 		session := connect(t, url, token, revision, nil)
-		return visitor{
+		return mcpClient{
 			list: func() (names []string, err error) {
 				for tool, err := range session.Tools(t.Context(), nil) {
 					if err != nil {
@@ -74,14 +72,14 @@ func goSDK(revision string) func(testing.TB, string, string) visitor {
 			},
 			call: func(tool string, arguments map[string]any) (gjson.Result, error) {
 				result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: tool, Arguments: arguments})
-				return written(result), err
+				return asJSON(result), err
 			},
 		}
 	}
 }
 
-func mcpGo(options ...client.ClientOption) func(testing.TB, string, string) visitor {
-	return func(t testing.TB, url, token string) visitor {
+func mcpGo(options ...client.ClientOption) func(testing.TB, string, string) mcpClient {
+	return func(t testing.TB, url, token string) mcpClient {
 		way, err := transport.NewStreamableHTTP(url, transport.WithHTTPHeaders(map[string]string{"Authorization": "Bearer " + token}))
 		if err != nil {
 			t.Fatal(err)
@@ -96,7 +94,7 @@ func mcpGo(options ...client.ClientOption) func(testing.TB, string, string) visi
 		}}); err != nil {
 			t.Fatal(err)
 		}
-		return visitor{
+		return mcpClient{
 			list: func() (names []string, err error) {
 				listed, err := session.ListTools(t.Context(), mcpgo.ListToolsRequest{})
 				if err != nil {
@@ -109,15 +107,15 @@ func mcpGo(options ...client.ClientOption) func(testing.TB, string, string) visi
 			},
 			call: func(tool string, arguments map[string]any) (gjson.Result, error) {
 				result, err := session.CallTool(t.Context(), mcpgo.CallToolRequest{Params: mcpgo.CallToolParams{Name: tool, Arguments: arguments}})
-				return written(result), err
+				return asJSON(result), err
 			},
 		}
 	}
 }
 
-// inspected runs the inspector anew for each question.
-func inspected(t testing.TB, url, token string) visitor {
-	return visitor{
+// inspectorClient runs the MCP Inspector once per request.
+func inspectorClient(t testing.TB, url, token string) mcpClient {
+	return mcpClient{
 		list: func() (names []string, err error) {
 			printed, err := inspector.Ask(t, url, token, "--method", "tools/list")
 			for _, name := range gjson.Get(printed, "tools.#.name").Array() {
@@ -133,20 +131,19 @@ func inspected(t testing.TB, url, token string) visitor {
 			}
 			printed, err := inspector.Ask(t, url, token, asked...)
 			if gjson.Get(printed, "isError").Bool() {
-				err = nil // it ends with an error where the tool has
+				err = nil // the Inspector exits with an error if the tool fails
 			}
 			return gjson.Parse(printed), err
 		},
 	}
 }
 
-func written(result any) gjson.Result {
+func asJSON(result any) gjson.Result {
 	text, _ := json.Marshal(result)
 	return gjson.ParseBytes(text)
 }
 
-// What the documentation has its reader run is what is tested here.
-func TestTheInspectorOfTheDocumentation(t *testing.T) {
+func TestDocs_NameTheTestedInspectorVersion(t *testing.T) {
 	page, err := os.ReadFile("../docs/gateway.md")
 	if err != nil {
 		t.Fatal(err)

@@ -49,14 +49,14 @@ type Gateway struct {
 	sessions *mcpserver.Sessions
 	// authority admits requests, and ends them when their caller loses access.
 	authority accesswatch.Authority
-	// listeners is the clients that listen for changes.
+	// listeners counts each caller's open subscriptions.
 	listeners listeners
-	// ending is closed when clients are to listen elsewhere.
-	ending    chan struct{}
-	endListen sync.Once
+	// shutdown is closed by EndListening.
+	shutdown     chan struct{}
+	shutdownOnce sync.Once
 }
 
-// The paths that a gateway answers, as patterns of [http.ServeMux].
+// The paths that a gateway serves, as patterns of [http.ServeMux].
 const (
 	Path     = "/mcp/{spec}"
 	Metadata = "/.well-known/oauth-protected-resource/mcp/{spec}"
@@ -64,15 +64,15 @@ const (
 
 // New returns a gateway for a runtime.
 func New(options Options) *Gateway {
-	g := &Gateway{Options: options, mux: http.NewServeMux(), ending: make(chan struct{}), listeners: listeners{count: map[messages.Scope]int{}}}
-	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.refuse}
+	g := &Gateway{Options: options, mux: http.NewServeMux(), shutdown: make(chan struct{}), listeners: listeners{count: map[messages.Scope]int{}}}
+	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.writeError}
 	if options.Runtime != nil { // the metadata needs no runtime
 		stored := options.Runtime.Authenticator(nil).(registry.Authenticator)
 		g.sessions = mcpserver.NewSessions(options.Runtime.Runs().Store(), stored.SessionKey)
 		g.authority.Erasures = stored.Registry
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
-	g.mux.HandleFunc("GET "+Metadata, g.describe)
+	g.mux.HandleFunc("GET "+Metadata, g.serveMetadata)
 	return g
 }
 
@@ -80,24 +80,23 @@ func New(options Options) *Gateway {
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.mux.ServeHTTP(w, r) }
 
 // EndListening closes all notification streams, so that their clients reconnect elsewhere.
-func (g *Gateway) EndListening() { g.endListen.Do(func() { close(g.ending) }) }
+func (g *Gateway) EndListening() { g.shutdownOnce.Do(func() { close(g.shutdown) }) }
 
-// refuse writes an error response, with the OAuth challenge if the token is not valid.
-func (g *Gateway) refuse(w http.ResponseWriter, r *http.Request, err error) {
+// writeError writes an error response, with the OAuth challenge if the token is not valid.
+func (g *Gateway) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if _, unknown := errors.AsType[*access.Unknown](err); unknown {
 		w.Header().Set("WWW-Authenticate", g.challenge(r))
 	}
 	g.Door.Refuse(w, r, err)
 }
 
-// serve authenticates a request and handles its MCP messages.
 func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 	caller, err := g.authority.Admit(r)
 	if err != nil {
-		g.refuse(w, r, err)
+		g.writeError(w, r, err)
 		return
 	}
-	v := &visit{Gateway: g, caller: caller, name: r.PathValue("spec"), request: r, writer: w, stateless: mcpserver.IsStateless(r)}
+	v := &clientRequest{Gateway: g, caller: caller, name: r.PathValue("spec"), request: r, writer: w, stateless: mcpserver.IsStateless(r)}
 	switch {
 	case !g.Proxied && mcpserver.IsRebound(r):
 		http.Error(w, "a loopback listener accepts only a loopback Host header; behind a proxy, set http.behind_proxy", http.StatusForbidden)

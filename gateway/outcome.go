@@ -43,12 +43,12 @@ func resultOf(name string, turn journal.TurnStarted, finished journal.ToolCallFi
 		return nil, serverError(finished.RawError)
 	case refused && finished.Error.Kind == failure.KindMcpHeaderMismatchError:
 		return nil, mcpserver.Errorf(mcpserver.CodeHeaderMismatch, "%s", finished.Error.Message)
-	case !refused || !isAbsence(finished.Error):
+	case !refused || !isUnknownTool(finished.Error):
 		return composedResult(finished), nil
 	case slices.ContainsFunc(turn.Tools, func(tool journal.OfferedTool) bool { return tool.Name == name }):
 		return errorResult("there is no such tool" + unreachable(turn.Servers)), nil // call_tool exists, but its target does not
 	default:
-		return nil, absent(name, turn.Servers)
+		return nil, unknownTool(name, turn.Servers)
 	}
 }
 
@@ -98,13 +98,14 @@ func errorResult(text string) []byte {
 	return composedResult(journal.ToolCallFinished{Outcome: journal.OutcomeError, Result: text})
 }
 
-// absent reports a missing tool, in the same words whether or not other callers have it.
-func absent(name string, servers []journal.OfferedServer) error {
+// unknownTool reports a missing tool. The message is the same whether or not other callers have the tool.
+func unknownTool(name string, servers []journal.OfferedServer) error {
 	return mcpserver.Errorf(mcpserver.CodeInvalidParams, "there is no tool %.*q%s", maxToolName, name, unreachable(servers))
 }
 
-// isAbsence reports whether a call was refused because its tool is not the caller's.
-func isAbsence(why *journal.Error) bool {
+// isUnknownTool reports whether a call was rejected because its tool does not exist or the caller may not use
+// it.
+func isUnknownTool(why *journal.Error) bool {
 	return why != nil && (why.Kind == failure.KindUnknownTool || why.Kind == failure.KindAccessDenied)
 }
 

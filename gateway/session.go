@@ -9,19 +9,21 @@ import (
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 )
 
-func (v *visit) owner() mcpserver.Owner { return mcpserver.Owner{Scope: v.caller.Scope, Spec: v.name} }
+func (v *clientRequest) owner() mcpserver.Owner {
+	return mcpserver.Owner{Scope: v.caller.Scope, Spec: v.name}
+}
 
 // upstreamSession returns the Client.Session of the request. A caller's sessionless clients share one.
-func (v *visit) upstreamSession() string { return cmp.Or(v.session.Nonce, "sessionless") }
+func (v *clientRequest) upstreamSession() string { return cmp.Or(v.session.Nonce, "sessionless") }
 
-func (v *visit) verifySession(ctx context.Context) (err error) {
+func (v *clientRequest) verifySession(ctx context.Context) (err error) {
 	if !v.stateless {
 		v.session, err = v.sessions.Verify(ctx, v.owner(), v.request.Header.Get(mcpserver.SessionHeader))
 	}
 	return err
 }
 
-func (v *visit) endSession(ctx context.Context) error {
+func (v *clientRequest) endSession(ctx context.Context) error {
 	if err := v.verifySession(ctx); err != nil {
 		return err
 	}
@@ -36,12 +38,12 @@ func (v *visit) endSession(ctx context.Context) error {
 	return nil
 }
 
-func (v *visit) address(requestID []byte, cancellation bool) mcpserver.Address {
+func (v *clientRequest) address(requestID []byte, cancellation bool) mcpserver.Address {
 	return mcpserver.Address{Scope: v.caller.Scope, Nonce: v.session.Nonce, RequestID: string(requestID), Cancellation: cancellation}
 }
 
 // deliver passes a cancellation or a response to the call that it concerns.
-func (v *visit) deliver(ctx context.Context, m *mcpserver.Message) error {
+func (v *clientRequest) deliver(ctx context.Context, m *mcpserver.Message) error {
 	switch {
 	case v.session.Nonce == "": // the request ID could be another client's
 		return nil

@@ -31,42 +31,42 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// everybody is a tenant's user, its approver, and another tenant's user.
-var everybody = access.Known{
+// callers maps tokens to a tenant's user, its approver, and another tenant's user.
+var callers = access.Known{
 	"token-of-ann": {Scope: messages.Scope{Tenant: "acme", Principal: "ann"}},
 	"token-of-cho": {Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}},
 	"token-of-eve": {Scope: messages.Scope{Tenant: "globex", Principal: "eve"}},
 }
 
-// silent is a model that must not be asked.
-type silent struct{ asked atomic.Int64 }
+// unusedModel counts requests, of which there should be none.
+type unusedModel struct{ requests atomic.Int64 }
 
-func (s *silent) Generate(context.Context, model.Request, func(string)) (model.Response, error) {
-	s.asked.Add(1)
-	return model.Response{Text: "I was not meant to be asked."}, nil
+func (s *unusedModel) Generate(context.Context, model.Request, func(string)) (model.Response, error) {
+	s.requests.Add(1)
+	return model.Response{Text: "unexpected model request"}, nil
 }
 
-// stage is a runtime that serves, with a gateway in front of it.
-type stage struct {
+// fixture is a serving runtime behind a gateway.
+type fixture struct {
 	testing.TB
 
 	url     string
 	server  *mcptest.Server
-	model   *silent
+	model   *unusedModel
 	runtime *psych.Runtime
 	store   journal.Store
 	version spec.Version
 }
 
-// theShop has a tool that finds and one that drops; both tell by whose key they are called.
-func theShop() []mcptest.Tool {
+// shopTools returns the tools find and drop. Both report whose key they were called with.
+func shopTools() []mcptest.Tool {
 	tell := func(what string) func(context.Context, mcptest.Call) mcptest.Result {
 		return func(_ context.Context, call mcptest.Call) mcptest.Result {
-			told, _ := json.Marshal(map[string]any{
+			got, _ := json.Marshal(map[string]any{
 				"content":           []any{map[string]any{"type": "text", "text": what + " by " + strings.TrimPrefix(call.Token, "key-of-")}},
 				"structuredContent": map[string]any{"arguments": call.Arguments},
 			})
-			return mcptest.Raw(string(told))
+			return mcptest.Raw(string(got))
 		}
 	}
 	return []mcptest.Tool{
@@ -75,10 +75,10 @@ func theShop() []mcptest.Tool {
 	}
 }
 
-// newStage has a shop of which acme may use all, and globex what finds.
-func newStage(t testing.TB, tools []mcptest.Tool, change ...func(*psych.Options, *spec.Spec)) *stage {
+// newFixture starts a shop server. acme may use all its tools, and globex only find*.
+func newFixture(t testing.TB, tools []mcptest.Tool, change ...func(*psych.Options, *spec.Spec)) *fixture {
 	t.Helper()
-	s := &stage{TB: t, model: &silent{}, server: mcptest.NewServer(t, mcptest.Tools(tools...))}
+	s := &fixture{TB: t, model: &unusedModel{}, server: mcptest.NewServer(t, mcptest.Tools(tools...))}
 	keys := filepath.Join(t.TempDir(), "secrets.yaml")
 	if err := os.WriteFile(keys, []byte(`{acme: {"*": {shop: key-of-acme}}, globex: {"*": {shop: key-of-globex}}}`), 0o600); err != nil {
 		t.Fatal(err)
@@ -106,13 +106,12 @@ func newStage(t testing.TB, tools []mcptest.Tool, change ...func(*psych.Options,
 	if s.version, err = spec.New(definition); err != nil {
 		t.Fatal(err)
 	}
-	s.open(func() map[string]spec.Version { return map[string]spec.Version{"support": s.version} })
+	s.serve(func() map[string]spec.Version { return map[string]spec.Version{"support": s.version} })
 	return s
 }
 
-// open has the runtime serve, and be reached.
-func (s *stage) open(specs func() map[string]spec.Version) {
-	api := httpapi.New(httpapi.Options{Runtime: s.runtime, Access: everybody, Specs: specs, Rate: 1 << 20, Burst: 1 << 20})
+func (s *fixture) serve(specs func() map[string]spec.Version) {
+	api := httpapi.New(httpapi.Options{Runtime: s.runtime, Access: callers, Specs: specs, Rate: 1 << 20, Burst: 1 << 20})
 	clients := gateway.New(gateway.Options{Runtime: s.runtime, Door: api, Specs: specs, Issuer: "https://id.example.com"})
 	api.Mount(gateway.Path, clients)
 	api.Mount(gateway.Metadata, clients)
@@ -143,8 +142,7 @@ func (s *stage) open(specs func() map[string]spec.Version) {
 	})
 }
 
-// last is the records of the newest Run.
-func (s *stage) last() []journal.Record {
+func (s *fixture) lastRecords() []journal.Record {
 	s.Helper()
 	found, err := s.runtime.Runs().List(s.Context(), journal.Query{})
 	if err != nil || len(found) == 0 {
@@ -157,8 +155,7 @@ func (s *stage) last() []journal.Record {
 	return records
 }
 
-// nothingWaits fails where a Run has not ended.
-func (s *stage) nothingWaits() {
+func (s *fixture) checkAllRunsEnded() {
 	s.Helper()
 	found, err := s.runtime.Runs().List(s.Context(), journal.Query{})
 	if err != nil {

@@ -15,27 +15,27 @@ import (
 // offerTimeout limits the wait for the servers' tool lists.
 const offerTimeout = time.Minute
 
-// offered returns what the caller may use of the Spec now.
-func (v *visit) offered(ctx context.Context, previous *offer.Offer) (*offer.Offer, error) {
+// offered returns the Spec's tools that the caller may use now.
+func (v *clientRequest) offered(ctx context.Context, previous *offer.Offer) (*offer.Offer, error) {
 	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 	return v.Runtime.Offer(ctx, v.caller.Scope, v.version, psych.Client{Session: v.upstreamSession()}, previous)
 }
 
-func (v *visit) serverInfo() mcpserver.Object {
+func (v *clientRequest) serverInfo() mcpserver.Object {
 	return mcpserver.Object{"name": "psych", "version": v.version.Hash()[:12]}
 }
 
 // newResult returns the members that the revision requires of a cacheable result. No cache may
 // keep it, because it depends on the caller and on the current policy.
-func (v *visit) newResult() mcpserver.Object {
+func (v *clientRequest) newResult() mcpserver.Object {
 	if !v.stateless {
 		return mcpserver.Object{}
 	}
 	return mcpserver.Object{"ttlMs": 0, "cacheScope": "private", "_meta": mcpserver.Object{mcp.MetaKeyServerInfo: v.serverInfo()}}
 }
 
-func (v *visit) initialize(ctx context.Context, m *mcpserver.Message) (_ []byte, err error) {
+func (v *clientRequest) initialize(ctx context.Context, m *mcpserver.Message) (_ []byte, err error) {
 	var id string
 	client := mcpserver.ParseClient(rawjson.Member(m.Params, "clientInfo"), rawjson.Member(m.Params, "capabilities"))
 	if v.session, id, err = v.sessions.Open(ctx, v.owner(), client); err != nil {
@@ -45,17 +45,17 @@ func (v *visit) initialize(ctx context.Context, m *mcpserver.Message) (_ []byte,
 		v.writer.Header().Set(mcpserver.SessionHeader, id)
 	}
 	requested, _ := rawjson.String(rawjson.Member(m.Params, "protocolVersion"))
-	return v.introduce(ctx, mcpserver.Object{"protocolVersion": mcpserver.Negotiate(requested), "serverInfo": v.serverInfo()})
+	return v.completeHandshake(ctx, mcpserver.Object{"protocolVersion": mcpserver.Negotiate(requested), "serverInfo": v.serverInfo()})
 }
 
-func (v *visit) discover(ctx context.Context) ([]byte, error) {
+func (v *clientRequest) discover(ctx context.Context) ([]byte, error) {
 	result := v.newResult()
 	result["supportedVersions"] = mcpserver.Versions
-	return v.introduce(ctx, result)
+	return v.completeHandshake(ctx, result)
 }
 
-// introduce completes a handshake's result with the capabilities and the servers' instructions.
-func (v *visit) introduce(ctx context.Context, result mcpserver.Object) ([]byte, error) {
+// completeHandshake completes a handshake's result with the capabilities and the servers' instructions.
+func (v *clientRequest) completeHandshake(ctx context.Context, result mcpserver.Object) ([]byte, error) {
 	found, err := v.offered(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (v *visit) introduce(ctx context.Context, result mcpserver.Object) ([]byte,
 	return result.Encode(), nil
 }
 
-func (v *visit) list(ctx context.Context) ([]byte, error) {
+func (v *clientRequest) list(ctx context.Context) ([]byte, error) {
 	found, err := v.offered(ctx, nil)
 	if err != nil {
 		return nil, err

@@ -18,26 +18,25 @@ import (
 )
 
 const (
-	// listenTime is the lifetime of a subscription, and listenEvery the interval at which it polls
-	// the tools.
-	listenTime  = 15 * time.Minute
-	listenEvery = 500 * time.Millisecond
-	// mostListening is how many clients of one caller are looked for at once.
-	mostListening = 32
+	// subscriptionLifetime is how long a subscription lasts, and pollInterval how often it checks for changed
+	// tools.
+	subscriptionLifetime = 15 * time.Minute
+	pollInterval         = 500 * time.Millisecond
+	// maxListeners limits one caller's concurrent subscriptions.
+	maxListeners = 32
 )
 
-// listeners counts the clients that listen.
 type listeners struct {
 	mu    sync.Mutex
 	count map[messages.Scope]int
 }
 
-// join counts one more, until leave is called.
+// join reserves a subscription slot until leave is called.
 func (l *listeners) join(scope messages.Scope) (leave func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.count[scope] >= mostListening {
-		return nil, failure.New(failure.KindBusy, fmt.Sprintf("the caller already has %d listening clients", mostListening), nil)
+	if l.count[scope] >= maxListeners {
+		return nil, failure.New(failure.KindBusy, fmt.Sprintf("the caller already has %d listening clients", maxListeners), nil)
 	}
 	l.count[scope]++
 	return func() {
@@ -50,7 +49,7 @@ func (l *listeners) join(scope messages.Scope) (leave func(), err error) {
 }
 
 // listen serves subscriptions/listen. It returns when the subscription ends.
-func (v *visit) listen(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
+func (v *clientRequest) listen(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
 	wanted := rawjson.Member(m.Params, "notifications")
 	if rawjson.FirstByte(wanted) != '{' {
 		return nil, mcpserver.Errorf(mcpserver.CodeInvalidParams, "notifications must be an object")
@@ -77,16 +76,16 @@ func (v *visit) listen(ctx context.Context, m *mcpserver.Message) ([]byte, error
 }
 
 // watch polls the caller's tools and calls changed after each change.
-func (v *visit) watch(ctx context.Context, last *offer.Offer, changed func()) {
-	ctx, cancel := context.WithTimeout(ctx, listenTime)
+func (v *clientRequest) watch(ctx context.Context, last *offer.Offer, changed func()) {
+	ctx, cancel := context.WithTimeout(ctx, subscriptionLifetime)
 	defer cancel()
-	tick := time.NewTicker(listenEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.ending:
+		case <-v.shutdown:
 			return
 		case <-tick.C:
 		}

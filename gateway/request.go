@@ -16,8 +16,8 @@ import (
 // batchWorkers is the number of a batch's messages that are handled concurrently.
 const batchWorkers = 32
 
-// visit is one authenticated HTTP request.
-type visit struct {
+// clientRequest is one authenticated HTTP request.
+type clientRequest struct {
 	*Gateway
 
 	caller access.Caller
@@ -33,7 +33,7 @@ type visit struct {
 }
 
 // findSpec loads the current Version, and reports whether the caller may use it.
-func (v *visit) findSpec() bool {
+func (v *clientRequest) findSpec() bool {
 	version, ok := v.Runtime.PublishedSpec(v.caller.Scope.Tenant, v.name, v.Specs())
 	if ok {
 		v.version = version
@@ -42,7 +42,7 @@ func (v *visit) findSpec() bool {
 }
 
 // serveHTTP responds, unless it returns an error about the request as a whole.
-func (v *visit) serveHTTP(ctx context.Context) error {
+func (v *clientRequest) serveHTTP(ctx context.Context) error {
 	switch v.request.Method {
 	case http.MethodPost:
 	case http.MethodDelete:
@@ -74,13 +74,13 @@ func (v *visit) serveHTTP(ctx context.Context) error {
 	return nil
 }
 
-func (v *visit) methodNotAllowed() error {
+func (v *clientRequest) methodNotAllowed() error {
 	v.writer.Header().Set("Allow", "POST, DELETE")
 	return &mcpserver.Error{Code: mcpserver.CodeInvalidRequest, Message: "use POST, or DELETE with a session ID", Status: http.StatusMethodNotAllowed}
 }
 
 // handleBatch counts each message as one request against the tenant's rate limit.
-func (v *visit) handleBatch(ctx context.Context, batch []mcpserver.Message) {
+func (v *clientRequest) handleBatch(ctx context.Context, batch []mcpserver.Message) {
 	var workers errgroup.Group
 	workers.SetLimit(batchWorkers)
 	for i, m := range batch {
@@ -97,7 +97,7 @@ func (v *visit) handleBatch(ctx context.Context, batch []mcpserver.Message) {
 	_ = workers.Wait() // each worker responds for itself
 }
 
-func (v *visit) handle(ctx context.Context, m *mcpserver.Message) {
+func (v *clientRequest) handle(ctx context.Context, m *mcpserver.Message) {
 	if !m.IsRequest() {
 		if err := v.deliver(ctx, m); err != nil {
 			v.response.Fail(nil, err)
@@ -117,8 +117,7 @@ func (v *visit) handle(ctx context.Context, m *mcpserver.Message) {
 
 const methodInitialize = "initialize"
 
-// dispatch returns the result object for a request.
-func (v *visit) dispatch(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
+func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
 	if err := m.Validate(v.request.Header); err != nil {
 		return nil, err
 	}

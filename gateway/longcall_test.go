@@ -16,16 +16,15 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// A call takes as long as it takes: the time that a request has to arrive, and its answer to
-// leave, is not the call's.
-func TestACallMayOutlastItsRequest(t *testing.T) {
-	s := newStage(t, []mcptest.Tool{{Name: "wait", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result {
+// The HTTP server's read and write timeouts do not limit a tool call.
+func TestCall_OutlastsHTTPServerTimeouts(t *testing.T) {
+	s := newFixture(t, []mcptest.Tool{{Name: "wait", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result {
 		time.Sleep(3 * time.Second)
 		return mcptest.Text("waited")
 	}}})
 	specs := func() map[string]spec.Version { return map[string]spec.Version{"support": s.version} }
 	impatient := httptest.NewUnstartedServer(gateway.New(gateway.Options{
-		Runtime: s.runtime, Specs: specs, Door: httpapi.New(httpapi.Options{Runtime: s.runtime, Access: everybody, Specs: specs}),
+		Runtime: s.runtime, Specs: specs, Door: httpapi.New(httpapi.Options{Runtime: s.runtime, Access: callers, Specs: specs}),
 	}))
 	impatient.Config.ReadTimeout, impatient.Config.WriteTimeout = 2*time.Second, 2*time.Second
 	impatient.Start()
@@ -39,10 +38,9 @@ func TestACallMayOutlastItsRequest(t *testing.T) {
 	http.DefaultTransport.(*http.Transport).CloseIdleConnections()
 }
 
-// A client that gives up has its call called off.
-func TestAClientThatGivesUpHasItsCallCalledOff(t *testing.T) {
+func TestCall_IsCancelledWithClientRequest(t *testing.T) {
 	begun, ended := make(chan struct{}), make(chan struct{})
-	s := newStage(t, []mcptest.Tool{{Name: "wait", Annotations: `{"readOnlyHint":true}`, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
+	s := newFixture(t, []mcptest.Tool{{Name: "wait", Annotations: `{"readOnlyHint":true}`, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
 		close(begun)
 		<-ctx.Done()
 		close(ended)
@@ -55,15 +53,15 @@ func TestAClientThatGivesUpHasItsCallCalledOff(t *testing.T) {
 		giveUp()
 	}()
 	if result, err := session.CallTool(ctx, &mcp.CallToolParams{Name: "shop__wait"}); err == nil {
-		t.Errorf("the client is told %s", written(result).Raw)
+		t.Errorf("the client got %s", asJSON(result).Raw)
 	}
 	select {
 	case <-ended:
 	case <-time.After(20 * time.Second):
-		t.Fatal("the call goes on")
+		t.Fatal("the call was not cancelled")
 	}
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		records := s.last()
+		records := s.lastRecords()
 		if end, ok := records[len(records)-1].Entry.(journal.RunFinished); ok {
 			if end.State != journal.StateAborted {
 				t.Errorf("the run ended %+v", end)
@@ -71,7 +69,7 @@ func TestAClientThatGivesUpHasItsCallCalledOff(t *testing.T) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the run goes on")
+			t.Fatal("the Run did not finish")
 		}
 	}
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// one is a model that asks for one call at once, and then ends.
-type one struct{}
+// singleCallModel requests one tool call and then finishes.
+type singleCallModel struct{}
 
-func (one) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (singleCallModel) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	if len(request.Messages) == 1 {
 		return model.Response{ToolCalls: []model.ToolCall{{ID: "c", Name: "shop__find", Arguments: `{"what":"x"}`}}}, nil
 	}
 	return model.Response{Text: "done"}, nil
 }
 
-// BenchmarkCall makes the same call by a Run, whose model costs nothing, by a client of the
-// runtime, and by one of the gateway.
+// BenchmarkCall makes the same call from a Run with a zero-cost model, from a direct client of the runtime,
+// and through the gateway.
 func BenchmarkCall(b *testing.B) {
-	s := newStage(b, theShop(), func(options *psych.Options, _ *spec.Spec) { options.Model = psych.UseModel(one{}) })
-	scope, version := everybody["token-of-ann"].Scope, s.version
+	s := newFixture(b, shopTools(), func(options *psych.Options, _ *spec.Spec) { options.Model = psych.UseModel(singleCallModel{}) })
+	scope, version := callers["token-of-ann"].Scope, s.version
 	wait := func(b *testing.B, options ...psych.StartOption) {
 		run, err := s.runtime.Start(b.Context(), scope, version, "x", options...)
 		if err != nil {
@@ -62,7 +62,7 @@ func BenchmarkCall(b *testing.B) {
 			}
 		})
 	}
-	b.Run("a look at what is offered", func(b *testing.B) {
+	b.Run("Offer", func(b *testing.B) {
 		var offered *offer.Offer
 		for b.Loop() {
 			var err error
