@@ -17,8 +17,8 @@ type Connection struct {
 	// Revision is the negotiated protocol revision; "" before the first.
 	Revision string `json:"revision"`
 	Tools    int    `json:"tools"`
-	// CatalogueAgeMS is how old the tool list is and CatalogueTTLMS how long it is fresh;
-	// both 0 without one.
+	// CatalogueAgeMS is the age of the cached tool list and CatalogueTTLMS its time to live. Both are 0 if no
+	// list is cached.
 	CatalogueAgeMS int64 `json:"catalogue_age_ms"`
 	CatalogueTTLMS int64 `json:"catalogue_ttl_ms"`
 	// Breaker is closed, half-open or open.
@@ -34,7 +34,7 @@ type Connection struct {
 
 // ConnectionOf converts a connection's status.
 func ConnectionOf(one psych.Connection) Connection {
-	_, shown := shownURL(one.URL)
+	_, shown := displayURL(one.URL)
 	return Connection{
 		ID: one.ID, Scope: one.Scope, Server: one.Server, URL: shown, Transport: string(one.Transport), State: one.State,
 		Revision: one.Revision, Tools: one.Tools, CatalogueAgeMS: one.CatalogueAge.Milliseconds(), CatalogueTTLMS: one.CatalogueTTL.Milliseconds(),

@@ -19,7 +19,6 @@ type Grant struct {
 	ValidUntil *time.Time `json:"valid_until"`
 }
 
-// grantOf is nil for none.
 func grantOf(grant *psych.Grant) *Grant {
 	if grant == nil {
 		return nil

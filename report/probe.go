@@ -30,23 +30,22 @@ type Tool struct {
 
 // ProbeOf converts the result of [psych.Runtime.Probe].
 func ProbeOf(target psych.ProbeTarget, found psych.ProbeReport, err error) Probe {
-	host, shown := shownURL(target.URL)
-	told := Probe{
+	host, shown := displayURL(target.URL)
+	probe := Probe{
 		OK: err == nil, Server: host, URL: shown, ProtocolVersion: found.ProtocolVersion,
 		ToolCount: len(found.Tools), Tools: make([]Tool, len(found.Tools)), Grant: grantOf(found.Grant),
 	}
 	for i, tool := range found.Tools {
-		told.Tools[i] = Tool{tool.GetName(), tool.GetDescription(), tool.GetClass()}
+		probe.Tools[i] = Tool{tool.GetName(), tool.GetDescription(), tool.GetClass()}
 	}
 	if err != nil {
-		told.Error = &journal.Error{Kind: failure.KindOf(err), Message: err.Error()}
+		probe.Error = &journal.Error{Kind: failure.KindOf(err), Message: err.Error()}
 	}
-	return told
+	return probe
 }
 
-// shownURL is a URL's host, and the URL without its query, which may hold what is nobody's
-// business.
-func shownURL(raw string) (host, shown string) {
+// displayURL returns a URL's host, and the URL without its query, which may hold secrets.
+func displayURL(raw string) (host, shown string) {
 	parsed, err := url.Parse(raw)
 	if err != nil || parsed.Scheme == "stdio" {
 		return raw, raw

@@ -23,7 +23,7 @@ func ServersOf(definition spec.Spec) []Server {
 		if err != nil {
 			url = one.URL
 		}
-		_, shown := shownURL(url)
+		_, shown := displayURL(url)
 		servers[i] = Server{Name: one.Name, URL: shown, Person: one.OAuth != nil && one.OAuth.Grant == spec.GrantAuthorizationCode}
 	}
 	return servers

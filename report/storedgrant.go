@@ -24,7 +24,7 @@ type StoredGrant struct {
 func StoredGrantOf(one psych.StoredGrant) StoredGrant {
 	shown := StoredGrant{ID: one.ID, Scope: one.Scope, Unreadable: one.Unreadable, Issuer: one.Issuer, Scopes: append([]string{}, one.Scopes...)}
 	if strings.Contains(one.URL, "://") {
-		_, shown.URL = shownURL(one.URL)
+		_, shown.URL = displayURL(one.URL)
 	}
 	if !one.ValidUntil.IsZero() {
 		shown.ValidUntil = new(one.ValidUntil.UTC().Truncate(time.Second))
