@@ -40,15 +40,15 @@ func commandGroup(name, short string, commands ...*cobra.Command) *cobra.Command
 
 // adminAction returns a command that takes exactly the arguments in its usage line.
 func (p *program) adminAction(use, short string, do func(context.Context, admin.Client, []string) error) *cobra.Command {
-	var place place
+	var common commonFlags
 	cmd := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
 		// An extra argument is not quoted, because it may be a secret.
 		if want := len(strings.Fields(use)) - 1; len(args) != want {
-			return wrong(fmt.Sprintf("got %d arguments instead of %d; usage: %s", len(args), want, cmd.UseLine()), nil)
+			return usageError(fmt.Sprintf("got %d arguments instead of %d; usage: %s", len(args), want, cmd.UseLine()), nil)
 		}
-		file := configOrDefault(place.config)
+		file := configOrDefault(common.config)
 		if file == "" {
-			return wrong("--config is missing: give the configuration file", nil)
+			return usageError("--config is missing: give the configuration file", nil)
 		}
 		d, options, err := p.load(file)
 		if err != nil {
@@ -61,7 +61,7 @@ func (p *program) adminAction(use, short string, do func(context.Context, admin.
 		defer rt.Shutdown()
 		return do(cmd.Context(), client.As(commandCaller()), args)
 	}}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
@@ -71,7 +71,7 @@ func (p *program) adminWrite(use, short string, do func(ctx context.Context, c a
 	cmd := p.adminAction(use, short, func(ctx context.Context, c admin.Client, args []string) error {
 		result, err := do(ctx, c, args, etag)
 		if errors.Is(err, admin.ErrETagRequired) {
-			return wrong("changing an existing entry needs --if-match with its etag, or --if-match '*' for any", err)
+			return usageError("changing an existing entry needs --if-match with its etag, or --if-match '*' for any", err)
 		}
 		return p.printAdmin(result, err)
 	})

@@ -97,7 +97,7 @@ func (p *program) adminTokens() *cobra.Command {
 		scope, scopeErr := messages.ParseScope(args[0])
 		expiry, expiryErr := registry.ParseExpiry(expiresIn, expiresAt)
 		if err := cmp.Or(scopeErr, expiryErr); err != nil {
-			return wrong(err.Error(), err)
+			return usageError(err.Error(), err)
 		}
 		token := admin.Token{Name: name, Principal: scope.Principal, ExpiresAt: expiry}
 		for _, role := range roles {

@@ -10,14 +10,13 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// readAttachments reads the files that --attach names.
 func readAttachments(paths []string) ([]model.Part, error) {
 	var parts []model.Part
 	remaining := content.MaxUploadBytes
 	for _, path := range paths {
 		part, err := readAttachment(path, remaining)
 		if err != nil {
-			return nil, wrong(fmt.Sprintf("cannot attach %s: %v", path, err), err)
+			return nil, usageError(fmt.Sprintf("cannot attach %s: %v", path, err), err)
 		}
 		parts, remaining = append(parts, part), remaining-len(part.Data)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func (p *program) backupCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	cmd := &cobra.Command{
 		Use:   "backup DIRECTORY",
 		Short: "Copy the SQLite journal and token store",
@@ -22,9 +22,9 @@ stores are only read, and never migrated. For PostgreSQL, use pg_dump instead.
 To restore, stop every process, move each database away together with its -wal and -shm
 files, and put the copy in its place. See docs/data.md.`,
 		Example: "  runtime backup backups/monday --config runtime.yaml",
-		Args:    one("DIRECTORY"),
+		Args:    exactlyOne("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := deployment.Load(configOrDefault(place.config))
+			d, err := deployment.Load(configOrDefault(common.config))
 			if err != nil {
 				return err
 			}
@@ -39,6 +39,6 @@ files, and put the copy in its place. See docs/data.md.`,
 			return nil
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }

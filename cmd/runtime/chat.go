@@ -22,7 +22,7 @@ import (
 )
 
 func (p *program) chatCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	session := &chat.Session{ReadFiles: readAttachments}
 	cmd := &cobra.Command{
 		Use:   "chat [SPEC]",
@@ -34,21 +34,21 @@ agent.yaml and runtime.yaml. The conversation is kept only if a store is configu
 ` + chat.Help,
 		Example:           `  runtime chat support.yaml --config runtime.yaml --scope acme/ann`,
 		Args:              specOrDefault,
-		ValidArgsFunction: documents,
+		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if session.Scope, err = messages.ParseScope(place.scope); err != nil {
+			if session.Scope, err = messages.ParseScope(common.scope); err != nil {
 				return err
 			}
-			if session.Version, err = deployment.ReadSpec(place.selectSpec(args)); err != nil {
+			if session.Version, err = deployment.ReadSpec(common.selectSpec(args)); err != nil {
 				return err
 			}
 			session.By = cmp.Or(session.By, session.Scope.Principal, os.Getenv("USER"), "chat")
-			return p.chat(cmd.Context(), configOrDefault(place.config), session)
+			return p.chat(cmd.Context(), configOrDefault(common.config), session)
 		},
 	}
 	cmd.Flags().StringVar(&session.LastRun, "continue", "", "continue the conversation after the Run with this `ID`")
 	cmd.Flags().StringVar(&session.By, "by", "", "the `NAME` recorded with decisions (default: the principal, or $USER)")
-	place.flags(cmd)
+	common.flags(cmd)
 	p.consentFlag(cmd)
 	return cmd
 }
@@ -81,7 +81,7 @@ func (p *program) chat(ctx context.Context, file string, session *chat.Session) 
 			return err
 		}
 	}
-	session.Runtime, session.Prompt = rt.Runtime, terminal.NewPrompt(p.in, p.errs, inputLimit)
+	session.Runtime, session.Prompt = rt.Runtime, terminal.NewPrompt(p.in, p.errs, maxInput)
 	session.Screen = chat.Screen{Text: p.out, Notes: p.err, Status: p.live, Color: terminal.ColorFor(p.errs), Width: p.width}
 	if session.Prompt.Interactive() {
 		fmt.Fprintf(p.err, "Chatting with %s. Type /help for commands, or Ctrl-D to leave.\n", terminal.Printable(session.Version.Spec().Name))
@@ -91,7 +91,7 @@ func (p *program) chat(ctx context.Context, file string, session *chat.Session) 
 		p.note("to return to this conversation, add --continue %s", session.LastRun)
 	}
 	if err != nil {
-		return &failed{err}
+		return &workError{err}
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func (p *program) checkCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	cmd := &cobra.Command{
 		Use:   "check [FILE|DIRECTORY]...",
 		Short: "Validate Specs and configurations offline",
@@ -27,16 +27,16 @@ without failing the check.`,
   runtime check specs/ --config runtime.yaml
   runtime check runtime.yaml`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 && place.config == "" {
+			if len(args) == 0 && common.config == "" {
 				if err := specOrDefault(cmd, args); err != nil {
 					return err
 				}
-				args = []string{place.selectSpec(args)}
+				args = []string{common.selectSpec(args)}
 			}
-			return p.printCheck(preflight.Check(args, place.config))
+			return p.printCheck(preflight.Check(args, common.config))
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
@@ -61,7 +61,7 @@ func (p *program) printCheck(report preflight.Report) error {
 		case result.Err != nil:
 			invalid = append(invalid, result.Err)
 		case len(result.Conflicts) > 0:
-			problems = append(problems, &failed{errors.New(prefix + strings.Join(result.Conflicts, "; "))})
+			problems = append(problems, &workError{errors.New(prefix + strings.Join(result.Conflicts, "; "))})
 		case !report.SingleSpec:
 			fmt.Fprintf(p.out, "%s  %s\n", cmp.Or(result.Version, "ok"), terminal.Printable(result.Path))
 		case result.Version != "" && len(invalid) == 0:

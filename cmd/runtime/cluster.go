@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
-// nodeFlags is what differs between the nodes of one configuration.
+// nodeFlags holds the settings that differ between nodes that share a configuration.
 type nodeFlags struct{ node, listen, advertise, control string }
 
 func (f *nodeFlags) add(cmd *cobra.Command) {
@@ -28,18 +28,16 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.control, "control", "", "serve the control endpoint on `HOST:PORT`; overrides cluster.control")
 }
 
-// any reports whether one of the flags was given.
 func (f nodeFlags) any() bool { return f != nodeFlags{} }
 
-// apply puts the flags in the place of what the configuration says, and the machine's name
-// where nothing is said.
+// apply overrides the configuration with the flags. The node name defaults to the host name.
 func (f nodeFlags) apply(c config.Cluster) (config.Cluster, error) {
 	c.Node, c.Listen = cmp.Or(f.node, c.Node), cmp.Or(f.listen, c.Listen)
 	c.Advertise, c.Control = cmp.Or(f.advertise, c.Advertise), cmp.Or(f.control, c.Control)
 	if c.Node == "" {
 		name, err := os.Hostname()
 		if err != nil {
-			return c, wrong("cannot determine the host name; pass --node", err)
+			return c, usageError("cannot determine the host name; pass --node", err)
 		}
 		c.Node = name
 	}
@@ -64,7 +62,7 @@ func (p *program) clusterCommand() *cobra.Command {
 }
 
 func (p *program) clusterListCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "ls --config FILE",
@@ -76,43 +74,43 @@ in the configuration. A node that does not respond is shown as unreachable, with
 		Example: "  runtime cluster ls --config runtime.yaml\n  runtime cluster ls --config runtime.yaml --json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := place.cluster()
+			d, err := common.cluster()
 			if err != nil {
 				return err
 			}
 			return p.listCluster(cmd.Context(), d, asJSON)
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
 func (p *program) clusterDrainCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	cmd := &cobra.Command{
 		Use:   "drain NODE --config FILE",
 		Short: "Move a node's work to the other nodes",
 		Long: `Drain a node: it stops accepting work, waits for calls in flight, and hands over its
 Runs and connections. The process keeps running, and can then be stopped safely.`,
 		Example: "  runtime cluster drain n2 --config runtime.yaml",
-		Args:    one("the name of the node"),
+		Args:    exactlyOne("the name of the node"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := place.cluster()
+			d, err := common.cluster()
 			if err != nil {
 				return err
 			}
 			return p.drainNode(cmd.Context(), d, args[0])
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
-// cluster reads the configuration of a cluster.
-func (p *place) cluster() (*deployment.Deployment, error) {
+// cluster loads the configuration, which must have a cluster section.
+func (p *commonFlags) cluster() (*deployment.Deployment, error) {
 	if p.config == "" {
-		return nil, wrong("--config is missing: give the configuration file", nil)
+		return nil, usageError("--config is missing: give the configuration file", nil)
 	}
 	d, err := deployment.Load(p.config)
 	if err != nil {
@@ -130,11 +128,11 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, asJ
 		return err
 	}
 	nodes := make([]control.Member, len(members))
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for i, one := range members {
-		asking.Go(func() { nodes[i] = d.NodeStatus(ctx, one) })
+		queries.Go(func() { nodes[i] = d.NodeStatus(ctx, one) })
 	}
-	asking.Wait()
+	queries.Wait()
 	if asJSON {
 		return p.printJSON(control.Cluster{Nodes: nodes})
 	}
@@ -147,7 +145,7 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, asJ
 	for _, node := range nodes {
 		connections, runs := fmt.Sprint(node.Connections), fmt.Sprint(node.Runs)
 		if node.State == control.StateUnreachable {
-			connections, runs = "-", "-" // nobody has counted
+			connections, runs = "-", "-" // the counts are unknown
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n", terminal.Printable(node.Name), node.Epoch, node.State, terminal.Printable(node.Address),
 			connections, runs, node.Joined.UTC().Format(time.RFC3339))
@@ -182,10 +180,10 @@ func (p *program) drainNode(ctx context.Context, d *deployment.Deployment, name 
 		}
 		defer client.Close()
 		if err := client.Drain(ctx); err != nil {
-			return &failed{err}
+			return &workError{err}
 		}
 		p.note("the node %s has drained", name)
 		return nil
 	}
-	return &failed{fmt.Errorf("node %s is not a cluster member; runtime cluster ls lists the members", name)}
+	return &workError{fmt.Errorf("node %s is not a cluster member; runtime cluster ls lists the members", name)}
 }

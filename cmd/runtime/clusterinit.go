@@ -29,14 +29,14 @@ command again with the same directory to add nodes.`,
 			nodes, err := nodecert.ParseNodes(args)
 			switch {
 			case err != nil:
-				return wrong(err.Error(), err)
+				return usageError(err.Error(), err)
 			case len(nodes) == 0:
-				return wrong("name at least one node, such as n1=n1.example.com", nil)
+				return usageError("name at least one node, such as n1=n1.example.com", nil)
 			case days < 1 || days > nodecert.MaxDays:
-				return wrong(fmt.Sprintf("--days must be from 1 to %d", nodecert.MaxDays), nil)
+				return usageError(fmt.Sprintf("--days must be from 1 to %d", nodecert.MaxDays), nil)
 			}
 			if err := nodecert.Directory(dir).Issue(nodes, days, renew); err != nil {
-				return wrong(err.Error(), err)
+				return usageError(err.Error(), err)
 			}
 			_, err = fmt.Fprintf(p.out, `Issued %s in %s. Keep ca-key.pem off the nodes.
 Give each node ca.pem and its own two files, set NODE in its environment, and configure:

@@ -11,23 +11,20 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
-// consentTime is how long a person has to authorize a server where the command line
-// does not say.
-const consentTime = 5 * time.Minute
+const defaultConsentTimeout = 5 * time.Minute
 
-// consentFlag is of the commands that ask persons.
 func (p *program) consentFlag(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&p.patience, "consent-timeout", consentTime, "on a terminal, how long to wait for you to authorize a server")
+	cmd.Flags().DurationVar(&p.consentTimeout, "consent-timeout", defaultConsentTimeout, "on a terminal, how long to wait for you to authorize a server")
 	_ = cmd.RegisterFlagCompletionFunc("consent-timeout", cobra.NoFileCompletions)
 }
 
-// redirect asks the person who reads standard error.
+// redirect returns a redirect that prints the authorization URL to standard error.
 func (p *program) redirect() psych.AuthorizationRedirect {
 	return &loopback.Redirect{
-		Patience: p.patience,
+		Patience: p.consentTimeout,
 		Show: func(about psych.Authorization, authorizationURL string) error {
 			_, err := fmt.Fprintf(p.err, "%s requests your authorization for %s. Open this URL in a browser on this machine within %s:\n\n  %s\n\n",
-				terminal.Printable(about.Issuer), terminal.Printable(about.URL), p.patience, terminal.Printable(authorizationURL))
+				terminal.Printable(about.Issuer), terminal.Printable(about.URL), p.consentTimeout, terminal.Printable(authorizationURL))
 			return err
 		},
 		Told: func(about psych.Authorization, outcome error) {

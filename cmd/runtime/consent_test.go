@@ -19,8 +19,8 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// readScreen is a terminal that a person reads. Each URL that is shown goes to them once.
-type readScreen struct {
+// fakeTerminal records output and sends each displayed URL to pages.
+type fakeTerminal struct {
 	mu    sync.Mutex
 	text  bytes.Buffer
 	pages chan string
@@ -28,7 +28,7 @@ type readScreen struct {
 
 var shownURL = regexp.MustCompile(`(?m)^  (http\S+)$`)
 
-func (s *readScreen) Write(written []byte) (int, error) {
+func (s *fakeTerminal) Write(written []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if found := shownURL.FindSubmatch(written); found != nil {
@@ -37,15 +37,15 @@ func (s *readScreen) Write(written []byte) (int, error) {
 	return s.text.Write(written)
 }
 
-func (s *readScreen) String() string {
+func (s *fakeTerminal) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
 }
 
-// atATerminal runs a command line as on a terminal, and returns its exit code.
-func atATerminal(out io.Writer, errs *readScreen, args ...string) int {
-	p := &program{in: strings.NewReader(""), out: out, errs: errs, err: errs, width: func() int { return 80 }, asks: true}
+// runInteractive runs a command line as if on a terminal, and returns its exit code.
+func runInteractive(out io.Writer, errs *fakeTerminal, args ...string) int {
+	p := &program{in: strings.NewReader(""), out: out, errs: errs, err: errs, width: func() int { return 80 }, interactive: true}
 	root := p.root()
 	root.SetArgs(args)
 	err := root.Execute()
@@ -56,9 +56,9 @@ func atATerminal(out io.Writer, errs *readScreen, args ...string) int {
 	return exitCode(err)
 }
 
-// A person at a terminal is shown the page, comes back to a port of this machine, and
-// the command goes on; the next command needs nobody.
-func TestAPersonAtATerminalAuthorizesAServer(t *testing.T) {
+// The command shows the authorization URL, receives the callback on loopback, and continues. The next command
+// reuses the grant.
+func TestConsent_AuthorizesServerOnTerminal(t *testing.T) {
 	authorization := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
 	server := mcptest.NewServer(t, mcptest.Tools(orderTools()...), mcptest.Protected(authorization, mcptest.Protection{}))
 	model := parrot(t)
@@ -76,7 +76,7 @@ func TestAPersonAtATerminalAuthorizesAServer(t *testing.T) {
 	deployed := write("runtime.yaml", "model: {base_url: '"+model.URL()+"'}\nsecrets: {file: secrets.yaml, token_key: tokens}\n"+
 		"token_store: sqlite:tokens.db\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n")
 	ann := mcptest.Person{Name: "ann"}
-	errs := &readScreen{pages: make(chan string, 10)}
+	errs := &fakeTerminal{pages: make(chan string, 10)}
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
@@ -99,20 +99,20 @@ func TestAPersonAtATerminalAuthorizesAServer(t *testing.T) {
 		_ = response.Body.Close()
 	}()
 	var out bytes.Buffer
-	code := atATerminal(&out, errs, "probe", server.URL(), "--spec", settings, "--config", deployed, "--json")
+	code := runInteractive(&out, errs, "probe", server.URL(), "--spec", settings, "--config", deployed, "--json")
 	if code != exitDone || !gjson.Get(out.String(), "ok").Bool() || gjson.Get(out.String(), "grant.state").String() != "valid" {
 		t.Fatalf("the probe ended with %d: %s\n%s", code, out.String(), errs)
 	}
 	<-gone
 	if !strings.Contains(errs.String(), authorization.Issuer()+" requests your authorization for "+server.URL()) ||
 		!strings.Contains(errs.String(), server.URL()+" is authorized") {
-		t.Errorf("the person read %s", errs)
+		t.Errorf("stderr = %s", errs)
 	}
 	if strings.Contains(out.String(), "/authorize") {
 		t.Errorf("the authorization URL is in the output: %s", out.String())
 	}
 	out.Reset()
-	code = atATerminal(&out, errs, "run", settings, "--config", deployed, "--input", `call records__find_order {"order":7}`)
+	code = runInteractive(&out, errs, "run", settings, "--config", deployed, "--input", `call records__find_order {"order":7}`)
 	if code != exitDone || !strings.Contains(out.String(), "a teapot") {
 		t.Errorf("the run ended with %d: %s\n%s", code, out.String(), errs)
 	}
@@ -127,8 +127,7 @@ func TestAPersonAtATerminalAuthorizesAServer(t *testing.T) {
 	}
 }
 
-// A person who does not come back is told so, and what can be done.
-func TestAPersonWhoDoesNotAuthorizeInTime(t *testing.T) {
+func TestConsent_TimesOut(t *testing.T) {
 	authorization := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
 	server := mcptest.NewServer(t, mcptest.Protected(authorization, mcptest.Protection{}))
 	folder := t.TempDir()
@@ -141,9 +140,9 @@ func TestAPersonWhoDoesNotAuthorizeInTime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	errs := &readScreen{pages: make(chan string, 10)}
+	errs := &fakeTerminal{pages: make(chan string, 10)}
 	patience := 300 * time.Millisecond
-	code := atATerminal(io.Discard, errs, "probe", server.URL(), "--spec", settings, "--config", deployed, "--consent-timeout", patience.String())
+	code := runInteractive(io.Discard, errs, "probe", server.URL(), "--spec", settings, "--config", deployed, "--consent-timeout", patience.String())
 	if last := strings.TrimSpace(errs.String()[strings.LastIndex(strings.TrimSpace(errs.String()), "\n")+1:]); code != exitFailed ||
 		!strings.HasPrefix(last, "runtime: authorization for server") || !strings.HasSuffix(last, "timed out; authorize again") {
 		t.Errorf("the probe ended with %d: %s", code, errs)

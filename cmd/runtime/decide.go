@@ -11,14 +11,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 )
 
-// decision is what the commands that decide have in common.
+// decision holds the flags shared by approve, deny, answer and cancel.
 type decision struct {
-	place    place
+	common   commonFlags
 	call, by string
 	seen     int64
 }
 
-// options are those of the decision.
 func (d *decision) options() []psych.DecisionOption {
 	return []psych.DecisionOption{psych.Seen(d.seen)}
 }
@@ -31,19 +30,19 @@ func (d *decision) flags(cmd *cobra.Command) {
 
 func (d *decision) byFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&d.by, "by", "", "your `NAME`, which is recorded")
-	d.place.configFlag(cmd)
+	d.common.configFlag(cmd)
 }
 
-// decide has somebody with a name decide.
-func (p *program) decide(ctx context.Context, d decision, told string, decide func(psych.Runs) error) error {
+// decide requires --by, runs decide, and prints confirmation if it succeeds.
+func (p *program) decide(ctx context.Context, d decision, confirmation string, decide func(psych.Runs) error) error {
 	if d.by == "" {
-		return wrong("--by is missing: give your name, which is recorded with the decision", nil)
+		return usageError("--by is missing: give your name, which is recorded with the decision", nil)
 	}
-	return withRuns(ctx, d.place.config, func(runs psych.Runs) error {
+	return withRuns(ctx, d.common.config, func(runs psych.Runs) error {
 		if err := decide(runs); err != nil {
-			return &failed{err}
+			return &workError{err}
 		}
-		p.note("%s", told)
+		p.note("%s", confirmation)
 		return nil
 	})
 }
@@ -53,9 +52,9 @@ func (p *program) approveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "approve ID --by NAME",
 		Short: "Approve a held call",
-		Args:  one("ID"),
+		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.decide(cmd.Context(), d, "approved; a serving process will continue the run, or use: runtime runs resume "+args[0]+with(d.place.config),
+			return p.decide(cmd.Context(), d, "approved; a serving process will continue the run, or use: runtime runs resume "+args[0]+configSuffix(d.common.config),
 				func(runs psych.Runs) error { return runs.Approve(cmd.Context(), args[0], d.call, d.by, d.options()...) })
 		},
 	}
@@ -69,9 +68,9 @@ func (p *program) denyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "deny ID --by NAME",
 		Short: "Deny a held call",
-		Args:  one("ID"),
+		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.decide(cmd.Context(), d, "denied; a serving process will continue the run, or use: runtime runs resume "+args[0]+with(d.place.config),
+			return p.decide(cmd.Context(), d, "denied; a serving process will continue the run, or use: runtime runs resume "+args[0]+configSuffix(d.common.config),
 				func(runs psych.Runs) error {
 					return runs.Deny(cmd.Context(), args[0], d.call, d.by, why, d.options()...)
 				})
@@ -95,16 +94,16 @@ requests. The answer is a JSON object with one member per request:
   {"login": {"action": "accept", "content": {"name": "octocat"}}, "page": {"action": "accept"}}
 
 An action is accept, decline or cancel; accept a URL request without content.`,
-		Args: one("ID"),
+		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if decline == (answer != "") {
-				return wrong("give either --json ANSWER or --decline", nil)
+				return usageError("give either --json ANSWER or --decline", nil)
 			}
 			given, err := p.inputOf(cmd.Context(), answer)
 			if err != nil && !decline {
 				return err
 			}
-			return p.decide(cmd.Context(), d, "answered; a serving process will continue the run, or use: runtime runs resume "+args[0]+with(d.place.config),
+			return p.decide(cmd.Context(), d, "answered; a serving process will continue the run, or use: runtime runs resume "+args[0]+configSuffix(d.common.config),
 				func(runs psych.Runs) error {
 					if decline {
 						return runs.Decline(cmd.Context(), args[0], d.call, d.by, d.options()...)
@@ -124,7 +123,7 @@ func (p *program) cancelCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel ID --by NAME",
 		Short: "Cancel a Run",
-		Args:  one("ID"),
+		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return p.decide(cmd.Context(), d, "cancellation requested",
 				func(runs psych.Runs) error { return runs.Cancel(cmd.Context(), args[0], d.by) })
@@ -134,11 +133,11 @@ func (p *program) cancelCommand() *cobra.Command {
 	return cmd
 }
 
-// patienceUntold is for how long a command waits for another process without a word.
-const patienceUntold = time.Second
+// resumeNoticeDelay is how long resume waits for another process before it tells the user.
+const resumeNoticeDelay = time.Second
 
 func (p *program) resumeCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "resume ID",
@@ -146,26 +145,26 @@ func (p *program) resumeCommand() *cobra.Command {
 		Long: `Continue a Run in this process: after a decision, to authorize a server, or because
 its process died. If another process owns the Run, resume waits up to one lease period
 (10 seconds) and fails if that process is still alive.`,
-		Args: one("ID"),
+		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			place.config = configOrDefault(place.config)
-			rt, err := p.startWorker(ctx, place.config, (*deployment.Deployment).KnownRecords)
+			common.config = configOrDefault(common.config)
+			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords)
 			if err != nil {
 				return err
 			}
 			defer rt.Shutdown()
-			return p.drive(asJSON, place.config, func(options ...psych.StartOption) (*psych.Run, error) {
-				told := time.AfterFunc(patienceUntold, func() {
+			return p.runToCompletion(asJSON, common.config, func(options ...psych.StartOption) (*psych.Run, error) {
+				confirmation := time.AfterFunc(resumeNoticeDelay, func() {
 					p.note("another process owns this run; waiting for its lease to expire")
 				})
-				defer told.Stop()
+				defer confirmation.Stop()
 				return rt.Resume(ctx, args[0], options...)
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record as JSON")
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	p.consentFlag(cmd)
 	return cmd
 }

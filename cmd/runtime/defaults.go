@@ -20,17 +20,17 @@ const defaultInput = "What can you do?"
 // specOrDefault accepts one Spec, or none in a directory that "runtime init" has set up.
 func specOrDefault(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return one("SPEC")(cmd, args)
+		return exactlyOne("SPEC")(cmd, args)
 	}
 	if _, err := os.Stat(scaffold.SpecFile); err != nil {
-		return wrong("SPEC is missing: pass a file, or create "+scaffold.SpecFile+" with: runtime init", err)
+		return usageError("SPEC is missing: pass a file, or create "+scaffold.SpecFile+" with: runtime init", err)
 	}
 	return nil
 }
 
 // selectSpec returns the Spec's path. If none was passed, it selects the default Spec and
 // the default configuration.
-func (p *place) selectSpec(args []string) string {
+func (p *commonFlags) selectSpec(args []string) string {
 	if len(args) > 0 {
 		return args[0]
 	}

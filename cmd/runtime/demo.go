@@ -34,10 +34,10 @@ interrupted. It prints the URL and a token, and deletes its data on exit.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if port != 0 && !console {
-				return wrong("--port requires --console", nil)
+				return usageError("--port requires --console", nil)
 			}
 			if address != "" {
-				return p.openedDesk(cmd.Context(), address)
+				return p.serveDesk(cmd.Context(), address)
 			}
 			logger, err := p.logger()
 			if err != nil {
@@ -72,11 +72,11 @@ func (p *program) printConsole(url string, token secret.Text) {
 	fmt.Fprintf(p.out, "Console: %s\nToken:   %s\n\nOpen the console and sign in with the token. Press Ctrl+C to stop.\n", url, token.Reveal())
 }
 
-// openedDesk is the demo's MCP server for whoever wants to try something with it.
-func (p *program) openedDesk(ctx context.Context, address string) error {
+// serveDesk serves only the demo's MCP server, until ctx is done.
+func (p *program) serveDesk(ctx context.Context, address string) error {
 	desk, err := demo.OpenDesk(ctx, address)
 	if err != nil {
-		return &failed{err}
+		return &workError{err}
 	}
 	defer desk.Close()
 	p.note("the demo's MCP server is at %s, with the tokens token-of-acme and token-of-globex", desk.URL())

@@ -14,23 +14,22 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// diagnosis is whether this machine can do what a deployment asks of it.
 type diagnosis struct {
 	OK bool `json:"ok"`
-	// Sandbox is what the model's programs need, to the first thing that is missing.
-	Sandbox []diagnosed `json:"sandbox,omitempty"`
+	// Sandbox lists the steps of a sandbox check, up to the first that failed.
+	Sandbox []diagnosisStep `json:"sandbox,omitempty"`
 	// Model lists the steps of a model check, up to the first that failed.
-	Model []diagnosed `json:"model,omitempty"`
+	Model []diagnosisStep `json:"model,omitempty"`
 }
 
-type diagnosed struct {
+type diagnosisStep struct {
 	What string `json:"what"`
 	OK   bool   `json:"ok"`
 	Text string `json:"text"`
 }
 
 func (p *program) doctorCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var asJSON bool
 	var selected spec.Model
 	cmd := &cobra.Command{
@@ -51,18 +50,18 @@ The command reports the first failed step and exits with status 1.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case selected.Model != "":
-				return p.doctorModel(cmd.Context(), place, selected, asJSON)
+				return p.doctorModel(cmd.Context(), common, selected, asJSON)
 			case slices.ContainsFunc([]string{"model", "endpoint", "scope"}, cmd.Flags().Changed):
-				return wrong("checking an endpoint requires a model ID, as in --model gpt-5", nil)
+				return usageError("checking an endpoint requires a model ID, as in --model gpt-5", nil)
 			default:
-				return p.doctor(cmd.Context(), place.config, asJSON)
+				return p.doctor(cmd.Context(), common.config, asJSON)
 			}
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the results as JSON")
 	cmd.Flags().StringVar(&selected.Model, "model", "", "check the model with this `ID`")
 	cmd.Flags().StringVar(&selected.Endpoint, "endpoint", "", "with --model, use the endpoint with this `NAME` instead of the default one")
-	place.flags(cmd)
+	common.flags(cmd)
 	return cmd
 }
 
@@ -71,9 +70,9 @@ func (p *program) doctor(ctx context.Context, config string, asJSON bool) error 
 	if err != nil {
 		return err
 	}
-	var steps []diagnosed
+	var steps []diagnosisStep
 	for _, one := range d.Sandbox().Findings(ctx) {
-		steps = append(steps, diagnosed{one.What, !one.Missing, one.Text})
+		steps = append(steps, diagnosisStep{one.What, !one.Missing, one.Text})
 	}
 	return p.reportDiagnosis(diagnosis{Sandbox: steps}, "missing", asJSON)
 }
@@ -91,10 +90,10 @@ func (p *program) reportDiagnosis(found diagnosis, failureLabel string, asJSON b
 	if err != nil || last.OK {
 		return err
 	}
-	return &failed{errors.New(last.Text)}
+	return &workError{errors.New(last.Text)}
 }
 
-func (p *program) printDiagnosed(steps []diagnosed, failureLabel string) error {
+func (p *program) printDiagnosed(steps []diagnosisStep, failureLabel string) error {
 	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
 	for _, one := range steps {
 		label := "ok"

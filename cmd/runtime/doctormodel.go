@@ -28,12 +28,12 @@ const (
 
 // doctorModel checks an endpoint with an ordinary Run in memory. The tool returns a random
 // code, so the model can repeat it only if the second request delivered the result.
-func (p *program) doctorModel(ctx context.Context, place place, selected spec.Model, asJSON bool) error {
-	scope, err := messages.ParseScope(place.scope)
+func (p *program) doctorModel(ctx context.Context, common commonFlags, selected spec.Model, asJSON bool) error {
+	scope, err := messages.ParseScope(common.scope)
 	if err != nil {
 		return err
 	}
-	d, err := deployment.Load(place.config)
+	d, err := deployment.Load(common.config)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (p *program) doctorModel(ctx context.Context, place place, selected spec.Mo
 	}
 	result, err := run.Wait(ctx)
 	if ctx.Err() != nil {
-		return &failed{ctx.Err()}
+		return &workError{ctx.Err()}
 	}
 	return p.reportDiagnosis(diagnosis{Model: diagnoseRun(slices.Collect(run.Records()), result.Text, code, err)}, "failed", asJSON)
 }
@@ -121,9 +121,9 @@ func (p *program) doctorOptions(d *deployment.Deployment, code string) (options 
 }
 
 // diagnoseRun returns the steps of a finished model check, up to the first that failed.
-func diagnoseRun(records []journal.Record, reply, code string, runErr error) []diagnosed {
+func diagnoseRun(records []journal.Record, reply, code string, runErr error) []diagnosisStep {
 	var responses []journal.ModelCallFinished
-	call := diagnosed{"tool call", false, "the model did not call the tool; check that the model and its server support tool calling"}
+	call := diagnosisStep{"tool call", false, "the model did not call the tool; check that the model and its server support tool calling"}
 	for _, record := range records {
 		switch entry := record.Entry.(type) {
 		case journal.ModelCallFinished:
@@ -137,17 +137,17 @@ func diagnoseRun(records []journal.Record, reply, code string, runErr error) []d
 		}
 	}
 	if len(responses) == 0 {
-		return []diagnosed{{"request", false, fmt.Sprint(runErr)}}
+		return []diagnosisStep{{"request", false, fmt.Sprint(runErr)}}
 	}
-	steps := []diagnosed{{"request", true, fmt.Sprintf("the endpoint responded in %d ms", responses[0].DurationMS)}, call}
+	steps := []diagnosisStep{{"request", true, fmt.Sprintf("the endpoint responded in %d ms", responses[0].DurationMS)}, call}
 	switch {
 	case !call.OK:
 		return steps
 	case runErr != nil:
-		return append(steps, diagnosed{"tool result", false, runErr.Error()})
+		return append(steps, diagnosisStep{"tool result", false, runErr.Error()})
 	case !strings.Contains(reply, code):
-		return append(steps, diagnosed{"tool result", false, fmt.Sprintf("the model did not repeat the tool's result %s; it replied %.200q", code, reply)})
+		return append(steps, diagnosisStep{"tool result", false, fmt.Sprintf("the model did not repeat the tool's result %s; it replied %.200q", code, reply)})
 	default:
-		return append(steps, diagnosed{"tool result", true, "the model repeated the tool's result"})
+		return append(steps, diagnosisStep{"tool result", true, "the model repeated the tool's result"})
 	}
 }

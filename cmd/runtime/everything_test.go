@@ -6,7 +6,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/everything"
 )
 
-// everythingVariables starts a server that others wrote, over both transports.
+// everythingVariables starts the reference "everything" server over both transports.
 func everythingVariables(t *testing.T) []string {
 	return []string{
 		"EVERYTHING=" + everything.Start(t, everything.StreamableHTTP),

@@ -10,43 +10,43 @@ import (
 const (
 	exitDone        = 0
 	exitFailed      = 1
-	exitWrong       = 2
+	exitUsage       = 2
 	exitSuspended   = 3
 	exitInterrupted = 130
 )
 
-// failed is an error of the work itself, whatever its kind: the command line,
-// the Spec and the configuration were right.
-type failed struct{ cause error }
+// workError marks an error, of any kind, that occurred although the command line, the Spec and the
+// configuration were valid.
+type workError struct{ cause error }
 
-func (f *failed) Error() string { return f.cause.Error() }
+func (f *workError) Error() string { return f.cause.Error() }
 
-func (f *failed) Unwrap() error { return f.cause }
+func (f *workError) Unwrap() error { return f.cause }
 
-// suspended is a Run that rests until somebody decides.
-type suspended struct{ sentence string }
+// suspendedError reports a Run that is suspended until a decision is made.
+type suspendedError struct{ message string }
 
-func (s *suspended) Error() string { return s.sentence }
+func (s *suspendedError) Error() string { return s.message }
 
-// exitCode tells what went wrong by the types in an error's chain. Errors that
-// are no failures are made by the parser of the command line.
+// exitCode returns the exit code for an error. Errors that are not a failure.Failure come from the
+// command-line parser.
 func exitCode(err error) int {
 	if err == nil {
 		return exitDone
 	}
-	if _, waits := errors.AsType[*suspended](err); waits {
+	if _, waits := errors.AsType[*suspendedError](err); waits {
 		return exitSuspended
 	}
-	if _, marked := errors.AsType[*failed](err); marked {
+	if _, marked := errors.AsType[*workError](err); marked {
 		return exitFailed
 	}
 	if found, ok := errors.AsType[failure.Failure](err); ok && found.Kind() != failure.KindSpecInvalid {
 		return exitFailed
 	}
-	return exitWrong
+	return exitUsage
 }
 
-// wrong is an error in what the user typed or wrote.
-func wrong(sentence string, cause error) error {
-	return failure.New(failure.KindSpecInvalid, sentence, cause)
+// usageError returns an error in the user's command line or files.
+func usageError(message string, cause error) error {
+	return failure.New(failure.KindSpecInvalid, message, cause)
 }

@@ -72,7 +72,7 @@ func (p *program) schemaCommand() *cobra.Command {
 		Short:     "Print the JSON Schema of a Spec or a configuration, for editors",
 		Example:   "  runtime schema spec > spec.schema.json",
 		ValidArgs: []string{"spec", "config"},
-		Args:      cobra.MatchAll(one("spec or config"), cobra.OnlyValidArgs),
+		Args:      cobra.MatchAll(exactlyOne("spec or config"), cobra.OnlyValidArgs),
 		RunE: func(_ *cobra.Command, args []string) error {
 			_, err := io.WriteString(p.out, map[string]string{"spec": schemas.Spec, "config": schemas.Config}[args[0]])
 			return err

@@ -17,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// directoryOf writes files into a directory of the test's own.
 func directoryOf(t *testing.T, files map[string]string) string {
 	t.Helper()
 	directory := t.TempDir()
@@ -29,7 +28,7 @@ func directoryOf(t *testing.T, files map[string]string) string {
 	return directory
 }
 
-func TestAnInterruptEndsTheRunAndTellsItsEnd(t *testing.T) {
+func TestInterrupt_CancelsRunAndPrintsResult(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{"--json", "--json=false"} {
 		t.Run(format, func(t *testing.T) {
@@ -52,23 +51,23 @@ func TestAnInterruptEndsTheRunAndTellsItsEnd(t *testing.T) {
 			}
 			err := cmd.Wait()
 			if ended, ok := errors.AsType[*exec.ExitError](err); !ok || ended.ExitCode() != exitInterrupted {
-				t.Errorf("it ends with %v", err)
+				t.Errorf("exit: %v", err)
 			}
 			if !strings.HasSuffix(stderr.String(), "runtime: the run was cancelled\n") {
-				t.Errorf("it says %q", stderr.String())
+				t.Errorf("stderr = %q", stderr.String())
 			}
 			end := stderr.String()
 			if format == "--json" {
 				end = stdout.String()
 			}
 			if !strings.Contains(end, string(journal.StateAborted)) {
-				t.Errorf("the Run's end is not told in %q", end)
+				t.Errorf("the Run's final state is missing from %q", end)
 			}
 		})
 	}
 }
 
-func TestAnInterruptEndsTheWaitForInput(t *testing.T) {
+func TestInterrupt_StopsReadingInput(t *testing.T) {
 	t.Parallel()
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -84,7 +83,7 @@ func TestAnInterruptEndsTheWaitForInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = reader.Close()
-	// More than a pipe holds: the write ends once the program reads.
+	// The data exceeds the pipe's buffer, so the write returns only once the program is reading.
 	if _, err := writer.Write(bytes.Repeat([]byte("x"), 256<<10)); err != nil {
 		t.Fatal(err)
 	}
@@ -93,12 +92,11 @@ func TestAnInterruptEndsTheWaitForInput(t *testing.T) {
 	}
 	err = cmd.Wait()
 	if ended, ok := errors.AsType[*exec.ExitError](err); !ok || ended.ExitCode() != exitInterrupted {
-		t.Errorf("it ends with %v and says %q", err, stderr.String())
+		t.Errorf("exit: %v, stderr: %q", err, stderr.String())
 	}
 }
 
-// A Run that waits is followed until whoever reads has enough, which is no fault.
-func TestAnInterruptEndsTheFollowingOfARun(t *testing.T) {
+func TestInterrupt_StopsFollowingRecords(t *testing.T) {
 	t.Parallel()
 	directory := t.TempDir()
 	store, err := sqlite.Open(t.Context(), filepath.Join(directory, "psych.db"))
@@ -123,16 +121,16 @@ func TestAnInterruptEndsTheFollowingOfARun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if line, err := bufio.NewReader(stdout).ReadString('\n'); err != nil || !strings.Contains(line, "run_started") {
-		t.Errorf("it begins with %q, %v", line, err)
+		t.Errorf("first line = %q, %v", line, err)
 	}
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
 	err = cmd.Wait()
 	if ended, ok := errors.AsType[*exec.ExitError](err); !ok || ended.ExitCode() != exitInterrupted {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("exit: %v", err)
 	}
 	if stderr.String() != "runtime: interrupted before the run ended\n" {
-		t.Errorf("it says %q", stderr.String())
+		t.Errorf("stderr = %q", stderr.String())
 	}
 }

@@ -19,27 +19,25 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-// killTurns is how many turns with a call the Run has that is killed, and killRecords
-// how many records that makes: a start, four for each turn with a call, two for the last
-// answer, an end.
+// killTurns is the number of turns with a call in the killed Run. killRecords is its number of records: the
+// start, four per turn with a call, two for the final response, and the end.
 const (
 	killTurns   = 8
 	killRecords = 1 + 4*killTurns + 2 + 1
 )
 
-// house is what surrounds the processes that are killed: a server whose tool writes, and
-// a model that has it write once in each turn.
-type house struct {
+// killFixture provides a server with a write tool, and a model that calls it once per turn.
+type killFixture struct {
 	server *mcptest.Server
 	model  *mcptest.Model
 
 	mu sync.Mutex
-	// wrote is how often the tool has run, by what it was told to write.
+	// wrote counts the tool's executions by argument.
 	wrote map[string]int
 }
 
-func newHouse(t *testing.T) *house {
-	h := &house{wrote: map[string]int{}}
+func newKillFixture(t *testing.T) *killFixture {
+	h := &killFixture{wrote: map[string]int{}}
 	h.server = mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{
 		Name: "write", Annotations: `{"destructiveHint":false}`, InputSchema: `{"type":"object","properties":{"q":{"type":"string"}}}`,
 		Call: func(_ context.Context, call mcptest.Call) mcptest.Result {
@@ -67,7 +65,7 @@ func newHouse(t *testing.T) *house {
 			}
 		}
 		if len(open) > 0 {
-			t.Errorf("the model reads a history in which %v have no answer", open)
+			t.Errorf("the model's history has no results for %v", open)
 		}
 		if turn == killTurns {
 			return mcptest.Say("done")
@@ -79,8 +77,8 @@ func newHouse(t *testing.T) *house {
 	return h
 }
 
-// write is how often something was written, and whether the server was asked to.
-func (h *house) write(what string) (times int, asked bool) {
+// writes returns how often the tool wrote what, and whether the server received such a call.
+func (h *killFixture) writes(what string) (times int, asked bool) {
 	for _, request := range h.server.Requests(mcptest.CallOf("write")) {
 		asked = asked || strings.Contains(string(request.Params), `"`+what+`"`)
 	}
@@ -89,8 +87,8 @@ func (h *house) write(what string) (times int, asked bool) {
 	return h.wrote[what], asked
 }
 
-// directory is a process's working directory, with a Spec and a configuration.
-func (h *house) directory(t *testing.T, store string) string {
+// directory returns a working directory with a Spec and a configuration.
+func (h *killFixture) directory(t *testing.T, store string) string {
 	t.Helper()
 	return directoryOf(t, map[string]string{
 		"agent.yaml": "name: agent\nmodel: {model: m}\nmcp_servers:\n  - {name: desk, url: '" + h.server.URL() + "'}\n",
@@ -99,9 +97,9 @@ func (h *house) directory(t *testing.T, store string) string {
 	})
 }
 
-// killed starts a Run in a process of its own, which is killed once it has told of so
-// many records, and returns the Run's id.
-func (h *house) killed(t *testing.T, directory, label string, records int) (id string) {
+// startAndKill starts a Run in a subprocess, kills it after it has printed the given number of records, and
+// returns the Run's ID.
+func (h *killFixture) startAndKill(t *testing.T, directory, label string, records int) (id string) {
 	t.Helper()
 	cmd := exec.Command("runtime", "run", "agent.yaml", "--config", "runtime.yaml", "--input", label, "--json")
 	cmd.Dir = directory
@@ -129,9 +127,9 @@ func (h *house) killed(t *testing.T, directory, label string, records int) (id s
 	return id
 }
 
-// A process that is killed at any record of a Run costs nothing: another one goes on,
-// no call is made twice, and each has its one outcome.
-func TestARunWhoseProcessIsKilledAtAnyRecordGoesOn(t *testing.T) {
+// Whichever record the process is killed at, another process completes the Run. No call is repeated, and each
+// has exactly one outcome.
+func TestResume_CompletesRunKilledAtAnyRecord(t *testing.T) {
 	t.Parallel()
 	t.Run("in a file", func(t *testing.T) {
 		t.Parallel()
@@ -144,20 +142,20 @@ func TestARunWhoseProcessIsKilledAtAnyRecordGoesOn(t *testing.T) {
 }
 
 func killAtAnyRecord(t *testing.T, store string) {
-	h := newHouse(t)
-	// All are killed before any goes on, so that their leases run out together.
-	type victim struct{ place, label, id string }
+	h := newKillFixture(t)
+	// Kill all processes before resuming any Run, so that their leases expire together.
+	type victim struct{ dir, label, id string }
 	var victims []victim
 	for records := 1; records <= killRecords; records++ {
-		one := victim{place: h.directory(t, store), label: fmt.Sprint("killed at ", records)}
-		one.id = h.killed(t, one.place, one.label, records)
+		one := victim{dir: h.directory(t, store), label: fmt.Sprint("killed at ", records)}
+		one.id = h.startAndKill(t, one.dir, one.label, records)
 		victims = append(victims, one)
 	}
 	for _, one := range victims {
-		if said := command(t, one.place, "runs", "resume", one.id, "--config", "runtime.yaml"); said != "done\n" {
-			t.Errorf("%s: it goes on and says %q", one.label, said)
+		if said := command(t, one.dir, "runs", "resume", one.id, "--config", "runtime.yaml"); said != "done\n" {
+			t.Errorf("%s: resume printed %q", one.label, said)
 		}
-		h.judge(t, one.label, command(t, one.place, "runs", "records", one.id, "--config", "runtime.yaml"))
+		h.checkRecords(t, one.label, command(t, one.dir, "runs", "records", one.id, "--config", "runtime.yaml"))
 	}
 }
 
@@ -176,8 +174,8 @@ func command(t *testing.T, directory string, arguments ...string) string {
 	return stdout.String()
 }
 
-// judge compares a Run's records with what the server saw.
-func (h *house) judge(t *testing.T, label, records string) {
+// checkRecords compares a Run's records with the calls that the server received.
+func (h *killFixture) checkRecords(t *testing.T, label, records string) {
 	t.Helper()
 	outcomes, seq, last := map[string]string{}, int64(0), ""
 	for line := range strings.Lines(records) {
@@ -199,51 +197,48 @@ func (h *house) judge(t *testing.T, label, records string) {
 	}
 	for turn := range killTurns {
 		outcome := outcomes[fmt.Sprint("call_", turn)]
-		times, asked := h.write(fmt.Sprintf("%s turn %d", label, turn))
+		times, asked := h.writes(fmt.Sprintf("%s turn %d", label, turn))
 		switch {
 		case times > 1:
 			t.Errorf("turn %d wrote %d times", turn, times)
 		case outcome == "ok" && times != 1, outcome != "ok" && outcome != "unknown":
 			t.Errorf("turn %d wrote %d times and ended %s", turn, times, outcome)
 		case times == 0 && (asked || outcome != "unknown"):
-			t.Errorf("turn %d did not write, was asked for: %v, and ended %s", turn, asked, outcome)
+			t.Errorf("turn %d did not write, received: %v, outcome: %s", turn, asked, outcome)
 		}
 	}
 }
 
-// A process that serves takes up what a killed one leaves, by itself, and leaves when it
-// is told to.
-func TestAProcessThatServesTakesUpWhatAKilledOneLeaves(t *testing.T) {
+func TestServe_RecoversRunOfKilledProcess(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
-	place := h.directory(t, "sqlite:psych.db")
-	id := h.killed(t, place, "killed", 12)
+	h := newKillFixture(t)
+	dir := h.directory(t, "sqlite:psych.db")
+	id := h.startAndKill(t, dir, "killed", 12)
 	serving := exec.Command("runtime", "serve", "--config", "runtime.yaml")
-	serving.Dir = place
+	serving.Dir = dir
 	var stderr bytes.Buffer
 	serving.Stderr = &stderr
 	if err := serving.Start(); err != nil {
 		t.Fatal(err)
 	}
-	records := command(t, place, "runs", "records", id, "--config", "runtime.yaml", "--follow")
-	h.judge(t, "killed", records)
+	records := command(t, dir, "runs", "records", id, "--config", "runtime.yaml", "--follow")
+	h.checkRecords(t, "killed", records)
 	if err := serving.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
 	if err := serving.Wait(); err != nil || !strings.HasSuffix(stderr.String(), "runtime: note: stopping; waiting up to 30s for calls in flight\n") {
-		t.Errorf("it ends with %v and says %s", err, stderr.String())
+		t.Errorf("exit: %v, stderr: %s", err, stderr.String())
 	}
 }
 
-// Whoever resumes a Run whose process may live is told why nothing happens, and need not
-// wait.
-func TestAPersonWhoResumesIsToldOfTheWaitForALease(t *testing.T) {
+// resume explains that it waits for the owner's lease, and can be interrupted.
+func TestResume_ReportsWaitForLease(t *testing.T) {
 	t.Parallel()
-	h := newHouse(t)
-	place := h.directory(t, "sqlite:psych.db")
-	id := h.killed(t, place, "killed", 12)
+	h := newKillFixture(t)
+	dir := h.directory(t, "sqlite:psych.db")
+	id := h.startAndKill(t, dir, "killed", 12)
 	cmd := exec.Command("runtime", "runs", "resume", id, "--config", "runtime.yaml")
-	cmd.Dir = place
+	cmd.Dir = dir
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -253,15 +248,15 @@ func TestAPersonWhoResumesIsToldOfTheWaitForALease(t *testing.T) {
 	}
 	said := bufio.NewReader(stderr)
 	if line, err := said.ReadString('\n'); err != nil || !strings.HasPrefix(line, "runtime: note: another process owns this run; waiting ") {
-		t.Errorf("it says %q, %v", line, err)
+		t.Errorf("stderr = %q, %v", line, err)
 	}
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
 	if line, err := said.ReadString('\n'); err != nil || line != "runtime: interrupted\n" {
-		t.Errorf("it ends with %q, %v", line, err)
+		t.Errorf("last line = %q, %v", line, err)
 	}
 	if ended, ok := errors.AsType[*exec.ExitError](cmd.Wait()); !ok || ended.ExitCode() != exitInterrupted {
-		t.Errorf("it ends with %v", ended)
+		t.Errorf("exit: %v", ended)
 	}
 }

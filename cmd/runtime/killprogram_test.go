@@ -15,16 +15,14 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// killedProgramCalls is how many calls the program makes whose process is killed.
 const killedProgramCalls = 6
 
-// A process that is killed while a program of the model runs takes the program with it.
-// The calls that it made are settled like any other, it is reported as unknown, and the
-// Run goes on; nothing is called twice.
-func TestARunWhoseProcessIsKilledWithinAProgramGoesOn(t *testing.T) {
+// Killing the process also kills the model's program. The program's calls get outcomes as usual, its own
+// outcome is unknown, and the Run continues without repeating a call.
+func TestResume_CompletesRunKilledDuringProgram(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "bwrap")
-	h := newHouse(t)
+	h := newKillFixture(t)
 	h.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		label := request.Messages[0].Content
 		for _, message := range request.Messages {
@@ -39,25 +37,26 @@ func TestARunWhoseProcessIsKilledWithinAProgramGoesOn(t *testing.T) {
 			`{"code":"import subprocess\nsubprocess.Popen(['/usr/bin/sleep', '%s'])\nfor n in range(%d): await desk__write(q=f'%s call {n + 1}')\nawait asyncio.sleep(60)"}`,
 			killedMark, killedProgramCalls, label)})
 	})
-	type victim struct{ place, label, id string }
+	type victim struct{ dir, label, id string }
 	var victims []victim
-	// A start, a turn, an answer and the program's start come before its calls.
+	// Four records precede the program's calls: the start, the turn, the model's response and the program's
+	// start.
 	for records := 4; records <= 4+2*killedProgramCalls; records++ {
 		one := victim{label: fmt.Sprint("killed at ", records)}
-		one.place = directoryOf(t, map[string]string{
+		one.dir = directoryOf(t, map[string]string{
 			"agent.yaml": "name: agent\nmodel: {model: m}\nmcp_servers:\n  - {name: desk, url: '" + h.server.URL() + "'}\ncode_execution: {approvals: suspend}\n",
 			"runtime.yaml": "approvals: {selectors: []}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n" +
 				"store: 'sqlite:runs.db'\nmodel: {api: openai, base_url: '" + h.model.URL() + "'}\n",
 		})
-		one.id = h.killed(t, one.place, one.label, records)
+		one.id = h.startAndKill(t, one.dir, one.label, records)
 		victims = append(victims, one)
 	}
 	for _, one := range victims {
-		said := command(t, one.place, "runs", "resume", one.id, "--config", "runtime.yaml")
+		said := command(t, one.dir, "runs", "resume", one.id, "--config", "runtime.yaml")
 		if !strings.HasPrefix(said, "read: The call was sent and its outcome is not known") {
-			t.Errorf("%s: it goes on and says %q", one.label, said)
+			t.Errorf("%s: resume printed %q", one.label, said)
 		}
-		h.judgeProgram(t, one.label, command(t, one.place, "runs", "records", one.id, "--config", "runtime.yaml"))
+		h.checkProgramRecords(t, one.label, command(t, one.dir, "runs", "records", one.id, "--config", "runtime.yaml"))
 	}
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		left := processesOf(t, killedMark)
@@ -70,7 +69,7 @@ func TestARunWhoseProcessIsKilledWithinAProgramGoesOn(t *testing.T) {
 	}
 }
 
-// killedMark is in the command line of a process of each program.
+// killedMark appears in the command line of each program's child process.
 var killedMark = fmt.Sprintf("61.%d", os.Getpid())
 
 func processesOf(t *testing.T, mark string) (count int) {
@@ -87,8 +86,8 @@ func processesOf(t *testing.T, mark string) (count int) {
 	return count
 }
 
-// judgeProgram compares the records of a killed program with what the server saw.
-func (h *house) judgeProgram(t *testing.T, label, records string) {
+// checkProgramRecords compares a killed program's records with the calls that the server received.
+func (h *killFixture) checkProgramRecords(t *testing.T, label, records string) {
 	t.Helper()
 	outcomes := map[string]string{}
 	for line := range strings.Lines(records) {
@@ -107,7 +106,7 @@ func (h *house) judgeProgram(t *testing.T, label, records string) {
 	}
 	for n := 1; n <= killedProgramCalls; n++ {
 		outcome := outcomes[fmt.Sprint("p/", n)]
-		times, _ := h.write(fmt.Sprintf("%s call %d", label, n))
+		times, _ := h.writes(fmt.Sprintf("%s call %d", label, n))
 		if times > 1 || outcome == "ok" && times != 1 || outcome == "" && times > 0 || outcome != "" && outcome != "ok" && outcome != "unknown" {
 			t.Errorf("%s: call %d wrote %d times and ended %q", label, n, times, outcome)
 		}

@@ -13,16 +13,16 @@ import (
 )
 
 func (p *program) removeCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	cmd := &cobra.Command{
 		Use:     "rm ID...",
 		Aliases: []string{"delete"},
 		Short:   "Delete finished Runs",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if len(ids) == 0 {
-				return wrong("ID is missing: give the Runs to delete", nil)
+				return usageError("ID is missing: give the Runs to delete", nil)
 			}
-			return withRuns(cmd.Context(), place.config, func(runs psych.Runs) (failures error) {
+			return withRuns(cmd.Context(), common.config, func(runs psych.Runs) (failures error) {
 				for _, id := range ids {
 					err := runs.Delete(cmd.Context(), id, commandCaller().Scope.Principal)
 					if failures = errors.Join(failures, err); err == nil {
@@ -33,7 +33,7 @@ func (p *program) removeCommand() *cobra.Command {
 			})
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
@@ -55,14 +55,14 @@ func (p *program) adminErase() *cobra.Command {
 			return err
 		}
 		if !confirmed {
-			return wrong("an erasure cannot be undone, and an erased tenant is denied permanently; add --yes to proceed", nil)
+			return usageError("an erasure cannot be undone, and an erased tenant is denied permanently; add --yes to proceed", nil)
 		}
 		if err := c.StartErasure(ctx, scope); err != nil {
 			return err
 		}
 		p.note("erasing %s", args[0])
 		if err := c.FinishErasure(ctx, scope); err != nil {
-			return &failed{fmt.Errorf("the erasure has not finished; runtime serve continues it, or repeat this command: %w", err)}
+			return &workError{fmt.Errorf("the erasure has not finished; runtime serve continues it, or repeat this command: %w", err)}
 		}
 		return p.printJSON(map[string]any{"scope": scope, "status": "erased"})
 	})

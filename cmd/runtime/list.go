@@ -18,7 +18,6 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// listFlags are the filters of "runs ls".
 type listFlags struct {
 	scope, tenant, status, spec, kind, since, until, conversation, search, before string
 
@@ -27,7 +26,7 @@ type listFlags struct {
 }
 
 func (p *program) listCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var list listFlags
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -40,7 +39,7 @@ func (p *program) listCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return withRuns(cmd.Context(), place.config, func(runs psych.Runs) error {
+			return withRuns(cmd.Context(), common.config, func(runs psych.Runs) error {
 				found, err := runs.Search(cmd.Context(), filter)
 				if err != nil {
 					return err
@@ -64,7 +63,7 @@ func (p *program) listCommand() *cobra.Command {
 	flags.IntVar(&list.limit, "limit", journal.DefaultLimit, "maximum number of Runs")
 	flags.BoolVar(&asJSON, "json", false, "print JSON, one Run per line")
 	cmd.MarkFlagsMutuallyExclusive("scope", "tenant")
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
@@ -79,13 +78,13 @@ func (l listFlags) filter() (journal.Filter, error) {
 	for _, label := range l.metadata {
 		key, value, found := strings.Cut(label, "=")
 		if !found {
-			return journal.Filter{}, wrong(fmt.Sprintf("--metadata must be KEY=VALUE, not %q", label), nil)
+			return journal.Filter{}, usageError(fmt.Sprintf("--metadata must be KEY=VALUE, not %q", label), nil)
 		}
 		query.Add("metadata."+key, value)
 	}
 	filter, err := runstore.ParseFilter(query, time.Now())
 	if err != nil {
-		return filter, wrong(err.Error(), err)
+		return filter, usageError(err.Error(), err)
 	}
 	filter.Limit = l.limit
 	if l.scope != "" {
@@ -98,13 +97,12 @@ func (l listFlags) filter() (journal.Filter, error) {
 	return filter, nil
 }
 
-// checkList validates --status and --limit.
 func checkList(status string, limit int) error {
 	switch {
 	case status != "" && !slices.Contains(runstore.Statuses, status):
-		return wrong(fmt.Sprintf("unknown status %q; --status must be one of %s", status, strings.Join(runstore.Statuses, ", ")), nil)
+		return usageError(fmt.Sprintf("unknown status %q; --status must be one of %s", status, strings.Join(runstore.Statuses, ", ")), nil)
 	case limit < 1:
-		return wrong("--limit must be at least 1", nil)
+		return usageError("--limit must be at least 1", nil)
 	default:
 		return nil
 	}

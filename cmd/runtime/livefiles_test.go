@@ -28,18 +28,18 @@ func TestServe_SurvivesAndLogsEditsOfLiveFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	write("specs/one.yaml", "name: one\nmodel: {model: m}\nmcp_servers: [{name: x, credential: key, url: '"+mcptest.NewServer(t).URL()+"'}]")
-	s := serving(t, dir)
+	s := startServe(t, dir)
 	defer func() { s.Process.Kill(); s.Wait() }()
 	probe := func(kind string) {
 		t.Helper()
-		if got := s.ask("POST", "/v1/specs/one/servers/x/probe", "{}"); got.Get("error.kind").String() != kind {
+		if got := s.request("POST", "/v1/specs/one/servers/x/probe", "{}"); got.Get("error.kind").String() != kind {
 			t.Fatalf("probe = %s, want error kind %q", got, kind)
 		}
 	}
 	probe("AccessDenied")
 	write("runtime.yaml", settings)
 	s.Process.Signal(syscall.SIGHUP)
-	s.says("reload widens access")
+	s.awaitLine("reload widens access")
 	for _, edit := range []struct{ file, text, kind, logged string }{
 		{"secrets.yaml", secrets + "initech: {", "McpServerUnreachable", "is unusable"},
 		{"secrets.yaml", secrets + "initech: {'*': {pin: 12345}}", "", "secrets.yaml:2"},
@@ -48,7 +48,7 @@ func TestServe_SurvivesAndLogsEditsOfLiveFiles(t *testing.T) {
 	} {
 		write(edit.file, edit.text)
 		probe(edit.kind)
-		s.says(edit.logged)
+		s.awaitLine(edit.logged)
 	}
 	write("tokens.yaml", "")
 	probe("AccessDenied")

@@ -9,17 +9,16 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// logLevels are the levels of --log-level, from the quietest.
+// logLevels lists the values of --log-level, least verbose first.
 var logLevels = []string{"error", "warn", "info", "debug"}
 
-// logger writes to standard error.
 func (p *program) logger() (*zap.Logger, error) {
 	if !slices.Contains(logLevels, p.logLevel) {
-		return nil, wrong(fmt.Sprintf("invalid log level %q; use one of %s", p.logLevel, strings.Join(logLevels, ", ")), nil)
+		return nil, usageError(fmt.Sprintf("invalid log level %q; use one of %s", p.logLevel, strings.Join(logLevels, ", ")), nil)
 	}
 	level, err := zapcore.ParseLevel(p.logLevel)
 	if err != nil {
-		return nil, wrong(fmt.Sprintf("the log level %q is unknown", p.logLevel), err)
+		return nil, usageError(fmt.Sprintf("the log level %q is unknown", p.logLevel), err)
 	}
 	settings := zap.NewProductionEncoderConfig()
 	settings.EncodeTime = zapcore.ISO8601TimeEncoder

@@ -14,9 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// TestANewcomerOperatesIt does what docs/operate.md has a newcomer do, in a copy of the
-// example and at addresses that are free.
-func TestANewcomerOperatesIt(t *testing.T) {
+// The test runs the commands in docs/operate.md in a copy of the example, on free ports.
+func TestOperateDoc_CommandsWork(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "curl")
 	text, err := os.ReadFile("../../docs/operate.md")
@@ -56,7 +55,7 @@ func TestANewcomerOperatesIt(t *testing.T) {
 		`"status":"suspended"`, "event: resumed", `"by":"cho"`, "event: run_finished", "its money is on its way back", "stopping; waiting up to",
 	} {
 		if !strings.Contains(said.String(), text) {
-			t.Errorf("nobody says %q:\n%s", text, said.String())
+			t.Errorf("the output lacks %q:\n%s", text, said.String())
 		}
 	}
 }

@@ -11,19 +11,19 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
-// output is standard output, which may be full or gone: a command that could not
-// say what it did has not succeeded.
+// output wraps standard output and remembers write errors. A command whose output could not be written has
+// failed.
 type output struct {
 	io.Writer
-	// lost is the first write that failed.
-	lost error
+	// writeErr is the first write error.
+	writeErr error
 }
 
 // Write implements [io.Writer].
 func (o *output) Write(text []byte) (int, error) {
 	n, err := o.Writer.Write(text)
-	if o.lost == nil {
-		o.lost = err
+	if o.writeErr == nil {
+		o.writeErr = err
 	}
 	return n, err
 }
@@ -31,16 +31,16 @@ func (o *output) Write(text []byte) (int, error) {
 // Unwrap returns the underlying writer, for terminal detection.
 func (o *output) Unwrap() io.Writer { return o.Writer }
 
-// verdict is a command's error, or that its output was lost.
-func (o *output) verdict(err error) error {
-	if o.lost != nil && (err == nil || errors.Is(err, o.lost)) {
-		return &failed{fmt.Errorf("cannot write to standard output")}
+// check returns a command's error. It reports a write error instead if that is the only error or its cause.
+func (o *output) check(err error) error {
+	if o.writeErr != nil && (err == nil || errors.Is(err, o.writeErr)) {
+		return &workError{fmt.Errorf("cannot write to standard output")}
 	}
 	return err
 }
 
-// printJSON writes one value as one line of JSON on standard output, with nothing that
-// steers a terminal or reorders a line.
+// printJSON writes a value as one line of JSON to standard output, with control and bidirectional characters
+// escaped.
 func (p *program) printJSON(value any) error {
 	var line bytes.Buffer
 	encoder := json.NewEncoder(&line)
@@ -55,7 +55,7 @@ func (p *program) printJSON(value any) error {
 	return nil
 }
 
-// note tells something on standard error that is no failure.
+// note prints an informational message to standard error.
 func (p *program) note(format string, args ...any) {
 	fmt.Fprintf(p.err, "runtime: note: %s\n", terminal.Printable(fmt.Sprintf(format, args...)))
 }

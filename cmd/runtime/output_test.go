@@ -15,25 +15,24 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// full is a standard output that takes nothing.
-type full struct{}
+type fullWriter struct{}
 
-func (full) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
+func (fullWriter) Write([]byte) (int, error) { return 0, errors.New("no space left on device") }
 
-func TestAnOutputThatIsLostFailsEveryCommandWithOneSentence(t *testing.T) {
-	spec := filepath.Join("..", "..", "internal", "demo", "files", "support.yaml")
+func TestOutput_WriteErrorFailsCommand(t *testing.T) {
+	spec := filepath.Join("..", "..", "internal", "app", "demo", "files", "support.yaml")
 	for _, args := range [][]string{{"demo"}, {"demo", "--json"}, {"check", spec}} {
 		var errs bytes.Buffer
-		code := execute(args, strings.NewReader(""), full{}, &errs)
+		code := execute(args, strings.NewReader(""), fullWriter{}, &errs)
 		said := errs.String()
 		if code != exitFailed || !strings.HasSuffix(said, "runtime: cannot write to standard output\n") {
-			t.Errorf("%q ends with %d and says %q", args, code, said)
+			t.Errorf("%q exits with %d and prints %q", args, code, said)
 		}
 	}
 }
 
-// What is printed as JSON is read back as it was, and steers no terminal either.
-func TestForeignTextInJSONCannotSteerTheTerminal(t *testing.T) {
+// JSON output round-trips and contains no control characters.
+func TestPrintJSON_EscapesControlCharacters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringOf(rapid.OneOf(rapid.Rune(), rapid.SampledFrom([]rune("\u009b\x7f\u202e\u200b\U000e0041\ufffd\n\x1b")))).Draw(t, "text")
 		var out bytes.Buffer

@@ -11,17 +11,17 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// The secrets of the stories. No output may hold any of them.
+// The secrets that the scripts use. No output may contain them.
 const (
 	deskToken = "planted-desk-token-51c7"
 	modelKey  = "planted-model-key-8f20"
-	// recordsSecret is the OAuth client's, and tokenKey what its tokens are kept with.
+	// recordsSecret is the OAuth client secret, and tokenKey encrypts the token store.
 	recordsSecret = "planted-records-secret-2b9d"
 	tokenKey      = "planted-token-key-77e0"
 )
 
-// peersOf starts the peers of a story and returns the variables that name them.
-func peersOf(t *testing.T, story string) []string {
+// startPeers starts a script's servers and model, and returns environment variables that name them.
+func startPeers(t *testing.T, script string) []string {
 	locked := mcptest.NewServer(t, mcptest.Instructions("The order desk."), mcptest.Tools(orderTools()...),
 		mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) { return nil, token == deskToken }))
 	open := mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Tools(orderTools()...))
@@ -37,7 +37,7 @@ func peersOf(t *testing.T, story string) []string {
 		"GORACE=" + os.Getenv("GORACE"), "MODEL=" + model.URL(), "ANTHROPIC=" + model.AnthropicURL(), "DESK_TOKEN=" + deskToken, "MODEL_KEY=" + modelKey,
 		"RECORDS=" + records.URL(), "ISSUER=" + authorization.Issuer(), "RECORDS_SECRET=" + recordsSecret, "TOKEN_KEY=" + tokenKey,
 	}
-	if story == "everything" {
+	if script == "everything" {
 		variables = append(variables, everythingVariables(t)...)
 	}
 	return variables
@@ -58,7 +58,7 @@ func orderTools() []mcptest.Tool {
 	}
 }
 
-// giftTool asks for a name and a visit before it does anything.
+// giftTool requests a form and a URL visit before it returns a result.
 func giftTool() mcptest.Tool {
 	const asked = `{"who":{"method":"elicitation/create","params":{"message":"Who is it for?\u001b[2J","requestedSchema":{"type":"object","properties":` +
 		`{"name":{"type":"string","title":"Name","minLength":2},"size":{"type":"string","oneOf":[{"const":"s","title":"Small"},{"const":"l","title":"Large"}]},` +
@@ -75,9 +75,8 @@ func giftTool() mcptest.Tool {
 	}
 }
 
-// parrot is a model that does as it is told: a user message of lines "call NAME
-// ARGUMENTS" makes it ask for these calls, and it answers with their results; it
-// repeats any other message.
+// parrot returns a model that calls the tools listed in a user message, one "call NAME ARGUMENTS" per line,
+// and responds with their results. It repeats any other message.
 func parrot(t *testing.T) *mcptest.Model {
 	model := mcptest.NewModel(t)
 	model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
@@ -109,5 +108,5 @@ func parrot(t *testing.T) *mcptest.Model {
 	return model
 }
 
-// deadURL is the address of nobody.
+// deadURL returns a URL at which nothing listens.
 func deadURL(t *testing.T) string { return "http://" + testenv.LoopbackAddress(t) + "/mcp" }

@@ -19,11 +19,11 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// connectTime is what a probe has besides the time that a person takes.
-const connectTime = time.Minute
+// connectTimeout is how long a probe may take in addition to the consent timeout.
+const connectTimeout = time.Minute
 
 func (p *program) probeCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var transport, credential, settings string
 	var asJSON bool
 	var auth httpFlags
@@ -38,7 +38,7 @@ with that URL. On a terminal, the command prompts for authorization if necessary
 		Example: `  runtime probe https://mcp.example.com/github
   runtime probe https://mcp.example.com/github --credential github-token --scope acme/ann --config runtime.yaml
   runtime probe https://mcp.example.com/records --spec support.yaml --config runtime.yaml`,
-		Args:              one("URL"),
+		Args:              exactlyOne("URL"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			target := psych.ProbeTarget{URL: args[0], Transport: messages.Transport(transport), Credential: credential}
@@ -47,15 +47,15 @@ with that URL. On a terminal, the command prompts for authorization if necessary
 			}
 			if settings != "" {
 				var err error
-				if target, err = settingsOf(settings, args[0]); err != nil {
+				if target, err = targetFromSpec(settings, args[0]); err != nil {
 					return err
 				}
 			}
-			told, err := p.probe(cmd.Context(), place, target)
-			if exitCode(err) == exitWrong {
+			result, err := p.probe(cmd.Context(), common, target)
+			if exitCode(err) == exitUsage {
 				return err
 			}
-			found := report.ProbeOf(target, told, err)
+			found := report.ProbeOf(target, result, err)
 			if asJSON {
 				return cmp.Or(err, p.printJSON(found))
 			}
@@ -71,7 +71,7 @@ with that URL. On a terminal, the command prompts for authorization if necessary
 	flags.StringVar(&settings, "spec", "", "take the server's settings from the Spec in a `FILE`")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	auth.register(cmd)
-	place.flags(cmd)
+	common.flags(cmd)
 	p.consentFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("spec", "transport")
 	cmd.MarkFlagsMutuallyExclusive("spec", "credential")
@@ -80,8 +80,8 @@ with that URL. On a terminal, the command prompts for authorization if necessary
 	return cmd
 }
 
-// settingsOf is the one server of a Spec that has a URL.
-func settingsOf(file, at string) (psych.ProbeTarget, error) {
+// targetFromSpec returns the probe target for the Spec's only server with a given URL.
+func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 	version, err := deployment.ReadSpec(file)
 	if err != nil {
 		return psych.ProbeTarget{}, err
@@ -97,7 +97,7 @@ func settingsOf(file, at string) (psych.ProbeTarget, error) {
 		}
 	}
 	if len(found) != 1 {
-		return psych.ProbeTarget{}, wrong(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, terminal.Plural(len(found), "server")), nil)
+		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, terminal.Plural(len(found), "server")), nil)
 	}
 	return psych.ProbeTarget{
 		Name: found[0].Name, URL: found[0].Address(), Transport: found[0].Transport, Credential: found[0].Credential, OAuth: found[0].OAuth,
@@ -105,26 +105,26 @@ func settingsOf(file, at string) (psych.ProbeTarget, error) {
 	}, nil
 }
 
-func (p *program) probe(ctx context.Context, place place, target psych.ProbeTarget) (psych.ProbeReport, error) {
+func (p *program) probe(ctx context.Context, common commonFlags, target psych.ProbeTarget) (psych.ProbeReport, error) {
 	if _, ok := messages.LauncherOf(target.URL); ok {
 		target.Transport = messages.TransportStdio
 	}
-	scope, err := messages.ParseScope(place.scope)
+	scope, err := messages.ParseScope(common.scope)
 	if err != nil {
 		return psych.ProbeReport{}, err
 	}
-	// A key can be made of what the user typed, or the user typed something wrong.
+	// Building a pool key validates the user's input.
 	if _, err := messages.NewPoolKey(scope, target.URL, target.Transport, ""); err != nil {
 		return psych.ProbeReport{}, err
 	}
-	rt, err := p.start(ctx, place.config)
+	rt, err := p.start(ctx, common.config)
 	if err != nil {
 		return psych.ProbeReport{}, err
 	}
 	defer rt.Shutdown()
-	if p.asks && target.OAuth != nil {
+	if p.interactive && target.OAuth != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, p.patience+connectTime)
+		ctx, cancel = context.WithTimeout(ctx, p.consentTimeout+connectTimeout)
 		defer cancel()
 	}
 	return rt.Probe(ctx, scope, target)

@@ -44,7 +44,7 @@ func (f *httpFlags) apply(cmd *cobra.Command, target *psych.ProbeTarget) error {
 	for i, text := range slices.Concat(f.literals, f.secret) {
 		name, value, ok := strings.Cut(text, ":")
 		if _, repeated := f.server.Headers[name]; !ok || repeated {
-			return wrong("--header takes HEADER:VALUE and --header-credential takes HEADER:NAME, once for each header", nil)
+			return usageError("--header takes HEADER:VALUE and --header-credential takes HEADER:NAME, once for each header", nil)
 		}
 		if value = strings.TrimSpace(value); i < len(f.literals) {
 			f.server.Headers[name] = spec.HeaderValue{Value: value}

@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) retryCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var file string
 	var asJSON, detach bool
 	cmd := &cobra.Command{
@@ -25,7 +25,7 @@ A Run has at most one retry, so repeating the command returns the same Run. If t
 Run fails too, retry it by its own ID.`,
 		Example: `  runtime runs retry run_4kq… --config runtime.yaml
   runtime runs retry run_4kq… --config runtime.yaml --spec corrected.yaml --detach`,
-		Args: one("ID"),
+		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx := cmd.Context()
 			var version spec.Version
@@ -34,14 +34,14 @@ Run fails too, retry it by its own ID.`,
 					return err
 				}
 			}
-			place.config = configOrDefault(place.config)
-			rt, err := p.startWorker(ctx, place.config, (*deployment.Deployment).KnownRecords)
+			common.config = configOrDefault(common.config)
+			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords)
 			if err != nil {
 				return err
 			}
 			defer rt.Shutdown()
 			if !detach {
-				return p.drive(asJSON, place.config, func(options ...psych.StartOption) (*psych.Run, error) {
+				return p.runToCompletion(asJSON, common.config, func(options ...psych.StartOption) (*psych.Run, error) {
 					return rt.Retry(ctx, args[0], version, options...)
 				})
 			}
@@ -59,7 +59,7 @@ Run fails too, retry it by its own ID.`,
 	cmd.Flags().StringVar(&file, "spec", "", "use the Spec in `FILE` instead of the original Version")
 	cmd.Flags().BoolVar(&detach, "detach", false, "queue the Run for a serving process and print its ID")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record as JSON")
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	p.consentFlag(cmd)
 	return cmd
 }

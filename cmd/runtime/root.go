@@ -19,34 +19,32 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 )
 
-// program is what all commands share: the process's streams, and the flags that
-// each command has.
+// program holds what all commands share: the standard streams and the global flags.
 type program struct {
 	in        io.Reader
 	out, errs io.Writer
-	// err is standard error, on a terminal above the live line.
+	// err writes to standard error, above the status line on a terminal.
 	err io.Writer
-	// live is the terminal's live line; nil where standard error is no terminal.
+	// live is the status line, or nil if standard error is not a terminal.
 	live *terminal.Live
-	// width is of standard error, in characters.
+	// width returns the width of standard error in characters.
 	width func() int
 
-	// asks says that somebody reads standard error and can be asked to authorize a
-	// server, for which patience is the time.
-	asks     bool
-	patience time.Duration
+	// interactive reports that a user reads standard error and can authorize a server within consentTimeout.
+	interactive    bool
+	consentTimeout time.Duration
 
 	logLevel string
 	logJSON  bool
 }
 
-// execute runs one command line and returns the exit code. The first interrupt
-// ends the command's context; after it, interrupts kill the process again.
+// execute runs one command line and returns the exit code. The first interrupt cancels the command's context,
+// and a second one kills the process.
 func execute(args []string, in io.Reader, out, errs io.Writer) int {
 	written := &output{Writer: out}
 	p := &program{in: in, out: written, errs: errs, err: errs, width: func() int { return terminal.Width(errs) }}
 	if terminal.IsTerminal(errs) {
-		p.asks = true
+		p.interactive = true
 		p.live = terminal.NewLive(errs, p.width)
 		p.err = p.live
 	}
@@ -55,7 +53,7 @@ func execute(args []string, in io.Reader, out, errs io.Writer) int {
 	context.AfterFunc(ctx, stop)
 	root := p.root()
 	root.SetArgs(args)
-	err := written.verdict(root.ExecuteContext(tracecontext.FromEnvironment(ctx)))
+	err := written.check(root.ExecuteContext(tracecontext.FromEnvironment(ctx)))
 	if p.live != nil {
 		p.live.Leave()
 	}
@@ -93,7 +91,7 @@ Try it without any setup or network access:
 	root.SetOut(p.out)
 	root.SetErr(p.err)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return wrong(fmt.Sprintf("%v; %s --help lists the flags", err, cmd.CommandPath()), err)
+		return usageError(fmt.Sprintf("%v; %s --help lists the flags", err, cmd.CommandPath()), err)
 	})
 	flags := root.PersistentFlags()
 	flags.StringVar(&p.logLevel, "log-level", "warn", "log level: error, warn, info or debug")
@@ -104,37 +102,35 @@ Try it without any setup or network access:
 	return root
 }
 
-// knownCommand refuses what is no command; cobra's own sentence takes several
-// lines.
+// knownCommand rejects an unknown subcommand with a one-line error. Cobra's own takes several lines.
 func knownCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	sentence := fmt.Sprintf("unknown command %q", args[0])
+	message := fmt.Sprintf("unknown command %q", args[0])
 	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		sentence += fmt.Sprintf("; did you mean %q?", near[0])
+		message += fmt.Sprintf("; did you mean %q?", near[0])
 	} else {
-		sentence += "; runtime --help lists the commands"
+		message += "; runtime --help lists the commands"
 	}
-	return wrong(sentence, nil)
+	return usageError(message, nil)
 }
 
-// one takes exactly one argument, which is called what.
-func one(what string) cobra.PositionalArgs {
+// exactlyOne requires one argument, which errors refer to as what.
+func exactlyOne(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch len(args) {
 		case 1:
 			return nil
 		case 0:
-			return wrong(fmt.Sprintf("%s is missing: %s", what, cmd.UseLine()), nil)
+			return usageError(fmt.Sprintf("%s is missing: %s", what, cmd.UseLine()), nil)
 		default:
-			return wrong(fmt.Sprintf("unexpected argument %q; usage: %s", args[1], cmd.UseLine()), nil)
+			return usageError(fmt.Sprintf("unexpected argument %q; usage: %s", args[1], cmd.UseLine()), nil)
 		}
 	}
 }
 
-// documents completes the names of files that hold YAML or JSON.
-func documents(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+func completeDocuments(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -144,7 +140,7 @@ func documents(_ *cobra.Command, args []string, _ string) ([]string, cobra.Shell
 // releaseVersion is set by tools/dist at link time.
 var releaseVersion string
 
-// version is what the binary was built from.
+// version returns the binary's release or commit, and its Go version.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

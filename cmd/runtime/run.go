@@ -18,11 +18,11 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// inputLimit bounds a Run's input, in bytes.
-const inputLimit = 1 << 20
+// maxInput limits a Run's input, in bytes.
+const maxInput = 1 << 20
 
 func (p *program) runCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var input string
 	var attach []string
 	var asJSON bool
@@ -44,7 +44,7 @@ The model's endpoint comes from the configuration:
   runtime run support.yaml --input "What is damaged?" --attach parcel.jpg --config runtime.yaml
   runtime run support.yaml --input - --json < question.txt | tail -1`,
 		Args:              specOrDefault,
-		ValidArgsFunction: documents,
+		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			switch {
 			case cmd.Flags().Changed("input"):
@@ -53,24 +53,24 @@ The model's endpoint comes from the configuration:
 					return err
 				}
 			default:
-				return wrong("--input is missing: give the text, or - to read it from standard input", nil)
+				return usageError("--input is missing: give the text, or - to read it from standard input", nil)
 			}
-			place.config = configOrDefault(place.config)
-			file := place.selectSpec(args)
-			return p.run(cmd.Context(), place, file, input, attach, asJSON)
+			common.config = configOrDefault(common.config)
+			file := common.selectSpec(args)
+			return p.run(cmd.Context(), common, file, input, attach, asJSON)
 		},
 	}
 	cmd.Flags().StringVar(&input, "input", "", "the `TEXT` for the agent; - reads standard input")
 	cmd.Flags().StringArrayVar(&attach, "attach", nil, "attach an image or other `FILE` to the input; may be repeated")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record as JSON")
 	_ = cmd.RegisterFlagCompletionFunc("input", cobra.NoFileCompletions)
-	place.flags(cmd)
+	common.flags(cmd)
 	p.consentFlag(cmd)
 	return cmd
 }
 
-func (p *program) run(ctx context.Context, place place, file, input string, attach []string, asJSON bool) error {
-	scope, err := messages.ParseScope(place.scope)
+func (p *program) run(ctx context.Context, common commonFlags, file, input string, attach []string, asJSON bool) error {
+	scope, err := messages.ParseScope(common.scope)
 	if err != nil {
 		return err
 	}
@@ -85,43 +85,42 @@ func (p *program) run(ctx context.Context, place place, file, input string, atta
 	if err != nil {
 		return err
 	}
-	rt, err := p.startWorker(ctx, place.config, (*deployment.Deployment).Records)
+	rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).Records)
 	if err != nil {
 		return err
 	}
 	defer rt.Shutdown()
-	return p.drive(asJSON, place.config, func(options ...psych.StartOption) (*psych.Run, error) {
+	return p.runToCompletion(asJSON, common.config, func(options ...psych.StartOption) (*psych.Run, error) {
 		return rt.Start(ctx, scope, version, input, append(options, psych.Attach(attachments...))...)
 	})
 }
 
-// drive follows a Run that begin begins, to its end or its rest.
-func (p *program) drive(asJSON bool, config string, begin func(options ...psych.StartOption) (*psych.Run, error)) error {
-	doing := &terminal.Activity{}
-	progress := func(r psych.Progress) { doing.Progress(r.CallID, r.Progress, r.Total, r.Message) }
-	started, err := begin(psych.OnText(doing.Say), psych.OnTextReset(doing.Reset), psych.OnProgress(progress))
+// runToCompletion starts a Run with start and prints its progress until it finishes or is suspended.
+func (p *program) runToCompletion(asJSON bool, config string, start func(options ...psych.StartOption) (*psych.Run, error)) error {
+	activity := &terminal.Activity{}
+	progress := func(r psych.Progress) { activity.Progress(r.CallID, r.Progress, r.Total, r.Message) }
+	started, err := start(psych.OnText(activity.Say), psych.OnTextReset(activity.Reset), psych.OnProgress(progress))
 	if err != nil {
 		return err
 	}
-	if err := p.follow(started, doing, asJSON); err != nil {
+	if err := p.follow(started, activity, asJSON); err != nil {
 		return err
 	}
 	result, err := started.Wait(context.Background())
 	switch {
 	case err != nil:
-		return &failed{err}
+		return &workError{err}
 	case result.State == psych.StateSuspended:
-		return &suspended{waitingSentence(started.ID(), result, config)}
+		return &suspendedError{suspendedMessage(started.ID(), result, config)}
 	case asJSON:
 		return nil
 	default:
-		return p.answer(cmp.Or(string(result.Output), result.Text))
+		return p.printResponse(cmp.Or(string(result.Output), result.Text))
 	}
 }
 
-// waitingSentence says what a Run waits for and what to type.
-func waitingSentence(id string, result psych.Result, config string) string {
-	where := with(config)
+func suspendedMessage(id string, result psych.Result, config string) string {
+	where := configSuffix(config)
 	for _, wait := range result.Waits {
 		switch wait.Reason {
 		case journal.ReasonAuthorization:
@@ -140,19 +139,19 @@ func waitingSentence(id string, result psych.Result, config string) string {
 		id, strings.Join(calls, ", "), id, result.Waits[0].CallID, result.Seq, where)
 }
 
-// with is the flag that a command to be typed has for a configuration; nothing for none.
-func with(config string) string {
+// configSuffix returns the --config flag for a suggested command, or "" if there is no configuration.
+func configSuffix(config string) string {
 	if config == "" {
 		return ""
 	}
 	return " --config " + config
 }
 
-// follow tells a Run's records until its last.
-func (p *program) follow(started *psych.Run, doing *terminal.Activity, asJSON bool) error {
-	story := terminal.NewTranscript(terminal.ColorFor(p.errs), p.width())
+// follow prints a Run's records until it finishes or is suspended.
+func (p *program) follow(started *psych.Run, activity *terminal.Activity, asJSON bool) error {
+	transcript := terminal.NewTranscript(terminal.ColorFor(p.errs), p.width())
 	if p.live != nil && !asJSON {
-		p.live.Follow(doing.Describe)
+		p.live.Follow(activity.Describe)
 		defer p.live.Leave()
 	}
 	for record := range started.Records() {
@@ -163,31 +162,31 @@ func (p *program) follow(started *psych.Run, doing *terminal.Activity, asJSON bo
 			}
 			continue
 		}
-		doing.Record(record, time.Now())
-		p.tell(story, record)
+		activity.Record(record, time.Now())
+		p.printRecord(transcript, record)
 	}
 	return nil
 }
 
-func (p *program) tell(story *terminal.Transcript, record journal.Record) {
-	if lines := story.Lines(record); len(lines) > 0 {
+func (p *program) printRecord(transcript *terminal.Transcript, record journal.Record) {
+	if lines := transcript.Lines(record); len(lines) > 0 {
 		_, _ = io.WriteString(p.err, strings.Join(lines, "\n")+"\n")
 	}
 }
 
-// answer writes a Run's answer: byte for byte, except on a terminal, which the
-// model is not to steer.
-func (p *program) answer(text string) error {
+// printResponse writes a Run's final response. It removes control characters only on a terminal, so that the
+// model cannot control it.
+func (p *program) printResponse(text string) error {
 	if terminal.IsTerminal(p.out) {
 		text = terminal.PrintableLines(text)
 	}
 	if _, err := fmt.Fprintln(p.out, text); err != nil {
-		return &failed{fmt.Errorf("cannot write to standard output")}
+		return &workError{fmt.Errorf("cannot write to standard output")}
 	}
 	return nil
 }
 
-// inputOf is the input itself, or for "-" what standard input holds.
+// inputOf validates and returns input, or the content of standard input if input is "-".
 func (p *program) inputOf(ctx context.Context, input string) (string, error) {
 	if input == "-" {
 		read, err := p.readInput(ctx, io.ReadAll)
@@ -197,19 +196,19 @@ func (p *program) inputOf(ctx context.Context, input string) (string, error) {
 		input = read
 	}
 	switch {
-	case len(input) > inputLimit:
-		return "", wrong(fmt.Sprintf("the input is larger than %d bytes", inputLimit), nil)
+	case len(input) > maxInput:
+		return "", usageError(fmt.Sprintf("the input is larger than %d bytes", maxInput), nil)
 	case !utf8.ValidString(input):
-		return "", wrong("the input is not UTF-8 text", nil)
+		return "", usageError("the input is not UTF-8 text", nil)
 	case strings.TrimSpace(input) == "":
-		return "", wrong("the input is empty", nil)
+		return "", usageError("the input is empty", nil)
 	default:
 		return input, nil
 	}
 }
 
-// readInput reads standard input with consume. An interrupt ends the wait; the
-// read itself then ends with the process.
+// readInput reads standard input with consume. It returns on an interrupt, but the read continues until the
+// process exits.
 func (p *program) readInput(ctx context.Context, consume func(io.Reader) ([]byte, error)) (string, error) {
 	type read struct {
 		data []byte
@@ -217,16 +216,16 @@ func (p *program) readInput(ctx context.Context, consume func(io.Reader) ([]byte
 	}
 	done := make(chan read, 1)
 	go func() {
-		data, err := consume(io.LimitReader(p.in, inputLimit+1))
+		data, err := consume(io.LimitReader(p.in, maxInput+1))
 		done <- read{data, err}
 	}()
 	select {
 	case got := <-done:
 		if got.err != nil {
-			return "", wrong("standard input could not be read", got.err)
+			return "", usageError("standard input could not be read", got.err)
 		}
 		return strings.TrimSuffix(string(got.data), "\n"), nil
 	case <-ctx.Done():
-		return "", &failed{fmt.Errorf("the run was interrupted before it started")}
+		return "", &workError{fmt.Errorf("the run was interrupted before it started")}
 	}
 }

@@ -55,46 +55,46 @@ func withRuns(ctx context.Context, config string, do func(psych.Runs) error) err
 }
 
 func (p *program) showCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	cmd := &cobra.Command{
 		Use:   "show ID",
 		Short: "Show a Run's turns, calls, waits and token usage",
-		Args:  one("ID"),
+		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withRuns(cmd.Context(), place.config, func(runs psych.Runs) error {
-				told := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
-				told.Whole = true
+			return withRuns(cmd.Context(), common.config, func(runs psych.Runs) error {
+				transcript := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
+				transcript.Whole = true
 				var last journal.Record
 				for record, err := range runstore.Each(cmd.Context(), runs.Store(), args[0], 0) {
 					if err != nil {
 						return err
 					}
 					last = record
-					for _, line := range told.Lines(record) {
+					for _, line := range transcript.Lines(record) {
 						fmt.Fprintln(p.out, line)
 					}
 				}
 				if last.Entry.Type() == journal.TypeSuspended {
-					fmt.Fprintln(p.out, told.DecisionHint(last.Seq))
+					fmt.Fprintln(p.out, transcript.DecisionHint(last.Seq))
 				}
 				return nil
 			})
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
 func (p *program) recordsCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var after int64
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "records ID",
 		Short: "Print a Run's records as JSON, one per line",
-		Args:  one("ID"),
+		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withRuns(cmd.Context(), place.config, func(runs psych.Runs) error {
+			return withRuns(cmd.Context(), common.config, func(runs psych.Runs) error {
 				if follow {
 					return p.followRecords(cmd.Context(), runs, args[0], after)
 				}
@@ -112,7 +112,7 @@ func (p *program) recordsCommand() *cobra.Command {
 	}
 	cmd.Flags().Int64Var(&after, "after", 0, "print only records after sequence number `N`")
 	cmd.Flags().BoolVar(&follow, "follow", false, "print new records until the Run finishes")
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	return cmd
 }
 
@@ -126,7 +126,7 @@ func (p *program) followRecords(ctx context.Context, runs psych.Runs, id string,
 		}
 	}
 	if ctx.Err() != nil {
-		return &failed{errors.New("interrupted before the run ended")}
+		return &workError{errors.New("interrupted before the run ended")}
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func (p *program) serveCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var flags nodeFlags
 	cmd := &cobra.Command{
 		Use:   "serve --config FILE",
@@ -32,20 +32,20 @@ A node that loses its membership is unready until it has rejoined.`,
 		Example: "  runtime serve --config runtime.yaml\n  runtime serve --config runtime.yaml --node n1 --advertise 10.0.0.1:7701",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if place.config == "" {
-				return wrong("--config is missing: give the configuration file", nil)
+			if common.config == "" {
+				return usageError("--config is missing: give the configuration file", nil)
 			}
-			return p.serve(cmd.Context(), place.config, flags)
+			return p.serve(cmd.Context(), common.config, flags)
 		},
 	}
-	place.configFlag(cmd)
+	common.configFlag(cmd)
 	flags.add(cmd)
 	return cmd
 }
 
 func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error {
-	p.asks = false // nobody can be asked by a process that serves
-	signals := hangups()
+	p.interactive = false // a server never prompts on its terminal
+	signals := catchHangups()
 	d, options, err := p.load(file)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 		}
 		options.Node = &applied
 	case flags.any():
-		return wrong(file+" has no cluster section, which --node, --listen, --advertise and --control require", nil)
+		return usageError(file+" has no cluster section, which --node, --listen, --advertise and --control require", nil)
 	}
 	p.warn(preflight.StorageWarnings(d.Config))
 	var joins deployment.Joining
@@ -91,7 +91,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 		defer server.Close(ctx)
 		p.note("the HTTP interface is at %s", server.Address())
 	}
-	go p.reloads(ctx, signals, d, rt, specs)
+	go p.reloadOnHangup(ctx, signals, d, rt, specs)
 	p.note("serving")
 	if err := rt.Serve(ctx); err != nil {
 		return err
@@ -108,17 +108,16 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 	return err
 }
 
-// hangups has hang-up signals wait to be heard, from now on: they would end a process that
-// begins, or that waits for its last calls.
-func hangups() <-chan os.Signal {
+// catchHangups starts buffering SIGHUP, which would otherwise kill the process while it starts or drains.
+func catchHangups() <-chan os.Signal {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP)
 	return signals
 }
 
-// reloads reads the configuration again at each hang-up signal, until ctx ends. What is
-// wrong is told, and everything stays as it was.
-func (p *program) reloads(ctx context.Context, signals <-chan os.Signal, d *deployment.Deployment, runtime *deployment.Runtime, specs *deployment.Specs) {
+// reloadOnHangup reloads the configuration on each SIGHUP until ctx is done. If a reload fails, it reports the
+// error and changes nothing.
+func (p *program) reloadOnHangup(ctx context.Context, signals <-chan os.Signal, d *deployment.Deployment, runtime *deployment.Runtime, specs *deployment.Specs) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -16,7 +16,7 @@ func (p *program) load(file string) (d *deployment.Deployment, options deploymen
 	if d, err = deployment.Load(file); err != nil {
 		return nil, options, err
 	}
-	if p.asks {
+	if p.interactive {
 		options.Redirect = p.redirect()
 	}
 	options.Logger, err = p.logger()

@@ -33,19 +33,19 @@ a hash, and belongs in the file that http.tokens names; --into appends it there.
 				return err
 			}
 			if held.Principal == "" {
-				return wrong("--scope must name a principal, as in acme/ann, because decisions record their author", nil)
+				return usageError("--scope must name a principal, as in acme/ann, because decisions record their author", nil)
 			}
 			for _, role := range roles {
 				if !access.Role(role).Known() {
-					return wrong(fmt.Sprintf("unknown role %q; the roles are operator, approver and admin", role), nil)
+					return usageError(fmt.Sprintf("unknown role %q; the roles are operator, approver and admin", role), nil)
 				}
 			}
 			token, digest := access.New()
 			entry := fmt.Sprintf("- {sha256: %s, tenant: %q, principal: %q, roles: [%s]}\n", digest, held.Tenant, held.Principal, strings.Join(roles, ", "))
 			if into == "" {
 				fmt.Fprint(p.err, entry)
-			} else if err := appended(into, entry); err != nil {
-				return &failed{fmt.Errorf("the entry cannot be added: %w", err)}
+			} else if err := appendToken(into, entry); err != nil {
+				return &workError{fmt.Errorf("the entry cannot be added: %w", err)}
 			}
 			_, err = fmt.Fprintln(p.out, token.Reveal())
 			return err
@@ -59,9 +59,9 @@ a hash, and belongs in the file that http.tokens names; --into appends it there.
 	return cmd
 }
 
-// appended adds an entry to a file, which may be new, in one piece: a process that serves reads
-// it at each request. A file in which the entry would be no other one stays as it is.
-func appended(path, entry string) error {
+// appendToken appends an entry to a tokens file, creating it if necessary. It uses a single write, because a
+// serving process reads the file on each request. It leaves the file unchanged if the result would be invalid.
+func appendToken(path, entry string) error {
 	before, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -20,7 +20,7 @@ import (
 )
 
 func (p *program) toolsCommand() *cobra.Command {
-	var place place
+	var common commonFlags
 	var asJSON, explain bool
 	cmd := &cobra.Command{
 		Use:   "tools [SPEC]",
@@ -32,13 +32,13 @@ Without SPEC, agent.yaml and runtime.yaml in the current directory are used.`,
 		Example: `  runtime tools support.yaml --config runtime.yaml --scope acme
   runtime tools support.yaml --config runtime.yaml --scope acme --explain`,
 		Args:              specOrDefault,
-		ValidArgsFunction: documents,
+		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file := place.selectSpec(args)
-			if unused := configOrDefault(place.config); unused != place.config {
+			file := common.selectSpec(args)
+			if unused := configOrDefault(common.config); unused != common.config {
 				p.note("%s is not used; to use it, add --config %[1]s", unused)
 			}
-			found, err := p.tools(cmd.Context(), place, file)
+			found, err := p.tools(cmd.Context(), common, file)
 			if err != nil {
 				return err
 			}
@@ -54,13 +54,13 @@ Without SPEC, agent.yaml and runtime.yaml in the current directory are used.`,
 	}
 	cmd.Flags().BoolVar(&explain, "explain", false, "also list excluded tools, with the cause")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	place.flags(cmd)
+	common.flags(cmd)
 	return cmd
 }
 
 // tools resolves a Spec as a turn would; its lists are never nil.
-func (p *program) tools(ctx context.Context, place place, file string) (psych.Tools, error) {
-	scope, err := messages.ParseScope(place.scope)
+func (p *program) tools(ctx context.Context, common commonFlags, file string) (psych.Tools, error) {
+	scope, err := messages.ParseScope(common.scope)
 	if err != nil {
 		return psych.Tools{}, err
 	}
@@ -68,7 +68,7 @@ func (p *program) tools(ctx context.Context, place place, file string) (psych.To
 	if err != nil {
 		return psych.Tools{}, err
 	}
-	rt, err := p.start(ctx, place.config)
+	rt, err := p.start(ctx, common.config)
 	if err != nil {
 		return psych.Tools{}, err
 	}
@@ -82,7 +82,7 @@ func (p *program) tools(ctx context.Context, place place, file string) (psych.To
 			p.note("a Run would fail: the server %q is not optional and cannot be reached: %s", server.Name, server.Reason)
 		}
 	}
-	for _, binding := range unmet(version.Spec().CodeExecution, found.Tools) {
+	for _, binding := range unmatchedBindings(version.Spec().CodeExecution, found.Tools) {
 		p.note("code_execution binding %s matches no callable tool", binding)
 	}
 	found.Servers = append([]journal.OfferedServer{}, found.Servers...)
@@ -90,8 +90,7 @@ func (p *program) tools(ctx context.Context, place place, file string) (psych.To
 	return found, nil
 }
 
-// unmet is the bindings of a Spec that are the name of no callable tool.
-func unmet(code *spec.CodeExecution, tools []offer.Explained) []string {
+func unmatchedBindings(code *spec.CodeExecution, tools []offer.Explained) []string {
 	if code == nil {
 		return nil
 	}
@@ -121,7 +120,7 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 	}
 	fmt.Fprintln(table)
 	for _, tool := range found.Tools {
-		fmt.Fprintf(table, "%s\t%s\t%s", tool.Name, tool.Class, shown(tool))
+		fmt.Fprintf(table, "%s\t%s\t%s", tool.Name, tool.Class, visibility(tool))
 		if explain {
 			fmt.Fprintf(table, "\t%s", tool.ExcludedBy)
 		}
@@ -130,8 +129,8 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 	_ = table.Flush()
 }
 
-// shown is how the model comes by a tool.
-func shown(tool offer.Explained) string {
+// visibility returns the SHOWN column: whether and how the model sees a tool.
+func visibility(tool offer.Explained) string {
 	switch {
 	case !tool.Callable:
 		return "no"

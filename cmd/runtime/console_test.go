@@ -16,21 +16,20 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// A process that serves over HTTP has the console beside its interface, and authorization
-// servers send people back there.
-func TestAProcessThatServesHasTheConsole(t *testing.T) {
+// serve hosts the console next to the API, and uses it as the OAuth redirect URI.
+func TestServe_HostsConsoleAsRedirectURI(t *testing.T) {
 	t.Parallel()
 	authority := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
 	server := mcptest.NewServer(t, mcptest.Protected(authority, mcptest.Protection{}))
-	place := directoryOf(t, map[string]string{
+	dir := directoryOf(t, map[string]string{
 		"runtime.yaml": "model: {api: openai, base_url: 'http://127.0.0.1:1'}\nspecs: specs\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n" +
 			"http: {listen: '127.0.0.1:0', tokens: tokens.yaml, public_url: 'https://agents.example.com'}\n",
 	})
-	if err := os.Mkdir(filepath.Join(place, "specs"), 0o755); err != nil {
+	if err := os.Mkdir(filepath.Join(dir, "specs"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	sales := "name: sales\nmodel: {model: m}\nmcp_servers:\n  - {name: crm, url: '" + server.URL() + "', oauth: {grant: authorization_code}}\n"
-	if err := os.WriteFile(filepath.Join(place, "specs", "sales.yaml"), []byte(sales), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "specs", "sales.yaml"), []byte(sales), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	making := exec.Command("runtime", "token", "--scope", "acme/ann")
@@ -40,10 +39,10 @@ func TestAProcessThatServesHasTheConsole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(place, "tokens.yaml"), entry.Bytes(), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "tokens.yaml"), entry.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	address := serving(t, place).address
+	address := startServe(t, dir).address
 	browser := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	home, err := browser.Get("http://" + address)
 	if err != nil {

@@ -12,9 +12,7 @@ import (
 	"time"
 )
 
-// A process that serves tells an operator's Prometheus how it fares, and a collector what its
-// Runs did.
-func TestAProcessThatServesIsObserved(t *testing.T) {
+func TestServe_ExportsMetricsAndTraces(t *testing.T) {
 	t.Parallel()
 	sent := make(chan string, 100)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -22,7 +20,7 @@ func TestAProcessThatServesIsObserved(t *testing.T) {
 		sent <- string(body)
 	}))
 	t.Cleanup(collector.Close)
-	h := newHouse(t)
+	h := newKillFixture(t)
 	directory := h.directory(t, "sqlite:runs.db")
 	digest := sha256.Sum256([]byte("opensesame"))
 	for name, text := range map[string]string{
@@ -35,8 +33,8 @@ func TestAProcessThatServesIsObserved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	h.killed(t, directory, "a", 3)
-	served := serving(t, directory)
+	h.startAndKill(t, directory, "a", 3)
+	served := startServe(t, directory)
 	scrape, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+served.address+"/metrics", nil)
 	scrape.Header.Set("Authorization", "Bearer opensesame")
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(100 * time.Millisecond) {
@@ -64,7 +62,7 @@ func TestAProcessThatServesIsObserved(t *testing.T) {
 	if err := served.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	for range served.notes { // to its end
+	for range served.stderr { // read until the process exits
 	}
 	if err := served.Wait(); err != nil {
 		t.Error(err)

@@ -20,19 +20,19 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// The race detector makes a program sleep for a second before it ends.
+	// By default, the race detector sleeps for a second when a program exits.
 	if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
 		panic(err)
 	}
 	testscript.Main(m, map[string]func(){"runtime": main})
 }
 
-// TestStories runs each script of testdata with peers of its own.
-func TestStories(t *testing.T) {
+// TestScripts runs each script in testdata against its own servers.
+func TestScripts(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("there are no stories: %v", err)
+		t.Fatalf("there are no scripts: %v", err)
 	}
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
@@ -53,7 +53,7 @@ func TestStories(t *testing.T) {
 				if strings.HasPrefix(name, "program") {
 					testenv.Program(t, "bwrap")
 				}
-				tellStory(t, file, name, "STORE="+store(t))
+				runScript(t, file, name, "STORE="+store(t))
 			})
 		}
 	}
@@ -61,8 +61,8 @@ func TestStories(t *testing.T) {
 
 func inPostgres(t *testing.T) string { return postgrestest.Start(t).Database() }
 
-// inCluster is a database in which two nodes hold leases: one of which nobody listens
-// at the control endpoint, and one without.
+// inCluster returns a database in which two nodes hold leases. One has an unreachable control endpoint, and
+// the other has none.
 func inCluster(t *testing.T) string {
 	url := inPostgres(t)
 	leases, err := postgres.Open(t.Context(), url)
@@ -81,9 +81,9 @@ func inCluster(t *testing.T) string {
 	return url
 }
 
-// tellStory runs a script, with what its peers and the test tell it.
-func tellStory(t *testing.T, file, name string, variables ...string) {
-	variables = append(variables, peersOf(t, name)...)
+// runScript runs a script with the given variables and those of its peers.
+func runScript(t *testing.T, file, name string, variables ...string) {
+	variables = append(variables, startPeers(t, name)...)
 	testscript.Run(t, testscript.Params{
 		Files: []string{file},
 		Setup: func(env *testscript.Env) error { env.Vars = append(env.Vars, variables...); return nil },
@@ -91,7 +91,7 @@ func tellStory(t *testing.T, file, name string, variables ...string) {
 	})
 }
 
-// databaseWord is a word of the password of a story's database.
+// databaseWord is part of the test database's password.
 const databaseWord = "sesame"
 
 var commands = map[string]func(*testscript.TestScript, bool, []string){
@@ -103,8 +103,8 @@ var commands = map[string]func(*testscript.TestScript, bool, []string){
 	"take":  take,
 }
 
-// exits CODE COMMAND... runs a command and wants that exit code; of a failure,
-// the last line of standard error is the sentence that says why.
+// exits CODE COMMAND... runs a command and checks its exit code. After a failure, the last line of standard
+// error must be the error message.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE COMMAND...")
@@ -121,7 +121,7 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	for _, secret := range []string{deskToken, modelKey, recordsSecret, tokenKey, "access-", "refresh-", databaseWord} {
 		if strings.Contains(ts.ReadFile("stdout")+ts.ReadFile("stderr"), secret) {
-			ts.Fatalf("%s tells a secret", strings.Join(args[1:], " "))
+			ts.Fatalf("%s prints a secret", strings.Join(args[1:], " "))
 		}
 	}
 	if got != want {
@@ -129,13 +129,12 @@ func exits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	lines := strings.Split(strings.TrimSuffix(ts.ReadFile("stderr"), "\n"), "\n")
 	if last := lines[len(lines)-1]; want != 0 && !strings.HasPrefix(last, "runtime: ") {
-		ts.Fatalf("standard error does not end with the sentence that says why: %q", last)
+		ts.Fatalf("standard error does not end with an error message: %q", last)
 	}
 }
 
-// json PATH VALUE wants a value at a path of standard output, which must hold
-// nothing but JSON: one value a line. The path is that of gjson; "..0.x" is field
-// x of the first line.
+// json PATH VALUE checks the value at a gjson path in standard output, which must have one JSON value per
+// line. "..0.x" is field x of the first line.
 func jsonField(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) != 2 {
 		ts.Fatalf("usage: json PATH VALUE")
@@ -143,7 +142,7 @@ func jsonField(ts *testscript.TestScript, neg bool, args []string) {
 	wantField(ts, strings.Join(outputLines(ts), "\n"), args[0], args[1], neg)
 }
 
-// last PATH VALUE is json for the last line alone.
+// last PATH VALUE is like json, but for the last line only.
 func lastField(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) != 2 {
 		ts.Fatalf("usage: last PATH VALUE")
@@ -152,8 +151,7 @@ func lastField(ts *testscript.TestScript, neg bool, args []string) {
 	wantField(ts, lines[len(lines)-1], args[0], args[1], neg)
 }
 
-// take NAME PATH gives the rest of the story a value at a path of the first line of
-// standard output.
+// take NAME PATH sets a variable to the value at a path in the first line of standard output.
 func take(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: take NAME PATH")
@@ -165,7 +163,7 @@ func take(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], value)
 }
 
-// outputLines is the lines of standard output, each of which must be JSON.
+// outputLines returns the lines of standard output, each of which must be JSON.
 func outputLines(ts *testscript.TestScript) []string {
 	lines := strings.Split(strings.TrimSuffix(ts.ReadFile("stdout"), "\n"), "\n")
 	for _, line := range lines {
@@ -182,7 +180,7 @@ func wantField(ts *testscript.TestScript, text, path, want string, neg bool) {
 	}
 }
 
-// fill FILE... replaces ${NAME} by the environment in files of the story.
+// fill FILE... expands ${NAME} in the script's files.
 func fill(ts *testscript.TestScript, neg bool, args []string) {
 	for _, file := range args {
 		filled := os.Expand(ts.ReadFile(file), ts.Getenv)
@@ -190,7 +188,7 @@ func fill(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// tells TEXT... wants texts in standard error, one after the other.
+// tells TEXT... checks that standard error contains the texts in order.
 func tells(ts *testscript.TestScript, neg bool, args []string) {
 	rest := ts.ReadFile("stderr")
 	for _, text := range args {
