@@ -11,32 +11,30 @@ import (
 	"time"
 )
 
-// auditBodyLimit bounds what the audit reads of one request, in bytes.
-const auditBodyLimit = 1 << 20
+const maxAuditBody = 1 << 20
 
-// audit is the demo server's own log of which token came with which request.
+// audit is the demo server's log of which token each request carried.
 type audit struct {
 	mu      sync.Mutex
-	entries []audited
-	// changed is closed and made anew with each entry.
+	entries []auditEntry
+	// changed is closed and replaced after each entry.
 	changed chan struct{}
 }
 
-// audited is one request as the server saw it.
-type audited struct {
-	// Tenant is whose token came with it; "" when none that is known did.
+type auditEntry struct {
+	// Tenant is the owner of the request's token, or "" if the token is missing or unknown.
 	Tenant string
 	// Method is the JSON-RPC method; "" when the request had none.
 	Method string
-	// Tool and Arguments are what a tools/call is about.
+	// Tool and Arguments are set for tools/call.
 	Tool, Arguments string
 }
 
 func newAudit() *audit { return &audit{changed: make(chan struct{})} }
 
-// note writes one request down and returns the tool that it calls, "" for none.
-func (a *audit) note(tenant string, r *http.Request) (string, error) {
-	body, err := io.ReadAll(io.LimitReader(r.Body, auditBodyLimit))
+// record logs a request and returns the tool that it calls, or "".
+func (a *audit) record(tenant string, r *http.Request) (string, error) {
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxAuditBody))
 	if err != nil {
 		return "", err
 	}
@@ -48,7 +46,7 @@ func (a *audit) note(tenant string, r *http.Request) (string, error) {
 			Arguments json.RawMessage
 		}
 	}
-	entry := audited{Tenant: tenant}
+	entry := auditEntry{Tenant: tenant}
 	if json.Unmarshal(body, &message) == nil {
 		entry.Method = message.Method
 	}
@@ -63,15 +61,14 @@ func (a *audit) note(tenant string, r *http.Request) (string, error) {
 	return entry.Tool, nil
 }
 
-// Entries is every request so far, oldest first.
-func (a *audit) Entries() []audited {
+// Entries returns all requests so far, oldest first.
+func (a *audit) Entries() []auditEntry {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.entries)
 }
 
-// awaitListing waits until the tenant asks for the tools once more, at most for
-// a time.
+// awaitListing waits up to limit for the tenant's next tools/list request.
 func (a *audit) awaitListing(ctx context.Context, tenant string, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -101,7 +98,7 @@ func (a *audit) listings(tenant string) int {
 	return count
 }
 
-// compact is JSON without white space, so that equal arguments are equal texts.
+// compact removes white space from JSON, so that equal arguments compare equal.
 func compact(raw json.RawMessage) string {
 	var out bytes.Buffer
 	if json.Compact(&out, raw) != nil {

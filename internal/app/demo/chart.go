@@ -39,7 +39,7 @@ func chartSales(ctx context.Context, request *mcp.CallToolRequest, _ struct{}) (
 	if err := png.Encode(&encoded, chart); err != nil {
 		return nil, nil, err
 	}
-	result := said("480 orders this week, with a peak of 104 on Friday")
+	result := textResult("480 orders this week, with a peak of 104 on Friday")
 	result.Content = append(result.Content, &mcp.ImageContent{MIMEType: "image/png", Data: encoded.Bytes()})
 	return result, nil, nil
 }

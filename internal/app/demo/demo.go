@@ -23,12 +23,12 @@ import (
 	"github.com/psych-systems/psych-go/model/scripted"
 )
 
-// demoFiles are a whole deployment: what a user writes, and nothing else.
+// demoFiles holds the demo's deployments, which consist only of files that a user would write.
 //
 //go:embed files/*.yaml console
 var demoFiles embed.FS
 
-// demoAddress is where the files expect the demo's server.
+// demoAddress is the placeholder for the demo server's address in demoFiles.
 const demoAddress = "127.0.0.1:8080"
 
 // Options configures [Run].
@@ -74,14 +74,14 @@ func Run(ctx context.Context, options Options) error {
 		return err
 	}
 	defer rt.Shutdown()
-	told := &demonstration{Options: options, runtime: rt.Runtime, version: version, desk: desk, gate: deployed.Options().Approvals}
+	demo := &demonstration{Options: options, runtime: rt.Runtime, version: version, desk: desk, approvals: deployed.Options().Approvals}
 	if options.PrintJSON != nil {
-		return told.records(ctx)
+		return demo.printRecords(ctx)
 	}
-	return told.story(ctx)
+	return demo.printReport(ctx)
 }
 
-// demoDirectory is where the demo's files go, and what removes them in the end.
+// demoDirectory returns the directory for the demo's files and a function that cleans it up.
 func demoDirectory(keep string) (directory string, remove func(), err error) {
 	if keep != "" {
 		if err := os.MkdirAll(keep, 0o750); err != nil {
@@ -121,11 +121,11 @@ func writeDemoFiles(source, directory, address string) error {
 	return nil
 }
 
-// demoModel plays each tenant's script to the Run that was asked its question.
+// demoModel returns a model that selects each tenant's script by the Run's input.
 func demoModel(directory string) (psych.Model, error) {
 	scripts := map[string]model.Port{}
-	for _, asked := range demoRuns {
-		file := filepath.Join(directory, asked.tenant+".yaml")
+	for _, request := range demoRuns {
+		file := filepath.Join(directory, request.tenant+".yaml")
 		text, err := deployment.ReadFile(file, "the script")
 		if err != nil {
 			return nil, err
@@ -134,12 +134,12 @@ func demoModel(directory string) (psych.Model, error) {
 		if err != nil {
 			return nil, err
 		}
-		scripts[asked.input] = script
+		scripts[request.input] = script
 	}
 	return psych.UseModel(byInput(scripts)), nil
 }
 
-// byInput is a model for each input.
+// byInput selects a model by the first message of a request.
 type byInput map[string]model.Port
 
 // Generate implements [model.Port].

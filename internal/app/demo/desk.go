@@ -12,23 +12,23 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// listingPatience is how long a call waits for the client to ask for a new list.
-// A client may let up to a second pass between two lists.
-const listingPatience = 5 * time.Second
+// listingTimeout is how long a call waits for the client to request the changed tool list. A client may wait
+// up to a second between two listings.
+const listingTimeout = 5 * time.Second
 
-// Desk is the demo's MCP server: the order desk of a web shop, which serves
-// several tenants at one URL and tells them apart by their tokens.
+// Desk is the demo's MCP server: the order desk of a web shop. It serves several tenants at one URL and
+// identifies them by their tokens.
 type Desk struct {
 	address string
 	http    *http.Server
 	audit   *audit
-	// tenants is whose each token is.
+	// tenants maps tokens to tenants.
 	tenants map[string]string
 	shops   map[string]*shop
 	served  chan struct{}
 }
 
-// shop is what one tenant's token opens.
+// shop holds one tenant's orders and tools.
 type shop struct {
 	tenant string
 	orders map[int]string
@@ -52,7 +52,7 @@ func OpenDesk(ctx context.Context, address string) (*Desk, error) {
 	})
 	mcp.AddTool(d.shops["acme"].server, &mcp.Tool{
 		Name: "list_wholesale", Description: "List wholesale prices.", Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true},
-	}, d.shops["acme"].does("priced"))
+	}, d.shops["acme"].confirmation("priced"))
 	d.shops["globex"] = newShop("globex", d.audit, map[int]string{
 		77: "a desk lamp, delivered",
 	})
@@ -67,10 +67,10 @@ func OpenDesk(ctx context.Context, address string) (*Desk, error) {
 	return d, nil
 }
 
-// URL is where the desk is reached.
+// URL returns the desk's MCP endpoint.
 func (d *Desk) URL() string { return "http://" + d.address + "/mcp" }
 
-// Close ends the desk and every connection to it.
+// Close stops the server and closes its connections.
 func (d *Desk) Close() {
 	_ = d.http.Close()
 	<-d.served
@@ -81,12 +81,12 @@ func (d *Desk) tenantOf(r *http.Request) string {
 	return d.tenants[token]
 }
 
-// guard writes every request to the audit, lets in only known tokens, and lets
-// calls of track_parcel break off, as a server does that dies at its work.
+// guard audits every request and rejects unknown tokens. It aborts calls of track_parcel to simulate a server
+// that crashes during a call.
 func (d *Desk) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		tenant := d.tenantOf(r)
-		called, err := d.audit.note(tenant, r)
+		called, err := d.audit.record(tenant, r)
 		switch {
 		case err != nil:
 			http.Error(w, "the request cannot be read", http.StatusBadRequest)
@@ -103,7 +103,6 @@ func (d *Desk) guard(next http.Handler) http.Handler {
 	})
 }
 
-// orderInput is what most of the desk's tools take.
 type orderInput struct {
 	Order int `json:"order" jsonschema:"the number of the order"`
 }
@@ -127,39 +126,39 @@ func newShop(tenant string, audit *audit, orders map[int]string) *shop {
 		if strings.Contains(found, "broken") {
 			s.openTickets(ctx, additive)
 		}
-		return said("order %d: %s", in.Order, found), nil, nil
+		return textResult("order %d: %s", in.Order, found), nil, nil
 	})
 	mcp.AddTool(s.server, &mcp.Tool{
 		Name: "list_orders", Description: "List all orders.", Annotations: harmless,
 	}, func(context.Context, *mcp.CallToolRequest, struct{}) (*mcp.CallToolResult, any, error) {
-		return said("%s", s.list()), nil, nil
+		return textResult("%s", s.list()), nil, nil
 	})
 	mcp.AddTool(s.server, &mcp.Tool{
 		Name: "track_parcel", Description: "Track an order's parcel.", Annotations: harmless,
-	}, s.does("tracked"))
+	}, s.confirmation("tracked"))
 	mcp.AddTool(s.server, &mcp.Tool{
 		Name: "refund_order", Description: "Refund an order.", Annotations: &mcp.ToolAnnotations{},
-	}, s.does("refunded"))
+	}, s.confirmation("refunded"))
 	mcp.AddTool(s.server, &mcp.Tool{
 		Name: "delete_order", Description: "Delete an order permanently.", Annotations: &mcp.ToolAnnotations{},
-	}, s.does("deleted"))
+	}, s.confirmation("deleted"))
 	return s
 }
 
-// does is a tool that says it did something with an order.
-func (s *shop) does(what string) mcp.ToolHandlerFor[orderInput, any] {
+// confirmation returns a tool handler that only reports an action on an order.
+func (s *shop) confirmation(what string) mcp.ToolHandlerFor[orderInput, any] {
 	return func(_ context.Context, _ *mcp.CallToolRequest, in orderInput) (*mcp.CallToolResult, any, error) {
-		return said("order %d was %s", in.Order, what), nil, nil
+		return textResult("order %d was %s", in.Order, what), nil, nil
 	}
 }
 
-// openTickets adds a tool, as a server does whose tools depend on what was done
-// before. It goes on when its client has asked for the new list, or does not.
+// openTickets adds a tool, to simulate a server whose tools depend on earlier calls. It returns when the
+// client has requested the new list, or after listingTimeout.
 func (s *shop) openTickets(ctx context.Context, annotations *mcp.ToolAnnotations) {
 	mcp.AddTool(s.server, &mcp.Tool{
 		Name: "open_ticket", Description: "Open a ticket about an order for a colleague.", Annotations: annotations,
-	}, s.does("put on a ticket"))
-	s.audit.awaitListing(ctx, s.tenant, listingPatience)
+	}, s.confirmation("put on a ticket"))
+	s.audit.awaitListing(ctx, s.tenant, listingTimeout)
 }
 
 func (s *shop) list() string {
@@ -171,6 +170,6 @@ func (s *shop) list() string {
 	return strings.Join(lines, "\n")
 }
 
-func said(format string, args ...any) *mcp.CallToolResult {
+func textResult(format string, args ...any) *mcp.CallToolResult {
 	return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: fmt.Sprintf(format, args...)}}}
 }

@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-func TestTheDeskLetsInNobodyItDoesNotKnowAndWritesThemDown(t *testing.T) {
+func TestDesk_RejectsUnknownTokensAndAuditsRequests(t *testing.T) {
 	desk, err := OpenDesk(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer desk.Close()
-	for token, want := range map[string]audited{
+	for token, want := range map[string]auditEntry{
 		"":              {Method: "tools/call", Tool: "find_order", Arguments: `{"order":77}`},
 		"token-of-":     {Method: "tools/call", Tool: "find_order", Arguments: `{"order":77}`},
 		"token-of-acme": {Tenant: "acme", Method: "tools/call", Tool: "find_order", Arguments: `{"order":77}`},
@@ -30,7 +30,7 @@ func TestTheDeskLetsInNobodyItDoesNotKnowAndWritesThemDown(t *testing.T) {
 		}
 		_ = answer.Body.Close()
 		if refused := answer.StatusCode == http.StatusUnauthorized; refused != (want.Tenant == "") {
-			t.Errorf("%q is answered %s", token, answer.Status)
+			t.Errorf("token %q: status = %s", token, answer.Status)
 		}
 		entries := desk.audit.Entries()
 		if got := entries[len(entries)-1]; got != want {

@@ -18,7 +18,6 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// trafficInterval is the time between the demo's Runs.
 const trafficInterval = 6 * time.Second
 
 // sample is a request from a demo user: an input for the agent, or a gateway call of a tool.

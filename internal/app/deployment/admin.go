@@ -69,7 +69,7 @@ func (d *Deployment) tokenKeys() (keys []secret.Text, err error) {
 		return nil, nil
 	}
 	for _, name := range append([]string{d.Config.Secrets.TokenKey}, d.Config.Secrets.FormerTokenKeys...) {
-		key, err := d.ownSecret(name)
+		key, err := d.processSecret(name)
 		if err == nil {
 			_, err = tokenstore.Seal(nil, key) // checks its length
 		}

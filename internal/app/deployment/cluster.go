@@ -27,12 +27,11 @@ func (d *Deployment) Members(ctx context.Context) ([]membership.Member, error) {
 	return leases.Members(ctx)
 }
 
-// askLimit bounds what one node is asked.
-const askLimit = 5 * time.Second
+const queryTimeout = 5 * time.Second
 
 // NodeStatus queries a node, and reports it as unreachable if that fails.
 func (d *Deployment) NodeStatus(ctx context.Context, one membership.Member) control.Member {
-	node, err := d.ask(ctx, one)
+	node, err := d.queryNode(ctx, one)
 	if err != nil {
 		return control.Member{
 			Name: one.Node, ID: one.ID, Address: one.Address, State: control.StateUnreachable, Why: err.Error(), Epoch: one.Epoch, Joined: one.Joined,
@@ -41,14 +40,13 @@ func (d *Deployment) NodeStatus(ctx context.Context, one membership.Member) cont
 	return node
 }
 
-// ask has a node tell of itself.
-func (d *Deployment) ask(ctx context.Context, one membership.Member) (control.Member, error) {
+func (d *Deployment) queryNode(ctx context.Context, one membership.Member) (control.Member, error) {
 	client, err := d.Dial(one)
 	if err != nil {
 		return control.Member{}, err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	answer, err := client.Cluster(ctx)
 	if err != nil {
@@ -70,15 +68,13 @@ func (d *Deployment) Dial(one membership.Member) (*control.Client, error) {
 	return control.Dial(one.Control, filesOf(*d.Config.Cluster))
 }
 
-// openLeases opens where the members of a cluster are.
 func (d *Deployment) openLeases(ctx context.Context) (membership.Leases, error) {
-	if named := d.Config.Cluster.Etcd; named != nil {
-		return etcd.Open(ctx, etcd.Options{Endpoints: named.Endpoints, Prefix: named.Prefix})
+	if settings := d.Config.Cluster.Etcd; settings != nil {
+		return etcd.Open(ctx, etcd.Options{Endpoints: settings.Endpoints, Prefix: settings.Prefix})
 	}
 	return postgres.Open(ctx, d.Config.Store.URL)
 }
 
-// clusterOptions is a runtime's part in a cluster.
 func clusterOptions(c config.Cluster, leases membership.Leases) *psych.Cluster {
 	control := c.Control
 	if control != "" {

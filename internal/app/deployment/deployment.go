@@ -19,15 +19,15 @@ import (
 
 // Deployment is a configuration with the sources of its secrets.
 type Deployment struct {
-	// file is the configuration's path; "" where there is none.
+	// file is the configuration's path, or "" for the defaults.
 	file   string
 	Config config.Config
-	// secrets is what resolves credentials; nil resolves none.
+	// secrets resolves credentials. It is nil if no source is configured.
 	secrets secret.Resolver
-	// secretsFile is the file behind secrets; nil for none.
+	// secretsFile is the file resolver in secrets, or nil.
 	secretsFile *secret.File
-	// own is where the process's own secrets are kept, in order.
-	own []processSecrets
+	// processSources provide the process-wide secrets, in order of precedence.
+	processSources []processSecrets
 	// roots is nil unless egress.ca_file is set.
 	roots *x509.CertPool
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// fileLimit bounds a file that the user names, in bytes.
-const fileLimit = document.LargeSize
+// maxFileSize limits a user-supplied file, in bytes.
+const maxFileSize = document.LargeSize
 
 // ReadSpec reads and validates a Spec file.
 func ReadSpec(file string) (spec.Version, error) {
@@ -39,12 +39,12 @@ func ReadFile(file, what string) ([]byte, error) {
 	if info, err := opened.Stat(); err == nil && info.IsDir() {
 		return unusable("is a directory", nil)
 	}
-	data, err := io.ReadAll(io.LimitReader(opened, fileLimit+1))
+	data, err := io.ReadAll(io.LimitReader(opened, maxFileSize+1))
 	switch {
 	case err != nil:
 		return unusable("cannot be read", err)
-	case len(data) > fileLimit:
-		return unusable(fmt.Sprintf("is larger than %d bytes", fileLimit), nil)
+	case len(data) > maxFileSize:
+		return unusable(fmt.Sprintf("is larger than %d bytes", maxFileSize), nil)
 	}
 	return data, nil
 }

@@ -26,23 +26,23 @@ type HTTPServer struct {
 
 // Listen starts the HTTP server. The configuration must have an http section.
 func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs) (*HTTPServer, error) {
-	named, logger := d.Config.HTTP, runtime.logger
-	callers, err := callersOf(*named, logger)
+	settings, logger := d.Config.HTTP, runtime.logger
+	callers, err := authenticators(*settings, logger)
 	if err != nil {
 		return nil, err
 	}
 	var origins []string
-	if named.CORS != nil {
-		origins = named.CORS.Origins
+	if settings.CORS != nil {
+		origins = settings.CORS.Origins
 	}
 	api := httpapi.New(httpapi.Options{
 		Runtime: runtime.Runtime, Access: callers, Specs: specs.all, Consents: runtime.consents, Metrics: runtime.telemetry.Handler(runtime.Runtime),
-		Rate: named.Rate, Burst: named.Burst, CORSOrigins: origins, Logger: logger,
+		Rate: settings.Rate, Burst: settings.Burst, CORSOrigins: origins, Logger: logger,
 	})
-	provider := cmp.Or(named.OIDC, &config.OIDC{})
+	provider := cmp.Or(settings.OIDC, &config.OIDC{})
 	clients := gateway.New(gateway.Options{
-		Runtime: runtime.Runtime, Door: api, Specs: specs.all, Issuer: provider.Issuer, Scopes: provider.Scopes, PublicURL: named.PublicURL,
-		Secure: named.TLS.Certificate != "", Proxied: named.BehindProxy,
+		Runtime: runtime.Runtime, Door: api, Specs: specs.all, Issuer: provider.Issuer, Scopes: provider.Scopes, PublicURL: settings.PublicURL,
+		Secure: settings.TLS.Certificate != "", Proxied: settings.BehindProxy,
 	})
 	for pattern, handler := range map[string]http.Handler{
 		gateway.Path: clients, gateway.Metadata: clients,
@@ -50,25 +50,24 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	} {
 		api.Mount(pattern, handler)
 	}
-	server, err := api.Listen(ctx, httpapi.Listening{Address: named.Listen, Certificate: named.TLS.Certificate, Key: named.TLS.Key})
+	server, err := api.Listen(ctx, httpapi.Listening{Address: settings.Listen, Certificate: settings.TLS.Certificate, Key: settings.TLS.Key})
 	if err != nil {
 		return nil, err
 	}
 	return &HTTPServer{server, clients, api}, nil
 }
 
-// callersOf is who may call.
-func callersOf(named config.HTTP, logger *zap.Logger) (access.Chain, error) {
+func authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, error) {
 	var callers access.Chain
-	if named.Tokens != "" {
-		tokens := access.NewTokens(named.Tokens)
+	if settings.Tokens != "" {
+		tokens := access.NewTokens(settings.Tokens)
 		if err := tokens.Check(); errors.Is(err, secret.ErrUnavailable) {
 			return nil, err
 		}
 		tokens.SetLogger(logger)
 		callers = append(callers, tokens)
 	}
-	if o := named.OIDC; o != nil {
+	if o := settings.OIDC; o != nil {
 		callers = append(callers, access.NewOIDC(access.OIDCOptions{
 			Issuer: o.Issuer, Audiences: o.Audiences, Tenant: o.Tenant, Principal: o.Principal, Roles: o.Roles,
 			OperatorIs: o.Operator, ApproverIs: o.Approver, AdminIs: o.Admin,
@@ -77,8 +76,8 @@ func callersOf(named config.HTTP, logger *zap.Logger) (access.Chain, error) {
 	return callers, nil
 }
 
-// partingTime bounds the end of requests that are being answered.
-const partingTime = 5 * time.Second
+// httpShutdownTimeout limits the wait for requests in flight.
+const httpShutdownTimeout = 5 * time.Second
 
 // Address returns the address that the server listens on.
 func (f *HTTPServer) Address() string { return f.server.Address() }
@@ -88,8 +87,8 @@ func (f *HTTPServer) Routes() []string { return f.api.Routes() }
 
 // Close stops the server, after a short wait for requests in flight.
 func (f *HTTPServer) Close(ctx context.Context) {
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), partingTime)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), httpShutdownTimeout)
 	defer cancel()
 	f.gateway.EndListening()
-	f.server.Close(ending)
+	f.server.Close(shutdownCtx)
 }

@@ -31,14 +31,14 @@ func (j *Joining) Listen(ctx context.Context, node config.Cluster, logger *zap.L
 // Joined forwards all further requests to the runtime.
 func (j *Joining) Joined(runtime *psych.Runtime) { j.runtime.Store(runtime) }
 
-const joiningWhy = "this node has not joined its cluster yet"
+const notJoinedMessage = "this node has not joined its cluster yet"
 
 // Ready implements [control.Node].
 func (j *Joining) Ready() control.Readiness {
 	if runtime := j.runtime.Load(); runtime != nil {
 		return runtime.Ready()
 	}
-	return control.Readiness{Node: j.name, Why: joiningWhy}
+	return control.Readiness{Node: j.name, Why: notJoinedMessage}
 }
 
 // Cluster implements [control.Node].
@@ -46,7 +46,7 @@ func (j *Joining) Cluster(ctx context.Context) (control.Cluster, error) {
 	if runtime := j.runtime.Load(); runtime != nil {
 		return runtime.Cluster(ctx)
 	}
-	return control.Cluster{}, notYet()
+	return control.Cluster{}, notJoinedError()
 }
 
 // Drain implements [control.Node].
@@ -54,7 +54,7 @@ func (j *Joining) Drain(ctx context.Context) error {
 	if runtime := j.runtime.Load(); runtime != nil {
 		return runtime.Drain(ctx)
 	}
-	return notYet()
+	return notJoinedError()
 }
 
-func notYet() error { return failure.New(failure.KindInternal, joiningWhy, nil) }
+func notJoinedError() error { return failure.New(failure.KindInternal, notJoinedMessage, nil) }

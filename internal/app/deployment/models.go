@@ -15,7 +15,7 @@ import (
 )
 
 // Models returns the default endpoint, which may be nil, and the named endpoints.
-func (d *Deployment) Models() (primary psych.Model, named map[string]psych.Model, err error) {
+func (d *Deployment) Models() (primary psych.Model, settings map[string]psych.Model, err error) {
 	if d.Config.Model == nil && len(d.Config.Models) == 0 {
 		return nil, nil, d.noModel()
 	}
@@ -24,13 +24,13 @@ func (d *Deployment) Models() (primary psych.Model, named map[string]psych.Model
 			return nil, nil, err
 		}
 	}
-	named = make(map[string]psych.Model, len(d.Config.Models))
+	settings = make(map[string]psych.Model, len(d.Config.Models))
 	for _, name := range slices.Sorted(maps.Keys(d.Config.Models)) {
-		if named[name], err = d.endpoint("models."+name, d.Config.Models[name]); err != nil {
+		if settings[name], err = d.endpoint("models."+name, d.Config.Models[name]); err != nil {
 			return nil, nil, err
 		}
 	}
-	return primary, named, nil
+	return primary, settings, nil
 }
 
 func (d *Deployment) noModel() error {
@@ -56,10 +56,10 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 		e.Headers = *c.Headers
 	}
 	if c.Credential != "" {
-		if _, err := d.ownSecret(c.Credential); err != nil {
+		if _, err := d.processSecret(c.Credential); err != nil {
 			return nil, d.Errorf("%s.credential cannot be used: %v", field, err)
 		}
-		e.Key = func(context.Context) (secret.Text, error) { return d.ownSecret(c.Credential) }
+		e.Key = func(context.Context) (secret.Text, error) { return d.processSecret(c.Credential) }
 	}
 	if c.ClientCertificate != "" {
 		e.ClientCertificate = d.modelCertificate(c)

@@ -32,8 +32,8 @@ func (d *Deployment) loadRoots() error {
 // modelCertificate returns the function that reads an endpoint's client certificate.
 func (d *Deployment) modelCertificate(c config.Model) func(context.Context) (*tls.Certificate, error) {
 	return func(context.Context) (*tls.Certificate, error) {
-		chain, chainErr := d.ownSecret(c.ClientCertificate)
-		key, keyErr := d.ownSecret(cmp.Or(c.ClientKey, c.ClientCertificate))
+		chain, chainErr := d.processSecret(c.ClientCertificate)
+		key, keyErr := d.processSecret(cmp.Or(c.ClientKey, c.ClientCertificate))
 		if err := cmp.Or(chainErr, keyErr); err != nil {
 			return nil, err
 		}

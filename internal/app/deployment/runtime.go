@@ -28,9 +28,9 @@ type Runtime struct {
 	tokens  tokenstore.Store
 	// releaseStored is the result of [Deployment.UseStored].
 	releaseStored func()
-	// consents is where people authorize servers in their browsers; nil for nowhere.
+	// consents handles authorization in users' browsers. It is nil without http.public_url.
 	consents *browser.Redirect
-	// leases is where the members of its cluster are; nil for a process of its own.
+	// leases is the cluster's membership store, or nil without a cluster.
 	leases    membership.Leases
 	logger    *zap.Logger
 	telemetry *telemetry.Telemetry
@@ -115,9 +115,9 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (*Runtime, er
 	return made, nil
 }
 
-// newRuntime makes a runtime, a node where there are leases. A node may wait as long as a
-// former life's lease lasts; one that is stopped meanwhile has no leases any more, and so
-// nothing to wait for. Where it has just joined, its lease ends by itself.
+// newRuntime creates a runtime, which joins a cluster if leases is not nil. Joining may block until the lease
+// of the node's previous instance expires, so cancelling ctx closes leases to interrupt the wait. If the node
+// has just joined, its lease expires on its own.
 func newRuntime(ctx context.Context, options psych.Options, leases membership.Leases) (*psych.Runtime, error) {
 	if leases == nil {
 		return psych.New(options)
@@ -130,7 +130,7 @@ func newRuntime(ctx context.Context, options psych.Options, leases membership.Le
 	return made, err
 }
 
-// consents asks people in the console, where the configuration says how browsers reach it.
+// consents returns the redirect for authorization in the console, or nil without http.public_url.
 func (d *Deployment) consents(tokens tokenstore.Store) *browser.Redirect {
 	if d.Config.HTTP == nil || d.Config.HTTP.PublicURL == "" {
 		return nil

@@ -9,26 +9,26 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// processSecrets keeps the secrets that lie outside all tenants.
+// processSecrets provides secrets that belong to the process and not to a tenant.
 type processSecrets interface {
 	Process(name string) (secret.Text, error)
 }
 
-// openSecrets makes the resolvers. The key of identities is one of the process's
-// own secrets, so these are found first.
+// openSecrets creates the resolvers. The identity key is itself a process secret, so they are created once to
+// read it and again to use it.
 func (d *Deployment) openSecrets() error {
-	named := d.Config.Secrets
+	settings := d.Config.Secrets
 	open := func(identities secret.Identities) (file *secret.File, chain secret.Chain) {
-		if named.File != "" {
-			file = secret.NewFile(named.File, identities)
+		if settings.File != "" {
+			file = secret.NewFile(settings.File, identities)
 			chain = append(chain, file)
 		}
-		if named.Environment {
+		if settings.Environment {
 			chain = append(chain, secret.NewEnvironment(identities))
 		}
-		d.secretsFile, d.own = file, nil
+		d.secretsFile, d.processSources = file, nil
 		for _, source := range chain {
-			d.own = append(d.own, source.(processSecrets))
+			d.processSources = append(d.processSources, source.(processSecrets))
 		}
 		return file, chain
 	}
@@ -39,8 +39,8 @@ func (d *Deployment) openSecrets() error {
 			return err
 		}
 	}
-	if named.IdentityKey != "" {
-		key, err := d.ownSecret(named.IdentityKey)
+	if settings.IdentityKey != "" {
+		key, err := d.processSecret(settings.IdentityKey)
 		if err != nil {
 			return d.Errorf("secrets.identity_key cannot be used: %v", err)
 		}
@@ -52,9 +52,8 @@ func (d *Deployment) openSecrets() error {
 	return nil
 }
 
-// ownSecret finds one of the process's own secrets.
-func (d *Deployment) ownSecret(name string) (secret.Text, error) {
-	for _, source := range d.own {
+func (d *Deployment) processSecret(name string) (secret.Text, error) {
+	for _, source := range d.processSources {
 		value, err := source.Process(name)
 		if failure.KindOf(err) != failure.KindCredentialNotFound {
 			return value, err

@@ -12,7 +12,7 @@ import (
 
 // Specs holds the Specs that are published over HTTP.
 type Specs struct {
-	// directory is where their files are; "" has none.
+	// directory holds the Spec files. "" means that there are none.
 	directory string
 	current   atomic.Pointer[map[string]spec.Version]
 }
@@ -25,10 +25,9 @@ func LoadSpecs(directory string, register func(spec.Version) error) (*Specs, err
 	return p, err
 }
 
-// all is the Specs by name.
 func (p *Specs) all() map[string]spec.Version { return *p.current.Load() }
 
-// read reads what the directory has now, and publishes none of it.
+// read loads the directory's Specs without publishing them.
 func (p *Specs) read(register func(spec.Version) error) (map[string]spec.Version, error) {
 	specs := map[string]spec.Version{}
 	files, err := specFiles(p.directory)

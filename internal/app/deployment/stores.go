@@ -20,8 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/sqlite"
 )
 
-// defaultStore is where durable Runs are kept when the configuration names no store,
-// beside it.
+// defaultStore is the SQLite file, next to the configuration, that holds durable Runs if no store is
+// configured.
 const defaultStore = "psych.db"
 
 // Records opens the configured journal, which may be in memory.
@@ -32,15 +32,15 @@ func (d *Deployment) Records(ctx context.Context) (journal.Store, error) {
 	return openRecords(ctx, d.Config.Store)
 }
 
-// openRecords opens a store that outlives the process.
-func openRecords(ctx context.Context, kept config.Store) (journal.Store, error) {
-	if kept.Kind == config.Postgres {
-		return postgres.Open(ctx, kept.URL)
+// openRecords opens a durable journal.
+func openRecords(ctx context.Context, store config.Store) (journal.Store, error) {
+	if store.Kind == config.Postgres {
+		return postgres.Open(ctx, store.URL)
 	}
-	return journalsqlite.Open(ctx, kept.Path)
+	return journalsqlite.Open(ctx, store.Path)
 }
 
-// durable is where records are kept that outlive the process.
+// durable returns the configuration of the durable journal.
 func (d *Deployment) durable() (config.Store, error) {
 	switch {
 	case d.Config.StoreUnnamed:
@@ -54,25 +54,25 @@ func (d *Deployment) durable() (config.Store, error) {
 
 // DurableRecords opens a durable journal, creating it if necessary.
 func (d *Deployment) DurableRecords(ctx context.Context) (journal.Store, error) {
-	kept, err := d.durable()
+	store, err := d.durable()
 	if err != nil {
 		return nil, err
 	}
-	return openRecords(ctx, kept)
+	return openRecords(ctx, store)
 }
 
 // KnownRecords opens a durable journal, but does not create a SQLite file.
 func (d *Deployment) KnownRecords(ctx context.Context) (journal.Store, error) {
-	kept, err := d.durable()
+	store, err := d.durable()
 	if err != nil {
 		return nil, err
 	}
-	if kept.Kind == config.SQLite {
-		if _, err := os.Stat(kept.Path); errors.Is(err, fs.ErrNotExist) {
-			return nil, invalid(fmt.Sprintf("there are no runs yet: %s does not exist", kept.Path), err)
+	if store.Kind == config.SQLite {
+		if _, err := os.Stat(store.Path); errors.Is(err, fs.ErrNotExist) {
+			return nil, invalid(fmt.Sprintf("there are no runs yet: %s does not exist", store.Path), err)
 		}
 	}
-	return openRecords(ctx, kept)
+	return openRecords(ctx, store)
 }
 
 // ReserveSpace sets disk space aside for deletions from the SQLite stores, and returns warnings.
@@ -85,15 +85,15 @@ func (d *Deployment) ReserveSpace() (warnings []string) {
 	return warnings
 }
 
-// openTokens opens a token store that outlives the process.
-func openTokens(ctx context.Context, kept config.Store) (tokenstore.Store, error) {
-	if kept.Kind == config.Postgres {
-		return tokenpostgres.Open(ctx, kept.URL)
+// openTokens opens a durable token store.
+func openTokens(ctx context.Context, store config.Store) (tokenstore.Store, error) {
+	if store.Kind == config.Postgres {
+		return tokenpostgres.Open(ctx, store.URL)
 	}
-	return sqlite.Open(ctx, kept.Path)
+	return sqlite.Open(ctx, store.Path)
 }
 
-// tokens opens the token store, which is encrypted where it outlives the process.
+// tokens opens the configured token store. A durable one is encrypted.
 func (d *Deployment) tokens(ctx context.Context) (tokenstore.Store, error) {
 	if d.Config.TokenStore.Kind == config.Memory {
 		return memory.New(), nil
@@ -102,13 +102,13 @@ func (d *Deployment) tokens(ctx context.Context) (tokenstore.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	kept, err := openTokens(ctx, d.Config.TokenStore)
+	store, err := openTokens(ctx, d.Config.TokenStore)
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := tokenstore.Seal(kept, keys[0], keys[1:]...)
+	sealed, err := tokenstore.Seal(store, keys[0], keys[1:]...)
 	if err != nil {
-		_ = kept.Close()
+		_ = store.Close()
 		return nil, d.Errorf("the token key %q cannot be used: %v", d.Config.Secrets.TokenKey, err)
 	}
 	return sealed, nil

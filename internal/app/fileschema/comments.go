@@ -54,8 +54,8 @@ func addComments(comments map[string]string, pkg string, declared *ast.TypeSpec)
 	}
 }
 
-// withKeys replaces the names of a struct's fields with their keys in the file. After the
-// first word, an acronym such as URL is taken for prose.
+// withKeys replaces the names of a struct's fields with their keys in the file. After the first word, an
+// acronym such as URL is left unchanged.
 func withKeys(comment string, structure reflect.Type) string {
 	words := 0
 	return word.ReplaceAllStringFunc(comment, func(name string) string {

@@ -15,14 +15,14 @@ import (
 )
 
 // checkPrices reports the models that a cost limit forbids because they have no price.
-func (j *judgement) checkPrices(definition spec.Spec, options psych.Options, tenants []string) {
+func (j *findings) checkPrices(definition spec.Spec, options psych.Options, tenants []string) {
 	for _, candidate := range definition.Model.Candidates() {
 		endpoint := cmp.Or(candidate.Endpoint, policy.DefaultModel)
 		if _, priced := budget.FindPrice(options.Prices[endpoint], candidate.Model); priced {
 			continue
 		}
 		if definition.Limits.MaxCost > 0 {
-			j.contradict("limits.max_cost needs a price for model %q; add it to the prices of model endpoint %q", candidate.Model, endpoint)
+			j.conflict("limits.max_cost needs a price for model %q; add it to the prices of model endpoint %q", candidate.Model, endpoint)
 			continue
 		}
 		for _, name := range tenants {

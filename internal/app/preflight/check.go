@@ -166,12 +166,12 @@ func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) 
 	if d == nil {
 		return nil
 	}
-	found, err := judge(version.Spec(), d)
+	found, err := checkPolicy(version.Spec(), d)
 	for _, model := range version.Spec().Model.Candidates() {
 		if _, known := d.Config.Models[model.Endpoint]; model.Endpoint != "" && !known {
-			found.contradict("model endpoint %q is not defined under models", model.Endpoint)
+			found.conflict("model endpoint %q is not defined under models", model.Endpoint)
 		}
 	}
-	result.Conflicts, result.Notes = slices.Compact(found.contradictions), found.notes
+	result.Conflicts, result.Notes = slices.Compact(found.conflicts), found.notes
 	return err
 }

@@ -15,18 +15,18 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// judgement lists the conflicts between a valid Spec and a valid configuration.
-type judgement struct {
-	// contradictions affect every user of the Spec, or indicate a mistake.
-	contradictions []string
+// findings lists the conflicts between a valid Spec and a valid configuration.
+type findings struct {
+	// conflicts affect every user of the Spec, or indicate a mistake.
+	conflicts []string
 	// notes affect one tenant, which may never use the Spec.
 	notes []string
 }
 
-// judge checks a Spec against a configuration, without DNS lookups.
-func judge(definition spec.Spec, d *deployment.Deployment) (judgement, error) {
+// checkPolicy checks a Spec against a configuration, without DNS lookups.
+func checkPolicy(definition spec.Spec, d *deployment.Deployment) (findings, error) {
 	options := d.Options()
-	var found judgement
+	var found findings
 	policies, settings := map[string]egress.Policy{}, map[string]policy.Tenant{}
 	for name, tenant := range options.Tenants {
 		policies[name] = egress.Policy{DenyHosts: tenant.DenyHosts}
@@ -53,11 +53,11 @@ func judge(definition spec.Spec, d *deployment.Deployment) (judgement, error) {
 	for _, server := range definition.MCPServers {
 		remote := server.Launcher == ""
 		if _, defined := d.Config.Launchers[server.Launcher]; !remote && !defined {
-			found.contradict("launcher %q is not defined under launchers", server.Launcher)
+			found.conflict("launcher %q is not defined under launchers", server.Launcher)
 			continue
 		}
 		if err := out.Judge("", server.URL); remote && err != nil {
-			found.contradict("the server %q can never be reached: %v", server.Name, err)
+			found.conflict("the server %q can never be reached: %v", server.Name, err)
 			continue
 		}
 		if !remote && len(options.Tenants) == 0 {
@@ -67,21 +67,21 @@ func judge(definition spec.Spec, d *deployment.Deployment) (judgement, error) {
 			if err := out.Judge(name, server.URL); remote && err != nil {
 				found.note("the tenant %s can never reach the server %q: %v", name, server.Name, err)
 			}
-			found.judgeTenant(rules, name, options.Tenants[name], server)
+			found.checkTenant(rules, name, options.Tenants[name], server)
 		}
 	}
 	return found, nil
 }
 
-// judgeTenant checks one server against one tenant's policy.
-func (j *judgement) judgeTenant(rules *policy.Policy, name string, tenant psych.Tenant, server spec.Server) {
+// checkTenant checks one server against one tenant's policy.
+func (j *findings) checkTenant(rules *policy.Policy, name string, tenant psych.Tenant, server spec.Server) {
 	use, err := policy.UseOfServer(name, server)
 	if err == nil {
 		err = rules.Check(use)
 	}
 	switch {
 	case errors.Is(err, policy.ErrAliasReserved):
-		j.contradict("the tenant %s reserves the server alias %q for %s, but the Spec uses it for %s",
+		j.conflict("the tenant %s reserves the server alias %q for %s, but the Spec uses it for %s",
 			name, server.Name, tenant.Servers[server.Name], server.Address())
 	case err != nil && !errors.Is(err, policy.ErrServerClosed):
 		j.note("%v", err)
@@ -103,10 +103,10 @@ func (j *judgement) judgeTenant(rules *policy.Policy, name string, tenant psych.
 	}
 }
 
-func (j *judgement) contradict(format string, args ...any) {
-	j.contradictions = append(j.contradictions, fmt.Sprintf(format, args...))
+func (j *findings) conflict(format string, args ...any) {
+	j.conflicts = append(j.conflicts, fmt.Sprintf(format, args...))
 }
 
-func (j *judgement) note(format string, args ...any) {
+func (j *findings) note(format string, args ...any) {
 	j.notes = append(j.notes, fmt.Sprintf(format, args...))
 }

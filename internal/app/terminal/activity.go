@@ -10,20 +10,20 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// spokenTail is how many characters of the model's text an activity keeps.
-const spokenTail = 200
+// maxTextTail is how many characters of the model's text an Activity keeps.
+const maxTextTail = 200
 
 // Activity tracks what a Run is currently doing, for the status line. It is safe for
 // concurrent use.
 type Activity struct {
 	mu    sync.Mutex
 	since time.Time
-	doing string
-	// spoken is the end of what the model said in this turn, as it came.
-	spoken string
+	phase string
+	// text is the unsanitized end of the model's text in this turn.
+	text string
 	// retry is the current wait for a dependency, or nil.
 	retry *journal.RetryScheduled
-	// calls is the calls that have started and not finished, oldest first.
+	// calls holds the calls in flight, oldest first.
 	calls []runningCall
 }
 
@@ -59,7 +59,7 @@ func (a *Activity) Record(record journal.Record, now time.Time) {
 		}
 		a.since = now
 	case journal.RetryScheduled:
-		a.retry, a.spoken = &entry, ""
+		a.retry, a.text = &entry, ""
 	case journal.RunContinued:
 		a.retry, a.since = nil, now
 	case journal.RunFinished:
@@ -67,22 +67,22 @@ func (a *Activity) Record(record journal.Record, now time.Time) {
 	}
 }
 
-func (a *Activity) begin(doing string, now time.Time) {
-	a.doing, a.since, a.spoken, a.retry = doing, now, "", nil
+func (a *Activity) begin(activity string, now time.Time) {
+	a.phase, a.since, a.text, a.retry = activity, now, "", nil
 }
 
 // Say appends a delta of the model's text.
-func (a *Activity) Say(piece string) {
+func (a *Activity) Say(delta string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.spoken = shortenHead(a.spoken+piece, spokenTail)
+	a.text = lastChars(a.text+delta, maxTextTail)
 }
 
 // Reset discards the text of a response that failed mid-stream.
 func (a *Activity) Reset() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.spoken = ""
+	a.text = ""
 }
 
 // Progress shows a server's report next to its call. A total of 0 means unknown.
@@ -116,14 +116,14 @@ func (a *Activity) Describe(now time.Time) string {
 		return "  running  " + strings.Join(running, ", ")
 	}
 	switch {
-	case a.doing == "":
+	case a.phase == "":
 		return ""
-	case a.spoken != "":
-		return fmt.Sprintf("  responding %s  %s", seconds(now.Sub(a.since)), shortenHead(Printable(a.spoken), 60))
+	case a.text != "":
+		return fmt.Sprintf("  responding %s  %s", seconds(now.Sub(a.since)), lastChars(Printable(a.text), 60))
 	default:
-		return fmt.Sprintf("  %s %s", a.doing, seconds(now.Sub(a.since)))
+		return fmt.Sprintf("  %s %s", a.phase, seconds(now.Sub(a.since)))
 	}
 }
 
-// seconds is a duration as it runs before someone's eyes.
+// seconds formats a running timer for the status line.
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f s", max(d, 0).Seconds()) }

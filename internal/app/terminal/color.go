@@ -16,22 +16,22 @@ func ColorFor(out io.Writer) Color {
 }
 
 // Good marks a success.
-func (p Color) Good(text string) string  { return p.in("32", text) }
-func (p Color) bad(text string) string   { return p.in("31", text) }
-func (p Color) doubt(text string) string { return p.in("33", text) }
+func (p Color) Good(text string) string    { return p.wrap("32", text) }
+func (p Color) bad(text string) string     { return p.wrap("31", text) }
+func (p Color) warning(text string) string { return p.wrap("33", text) }
 
 // Head marks a heading.
-func (p Color) Head(text string) string  { return p.in("1", text) }
-func (p Color) quiet(text string) string { return p.in("2", text) }
+func (p Color) Head(text string) string { return p.wrap("1", text) }
+func (p Color) dim(text string) string  { return p.wrap("2", text) }
 
-func (p Color) in(code, text string) string {
+func (p Color) wrap(code, text string) string {
 	if !p || text == "" {
 		return text
 	}
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
 }
 
-// IsTerminal reports whether what is written goes to a terminal.
+// IsTerminal reports whether out is a terminal.
 func IsTerminal(out io.Writer) bool {
 	file, ok := fileOf(out)
 	return ok && term.IsTerminal(int(file.Fd()))
@@ -50,7 +50,6 @@ func Width(out io.Writer) int {
 	return readable
 }
 
-// fileOf is the file that is written to in the end, if it is one.
 func fileOf(out io.Writer) (*os.File, bool) {
 	if written, ok := out.(interface{ Unwrap() io.Writer }); ok {
 		out = written.Unwrap()

@@ -9,40 +9,41 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// asks tells what a server asks for, all of it: whoever answers must have seen it.
-func (s *Transcript) asks(wait journal.Suspended) []string {
+// inputRequests formats a server's input requests. It omits nothing, because the user must see all of what
+// they answer.
+func (s *Transcript) inputRequests(wait journal.Suspended) []string {
 	if wait.Input == nil {
 		return nil
 	}
 	requests, err := elicitation.Parse(wait.Input.Requests)
 	if err != nil {
-		return s.tell(s.paint.bad, "asks", "invalid input request: "+err.Error())
+		return s.labelled(s.paint.bad, "asks", "invalid input request: "+err.Error())
 	}
 	var lines []string
 	for _, request := range requests {
-		lines = append(lines, s.tell(s.paint.doubt, "asks", fmt.Sprintf("%q, for the server %s: %s", request.Key, wait.Server, request.Message))...)
-		lines = append(lines, s.page(request)...)
+		lines = append(lines, s.labelled(s.paint.warning, "asks", fmt.Sprintf("%q, for the server %s: %s", request.Key, wait.Server, request.Message))...)
+		lines = append(lines, s.urlRequest(request)...)
 		for _, field := range request.Fields {
-			lines = append(lines, s.beneath("- "+describe(field))...)
+			lines = append(lines, s.indented("- "+describe(field))...)
 		}
 	}
-	// It is typed as it is: no space in it is moved or lost.
-	return append(lines, s.label(s.paint.quiet, "answer")+"for example", indent+string(EscapeJSON([]byte(answerTo(requests)))))
+	// The example is not wrapped, so that it can be copied exactly.
+	return append(lines, s.label(s.paint.dim, "answer")+"for example", indent+string(EscapeJSON([]byte(exampleAnswer(requests)))))
 }
 
-// page tells a page to visit, in full, and its host apart.
-func (s *Transcript) page(request elicitation.Request) []string {
+// urlRequest formats the URL that a request asks the user to visit, and shows its host separately.
+func (s *Transcript) urlRequest(request elicitation.Request) []string {
 	if request.URL == nil {
 		return nil
 	}
-	lines := append(s.beneath("visit, if you trust "+request.URL.Host+":"), s.beneath(request.URL.String())...)
+	lines := append(s.indented("visit, if you trust "+request.URL.Host+":"), s.indented(request.URL.String())...)
 	if request.Punycode() {
 		lines = append(lines, indent+s.paint.bad("this host name has non-ASCII characters and may imitate another"))
 	}
 	return lines
 }
 
-// describe tells a field in one line.
+// describe formats a form field as one line.
 func describe(field elicitation.Field) string {
 	kind := map[elicitation.Type]string{
 		elicitation.Text: "text", elicitation.Number: "number", elicitation.Integer: "whole number",
@@ -71,27 +72,26 @@ func describe(field elicitation.Field) string {
 		about = append(about, "required")
 	}
 	text := field.Name + ": " + strings.Join(about, "; ")
-	for _, said := range []string{field.Title, field.Description} {
-		if said != "" {
-			text += " - " + said
+	for _, label := range []string{field.Title, field.Description} {
+		if label != "" {
+			text += " - " + label
 		}
 	}
 	return text
 }
 
-func bounds(field elicitation.Field) (told []string) {
+func bounds(field elicitation.Field) (limits []string) {
 	unit := map[elicitation.Type]string{elicitation.Text: " characters", elicitation.Choices: " items"}[field.Type]
 	if field.AtLeast != nil {
-		told = append(told, fmt.Sprintf("at least %v%s", *field.AtLeast, unit))
+		limits = append(limits, fmt.Sprintf("at least %v%s", *field.AtLeast, unit))
 	}
 	if field.AtMost != nil {
-		told = append(told, fmt.Sprintf("at most %v%s", *field.AtMost, unit))
+		limits = append(limits, fmt.Sprintf("at most %v%s", *field.AtMost, unit))
 	}
-	return told
+	return limits
 }
 
-// answerTo is the shape of an answer.
-func answerTo(requests []elicitation.Request) string {
+func exampleAnswer(requests []elicitation.Request) string {
 	type one struct {
 		Action  string         `json:"action"`
 		Content map[string]any `json:"content,omitzero"`
@@ -109,7 +109,7 @@ func answerTo(requests []elicitation.Request) string {
 	}
 	written, err := json.Marshal(answer)
 	if err != nil {
-		panic(err) // of texts and what came as JSON
+		panic(err) // the values are strings or were parsed from JSON
 	}
 	return string(written)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
-// redrawEvery is how often a live line is drawn anew, so that its seconds run.
-const redrawEvery = 100 * time.Millisecond
+// redrawInterval is how often the status line is redrawn to update its timers.
+const redrawInterval = 100 * time.Millisecond
 
 // Live keeps a status line at the bottom of a terminal. Other output is written through it
 // and appears above. It is safe for concurrent use.
@@ -18,11 +18,11 @@ type Live struct {
 	width func() int
 
 	mu sync.Mutex
-	// describe is the line; nil draws none. It is called with mu held.
+	// describe returns the line's text. It is called with mu held. If it is nil, no line is drawn.
 	describe func(now time.Time) string
 	drawn    bool
-	// stop ends the drawing, drew says that it has ended; nil while nothing draws.
-	stop, drew chan struct{}
+	// Closing stop ends the drawing goroutine, which then closes stopped. Both are nil if it is not running.
+	stop, stopped chan struct{}
 }
 
 // NewLive returns a status line on out, whose current width is reported by width.
@@ -43,11 +43,11 @@ func (l *Live) Follow(describe func(now time.Time) string) {
 	l.Leave()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	stop, drew := make(chan struct{}), make(chan struct{})
-	l.describe, l.stop, l.drew = describe, stop, drew
+	stop, stopped := make(chan struct{}), make(chan struct{})
+	l.describe, l.stop, l.stopped = describe, stop, stopped
 	go func() {
-		defer close(drew)
-		tick := time.NewTicker(redrawEvery)
+		defer close(stopped)
+		tick := time.NewTicker(redrawInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -63,13 +63,13 @@ func (l *Live) Follow(describe func(now time.Time) string) {
 // Leave removes the line. It is idempotent.
 func (l *Live) Leave() {
 	l.mu.Lock()
-	stop, drew := l.stop, l.drew
-	l.describe, l.stop, l.drew = nil, nil, nil
+	stop, stopped := l.stop, l.stopped
+	l.describe, l.stop, l.stopped = nil, nil, nil
 	l.erase()
 	l.mu.Unlock()
 	if stop != nil {
 		close(stop)
-		<-drew
+		<-stopped
 	}
 }
 
@@ -80,7 +80,7 @@ func (l *Live) redraw(now time.Time) {
 	l.draw(now)
 }
 
-// erase clears the line; mu is held.
+// erase clears the line. The caller must hold mu.
 func (l *Live) erase() {
 	if l.drawn {
 		_, _ = io.WriteString(l.out, "\r\x1b[K")
@@ -88,8 +88,8 @@ func (l *Live) erase() {
 	}
 }
 
-// draw draws the line; mu is held. A last column stays free, because some
-// terminals wrap when it is written.
+// draw draws the line. It leaves the last column empty, because some terminals wrap when it is written. The
+// caller must hold mu.
 func (l *Live) draw(now time.Time) {
 	if l.describe == nil {
 		return

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// screen is what a terminal got.
+// screen records the output to a terminal.
 type screen struct {
 	mu  sync.Mutex
 	got bytes.Buffer
@@ -21,8 +21,8 @@ func (s *screen) Write(text []byte) (int, error) {
 	return s.got.Write(text)
 }
 
-// shows is the lines that one would see.
-func (s *screen) shows() []string {
+// lines returns the visible lines.
+func (s *screen) lines() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lines := strings.Split(s.got.String(), "\n")
@@ -34,7 +34,7 @@ func (s *screen) shows() []string {
 	return lines
 }
 
-func TestTheLiveLineStaysBeneathWhatIsWritten(t *testing.T) {
+func TestLive_StaysBelowOtherOutput(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seen := &screen{}
 		line := NewLive(seen, func() int { return 30 })
@@ -48,19 +48,19 @@ func TestTheLiveLineStaysBeneathWhatIsWritten(t *testing.T) {
 		}
 		write("turn 1\n")
 		time.Sleep(time.Second)
-		if got := strings.Join(seen.shows(), "|"); got != "turn 1|working 2.2 s" {
+		if got := strings.Join(seen.lines(), "|"); got != "turn 1|working 2.2 s" {
 			t.Errorf("the terminal shows %q", got)
 		}
 		line.Follow(func(time.Time) string { return strings.Repeat("é", 50) })
-		// Between two ticks: at one, the line may be away for a moment.
+		// Check between two ticks, because a redraw briefly erases the line.
 		time.Sleep(1050 * time.Millisecond)
-		if got := strings.Join(seen.shows(), "|"); got != "turn 1|"+strings.Repeat("é", 28)+"…" {
+		if got := strings.Join(seen.lines(), "|"); got != "turn 1|"+strings.Repeat("é", 28)+"…" {
 			t.Errorf("the terminal shows %q", got)
 		}
 		line.Leave()
 		line.Leave()
 		write("the end\n")
-		if got := strings.Join(seen.shows(), "|"); got != "turn 1|the end|" {
+		if got := strings.Join(seen.lines(), "|"); got != "turn 1|the end|" {
 			t.Errorf("the terminal shows %q", got)
 		}
 	})

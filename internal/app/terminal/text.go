@@ -26,7 +26,7 @@ func Printable(text string) string {
 	return strings.Join(strings.Fields(cleaned), " ")
 }
 
-// PrintableLines is [Printable] for a text whose lines are kept.
+// PrintableLines is like [Printable], but preserves newlines, tabs and spaces.
 func PrintableLines(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -40,8 +40,8 @@ func PrintableLines(text string) string {
 	}, text)
 }
 
-// shortenHead cuts a line to its last limit characters.
-func shortenHead(line string, limit int) string {
+// lastChars truncates a line to its last limit characters, including an ellipsis.
+func lastChars(line string, limit int) string {
 	runes := []rune(line)
 	if len(runes) <= limit {
 		return line
@@ -49,8 +49,7 @@ func shortenHead(line string, limit int) string {
 	return "…" + string(runes[len(runes)-max(limit-1, 0):])
 }
 
-// wrap breaks a line between words into lines of at most width characters; a
-// longer word keeps a line to itself.
+// wrap breaks a line between words into lines of at most width characters. A longer word gets its own line.
 func wrap(line string, width int) []string {
 	var lines []string
 	current := ""

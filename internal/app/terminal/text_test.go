@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
-func TestForeignTextCannotSteerTheTerminal(t *testing.T) {
+func TestPrintable_RemovesControlCharacters(t *testing.T) {
 	for text, want := range map[string]string{
 		"plain, größe, 値":          "plain, größe, 値",
 		"\x1b]0;title\x07 \x1b[2J": "]0;title [2J",
@@ -36,8 +36,8 @@ func TestForeignTextCannotSteerTheTerminal(t *testing.T) {
 	})
 }
 
-func TestLinesAreCutAndWrappedBetweenCharacters(t *testing.T) {
-	if got := truncate.Fit("größe", 4) + " " + truncate.Fit("größe", 5) + " " + shortenHead("größe", 3); got != "grö… größe …ße" {
+func TestText_TruncatesAndWrapsByRune(t *testing.T) {
+	if got := truncate.Fit("größe", 4) + " " + truncate.Fit("größe", 5) + " " + lastChars("größe", 3); got != "grö… größe …ße" {
 		t.Errorf("got %q", got)
 	}
 	if got := wrap("one two three incomprehensibilities x", 9); !slices.Equal(got, []string{"one two", "three", "incomprehensibilities", "x"}) {

@@ -17,39 +17,37 @@ import (
 // Transcript formats the records of one Run as labelled lines.
 type Transcript struct {
 	paint Color
-	// width is how many characters a line has.
+	// width is the line width in characters.
 	width int
 	// Whole adds the input, full programs, expiry times, and the final response or error.
 	Whole bool
 
-	// client is who drives the Run in the place of a model; "" where a model does.
-	client string
-	began  time.Time
-	turns  int
-	calls  int
-	usage  model.Usage
+	// client names the gateway client that makes the Run's call, or is "" if a model does.
+	client    string
+	startedAt time.Time
+	turns     int
+	calls     int
+	usage     model.Usage
 	// responder is the model and endpoint of the previous response.
 	responder string
 	// omitted lists the tools that the previous request omitted.
 	omitted []model.OmittedTool
-	// offered is the names of the tools of the turn before; nil before the first.
-	offered []string
-	// arguments is what each call was asked with, by call id.
+	// offered holds the names of the previous turn's tools, or nil before the first turn.
+	offered   []string
 	arguments map[string]string
 }
 
 const (
-	// labelWidth is the column of the labels, and indent the column beneath them.
+	// labelWidth is the width of the label column, and indent is a blank label.
 	labelWidth = 9
 	indent     = "         "
-	// nested is before the name of what a program calls.
+	// nested indents the calls that a program makes.
 	nested = "  "
-	// moreRoom is the width that a program's line keeps for how many lines it has.
-	moreRoom = 24
-	// durationRoom is the width that a call's line keeps for its duration.
-	durationRoom = 10
-	// longestReason is how many characters of a reason are told.
-	longestReason = 500
+	// lineCountWidth is the space reserved for a program's "and N more lines".
+	lineCountWidth = 24
+	// durationWidth is the space reserved for a call's duration.
+	durationWidth = 10
+	maxReason     = 500
 )
 
 // NewTranscript returns a transcript for one Run, with lines of the given width.
@@ -66,9 +64,9 @@ func (s *Transcript) Lines(record journal.Record) []string {
 		return s.compaction(entry)
 	case journal.ModelCallDiscarded:
 		s.usage = s.usage.Add(entry.Usage)
-		return s.tell(s.paint.doubt, "model", "response discarded"+usageSuffix(entry.Usage))
+		return s.labelled(s.paint.warning, "model", "response discarded"+usageSuffix(entry.Usage))
 	case journal.OutputRejected:
-		return s.tell(s.paint.doubt, "invalid", truncate.Fit(entry.Feedback, longestReason))
+		return s.labelled(s.paint.warning, "invalid", truncate.Fit(entry.Feedback, maxReason))
 	case journal.TurnStarted:
 		return s.turn(entry)
 	case journal.ModelCallFinished:
@@ -90,22 +88,22 @@ func (s *Transcript) Lines(record journal.Record) []string {
 }
 
 // Answer formats a Run's final response, wrapped to the transcript's width.
-func (s *Transcript) Answer(text string) []string { return s.tell(s.paint.Head, "answer", text) }
+func (s *Transcript) Answer(text string) []string { return s.labelled(s.paint.Head, "answer", text) }
 
 // DecisionHint returns the line that follows record seq, the last of a suspended Run.
 func (s *Transcript) DecisionHint(seq int64) string {
-	return s.label(s.paint.quiet, "decide") + fmt.Sprintf("with --seen %d to exclude requests that arrive later", seq)
+	return s.label(s.paint.dim, "decide") + fmt.Sprintf("with --seen %d to exclude requests that arrive later", seq)
 }
 
 func (s *Transcript) start(record journal.Record, entry journal.RunStarted) []string {
-	s.began, s.client = record.At, Printable(entry.Client)
-	lines := s.tell(s.paint.Head, "run", fmt.Sprintf("%s of %s, version %.12s, for %s",
+	s.startedAt, s.client = record.At, Printable(entry.Client)
+	lines := s.labelled(s.paint.Head, "run", fmt.Sprintf("%s of %s, version %.12s, for %s",
 		record.RunID, entry.Spec, entry.Version, entry.Scope))
 	if entry.Retries != "" {
-		lines = append(lines, s.tell(s.paint.quiet, "retries", entry.Retries)...)
+		lines = append(lines, s.labelled(s.paint.dim, "retries", entry.Retries)...)
 	}
 	if s.Whole {
-		lines = append(lines, s.tell(s.paint.quiet, "input", truncate.Fit(Printable(entry.Input), longestReason))...)
+		lines = append(lines, s.labelled(s.paint.dim, "input", truncate.Fit(Printable(entry.Input), maxReason))...)
 	}
 	return append(lines, s.files(entry.Attachments)...)
 }
@@ -116,7 +114,7 @@ func (s *Transcript) files(parts []model.Part) []string {
 	for _, part := range parts {
 		if part.Type == model.PartImage || part.Type == model.PartFile {
 			text := fmt.Sprintf("%s %s, %s", part.Name, part.MediaType, Plural(len(part.Data), "byte"))
-			lines = append(lines, s.label(s.paint.quiet, string(part.Type))+s.short(text))
+			lines = append(lines, s.label(s.paint.dim, string(part.Type))+s.short(text))
 		}
 	}
 	return lines
@@ -131,7 +129,7 @@ func (s *Transcript) compaction(entry journal.ContextCompacted) []string {
 	if entry.Summarized > 0 {
 		text += ", " + Plural(entry.Summarized, "message") + " summarized"
 	}
-	return s.tell(s.paint.doubt, "context", text+usageSuffix(entry.Usage))
+	return s.labelled(s.paint.warning, "context", text+usageSuffix(entry.Usage))
 }
 
 // usageSuffix formats token counts after a comma. Input includes cached tokens.
@@ -147,7 +145,7 @@ func dependencyName(wait journal.RetryScheduled) string {
 	return strings.TrimSpace(string(wait.Dependency) + " " + wait.Name)
 }
 
-// wait tells a record of a Run that waits, or that goes on.
+// wait formats the records that suspend, cancel or resume a Run.
 func (s *Transcript) wait(record journal.Record) []string {
 	switch entry := record.Entry.(type) {
 	case journal.Suspended:
@@ -166,7 +164,7 @@ func (s *Transcript) wait(record journal.Record) []string {
 		if s.Whole && !entry.ExpiresAt.IsZero() {
 			text += ", until " + entry.ExpiresAt.Local().Format(time.DateTime)
 		}
-		return append(s.tell(s.paint.doubt, "waits", text), s.asks(entry)...)
+		return append(s.labelled(s.paint.warning, "waits", text), s.inputRequests(entry)...)
 	case journal.Resumed:
 		label, colour := "denied", s.paint.bad
 		switch {
@@ -181,16 +179,16 @@ func (s *Transcript) wait(record journal.Record) []string {
 		if entry.Why != "" {
 			text += ": " + entry.Why
 		}
-		return s.tell(colour, label, text)
+		return s.labelled(colour, label, text)
 	case journal.RetryScheduled:
-		return s.tell(s.paint.doubt, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
-			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(entry.Because, longestReason)))
+		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
+			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(entry.Because, maxReason)))
 	case journal.CancelRequested:
-		return s.tell(s.paint.bad, "cancel", "requested by "+orOwner(entry.By))
+		return s.labelled(s.paint.bad, "cancel", "requested by "+orOwner(entry.By))
 	case journal.TakeoverStarted:
-		return s.tell(s.paint.Head, "claimed", fmt.Sprintf("by process %s after its owner was lost (attempt %d)", entry.Owner, entry.Attempt))
+		return s.labelled(s.paint.Head, "claimed", fmt.Sprintf("by process %s after its owner was lost (attempt %d)", entry.Owner, entry.Attempt))
 	case journal.RunContinued:
-		return s.tell(s.paint.Head, "resumed", "by process "+entry.Owner)
+		return s.labelled(s.paint.Head, "resumed", "by process "+entry.Owner)
 	default:
 		return nil
 	}
@@ -233,23 +231,23 @@ func (s *Transcript) turn(entry journal.TurnStarted) []string {
 		text += changes(s.offered, names)
 	}
 	s.offered = names
-	lines := s.tell(s.paint.Head, fmt.Sprintf("turn %d", entry.Turn), text)
+	lines := s.labelled(s.paint.Head, fmt.Sprintf("turn %d", entry.Turn), text)
 	for _, server := range entry.Servers {
 		if !server.Reachable {
-			lines = append(lines, s.tell(s.paint.doubt, "without", server.Name+", which is unavailable: "+server.Reason)...)
+			lines = append(lines, s.labelled(s.paint.warning, "without", server.Name+", which is unavailable: "+server.Reason)...)
 		}
 	}
 	return lines
 }
 
-// changes tells which tools came and went between two turns.
+// changes describes the tools that were added and removed between two turns.
 func changes(before, now []string) string {
 	text := ""
-	if came := without(now, before); len(came) > 0 {
-		text += "; new: " + strings.Join(came, ", ")
+	if added := without(now, before); len(added) > 0 {
+		text += "; new: " + strings.Join(added, ", ")
 	}
-	if went := without(before, now); len(went) > 0 {
-		text += "; removed: " + strings.Join(went, ", ")
+	if removed := without(before, now); len(removed) > 0 {
+		text += "; removed: " + strings.Join(removed, ", ")
 	}
 	return text
 }
@@ -263,7 +261,7 @@ func (s *Transcript) model(entry journal.ModelCallFinished) []string {
 		for _, call := range entry.ToolCalls {
 			s.arguments[call.CallID] = call.Arguments
 		}
-		return s.tell(s.paint.quiet, "client", s.client+" calls a tool directly")
+		return s.labelled(s.paint.dim, "client", s.client+" calls a tool directly")
 	}
 	s.usage = s.usage.Add(entry.Usage)
 	text := elapsed(entry.DurationMS) + usageSuffix(entry.Usage)
@@ -280,9 +278,9 @@ func (s *Transcript) model(entry journal.ModelCallFinished) []string {
 	default:
 		text += fmt.Sprintf(", makes %d parallel calls: %s", len(names), strings.Join(names, ", "))
 	}
-	lines := append(s.modelChanges(entry), s.tell(s.paint.quiet, "model", text)...)
-	if said := Printable(entry.Text); said != "" && len(names) > 0 {
-		lines = append(lines, indent+s.short("text: "+said))
+	lines := append(s.modelChanges(entry), s.labelled(s.paint.dim, "model", text)...)
+	if preamble := Printable(entry.Text); preamble != "" && len(names) > 0 {
+		lines = append(lines, indent+s.short("text: "+preamble))
 	}
 	return lines
 }
@@ -295,11 +293,11 @@ func (s *Transcript) modelChanges(entry journal.ModelCallFinished) []string {
 		responder += " at endpoint " + entry.Endpoint
 	}
 	if responder != "" && responder != s.responder {
-		lines = s.tell(s.paint.quiet, "using", responder)
+		lines = s.labelled(s.paint.dim, "using", responder)
 	}
 	for _, tool := range entry.OmittedTools {
 		if !slices.Contains(s.omitted, tool) {
-			lines = append(lines, s.tell(s.paint.doubt, "omitted", tool.Name+": "+truncate.Fit(tool.Reason, longestReason))...)
+			lines = append(lines, s.labelled(s.paint.warning, "omitted", tool.Name+": "+truncate.Fit(tool.Reason, maxReason))...)
 		}
 	}
 	s.responder, s.omitted = responder, entry.OmittedTools
@@ -308,7 +306,7 @@ func (s *Transcript) modelChanges(entry journal.ModelCallFinished) []string {
 
 func (s *Transcript) call(entry journal.ToolCallFinished) []string {
 	colour := map[journal.Outcome]func(string) string{
-		journal.OutcomeOK: s.paint.Good, journal.OutcomeUnknown: s.paint.doubt,
+		journal.OutcomeOK: s.paint.Good, journal.OutcomeUnknown: s.paint.warning,
 	}[entry.Outcome]
 	if colour == nil {
 		colour = s.paint.bad
@@ -325,37 +323,37 @@ func (s *Transcript) call(entry journal.ToolCallFinished) []string {
 	}
 	line := s.label(colour, string(entry.Outcome)) + inner
 	if entry.Outcome == journal.OutcomeRefused {
-		line += truncate.Fit(Printable(text), s.room()-len(inner))
+		line += truncate.Fit(Printable(text), s.textWidth()-len(inner))
 	} else {
-		line += truncate.Fit(Printable(text), s.room()-durationRoom-len(inner)) + "  " + s.paint.quiet(elapsed(entry.DurationMS))
+		line += truncate.Fit(Printable(text), s.textWidth()-durationWidth-len(inner)) + "  " + s.paint.dim(elapsed(entry.DurationMS))
 	}
 	lines := []string{line}
 	if entry.Error != nil {
-		for _, because := range s.beneath(truncate.Fit(Printable(entry.Error.Message), longestReason)) {
+		for _, because := range s.indented(truncate.Fit(Printable(entry.Error.Message), maxReason)) {
 			lines = append(lines, inner+because)
 		}
 		return lines
 	}
 	if result != "" {
-		lines = append(lines, indent+inner+s.paint.quiet(truncate.Fit(result, s.room()-len(inner))))
+		lines = append(lines, indent+inner+s.paint.dim(truncate.Fit(result, s.textWidth()-len(inner))))
 	}
 	return lines
 }
 
-// program tells that a program begins, whose calls follow and its end.
+// program formats the start of a program. Its calls and its result follow as separate records.
 func (s *Transcript) program(entry journal.ToolCallStarted) []string {
-	var asked struct{ Code string }
-	if err := json.Unmarshal(entry.Arguments, &asked); err != nil {
+	var input struct{ Code string }
+	if err := json.Unmarshal(entry.Arguments, &input); err != nil {
 		return nil
 	}
 	delete(s.arguments, entry.CallID)
 	if s.Whole {
-		return s.block(s.paint.Head, "program", asked.Code)
+		return s.block(s.paint.Head, "program", input.Code)
 	}
-	code := strings.Split(strings.Trim(asked.Code, "\n"), "\n")
+	code := strings.Split(strings.Trim(input.Code, "\n"), "\n")
 	text := code[0]
 	if more := len(code) - 1; more > 0 {
-		text = truncate.Fit(Printable(text), s.room()-moreRoom) + " " + s.paint.quiet("and "+Plural(more, "more line"))
+		text = truncate.Fit(Printable(text), s.textWidth()-lineCountWidth) + " " + s.paint.dim("and "+Plural(more, "more line"))
 		return []string{s.label(s.paint.Head, "program") + text}
 	}
 	return []string{s.label(s.paint.Head, "program") + s.short(text)}
@@ -366,23 +364,23 @@ func (s *Transcript) end(at time.Time, entry journal.RunFinished) []string {
 	if entry.State == journal.StateCompleted {
 		colour = s.paint.Good
 	}
-	lines := s.tell(colour, "end", fmt.Sprintf("%s after %s, %s and %s", entry.State,
-		Plural(s.turns, "turn"), Plural(s.calls, "call"), elapsed(at.Sub(s.began).Milliseconds()))+usageSuffix(s.usage))
+	lines := s.labelled(colour, "end", fmt.Sprintf("%s after %s, %s and %s", entry.State,
+		Plural(s.turns, "turn"), Plural(s.calls, "call"), elapsed(at.Sub(s.startedAt).Milliseconds()))+usageSuffix(s.usage))
 	if s.Whole {
 		lines = append(lines, s.outcome(entry)...)
 	}
 	return lines
 }
 
-// outcome tells what a Run ended with: its whole answer, or why there is none.
+// outcome formats a Run's full response or its error.
 func (s *Transcript) outcome(entry journal.RunFinished) []string {
 	if entry.Error != nil {
-		return s.tell(s.paint.bad, "because", entry.Error.Message)
+		return s.labelled(s.paint.bad, "because", entry.Error.Message)
 	}
 	return s.block(s.paint.Good, "answer", cmp.Or(string(entry.Output), entry.Text))
 }
 
-// block is a label and a text whose lines are kept; nothing for no text.
+// block formats labelled text and preserves its line breaks. It returns nil for empty text.
 func (s *Transcript) block(colour func(string) string, label, text string) []string {
 	var lines []string
 	for line := range strings.Lines(PrintableLines(strings.Trim(text, "\n"))) {
@@ -394,9 +392,9 @@ func (s *Transcript) block(colour func(string) string, label, text string) []str
 	return lines
 }
 
-// tell is a label and a text, wrapped.
-func (s *Transcript) tell(colour func(string) string, label, text string) []string {
-	lines := s.beneath(text)
+// labelled formats text after a label, wrapped to the transcript's width.
+func (s *Transcript) labelled(colour func(string) string, label, text string) []string {
+	lines := s.indented(text)
 	lines[0] = s.label(colour, label) + strings.TrimPrefix(lines[0], indent)
 	return lines
 }
@@ -405,21 +403,19 @@ func (s *Transcript) label(colour func(string) string, label string) string {
 	return colour(label) + strings.Repeat(" ", max(labelWidth-len(label), 1))
 }
 
-// beneath is a text beside which no label stands.
-func (s *Transcript) beneath(text string) []string {
-	lines := wrap(Printable(text), s.room())
+// indented formats wrapped text without a label.
+func (s *Transcript) indented(text string) []string {
+	lines := wrap(Printable(text), s.textWidth())
 	for i := range lines {
 		lines[i] = indent + lines[i]
 	}
 	return lines
 }
 
-func (s *Transcript) short(text string) string { return truncate.Fit(Printable(text), s.room()) }
+func (s *Transcript) short(text string) string { return truncate.Fit(Printable(text), s.textWidth()) }
 
-// room is the width beside the labels.
-func (s *Transcript) room() int { return s.width - labelWidth }
+func (s *Transcript) textWidth() int { return s.width - labelWidth }
 
-// elapsed is a duration that has passed.
 func elapsed(ms int64) string {
 	if ms < 1000 {
 		return fmt.Sprintf("%d ms", max(ms, 0))

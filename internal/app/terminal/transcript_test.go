@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-const toldStory = `
+const wantTranscript = `
 run      run_7 of support, version 0123456789ab, for acme/ann
 turn 1   3 tools: desk 2, crm 351 on demand
 without  mail, which is unavailable: the connection timed out
@@ -34,7 +34,7 @@ end      completed after 2 turns, 2 calls and 4.0 s, 12 tokens in
          and 5 out
 `
 
-func TestAStoryIsReadTopToBottom(t *testing.T) {
+func TestTranscript_FormatsCompleteRun(t *testing.T) {
 	began := time.Date(2026, 8, 1, 12, 0, 0, 0, time.UTC)
 	told := NewTranscript(false, 66)
 	var lines []string
@@ -79,12 +79,12 @@ func TestAStoryIsReadTopToBottom(t *testing.T) {
 		}
 		lines = append(lines, told.Lines(journal.Record{RunID: "run_7", Seq: int64(i + 1), At: at, Entry: entry})...)
 	}
-	if got := "\n" + strings.Join(lines, "\n") + "\n"; got != toldStory {
-		t.Errorf("the story is:%s", got)
+	if got := "\n" + strings.Join(lines, "\n") + "\n"; got != wantTranscript {
+		t.Errorf("transcript:%s", got)
 	}
 }
 
-const toldProgram = `
+const wantProgramTranscript = `
 program  for sku in "AB":
              await shop__lookup(sku=sku)
          await shop__order(sku="A")
@@ -96,8 +96,7 @@ error    run_code  90 ms
          the program raised ToolError
 `
 
-// What a program calls is read as a list, however long it is.
-func TestTheStoryOfAProgramHasALineForEachCall(t *testing.T) {
+func TestTranscript_ShowsOneLinePerProgramCall(t *testing.T) {
 	Whole, Live := NewTranscript(false, 66), NewTranscript(false, 66)
 	Whole.Whole = true
 	code, _ := json.Marshal(map[string]string{"code": "\nfor sku in \"AB\":\n    await shop__lookup(sku=sku)\nawait shop__order(sku=\"A\")\n"})
@@ -120,15 +119,15 @@ func TestTheStoryOfAProgramHasALineForEachCall(t *testing.T) {
 		told = append(told, Whole.Lines(record)...)
 		if first := Live.Lines(record); entry.Type() == journal.TypeToolCallStarted && len(first) > 0 &&
 			(len(first) != 1 || first[0] != `program  for sku in "AB": and 2 more lines`) {
-			t.Errorf("where it is driven: %q", first)
+			t.Errorf("live transcript: %q", first)
 		}
 	}
-	if got := "\n" + strings.Join(told, "\n") + "\n"; got != toldProgram {
-		t.Errorf("the story is:%s", got)
+	if got := "\n" + strings.Join(told, "\n") + "\n"; got != wantProgramTranscript {
+		t.Errorf("transcript:%s", got)
 	}
 }
 
-func TestColoursChangeNoLetter(t *testing.T) {
+func TestTranscript_ColorDoesNotChangeText(t *testing.T) {
 	record := journal.Record{Entry: journal.ToolCallFinished{Name: "desk__find", Outcome: journal.OutcomeOK, Result: "a teapot"}}
 	plain, coloured := NewTranscript(false, 80).Lines(record), NewTranscript(true, 80).Lines(record)
 	stripped := strings.NewReplacer("\x1b[32m", "", "\x1b[2m", "", "\x1b[0m", "").Replace(strings.Join(coloured, "\n"))
@@ -137,17 +136,17 @@ func TestColoursChangeNoLetter(t *testing.T) {
 	}
 }
 
-func TestAStorySaysWhenAClientDrives(t *testing.T) {
+func TestTranscript_NamesGatewayClient(t *testing.T) {
 	told := NewTranscript(false, 80)
 	told.Lines(journal.Record{Entry: journal.RunStarted{Spec: "support", Client: "inspector\x1b[31m 2"}})
 	asked := journal.ModelCallFinished{ToolCalls: []journal.RequestedCall{{CallID: "call", Name: "desk__find"}}}
 	if got := strings.Join(told.Lines(journal.Record{Entry: asked}), "\n"); strings.Contains(got, "\x1b") || !strings.HasPrefix(got, "client   inspector") {
-		t.Errorf("the story says %q", got)
+		t.Errorf("got %q", got)
 	}
 }
 
-// Who reads a Run later, to decide or because it failed, has nothing but its story.
-func TestAStoryThatIsReadLaterIsWhole(t *testing.T) {
+// Whole includes what an approver or operator needs when reading a Run later.
+func TestTranscript_WholeAddsInputExpiryAndResult(t *testing.T) {
 	until := time.Date(2026, 8, 2, 12, 0, 0, 0, time.Local)
 	var Whole, Live []string
 	told, driven := NewTranscript(false, 80), NewTranscript(false, 80)
@@ -172,10 +171,10 @@ because  the server "desk" could not be reached: the connection was refused
 end      completed after 0 turns, 0 calls and 0 ms
 answer   It is on its way.`
 	if got := strings.Join(Whole, "\n"); got != want {
-		t.Errorf("the story is:\n%s", got)
+		t.Errorf("transcript:\n%s", got)
 	}
 	if len(Live) != 4 {
-		t.Errorf("where it is driven:\n%s", strings.Join(Live, "\n"))
+		t.Errorf("live transcript:\n%s", strings.Join(Live, "\n"))
 	}
 }
 
