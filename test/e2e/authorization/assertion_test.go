@@ -32,7 +32,7 @@ func TestJWTBearer_RereadsAssertionAndRedactsIt(t *testing.T) {
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: file}, Model: harness.ByInput()})
 	version := harness.OAuthAgent(t, server, &spec.OAuth{Grant: spec.GrantJWTBearer, Issuer: as.Issuer(), AssertionCredential: "jwt", DPoP: true})
 	for range 2 {
-		calls(t, "workload", runtime, version, "crm__find")
+		checkCall(t, "workload", runtime, version, "crm__find")
 		file.generation.Add(1)
 		as.RevokeTokens()
 	}
@@ -75,8 +75,8 @@ func TestTokenExchange_RespectsCredentialBindings(t *testing.T) {
 		return err
 	}
 	for _, name := range []string{"id", "sso"} {
-		refusedWith(t, name+" without the provider", probe(name, server.URL()), failure.KindAccessDenied)
-		refusedWith(t, name+" without the server", probe(name, idp.Issuer()), failure.KindAccessDenied)
+		checkFailure(t, name+" without the provider", probe(name, server.URL()), failure.KindAccessDenied)
+		checkFailure(t, name+" without the server", probe(name, idp.Issuer()), failure.KindAccessDenied)
 	}
 	if err := probe("id", server.URL(), idp.Issuer()); err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ func TestScopes_MetadataIsLastResort(t *testing.T) {
 			})
 			consent, grant := &harness.Consent{}, &spec.OAuth{Grant: kind, Scopes: strings.Fields(test.spec)}
 			_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: consent}}), server, grant)
-			if got := scopesAsked(t, as, consent, grant); err != nil || !slices.Equal(got, []string{test.want}) {
+			if got := requestedScopes(t, as, consent, grant); err != nil || !slices.Equal(got, []string{test.want}) {
 				t.Errorf("%s %+v: requested %q, error %v", kind, test, got, err)
 			}
 		}
@@ -58,8 +58,8 @@ func TestChallenge_Dialects(t *testing.T) {
 		as, server := harness.Protected(t, mcptest.Authority{}, test.protection)
 		server.On("tools/call", test.response.Once())
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: harness.ByInput()})
-		calls(t, name, runtime, harness.OAuthAgent(t, server, harness.ClientGrant), "crm__find")
-		if got := scopesAsked(t, as, nil, harness.ClientGrant); !slices.Equal(got, test.scopes) {
+		checkCall(t, name, runtime, harness.OAuthAgent(t, server, harness.ClientGrant), "crm__find")
+		if got := requestedScopes(t, as, nil, harness.ClientGrant); !slices.Equal(got, test.scopes) {
 			t.Errorf("%s: requested %q, want %q", name, got, test.scopes)
 		}
 	}

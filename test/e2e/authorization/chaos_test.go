@@ -27,25 +27,24 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// persons lets the person who is named like the tenant consent to what is shown, in
-// a browser of their own.
-type persons struct{ asked atomic.Int64 }
+// consentingUsers consents to every request, as a user named after the tenant.
+type consentingUsers struct{ requests atomic.Int64 }
 
 // Begin implements [psych.AuthorizationRedirect].
-func (p *persons) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
-	p.asked.Add(1)
-	return &visit{person: mcptest.Person{Name: about.Scope.Tenant}, back: make(chan url.Values, 1)}, nil
+func (p *consentingUsers) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
+	p.requests.Add(1)
+	return &browserFlow{person: mcptest.Person{Name: about.Scope.Tenant}, back: make(chan url.Values, 1)}, nil
 }
 
-// visit is one flow in a person's browser.
-type visit struct {
+// browserFlow is one flow in a user's browser.
+type browserFlow struct {
 	person mcptest.Person
 	back   chan url.Values
 }
 
-func (*visit) RedirectURI() string { return "http://127.0.0.1:7777/callback" }
+func (*browserFlow) RedirectURI() string { return "http://127.0.0.1:7777/callback" }
 
-func (v *visit) Visit(ctx context.Context, authorizationURL string) error {
+func (v *browserFlow) Visit(ctx context.Context, authorizationURL string) error {
 	callback, err := v.person.Visit(ctx, authorizationURL)
 	if err == nil {
 		v.back <- callback
@@ -53,7 +52,7 @@ func (v *visit) Visit(ctx context.Context, authorizationURL string) error {
 	return err
 }
 
-func (v *visit) Callback(ctx context.Context) (url.Values, error) {
+func (v *browserFlow) Callback(ctx context.Context) (url.Values, error) {
 	select {
 	case callback := <-v.back:
 		return callback, nil
@@ -62,13 +61,12 @@ func (v *visit) Callback(ctx context.Context) (url.Values, error) {
 	}
 }
 
-func (*visit) Finish(error) {}
+func (*browserFlow) Finish(error) {}
 
-// asking is a model that has the tool called four times at once, with the input of
-// the Run in the arguments, and then ends.
-type asking struct{}
+// parallelCallModel makes four parallel calls with the Run's input as the argument, and then finishes.
+type parallelCallModel struct{}
 
-func (asking) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (parallelCallModel) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	input := ""
 	for _, message := range request.Messages {
 		switch message.Role {
@@ -85,59 +83,57 @@ func (asking) Generate(_ context.Context, request model.Request, _ func(string))
 	return harness.Ask(calls...), nil
 }
 
-// storm is what befalls grants: a story of many tenants whose tokens end, are
-// revoked and cannot be refreshed, while actors crash and runtimes are restarted.
-type storm struct {
+// chaos runs many tenants whose tokens expire, are revoked and fail to refresh, while actors crash and the
+// runtime restarts.
+type chaos struct {
 	tb       testing.TB
 	as       *mcptest.AuthorizationServer
 	server   *mcptest.Server
-	persons  persons
+	users    consentingUsers
 	options  psych.Options
 	versions map[string]spec.Version
 
-	// foul says that things go wrong.
-	foul atomic.Bool
-	// failing is how many of the next token requests the authorization server does
-	// not answer for the state that it is in.
+	// faultsEnabled turns fault injection on.
+	faultsEnabled atomic.Bool
+	// failing is the number of upcoming token requests that get 503.
 	failing atomic.Int64
 
-	// mu is held by Runs for reading: a runtime is closed over their heads, and not
-	// while they start.
+	// mu is read-locked while a Run starts, so the runtime may close during a Run but not during its start.
 	mu      sync.RWMutex
 	runtime *psych.Runtime
 
-	// busy counts token requests under way, by client.
+	// busy holds the clients that have a token request in flight.
 	busy    sync.Map
 	overlap atomic.Int64
-	// served counts the token requests that were answered as they should be, and
-	// refused those of them that were not granted.
+	// served counts the token requests that were handled normally, and refused those among them that got no
+	// token.
 	served, refused atomic.Int64
 }
 
-const weatherTenants = 20
+const chaosTenants = 20
 
-// interactive says which half of the tenants has a person.
+// interactive reports whether a tenant uses a user grant. Half of them do.
 func interactive(tenant int) bool { return tenant%2 == 0 }
 
 func nameOf(tenant int) string { return fmt.Sprintf("tenant%02d", tenant) }
 
-func newStorm(t *testing.T) *storm {
+func newChaos(t *testing.T) *chaos {
 	t.Helper()
-	w := &storm{tb: t, versions: map[string]spec.Version{}}
+	w := &chaos{tb: t, versions: map[string]spec.Version{}}
 	var clients []mcptest.Client
 	held := harness.Secrets{}
-	for tenant := range weatherTenants {
+	for tenant := range chaosTenants {
 		if !interactive(tenant) {
 			clients = append(clients, mcptest.Client{ID: nameOf(tenant), Secret: "secret-of-" + nameOf(tenant)})
 			held[nameOf(tenant)] = map[string]string{"secret": "secret-of-" + nameOf(tenant)}
 		}
 	}
 	w.as = mcptest.NewAuthorizationServer(t, mcptest.Authority{Clients: clients, Lifetime: time.Second})
-	w.as.On(mcptest.TokenEndpoint, mcptest.Do("weather", w.answer))
+	w.as.On(mcptest.TokenEndpoint, mcptest.Do("flaky token endpoint", w.serveToken))
 	w.server = mcptest.NewServer(t, mcptest.Tools(harness.Tool("whoami", func(c mcptest.Call) mcptest.Result {
 		return mcptest.Text(fmt.Sprintf("%x", c.Token))
 	})), mcptest.Protected(w.as, mcptest.Protection{}))
-	for tenant := range weatherTenants {
+	for tenant := range chaosTenants {
 		oauth := &spec.OAuth{Grant: spec.GrantAuthorizationCode}
 		if !interactive(tenant) {
 			oauth = &spec.OAuth{PreregisteredClientID: nameOf(tenant), ClientSecretCredential: "secret", Issuer: w.as.Issuer()}
@@ -146,8 +142,8 @@ func newStorm(t *testing.T) *storm {
 	}
 	store := memory.New()
 	w.options = testhook.With(psych.Options{
-		Egress: harness.Loopback, Model: psych.UseModel(asking{}),
-		MCP: &psych.MCP{Secrets: held, Redirect: &w.persons, TokenStore: store},
+		Egress: harness.Loopback, Model: psych.UseModel(parallelCallModel{}),
+		MCP: &psych.MCP{Secrets: held, Redirect: &w.users, TokenStore: store},
 	}, testhook.Settings{Middleware: testhook.Middleware{Connection: w.crashes(), TokenRefresh: w.crashes()}})
 
 	w.open()
@@ -155,7 +151,7 @@ func newStorm(t *testing.T) *storm {
 	return w
 }
 
-func (w *storm) open() {
+func (w *chaos) open() {
 	runtime, err := psych.New(w.options)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -163,7 +159,7 @@ func (w *storm) open() {
 	w.runtime = runtime
 }
 
-func (w *storm) close() {
+func (w *chaos) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	if err := w.runtime.Close(ctx); err != nil {
@@ -171,8 +167,8 @@ func (w *storm) close() {
 	}
 }
 
-// answer answers a token request, and notices two at once of one client.
-func (w *storm) answer(x *mcptest.Exchange) {
+// serveToken handles a token request and counts concurrent requests from one client.
+func (w *chaos) serveToken(x *mcptest.Exchange) {
 	client := x.Request.Form().Get("client_id")
 	if name, _, basic := (&http.Request{Header: x.Request.Header}).BasicAuth(); basic {
 		client = name
@@ -182,7 +178,7 @@ func (w *storm) answer(x *mcptest.Exchange) {
 	}
 	defer w.busy.Delete(client)
 	time.Sleep(time.Duration(rand.Int64N(int64(20 * time.Millisecond))))
-	if w.foul.Load() && w.failing.Add(-1) >= 0 {
+	if w.faultsEnabled.Load() && w.failing.Add(-1) >= 0 {
 		x.Writer().WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
@@ -193,21 +189,21 @@ func (w *storm) answer(x *mcptest.Exchange) {
 	x.Ordinary()
 }
 
-// crashes has an actor panic now and then.
-func (w *storm) crashes() []actor.ReceiverMiddleware {
+// crashes returns middleware that makes an actor panic at random.
+func (w *chaos) crashes() []actor.ReceiverMiddleware {
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			if w.foul.Load() && rand.IntN(150) == 0 {
-				panic("the weather")
+			if w.faultsEnabled.Load() && rand.IntN(150) == 0 {
+				panic("injected panic")
 			}
 			next(ctx, envelope)
 		}
 	}}
 }
 
-// run has a tenant's agent call, and returns how many of its calls came back. What
-// came back is the tenant's own, whatever the weather.
-func (w *storm) run(tenant int) (good int, why string) {
+// run executes a tenant's agent and returns the number of successful calls. It checks that each of them
+// carried the tenant's own token.
+func (w *chaos) run(tenant int) (good int, why string) {
 	name := nameOf(tenant)
 	w.mu.RLock()
 	run, err := w.runtime.Start(w.tb.Context(), messages.Scope{Tenant: name, Principal: "p"}, w.versions[name], name)
@@ -221,7 +217,7 @@ func (w *storm) run(tenant int) (good int, why string) {
 		if outcome.Outcome == journal.OutcomeOK {
 			good++
 			if owner, known := w.as.Owner(harness.FromHex(outcome.Result)); !known || owner.Subject != name {
-				w.tb.Errorf("the call %s of %s went with a token of %q", id, name, owner.Subject)
+				w.tb.Errorf("the call %s of %s carried a token of %q", id, name, owner.Subject)
 			}
 			continue
 		}
@@ -230,8 +226,8 @@ func (w *storm) run(tenant int) (good int, why string) {
 	return good, why
 }
 
-// befall does one thing.
-func (w *storm) befall(random *rand.Rand) {
+// injectFault injects at most one random fault.
+func (w *chaos) injectFault(random *rand.Rand) {
 	switch random.IntN(12) {
 	case 0:
 		w.mu.Lock()
@@ -239,7 +235,7 @@ func (w *storm) befall(random *rand.Rand) {
 		w.open()
 		w.mu.Unlock()
 	case 1, 2, 3:
-		// A token that is refused before it was ever taken is a reason to ask a person.
+		// Revoke only tokens that have been accepted. Rejecting a new token would require another consent.
 		var taken []string
 		for _, request := range w.server.Requests(mcptest.CallOf("whoami")) {
 			if token := request.Token(); token != "" && time.Since(request.At) > 200*time.Millisecond {
@@ -256,35 +252,34 @@ func (w *storm) befall(random *rand.Rand) {
 	}
 }
 
-// However calls, ends of tokens, revocations, failures of the authorization server,
-// crashes of actors and restarts of the runtime follow each other: no token goes on
-// another tenant's call, no grant is refreshed twice at once, and no refresh token is
-// lost, which would cost another consent.
-func TestGrantsInFoulWeather(t *testing.T) {
+// For any sequence of calls, token expiries, revocations, authorization server failures, actor crashes and
+// restarts: no token is sent on another tenant's call, no grant is refreshed concurrently, and no refresh
+// token is lost, which would require another consent.
+func TestGrants_SurviveRandomFaults(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("goes on for seconds")
+		t.Skip("takes several seconds")
 	}
 	seed := rand.Uint64()
 	if given := os.Getenv(harness.ChaosSeed); given != "" {
 		seed, _ = strconv.ParseUint(given, 10, 64)
 	}
 	t.Logf("%s=%d", harness.ChaosSeed, seed)
-	w := newStorm(t)
+	w := newChaos(t)
 	calm := func(when string) {
-		for tenant := range weatherTenants {
+		for tenant := range chaosTenants {
 			if good, why := w.run(tenant); good != 4 {
-				t.Errorf("%s: %d calls of %s came back: %s", when, good, nameOf(tenant), why)
+				t.Errorf("%s: %d calls of %s succeeded: %s", when, good, nameOf(tenant), why)
 			}
 		}
 	}
 	calm("before")
-	w.foul.Store(true)
+	w.faultsEnabled.Store(true)
 	var running sync.WaitGroup
 	var came, lost atomic.Int64
-	for tenant := range weatherTenants {
+	for tenant := range chaosTenants {
 		running.Go(func() {
-			for w.foul.Load() {
+			for w.faultsEnabled.Load() {
 				good, _ := w.run(tenant)
 				came.Add(int64(good))
 				lost.Add(int64(4 - good))
@@ -294,10 +289,10 @@ func TestGrantsInFoulWeather(t *testing.T) {
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	for end := time.Now().Add(12 * time.Second); time.Now().Before(end) && !t.Failed(); {
-		w.befall(random)
+		w.injectFault(random)
 		time.Sleep(time.Duration(random.Int64N(int64(120 * time.Millisecond))))
 	}
-	w.foul.Store(false)
+	w.faultsEnabled.Store(false)
 	running.Wait()
 	w.mu.Lock()
 	w.close()
@@ -305,22 +300,22 @@ func TestGrantsInFoulWeather(t *testing.T) {
 	w.mu.Unlock()
 	calm("after")
 	if overlap := w.overlap.Load(); overlap > 0 {
-		t.Errorf("%d token requests came while another of the same client was under way", overlap)
+		t.Errorf("%d token requests overlapped with another of the same client", overlap)
 	}
-	if asked := w.persons.asked.Load(); asked != weatherTenants/2 {
-		t.Errorf("%d consents were asked for, want one of each of %d persons", asked, weatherTenants/2)
+	if asked := w.users.requests.Load(); asked != chaosTenants/2 {
+		t.Errorf("%d consents were requested, want one for each of %d users", asked, chaosTenants/2)
 	}
 	if refused := w.refused.Load(); refused > 0 {
 		t.Errorf("%d token requests were refused", refused)
 	}
-	if came.Load() == 0 || w.served.Load() < 2*weatherTenants {
-		t.Errorf("%d calls came back and %d tokens were issued: there was no weather", came.Load(), w.served.Load())
+	if came.Load() == 0 || w.served.Load() < 2*chaosTenants {
+		t.Errorf("only %d calls succeeded and %d tokens were issued; the test exercised too little", came.Load(), w.served.Load())
 	}
-	t.Logf("%d calls came back, %d did not; %d token requests", came.Load(), lost.Load(), w.served.Load())
+	t.Logf("%d calls succeeded, %d failed; %d token requests", came.Load(), lost.Load(), w.served.Load())
 	for _, request := range w.server.Requests(mcptest.CallOf("whoami")) {
 		owner, _ := w.as.Owner(request.Token())
 		if token := request.Token(); token != "" && !strings.Contains(string(request.Params), owner.Subject) {
-			t.Errorf("a token of %q went with %s", owner.Subject, request.Params)
+			t.Errorf("a token of %q was sent with %s", owner.Subject, request.Params)
 		}
 	}
 }

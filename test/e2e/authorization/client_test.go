@@ -15,10 +15,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// What a registration answers is what the client is, whatever it asked for (RFC 7591
-// section 3.2.1): it authenticates in that one way (RFC 6749 section 2.3), and a code
-// and a refresh token are sent once.
-func TestAClientAuthenticatesInTheOneWayThatItsRegistrationSays(t *testing.T) {
+// The registration response overrides the request (RFC 7591 section 3.2.1). The client uses only the assigned
+// method (RFC 6749 section 2.3), and sends each code and refresh token once.
+func TestRegistration_ResponseDeterminesAuthMethod(t *testing.T) {
 	t.Parallel()
 	without := func(names ...string) func(_, answer map[string]any) {
 		return func(_, answer map[string]any) {
@@ -40,28 +39,28 @@ func TestAClientAuthenticatesInTheOneWayThatItsRegistrationSays(t *testing.T) {
 		answer func(asked, answer map[string]any)
 		method string
 	}{
-		"what was asked for":                          {answer: with(), method: "client_secret_basic"},
-		"no secret, where none was asked for":         {asked: &none, answer: with(), method: "none"},
-		"an id alone, where none was asked for":       {asked: &none, answer: without("token_endpoint_auth_method"), method: "none"},
-		"an id alone, where a secret was asked for":   {asked: &post, answer: without("token_endpoint_auth_method", "client_secret"), method: "none"},
-		"a secret for a form, where none was asked":   {asked: &none, answer: with("client_secret", "s-1", "token_endpoint_auth_method", "client_secret_post"), method: "client_secret_post"},
-		"a secret for a header, where none was asked": {asked: &none, answer: with("client_secret", "s-1", "token_endpoint_auth_method", "client_secret_basic"), method: "client_secret_basic"},
+		"as requested":                            {answer: with(), method: "client_secret_basic"},
+		"requested none, got no secret":           {asked: &none, answer: with(), method: "none"},
+		"requested none, got only an ID":          {asked: &none, answer: without("token_endpoint_auth_method"), method: "none"},
+		"requested a secret, got only an ID":      {asked: &post, answer: without("token_endpoint_auth_method", "client_secret"), method: "none"},
+		"requested none, got client_secret_post":  {asked: &none, answer: with("client_secret", "s-1", "token_endpoint_auth_method", "client_secret_post"), method: "client_secret_post"},
+		"requested none, got client_secret_basic": {asked: &none, answer: with("client_secret", "s-1", "token_endpoint_auth_method", "client_secret_basic"), method: "client_secret_basic"},
 		"a secret and no method": {asked: &none, answer: func(_, answer map[string]any) {
 			answer["client_secret"] = "s-1"
 			delete(answer, "token_endpoint_auth_method")
 		}, method: "client_secret_basic"},
-		"a secret and the method none":                   {answer: with("token_endpoint_auth_method", "none"), method: "none"},
-		"a secret of odd letters":                        {answer: with("client_secret", "s:%+ /ü&="), method: "client_secret_basic"},
-		"keys as an object, and an odd time of issue":    {answer: with("jwks", map[string]any{"keys": []any{}}, "client_id_issued_at", "1700000000"), method: "client_secret_basic"},
-		"a time of issue with a fraction, and no grants": {answer: with("client_id_issued_at", 1700000000.5, "grant_types", nil), method: "client_secret_basic"},
+		"a secret and the method none":                        {answer: with("token_endpoint_auth_method", "none"), method: "none"},
+		"a secret with special characters":                    {answer: with("client_secret", "s:%+ /ü&="), method: "client_secret_basic"},
+		"jwks object and string client_id_issued_at":          {answer: with("jwks", map[string]any{"keys": []any{}}, "client_id_issued_at", "1700000000"), method: "client_secret_basic"},
+		"fractional client_id_issued_at and null grant_types": {answer: with("client_id_issued_at", 1700000000.5, "grant_types", nil), method: "client_secret_basic"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			as, server := harness.Protected(t, mcptest.Authority{Registration: test.answer}, mcptest.Protection{})
 			runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}}, Model: harness.ByInput()})
 			version := harness.OAuthAgent(t, server, &spec.OAuth{Grant: spec.GrantAuthorizationCode, TokenEndpointAuthMethod: test.asked})
-			calls(t, "after consent", runtime, version, "crm__find")
+			checkCall(t, "after consent", runtime, version, "crm__find")
 			as.RevokeTokens()
-			calls(t, "after a refresh", runtime, version, "crm__find")
+			checkCall(t, "after a refresh", runtime, version, "crm__find")
 			asked := as.Requests(mcptest.TokenEndpoint)
 			if len(asked) != 2 || len(forms(as, "authorization_code")) != 1 || len(forms(as, "refresh_token")) != 1 {
 				t.Errorf("%d token requests were sent", len(asked))
@@ -82,7 +81,7 @@ func TestAClientAuthenticatesInTheOneWayThatItsRegistrationSays(t *testing.T) {
 	}
 }
 
-// documentedClient is a host with a client's metadata document, and the document's URL.
+// documentedClient serves a client ID metadata document and returns its URL.
 func documentedClient(t testing.TB) string {
 	var host *mcptest.Host
 	host = mcptest.NewHost(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -95,46 +94,44 @@ func documentedClient(t testing.TB) string {
 	return host.URL() + "/client.json"
 }
 
-// A client's own document is its id where the authorization server takes that, and is
-// public there; where it does not, the client is registered.
-func TestAClientsDocumentIsItsIdWhereThatIsTaken(t *testing.T) {
+// If the authorization server supports metadata documents, the document's URL is the ID of a public client.
+// Otherwise the client is registered.
+func TestClientID_UsesMetadataDocumentIfSupported(t *testing.T) {
 	t.Parallel()
 	for _, taken := range []bool{true, false} {
 		as, server := harness.Protected(t, mcptest.Authority{DocumentClients: taken}, mcptest.Protection{})
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}}})
 		document := documentedClient(t)
 		if _, err := harness.Probe(t, runtime, server, &spec.OAuth{Grant: spec.GrantAuthorizationCode, CIMDURL: document}); err != nil {
-			t.Errorf("taken %v: %v", taken, err)
+			t.Errorf("supported %v: %v", taken, err)
 		}
 		registered, exchanged := as.Requests(mcptest.RegisterEndpoint), as.Requests("authorization_code")
-		if len(exchanged) != 1 || len(registered) != 1-number(taken) {
-			t.Fatalf("taken %v: %d clients were registered and %d codes sent", taken, len(registered), len(exchanged))
+		if len(exchanged) != 1 || len(registered) != 1-boolToInt(taken) {
+			t.Fatalf("supported %v: %d clients were registered and %d codes sent", taken, len(registered), len(exchanged))
 		}
 		public := exchanged[0].AuthenticationMethod() == "none" && exchanged[0].Form().Get("client_id") == document
 		if public != taken {
-			t.Errorf("taken %v: the client was %q by %s", taken, exchanged[0].Form().Get("client_id"), exchanged[0].AuthenticationMethod())
+			t.Errorf("supported %v: the client was %q by %s", taken, exchanged[0].Form().Get("client_id"), exchanged[0].AuthenticationMethod())
 		}
 	}
 }
 
-func number(holds bool) int {
+func boolToInt(holds bool) int {
 	if holds {
 		return 1
 	}
 	return 0
 }
 
-// A client is registered once for a tenant, an issuer and a redirect URI, and not at
-// each connect.
-func TestAClientIsRegisteredOnceAndKept(t *testing.T) {
+func TestRegistration_IsReusedPerTenantAndRedirectURI(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-	asking := &harness.Consent{}
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}})
-	registered := func(story string, want int) {
+	redirect := &harness.Consent{}
+	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
+	registered := func(label string, want int) {
 		t.Helper()
 		if got := len(as.Requests(mcptest.RegisterEndpoint)); got != want {
-			t.Errorf("%s: %d clients were registered, want %d", story, got, want)
+			t.Errorf("%s: %d clients were registered, want %d", label, got, want)
 		}
 	}
 	connect := func(scope messages.Scope) {
@@ -146,7 +143,7 @@ func TestAClientIsRegisteredOnceAndKept(t *testing.T) {
 	bob, other := messages.Scope{Tenant: "acme", Principal: "bob"}, messages.Scope{Tenant: "globex", Principal: "ann"}
 	connect(harness.Acme)
 	connect(bob)
-	registered("two persons of a tenant", 1)
+	registered("two users of a tenant", 1)
 	for range 3 {
 		if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
 			t.Fatal(err)
@@ -156,15 +153,15 @@ func TestAClientIsRegisteredOnceAndKept(t *testing.T) {
 	registered("connected again", 1)
 	connect(other)
 	registered("another tenant", 2)
-	// On another redirect URI the registered client is of no use.
-	asking.URI = "http://127.0.0.1:7777/elsewhere"
+	// A different redirect URI needs a new registration.
+	redirect.URI = "http://127.0.0.1:7777/elsewhere"
 	if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
 		t.Fatal(err)
 	}
 	connect(harness.Acme)
 	registered("another redirect URI", 3)
-	// The port of a loopback address is no part of it (RFC 8252 section 7.3).
-	asking.URI = "http://127.0.0.1:8888/elsewhere"
+	// The port of a loopback address is ignored (RFC 8252 section 7.3).
+	redirect.URI = "http://127.0.0.1:8888/elsewhere"
 	if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -172,10 +169,9 @@ func TestAClientIsRegisteredOnceAndKept(t *testing.T) {
 	registered("another port", 3)
 }
 
-// A client that its authorization server has forgotten is registered once more, and
-// what was asked for is asked for again; a client of somebody else's making is not
-// replaced.
-func TestAClientThatWasForgottenIsRegisteredAgain(t *testing.T) {
+// A dynamic client that the authorization server has forgotten is registered again, and the request is
+// retried. A preregistered client is not replaced.
+func TestRegistration_IsRepeatedAfterInvalidClient(t *testing.T) {
 	t.Parallel()
 	forgotten := func(status int) mcptest.Behaviour {
 		return mcptest.Status(status, "application/json", `{"error":"invalid_client","error_description":"who is that"}`)
@@ -184,10 +180,10 @@ func TestAClientThatWasForgottenIsRegisteredAgain(t *testing.T) {
 		kind := harness.OrElse(grant.Grant, spec.GrantClientCredentials)
 		// A notification stream or an expiring tool list would request tokens too, at unpredictable times.
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, mcptest.WithoutListChanged(), mcptest.Cache(time.Hour, "private"))
-		asking := &harness.Consent{}
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}, Model: harness.ByInput()})
+		redirect := &harness.Consent{}
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
 		version := harness.OAuthAgent(t, server, grant)
-		calls(t, kind+", at first", runtime, version, "crm__find")
+		checkCall(t, kind+", at first", runtime, version, "crm__find")
 		for n, forget := range []func(){
 			as.ForgetClients,
 			func() { as.On(mcptest.TokenEndpoint, forgotten(401).Once()) },
@@ -195,12 +191,12 @@ func TestAClientThatWasForgottenIsRegisteredAgain(t *testing.T) {
 		} {
 			forget()
 			as.RevokeTokens()
-			calls(t, fmt.Sprintf("%s, forgotten %d times", kind, n+1), runtime, version, "crm__find")
+			checkCall(t, fmt.Sprintf("%s, forgotten %d times", kind, n+1), runtime, version, "crm__find")
 			if got := len(as.Requests(mcptest.RegisterEndpoint)); got != n+2 {
 				t.Errorf("%s, forgotten %d times: %d clients were registered", kind, n+1, got)
 			}
 		}
-		// One that is never known again is not registered without an end.
+		// A client that is always rejected is not registered in an endless loop.
 		as.On(mcptest.TokenEndpoint, forgotten(401))
 		as.RevokeTokens()
 		as.Forget()
@@ -209,20 +205,19 @@ func TestAClientThatWasForgottenIsRegisteredAgain(t *testing.T) {
 			t.Errorf("%s: a call of a client that is not known ended %+v", kind, got)
 		}
 		if n := len(as.Requests(mcptest.RegisterEndpoint)); n > 2 {
-			t.Errorf("%s: %d clients were registered for nothing", kind, n)
+			t.Errorf("%s: %d unnecessary registrations", kind, n)
 		}
 	}
 	as, server := harness.Protected(t, mcptest.Authority{Clients: []mcptest.Client{{ID: "service", Secret: "right"}}}, mcptest.Protection{})
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: harness.Secrets{"acme": {"client": "wrong"}}}})
 	_, err := harness.Probe(t, runtime, server, &spec.OAuth{PreregisteredClientID: "service", ClientSecretCredential: "client", Issuer: as.Issuer()})
-	refusedWith(t, "a secret that is wrong", err, failure.KindAuthorizationRequired, "invalid_client")
+	checkFailure(t, "a secret that is wrong", err, failure.KindAuthorizationRequired, "invalid_client")
 	if got := len(as.Requests(mcptest.RegisterEndpoint)); got != 0 {
-		t.Errorf("%d clients were registered in the place of one that was named", got)
+		t.Errorf("%d clients were registered instead of the preregistered one", got)
 	}
 }
 
-// A client whose secret ends is registered anew before that.
-func TestAClientWhoseSecretEndsIsRegisteredAnew(t *testing.T) {
+func TestRegistration_IsRepeatedWhenSecretExpires(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{Registration: func(_, answer map[string]any) {
 		answer["client_secret_expires_at"] = time.Now().Add(-time.Second).Unix()
@@ -244,8 +239,8 @@ func TestAClientWhoseSecretEndsIsRegisteredAnew(t *testing.T) {
 	}
 }
 
-// A registration that is not had says why, and for now where that passes.
-func TestARegistrationThatIsRefusedSaysSo(t *testing.T) {
+// A failed registration reports its status, and is a transient error if the status is.
+func TestRegistration_ReportsFailureStatus(t *testing.T) {
 	t.Parallel()
 	for status, kind := range map[int]failure.Kind{
 		403: failure.KindAuthorizationRequired, 429: failure.KindMcpServerUnreachable, 503: failure.KindMcpServerUnreachable,
@@ -253,12 +248,12 @@ func TestARegistrationThatIsRefusedSaysSo(t *testing.T) {
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 		as.On(mcptest.RegisterEndpoint, mcptest.Status(status, "", ""))
 		_, err := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}}).Probe(harness.Timeout(t, 3*time.Second), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.ClientGrant})
-		refusedWith(t, fmt.Sprint(status), err, kind, "registration endpoint", fmt.Sprint(status))
+		checkFailure(t, fmt.Sprint(status), err, kind, "registration endpoint", fmt.Sprint(status))
 		if got := len(as.Requests(mcptest.RegisterEndpoint)); status == 403 && got != 1 {
-			t.Errorf("%d: the registration was asked for %d times", status, got)
+			t.Errorf("%d: got %d registration requests", status, got)
 		}
 	}
 	as, server := harness.Protected(t, mcptest.Authority{Metadata: func(document map[string]any) { delete(document, "registration_endpoint") }}, mcptest.Protection{})
 	_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, harness.ClientGrant)
-	refusedWith(t, "no registration", err, failure.KindAuthorizationRequired, as.Issuer())
+	checkFailure(t, "no registration", err, failure.KindAuthorizationRequired, as.Issuer())
 }

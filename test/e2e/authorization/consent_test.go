@@ -18,14 +18,14 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// An authorization page that knows the client no more sends nobody back. The flow ends
-// when the program's patience does, and the next one registers the client again.
-func TestAPageThatSendsNobodyBackEndsAndTheNextFlowRegistersAgain(t *testing.T) {
+// An authorization page that no longer knows the client never redirects back. The flow times out, and the next
+// one registers the client again.
+func TestConsent_RegistersAgainAfterTimeout(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{400, 422} {
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-		asking := &harness.Consent{Patience: 3 * time.Second}
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}})
+		redirect := &harness.Consent{Patience: 3 * time.Second}
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
 		if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {
 			t.Fatal(err)
 		}
@@ -35,86 +35,85 @@ func TestAPageThatSendsNobodyBackEndsAndTheNextFlowRegistersAgain(t *testing.T) 
 		as.ForgetClients()
 		as.On(mcptest.AuthorizeEndpoint, mcptest.Status(status, "application/json", `{"error":"invalid_client"}`).Once())
 		_, err := harness.Probe(t, runtime, server, harness.UserGrant)
-		refusedWith(t, fmt.Sprint(status), err, failure.KindAuthorizationRequired, "authorize again")
-		harness.WaitFor(t, func() bool { // the connection has a respite
+		checkFailure(t, fmt.Sprint(status), err, failure.KindAuthorizationRequired, "authorize again")
+		harness.WaitFor(t, func() bool { // the connection is backing off
 			_, err = harness.Probe(t, runtime, server, harness.UserGrant)
 			return err == nil
 		})
 		if got := len(as.Requests(mcptest.RegisterEndpoint)); got != 2 {
 			t.Errorf("%d: %d clients were registered", status, got)
 		}
-		if _, _, outcomes := asking.Told(); len(outcomes) != 3 || outcomes[1] == nil || outcomes[2] != nil {
+		if _, _, outcomes := redirect.Told(); len(outcomes) != 3 || outcomes[1] == nil || outcomes[2] != nil {
 			t.Errorf("%d: the flows ended %v", status, outcomes)
 		}
 	}
 }
 
-// Calls wait for the person who is asked, all for one, and go on with the consent; who
-// has no time for that ends at the own deadline, and learns what is missing.
-func TestCallsWaitForAPersonAndGoOn(t *testing.T) {
+// Concurrent calls wait for one consent and then continue. A call with a shorter deadline fails on its own,
+// with the reason.
+func TestConsent_CallsWaitAndThenContinue(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string][]string{"from the beginning": nil, "at the call": {"server/discover", "tools/list"}} {
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{Open: open})
 		thought := make(chan struct{})
-		asking := &harness.Consent{Thinking: thought}
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}, Model: harness.ByInput()})
+		redirect := &harness.Consent{Thinking: thought}
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
 		own := harness.ServerSpec(server)
 		own.OAuth = harness.UserGrant
 		version := harness.Agent(t, nil, own)
-		hasty := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 400 * time.Millisecond }, own)
-		var patient []*psych.Run
+		shortDeadline := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 400 * time.Millisecond }, own)
+		var waiting []*psych.Run
 		for range 3 {
 			run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__find crm__whoami")
 			if err != nil {
 				t.Fatal(err)
 			}
-			patient = append(patient, run)
+			waiting = append(waiting, run)
 		}
-		harness.WaitFor(t, func() bool { _, pages, _ := asking.Told(); return len(pages) > 0 })
-		got, end := callOnce(t, runtime, harness.Acme, hasty, "crm__find")
+		harness.WaitFor(t, func() bool { _, pages, _ := redirect.Told(); return len(pages) > 0 })
+		got, end := callOnce(t, runtime, harness.Acme, shortDeadline, "crm__find")
 		if kind := kindOf(got, end); kind != failure.KindAuthorizationRequired && kind != failure.KindDeadlineExceeded || got.Outcome == journal.OutcomeOK {
-			t.Errorf("%s: the hasty call ended %+v, and its run %+v", name, got, end.Error)
+			t.Errorf("%s: the call with a short deadline ended %+v, and its run %+v", name, got, end.Error)
 		}
 		_, err := runtime.Probe(harness.Timeout(t, 400*time.Millisecond), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.UserGrant})
 		if kind := failure.KindOf(err); open == nil && kind != failure.KindAuthorizationRequired && kind != failure.KindDeadlineExceeded {
-			t.Errorf("%s: the hasty probe ended %v", name, err)
+			t.Errorf("%s: the probe with a short deadline ended %v", name, err)
 		}
 		harness.WaitFor(t, func() bool { return grantOf(t, runtime, "acme").State == "needs-authorization" })
 		if issued := as.Requests(mcptest.TokenEndpoint); len(issued) > 0 {
-			t.Errorf("%s: %d tokens were asked for without a consent", name, len(issued))
+			t.Errorf("%s: %d tokens were requested without a consent", name, len(issued))
 		}
 		close(thought)
-		for _, run := range patient {
+		for _, run := range waiting {
 			got := harness.Follow(t, run)
 			for id, one := range got.Finished {
 				if one.Outcome != journal.OutcomeOK {
-					t.Errorf("%s: the patient call %s ended %s, %q", name, id, one.Outcome, one.Result)
+					t.Errorf("%s: the waiting call %s ended %s, %q", name, id, one.Outcome, one.Result)
 				}
 			}
 			if len(got.Finished) != 2 {
-				t.Errorf("%s: a patient run ended %+v", name, got.End.Error)
+				t.Errorf("%s: a waiting Run ended %+v", name, got.End.Error)
 			}
 		}
-		asked, pages, outcomes := asking.Told()
+		asked, pages, outcomes := redirect.Told()
 		if len(asked) != 1 || len(pages) != 1 || !slices.Equal(outcomes, []error{nil}) {
-			t.Fatalf("%s: %d consents were asked for, and the flows ended %v", name, len(asked), outcomes)
+			t.Fatalf("%s: %d consents were requested, and the flows ended %v", name, len(asked), outcomes)
 		}
 		about := asked[0]
 		if about.Scope != harness.Acme || about.Server != "crm" || about.URL != server.URL() || about.Issuer != as.Issuer() || time.Until(about.Until) <= 0 {
-			t.Errorf("%s: the person was asked for %+v", name, about)
+			t.Errorf("%s: the consent request is %+v", name, about)
 		}
 	}
 }
 
-// Each page has a state and a challenge of its own, asks for PKCE with S256, and shows
-// nothing that opens the grant.
-func TestWhatThePageOfAConsentHolds(t *testing.T) {
+// Each authorization URL has its own state and PKCE S256 challenge, and does not contain the verifier.
+func TestConsent_URLHasFreshStateAndPKCEChallenge(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{Metadata: func(document map[string]any) {
 		document["scopes_supported"] = []string{"offline_access", "read"}
 	}}, mcptest.Protection{})
-	asking := &harness.Consent{}
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}})
+	redirect := &harness.Consent{}
+	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
 	for range 3 {
 		if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {
 			t.Fatal(err)
@@ -123,7 +122,7 @@ func TestWhatThePageOfAConsentHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, pages, _ := asking.Told()
+	_, pages, _ := redirect.Told()
 	once := map[string]bool{}
 	for _, one := range pages {
 		page, err := url.Parse(one)
@@ -153,10 +152,9 @@ func TestWhatThePageOfAConsentHolds(t *testing.T) {
 	}
 }
 
-// What comes back is taken only from the authorization server that was asked, for the
-// flow that is under way (RFC 9207, RFC 6749 section 10.12). Of anything else nothing
-// is shown and no code is sent.
-func TestWhatComesBackIsCheckedBeforeItIsBelieved(t *testing.T) {
+// A callback is accepted only from the expected authorization server and for the current flow (RFC 9207, RFC
+// 6749 section 10.12). Otherwise its content is not shown and its code is not redeemed.
+func TestConsent_ValidatesCallback(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		authority mcptest.Authority
@@ -164,63 +162,63 @@ func TestWhatComesBackIsCheckedBeforeItIsBelieved(t *testing.T) {
 		good      bool
 		says      string
 	}{
-		"as it should be":             {good: true},
-		"without iss, as announced":   {authority: mcptest.Authority{WithoutIss: true}, good: true},
-		"without the iss it promised": {change: func(back url.Values) { back.Del("iss") }},
-		"another iss":                 {change: func(back url.Values) { back.Set("iss", "https://evil.example") }},
-		"iss and a slash":             {change: func(back url.Values) { back.Set("iss", back.Get("iss")+"/") }},
-		"iss in other letters":        {change: func(back url.Values) { back.Set("iss", strings.ToUpper(back.Get("iss"))) }},
-		"iss twice":                   {change: func(back url.Values) { back.Add("iss", back.Get("iss")) }},
-		"an unannounced other iss":    {authority: mcptest.Authority{WithoutIss: true}, change: func(back url.Values) { back.Set("iss", "https://evil.example") }},
-		"no code":                     {change: func(back url.Values) { back.Del("code") }},
-		"two codes":                   {change: func(back url.Values) { back.Add("code", "other") }},
-		"no consent":                  {authority: mcptest.Authority{Callback: mcptest.Deny("access_denied", "not today")}, says: "not today"},
-		"no consent, of another": {
+		"valid":                      {good: true},
+		"without iss, as announced":  {authority: mcptest.Authority{WithoutIss: true}, good: true},
+		"without the advertised iss": {change: func(back url.Values) { back.Del("iss") }},
+		"another iss":                {change: func(back url.Values) { back.Set("iss", "https://evil.example") }},
+		"iss and a slash":            {change: func(back url.Values) { back.Set("iss", back.Get("iss")+"/") }},
+		"iss in upper case":          {change: func(back url.Values) { back.Set("iss", strings.ToUpper(back.Get("iss"))) }},
+		"iss twice":                  {change: func(back url.Values) { back.Add("iss", back.Get("iss")) }},
+		"an unannounced other iss":   {authority: mcptest.Authority{WithoutIss: true}, change: func(back url.Values) { back.Set("iss", "https://evil.example") }},
+		"no code":                    {change: func(back url.Values) { back.Del("code") }},
+		"two codes":                  {change: func(back url.Values) { back.Add("code", "other") }},
+		"no consent":                 {authority: mcptest.Authority{Callback: mcptest.Deny("access_denied", "not today")}, says: "not today"},
+		"no consent, from another issuer": {
 			authority: mcptest.Authority{Callback: mcptest.Deny("access_denied", "not today")},
 			change:    func(back url.Values) { back.Set("iss", "https://evil.example") },
 		},
-		"a scope that is not to be had": {authority: mcptest.Authority{Callback: mcptest.Deny("invalid_scope", "no such thing")}, says: "invalid_scope"},
-		"no consent, and the code in its words": {says: "it was [redacted]", change: func(back url.Values) {
+		"an invalid scope": {authority: mcptest.Authority{Callback: mcptest.Deny("invalid_scope", "no such thing")}, says: "invalid_scope"},
+		"no consent, with the code in the description": {says: "it was [redacted]", change: func(back url.Values) {
 			back.Set("error", "access_denied")
 			back.Set("error_description", "it was "+back.Get("code"))
 		}},
-		"not now": {authority: mcptest.Authority{Callback: mcptest.Deny("temporarily_unavailable", "")}, says: "temporarily unavailable"},
+		"temporarily unavailable": {authority: mcptest.Authority{Callback: mcptest.Deny("temporarily_unavailable", "")}, says: "temporarily unavailable"},
 	} {
 		as, server := harness.Protected(t, test.authority, mcptest.Protection{})
-		asking := &harness.Consent{Change: test.change}
-		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}}), server, harness.UserGrant)
+		redirect := &harness.Consent{Change: test.change}
+		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}}), server, harness.UserGrant)
 		exchanged := forms(as, "authorization_code")
-		if (err == nil) != test.good || len(exchanged) != number(test.good) {
+		if (err == nil) != test.good || len(exchanged) != boolToInt(test.good) {
 			t.Errorf("%s: %d codes were sent (%v)", name, len(exchanged), err)
 		}
 		told := fmt.Sprint(err)
 		if !strings.Contains(told, test.says) || test.says == "" && (strings.Contains(told, "not today") || strings.Contains(told, "evil")) {
-			t.Errorf("%s: told is %q", name, told)
+			t.Errorf("%s: error = %q", name, told)
 		}
-		if asked, _, outcomes := asking.Told(); len(asked) != 1 || len(outcomes) != 1 || (outcomes[0] == nil) != test.good {
-			t.Errorf("%s: %d flows were begun and ended %v", name, len(asked), outcomes)
+		if asked, _, outcomes := redirect.Told(); len(asked) != 1 || len(outcomes) != 1 || (outcomes[0] == nil) != test.good {
+			t.Errorf("%s: %d flows were started and ended %v", name, len(asked), outcomes)
 		}
 	}
-	// A callback with another state is somebody else's, and the flow goes on.
+	// A callback with another state is ignored, and the flow continues.
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 	strays := 0
-	asking := &harness.Consent{Change: func(back url.Values) {
+	redirect := &harness.Consent{Change: func(back url.Values) {
 		if strays++; strays < 4 {
 			back.Set("state", "stray")
 		}
 	}}
-	if _, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}}), server, harness.UserGrant); err != nil || len(forms(as, "authorization_code")) != 1 {
+	if _, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}}), server, harness.UserGrant); err != nil || len(forms(as, "authorization_code")) != 1 {
 		t.Errorf("after strays: %d codes were sent (%v)", len(forms(as, "authorization_code")), err)
 	}
 	always := &harness.Consent{Change: func(back url.Values) { back.Set("state", "stray") }}
 	if _, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: always}}), server, harness.UserGrant); failure.KindOf(err) != failure.KindAuthorizationRequired {
-		t.Errorf("strays alone: %v", err)
+		t.Errorf("only stray callbacks: %v", err)
 	}
 }
 
-// Where nobody can be asked, what needs a person ends at once in AuthorizationRequired,
-// and no flow is begun; a tenant's neighbour who has a grant goes on.
-func TestWithoutARedirectWhatNeedsAPersonIsTold(t *testing.T) {
+// Without a Redirect, a request that needs consent fails immediately with AuthorizationRequired and starts no
+// flow. A tenant with a stored grant is unaffected.
+func TestConsent_FailsImmediatelyWithoutRedirect(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 	store := memory.New()
@@ -230,11 +228,11 @@ func TestWithoutARedirectWhatNeedsAPersonIsTold(t *testing.T) {
 	}
 	alone := harness.Start(t, psych.Options{MCP: &psych.MCP{TokenStore: store}, Model: harness.ByInput()})
 	version := harness.OAuthAgent(t, server, harness.UserGrant)
-	calls(t, "with a grant that was stored", alone, version, "crm__find")
+	checkCall(t, "with a grant that was stored", alone, version, "crm__find")
 	as.Forget()
 	gus := messages.Scope{Tenant: "globex", Principal: "gus"}
 	_, err := alone.Probe(t.Context(), gus, psych.ProbeTarget{URL: server.URL(), OAuth: harness.UserGrant})
-	refusedWith(t, "a probe", err, failure.KindAuthorizationRequired, "user authorization")
+	checkFailure(t, "a probe", err, failure.KindAuthorizationRequired, "user authorization")
 	_, end := callOnce(t, alone, gus, version, "crm__find")
 	if end.Error == nil || end.Error.Kind != failure.KindAuthorizationRequired {
 		t.Errorf("the run ended %+v", end)
@@ -243,7 +241,7 @@ func TestWithoutARedirectWhatNeedsAPersonIsTold(t *testing.T) {
 		t.Errorf("the grant is %+v", shown)
 	}
 	if came := as.Requests(mcptest.Any); len(came) > 0 {
-		t.Errorf("the authorization server was asked for %s", came[0].Path)
+		t.Errorf("the authorization server received %s", came[0].Path)
 	}
 	optional := harness.ServerSpec(server)
 	optional.OAuth, optional.Optional = harness.UserGrant, true
@@ -252,13 +250,13 @@ func TestWithoutARedirectWhatNeedsAPersonIsTold(t *testing.T) {
 	}
 }
 
-// A disconnected grant is closed, forgotten and given back, and only that one.
-func TestADisconnectedGrantIsClosedForgottenAndRevoked(t *testing.T) {
+// Disconnect closes, deletes and revokes only the selected grant.
+func TestDisconnect_ClosesDeletesAndRevokesGrant(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 	other := mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()), mcptest.Protected(as, mcptest.Protection{}))
-	asking, store := &harness.Consent{}, memory.New()
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking, TokenStore: store}, Model: harness.ByInput()})
+	redirect, store := &harness.Consent{}, memory.New()
+	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect, TokenStore: store}, Model: harness.ByInput()})
 	bob := messages.Scope{Tenant: "acme", Principal: "bob"}
 	connect := func(scope messages.Scope, to *mcptest.Server) {
 		t.Helper()
@@ -279,10 +277,10 @@ func TestADisconnectedGrantIsClosedForgottenAndRevoked(t *testing.T) {
 		given[request.Form().Get("token_type_hint")] = request.Form().Get("token")
 	}
 	if len(given) != 2 || len(hers) != 1 || given["access_token"] != hers[0] || !strings.HasPrefix(given["refresh_token"], "refresh-") {
-		t.Errorf("given back were %v, hers is %v", given, hers)
+		t.Errorf("revoked %v, want ann's %v", given, hers)
 	}
-	// One that was begun before there was a consent ends by itself.
-	harness.Eventually(t, "two connections stand", func() bool {
+	// The connection that obtained a consent closes on its own.
+	harness.Eventually(t, "two connections remain", func() bool {
 		connections, err := runtime.Connections(t.Context(), "")
 		if err != nil {
 			t.Fatal(err)
@@ -291,8 +289,8 @@ func TestADisconnectedGrantIsClosedForgottenAndRevoked(t *testing.T) {
 	})
 	consents := func(want int) {
 		t.Helper()
-		if asked, _, _ := asking.Told(); len(asked) != want {
-			t.Errorf("%d consents were asked for, want %d", len(asked), want)
+		if asked, _, _ := redirect.Told(); len(asked) != want {
+			t.Errorf("%d consents were requested, want %d", len(asked), want)
 		}
 	}
 	connect(bob, server)
@@ -300,14 +298,14 @@ func TestADisconnectedGrantIsClosedForgottenAndRevoked(t *testing.T) {
 	consents(3)
 	connect(harness.Acme, server)
 	consents(4)
-	// Also in a process that has not connected, which knows of the grant by its store.
-	elsewhere := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking, TokenStore: store}})
+	// Disconnect also works in a process that has no connection and finds the grant in the store.
+	elsewhere := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect, TokenStore: store}})
 	as.Forget()
 	if closed, err := elsewhere.Disconnect(t.Context(), messages.Scope{Tenant: "acme"}, ""); err != nil || closed != 0 {
 		t.Errorf("disconnecting elsewhere closed %d (%v)", closed, err)
 	}
 	if revoked := as.Requests(mcptest.RevokeEndpoint); len(revoked) != 6 {
-		t.Errorf("%d tokens were given back of three grants", len(revoked))
+		t.Errorf("%d tokens were revoked for three grants", len(revoked))
 	}
 	if _, err := elsewhere.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.UserGrant}); err != nil {
 		t.Error(err)
@@ -315,9 +313,8 @@ func TestADisconnectedGrantIsClosedForgottenAndRevoked(t *testing.T) {
 	consents(5)
 }
 
-// Where tokens cannot be given back, or the authorization server is gone, a grant is
-// forgotten all the same.
-func TestAGrantThatCannotBeRevokedIsForgottenAllTheSame(t *testing.T) {
+// A grant is deleted even if revocation is unsupported or fails.
+func TestDisconnect_DeletesGrantIfRevocationFails(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		authority mcptest.Authority
@@ -328,8 +325,8 @@ func TestAGrantThatCannotBeRevokedIsForgottenAllTheSame(t *testing.T) {
 		"it is gone":    {before: (*mcptest.AuthorizationServer).Stop},
 	} {
 		as, server := harness.Protected(t, test.authority, mcptest.Protection{})
-		asking, store := &harness.Consent{}, memory.New()
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking, TokenStore: store}})
+		redirect, store := &harness.Consent{}, memory.New()
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect, TokenStore: store}})
 		if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {
 			t.Fatal(err)
 		}
@@ -343,15 +340,14 @@ func TestAGrantThatCannotBeRevokedIsForgottenAllTheSame(t *testing.T) {
 		if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if asked, _, _ := asking.Told(); len(asked) != 2 {
-			t.Errorf("%s: %d consents were asked for", name, len(asked))
+		if asked, _, _ := redirect.Told(); len(asked) != 2 {
+			t.Errorf("%s: %d consents were requested", name, len(asked))
 		}
 	}
 }
 
-// An operator sees where a grant stands, on a probe and in the list of connections, and
-// no word of what opens it.
-func TestWhatAnOperatorSeesOfAGrant(t *testing.T) {
+// Probes and the connection list show the grant's status.
+func TestGrantStatus_AppearsInProbeAndConnections(t *testing.T) {
 	t.Parallel()
 	// A notification stream would request tokens too, at unpredictable times.
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{Scopes: map[string][]string{mcptest.Any: {"read"}}}, mcptest.WithoutListChanged())

@@ -13,41 +13,40 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// A slash at the end of an issuer never keeps its document from being found, and never
-// makes two issuers one unless the Spec names which it is (RFC 8414 sections 3.1 and
-// 3.3).
-func TestAnIssuerWithASlashIsFoundAndIsAnotherThanOneWithout(t *testing.T) {
+// An issuer's trailing slash does not affect where its metadata is found. It does distinguish two issuers,
+// unless the Spec names the one to accept (RFC 8414 sections 3.1 and 3.3).
+func TestDiscovery_TrailingSlashDistinguishesIssuers(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		path string
-		// listed and told change what the server lists and the document tells.
+		// listed changes the issuer in the resource metadata, and advertised the one in the server's own.
 		listed, told func(string) string
-		// accepted is the Spec's issuer, of the listed one.
+		// accepted derives the Spec's issuer from the real one.
 		accepted func(string) string
 		refused  bool
 	}{
-		"neither has one":                         {},
-		"both have one":                           {path: "/"},
-		"a tenant's path, and both have one":      {path: "/t/"},
-		"a tenant's path, and neither has one":    {path: "/t"},
-		"only the list has one":                   {listed: slashed, refused: true},
-		"only the document has one":               {told: slashed, refused: true},
-		"a tenant's path, only the list":          {path: "/t", listed: slashed, refused: true},
-		"a tenant's path, only the document":      {path: "/t", told: slashed, refused: true},
-		"only the list, and the Spec says":        {listed: slashed, accepted: unslashed},
-		"only the document, and the Spec says":    {told: slashed, accepted: slashed},
-		"the Spec says what neither says":         {accepted: func(issuer string) string { return issuer + "/other" }, refused: true},
-		"another host in the document":            {told: func(issuer string) string { return strings.Replace(issuer, "127.0.0.1", "localhost", 1) }, refused: true},
-		"another path in the document":            {told: func(issuer string) string { return issuer + "/t" }, refused: true},
-		"another spelling of the same in a list":  {listed: func(issuer string) string { return strings.Replace(issuer, "http:", "HTTP:", 1) }, refused: true},
-		"a document without an issuer":            {told: func(string) string { return "" }, refused: true},
-		"two slashes in the list":                 {listed: func(issuer string) string { return issuer + "//" }, refused: true},
-		"a tenant's path with its slash dropped":  {path: "/t/", listed: unslashed, refused: true},
-		"the same, and the Spec says the other":   {path: "/t/", listed: unslashed, accepted: asItIs},
-		"the same, and the Spec says what listed": {path: "/t/", listed: unslashed, accepted: unslashed, refused: true},
+		"neither has one":                                     {},
+		"both have one":                                       {path: "/"},
+		"a tenant's path, and both have one":                  {path: "/t/"},
+		"a tenant's path, and neither has one":                {path: "/t"},
+		"only the list has one":                               {listed: slashed, refused: true},
+		"only the document has one":                           {told: slashed, refused: true},
+		"a tenant's path, only the list":                      {path: "/t", listed: slashed, refused: true},
+		"a tenant's path, only the document":                  {path: "/t", told: slashed, refused: true},
+		"only the list, and the Spec names the issuer":        {listed: slashed, accepted: unslashed},
+		"only the document, and the Spec names the issuer":    {told: slashed, accepted: slashed},
+		"the Spec names another issuer":                       {accepted: func(issuer string) string { return issuer + "/other" }, refused: true},
+		"another host in the document":                        {told: func(issuer string) string { return strings.Replace(issuer, "127.0.0.1", "localhost", 1) }, refused: true},
+		"another path in the document":                        {told: func(issuer string) string { return issuer + "/t" }, refused: true},
+		"an upper-case scheme in the list":                    {listed: func(issuer string) string { return strings.Replace(issuer, "http:", "HTTP:", 1) }, refused: true},
+		"a document without an issuer":                        {told: func(string) string { return "" }, refused: true},
+		"two slashes in the list":                             {listed: func(issuer string) string { return issuer + "//" }, refused: true},
+		"a tenant's path with its slash dropped":              {path: "/t/", listed: unslashed, refused: true},
+		"slash dropped, and the Spec names the real issuer":   {path: "/t/", listed: unslashed, accepted: unchanged},
+		"slash dropped, and the Spec names the listed issuer": {path: "/t/", listed: unslashed, accepted: unslashed, refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			listed, told := either(test.listed, asItIs), either(test.told, asItIs)
+			listed, told := either(test.listed, unchanged), either(test.told, unchanged)
 			as, server := harness.Protected(t, mcptest.Authority{Path: test.path, Metadata: func(document map[string]any) {
 				document["issuer"] = told(document["issuer"].(string))
 			}}, mcptest.Protection{Metadata: func(document map[string]any) {
@@ -60,23 +59,23 @@ func TestAnIssuerWithASlashIsFoundAndIsAnotherThanOneWithout(t *testing.T) {
 			_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, grant)
 			switch {
 			case test.refused:
-				refusedWith(t, name, err, failure.KindMcpProtocolError)
+				checkFailure(t, name, err, failure.KindMcpProtocolError)
 				if asked := as.Requests(mcptest.TokenEndpoint); len(asked) > 0 {
-					t.Errorf("the token endpoint was asked %d times", len(asked))
+					t.Errorf("got %d token requests", len(asked))
 				}
 			case err != nil:
 				t.Errorf("got %v", err)
 			}
 			for _, request := range as.Requests(mcptest.Any) {
 				if strings.Contains(request.Path, "//") && name != "two slashes in the list" {
-					t.Errorf("%s was asked for", request.Path)
+					t.Errorf("%s was requested", request.Path)
 				}
 			}
 		})
 	}
 }
 
-func asItIs(issuer string) string    { return issuer }
+func unchanged(issuer string) string { return issuer }
 func slashed(issuer string) string   { return issuer + "/" }
 func unslashed(issuer string) string { return strings.TrimSuffix(issuer, "/") }
 
@@ -87,23 +86,23 @@ func either[T any](a, b func(T) T) func(T) T {
 	return b
 }
 
-// What is refused names both issuers, and what comes back from a person is compared
-// with the issuer as the document spells it (RFC 9207).
-func TestTheIssuerOfTheDocumentIsTheOneThatCounts(t *testing.T) {
+// A mismatch error names both issuers. A callback's iss is compared with the issuer as the metadata spells it
+// (RFC 9207).
+func TestDiscovery_UsesIssuerFromServerMetadata(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{Metadata: func(document map[string]any) {
 		document["authorization_servers"] = []string{slashed(document["authorization_servers"].([]string)[0])}
 	}})
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}}})
 	_, err := harness.Probe(t, runtime, server, harness.ClientGrant)
-	refusedWith(t, "an issuer and its slash", err, failure.KindMcpProtocolError, `"`+as.Issuer()+`"`, `"`+as.Issuer()+`/"`)
+	checkFailure(t, "an issuer and its slash", err, failure.KindMcpProtocolError, `"`+as.Issuer()+`"`, `"`+as.Issuer()+`/"`)
 	named := &spec.OAuth{Grant: spec.GrantAuthorizationCode, Issuer: as.Issuer()}
 	report, err := harness.Probe(t, runtime, server, named)
 	if err != nil || report.Grant == nil || report.Grant.Issuer != as.Issuer() {
 		t.Errorf("the grant is %+v (%v)", report.Grant, err)
 	}
-	// The client that was registered is kept under the document's issuer: the list's
-	// spelling may change, and it is not registered again.
+	// The registration is stored under the metadata's issuer, so it does not depend on the spelling in the
+	// resource metadata.
 	if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -112,37 +111,36 @@ func TestTheIssuerOfTheDocumentIsTheOneThatCounts(t *testing.T) {
 	}
 }
 
-// What a server says that it is must be what was asked for, or the whole origin where
-// the root's document says so (RFC 9728 section 3.3); and a document that is there and
-// cannot be used is no absence of one, whatever an older revision did without any.
-func TestAResourceThatIsAnotherOneIsRefusedAndNeverTakenForAnOlderRevision(t *testing.T) {
+// Resource metadata must describe the requested URL, or the whole origin if it is the root document (RFC 9728
+// section 3.3). Unusable metadata never triggers the 2025-03-26 fallback for absent metadata.
+func TestDiscovery_RejectsBadResourceMetadataWithoutFallback(t *testing.T) {
 	t.Parallel()
 	const root, own = "/.well-known/oauth-protected-resource", "/.well-known/oauth-protected-resource/mcp"
 	for name, test := range map[string]struct {
 		resource string
-		// unnamed leaves the document's address out of the challenge.
+		// unnamed omits the metadata URL from the challenge.
 		unnamed bool
-		// script is what the well-known locations answer.
+		// own and root script the two well-known locations.
 		own, root []mcptest.Behaviour
 		kind      failure.Kind
 		says      []string
 	}{
 		"the URL":                               {resource: "$URL"},
 		"the URL, found without a challenge":    {resource: "$URL", unnamed: true},
-		"the URL in other letters":              {resource: "HTTP://$HOST/mcp"},
+		"the URL with an upper-case scheme":     {resource: "HTTP://$HOST/mcp"},
 		"the origin, at the root alone":         {resource: "$ORIGIN", unnamed: true, own: []mcptest.Behaviour{mcptest.Status(404, "", "")}},
 		"the origin with a slash, at the root":  {resource: "$ORIGIN/", unnamed: true, own: []mcptest.Behaviour{mcptest.Status(404, "", "")}},
-		"the origin, at the place of the path":  {resource: "$ORIGIN", unnamed: true, kind: failure.KindMcpProtocolError, says: []string{"$ORIGIN\"", "$URL\""}},
+		"the origin, at the path's location":    {resource: "$ORIGIN", unnamed: true, kind: failure.KindMcpProtocolError, says: []string{"$ORIGIN\"", "$URL\""}},
 		"the origin, in a challenge":            {resource: "$ORIGIN", kind: failure.KindMcpProtocolError, says: []string{"$ORIGIN\"", "$URL\""}},
 		"the URL and a slash":                   {resource: "$URL/", kind: failure.KindMcpProtocolError, says: []string{"$URL/\"", "$URL\""}},
 		"the URL and a slash, unnamed":          {resource: "$URL/", unnamed: true, kind: failure.KindMcpProtocolError, says: []string{"$URL/\"", "$URL\""}},
 		"another host":                          {resource: "https://mcp.example.com/mcp", kind: failure.KindMcpProtocolError, says: []string{"mcp.example.com", "$URL"}},
-		"a document that fails for now":         {resource: "$URL", own: []mcptest.Behaviour{mcptest.Status(503, "text/html", "<p>busy")}, kind: failure.KindMcpServerUnreachable, says: []string{"503"}},
-		"the same, unnamed":                     {resource: "$URL", unnamed: true, own: []mcptest.Behaviour{mcptest.Status(503, "", "")}, kind: failure.KindMcpServerUnreachable, says: []string{"503"}},
+		"a document that returns 503":           {resource: "$URL", own: []mcptest.Behaviour{mcptest.Status(503, "text/html", "<p>busy")}, kind: failure.KindMcpServerUnreachable, says: []string{"503"}},
+		"a document that returns 503, unnamed":  {resource: "$URL", unnamed: true, own: []mcptest.Behaviour{mcptest.Status(503, "", "")}, kind: failure.KindMcpServerUnreachable, says: []string{"503"}},
 		"a document that is no JSON":            {resource: "$URL", own: []mcptest.Behaviour{mcptest.JSON(`{"resource":`)}, kind: failure.KindMcpProtocolError},
 		"a document that is forbidden, unnamed": {resource: "$URL", unnamed: true, own: []mcptest.Behaviour{mcptest.Status(403, "", "")}, root: []mcptest.Behaviour{mcptest.Status(404, "", "")}, kind: failure.KindMcpProtocolError, says: []string{"403"}},
 		"a document that is named and gone":     {resource: "$URL", own: []mcptest.Behaviour{mcptest.Status(404, "", "")}, kind: failure.KindMcpProtocolError, says: []string{"was not found"}},
-		"a page for people, unnamed":            {resource: "$URL", unnamed: true, own: []mcptest.Behaviour{mcptest.Body("text/html", "<html>sign in</html>")}, kind: failure.KindMcpServerUnreachable},
+		"an HTML page, unnamed":                 {resource: "$URL", unnamed: true, own: []mcptest.Behaviour{mcptest.Body("text/html", "<html>sign in</html>")}, kind: failure.KindMcpServerUnreachable},
 		"a document without a resource":         {resource: "", kind: failure.KindMcpProtocolError, says: []string{"no resource field"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -153,7 +151,7 @@ func TestAResourceThatIsAnotherOneIsRefusedAndNeverTakenForAnOlderRevision(t *te
 			}
 			server = mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()), mcptest.Protected(as, mcptest.Protection{
 				Metadata: func(document map[string]any) { document["resource"] = fill(test.resource) },
-				Audience: anything,
+				Audience: anyAudience,
 				Challenge: func(_ int, params map[string]string) {
 					if test.unnamed {
 						delete(params, "resource_metadata")
@@ -168,7 +166,7 @@ func TestAResourceThatIsAnotherOneIsRefusedAndNeverTakenForAnOlderRevision(t *te
 					t.Fatalf("got %v", err)
 				}
 				if got := forms(as, "client_credentials"); len(got) == 0 || got[0].Get("resource") != fill(test.resource) {
-					t.Errorf("the token was asked for with %v", got)
+					t.Errorf("the token was requested with %v", got)
 				}
 				return
 			}
@@ -176,34 +174,33 @@ func TestAResourceThatIsAnotherOneIsRefusedAndNeverTakenForAnOlderRevision(t *te
 			for _, one := range test.says {
 				says = append(says, fill(one))
 			}
-			refusedWith(t, name, err, test.kind, says...)
+			checkFailure(t, name, err, test.kind, says...)
 			if old := server.Requests("/.well-known/oauth-authorization-server"); len(old) > 0 || len(as.Requests(mcptest.Any)) > 0 {
-				t.Errorf("the server was taken for one of 2025-03-26")
+				t.Errorf("discovery fell back to 2025-03-26")
 			}
 			for _, endpoint := range []string{mcptest.RegisterEndpoint, mcptest.TokenEndpoint, mcptest.AuthorizeEndpoint} {
 				if asked := server.Requests(endpoint); len(asked) > 0 {
-					t.Errorf("%s of the server was asked", endpoint)
+					t.Errorf("the MCP server's %s was requested", endpoint)
 				}
 			}
 		})
 	}
 }
 
-// A server of 2025-03-26 says nothing of itself anywhere: its authorization server is
-// its own origin.
-func TestAServerThatSaysNothingAnywhereIsOneOf2025March(t *testing.T) {
+// A 2025-03-26 server publishes no resource metadata. Its own origin is its authorization server.
+func TestDiscovery_FallsBackToOriginWithoutResourceMetadata(t *testing.T) {
 	t.Parallel()
 	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{Within: true}, mcptest.Legacy("2025-03-26"))
 	if _, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, harness.ClientGrant); err != nil {
 		t.Errorf("got %v", err)
 	}
 	if got := forms(as, "client_credentials"); len(got) != 1 || got[0].Get("resource") != server.URL() {
-		t.Errorf("the token was asked for with %v", got)
+		t.Errorf("the token was requested with %v", got)
 	}
 }
 
-// A query and escapes in a server's URL are part of which resource it is.
-func TestAResourceKeepsItsQueryAndItsEscapes(t *testing.T) {
+// The query and escapes in a server's URL are part of the resource identifier.
+func TestDiscovery_ResourceKeepsQueryAndEscapes(t *testing.T) {
 	t.Parallel()
 	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
 	var server *mcptest.Server
@@ -214,7 +211,7 @@ func TestAResourceKeepsItsQueryAndItsEscapes(t *testing.T) {
 		"unescaped":         func() string { return server.URL() + "?region=eu/west&v=1" },
 	} {
 		server = mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()), mcptest.Protected(as, mcptest.Protection{
-			Metadata: func(document map[string]any) { document["resource"] = told() }, Audience: anything,
+			Metadata: func(document map[string]any) { document["resource"] = told() }, Audience: anyAudience,
 		}))
 		as.Forget()
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
@@ -222,24 +219,23 @@ func TestAResourceKeepsItsQueryAndItsEscapes(t *testing.T) {
 		got := forms(as, "client_credentials")
 		if name == "all of it" {
 			if len(got) == 0 || got[0].Get("resource") != odd() {
-				t.Errorf("%s: the token was asked for with %v (%v)", name, got, err)
+				t.Errorf("%s: the token was requested with %v (%v)", name, got, err)
 			}
 			continue
 		}
-		refusedWith(t, name, err, failure.KindMcpProtocolError)
+		checkFailure(t, name, err, failure.KindMcpProtocolError)
 		if len(got) > 0 {
-			t.Errorf("%s: the token was asked for with %v", name, got)
+			t.Errorf("%s: the token was requested with %v", name, got)
 		}
 		if strings.Contains(fmt.Sprint(err), "region") {
-			t.Errorf("%s: the query is told: %v", name, err)
+			t.Errorf("%s: the error reveals the query: %v", name, err)
 		}
 	}
 }
 
-// Some authorization servers do not keep to what MCP wants of them. That is refused
-// with a sentence that names the field, until the operator decides otherwise for this
-// one server; then exactly what was decided is sent.
-func TestAnOperatorDecidesForAServerThatIsNotByTheBook(t *testing.T) {
+// An authorization server that violates MCP's requirements is rejected with an error that names the field.
+// With an operator's override for that server, exactly the overridden values are sent.
+func TestOverride_AllowsNoncompliantServer(t *testing.T) {
 	t.Parallel()
 	none, chosen := "", "api://crm"
 	for name, test := range map[string]struct {
@@ -281,29 +277,29 @@ func TestAnOperatorDecidesForAServerThatIsNotByTheBook(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			as, server := harness.Protected(t, test.authority, mcptest.Protection{Audience: anything})
+			as, server := harness.Protected(t, test.authority, mcptest.Protection{Audience: anyAudience})
 			_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}}}), server, harness.UserGrant)
 			if !strings.Contains(fmt.Sprint(err), test.says) {
-				t.Errorf("by the book: %v does not say %q", err, test.says)
+				t.Errorf("without the override: %v does not say %q", err, test.says)
 			}
 			if exchanged := forms(as, "authorization_code"); len(exchanged) > 0 {
-				t.Errorf("by the book: the token was asked for with %v", exchanged)
+				t.Errorf("without the override: the token was requested with %v", exchanged)
 			}
 			as.Forget()
-			logs, asking := takeNotes(), &harness.Consent{}
+			logs, redirect := newLogBuffer(), &harness.Consent{}
 			_, err = harness.Probe(t, harness.Start(t, psych.Options{Logger: logs.logger, MCP: &psych.MCP{
-				Redirect: asking, AuthorizationOverrides: map[string]psych.AuthorizationOverride{server.URL(): test.override(as.Issuer())},
+				Redirect: redirect, AuthorizationOverrides: map[string]psych.AuthorizationOverride{server.URL(): test.override(as.Issuer())},
 			}}), server, harness.UserGrant)
 			if err != nil {
-				t.Errorf("by decision: %v", err)
+				t.Errorf("with the override: %v", err)
 			}
 			if !strings.Contains(logs.text(), "using an authorization override") {
-				t.Error("the decision is not logged")
+				t.Error("the override is not logged")
 			}
-			_, pages, _ := asking.Told()
+			_, pages, _ := redirect.Told()
 			exchanged := forms(as, "authorization_code")
 			if len(pages) == 0 || len(exchanged) == 0 {
-				t.Fatalf("by decision: %d pages were shown and %d codes exchanged (%v)", len(pages), len(exchanged), err)
+				t.Fatalf("with the override: %d pages were shown and %d codes exchanged (%v)", len(pages), len(exchanged), err)
 			}
 			want := []string{server.URL()}
 			if test.resource != nil {

@@ -54,7 +54,7 @@ func TestDPoP_RedirectGetsNewProof(t *testing.T) {
 	_, server := harness.Protected(t, mcptest.Authority{DPoP: true}, mcptest.Protection{})
 	server.On("tools/call", mcptest.Redirect(http.StatusTemporaryRedirect, server.URL()).Once())
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: harness.ByInput()})
-	calls(t, "redirected", runtime, harness.OAuthAgent(t, server, &spec.OAuth{DPoP: true}), "crm__find")
+	checkCall(t, "redirected", runtime, harness.OAuthAgent(t, server, &spec.OAuth{DPoP: true}), "crm__find")
 	if sent := server.Requests("tools/call"); len(sent) != 2 || sent[0].Header.Get("Dpop") == sent[1].Header.Get("Dpop") {
 		t.Errorf("got %d requests, want 2 with different proofs", len(sent))
 	}

@@ -15,18 +15,17 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// elsewhere is other origins than a server's: another port, another name of the same
-// machine, a name beneath it, and plain http in the place of https.
-func elsewhere(server *mcptest.Server, stranger *mcptest.Host) map[string]string {
-	port := stranger.URL()[strings.LastIndexByte(stranger.URL(), ':'):]
+// otherOrigins returns URLs whose origin differs from the server's by port, host name, subdomain or scheme.
+func otherOrigins(server *mcptest.Server, otherHost *mcptest.Host) map[string]string {
+	port := otherHost.URL()[strings.LastIndexByte(otherHost.URL(), ':'):]
 	same := server.Origin()[strings.LastIndexByte(server.Origin(), ':'):]
 	places := map[string]string{
-		"another port":                    stranger.URL() + "/mcp",
-		"a name of the same machine":      "http://localhost" + port + "/mcp",
-		"a name beneath it":               "http://sub.localhost" + port + "/mcp",
-		"a name, and the same port":       "http://localhost" + same + "/mcp",
-		"user information, and a name":    "http://127.0.0.1" + same + "@localhost" + port + "/mcp",
-		"another spelling of another one": "//127.0.0.1" + port + "/mcp",
+		"another port":                 otherHost.URL() + "/mcp",
+		"a name of the same machine":   "http://localhost" + port + "/mcp",
+		"a subdomain":                  "http://sub.localhost" + port + "/mcp",
+		"a name, and the same port":    "http://localhost" + same + "/mcp",
+		"user information, and a name": "http://127.0.0.1" + same + "@localhost" + port + "/mcp",
+		"a scheme-relative URL":        "//127.0.0.1" + port + "/mcp",
 	}
 	if strings.HasPrefix(server.Origin(), "https") {
 		places["plain http"] = "http" + strings.TrimPrefix(server.Origin(), "https") + "/mcp"
@@ -34,19 +33,18 @@ func elsewhere(server *mcptest.Server, stranger *mcptest.Host) map[string]string
 	return places
 }
 
-// A redirect of the server takes no request of a grant to another origin: neither its
-// token nor its body, whatever the status says that a client should do.
-func TestARedirectTakesNoTokenToAnotherOrigin(t *testing.T) {
+// Whatever its status, a redirect never sends a token or a request body to another origin.
+func TestRedirect_SendsNoTokenToAnotherOrigin(t *testing.T) {
 	t.Parallel()
-	stranger := mcptest.NewHost(t, nil)
-	for name, era := range map[string][]mcptest.Option{
+	otherHost := mcptest.NewHost(t, nil)
+	for name, revision := range map[string][]mcptest.Option{
 		"2026-07-28": {mcptest.Modern()}, "2025-11-25": {mcptest.Legacy("2025-11-25")}, "over TLS": {mcptest.Modern(), mcptest.TLS()},
 	} {
-		_, server := harness.Protected(t, mcptest.Authority{TLS: name == "over TLS"}, mcptest.Protection{}, era...)
+		_, server := harness.Protected(t, mcptest.Authority{TLS: name == "over TLS"}, mcptest.Protection{}, revision...)
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: harness.ByInput(), RootCAs: mcptest.RootCAs()})
 		version := harness.OAuthAgent(t, server, harness.ClientGrant)
-		calls(t, name, runtime, version, "crm__find")
-		for place, where := range elsewhere(server, stranger) {
+		checkCall(t, name, runtime, version, "crm__find")
+		for place, where := range otherOrigins(server, otherHost) {
 			for _, status := range []int{301, 302, 303, 307, 308} {
 				server.On(mcptest.CallOf("find"), mcptest.Redirect(status, where))
 				got, end := callOnce(t, runtime, harness.Acme, version, "crm__find")
@@ -55,61 +53,60 @@ func TestARedirectTakesNoTokenToAnotherOrigin(t *testing.T) {
 				}
 			}
 		}
-		// A server that was never reached before, and the stream of changes.
-		server.On(mcptest.Any, mcptest.Redirect(307, stranger.URL()+"/mcp"))
+		// The same holds for a first connection and for the notification stream.
+		server.On(mcptest.Any, mcptest.Redirect(307, otherHost.URL()+"/mcp"))
 		fresh := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}, RootCAs: mcptest.RootCAs()})
 		if _, err := harness.Probe(t, fresh, server, harness.ClientGrant); err == nil {
-			t.Errorf("%s: a server that is elsewhere was connected", name)
+			t.Errorf("%s: a cross-origin redirect was followed", name)
 		}
 		server.On(mcptest.Any)
 		server.On(mcptest.CallOf("find"))
-		calls(t, name+", afterwards", runtime, version, "crm__find")
+		checkCall(t, name+", afterwards", runtime, version, "crm__find")
 	}
-	if came := stranger.Requests(); len(came) > 0 {
-		t.Errorf("the stranger got %d requests, the first with %v", len(came), came[0].Header)
+	if came := otherHost.Requests(); len(came) > 0 {
+		t.Errorf("the other origin got %d requests, the first with %v", len(came), came[0].Header)
 	}
 }
 
-// What holds a code, a refresh token or a client's secret follows no redirect at all,
-// not even on its own origin (RFC 9700 section 4.12). Metadata follows those on its
-// own origin.
-func TestNothingThatHoldsASecretFollowsARedirect(t *testing.T) {
+// A request with a code, refresh token or client secret follows no redirect, even on the same origin (RFC 9700
+// section 4.12). Metadata requests follow same-origin redirects.
+func TestRedirect_IsNotFollowedWithCredentials(t *testing.T) {
 	t.Parallel()
-	stranger := mcptest.NewHost(t, nil)
+	otherHost := mcptest.NewHost(t, nil)
 	for _, status := range []int{301, 302, 303, 307, 308} {
 		for _, endpoint := range []string{mcptest.RegisterEndpoint, mcptest.TokenEndpoint, mcptest.RevokeEndpoint, "refresh_token"} {
 			for _, own := range []bool{false, true} {
-				story := fmt.Sprintf("%d of %s, on its own origin: %v", status, endpoint, own)
+				label := fmt.Sprintf("%d of %s, on its own origin: %v", status, endpoint, own)
 				as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-				where := stranger.URL() + "/token"
+				where := otherHost.URL() + "/token"
 				if own {
 					where = as.Origin() + "/elsewhere"
 				}
-				asking := &harness.Consent{}
-				runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}, Model: harness.ByInput()})
+				redirect := &harness.Consent{}
+				runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
 				version := harness.OAuthAgent(t, server, harness.UserGrant)
 				if endpoint == "refresh_token" || endpoint == mcptest.RevokeEndpoint {
-					calls(t, story, runtime, version, "crm__find")
+					checkCall(t, label, runtime, version, "crm__find")
 				}
 				as.On(endpoint, mcptest.Redirect(status, where))
 				as.RevokeTokens()
 				switch endpoint {
 				case mcptest.RevokeEndpoint:
 					if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
-						t.Errorf("%s: %v", story, err)
+						t.Errorf("%s: %v", label, err)
 					}
 				default:
 					if got, _ := callOnce(t, runtime, harness.Acme, version, "crm__find"); got.Outcome == journal.OutcomeOK {
-						t.Errorf("%s: the call ended %+v", story, got)
+						t.Errorf("%s: the call ended %+v", label, got)
 					}
 				}
 				if len(as.Requests(endpoint)) == 0 || len(as.Requests("/elsewhere")) > 0 {
-					t.Errorf("%s: %d requests came, and %d followed", story, len(as.Requests(endpoint)), len(as.Requests("/elsewhere")))
+					t.Errorf("%s: %d requests came, and %d followed", label, len(as.Requests(endpoint)), len(as.Requests("/elsewhere")))
 				}
 			}
 		}
 	}
-	for where, follows := range map[string]bool{stranger.URL() + "/metadata": false, "/moved": true} {
+	for where, follows := range map[string]bool{otherHost.URL() + "/metadata": false, "/moved": true} {
 		const well = "/.well-known/oauth-authorization-server"
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 		as.On(well, mcptest.Redirect(307, where))
@@ -119,18 +116,18 @@ func TestNothingThatHoldsASecretFollowsARedirect(t *testing.T) {
 			t.Errorf("metadata that moved to %s: %v", where, err)
 		}
 	}
-	if came := stranger.Requests(); len(came) > 0 {
-		t.Errorf("the stranger got %d requests, the first %s with %q", len(came), came[0].Path, came[0].Body)
+	if came := otherHost.Requests(); len(came) > 0 {
+		t.Errorf("the other origin got %d requests, the first %s with %q", len(came), came[0].Path, came[0].Body)
 	}
 }
 
-// On the older transport the server says where to post to. Only its own origin counts,
-// and only the first word.
-func TestAnEndpointOnAnotherOriginGetsNoToken(t *testing.T) {
+// With HTTP+SSE, the server announces the URL to post to. It must have the same origin, and only the first
+// announcement counts.
+func TestSSE_RejectsEndpointOnAnotherOrigin(t *testing.T) {
 	t.Parallel()
-	stranger := mcptest.NewHost(t, nil)
+	otherHost := mcptest.NewHost(t, nil)
 	_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, mcptest.HTTPSSE())
-	for place, where := range elsewhere(server, stranger) {
+	for place, where := range otherOrigins(server, otherHost) {
 		server.On(mcptest.Get, mcptest.Do("an endpoint elsewhere", func(x *mcptest.Exchange) {
 			if x.Request.Token() == "" || !strings.HasSuffix(x.Request.Path, "/sse") {
 				x.Ordinary()
@@ -141,24 +138,24 @@ func TestAnEndpointOnAnotherOriginGetsNoToken(t *testing.T) {
 		}))
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}})
 		if _, err := harness.Probe(t, runtime, server, harness.ClientGrant); err == nil {
-			t.Errorf("%s: the endpoint was taken", place)
+			t.Errorf("%s: the endpoint was accepted", place)
 		}
 	}
 	server.On(mcptest.Get)
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: harness.ByInput()})
 	version := harness.OAuthAgent(t, server, harness.ClientGrant)
-	calls(t, "at home", runtime, version, "crm__find")
-	server.WriteStreams("event: endpoint\ndata: " + stranger.URL() + "/mcp\n\n")
-	calls(t, "after another word", runtime, version, "crm__find")
-	if came := stranger.Requests(); len(came) > 0 {
-		t.Errorf("the stranger got %d requests, the first with %v", len(came), came[0].Header)
+	checkCall(t, "same origin", runtime, version, "crm__find")
+	server.WriteStreams("event: endpoint\ndata: " + otherHost.URL() + "/mcp\n\n")
+	checkCall(t, "after a second endpoint event", runtime, version, "crm__find")
+	if came := otherHost.Requests(); len(came) > 0 {
+		t.Errorf("the other origin got %d requests, the first with %v", len(came), came[0].Header)
 	}
 }
 
-// Whatever a document or a challenge names, the tenant's egress decides about it at
-// each step: nothing inside is reached because a server says so.
-func TestWhatDocumentsNameDoesNotReachInside(t *testing.T) {
-	t.Parallel() // names are looked up
+// The tenant's egress policy applies to every URL in metadata or a challenge, so a server cannot direct
+// requests to internal addresses.
+func TestDiscovery_BlocksInternalAddresses(t *testing.T) {
+	t.Parallel() // DNS lookups are slow
 	inside := mcptest.NewHost(t, nil)
 	closed := "http://127.0.0.2" + inside.URL()[strings.LastIndexByte(inside.URL(), ':'):]
 	steps := map[string]func(where string, authority *mcptest.Authority, how *mcptest.Protection){
@@ -168,8 +165,8 @@ func TestWhatDocumentsNameDoesNotReachInside(t *testing.T) {
 		"the authorization server": func(where string, _ *mcptest.Authority, how *mcptest.Protection) {
 			how.Metadata = func(document map[string]any) { document["authorization_servers"] = []string{where} }
 		},
-		"the token endpoint":        named("token_endpoint"),
-		"the registration endpoint": named("registration_endpoint"),
+		"the token endpoint":        setEndpoint("token_endpoint"),
+		"the registration endpoint": setEndpoint("registration_endpoint"),
 	}
 	for place, where := range map[string]string{
 		"closed to the tenant":             closed + "/x",
@@ -182,7 +179,7 @@ func TestWhatDocumentsNameDoesNotReachInside(t *testing.T) {
 		"a private address in octal":       "http://012.0.0.1/x",
 		"a private address in hexadecimal": "http://0xa.0.0.1/x",
 		"shared address space":             "http://100.64.0.1/x",
-		"an address that stands for one":   "http://[64:ff9b::a00:1]/x",
+		"a NAT64 address":                  "http://[64:ff9b::a00:1]/x",
 		"all addresses":                    "http://0.0.0.0/x",
 		"a script":                         "javascript:alert(1)",
 		"a file":                           "file:///etc/passwd",
@@ -200,7 +197,7 @@ func TestWhatDocumentsNameDoesNotReachInside(t *testing.T) {
 				Tenants: map[string]psych.Tenant{"acme": {DenyHosts: []string{"127.0.0.2", "0.0.0.0"}}},
 			})
 			_, err := runtime.Probe(harness.Timeout(t, 2*time.Second), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.ClientGrant})
-			// What is an address to some resolvers is a name to others, which nobody has.
+			// Some resolvers treat these spellings as addresses, and others as unknown names.
 			unknown := strings.HasPrefix(place, "a private address ") && failure.KindOf(err) == failure.KindMcpServerUnreachable
 			switch kind := failure.KindOf(err); {
 			case kind == failure.KindEgressDenied, kind == failure.KindMcpProtocolError, unknown:
@@ -208,37 +205,35 @@ func TestWhatDocumentsNameDoesNotReachInside(t *testing.T) {
 				t.Errorf("%s at %s: %s, %v", step, place, kind, err)
 			}
 			if issued := as.Requests(mcptest.TokenEndpoint); len(issued) > 0 {
-				t.Errorf("%s at %s: a token was asked for", step, place)
+				t.Errorf("%s at %s: a token was requested", step, place)
 			}
 		}
 	}
 	if came := inside.Requests(); len(came) > 0 {
-		t.Errorf("%d requests came inside", len(came))
+		t.Errorf("%d requests reached the internal host", len(came))
 	}
 }
 
-// named steers an endpoint of the authorization server's metadata.
-func named(endpoint string) func(string, *mcptest.Authority, *mcptest.Protection) {
+// setEndpoint returns a function that sets an endpoint in the authorization server's metadata.
+func setEndpoint(endpoint string) func(string, *mcptest.Authority, *mcptest.Protection) {
 	return func(where string, authority *mcptest.Authority, _ *mcptest.Protection) {
 		authority.Metadata = func(document map[string]any) { document[endpoint] = where }
 	}
 }
 
-// A person is sent to a page of the web, and nobody's browser to anything else.
-func TestNobodyIsSentToWhatIsNoPage(t *testing.T) {
+func TestConsent_RejectsUnsafeAuthorizationEndpoint(t *testing.T) {
 	t.Parallel()
 	for _, page := range []string{"javascript:alert(1)", "file:///etc/passwd", "data:text/html,hello", "ftp://127.0.0.1/", "http://mcp.example.com/authorize", "http://a:b@127.0.0.1/authorize", ""} {
 		_, server := harness.Protected(t, mcptest.Authority{Metadata: func(document map[string]any) { document["authorization_endpoint"] = page }}, mcptest.Protection{})
-		asking := &harness.Consent{}
-		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}}), server, harness.UserGrant)
-		if _, pages, _ := asking.Told(); err == nil || len(pages) > 0 {
-			t.Errorf("%q: somebody was sent to %q (%v)", page, pages, err)
+		redirect := &harness.Consent{}
+		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}}), server, harness.UserGrant)
+		if _, pages, _ := redirect.Told(); err == nil || len(pages) > 0 {
+			t.Errorf("%q: the user was sent to %q (%v)", page, pages, err)
 		}
 	}
 }
 
-// What servers may cost at discovery has a bound, each time.
-func TestDiscoveryHasBounds(t *testing.T) {
+func TestDiscovery_LimitsRequestsSizeAndRedirects(t *testing.T) {
 	t.Parallel()
 	const prm, well = "/.well-known/oauth-protected-resource/mcp", "/.well-known/oauth-authorization-server"
 	t.Run("fifty authorization servers", func(t *testing.T) {
@@ -251,10 +246,10 @@ func TestDiscoveryHasBounds(t *testing.T) {
 		}})
 		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, harness.ClientGrant)
 		if asked := len(as.Requests(mcptest.Any)); err == nil || asked > 12 {
-			t.Errorf("%d documents were asked for (%v)", asked, err)
+			t.Errorf("%d documents were requested (%v)", asked, err)
 		}
 	})
-	t.Run("documents without an end", func(t *testing.T) {
+	t.Run("endless documents", func(t *testing.T) {
 		for _, at := range []string{prm, well, mcptest.RegisterEndpoint, mcptest.TokenEndpoint} {
 			as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 			server.On(prm, only(at == prm, mcptest.Endless("application/json"))...)
@@ -266,11 +261,11 @@ func TestDiscoveryHasBounds(t *testing.T) {
 			}
 		}
 	})
-	t.Run("redirects without an end", func(t *testing.T) {
+	t.Run("endless redirects", func(t *testing.T) {
 		_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 		server.On(prm, mcptest.Redirect(307, prm))
 		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, harness.ClientGrant)
-		refusedWith(t, "a circle", err, failure.KindMcpProtocolError, "more than 5 times")
+		checkFailure(t, "a redirect loop", err, failure.KindMcpProtocolError, "more than 5 times")
 	})
 }
 
@@ -281,10 +276,9 @@ func only(holds bool, behaviour mcptest.Behaviour) []mcptest.Behaviour {
 	return nil
 }
 
-// A connection belongs to a tenant, a principal, a server, a transport and a grant with
-// its consent: what differs in any of them shares nothing, and what is only spelled
-// otherwise is the same.
-func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
+// A connection is keyed by tenant, principal, server, transport, grant settings and consent. Keys that differ
+// share nothing, and equivalent spellings share a connection.
+func TestConnection_IsNotSharedBetweenGrants(t *testing.T) {
 	t.Parallel()
 	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Protected(as, mcptest.Protection{}),
@@ -292,8 +286,8 @@ func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
 			owner, known := as.Owner(token)
 			return []mcptest.Tool{harness.Tool("of_"+owner.Subject, nil)}, known
 		}))
-	asking := &harness.Consent{}
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking}})
+	redirect := &harness.Consent{}
+	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
 	sees := func(scope messages.Scope, where string, grant *spec.OAuth) string {
 		t.Helper()
 		report, err := runtime.Probe(t.Context(), scope, psych.ProbeTarget{URL: where, OAuth: grant})
@@ -313,7 +307,7 @@ func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
 		}
 		return all
 	}
-	// A connection that was there before a consent ends a moment after it.
+	// The connection that obtained a consent closes shortly afterwards.
 	come := func(count int) map[string]bool {
 		t.Helper()
 		all := ids()
@@ -332,24 +326,24 @@ func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
 		}
 	}
 	before := come(3)
-	// A refresh is the same connection.
+	// A refresh keeps the connection.
 	as.RevokeTokens()
 	sees(ann, server.URL(), harness.UserGrant)
 	if after := ids(); fmt.Sprint(after) != fmt.Sprint(before) {
 		t.Errorf("a refresh made other connections: %v, then %v", before, after)
 	}
-	// Other spellings are the same server.
-	consents, _, _ := asking.Told()
+	// Equivalent spellings of the URL share the connection.
+	consents, _, _ := redirect.Told()
 	port := server.URL()[strings.LastIndexByte(server.URL(), ':'):]
 	for _, spelling := range []string{"HTTP://127.0.0.1" + port, "http://127.0.0.1" + strings.Replace(port, "mcp", "%6Dcp", 1)} {
 		if got := sees(ann, spelling, harness.UserGrant); got != "ann" {
 			t.Errorf("at %s ann sees the tools of %s", spelling, got)
 		}
 	}
-	if again, _, _ := asking.Told(); len(again) != len(consents) || fmt.Sprint(ids()) != fmt.Sprint(before) {
-		t.Errorf("other spellings of a URL asked for %d consents", len(again)-len(consents))
+	if again, _, _ := redirect.Told(); len(again) != len(consents) || fmt.Sprint(ids()) != fmt.Sprint(before) {
+		t.Errorf("other spellings of a URL requested %d consents", len(again)-len(consents))
 	}
-	// Other settings are another grant, and other persons are not asked.
+	// Different settings need a separate grant.
 	wider := &spec.OAuth{Grant: spec.GrantAuthorizationCode, Scopes: []string{"write"}}
 	sees(ann, server.URL(), wider)
 	come(4)
@@ -357,7 +351,7 @@ func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
 		t.Errorf("the client's own grant sees the tools of %s", got)
 	}
 	come(5)
-	// A new login is another connection, and nobody else's is touched.
+	// A new login gets a new connection, and other users keep theirs.
 	opened := len(server.Requests("initialize"))
 	if _, err := runtime.Disconnect(t.Context(), ann, ""); err != nil {
 		t.Fatal(err)
@@ -366,7 +360,7 @@ func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
 		sees(scope, server.URL(), harness.UserGrant)
 	}
 	if again := len(server.Requests("initialize")); again != opened {
-		t.Errorf("ann's end cost the others %d sessions", again-opened)
+		t.Errorf("disconnecting ann reopened %d sessions of other users", again-opened)
 	}
 	sees(ann, server.URL(), harness.UserGrant)
 	for id := range ids() {
@@ -379,8 +373,7 @@ func TestAConnectionUnderAGrantIsSharedByNobodyElse(t *testing.T) {
 	}
 }
 
-// One text of a token in two tenants is two connections.
-func TestOneTextOfATokenInTwoTenantsIsTwoConnections(t *testing.T) {
+func TestConnection_IsNotSharedByScopesWithEqualTokens(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Cache(time.Hour, "public"),
 		mcptest.Tools(harness.Tool("session", func(c mcptest.Call) mcptest.Result { return mcptest.Text(c.Header.Get("Mcp-Session-Id")) })))

@@ -20,23 +20,23 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// anything is an audience, for stories about what is sent and not about what is taken.
-func anything(string) bool { return true }
+// anyAudience accepts every audience, for tests that check only what is sent.
+func anyAudience(string) bool { return true }
 
-// refusedWith checks that an error is of a kind and says all that is wanted.
-func refusedWith(t testing.TB, story string, err error, kind failure.Kind, says ...string) {
+// checkFailure checks an error's kind and that its message contains each of substrings.
+func checkFailure(t testing.TB, label string, err error, kind failure.Kind, substrings ...string) {
 	t.Helper()
 	if failure.KindOf(err) != kind {
-		t.Errorf("%s: got %s (%v), want %s", story, failure.KindOf(err), err, kind)
+		t.Errorf("%s: got %s (%v), want %s", label, failure.KindOf(err), err, kind)
 	}
-	for _, one := range says {
+	for _, one := range substrings {
 		if !strings.Contains(fmt.Sprint(err), one) {
-			t.Errorf("%s: %q does not say %q", story, err, one)
+			t.Errorf("%s: %q does not say %q", label, err, one)
 		}
 	}
 }
 
-// callOnce has a scope's agent call a tool of one server and returns how the call ended.
+// callOnce runs an agent that calls one tool, and returns the results of the call and the Run.
 func callOnce(t testing.TB, runtime *psych.Runtime, scope messages.Scope, version spec.Version, tool string) (journal.ToolCallFinished, journal.RunFinished) {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), scope, version, tool)
@@ -50,15 +50,15 @@ func callOnce(t testing.TB, runtime *psych.Runtime, scope messages.Scope, versio
 	return journal.ToolCallFinished{}, got.End
 }
 
-// calls checks that a tool can be called.
-func calls(t testing.TB, story string, runtime *psych.Runtime, version spec.Version, tool string) {
+// checkCall checks that a call of the tool succeeds.
+func checkCall(t testing.TB, label string, runtime *psych.Runtime, version spec.Version, tool string) {
 	t.Helper()
 	if got, end := callOnce(t, runtime, harness.Acme, version, tool); got.Outcome != journal.OutcomeOK {
-		t.Errorf("%s: the call ended %s, %q, and the run %+v", story, got.Outcome, got.Result, end.Error)
+		t.Errorf("%s: the call ended %s, %q, and the run %+v", label, got.Outcome, got.Result, end.Error)
 	}
 }
 
-// forms are the token requests of a grant type.
+// forms returns the token requests of a grant type.
 func forms(as *mcptest.AuthorizationServer, grant string) (all []url.Values) {
 	for _, request := range as.Requests(grant) {
 		if request.About(mcptest.TokenEndpoint) {
@@ -68,8 +68,8 @@ func forms(as *mcptest.AuthorizationServer, grant string) (all []url.Values) {
 	return all
 }
 
-// grantOf is what an operator sees of the grant of a tenant's one connection; the zero
-// Grant where there is none, or not one connection.
+// grantOf returns the grant status of a tenant's only connection. It returns the zero Grant unless there is
+// exactly one connection with a grant.
 func grantOf(t testing.TB, runtime *psych.Runtime, tenant string) psych.Grant {
 	t.Helper()
 	connections, err := runtime.Connections(t.Context(), tenant)
@@ -84,27 +84,27 @@ func grantOf(t testing.TB, runtime *psych.Runtime, tenant string) psych.Grant {
 	return *connections[0].Grant
 }
 
-// notes is everything that a runtime logs, debug lines and fields included.
-type notes struct {
+// logBuffer captures everything that a runtime logs, including debug lines and fields.
+type logBuffer struct {
 	logger *zap.Logger
 	mu     sync.Mutex
 	lines  strings.Builder
 }
 
-func takeNotes() *notes {
-	n := &notes{}
+func newLogBuffer() *logBuffer {
+	n := &logBuffer{}
 	n.logger = zap.New(zapcore.NewCore(zapcore.NewJSONEncoder(zap.NewDevelopmentEncoderConfig()), zapcore.AddSync(n), zap.DebugLevel))
 	return n
 }
 
 // Write implements [io.Writer].
-func (n *notes) Write(line []byte) (int, error) {
+func (n *logBuffer) Write(line []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.lines.Write(line)
 }
 
-func (n *notes) text() string {
+func (n *logBuffer) text() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.lines.String()

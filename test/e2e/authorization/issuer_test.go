@@ -26,7 +26,7 @@ func TestJWTBearer_RejectsIssuerThatServerDoesNotName(t *testing.T) {
 	if len(unrelated.Requests(mcptest.TokenEndpoint)) != 0 {
 		t.Error("a bound secret was sent to an issuer that only the Spec names")
 	}
-	refusedWith(t, "unrelated issuer", err, failure.KindAuthorizationRequired, "is for the issuer")
+	checkFailure(t, "unrelated issuer", err, failure.KindAuthorizationRequired, "is for the issuer")
 }
 
 func TestJWTBearer_UsesEndpointOfOverriddenIssuer(t *testing.T) {

@@ -17,21 +17,21 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// hour is tenants whose agents call at the same time, and what happens meanwhile.
-type hour struct {
+// round is a set of tenants that call concurrently, and an event that occurs meanwhile.
+type round struct {
 	tenants []int
 	event   string
-	// number is how many token requests fail, or at which message an actor does.
+	// number is how many token requests fail, or the message at which an actor panics.
 	number int
 }
 
-func (h hour) String() string { return fmt.Sprintf("%v call, %s (%d)", h.tenants, h.event, h.number) }
+func (h round) String() string { return fmt.Sprintf("%v call, %s (%d)", h.tenants, h.event, h.number) }
 
-// hours draws the hours of a story.
-func hours(t *rapid.T) []hour {
-	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) hour {
-		return hour{
-			rapid.SliceOfNDistinct(rapid.IntRange(0, weatherTenants-1), 1, 4, rapid.ID).Draw(t, "tenants"),
+// drawRounds generates the rounds of one test case.
+func drawRounds(t *rapid.T) []round {
+	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) round {
+		return round{
+			rapid.SliceOfNDistinct(rapid.IntRange(0, chaosTenants-1), 1, 4, rapid.ID).Draw(t, "tenants"),
 			rapid.SampledFrom([]string{
 				"nothing", "tokens are revoked", "refreshes fail", "an owner crashes", "a connection crashes", "a restart", "a restart in the middle",
 			}).Draw(t, "event"),
@@ -40,23 +40,22 @@ func hours(t *rapid.T) []hour {
 	}), 1, 12).Draw(t, "hours")
 }
 
-// In whatever order calls of twenty tenants, revocations, failures, crashes and
-// restarts come: each token goes on its own tenant's call, one request for a token of a
-// grant is under way at most, and no grant has to be consented to a second time, which
-// it has when a rotated refresh token is lost. An order that fails is made short.
-func TestGrantsInAnyOrder(t *testing.T) {
+// For any order of twenty tenants' calls, revocations, failures, crashes and restarts: each token is sent only
+// on its tenant's calls, each grant has at most one token request in flight, and no grant needs a second
+// consent, as it would after losing a rotated refresh token. rapid shrinks a failing order.
+func TestGrants_InvariantsHoldForAnyEventOrder(t *testing.T) {
 	if testing.Short() {
-		t.Skip("plays many stories")
+		t.Skip("runs many cases")
 	}
-	// A story takes about a second.
+	// One case takes about a second.
 	if checks := flag.Lookup("rapid.checks"); checks.Value.String() == checks.DefValue {
 		_ = flag.Set("rapid.checks", "12")
 		t.Cleanup(func() { _ = flag.Set("rapid.checks", checks.DefValue) })
 	}
 	owner, connection := &harness.PanicInjector{}, &harness.PanicInjector{}
-	w := newStorm(t)
+	w := newChaos(t)
 	w.close()
-	w.foul.Store(true) // only what fails by number does
+	w.faultsEnabled.Store(true) // enables only the scheduled failures, because the random crashes are replaced below
 	rapid.Check(t, func(r *rapid.T) {
 		mcp := *w.options.MCP
 		mcp.TokenStore = memory.New()
@@ -66,18 +65,18 @@ func TestGrantsInAnyOrder(t *testing.T) {
 		})
 		w.failing.Store(0)
 		w.server.Forget()
-		asked, overlap, refused := w.persons.asked.Load(), w.overlap.Load(), w.refused.Load()
+		asked, overlap, refused := w.users.requests.Load(), w.overlap.Load(), w.refused.Load()
 		w.open()
-		story, used := hours(r), map[int]bool{}
-		for _, one := range story {
+		rounds, used := drawRounds(r), map[int]bool{}
+		for _, one := range rounds {
 			for _, tenant := range one.tenants {
 				used[tenant] = true
 			}
 		}
-		// A code is sent once: a consent that is given in bad weather may be lost.
-		w.all(slices.Collect(maps.Keys(used)))
-		for _, one := range story {
-			w.pass(one, owner, connection)
+		// Obtain the consents first: a code is sent only once, so a fault could lose it.
+		w.runAll(slices.Collect(maps.Keys(used)))
+		for _, one := range rounds {
+			w.runRound(one, owner, connection)
 		}
 		w.close()
 		owner.Over(0, false)
@@ -88,15 +87,15 @@ func TestGrantsInAnyOrder(t *testing.T) {
 		persons := 0
 		for tenant := range used {
 			if good, why := w.run(tenant); good != 4 {
-				r.Errorf("in the end %d calls of %s came back: %s", good, nameOf(tenant), why)
+				r.Errorf("in the end %d calls of %s succeeded: %s", good, nameOf(tenant), why)
 			}
-			persons += number(interactive(tenant))
+			persons += boolToInt(interactive(tenant))
 		}
-		if got := w.persons.asked.Load() - asked; got != int64(persons) {
-			r.Errorf("%d consents were asked for, of %d persons", got, persons)
+		if got := w.users.requests.Load() - asked; got != int64(persons) {
+			r.Errorf("%d consents were requested, want %d", got, persons)
 		}
 		if got := w.overlap.Load() - overlap; got > 0 {
-			r.Errorf("%d token requests came while another of the same client was under way", got)
+			r.Errorf("%d token requests overlapped with another of the same client", got)
 		}
 		if got := w.refused.Load() - refused; got > 0 {
 			r.Errorf("%d token requests were refused", got)
@@ -104,15 +103,15 @@ func TestGrantsInAnyOrder(t *testing.T) {
 		for _, request := range w.server.Requests(mcptest.CallOf("whoami")) {
 			whose, _ := w.as.Owner(request.Token())
 			if token := request.Token(); token != "" && !strings.Contains(string(request.Params), whose.Subject) {
-				r.Errorf("a token of %q went with %s", whose.Subject, request.Params)
+				r.Errorf("a token of %q was sent with %s", whose.Subject, request.Params)
 			}
 		}
 	})
-	w.open() // what the storm closes in the end
+	w.open() // for the cleanup of newChaos to close
 }
 
-// all has the agents of some tenants call at the same time.
-func (w *storm) all(tenants []int) {
+// runAll runs the tenants' agents concurrently.
+func (w *chaos) runAll(tenants []int) {
 	var running sync.WaitGroup
 	for _, tenant := range tenants {
 		running.Go(func() { w.run(tenant) })
@@ -120,13 +119,13 @@ func (w *storm) all(tenants []int) {
 	running.Wait()
 }
 
-// pass lets an hour pass.
-func (w *storm) pass(h hour, owner, connection *harness.PanicInjector) {
+// runRound runs a round's agents and injects its event.
+func (w *chaos) runRound(h round, owner, connection *harness.PanicInjector) {
 	var running sync.WaitGroup
-	running.Go(func() { w.all(h.tenants) })
+	running.Go(func() { w.runAll(h.tenants) })
 	switch h.event {
 	case "tokens are revoked":
-		// One that was taken: a token that is refused before that is a reason to ask a person.
+		// Wait until the tokens have been accepted. Rejecting a new token would require another consent.
 		running.Wait()
 		w.as.RevokeTokens(w.server.Tokens()...)
 	case "refreshes fail":

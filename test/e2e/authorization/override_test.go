@@ -34,9 +34,9 @@ func TestOverride_EndpointsWinOverDiscovery(t *testing.T) {
 		version := harness.OAuthAgent(t, server, &spec.OAuth{
 			Grant: spec.GrantAuthorizationCode, PreregisteredClientID: "app", Issuer: as.Issuer(), Scopes: []string{"offline_access"},
 		})
-		calls(t, name, runtime, version, "crm__find")
+		checkCall(t, name, runtime, version, "crm__find")
 		as.RevokeTokens()
-		calls(t, name+", refreshed", runtime, version, "crm__find")
+		checkCall(t, name+", refreshed", runtime, version, "crm__find")
 		if pages := as.Requests(mcptest.AuthorizeEndpoint); len(pages) != 1 || pages[0].Form().Get("access_type") != "offline" || pages[0].Form().Has("prompt") {
 			t.Errorf("%s: authorization requests: %v", name, pages)
 		}
@@ -50,6 +50,6 @@ func TestOverride_RejectsInvalidSettings(t *testing.T) {
 		"token_endpoint": {TokenEndpoint: "/token"},
 	} {
 		_, err := psych.New(psych.Options{MCP: &psych.MCP{AuthorizationOverrides: map[string]psych.AuthorizationOverride{"https://mcp.example": override}}})
-		refusedWith(t, field, err, failure.KindSpecInvalid, field)
+		checkFailure(t, field, err, failure.KindSpecInvalid, field)
 	}
 }

@@ -34,8 +34,8 @@ func openTokens(t testing.TB, address string) tokenstore.Store {
 	return store
 }
 
-// usedOnce checks that each refresh token was sent once, by whichever process.
-func usedOnce(t testing.TB, as *mcptest.AuthorizationServer) (refreshes int) {
+// checkSentOnce checks that each refresh token was sent once, across all processes.
+func checkSentOnce(t testing.TB, as *mcptest.AuthorizationServer) (refreshes int) {
 	t.Helper()
 	sent := map[string]int{}
 	for _, form := range forms(as, "refresh_token") {
@@ -53,21 +53,20 @@ func usedOnce(t testing.TB, as *mcptest.AuthorizationServer) (refreshes int) {
 	return refreshes
 }
 
-// Two runtimes own one grant at once, over one database: its tokens live for two
-// seconds and are revoked in between. Each refresh token is sent once, and every call of
-// both succeeds.
-func TestTwoOwnersOfOneGrantSendEachRefreshTokenOnce(t *testing.T) {
+// Two runtimes share one grant through one database. Its tokens last two seconds and are also revoked early.
+// Each refresh token is sent once, and every call succeeds.
+func TestSharedGrant_EachRefreshTokenIsSentOnce(t *testing.T) {
 	t.Parallel()
 	address := postgrestest.Start(t).Database()
-	for name, grant := range map[string]*spec.OAuth{"a person's": harness.UserGrant, "a client's": harness.ClientGrant} {
+	for name, grant := range map[string]*spec.OAuth{"user grant": harness.UserGrant, "client grant": harness.ClientGrant} {
 		t.Run(name, func(t *testing.T) {
 			as, server := harness.Protected(t, mcptest.Authority{Lifetime: 2 * time.Second}, mcptest.Protection{})
-			version, asking := harness.OAuthAgent(t, server, grant), &harness.Consent{}
+			version, redirect := harness.OAuthAgent(t, server, grant), &harness.Consent{}
 			var runtimes []*psych.Runtime
 			for range 2 {
-				runtimes = append(runtimes, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: asking, TokenStore: openTokens(t, address)}, Model: harness.ByInput()}))
+				runtimes = append(runtimes, harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect, TokenStore: openTokens(t, address)}, Model: harness.ByInput()}))
 			}
-			calls(t, "at first", runtimes[0], version, "crm__find")
+			checkCall(t, "at first", runtimes[0], version, "crm__find")
 			over := make(chan struct{})
 			var calling sync.WaitGroup
 			var called [2]atomic.Int64
@@ -78,7 +77,7 @@ func TestTwoOwnersOfOneGrantSendEachRefreshTokenOnce(t *testing.T) {
 						case <-over:
 							return
 						default:
-							calls(t, fmt.Sprintf("runtime %d, call %d", i, round), runtime, version, "crm__find")
+							checkCall(t, fmt.Sprintf("runtime %d, call %d", i, round), runtime, version, "crm__find")
 							called[i].Add(1)
 						}
 						if t.Failed() {
@@ -88,8 +87,8 @@ func TestTwoOwnersOfOneGrantSendEachRefreshTokenOnce(t *testing.T) {
 				})
 			}
 			kind := map[*spec.OAuth]string{harness.UserGrant: "refresh_token", harness.ClientGrant: "client_credentials"}[grant]
-			// bothCall waits until each has called with the present token: one that is refused
-			// before anybody has used it is not renewed again.
+			// bothCall waits until each runtime has called with the current token, because a token that is
+			// rejected before its first use is not renewed.
 			bothCall := func() {
 				before := [2]int64{called[0].Load(), called[1].Load()}
 				harness.WaitFor(t, func() bool {
@@ -101,32 +100,32 @@ func TestTwoOwnersOfOneGrantSendEachRefreshTokenOnce(t *testing.T) {
 				as.RevokeTokens()
 			}
 			bothCall()
-			// And by their end alone.
+			// Then let tokens expire without revocation.
 			as.WaitFor(kind, len(forms(as, kind))+2)
 			close(over)
 			calling.Wait()
-			refreshes := usedOnce(t, as)
-			asked, _, _ := asking.Told()
+			refreshes := checkSentOnce(t, as)
+			asked, _, _ := redirect.Told()
 			if grant == harness.UserGrant && (len(asked) != 1 || refreshes < 14) {
-				t.Errorf("%d consents and %d refreshes were asked for", len(asked), refreshes)
+				t.Errorf("%d consents and %d refreshes were requested", len(asked), refreshes)
 			}
 			t.Logf("%d and %d calls, and %d tokens", called[0].Load(), called[1].Load(), len(forms(as, kind)))
 		})
 	}
 }
 
-// What a process of its own is told of the story that it is a part of.
+// Environment variables that configure TestOwnerSubprocess.
 const (
 	ownerServer = "PSYCH_OWNER_SERVER"
 	ownerTokens = "PSYCH_OWNER_TOKENS"
 )
 
-// TestAProcessThatOwnsAGrant is one process of the story below: it calls a tool again
-// and again, and prints how each call ended.
-func TestAProcessThatOwnsAGrant(t *testing.T) {
+// TestOwnerSubprocess is a helper process for the test below. It calls a tool in a loop and prints each
+// outcome.
+func TestOwnerSubprocess(t *testing.T) {
 	url := os.Getenv(ownerServer)
 	if url == "" {
-		t.Skip("it is a part of another story")
+		t.Skip("helper process")
 	}
 	options := psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}, TokenStore: openTokens(t, os.Getenv(ownerTokens))}, Model: harness.ByInput()}
 	runtime := harness.Start(t, testhook.With(options, testhook.Settings{ExchangeTimeout: 2 * time.Second}))
@@ -141,15 +140,15 @@ func TestAProcessThatOwnsAGrant(t *testing.T) {
 	}
 }
 
-// owning is such a process.
-type owning struct {
+// ownerProcess is a running TestOwnerSubprocess.
+type ownerProcess struct {
 	command *exec.Cmd
 	lines   chan string
 }
 
-func startOwning(t *testing.T, server *mcptest.Server, address string) *owning {
+func startOwner(t *testing.T, server *mcptest.Server, address string) *ownerProcess {
 	t.Helper()
-	o := &owning{command: exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAProcessThatOwnsAGrant$"), lines: make(chan string, 1<<16)}
+	o := &ownerProcess{command: exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestOwnerSubprocess$"), lines: make(chan string, 1<<16)}
 	o.command.Env = append(os.Environ(), ownerServer+"="+server.URL(), ownerTokens+"="+address)
 	printed, err := o.command.StdoutPipe()
 	if err != nil {
@@ -164,27 +163,27 @@ func startOwning(t *testing.T, server *mcptest.Server, address string) *owning {
 	return o
 }
 
-func (o *owning) read(printed io.Reader) {
+func (o *ownerProcess) read(printed io.Reader) {
 	defer close(o.lines)
 	for lines := bufio.NewScanner(printed); lines.Scan(); {
 		o.lines <- lines.Text()
 	}
 }
 
-// kill ends the process as the kernel does, and takes what it had printed.
-func (o *owning) kill() {
+// kill kills the process and discards its remaining output.
+func (o *ownerProcess) kill() {
 	_ = o.command.Process.Kill()
 	for range o.lines {
-		// Whatever it said: it is gone.
+		// Drain the channel.
 	}
 	_ = o.command.Wait()
 }
 
-// calls waits for calls that succeed from now on.
-func (o *owning) calls(t *testing.T, story string, n int) {
+// awaitCalls waits for n more successful calls.
+func (o *ownerProcess) awaitCalls(t *testing.T, label string, n int) {
 	t.Helper()
-	n += len(o.lines) // those that it has told of already
-	patience := time.After(time.Minute)
+	n += len(o.lines) // skip the calls that are already reported
+	timeout := time.After(time.Minute)
 	for n > 0 && !t.Failed() {
 		select {
 		case line, more := <-o.lines:
@@ -192,19 +191,19 @@ func (o *owning) calls(t *testing.T, story string, n int) {
 			case line == "called":
 				n--
 			case !more || strings.HasPrefix(line, "failed"):
-				t.Errorf("%s: %q", story, line)
+				t.Errorf("%s: %q", label, line)
 			}
-		case <-patience:
-			t.Errorf("%s: %d calls are missing", story, n)
+		case <-timeout:
+			t.Errorf("%s: %d calls are missing", label, n)
 			return
 		}
 	}
 }
 
-// Two processes own one grant, and one of them is killed at moments of all kinds, mostly
-// while it may be refreshing. No refresh token is sent twice, and the other process goes
-// on: a person is asked where the token went down with the process that was killed.
-func TestAnOwnerThatIsKilledCostsTheOtherNoCall(t *testing.T) {
+// Two processes share one grant, and one is killed at random times, mostly during a refresh. No refresh token
+// is sent twice, and the other process continues. It requests consent if the token was lost with the killed
+// process.
+func TestSharedGrant_KilledOwnerFailsNoCallOfTheOther(t *testing.T) {
 	t.Parallel()
 	address := postgrestest.Start(t).Database()
 	as, server := harness.Protected(t, mcptest.Authority{Lifetime: 2 * time.Second}, mcptest.Protection{})
@@ -212,34 +211,34 @@ func TestAnOwnerThatIsKilledCostsTheOtherNoCall(t *testing.T) {
 	t.Logf("the seed is %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	first := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}, TokenStore: openTokens(t, address)}, Model: harness.ByInput()})
-	calls(t, "at first", first, harness.OAuthAgent(t, server, harness.UserGrant), "crm__find")
+	checkCall(t, "at first", first, harness.OAuthAgent(t, server, harness.UserGrant), "crm__find")
 	as.On("refresh_token", mcptest.Delay(30*time.Millisecond))
-	pair := []*owning{startOwning(t, server, address), startOwning(t, server, address)}
+	pair := []*ownerProcess{startOwner(t, server, address), startOwner(t, server, address)}
 	const kills = 8
 	for round := range kills {
 		for i, one := range pair {
-			one.calls(t, fmt.Sprintf("process %d before kill %d", i, round), 3+random.IntN(20))
+			one.awaitCalls(t, fmt.Sprintf("process %d before kill %d", i, round), 3+random.IntN(20))
 		}
 		if round%4 != 3 {
 			before := len(forms(as, "refresh_token"))
 			as.RevokeTokens()
 			as.WaitFor("refresh_token", before+1)
 		}
-		time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond) // any moment of an exchange
+		time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond) // any point in an exchange
 		victim := random.IntN(2)
 		pair[victim].kill()
-		pair[1-victim].calls(t, fmt.Sprintf("the one that is left after kill %d", round), 20)
-		pair[victim] = startOwning(t, server, address)
+		pair[1-victim].awaitCalls(t, fmt.Sprintf("the one that is left after kill %d", round), 20)
+		pair[victim] = startOwner(t, server, address)
 	}
 	for i, one := range pair {
-		one.calls(t, fmt.Sprintf("process %d at the end", i), 5)
+		one.awaitCalls(t, fmt.Sprintf("process %d at the end", i), 5)
 	}
 	for _, one := range pair {
 		one.kill()
 	}
-	refreshes, consents := usedOnce(t, as), len(forms(as, "authorization_code"))
+	refreshes, consents := checkSentOnce(t, as), len(forms(as, "authorization_code"))
 	if consents > kills+1 {
-		t.Errorf("%d consents were asked for", consents)
+		t.Errorf("%d consents were requested", consents)
 	}
 	t.Logf("%d refreshes and %d consents for %d kills", refreshes, consents, kills)
 }

@@ -31,54 +31,51 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// A process plays the story of secrets when it is told where to leave what was told,
-// and what to plant there.
-const storyDir, storyPlant = "PSYCH_SECRETS_DIR", "PSYCH_SECRETS_PLANT"
+// These variables tell TestSecretsSubprocess where to write its results and whether to plant secrets.
+const envDir, envPlant = "PSYCH_SECRETS_DIR", "PSYCH_SECRETS_PLANT"
 
-// The files of a story: the secrets, one a line as JSON, and all that was told besides
-// what the process printed.
-const secretsFile, toldFile = "secrets", "told"
+// secretsFile holds the secrets as JSON, and outputFile everything that the subprocess emitted other than by
+// printing.
+const secretsFile, outputFile = "secrets", "told"
 
-// No word of a secret is in what a process prints, logs down to the debug lines, keeps
-// as records, shows to operators, asks its model or says in errors, whatever servers
-// repeat of what they were sent. The same search finds each secret that is planted.
-func TestNoWordOfASecretIsTold(t *testing.T) {
+// No part of a secret appears in printed output, debug logs, records, operator reports, model requests or
+// errors, even if servers echo what they receive. As a control, the same search finds every planted secret.
+func TestSecrets_NeverAppearInOutput(t *testing.T) {
 	t.Parallel()
-	if os.Getenv(storyDir) != "" {
-		t.Skip("tells a story of its own")
+	if os.Getenv(envDir) != "" {
+		t.Skip("running in the helper process")
 	}
-	secrets, told := tellStory(t, "")
-	if len(secrets) < 30 || len(told) < 10_000 {
-		t.Fatalf("%d secrets and %d bytes are not much of a story", len(secrets), len(told))
+	secrets, output := runSecretsSubprocess(t, "")
+	if len(secrets) < 30 || len(output) < 10_000 {
+		t.Fatalf("%d secrets and %d bytes are too few to be meaningful", len(secrets), len(output))
 	}
-	for _, found := range wordsIn(told, secrets) {
-		t.Errorf("told is %s", found)
+	for _, found := range findLeaks(output, secrets) {
+		t.Errorf("leaked %s", found)
 	}
-	_, told = tellStory(t, "everywhere")
+	_, output = runSecretsSubprocess(t, "everywhere")
 	for _, place := range places {
-		if len(wordsIn(told, []string{plantedIn(place)})) == 0 {
+		if len(findLeaks(output, []string{plantedIn(place)})) == 0 {
 			t.Errorf("what was planted in the %s is not found", place)
 		}
 	}
 }
 
-// places are where something can be told, and how.
+// places lists the outputs and encodings in which a secret is planted.
 var places = []string{"print", "log", "record", "question", "error", "query", "header", "half"}
 
 func plantedIn(place string) string {
 	return "planted=" + strings.ToUpper(place) + "/in+the&" + strings.Repeat(place, 4)
 }
 
-// tellStory has another process play the story, and returns its secrets and everything
-// that it told.
-func tellStory(t *testing.T, plant string) (secrets []string, told string) {
+// runSecretsSubprocess runs TestSecretsSubprocess and returns its secrets and all its output.
+func runSecretsSubprocess(t *testing.T, plant string) (secrets []string, output string) {
 	t.Helper()
 	dir := t.TempDir()
-	story := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAStoryOfSecrets$", "-test.v")
-	story.Env = append(os.Environ(), storyDir+"="+dir, storyPlant+"="+plant)
-	printed, err := story.CombinedOutput()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSecretsSubprocess$", "-test.v")
+	cmd.Env = append(os.Environ(), envDir+"="+dir, envPlant+"="+plant)
+	printed, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("the story ended %v: %s", err, printed)
+		t.Fatalf("the helper process failed with %v: %s", err, printed)
 	}
 	kept, err := os.ReadFile(filepath.Join(dir, secretsFile))
 	if err != nil {
@@ -87,24 +84,22 @@ func tellStory(t *testing.T, plant string) (secrets []string, told string) {
 	if err := json.Unmarshal(kept, &secrets); err != nil {
 		t.Fatal(err)
 	}
-	rest, err := os.ReadFile(filepath.Join(dir, toldFile))
+	rest, err := os.ReadFile(filepath.Join(dir, outputFile))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return secrets, string(printed) + string(rest)
 }
 
-// shortestWord is the length from which a part of a secret is looked for: what is
-// shorter is in any text.
-const shortestWord = 10
+// minFragment is the minimum length of a searched part of a secret. Shorter parts occur by chance.
+const minFragment = 10
 
-// wordsIn are the places in a text where a secret is, whole or in part, as it is or in
-// one of the forms in which it travels.
-func wordsIn(text string, secrets []string) (found []string) {
+// findLeaks returns the occurrences of secrets in text: whole or in part, plain or encoded.
+func findLeaks(text string, secrets []string) (found []string) {
 	for _, secret := range secrets {
 		words := strings.FieldsFunc(secret, func(r rune) bool { return strings.ContainsRune("-._:%+ /&=\n", r) })
 		for _, word := range append([]string{secret}, words...) {
-			if len(word) < shortestWord {
+			if len(word) < minFragment {
 				continue
 			}
 			quoted, _ := json.Marshal(word)
@@ -112,7 +107,7 @@ func wordsIn(text string, secrets []string) (found []string) {
 				word, word[:len(word)/2+1], word[len(word)/2-1:], url.QueryEscape(word), strings.Trim(string(quoted), `"`), hex.EncodeToString([]byte(word)),
 				base64.StdEncoding.EncodeToString([]byte(word)), base64.RawURLEncoding.EncodeToString([]byte(word)),
 			} {
-				if at := strings.Index(text, form); len(form) >= shortestWord && at >= 0 {
+				if at := strings.Index(text, form); len(form) >= minFragment && at >= 0 {
 					found = append(found, fmt.Sprintf("%q of %q: …%s…", form, secret, text[max(0, at-120):min(len(text), at+len(form)+40)]))
 				}
 			}
@@ -121,57 +116,57 @@ func wordsIn(text string, secrets []string) (found []string) {
 	return found
 }
 
-// scribe writes down what is told.
-type scribe struct {
-	t    *testing.T
-	told bytes.Buffer
+// recorder collects output.
+type recorder struct {
+	t      *testing.T
+	output bytes.Buffer
 }
 
-// tell writes values down in the forms in which programs print them.
-func (s *scribe) tell(values ...any) {
+// record formats values in the ways that programs commonly print them.
+func (s *recorder) record(values ...any) {
 	for _, value := range values {
 		if err, is := value.(error); is {
 			for ; err != nil; err = errors.Unwrap(err) {
-				fmt.Fprintf(&s.told, "%v\n%+v\n%#v\n%q\n", err, err, err, err)
+				fmt.Fprintf(&s.output, "%v\n%+v\n%#v\n%q\n", err, err, err, err)
 			}
 			continue
 		}
 		encoded, _ := json.Marshal(value)
-		fmt.Fprintf(&s.told, "%v\n%+v\n%#v\n%s\n", value, value, value, encoded)
+		fmt.Fprintf(&s.output, "%v\n%+v\n%#v\n%s\n", value, value, value, encoded)
 	}
 }
 
-// questions is a model whose questions are written down.
-type questions struct {
+// recordingModel records the requests to a model.
+type recordingModel struct {
 	model.Port
-	told chan<- string
+	requests chan<- string
 }
 
-func (q questions) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+func (q recordingModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	encoded, _ := json.Marshal(request)
-	q.told <- string(encoded)
+	q.requests <- string(encoded)
 	return q.Port.Generate(ctx, request, onText)
 }
 
-// run runs an agent and writes its records down.
-func (s *scribe) run(runtime *psych.Runtime, scope messages.Scope, version spec.Version, input string) {
+// run runs an agent and collects its records.
+func (s *recorder) run(runtime *psych.Runtime, scope messages.Scope, version spec.Version, input string) {
 	s.t.Helper()
 	run, err := runtime.Start(s.t.Context(), scope, version, input)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	for record := range run.Records() {
-		s.tell(record, record.Entry)
+		s.record(record, record.Entry)
 	}
 	result, err := run.Wait(s.t.Context())
-	s.tell(result, err)
+	s.record(result, err)
 }
 
-// TestAStoryOfSecrets is played by a process of its own.
-func TestAStoryOfSecrets(t *testing.T) {
-	dir, plant := os.Getenv(storyDir), os.Getenv(storyPlant)
+// TestSecretsSubprocess is a helper process for TestSecrets_NeverAppearInOutput.
+func TestSecretsSubprocess(t *testing.T) {
+	dir, plant := os.Getenv(envDir), os.Getenv(envPlant)
 	if dir == "" {
-		t.Skip("is played for another test")
+		t.Skip("helper process")
 	}
 	key, keyText := privateKey(t)
 	const clientSecret, wrongSecret, apiKey = "hush:client+secret/of&acme=%ü", "hush-wrong-secret-of-globex", "hush-key-of-a-plain-server"
@@ -184,11 +179,11 @@ func TestAStoryOfSecrets(t *testing.T) {
 		"acme":   {"client": clientSecret, "pem": keyText, "key": apiKey},
 		"globex": {"client": wrongSecret, "pem": "-----BEGIN hush-no-key-at-all", "key": wrongSecret},
 	}
-	logs, asking, s := takeNotes(), &harness.Consent{}, &scribe{t: t}
+	logs, redirect, s := newLogBuffer(), &harness.Consent{}, &recorder{t: t}
 	asked := make(chan string, 1000)
 	runtime := harness.Start(t, psych.Options{
-		Logger: logs.logger, Model: psych.UseModel(questions{harness.ToolCaller(strings.Fields), asked}),
-		MCP: &psych.MCP{Secrets: held, Redirect: asking},
+		Logger: logs.logger, Model: psych.UseModel(recordingModel{harness.ToolCaller(strings.Fields), asked}),
+		MCP: &psych.MCP{Secrets: held, Redirect: redirect},
 	})
 	pem, post := "pem", "client_secret_post"
 	preregistered := func(id string) *spec.OAuth { return &spec.OAuth{PreregisteredClientID: id, Issuer: as.Issuer()} }
@@ -196,7 +191,7 @@ func TestAStoryOfSecrets(t *testing.T) {
 	basic.ClientSecretCredential, posted.ClientSecretCredential, posted.TokenEndpointAuthMethod = "client", "client", &post
 	keyed.PrivateKeyCredential = &pem
 	globex := messages.Scope{Tenant: "globex", Principal: "gus"}
-	echo := mcptest.Do("repeats what it was sent", repeats)
+	echo := mcptest.Do("repeats what it was sent", echoRequest)
 	for name, grant := range map[string]*spec.OAuth{"registered": harness.ClientGrant, "person": harness.UserGrant, "basic": basic, "post": posted, "keyed": keyed} {
 		version := harness.OAuthAgent(t, server, grant)
 		for _, scope := range []messages.Scope{harness.Acme, globex} {
@@ -212,23 +207,23 @@ func TestAStoryOfSecrets(t *testing.T) {
 		}
 		server.On(mcptest.CallOf("find"), echo.Times(4))
 		s.run(runtime, harness.Acme, version, "crm__find")
-		server.On(mcptest.CallOf("find"), mcptest.Do("repeats its token in its own words", func(x *mcptest.Exchange) {
+		server.On(mcptest.CallOf("find"), mcptest.Do("echoes its token in a JSON-RPC error", func(x *mcptest.Exchange) {
 			x.Send(fmt.Sprintf(`{"jsonrpc":"2.0","id":%[2]s,"error":{"code":-32000,"message":"who is %[1]s?","data":{"token":%[1]q}}}`, x.Request.Token(), x.Request.ID))
 		}))
 		s.run(runtime, harness.Acme, version, "crm__find")
 		server.On(mcptest.Any, echo.Times(2))
 		report, err := runtime.Probe(t.Context(), messages.Scope{Tenant: "acme", Principal: name}, psych.ProbeTarget{URL: server.URL() + "?region=eu", OAuth: grant})
-		s.tell(report, err)
+		s.record(report, err)
 		server.On(mcptest.Any)
 		server.On(mcptest.CallOf("find"))
 		connections, err := runtime.Connections(t.Context(), "")
-		s.tell(connections, err)
+		s.record(connections, err)
 		for _, one := range connections {
-			s.tell(one.Grant)
+			s.record(one.Grant)
 		}
 		as.On(mcptest.RevokeEndpoint, echo.Once())
 		closed, err := runtime.Disconnect(t.Context(), harness.Acme, server.URL())
-		s.tell(closed, err)
+		s.record(closed, err)
 	}
 	for _, grant := range []*spec.OAuth{harness.UserGrant, basic} {
 		for _, answer := range []mcptest.Behaviour{
@@ -237,7 +232,7 @@ func TestAStoryOfSecrets(t *testing.T) {
 		} {
 			as.On(mcptest.TokenEndpoint, answer.Once())
 			report, err := runtime.Probe(t.Context(), messages.Scope{Tenant: "acme", Principal: answer.String()}, psych.ProbeTarget{URL: server.URL(), OAuth: grant})
-			s.tell(report, err)
+			s.record(report, err)
 		}
 	}
 	own := harness.ServerSpec(plain)
@@ -251,53 +246,53 @@ func TestAStoryOfSecrets(t *testing.T) {
 	}}} {
 		another := harness.Start(t, psych.Options{Logger: logs.logger, MCP: &psych.MCP{Redirect: one}})
 		report, err := harness.Probe(t, another, server, harness.UserGrant)
-		s.tell(report, err)
-		asking.Take(one)
+		s.record(report, err)
+		redirect.Take(one)
 	}
-	_, _, outcomes := asking.Told()
+	_, _, outcomes := redirect.Told()
 	for _, outcome := range outcomes {
-		s.tell(outcome)
+		s.record(outcome)
 	}
 	if err := runtime.Close(t.Context()); err != nil {
 		t.Error(err)
 	}
-	known := storySecrets(t, as, asking, clientSecret, wrongSecret, apiKey, keyText,
-		cutToken, macToken, mcptest.AuthorizeEndpoint+"?") // a page's address is a person's alone
+	known := collectSecrets(t, as, redirect, clientSecret, wrongSecret, apiKey, keyText,
+		cutToken, macToken, mcptest.AuthorizeEndpoint+"?") // the authorization URL is confidential too
 	if plant != "" {
 		s.plant(logs, asked)
 	}
 	close(asked)
 	for one := range asked {
-		s.told.WriteString(one)
+		s.output.WriteString(one)
 	}
-	s.told.WriteString(logs.text())
+	s.output.WriteString(logs.text())
 	encoded, err := json.Marshal(known)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, content := range map[string][]byte{secretsFile: encoded, toldFile: s.told.Bytes()} {
+	for name, content := range map[string][]byte{secretsFile: encoded, outputFile: s.output.Bytes()} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// plant has each place tell something.
-func (s *scribe) plant(logs *notes, asked chan<- string) {
+// plant leaks a marker through each of places.
+func (s *recorder) plant(logs *logBuffer, asked chan<- string) {
 	fmt.Fprintln(os.Stderr, "told is", plantedIn("print"))
 	logs.logger.Debug("told", zap.Any("request", map[string]any{"token": plantedIn("log")}))
 	teller := mcptest.NewServer(s.t, mcptest.Tools(harness.Tool("say", func(mcptest.Call) mcptest.Result { return mcptest.Text(plantedIn("record")) })))
 	s.run(harness.Start(s.t, psych.Options{MCP: &psych.MCP{}, Model: harness.ByInput()}), harness.Acme, harness.Agent(s.t, nil, harness.ServerSpec(teller)), "crm__say")
-	s.run(harness.Start(s.t, psych.Options{Model: psych.UseModel(questions{harness.ToolCaller(func(string) []string { return nil }), asked})}), harness.Acme,
+	s.run(harness.Start(s.t, psych.Options{Model: psych.UseModel(recordingModel{harness.ToolCaller(func(string) []string { return nil }), asked})}), harness.Acme,
 		harness.Agent(s.t, func(definition *spec.Spec) { definition.Instructions = plantedIn("question") }), "go")
-	s.tell(fmt.Errorf("outside: %w", errors.New("inside: "+plantedIn("error"))))
-	s.tell("https://example.com/?x=" + url.QueryEscape(plantedIn("query")))
-	s.tell("Basic " + base64.StdEncoding.EncodeToString([]byte(plantedIn("header"))))
-	s.tell(plantedIn("half")[:len(plantedIn("half"))/2+4])
+	s.record(fmt.Errorf("outside: %w", errors.New("inside: "+plantedIn("error"))))
+	s.record("https://example.com/?x=" + url.QueryEscape(plantedIn("query")))
+	s.record("Basic " + base64.StdEncoding.EncodeToString([]byte(plantedIn("header"))))
+	s.record(plantedIn("half")[:len(plantedIn("half"))/2+4])
 }
 
-// repeats answers with an error that holds everything that came.
-func repeats(x *mcptest.Exchange) {
+// echoRequest responds with an error that quotes the whole request.
+func echoRequest(x *mcptest.Exchange) {
 	sent := x.Request.Path + " " + x.Request.Header.Get("Authorization") + " " + string(x.Request.Body)
 	if decoded, err := url.QueryUnescape(sent); err == nil {
 		sent += " " + decoded
@@ -325,12 +320,12 @@ func privateKey(t *testing.T) (public any, text string) {
 	return key.Public(), string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-// storySecrets is everything that was secret: what the authorization server gave out,
-// what was configured, and what was made for one flow or one request.
-func storySecrets(t *testing.T, as *mcptest.AuthorizationServer, asking *harness.Consent, configured ...string) []string {
+// collectSecrets returns the secrets that the authorization server issued, those that were configured, and
+// those generated for a flow or request.
+func collectSecrets(t *testing.T, as *mcptest.AuthorizationServer, redirect *harness.Consent, configured ...string) []string {
 	t.Helper()
 	all := append(as.Secrets(), configured...)
-	_, pages, _ := asking.Told()
+	_, pages, _ := redirect.Told()
 	for _, one := range pages {
 		page, err := url.Parse(one)
 		if err != nil {
