@@ -9,7 +9,7 @@ import (
 
 // The demo, whose pages another test checks, has neither of these cards.
 func TestApprovals_InputAndAuthorizationAreAccessible(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	s.start("ann", "support", "shop__order {}")
 	s.start("ann", "sales", "crm__contacts {}")
 	page := s.signIn("ann", drive.Look{Width: 375, Dark: true})
@@ -22,9 +22,9 @@ func TestApprovals_InputAndAuthorizationAreAccessible(t *testing.T) {
 	checkAccessible(t, page)
 }
 
-// Everything can be done by keyboard, and whoever does sees where they are.
-func TestAnApprovalByKeyboardAlone(t *testing.T) {
-	s := newStage(t)
+// Every step works by keyboard, and the focus is always visible.
+func TestApprovals_WorkByKeyboard(t *testing.T) {
+	s := newFixture(t)
 	s.start("ann", "support", "shop__drop {}")
 	var passed []string
 	s.browser.Open(t, drive.Look{}).Do(`
@@ -39,11 +39,11 @@ func TestAnApprovalByKeyboardAlone(t *testing.T) {
 				await page.keyboard.press("Tab");
 				const at = await page.evaluate(() => {
 					const one = document.activeElement;
-					if (one === document.body) return { name: "", seen: true }; // where it begins anew
+					if (one === document.body) return { name: "", seen: true }; // the focus wraps around
 					const { outlineStyle, outlineWidth } = getComputedStyle(one);
 					return { name: one.getAttribute("aria-label") ?? one.innerText ?? "", seen: outlineStyle !== "none" && outlineWidth !== "0px" };
 				});
-				if (!at.seen) throw new Error("nobody sees that " + at.name + " has the focus");
+				if (!at.seen) throw new Error("the focus on " + at.name + " is not visible");
 				if (at.name.startsWith(name)) return passed.push(name);
 			}
 			throw new Error(name + " is not reached");
@@ -62,6 +62,6 @@ func TestAnApprovalByKeyboardAlone(t *testing.T) {
 		return passed;
 	`, s.url, &passed)
 	if want := []string{"Skip", "Approvals", "Run of support", "Arguments of shop__drop", "Approve", "Approvals"}; !slices.Equal(passed, want) {
-		t.Errorf("the focus went over %q", passed)
+		t.Errorf("focus order: %q", passed)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
-// An approver sees exactly what is to be sent, lets it go, and it is sent as it was shown.
-func TestACallIsApprovedFromTheQueue(t *testing.T) {
-	s := newStage(t)
+// An approver sees the exact arguments, and the call is sent as shown.
+func TestApprovals_CallIsSentAsShown(t *testing.T) {
+	s := newFixture(t)
 	const arguments = `{"order":12345678901234567890,"path":"/a","path":"<b>"}`
 	id := s.start("ann", "support", "shop__drop "+arguments)
 	page := s.signIn("cho", drive.Look{})
@@ -26,7 +26,7 @@ func TestACallIsApprovedFromTheQueue(t *testing.T) {
 		t.Errorf("the approver is shown %s", got)
 	}
 	if sent := s.called("drop"); len(sent) > 0 {
-		t.Errorf("it was called before anybody approved: %s", sent)
+		t.Errorf("the tool was called before the approval: %s", sent)
 	}
 	page.Do(`
 		await page.getByRole("button", { name: "Approve" }).click();
@@ -37,13 +37,13 @@ func TestACallIsApprovedFromTheQueue(t *testing.T) {
 		await page.getByText("I read: dropped").waitFor();
 	`, object{"url": s.url, "id": id}, nil)
 	if sent := s.called("drop"); len(sent) != 1 || strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(sent[0]) != arguments {
-		t.Errorf("the shop was asked for %s", sent)
+		t.Errorf("the shop received %s", sent)
 	}
 }
 
-// Who may not approve is told so, can deny, and the model reads the reason.
-func TestACallIsDeniedWithAReason(t *testing.T) {
-	s := newStage(t)
+// A user who may not approve can still deny, and the model receives the reason.
+func TestApprovals_DenialReasonReachesModel(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "support", "shop__drop {}")
 	s.signIn("ann", drive.Look{Width: 375}).Do(`
 		await page.goto(given.url + "#/run/" + given.id);
@@ -60,9 +60,8 @@ func TestACallIsDeniedWithAReason(t *testing.T) {
 	}
 }
 
-// What a server asks for in the middle of a call is answered in a form.
-func TestAServerIsAnsweredInAForm(t *testing.T) {
-	s := newStage(t)
+func TestApprovals_InputRequestIsAnsweredInForm(t *testing.T) {
+	s := newFixture(t)
 	s.start("ann", "support", "shop__order {}")
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByRole("navigation").getByRole("link", { name: "Approvals" }).click();
@@ -77,19 +76,19 @@ func TestAServerIsAnsweredInAForm(t *testing.T) {
 	`, nil, nil)
 	answer := <-s.answers
 	if answer != `{"who":{"action":"accept","content":{"name":"Bo","count":3,"colour":"navy","gift":true,"arguments":"none"}}}` {
-		t.Errorf("the server was told %s", answer)
+		t.Errorf("the server received %s", answer)
 	}
 }
 
-// called is the arguments with which a tool of the shop was called.
-func (s *stage) called(tool string) (arguments []string) {
+// called returns the arguments of each call to one of the shop's tools.
+func (s *fixture) called(tool string) (arguments []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append(arguments, s.calls[tool]...)
 }
 
-// note keeps the arguments of a call.
-func (s *stage) note(call mcptest.Call) {
+// recordCall stores the arguments of a call.
+func (s *fixture) recordCall(call mcptest.Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls[call.Tool] = append(s.calls[call.Tool], string(call.Arguments))

@@ -28,7 +28,7 @@ func TestChat_StreamsApprovesAndIsFoundAmong10000Runs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newStageWith(t, browser, store)
+	s := newFixtureWith(t, browser, store)
 	page := s.signIn("cho", drive.Look{})
 
 	scenario(t, page, "chat.js", "seePartialText", nil, nil)
@@ -43,7 +43,7 @@ func TestChat_StreamsApprovesAndIsFoundAmong10000Runs(t *testing.T) {
 	scenario(t, page, "chat.js", "findBySearch", object{"id": id}, nil)
 }
 
-func (s *stage) addFinishedRuns(count int) {
+func (s *fixture) addFinishedRuns(count int) {
 	s.t.Helper()
 	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "gpt-5"}})
 	if err != nil {
@@ -75,7 +75,7 @@ const onePixelPNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mN
 
 // The tool returns the content and the model repeats it. A policy violation fails the test too.
 func TestOutput_RunsNoScriptAndLoadsNoRemoteImage(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	remote := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("the browser requested %s", r.URL)
 	}))
@@ -98,7 +98,7 @@ func TestOutput_RunsNoScriptAndLoadsNoRemoteImage(t *testing.T) {
 }
 
 func TestRuns_KeepsRowsDuringOutageAndRecovers(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	s.start("ann", "support", "hello")
 	scenario(t, s.signIn("ann", drive.Look{}), "chat.js", "recoverFromOutage", nil, nil)
 }

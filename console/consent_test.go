@@ -7,10 +7,9 @@ import (
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
-// A person authorizes a server from the button to the working connection, and the Run that
-// waited for it goes on.
-func TestAServerIsAuthorizedInTheConsole(t *testing.T) {
-	s := newStage(t)
+// A user authorizes a server in the console, and the waiting Run resumes.
+func TestAuthorization_ConnectsServerAndResumesRun(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "sales", "crm__contacts {}")
 	page := s.signIn("ann", drive.Look{})
 	page.Do(`
@@ -18,7 +17,7 @@ func TestAServerIsAuthorizedInTheConsole(t *testing.T) {
 		await page.getByRole("link", { name: "Servers" }).click();
 		await page.getByRole("button", { name: "Authorize crm" }).click();
 		await page.getByText("crm is authorized. Waiting Runs have resumed.").waitFor();
-		if (page.url() !== given.url + "#/servers") throw new Error("what came back stays in " + page.url());
+		if (page.url() !== given.url + "#/servers") throw new Error("the callback query remains in " + page.url());
 		const crm = page.getByRole("listitem").filter({ hasText: "crm" });
 		await crm.getByText("connected", { exact: true }).waitFor();
 		await crm.getByText("authorized", { exact: false }).first().waitFor();
@@ -38,16 +37,15 @@ func TestAServerIsAuthorizedInTheConsole(t *testing.T) {
 	}
 }
 
-// Whoever is lured to a callback that their tab has not begun is told so, and nothing comes
-// of it.
-func TestACallbackThatNobodyHasBegunDoesNothing(t *testing.T) {
-	s := newStage(t)
+// A callback for a flow that this tab did not start shows an error and has no effect.
+func TestAuthorization_IgnoresUnsolicitedCallback(t *testing.T) {
+	s := newFixture(t)
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.goto(given + "?code=code-of-somebody-else&state=any");
 		await page.getByText("This tab did not start that authorization.").waitFor();
 		if (page.url().includes("code")) throw new Error("the code stays in the address");
 	`, s.url, nil)
 	if came := s.authority.Requests(mcptest.Any); len(came) > 0 {
-		t.Errorf("the authorization server was asked for %s", came[0].Path)
+		t.Errorf("the authorization server received %s", came[0].Path)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
-// A server that cannot be reached says so in the sentence that a Run would get.
-func TestAServerThatFailsSaysSoOnThePage(t *testing.T) {
-	s := newStage(t)
+// An unreachable server shows the same error message that a Run would get.
+func TestServers_ShowConnectionError(t *testing.T) {
+	s := newFixture(t)
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByRole("link", { name: "Servers" }).click();
 		await page.getByRole("button", { name: "Test old" }).click();
@@ -24,9 +24,9 @@ func TestAServerThatFailsSaysSoOnThePage(t *testing.T) {
 	`, nil, nil)
 }
 
-// What a tool answers is text, whatever it looks like, and nothing in it is hidden.
-func TestWhatAToolAnswersStaysText(t *testing.T) {
-	s := newStage(t)
+// A tool's result is shown as text even if it contains markup, and invisible characters are revealed.
+func TestTimeline_ShowsToolResultAsText(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "support", "shop__paint {}")
 	var shown struct {
 		Text, Title string
@@ -40,13 +40,12 @@ func TestWhatAToolAnswersStaysText(t *testing.T) {
 		return { Text: await result.innerText(), Title: await page.title(), Forged: await page.locator("#forged, main img").count() };
 	`, object{"url": s.url, "id": id}, &shown)
 	if want := `<img src=x onerror="document.title='mine'"><b id="forged">bold</b> evilU+202Etxt.exeU+0007`; shown.Text != want || shown.Forged > 0 || shown.Title == "mine" {
-		t.Errorf("shown is %+v", shown)
+		t.Errorf("the page shows %+v", shown)
 	}
 }
 
-// The calls of a program are folded beneath it.
-func TestCallsOfAProgramAreFoldedBeneathIt(t *testing.T) {
-	s := newStage(t)
+func TestTimeline_CollapsesProgramCalls(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "support", `run_code {"code":"[await shop__find() for i in range(3)]"}`)
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.goto(given.url + "#/run/" + given.id);
@@ -59,10 +58,9 @@ func TestCallsOfAProgramAreFoldedBeneathIt(t *testing.T) {
 	`, object{"url": s.url, "id": id}, nil)
 }
 
-// A timeline whose stream is cut off goes on where it was, without a gap and without a
-// record twice.
-func TestATimelineThatIsCutOffGoesOn(t *testing.T) {
-	s := newStage(t)
+// A timeline whose stream is interrupted resumes without missing or repeating a record.
+func TestTimeline_ResumesInterruptedStream(t *testing.T) {
+	s := newFixture(t)
 	id := s.start("ann", "support", "shop__find {}")
 	var seen struct {
 		From    []string
@@ -82,16 +80,16 @@ func TestATimelineThatIsCutOffGoesOn(t *testing.T) {
 		return { From: from, Entries: await page.locator(".waterfall li").evaluateAll((all) => all.map((one) => one.dataset.kind)) };
 	`, object{"url": s.url, "id": id}, &seen)
 	if len(seen.From) != 2 || seen.From[0] != "" || seen.From[1] != "4" {
-		t.Errorf("the records were asked for behind %q", seen.From)
+		t.Errorf("Last-Event-ID values: %q", seen.From)
 	}
 	if got := seen.Entries; !slices.Equal(got, []string{"model", "tool", "model"}) {
 		t.Errorf("the timeline has %v", got)
 	}
 }
 
-// A Run is started once however often its button is pressed, gone on with, and called off.
-func TestARunFromItsBeginningToItsEnd(t *testing.T) {
-	s := newStage(t)
+// A double click starts only one Run, which is then followed up and cancelled.
+func TestRuns_StartFollowUpAndCancel(t *testing.T) {
+	s := newFixture(t)
 	var runs int
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByText("There are no Runs yet.").waitFor();
@@ -116,10 +114,9 @@ func TestARunFromItsBeginningToItsEnd(t *testing.T) {
 	}
 }
 
-// Nobody is let in without a token, and a wrong one is said to be wrong; it stays in no URL
-// and no cookie.
-func TestSigningIn(t *testing.T) {
-	s := newStage(t)
+// A wrong token shows an error. A token is never stored in the URL or a cookie.
+func TestSignIn_RejectsWrongTokenAndLeavesNoTrace(t *testing.T) {
+	s := newFixture(t)
 	var left struct {
 		URL     string
 		Cookies []any
@@ -140,6 +137,6 @@ func TestSigningIn(t *testing.T) {
 		return { URL: page.url(), Cookies: await context.cookies(), Token: await page.evaluate(() => sessionStorage.getItem("psych.token")) };
 	`, s.url, &left)
 	if left.URL != s.url || len(left.Cookies) > 0 || left.Token != nil {
-		t.Errorf("left is %+v", left)
+		t.Errorf("after signing out: %+v", left)
 	}
 }

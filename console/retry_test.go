@@ -11,7 +11,7 @@ import (
 )
 
 // record stores a Run that consists of its start, its first turn and entries.
-func (s *stage) record(id string, entries ...journal.Entry) {
+func (s *fixture) record(id string, entries ...journal.Entry) {
 	s.t.Helper()
 	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "gpt-5"}})
 	if err != nil {
@@ -30,7 +30,7 @@ func (s *stage) record(id string, entries ...journal.Entry) {
 }
 
 func TestConsole_ShowsWaitsAndOutputAndRetries(t *testing.T) {
-	s := newStage(t)
+	s := newFixture(t)
 	s.record("run_waiting", journal.RetryScheduled{Dependency: journal.DependencyModel, Because: "<b>503</b>", Attempt: 1, RetryAt: time.Now().Add(150 * time.Minute)})
 	s.record("run_done",
 		journal.ContextCompacted{Turn: 1, Compaction: journal.Compaction{Summarized: 1, Summary: "a greeting"}},

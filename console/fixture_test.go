@@ -39,21 +39,21 @@ var (
 	cho = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}}
 )
 
-// markup is what a tool answers that would like to be part of the page.
+// markup is a tool result that tries to inject HTML into the page.
 const markup = `<img src=x onerror="document.title='mine'"><b id="forged">bold</b> ` + "evil\u202etxt.exe\u0007"
 
-// stage is a runtime that serves, with the console beside its interface.
-type stage struct {
+// fixture is a serving runtime with the HTTP API and the console.
+type fixture struct {
 	t *testing.T
-	// url is the console's, and back that of the interface.
-	url, back string
-	runtime   *psych.Runtime
-	store     journal.Store
-	shop      *mcptest.Server
-	crm       *mcptest.Server
-	authority *mcptest.AuthorizationServer
-	browser   *drive.Browser
-	// answers is what people tell the shop.
+	// url is the console's URL, and apiURL the API's.
+	url, apiURL string
+	runtime     *psych.Runtime
+	store       journal.Store
+	shop        *mcptest.Server
+	crm         *mcptest.Server
+	authority   *mcptest.AuthorizationServer
+	browser     *drive.Browser
+	// answers receives the users' responses to the shop's input requests.
 	answers chan string
 	// paint is the result of the tool of that name.
 	paint atomic.Pointer[mcptest.Result]
@@ -64,35 +64,34 @@ type stage struct {
 	calls map[string][]string
 }
 
-// askFor is what the shop wants to know before it takes an order.
-const askFor = `{"who":{"method":"elicitation/create","params":{"message":"Who is it for?","requestedSchema":{"type":"object","required":["name"],"properties":{` +
+// inputRequest is the form that the shop requests before it takes an order.
+const inputRequest = `{"who":{"method":"elicitation/create","params":{"message":"Who is it for?","requestedSchema":{"type":"object","required":["name"],"properties":{` +
 	`"name":{"type":"string","title":"Name","minLength":2},"count":{"type":"integer","title":"How many","minimum":1},` +
 	`"colour":{"type":"string","title":"Colour","oneOf":[{"const":"red","title":"Red"},{"const":"navy","title":"Dark blue"}]},` +
 	`"gift":{"type":"boolean","title":"As a gift","description":"It is wrapped."},"arguments":{"type":"string","title":"Wishes"}}}}}}`
 
-// newStage has a shop, whose tools are called by what the model is told, a server that a
-// person authorizes, and one that is not there.
-func newStage(t *testing.T) *stage {
+// newFixture starts a shop server, a server that requires user authorization, and one that is down.
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	chromium := drive.Start(t)
 	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newStageWith(t, chromium, store)
+	return newFixtureWith(t, chromium, store)
 }
 
-// newStageWith is newStage on a given store, which it closes when the test ends.
-func newStageWith(t *testing.T, chromium *drive.Browser, store journal.Store) *stage {
+// newFixtureWith is newFixture on a given store, which it closes when the test ends.
+func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) *fixture {
 	t.Helper()
-	s := &stage{
+	s := &fixture{
 		t: t, browser: chromium, store: store, authority: mcptest.NewAuthorizationServer(t, mcptest.Authority{}),
 		answers: make(chan string, 1), calls: map[string][]string{}, resumeModel: make(chan struct{}),
 	}
 	s.paint.Store(new(mcptest.Text(markup)))
 	answers := func(text string) func(context.Context, mcptest.Call) mcptest.Result {
 		return func(_ context.Context, call mcptest.Call) mcptest.Result {
-			s.note(call)
+			s.recordCall(call)
 			return mcptest.Text(text)
 		}
 	}
@@ -102,7 +101,7 @@ func newStageWith(t *testing.T, chromium *drive.Browser, store journal.Store) *s
 		mcptest.Tool{Name: "paint", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return *s.paint.Load() }},
 		mcptest.Tool{Name: "order", Annotations: `{"readOnlyHint":true}`, Call: func(_ context.Context, call mcptest.Call) mcptest.Result {
 			if len(call.InputResponses) == 0 {
-				return mcptest.Wants(askFor, "")
+				return mcptest.Wants(inputRequest, "")
 			}
 			s.answers <- string(call.InputResponses)
 			return mcptest.Text("ordered")
@@ -143,8 +142,8 @@ func newStageWith(t *testing.T, chromium *drive.Browser, store journal.Store) *s
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.back = "http://" + listening.Address()
-	s.url = s.back + console.Path
+	s.apiURL = "http://" + listening.Address()
+	s.url = s.apiURL + console.Path
 	consents.Back = s.url
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
@@ -167,9 +166,9 @@ func newStageWith(t *testing.T, chromium *drive.Browser, store journal.Store) *s
 	return s
 }
 
-// Generate is the stage's model. It calls the tool that the user names, or else repeats the last
-// message. If that starts with "pause", it waits for resumeModel in the middle of the response.
-func (s *stage) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+// Generate is the fixture's model. It calls the tool that the user names, or else repeats the last message. If
+// that starts with "pause", it waits for resumeModel in the middle of the response.
+func (s *fixture) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	last := request.Messages[len(request.Messages)-1]
 	if name, arguments, ok := strings.Cut(last.Text, " "); ok && last.Role == model.RoleUser && strings.Contains(name, "_") {
 		return model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: name, Arguments: arguments}}}, nil
@@ -186,8 +185,8 @@ func (s *stage) Generate(ctx context.Context, request model.Request, onText func
 	return model.Response{Text: "I read: " + last.Text}, nil
 }
 
-// signIn opens the console as somebody.
-func (s *stage) signIn(who string, look drive.Look) *drive.Page {
+// signIn opens the console with the token who.
+func (s *fixture) signIn(who string, look drive.Look) *drive.Page {
 	s.t.Helper()
 	page := s.browser.Open(s.t, look)
 	signIn(s.t, page, s.url, who)
@@ -196,14 +195,14 @@ func (s *stage) signIn(who string, look drive.Look) *drive.Page {
 
 type object = map[string]any
 
-// start begins a Run over the interface and returns its id.
-func (s *stage) start(who, spec, input string) (id string) {
+// start starts a Run through the API and returns its ID.
+func (s *fixture) start(who, spec, input string) (id string) {
 	s.t.Helper()
 	body, err := json.Marshal(object{"spec": spec, "input": input})
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.back+"/v1/runs", strings.NewReader(string(body)))
+	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, s.apiURL+"/v1/runs", strings.NewReader(string(body)))
 	if err != nil {
 		s.t.Fatal(err)
 	}
