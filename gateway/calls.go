@@ -28,7 +28,6 @@ const (
 // errCancelled means that the client has cancelled its request and expects no response.
 var errCancelled = errors.New("the client cancelled the request")
 
-// toolCall is one tools/call request.
 type toolCall struct {
 	*clientRequest
 
@@ -38,7 +37,6 @@ type toolCall struct {
 	options []psych.StartOption
 }
 
-// call serves tools/call.
 func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
 	if m.Name == "" || len(m.Name) > maxToolName {
 		return nil, unknownTool(m.Name, nil)

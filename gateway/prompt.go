@@ -21,7 +21,6 @@ type prompt struct {
 	questions []question
 }
 
-// question is one elicitation request.
 type question struct {
 	callID, key string
 	params      []byte

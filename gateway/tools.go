@@ -12,7 +12,6 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-// offerTimeout limits the wait for the servers' tool lists.
 const offerTimeout = time.Minute
 
 // offered returns the Spec's tools that the caller may use now.
