@@ -89,7 +89,6 @@ var (
 	yes = mcp.InputResponseMap{"call": &mcp.ElicitResult{Action: "accept"}}
 )
 
-// flakyStore is a store whose reads fail while down is set.
 type flakyStore struct {
 	journal.Store
 	down atomic.Bool

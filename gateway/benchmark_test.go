@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// singleCallModel requests one tool call and then finishes.
 type singleCallModel struct{}
 
 func (singleCallModel) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {

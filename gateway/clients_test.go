@@ -41,7 +41,6 @@ func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-// connect opens a session of go-sdk's client.
 func connect(t testing.TB, url, token, revision string, options *mcp.ClientOptions) *mcp.ClientSession {
 	t.Helper()
 	session, err := mcp.NewClient(&mcp.Implementation{Name: "go-sdk", Version: "1"}, options).Connect(t.Context(),

@@ -22,8 +22,7 @@ const (
 	// tools.
 	subscriptionLifetime = 15 * time.Minute
 	pollInterval         = 500 * time.Millisecond
-	// maxListeners limits one caller's concurrent subscriptions.
-	maxListeners = 32
+	maxListeners         = 32
 )
 
 type listeners struct {

@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// adminStatuses maps the errors of package admin to HTTP statuses.
 var adminStatuses = map[error]int{
 	admin.ErrNotFound: http.StatusNotFound, admin.ErrConflict: http.StatusConflict, journal.ErrUnfinished: http.StatusConflict,
 	admin.ErrETagRequired: http.StatusPreconditionRequired, admin.ErrETagMismatch: http.StatusPreconditionFailed,

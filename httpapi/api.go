@@ -59,7 +59,6 @@ type API struct {
 	endStreamsOnce             sync.Once
 }
 
-// operation handles one route.
 type operation func(*API, request) (response, error)
 
 // operations holds the routes that require authentication. openapi.yaml documents each of them.

@@ -24,7 +24,6 @@ import (
 // maxBody limits a request body, in bytes.
 const maxBody = 1 << 20
 
-// request is an authenticated HTTP request.
 type request struct {
 	*http.Request
 
@@ -72,7 +71,6 @@ func (r request) readOptional(into any) error {
 	return r.read(into)
 }
 
-// readUpTo is read with a body limit in bytes.
 func (r request) readUpTo(into any, limit int64) error {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
 		return &httpError{

@@ -95,7 +95,6 @@ func statusOf(err error) int {
 	}
 }
 
-// httpError is an error with an explicit HTTP status.
 type httpError struct {
 	status  int
 	kind    failure.Kind

@@ -15,7 +15,6 @@ import (
 
 const maxPageSize = 1000
 
-// run is the JSON form of a Run.
 type run struct {
 	journal.Summary
 
@@ -137,7 +136,6 @@ func (a *API) readRun(r request) (response, error) {
 	return response{body: result}, err
 }
 
-// loadRun returns the JSON form of a Run that the caller may see.
 func (a *API) loadRun(r request, id string) (run, error) {
 	summary, err := a.find(r, id)
 	if err != nil {

@@ -47,7 +47,6 @@ func listOf[T any](name string, items []T) response {
 	return response{body: map[string][]T{name: append([]T{}, items...)}}
 }
 
-// runList is the response of GET /v1/runs.
 type runList struct {
 	Runs     any      `json:"runs"`
 	Warnings []string `json:"warnings,omitempty"`

@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// dial opens a raw connection to the API.
 func (s *fixture) dial() *net.TCPConn {
 	s.t.Helper()
 	connection, err := net.Dial("tcp", strings.TrimPrefix(s.url, "http://"))

@@ -59,7 +59,6 @@ func (a *API) listTools(r request) (response, error) {
 	return response{body: describeTools(tools)}, err
 }
 
-// server returns the server of a published Spec that the request's path names.
 func (a *API) server(r request) (spec.Server, error) {
 	version, err := a.visibleSpec(r, r.PathValue("spec"))
 	if err != nil {
