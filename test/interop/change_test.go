@@ -7,138 +7,136 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// A tool that appears is offered in the next turn, because the server told of it.
-func learnsOfAChange(t *testing.T, h *house) {
-	c := h.begin(acme, h.agent(nil))
-	listens(t, h)
+// After a change notification, a new tool is offered in the next turn.
+func testToolChange(t *testing.T, h *fixture) {
+	c := h.start(acme, h.agent(nil))
+	awaitStream(t, h)
 	known := len(c.offered)
-	h.now()
+	h.sync()
 	lists := len(h.seen("tools/list"))
-	if got := c.says("grow", `{"name":"grown"}`); got != "grown" {
-		t.Errorf("grow says %q", got)
+	if got := c.mustCall("grow", `{"name":"grown"}`); got != "grown" {
+		t.Errorf("grow returned %q", got)
 	}
-	toolsAre(t, h, known+1)
-	// A listing that was in flight may have had the new tool already.
+	awaitTools(t, h, known+1)
+	// A listing in flight may already have included the new tool.
 	eventually(t, "the listing after the change", func() bool { return len(h.seen("tools/list")) > lists })
-	h.now()
+	h.sync()
 	if fetched := len(h.seen("tools/list")) - lists; fetched != 1 {
 		t.Errorf("the list was fetched %d times for one change", fetched)
 	}
-	again(t, h, c)
+	echoTurn(t, h, c)
 	if !c.offers("grown") {
 		t.Fatal("the new tool is not offered in the turn after")
 	}
-	if got := c.says("grown", `{}`); got != "grown" {
-		t.Errorf("the new tool says %q", got)
+	if got := c.mustCall("grown", `{}`); got != "grown" {
+		t.Errorf("the new tool returned %q", got)
 	}
-	h.at.Order("remove grown")
-	toolsAre(t, h, known)
-	again(t, h, c)
+	h.server.Order("remove grown")
+	awaitTools(t, h, known)
+	echoTurn(t, h, c)
 	if c.offers("grown") {
-		t.Error("a tool that has gone is still offered")
+		t.Error("a removed tool is still offered")
 	}
-	c.ends()
+	c.finish()
 }
 
-// A stream of changes that the server breaks costs no call, and what changes in the
-// gap and after it is learnt of all the same.
-func survivesABrokenStream(t *testing.T, h *house) {
-	c := h.begin(acme, h.agent(nil))
-	if !h.peer.tells {
+// A broken notification stream fails no call, and changes during and after the gap are still detected.
+func testBrokenStream(t *testing.T, h *fixture) {
+	c := h.start(acme, h.agent(nil))
+	if !h.peer.notifies {
 		for range 2 {
-			isSeenToStand(t, h)
-			since := h.now()
-			h.at.CutStreams()
-			isSeenToBreak(t, h, since)
-			again(t, h, c)
+			awaitReady(t, h)
+			since := h.sync()
+			h.server.CutStreams()
+			awaitDisconnect(t, h, since)
+			echoTurn(t, h, c)
 		}
-		c.ends()
+		c.finish()
 		return
 	}
-	listens(t, h)
-	breaks := map[string]func(){"broken": h.at.CutStreams}
-	if h.peer.ends {
-		breaks["ended"] = func() { h.at.Order("end") }
+	awaitStream(t, h)
+	breaks := map[string]func(){"broken": h.server.CutStreams}
+	if h.peer.closesStream {
+		breaks["ended"] = func() { h.server.Order("end") }
 	}
 	for how, breakStreams := range breaks {
-		isSeenToStand(t, h)
-		known, since := len(c.offered), h.now()
+		awaitReady(t, h)
+		known, since := len(c.offered), h.sync()
 		breakStreams()
-		h.at.Order("add in-the-gap-" + how)
-		isSeenToBreak(t, h, since)
-		again(t, h, c)
-		again(t, h, c)
-		listensAgain(t, h, since)
-		toolsAre(t, h, known+1)
-		h.at.Order("add afterwards-" + how)
-		toolsAre(t, h, known+2)
-		again(t, h, c)
-		again(t, h, c)
+		h.server.Order("add in-the-gap-" + how)
+		awaitDisconnect(t, h, since)
+		echoTurn(t, h, c)
+		echoTurn(t, h, c)
+		awaitNewStream(t, h, since)
+		awaitTools(t, h, known+1)
+		h.server.Order("add afterwards-" + how)
+		awaitTools(t, h, known+2)
+		echoTurn(t, h, c)
+		echoTurn(t, h, c)
 		for _, tool := range []string{"in-the-gap-" + how, "afterwards-" + how} {
-			if !c.offers(tool) || c.says(tool, `{}`) != tool {
+			if !c.offers(tool) || c.mustCall(tool, `{}`) != tool {
 				t.Errorf("the tool %s is not there", tool)
 			}
-			h.at.Order("remove " + tool)
+			h.server.Order("remove " + tool)
 		}
-		toolsAre(t, h, known)
-		again(t, h, c)
+		awaitTools(t, h, known)
+		echoTurn(t, h, c)
 	}
-	c.ends()
+	c.finish()
 }
 
-// isSeenToStand waits until the runtime has told of the session that the last call
-// used: what it tells comes a moment later, and could be of the break before.
-func isSeenToStand(t *testing.T, h *house) {
+// awaitReady waits until the runtime reports the last call's session as ready. The status lags, so it could
+// still describe the previous disconnect.
+func awaitReady(t *testing.T, h *fixture) {
 	t.Helper()
-	eventually(t, "that the session stands", func() bool {
+	eventually(t, "a ready session", func() bool {
 		c := h.connection()
 		return c.State == "ready" && c.CallsInFlight == 0 && c.LastError == ""
 	})
 }
 
-// isSeenToBreak waits until the runtime knows that an HTTP+SSE session is over: it
-// ends with its stream, and what is sent before that is seen gets no answer.
-func isSeenToBreak(t *testing.T, h *house, since int) {
+// awaitDisconnect waits until the runtime notices that an HTTP+SSE session has closed with its stream. A
+// request sent before then gets no response.
+func awaitDisconnect(t *testing.T, h *fixture, since int) {
 	t.Helper()
 	if h.peer.transport == messages.TransportSSE {
-		eventually(t, "that the session is seen to be over", func() bool {
+		eventually(t, "the session to close", func() bool {
 			return h.connection().State != "ready" || len(h.seenAfter(since, mcptest.Get)) > 0
 		})
 	}
 }
 
-// again has the Run take another turn, with a call that must succeed.
-func again(t *testing.T, h *house, c *conversation) {
+// echoTurn runs one more turn, with a call that must succeed.
+func echoTurn(t *testing.T, h *fixture, c *conversation) {
 	t.Helper()
 	arguments, result := h.peer.echo("again")
-	if got := c.says("echo", arguments); got != result {
-		t.Errorf("echo says %q", got)
+	if got := c.mustCall("echo", arguments); got != result {
+		t.Errorf("echo returned %q", got)
 	}
 }
 
-// toolsAre waits until the runtime knows so many tools of the peer.
-func toolsAre(t *testing.T, h *house, n int) {
+// awaitTools waits until the runtime has cached n tools of the peer.
+func awaitTools(t *testing.T, h *fixture, n int) {
 	t.Helper()
 	eventually(t, "the change", func() bool { return h.connection().Tools == n })
 }
 
-// listens waits until the stream of changes of a Run's first turn stands and the list
-// has been asked for once more because of it.
-func listens(t *testing.T, h *house) {
+// awaitStream waits until the first notification stream is open and the runtime has listed the tools again
+// because of it.
+func awaitStream(t *testing.T, h *fixture) {
 	t.Helper()
-	eventually(t, "the stream of changes", func() bool { return streams(h.seen) > 0 && len(h.seen("tools/list")) > 1 })
+	eventually(t, "the notification stream", func() bool { return streams(h.seen) > 0 && len(h.seen("tools/list")) > 1 })
 }
 
-// listensAgain waits until the stream has been opened after a number of requests, and
-// the list been asked for because of it.
-func listensAgain(t *testing.T, h *house, since int) {
+// awaitNewStream is like awaitStream, but ignores the first since requests.
+func awaitNewStream(t *testing.T, h *fixture, since int) {
 	t.Helper()
 	lists := 1
 	if h.peer.transport == messages.TransportSSE {
-		lists = 2 // the new session's first, too
+		lists = 2 // includes the new session's initial listing
 	}
 	after := func(what string) []mcptest.Request { return h.seenAfter(since, what) }
-	eventually(t, "the stream of changes", func() bool { return streams(after) > 0 && len(after("tools/list")) >= lists })
+	eventually(t, "the notification stream", func() bool { return streams(after) > 0 && len(after("tools/list")) >= lists })
 }
 
 func streams(seen func(string) []mcptest.Request) int {

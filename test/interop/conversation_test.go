@@ -14,46 +14,46 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// patience is how long a story waits for what should happen soon.
-const patience = 30 * time.Second
+// waitTimeout limits each wait in a scenario.
+const waitTimeout = 30 * time.Second
 
-// stage is a model whose answers the stories give, Run by Run.
-type stage struct {
+// manualModel is a model whose responses the test supplies, separately for each Run.
+type manualModel struct {
 	mu   sync.Mutex
 	runs map[string]*conversation // by input
 }
 
 // Generate implements model.Port.
-func (s *stage) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (s *manualModel) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	s.mu.Lock()
 	c := s.runs[request.Messages[0].Text]
 	s.mu.Unlock()
 	select {
-	case c.asked <- request:
+	case c.requests <- request:
 	case <-ctx.Done():
 		return model.Response{}, ctx.Err()
 	}
 	select {
-	case answer := <-c.answers:
+	case answer := <-c.responses:
 		return answer, nil
 	case <-ctx.Done():
 		return model.Response{}, ctx.Err()
 	}
 }
 
-// conversation is one Run whose model is the story itself. Its methods belong to
-// the test's goroutine.
+// conversation is one Run in which the test acts as the model. Call its methods only from the test's
+// goroutine.
 type conversation struct {
-	t       testing.TB
-	run     *psych.Run
-	asked   chan model.Request
-	answers chan model.Response
-	calls   int
-	// asking is what a story collects to ask for at once.
-	asking []model.ToolCall
-	// offered is what the turn that stands open was offered.
+	t         testing.TB
+	run       *psych.Run
+	requests  chan model.Request
+	responses chan model.Response
+	calls     int
+	// batch collects calls to request in one turn.
+	batch []model.ToolCall
+	// offered holds the tools of the current turn.
 	offered []model.Tool
-	// open are the calls that have no outcome yet.
+	// open holds the IDs of calls that have no outcome yet.
 	open []string
 
 	mu       sync.Mutex
@@ -62,17 +62,17 @@ type conversation struct {
 	done     chan struct{}
 }
 
-// begin starts a Run and waits for its first turn.
-func (h *house) begin(scope messages.Scope, version spec.Version) *conversation {
+// start starts a Run and waits for its first turn.
+func (h *fixture) start(scope messages.Scope, version spec.Version) *conversation {
 	h.t.Helper()
 	c := &conversation{
-		t: h.t, asked: make(chan model.Request), answers: make(chan model.Response),
+		t: h.t, requests: make(chan model.Request), responses: make(chan model.Response),
 		finished: map[string][]journal.ToolCallFinished{}, done: make(chan struct{}),
 	}
-	h.stage.mu.Lock()
-	input := fmt.Sprint("conversation ", len(h.stage.runs))
-	h.stage.runs[input] = c
-	h.stage.mu.Unlock()
+	h.model.mu.Lock()
+	input := fmt.Sprint("conversation ", len(h.model.runs))
+	h.model.runs[input] = c
+	h.model.mu.Unlock()
 	run, err := h.Start(h.t.Context(), scope, version, input)
 	if err != nil {
 		h.t.Fatal(err)
@@ -83,7 +83,7 @@ func (h *house) begin(scope messages.Scope, version spec.Version) *conversation 
 	return c
 }
 
-// follow keeps the outcomes of the Run's calls.
+// follow records the outcomes of the Run's calls.
 func (c *conversation) follow() {
 	defer close(c.done)
 	for record := range c.run.Records() {
@@ -98,20 +98,20 @@ func (c *conversation) follow() {
 	}
 }
 
-// turn waits until the model is asked.
+// turn waits for the next model request.
 func (c *conversation) turn() {
 	c.t.Helper()
 	select {
-	case request := <-c.asked:
+	case request := <-c.requests:
 		c.offered = request.Tools
 	case <-c.done:
 		c.t.Fatalf("the run ended %+v", c.end)
-	case <-time.After(patience):
-		c.t.Fatal("the model is not asked")
+	case <-time.After(waitTimeout):
+		c.t.Fatal("timed out waiting for a model request")
 	}
 }
 
-// offers reports whether the open turn was offered a tool of the server.
+// offers reports whether the current turn offers one of the server's tools.
 func (c *conversation) offers(tool string) bool {
 	for _, one := range c.offered {
 		if one.Name == public(tool) {
@@ -124,24 +124,22 @@ func (c *conversation) offers(tool string) bool {
 // public is the name under which the model knows a tool.
 func public(tool string) string { return "peer__" + tool }
 
-// asks has the model ask for calls, and waits for none of them.
-func (c *conversation) asks(calls ...model.ToolCall) {
+// request makes the model request calls, without waiting for them.
+func (c *conversation) request(calls ...model.ToolCall) {
 	c.t.Helper()
 	for i := range calls {
 		c.calls++
 		calls[i].ID = fmt.Sprint("call", c.calls)
 		c.open = append(c.open, calls[i].ID)
 	}
-	c.answers <- model.Response{ToolCalls: calls}
+	c.responses <- model.Response{ToolCalls: calls}
 }
 
-// call is a call of one of the server's tools.
 func call(tool, arguments string) model.ToolCall {
 	return model.ToolCall{Name: public(tool), Arguments: arguments}
 }
 
-// outcomes waits for the next turn, and returns what the calls of the one before
-// it came to: each has exactly one outcome.
+// outcomes waits for the next turn and returns the outcome of each call of the previous one.
 func (c *conversation) outcomes() []journal.ToolCallFinished {
 	c.t.Helper()
 	c.turn()
@@ -160,30 +158,30 @@ func (c *conversation) outcomes() []journal.ToolCallFinished {
 	return outcomes
 }
 
-// does asks for one call and returns what it came to.
-func (c *conversation) does(tool, arguments string) journal.ToolCallFinished {
+// call requests one call and returns its outcome.
+func (c *conversation) call(tool, arguments string) journal.ToolCallFinished {
 	c.t.Helper()
-	c.asks(call(tool, arguments))
+	c.request(call(tool, arguments))
 	return c.outcomes()[0]
 }
 
-// says asks for one call that must succeed, and returns its result.
-func (c *conversation) says(tool, arguments string) string {
+// mustCall requests one call that must succeed, and returns its result.
+func (c *conversation) mustCall(tool, arguments string) string {
 	c.t.Helper()
-	outcome := c.does(tool, arguments)
+	outcome := c.call(tool, arguments)
 	if outcome.Outcome != journal.OutcomeOK {
 		c.t.Errorf("%s %s ended %s: %s", tool, arguments, outcome.Outcome, outcome.Result)
 	}
 	return outcome.Result
 }
 
-// ends has the model say its last word, and checks the whole of what was recorded.
-func (c *conversation) ends() {
+// finish sends the model's final response and checks that every call has exactly one outcome.
+func (c *conversation) finish() {
 	c.t.Helper()
-	c.answers <- model.Response{Text: "done"}
+	c.responses <- model.Response{Text: "done"}
 	select {
 	case <-c.done:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		c.t.Fatal("the run does not end")
 	}
 	if c.end == nil || c.end.State != journal.StateCompleted {
@@ -199,12 +197,12 @@ func (c *conversation) ends() {
 	}
 }
 
-// eventually waits until something holds.
+// eventually polls until holds returns true.
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !holds(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s does not come", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

@@ -11,40 +11,40 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// life is one life of a server in this process.
-type life interface {
+// instance is an in-process server between one start and the next stop.
+type instance interface {
 	http.Handler
-	// change adds or removes a tool, and has that told.
+	// change adds or removes a tool and notifies clients.
 	change(what, name string)
-	// close ends what would outlive the server's connections.
+	// close releases whatever would outlive the server's connections.
 	close()
 }
 
 // hosted is a server of a Go SDK on a real socket.
 type hosted struct {
 	*mcptest.Host
-	bear    func(*hosted) life
-	current atomic.Pointer[life]
+	create  func(*hosted) instance
+	current atomic.Pointer[instance]
 
 	mu  sync.Mutex
 	ran map[string]int
-	// over is closed when the life ends that began last.
-	over chan struct{}
+	// stopped is closed when the current instance stops.
+	stopped chan struct{}
 }
 
-func host(t testing.TB, bear func(*hosted) life) *hosted {
+func host(t testing.TB, create func(*hosted) instance) *hosted {
 	t.Helper()
-	s := &hosted{bear: bear, ran: map[string]int{}}
-	s.born()
+	s := &hosted{create: create, ran: map[string]int{}}
+	s.reset()
 	s.Host = mcptest.NewHost(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.current.Load()).ServeHTTP(w, r) }))
 	t.Cleanup(s.Stop)
 	return s
 }
 
-// born makes what a new process would: it remembers nothing of the one before.
-func (s *hosted) born() {
-	s.over = make(chan struct{})
-	now := s.bear(s)
+// reset creates an instance without any earlier state, as a new process would.
+func (s *hosted) reset() {
+	s.stopped = make(chan struct{})
+	now := s.create(s)
 	s.current.Store(&now)
 }
 
@@ -56,8 +56,8 @@ func (s *hosted) Ran(tool string) int {
 	return s.ran[tool]
 }
 
-// runs counts a run of a tool.
-func (s *hosted) runs(tool string) {
+// countRun records one execution of a tool.
+func (s *hosted) countRun(tool string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ran[tool]++
@@ -72,22 +72,21 @@ func (s *hosted) Order(order string) {
 
 func (s *hosted) Stop() {
 	select {
-	case <-s.over:
+	case <-s.stopped:
 		return
 	default:
 	}
 	s.Kill()
-	close(s.over)
+	close(s.stopped)
 	s.Host.Stop()
 	(*s.current.Load()).close()
 }
 
-// startTime is how long a process takes to start. A client that keeps connections
-// learns meanwhile that they have ended.
+// startTime simulates process startup. It lets a client notice that its keep-alive connections have closed.
 const startTime = 200 * time.Millisecond
 
 func (s *hosted) Start() {
 	time.Sleep(startTime)
-	s.born()
+	s.reset()
 	s.Host.Start()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// goSDKLife is a server of the official Go SDK.
-type goSDKLife struct {
+// goSDKServer is a server of the official Go SDK.
+type goSDKServer struct {
 	http.Handler
 	host   *hosted
 	server *mcp.Server
@@ -24,13 +24,13 @@ type goSDKLife struct {
 
 func goSDK(stateless, json bool) func(testing.TB) server {
 	return func(t testing.TB) server {
-		return host(t, func(host *hosted) life {
-			l := &goSDKLife{host: host, count: map[string]int{}}
+		return host(t, func(host *hosted) instance {
+			l := &goSDKServer{host: host, count: map[string]int{}}
 			l.server = mcp.NewServer(&mcp.Implementation{Name: "go-sdk", Version: "1"}, &mcp.ServerOptions{
 				Instructions: "Use it well.",
 				SetCacheable: func(_ context.Context, _ mcp.Request, c *mcp.Cacheable) { c.TTLMs = int(time.Hour.Milliseconds()) },
 			})
-			l.equip()
+			l.addTools()
 			l.Handler = mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return l.server },
 				&mcp.StreamableHTTPOptions{Stateless: stateless, JSONResponse: json})
 			return l
@@ -38,12 +38,12 @@ func goSDK(stateless, json bool) func(testing.TB) server {
 	}
 }
 
-// tool adds a tool that says something.
-func tool[In any](l *goSDKLife, name string, run func(context.Context, *mcp.CallToolRequest, In) (string, error)) {
+// tool adds a tool that returns text.
+func tool[In any](l *goSDKServer, name string, run func(context.Context, *mcp.CallToolRequest, In) (string, error)) {
 	mcp.AddTool(l.server, goSDKTool(name), func(ctx context.Context, request *mcp.CallToolRequest, in In) (*mcp.CallToolResult, any, error) {
-		l.host.runs(name)
-		said, err := run(ctx, request, in)
-		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: said}}}, nil, err
+		l.host.countRun(name)
+		text, err := run(ctx, request, in)
+		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: text}}}, nil, err
 	})
 }
 
@@ -51,9 +51,9 @@ func goSDKTool(name string) *mcp.Tool {
 	return &mcp.Tool{Name: name, Description: "Does " + name + ".", Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true}}
 }
 
-func (l *goSDKLife) equip() {
+func (l *goSDKServer) addTools() {
 	type nothing struct{}
-	over := l.host.over
+	stopped := l.host.stopped
 	tool(l, "echo", func(_ context.Context, _ *mcp.CallToolRequest, in struct {
 		Text string `json:"text"`
 	}) (string, error) {
@@ -63,7 +63,7 @@ func (l *goSDKLife) equip() {
 		return "", errors.New("it broke")
 	})
 	tool(l, "slow", func(context.Context, *mcp.CallToolRequest, nothing) (string, error) {
-		<-over
+		<-stopped
 		return "", errors.New("the server ended")
 	})
 	tool(l, "counter", func(_ context.Context, request *mcp.CallToolRequest, _ nothing) (string, error) {
@@ -88,13 +88,13 @@ func (l *goSDKLife) equip() {
 		A float64 `json:"a"`
 		B float64 `json:"b"`
 	}) (*mcp.CallToolResult, sum, error) {
-		l.host.runs("add")
+		l.host.countRun("add")
 		return nil, sum{in.A + in.B}, nil
 	})
 	l.change("add", "gone")
 }
 
-func (l *goSDKLife) change(what, name string) {
+func (l *goSDKServer) change(what, name string) {
 	if what == "remove" {
 		l.server.RemoveTools(name)
 		return
@@ -102,7 +102,7 @@ func (l *goSDKLife) change(what, name string) {
 	tool(l, name, func(context.Context, *mcp.CallToolRequest, struct{}) (string, error) { return name, nil })
 }
 
-func (l *goSDKLife) close() {
+func (l *goSDKServer) close() {
 	for session := range l.server.Sessions() {
 		_ = session.Close()
 	}

@@ -13,8 +13,8 @@ import (
 	mcpserver "github.com/mark3labs/mcp-go/server"
 )
 
-// mcpGoLife is a server of mcp-go.
-type mcpGoLife struct {
+// mcpGoServer is a server of mcp-go.
+type mcpGoServer struct {
 	http.Handler
 	host   *hosted
 	server *mcpserver.MCPServer
@@ -24,7 +24,7 @@ type mcpGoLife struct {
 	count map[string]int // calls of counter, by session
 }
 
-// The ways in which mcp-go serves.
+// Server configurations of mcp-go.
 var (
 	mcpGoModern    []mcpserver.StreamableHTTPOption
 	mcpGoStateful  = []mcpserver.StreamableHTTPOption{mcpserver.WithStateful(true), mcpserver.WithStreamableHTTPProtocolVersions("2025-11-25")}
@@ -35,11 +35,11 @@ var (
 
 func mcpGo(options []mcpserver.StreamableHTTPOption) func(testing.TB) server {
 	return func(t testing.TB) server {
-		return host(t, func(host *hosted) life {
-			l := &mcpGoLife{host: host, count: map[string]int{}}
+		return host(t, func(host *hosted) instance {
+			l := &mcpGoServer{host: host, count: map[string]int{}}
 			l.server = mcpserver.NewMCPServer("mcp-go", "1", mcpserver.WithInstructions("Use it well."), mcpserver.WithToolCapabilities(true),
 				mcpserver.WithCacheHints(time.Hour.Milliseconds(), "private"))
-			l.equip()
+			l.addTools()
 			handler := mcpserver.NewStreamableHTTPServer(l.server, options...)
 			l.Handler = handler
 			l.end = func() { _ = handler.Shutdown(context.Background()) }
@@ -48,19 +48,19 @@ func mcpGo(options []mcpserver.StreamableHTTPOption) func(testing.TB) server {
 	}
 }
 
-func (l *mcpGoLife) tool(name string, run func(context.Context, mcp.CallToolRequest) (*mcp.CallToolResult, error), options ...mcp.ToolOption) {
+func (l *mcpGoServer) tool(name string, run func(context.Context, mcp.CallToolRequest) (*mcp.CallToolResult, error), options ...mcp.ToolOption) {
 	options = append(options, mcp.WithDescription("Does "+name+"."), mcp.WithReadOnlyHintAnnotation(true))
 	l.server.AddTool(mcp.NewTool(name, options...), func(ctx context.Context, request mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-		l.host.runs(name)
+		l.host.countRun(name)
 		return run(ctx, request)
 	})
 }
 
-func (l *mcpGoLife) equip() {
-	over := l.host.over
-	said := func(text string) (*mcp.CallToolResult, error) { return mcp.NewToolResultText(text), nil }
+func (l *mcpGoServer) addTools() {
+	stopped := l.host.stopped
+	respond := func(text string) (*mcp.CallToolResult, error) { return mcp.NewToolResultText(text), nil }
 	l.tool("echo", func(_ context.Context, request mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-		return said(request.GetString("text", ""))
+		return respond(request.GetString("text", ""))
 	}, mcp.WithString("text", mcp.Required()))
 	l.tool("add", func(_ context.Context, request mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 		sum := map[string]any{"sum": request.GetFloat("a", 0) + request.GetFloat("b", 0)}
@@ -70,7 +70,7 @@ func (l *mcpGoLife) equip() {
 		return mcp.NewToolResultError("it broke"), nil
 	})
 	l.tool("slow", func(context.Context, mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-		<-over
+		<-stopped
 		return nil, errors.New("the server ended")
 	})
 	l.tool("counter", func(ctx context.Context, _ mcp.CallToolRequest) (*mcp.CallToolResult, error) {
@@ -78,19 +78,19 @@ func (l *mcpGoLife) equip() {
 		defer l.mu.Unlock()
 		id := mcpserver.ClientSessionFromContext(ctx).SessionID()
 		l.count[id]++
-		return said(fmt.Sprint(l.count[id]))
+		return respond(fmt.Sprint(l.count[id]))
 	})
 	l.tool("whoami", func(_ context.Context, request mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-		return said(request.Header.Get("Authorization"))
+		return respond(request.Header.Get("Authorization"))
 	})
 	l.tool("grow", func(_ context.Context, request mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 		l.host.Order("add " + request.GetString("name", ""))
-		return said("grown")
+		return respond("grown")
 	}, mcp.WithString("name", mcp.Required()))
 	l.change("add", "gone")
 }
 
-func (l *mcpGoLife) change(what, name string) {
+func (l *mcpGoServer) change(what, name string) {
 	if what == "remove" {
 		l.server.DeleteTools(name)
 		return
@@ -100,4 +100,4 @@ func (l *mcpGoLife) change(what, name string) {
 	})
 }
 
-func (l *mcpGoLife) close() { l.end() }
+func (l *mcpGoServer) close() { l.end() }

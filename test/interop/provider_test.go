@@ -23,25 +23,24 @@ import (
 )
 
 const (
-	// tenants have a client of their own and a person each.
+	// tenants is the number of tenants. Each has its own OAuth client and one user.
 	tenants = 10
-	// lifetime is that of an access token.
+	// lifetime is the lifetime of an access token.
 	lifetime = 5 * time.Second
 )
 
-// bearers is a house whose server takes the tokens of a certified provider.
-type bearers struct {
+// oauthFixture is a runtime and a server that accepts tokens from oidc-provider, a certified OpenID provider.
+type oauthFixture struct {
 	*testing.T
-	// tenants is how many there are.
 	tenants  int
 	provider *oidcprovider.Provider
 	server   *mcptest.Server
 	runtime  *psych.Runtime
-	asked    atomic.Int64
+	consents atomic.Int64
 	versions []spec.Version
-	// lost says that persons had to consent again.
-	lost bool
-	// calls counts those that came back, and failed is the first reasons of others.
+	// grantsLost is set if users are expected to consent again.
+	grantsLost bool
+	// calls counts successful calls, and failed counts the others by error message.
 	calls  atomic.Int64
 	mu     sync.Mutex
 	failed map[string]int
@@ -50,25 +49,25 @@ type bearers struct {
 func tenantName(tenant int) string { return fmt.Sprint("tenant", tenant) }
 
 // Resolve implements [secret.Resolver]: each tenant has its client's secret.
-func (b *bearers) Resolve(_ context.Context, scope messages.Scope, _ string) (secret.Credential, error) {
+func (b *oauthFixture) Resolve(_ context.Context, scope messages.Scope, _ string) (secret.Credential, error) {
 	return secret.Credential{Value: secret.NewText("secret-of-" + scope.Tenant), Identity: "1"}, nil
 }
 
-// Begin implements [psych.AuthorizationRedirect]: the person is named like the tenant.
-func (b *bearers) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
-	b.asked.Add(1)
-	return &login{person: about.Scope.Tenant, back: make(chan url.Values, 1)}, nil
+// Begin implements [psych.AuthorizationRedirect]. The user has the tenant's name.
+func (b *oauthFixture) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
+	b.consents.Add(1)
+	return &login{user: about.Scope.Tenant, back: make(chan url.Values, 1)}, nil
 }
 
 type login struct {
-	person string
-	back   chan url.Values
+	user string
+	back chan url.Values
 }
 
 func (*login) RedirectURI() string { return "http://127.0.0.1:7777/callback" }
 
 func (l *login) Visit(ctx context.Context, page string) error {
-	callback, err := oidcprovider.Visit(ctx, l.person, page)
+	callback, err := oidcprovider.Visit(ctx, l.user, page)
 	if err == nil {
 		l.back <- callback
 	}
@@ -86,8 +85,8 @@ func (l *login) Callback(ctx context.Context) (url.Values, error) {
 
 func (*login) Finish(error) {}
 
-// fourCalls is a model that calls both servers twice at once, says the server and the
-// tenant each time, and ends.
+// fourCalls is a model that calls each of two servers twice in one turn, passing the server's and the tenant's
+// names, and then finishes.
 type fourCalls struct{}
 
 func (fourCalls) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
@@ -109,8 +108,8 @@ func (fourCalls) Generate(_ context.Context, request model.Request, _ func(strin
 	return model.Response{ToolCalls: calls}, nil
 }
 
-func newBearers(t *testing.T, tenants int) *bearers {
-	b := &bearers{T: t, tenants: tenants, failed: map[string]int{}}
+func newOAuthFixture(t *testing.T, tenants int) *oauthFixture {
+	b := &oauthFixture{T: t, tenants: tenants, failed: map[string]int{}}
 	var clients []oidcprovider.Client
 	for tenant := range tenants {
 		clients = append(clients, oidcprovider.Client{ID: tenantName(tenant), Secret: "secret-of-" + tenantName(tenant)})
@@ -120,7 +119,7 @@ func newBearers(t *testing.T, tenants int) *bearers {
 		Name: "whoami", Annotations: `{"readOnlyHint":true}`,
 		InputSchema: `{"type":"object","properties":{"q":{"type":"string"}}}`,
 		Call: func(_ context.Context, c mcptest.Call) mcptest.Result {
-			// A token that ended on its way in is good enough to tell whose it is.
+			// A token that expired in flight still identifies its owner.
 			return mcptest.Text(c.Token)
 		},
 	}
@@ -160,8 +159,8 @@ func newBearers(t *testing.T, tenants int) *bearers {
 	return b
 }
 
-// run has a tenant's agent call, and notes what did not come back.
-func (b *bearers) run(tenant int) {
+// run executes one Run for a tenant and records its failures.
+func (b *oauthFixture) run(tenant int) {
 	name := tenantName(tenant)
 	run, err := b.runtime.Start(b.Context(), messages.Scope{Tenant: name, Principal: "p"}, b.versions[tenant], name)
 	if err != nil {
@@ -184,21 +183,21 @@ func (b *bearers) run(tenant int) {
 	}
 }
 
-func (b *bearers) note(why string) {
+func (b *oauthFixture) note(why string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.failed[why]++
 }
 
-// busy has all tenants at work until a time has passed.
-func (b *bearers) busy(length time.Duration, meanwhile func()) {
+// busy executes Runs for all tenants for the given duration, while meanwhile runs.
+func (b *oauthFixture) busy(length time.Duration, meanwhile func()) {
 	var working sync.WaitGroup
-	over := make(chan struct{})
+	stopped := make(chan struct{})
 	for tenant := range b.tenants {
 		working.Go(func() {
 			for {
 				select {
-				case <-over:
+				case <-stopped:
 					return
 				default:
 					b.run(tenant)
@@ -210,14 +209,13 @@ func (b *bearers) busy(length time.Duration, meanwhile func()) {
 	ending := time.After(length)
 	meanwhile()
 	<-ending
-	close(over)
+	close(stopped)
 	working.Wait()
 }
 
-// nothingForeign wants that every request which carried a token carried one of a
-// tenant, and every call the one of its own tenant and grant. It returns how many
-// tokens each client has shown.
-func (b *bearers) nothingForeign() (shown map[string]int) {
+// checkTokenOwners checks that every token belongs to a tenant, and that every call carried the token of its
+// own tenant and grant. It returns the number of tokens that each client presented.
+func (b *oauthFixture) checkTokenOwners() (shown map[string]int) {
 	b.Helper()
 	owners := map[string]oidcprovider.Owner{}
 	shown = map[string]int{}
@@ -248,10 +246,10 @@ func (b *bearers) nothingForeign() (shown map[string]int) {
 	return shown
 }
 
-// oneRequestEach wants that no client asked for a token while the last was young: half
-// of its life is less than any refresh takes. The first one alone may be refreshed at any
-// time, so that tokens which came together go apart. Each refresh token went out once.
-func (b *bearers) oneRequestEach(shown map[string]int) {
+// checkRefreshRate checks that each refresh token was sent once, and that no client replaced a token in the
+// first half of its lifetime. The first token is exempt: it may be refreshed at any time, to spread out tokens
+// that were issued together.
+func (b *oauthFixture) checkRefreshRate(shown map[string]int) {
 	b.Helper()
 	requests := b.provider.TokenRequests()
 	if len(requests) != 2*b.tenants {
@@ -260,9 +258,9 @@ func (b *bearers) oneRequestEach(shown map[string]int) {
 	total := 0
 	for client, each := range requests {
 		total += len(each)
-		// The last may not have been needed any more.
+		// The last token may be unused.
 		if unused := len(each) - shown[client]; unused < 0 || unused > 1 {
-			b.Errorf("%s asked for %d tokens and has shown %d", client, len(each), shown[client])
+			b.Errorf("%s asked for %d tokens and presented %d", client, len(each), shown[client])
 		}
 		for i, request := range each {
 			if i > 1 && request.At.Sub(each[i-1].At) < lifetime/2 {
@@ -272,15 +270,15 @@ func (b *bearers) oneRequestEach(shown map[string]int) {
 	}
 	for token, times := range b.refreshTokens() {
 		if times != 1 {
-			b.Errorf("the refresh token %s went out %d times", token, times)
+			b.Errorf("the refresh token %s was sent %d times", token, times)
 		}
 	}
-	b.Logf("%d calls came back; %d token requests of %d clients", b.calls.Load(), total, len(requests))
+	b.Logf("%d calls succeeded; %d token requests of %d clients", b.calls.Load(), total, len(requests))
 }
 
-// refreshTokens counts how often each was sent. Requests name the one resource, and
-// begin with what the grant begins with.
-func (b *bearers) refreshTokens() map[string]int {
+// refreshTokens counts how often each refresh token was sent. It also checks the resource and grant type of
+// each token request.
+func (b *oauthFixture) refreshTokens() map[string]int {
 	b.Helper()
 	sent := map[string]int{}
 	for client, each := range b.provider.TokenRequests() {
@@ -297,7 +295,7 @@ func (b *bearers) refreshTokens() map[string]int {
 				want = "refresh_token"
 				sent[request.Refresh]++
 			}
-			if request.Grant != want && !(b.lost && request.Grant == "authorization_code") {
+			if request.Grant != want && !(b.grantsLost && request.Grant == "authorization_code") {
 				b.Errorf("%s asked with %s, want %s", client, request.Grant, want)
 			}
 		}
@@ -305,15 +303,15 @@ func (b *bearers) refreshTokens() map[string]int {
 	return sent
 }
 
-func TestACertifiedProviderIssuesOneTokenForEachExpiry(t *testing.T) {
+func TestOIDCProvider_IssuesOneTokenPerExpiry(t *testing.T) {
 	t.Parallel()
-	b := newBearers(t, tenants)
+	b := newOAuthFixture(t, tenants)
 	b.busy(60*time.Second, func() {})
 	for why, times := range b.failed {
 		t.Errorf("%d calls failed: %s", times, why)
 	}
-	if asked := b.asked.Load(); asked != tenants {
+	if asked := b.consents.Load(); asked != tenants {
 		t.Errorf("%d consents, want one of each tenant", asked)
 	}
-	b.oneRequestEach(b.nothingForeign())
+	b.checkRefreshRate(b.checkTokenOwners())
 }

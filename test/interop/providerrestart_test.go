@@ -10,24 +10,23 @@ import (
 	"time"
 )
 
-// maxAttempts is what a client may try of a provider that has been away for one
-// lifetime and stays so for two more. Waits double, so the attempts are few however
-// many calls fail: even if each wait is the shortest that it can be, nine flights
-// begin, of four attempts each. Without such waits it is more.
+// maxAttempts limits one client's requests in the second and third token lifetimes of an outage. The backoff
+// doubles, so even the shortest delays allow only nine refreshes of four attempts each, however many calls
+// fail. Without backoff there would be more.
 const maxAttempts = 4 * 9
 
-// metadata stands for the clients that look for metadata, which tell no name.
-const metadata = "who looks for metadata"
+// metadata is the key that counts metadata requests, which identify no client.
+const metadata = "metadata requests"
 
-// standIn answers in the place of a provider that is away: 503, as what stands before
-// a service does. It counts the requests of each client.
+// standIn responds with 503 in place of a stopped provider, as a load balancer would. It counts the requests
+// of each client.
 type standIn struct {
-	http http.Server
-	mu   sync.Mutex
-	came map[string]int
+	http     http.Server
+	mu       sync.Mutex
+	requests map[string]int
 }
 
-func (b *bearers) standIn() *standIn {
+func (b *oauthFixture) standIn() *standIn {
 	b.Helper()
 	at, err := url.Parse(b.provider.Origin())
 	if err != nil {
@@ -37,9 +36,9 @@ func (b *bearers) standIn() *standIn {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s := &standIn{came: map[string]int{}}
+	s := &standIn{requests: map[string]int{}}
 	s.http = http.Server{Handler: s, ReadHeaderTimeout: time.Minute}
-	go func() { _ = s.http.Serve(listener) }() // ends with Close
+	go func() { _ = s.http.Serve(listener) }() // returns on Close
 	return s
 }
 
@@ -53,87 +52,86 @@ func (s *standIn) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		client = metadata
 	}
 	s.mu.Lock()
-	s.came[client]++
+	s.requests[client]++
 	s.mu.Unlock()
 	w.WriteHeader(http.StatusServiceUnavailable)
 }
 
-// saysWhatIsAway wants a sentence that names the provider, or what does not come.
-func (b *bearers) saysWhatIsAway() {
+// checkOutageErrors checks that each error names the token endpoint or the wait for a token.
+func (b *oauthFixture) checkOutageErrors() {
 	b.Helper()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for why, times := range b.failed {
-		b.Logf("%d ended so: %s", times, why)
+		b.Logf("%d failed with: %s", times, why)
 		if !strings.Contains(why, b.provider.Origin()+"/token") && !strings.Contains(why, "waiting for a token for server") {
-			b.Errorf("it does not say what was away: %q", why)
+			b.Errorf("the error does not explain the outage: %q", why)
 		}
 	}
 	clear(b.failed)
 }
 
-// longestWait is for how long a grant may be spared after its provider is back, which
-// is a minute at most, and time for a slow machine.
-const longestWait = 2 * time.Minute
+// maxRecovery covers a grant's backoff after the provider returns, at most a minute, plus time for a slow
+// machine.
+const maxRecovery = 2 * time.Minute
 
-// goesOn waits until the calls of every tenant come back.
-func (b *bearers) goesOn() {
+// awaitRecovery waits until the calls of every tenant succeed.
+func (b *oauthFixture) awaitRecovery() {
 	b.Helper()
-	deadline := time.Now().Add(longestWait)
+	deadline := time.Now().Add(maxRecovery)
 	for tenant := range b.tenants {
 		for before := b.calls.Load(); ; before = b.calls.Load() {
 			if b.run(tenant); b.calls.Load()-before == 4 {
 				break
 			}
 			if time.Now().After(deadline) {
-				b.Fatalf("the calls of %s do not come back: %v", tenantName(tenant), b.failed)
+				b.Fatalf("the calls of %s keep failing: %v", tenantName(tenant), b.failed)
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	b.Logf("all go on after %s more", time.Since(deadline.Add(-longestWait)))
-	b.saysWhatIsAway()
+	b.Logf("all tenants recovered after %s", time.Since(deadline.Add(-maxRecovery)))
+	b.checkOutageErrors()
 }
 
-// While the provider is away calls wait or end in a sentence that says so, and few
-// of them ask for it; once it is back they go on with the grants that there were, and
-// nobody is asked again.
-func TestACertifiedProviderIsRestartedInTheMiddle(t *testing.T) {
+// During the outage, calls wait or fail with an error that explains it, and few requests reach the provider.
+// Afterwards calls continue with the existing grants, and no user consents again.
+func TestOIDCProvider_GrantsSurviveOutage(t *testing.T) {
 	t.Parallel()
-	b, begun := newBearers(t, tenants), time.Now()
-	var instead *standIn
+	b, start := newOAuthFixture(t, tenants), time.Now()
+	var outage *standIn
 	b.busy(6*lifetime, func() {
 		time.Sleep(lifetime)
 		b.provider.Drain()
-		time.Sleep(lifetime) // every token ends meanwhile
-		instead = b.standIn()
+		time.Sleep(lifetime) // all tokens expire
+		outage = b.standIn()
 		time.Sleep(2 * lifetime)
-		_ = instead.http.Close()
+		_ = outage.http.Close()
 		b.provider.Start()
 	})
-	b.saysWhatIsAway()
-	b.goesOn()
-	looked := instead.came[metadata]
-	if delete(instead.came, metadata); looked > 2*tenants*maxAttempts {
-		t.Errorf("metadata was looked for %d times in %s", looked, 2*lifetime)
+	b.checkOutageErrors()
+	b.awaitRecovery()
+	lookups := outage.requests[metadata]
+	if delete(outage.requests, metadata); lookups > 2*tenants*maxAttempts {
+		t.Errorf("metadata was requested %d times in %s", lookups, 2*lifetime)
 	}
-	if clients := len(instead.came); clients < tenants || clients > 2*tenants { // some may have come to wait for longer
-		t.Errorf("%d clients came while the provider was away, want two of each tenant or a few less", clients)
+	if clients := len(outage.requests); clients < tenants || clients > 2*tenants { // some may be in a longer backoff
+		t.Errorf("%d clients sent requests during the outage, want two of each tenant or a few less", clients)
 	}
-	most := 0
-	for client, times := range instead.came {
-		if most = max(most, times); times > maxAttempts {
-			t.Errorf("%s asked for a token %d times in %s of a provider that is away", client, times, 2*lifetime)
+	peak := 0
+	for client, times := range outage.requests {
+		if peak = max(peak, times); times > maxAttempts {
+			t.Errorf("%s asked for a token %d times in %s of outage", client, times, 2*lifetime)
 		}
 	}
-	t.Logf("while the provider is away %d is the most that a client asks, and metadata is looked for %d times", most, looked)
-	if asked := b.asked.Load(); asked != tenants {
+	t.Logf("during the outage: at most %d requests per client, and %d metadata requests", peak, lookups)
+	if asked := b.consents.Load(); asked != tenants {
 		t.Errorf("%d consents, want one of each tenant", asked)
 	}
-	b.nothingForeign()
+	b.checkTokenOwners()
 	for client, each := range b.provider.TokenRequests() {
-		if most := int(time.Since(begun)/(lifetime/2)) + 4; len(each) > most {
-			t.Errorf("%s asked for a token %d times, more than %d", client, len(each), most)
+		if limit := int(time.Since(start)/(lifetime/2)) + 4; len(each) > limit {
+			t.Errorf("%s asked for a token %d times, more than %d", client, len(each), limit)
 		}
 	}
 	for token, times := range b.refreshTokens() {
@@ -143,28 +141,27 @@ func TestACertifiedProviderIsRestartedInTheMiddle(t *testing.T) {
 	}
 }
 
-// The provider is killed after it has rotated refresh tokens and before it has said
-// so. They are spent, and to show them again revokes the grants (RFC 9700 section
-// 4.14.2): the persons are asked again, once each, and the calls that wait go on. The
-// clients' own grants lose nothing.
-func TestACertifiedProviderIsKilledBeforeItAnswers(t *testing.T) {
+// The provider is killed after it rotates refresh tokens but before it responds. Reusing the old tokens
+// revokes the grants (RFC 9700 section 4.14.2), so each user consents once more and the waiting calls
+// continue. Client credentials grants are unaffected.
+func TestOIDCProvider_LostRotationRequiresOneConsent(t *testing.T) {
 	t.Parallel()
 	const few = 3
-	b := newBearers(t, few)
-	b.lost = true
+	b := newOAuthFixture(t, few)
+	b.grantsLost = true
 	b.busy(2*lifetime, func() {
-		eventually(t, "a first call of each", func() bool { return b.calls.Load() >= 4*few && b.asked.Load() == few })
+		eventually(t, "a first call of each", func() bool { return b.calls.Load() >= 4*few && b.consents.Load() == few })
 		b.provider.Hold()
 		b.provider.Held(2 * few)
 		b.provider.Stop()
 		b.provider.Start()
 	})
-	b.saysWhatIsAway()
-	b.goesOn()
-	if asked := b.asked.Load(); asked != 2*few {
+	b.checkOutageErrors()
+	b.awaitRecovery()
+	if asked := b.consents.Load(); asked != 2*few {
 		t.Errorf("%d consents, want two of each tenant", asked)
 	}
-	b.nothingForeign()
+	b.checkTokenOwners()
 	twice := 0
 	for token, times := range b.refreshTokens() {
 		if times > 2 {
@@ -172,7 +169,7 @@ func TestACertifiedProviderIsKilledBeforeItAnswers(t *testing.T) {
 		}
 		twice += times - 1
 	}
-	// Which requests the provider holds is chance, so that a person's may not be among them.
+	// The provider holds arbitrary requests, so a user's refresh may not be among them.
 	if twice > few {
 		t.Errorf("%d refresh tokens were sent once more, want one of each person at most", twice)
 	}

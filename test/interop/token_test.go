@@ -10,25 +10,24 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Two tenants' Runs at once: each request carries its own tenant's token, and no
-// session serves both.
-func carriesItsToken(t *testing.T, h *house) {
+// With two tenants' Runs in parallel, each request carries its own tenant's token, and no session serves both.
+func testTenantTokens(t *testing.T, h *fixture) {
 	version := h.agent(nil)
-	runs := map[messages.Scope]*conversation{acme: h.begin(acme, version), globex: h.begin(globex, version)}
+	runs := map[messages.Scope]*conversation{acme: h.start(acme, version), globex: h.start(globex, version)}
 	const turns, each = 3, 4
 	for range turns {
 		for scope, c := range runs {
 			for range each {
 				arguments, _ := h.peer.echo("said by " + scope.Tenant)
-				c.asking = append(c.asking, call("echo", arguments))
+				c.batch = append(c.batch, call("echo", arguments))
 			}
-			if h.peer.ours {
-				c.asking = append(c.asking, call("whoami", `{}`))
+			if h.peer.customTools {
+				c.batch = append(c.batch, call("whoami", `{}`))
 			}
 		}
 		for _, c := range runs {
-			c.asks(c.asking...)
-			c.asking = nil
+			c.request(c.batch...)
+			c.batch = nil
 		}
 		for scope, c := range runs {
 			outcomes := c.outcomes()
@@ -37,15 +36,15 @@ func carriesItsToken(t *testing.T, h *house) {
 					t.Errorf("%s: a call ended %+v", scope.Tenant, outcome)
 				}
 			}
-			if h.peer.ours && outcomes[each].Result != "Bearer [redacted]" {
-				t.Errorf("%s: the server knows it by %q", scope.Tenant, outcomes[each].Result)
+			if h.peer.customTools && outcomes[each].Result != "Bearer [redacted]" {
+				t.Errorf("%s: the server reported the token %q", scope.Tenant, outcomes[each].Result)
 			}
 		}
 	}
 	for _, c := range runs {
-		c.ends()
+		c.finish()
 	}
-	h.now()
+	h.sync()
 	requests := h.seen(mcptest.Any)
 	tokens, sessions := map[string]int{}, map[string]string{}
 	for _, request := range requests {
@@ -70,7 +69,7 @@ func carriesItsToken(t *testing.T, h *house) {
 	if calls, want := len(h.seen(mcptest.CallOf("echo"))), len(runs)*turns*each; calls != want {
 		t.Errorf("%d calls came, not %d", calls, want)
 	}
-	// A request that the story before gave up may come late, in a session of that story.
+	// A request that the previous scenario abandoned may arrive late, in that scenario's session.
 	begun := map[string]bool{}
 	for _, request := range h.seen("notifications/initialized") {
 		begun[sessionOf(request)] = true
@@ -81,8 +80,7 @@ func carriesItsToken(t *testing.T, h *house) {
 	}
 }
 
-// sessionOf is the session of a request: in a header, or in the address that
-// HTTP+SSE gave it.
+// sessionOf returns a request's session ID, from the header or from the HTTP+SSE endpoint URL.
 func sessionOf(request mcptest.Request) string {
 	if id := request.Session(); id != "" {
 		return id

@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// TestMain has the peers tell their stories beside each other: mostly they wait.
+// TestMain raises the parallelism, because the scenarios spend most of their time waiting.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := flag.Set("test.parallel", "8"); err != nil {
@@ -33,12 +33,11 @@ var (
 	globex = messages.Scope{Tenant: "globex", Principal: "gil"}
 )
 
-// tokens is the one credential, "key", of each tenant.
+// tokens resolves the only credential, "key", for each tenant.
 type tokens struct{}
 
 var identities = secret.NewIdentities(secret.Text{})
 
-// tokenOf is a tenant's token.
 func tokenOf(scope messages.Scope) string { return "token-of-" + scope.Tenant }
 
 // Resolve implements secret.Resolver.
@@ -49,25 +48,25 @@ func (tokens) Resolve(_ context.Context, scope messages.Scope, name string) (sec
 	return identities.Of(tokenOf(scope)), nil
 }
 
-// house is a runtime beside a peer, and what the peer has seen since.
-type house struct {
+// fixture is a runtime connected to a peer.
+type fixture struct {
 	*psych.Runtime
-	t     testing.TB
-	peer  peer
-	at    server
-	stage *stage
-	// since is how many requests the peer had seen before.
+	t      testing.TB
+	peer   peer
+	server server
+	model  *manualModel
+	// since is the number of requests that the peer received before this scenario.
 	since int
 }
 
-// enter makes a runtime of its own for one story with a running peer.
-func enter(t testing.TB, p peer, at server) *house {
+// newFixture creates a runtime for one scenario against a running peer.
+func newFixture(t testing.TB, p peer, at server) *fixture {
 	t.Helper()
-	h := &house{t: t, peer: p, at: at, stage: &stage{runs: map[string]*conversation{}}}
-	h.since = h.now()
+	h := &fixture{t: t, peer: p, server: at, model: &manualModel{runs: map[string]*conversation{}}}
+	h.since = h.sync()
 	runtime, err := psych.New(psych.Options{
-		Model: psych.UseModel(h.stage), Approvals: approval.Rules{Selectors: []string{}},
-		// A list lives so long that only a change has it fetched again.
+		Model: psych.UseModel(h.model), Approvals: approval.Rules{Selectors: []string{}},
+		// With a long TTL, only a change notification causes another listing.
 		MCP: &psych.MCP{Secrets: tokens{}, CatalogueTTL: time.Hour},
 		Egress: egress.Policy{
 			AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, AllowHTTP: true,
@@ -87,16 +86,16 @@ func enter(t testing.TB, p peer, at server) *house {
 	return h
 }
 
-// now is how many requests the peer has seen, of which all are known from then on.
-func (h *house) now() int {
-	h.at.Order("tell")
-	return len(h.at.Requests())
+// sync brings the peer's request log up to date and returns its length.
+func (h *fixture) sync() int {
+	h.server.Order("tell")
+	return len(h.server.Requests())
 }
 
-func (h *house) url() string { return h.at.Origin() + h.peer.path }
+func (h *fixture) url() string { return h.server.Origin() + h.peer.path }
 
-// agent is a Spec over the peer.
-func (h *house) agent(change func(*spec.Server)) spec.Version {
+// agent returns a Spec that uses the peer.
+func (h *fixture) agent(change func(*spec.Server)) spec.Version {
 	h.t.Helper()
 	server := spec.Server{Name: "peer", URL: h.url(), Transport: h.peer.transport, Credential: "key"}
 	if change != nil {
@@ -109,12 +108,12 @@ func (h *house) agent(change func(*spec.Server)) spec.Version {
 	return version
 }
 
-// seen is what the peer has seen of one thing since the story began.
-func (h *house) seen(what string) []mcptest.Request { return h.seenAfter(h.since, what) }
+// seen returns the matching requests that the peer has received during this scenario.
+func (h *fixture) seen(what string) []mcptest.Request { return h.seenAfter(h.since, what) }
 
-func (h *house) seenAfter(since int, what string) []mcptest.Request {
+func (h *fixture) seenAfter(since int, what string) []mcptest.Request {
 	var found []mcptest.Request
-	for _, request := range h.at.Requests()[since:] {
+	for _, request := range h.server.Requests()[since:] {
 		if request.About(what) {
 			found = append(found, request)
 		}
@@ -122,8 +121,8 @@ func (h *house) seenAfter(since int, what string) []mcptest.Request {
 	return found
 }
 
-// connection is the one connection to the peer.
-func (h *house) connection() psych.Connection {
+// connection returns the status of the only connection to the peer.
+func (h *fixture) connection() psych.Connection {
 	h.t.Helper()
 	connections, err := h.Connections(h.t.Context(), acme.Tenant)
 	if err != nil || len(connections) != 1 {
