@@ -8,17 +8,16 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// agent stands in for a model. It makes the calls that the scenario plans, or
-// else calls each tool that it is offered once.
+// agent is a fake model. It makes the calls that the scenario specifies, or else calls each offered tool once.
 type agent struct{ planned []plannedCall }
 
-// plannedCall is a call that the suite wants to see.
+// plannedCall is a call that the scenario expects.
 type plannedCall struct {
 	Name      string         `json:"name"`
 	Arguments map[string]any `json:"arguments"`
 }
 
-// newAgent reads what the suite tells its clients about a scenario, if anything.
+// newAgent parses the scenario context that the suite passes to its client. It may be empty.
 func newAgent(scenario string) (*agent, error) {
 	var given struct {
 		ToolCalls []plannedCall `json:"toolCalls"`
@@ -56,10 +55,10 @@ func (a *agent) Generate(_ context.Context, request model.Request, _ func(string
 	return response, nil
 }
 
-// prefix begins the public names of the suite's tools.
+// prefix starts the public names of the suite's tools.
 const prefix = alias + "__"
 
-// turnOf is the turn that a conversation has come to, from 1.
+// turnOf returns the conversation's current turn, counting from 1.
 func turnOf(conversation []model.Message) int {
 	turn := 1
 	for _, message := range conversation {
@@ -70,8 +69,8 @@ func turnOf(conversation []model.Message) int {
 	return turn
 }
 
-// corrected is the planned calls that had a null where the schema has none, which
-// the runtime refuses, with that argument left out.
+// corrected returns the planned calls that have null arguments, without those arguments. The runtime rejects a
+// null that the schema does not allow.
 func corrected(planned []plannedCall) (calls []plannedCall) {
 	for _, call := range planned {
 		without := map[string]any{}
@@ -96,7 +95,7 @@ func oneOfEach(tools []model.Tool) (calls []plannedCall) {
 				Type any `json:"type"`
 			} `json:"properties"`
 		}
-		// A schema that is not of this shape gets a call without arguments.
+		// A schema of another shape gets a call without arguments.
 		_ = json.Unmarshal(tool.InputSchema, &schema)
 		arguments := map[string]any{}
 		for _, name := range schema.Required {
@@ -107,8 +106,8 @@ func oneOfEach(tools []model.Tool) (calls []plannedCall) {
 	return calls
 }
 
-// example is a value of a type. An object is the first tool's own schema, which
-// the scenario about schemas wants to have back as it came.
+// example returns a value of a JSON type. For an object it returns the first tool's schema, which the schema
+// scenario expects back unchanged.
 func example(kind any, tools []model.Tool) any {
 	switch kind {
 	case "number", "integer":

@@ -21,18 +21,17 @@ import (
 // alias is what the Spec calls the suite's server.
 const alias = "suite"
 
-// client is the client under test: one Run against the suite's server, whose
-// model is an agent that knows the scenario. It returns the exit code.
+// client is the client under test. It executes one Run against the suite's server and returns the exit code.
 func client(url string) int {
-	if err := converse(url); err != nil {
+	if err := runScenario(url); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	return 0
 }
 
-func converse(url string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), scenarioTime)
+func runScenario(url string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
 	defer cancel()
 	agent, err := newAgent(os.Getenv("MCP_CONFORMANCE_CONTEXT"))
 	if err != nil {
@@ -53,7 +52,7 @@ func converse(url string) error {
 	defer remove()
 	runtime, err := psych.New(psych.Options{
 		Model: psych.UseModel(agent), Store: store,
-		MCP:       &psych.MCP{BudgetChars: 1 << 20, Secrets: suite, Redirect: person{}, Elicitation: true},
+		MCP:       &psych.MCP{BudgetChars: 1 << 20, Secrets: suite, Redirect: fakeUser{}, Elicitation: true},
 		Approvals: approval.Rules{Never: []string{"*"}},
 		Egress: egress.Policy{AllowHTTP: true, AllowCIDRs: []netip.Prefix{
 			netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128"),
@@ -79,12 +78,12 @@ func converse(url string) error {
 		return err
 	}
 	for {
-		result, err := told(ctx, run)
+		result, err := printRecords(ctx, run)
 		if err != nil || result.State != psych.StateSuspended {
 			return err
 		}
 		for _, wait := range result.Waits {
-			if err := (person{}).decide(ctx, runtime.Runs(), run.ID(), wait); err != nil {
+			if err := (fakeUser{}).decide(ctx, runtime.Runs(), run.ID(), wait); err != nil {
 				return err
 			}
 		}
@@ -94,7 +93,7 @@ func converse(url string) error {
 	}
 }
 
-// newStore makes a journal in a file, without which nothing could be answered later.
+// newStore creates a SQLite journal. Answering an elicitation later requires a durable store.
 func newStore(ctx context.Context) (store journal.Store, remove func(), err error) {
 	directory, err := os.MkdirTemp("", "conformance")
 	if err != nil {
@@ -110,8 +109,8 @@ func newStore(ctx context.Context) (store journal.Store, remove func(), err erro
 	}, nil
 }
 
-// told prints a Run's records until it ends or rests.
-func told(ctx context.Context, run *psych.Run) (psych.Result, error) {
+// printRecords prints a Run's records until it finishes or is suspended.
+func printRecords(ctx context.Context, run *psych.Run) (psych.Result, error) {
 	for record := range run.Records() {
 		line, err := json.Marshal(record)
 		if err != nil {

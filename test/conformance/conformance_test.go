@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// asClient has the test binary be the client under test.
+// asClient is the environment variable that makes the test binary run as the client under test.
 const asClient = "PSYCH_CONFORMANCE_CLIENT"
 
 func TestMain(m *testing.M) {
@@ -22,27 +22,25 @@ var extensions = []string{
 	"auth/enterprise-managed-authorization", "auth/wif-jwt-bearer",
 }
 
-// earlier are the scenarios of 2025-03-26, which has no list of its own any more.
-// A server of that revision names no resource metadata.
-var earlier = []string{"auth/2025-03-26-oauth-metadata-backcompat", "auth/2025-03-26-oauth-endpoint-fallback"}
+// legacyScenarios belong to revision 2025-03-26, for which the suite no longer has a list. Servers of that
+// revision publish no resource metadata.
+var legacyScenarios = []string{"auth/2025-03-26-oauth-metadata-backcompat", "auth/2025-03-26-oauth-endpoint-fallback"}
 
-// unwatched names the scenarios whose server does not show the suite its traffic,
-// so that no message is judged against the schema; so do all about OAuth. It is the suite's choice; the
-// list notices when that changes.
-var unwatched = []string{
+// unvalidated lists the scenarios in which the suite does not validate messages against the schema. The same
+// is true of all OAuth scenarios. The test fails if the suite changes this.
+var unvalidated = []string{
 	"elicitation-sep1034-client-defaults", "http-custom-headers", "http-invalid-tool-headers", "http-standard-headers", "initialize",
 	"json-schema-ref-no-deref", "request-metadata", "sep-2322-client-request-state", "sse-retry",
 }
 
-// clocked is the one check that holds a stopwatch to the client. A machine that
-// was busy elsewhere may try again.
+// timingCheck is the only check that times the client. It is retried, because the machine may be busy.
 const (
-	clocked  = "client-sse-retry-timing"
-	attempts = 5
+	timingCheck = "client-sse-retry-timing"
+	attempts    = 5
 )
 
-// TestRequiredScenarios runs all that a revision requires of a client, what the
-// suite gained since and runs without counting it, and the extensions.
+// TestRequiredScenarios runs the client scenarios that each revision requires, the unscored ones
+// added later, and the extensions.
 func TestRequiredScenarios(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the official suite")
@@ -72,42 +70,42 @@ func TestRequiredScenarios(t *testing.T) {
 					if scenario != "sse-retry" { // it measures time
 						t.Parallel()
 					}
-					suite.judge(t, scenario, revision)
+					suite.verify(t, scenario, revision)
 				})
 			}
 		})
 	}
-	for _, scenario := range earlier {
-		t.Run(scenario, func(t *testing.T) { suite.judge(t, scenario, "2025-03-26") })
+	for _, scenario := range legacyScenarios {
+		t.Run(scenario, func(t *testing.T) { suite.verify(t, scenario, "2025-03-26") })
 	}
 }
 
-// judge fails the test where the suite is not content with a scenario.
-func (s suite) judge(t *testing.T, scenario, revision string) {
+// verify runs a scenario and fails the test if any check fails.
+func (s suite) verify(t *testing.T, scenario, revision string) {
 	checks := s.run(t, scenario, revision)
 	for again := 1; again < attempts && isLate(checks); again++ {
 		checks = s.run(t, scenario, revision)
 	}
-	judge(t, scenario, checks)
+	verifyClient(t, scenario, checks)
 }
 
-// isLate reports whether time is all that the suite complains of.
+// isLate reports whether timingCheck is the only failed check.
 func isLate(checks []check) bool {
 	late := false
 	for _, one := range checks {
-		if one.complains() && one.ID != clocked {
+		if one.failed() && one.ID != timingCheck {
 			return false
 		}
-		late = late || one.complains()
+		late = late || one.failed()
 	}
 	return late
 }
 
-// judgeAll fails the test where a check complains, or none does anything.
-func judgeAll(t *testing.T, checks []check) {
+// requirePassed fails the test if a check failed or none succeeded.
+func requirePassed(t *testing.T, checks []check) {
 	for _, one := range checks {
 		t.Logf("%-8s %s %s %s", one.Status, one.ID, one.Name, one.ErrorMessage)
-		if one.complains() {
+		if one.failed() {
 			t.Errorf("%s: %s", one.Name, one.ErrorMessage)
 		}
 	}
@@ -116,9 +114,9 @@ func judgeAll(t *testing.T, checks []check) {
 	}
 }
 
-func judge(t *testing.T, scenario string, checks []check) {
-	judgeAll(t, checks)
-	if judged := succeeded(checks, "wire-schema-valid") == 1; judged == (isAuthorization(scenario) || slices.Contains(unwatched, scenario)) {
-		t.Errorf("the suite judged the messages against the schema: %v", judged)
+func verifyClient(t *testing.T, scenario string, checks []check) {
+	requirePassed(t, checks)
+	if validated := succeeded(checks, "wire-schema-valid") == 1; validated == (isAuthorization(scenario) || slices.Contains(unvalidated, scenario)) {
+		t.Errorf("the suite validated the messages against the schema: %v", validated)
 	}
 }

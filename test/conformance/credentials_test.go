@@ -13,11 +13,11 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// metadataDocument is where the suite expects the client's id to be in scenarios
-// about Client ID Metadata Documents. Nobody fetches it.
+// metadataDocument is the client ID that the Client ID Metadata Document scenarios expect. It is never
+// fetched.
 const metadataDocument = "https://conformance-test.local/client-metadata.json"
 
-// The names that the Spec knows the suite's secrets by.
+// The Spec's names for the suite's secrets.
 const (
 	clientSecret = "client_secret"
 	privateKey   = "private_key"
@@ -54,11 +54,10 @@ func (c credentials) Resolve(_ context.Context, _ messages.Scope, name string) (
 	return secret.Credential{Value: secret.NewText(values[name]), Identity: name}, nil
 }
 
-// authorization is what the Spec says of the server in scenarios about OAuth; nil in
-// the others.
+// authorization returns the server's OAuth settings, or nil if the scenario does not use OAuth.
 func (c credentials) authorization(ctx context.Context, scenario, server string) (*spec.OAuth, error) {
 	if !isAuthorization(scenario) {
-		return nil, nil //nolint:nilnil // A Spec without OAuth says so by nil.
+		return nil, nil //nolint:nilnil // nil means no OAuth
 	}
 	settings := &spec.OAuth{Grant: spec.GrantAuthorizationCode, CIMDURL: metadataDocument, DPoP: strings.HasPrefix(scenario, "auth/dpop")}
 	if c.ClientID == "" {
@@ -87,13 +86,13 @@ func (c credentials) authorization(ctx context.Context, scenario, server string)
 	if settings.Issuer != "" {
 		return settings, nil
 	}
-	// Who registers a client knows with whom; the suite leaves it out.
+	// A preregistered client normally knows its issuer, but the suite omits it.
 	issuer, err := issuerOf(ctx, server)
 	settings.Issuer = issuer
 	return settings, err
 }
 
-// issuerOf is the authorization server that a server names.
+// issuerOf returns the authorization server in a server's resource metadata.
 func issuerOf(ctx context.Context, server string) (string, error) {
 	at, err := url.Parse(server)
 	if err != nil {

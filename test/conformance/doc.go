@@ -1,10 +1,7 @@
-// Package conformance checks that the runtime passes every client scenario
-// which the official suite requires for a revision of the protocol, except those
-// that it names with a reason.
+// Package conformance runs the official MCP conformance suite against the runtime's client and its gateway.
+// Each skipped scenario is listed with a reason.
 //
-// The suite plays the server and judges each message against the schema of the
-// revision; the client under test is this package's own test binary, started by
-// the suite, which runs a whole Run: through the pool, the connection actor and
-// the wire, as a deployment would. Which scenarios there are is read from the
-// suite, so that none can be forgotten.
+// In client scenarios the suite acts as the server and validates each message against the revision's schema.
+// It starts this package's test binary, which executes a whole Run through the pool, the connection actor and
+// the transport. The list of scenarios is read from the suite, so none can be missed.
 package conformance

@@ -24,15 +24,15 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// everyone is admitted as ann, who approves.
-type everyone struct{}
+// anyToken authenticates every request as the approver ann.
+type anyToken struct{}
 
-func (everyone) Authenticate(context.Context, string) (access.Caller, error) {
+func (anyToken) Authenticate(context.Context, string) (access.Caller, error) {
 	return access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}, Roles: []access.Role{access.Approver}}, nil
 }
 
-// openGateway serves a Spec with the tools that the suite calls, and returns where. The
-// suite has no token, so that one is put on its requests on the way.
+// openGateway serves a Spec with the tools that the suite calls, and returns its URL. The suite sends no
+// token, so a proxy adds one.
 func openGateway(t *testing.T) string {
 	t.Helper()
 	server := suiteServer(t)
@@ -54,7 +54,7 @@ func openGateway(t *testing.T) string {
 		t.Fatal(err)
 	}
 	specs := func() map[string]spec.Version { return map[string]spec.Version{"suite": version} }
-	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: everyone{}, Specs: specs, Rate: 1 << 20, Burst: 1 << 20})
+	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: anyToken{}, Specs: specs, Rate: 1 << 20, Burst: 1 << 20})
 	clients := gateway.New(gateway.Options{Runtime: runtime, Door: api, Specs: specs})
 	api.Mount(gateway.Path, clients)
 	listening, err := api.Listen(t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
@@ -85,7 +85,7 @@ func openGateway(t *testing.T) string {
 	return front.URL + "/mcp/suite"
 }
 
-// What a gateway has no part of, and why.
+// Reasons for skipping a scenario or a check.
 const (
 	onlyTools    = "a gateway offers tools and nothing else"
 	notRelayed   = "the gateway does not relay sampling, roots or log messages"
@@ -93,7 +93,7 @@ const (
 	noResumption = "the gateway never closes a stream before its response, and does not resume one"
 )
 
-// notOffered names the scenarios that do not apply, for all revisions or for one.
+// notOffered lists the scenarios that do not apply. A key may have a revision as its prefix.
 var notOffered = map[string]string{
 	"completion-complete": onlyTools, "logging-set-level": onlyTools, "resources-list": onlyTools, "resources-read-text": onlyTools,
 	"resources-read-binary": onlyTools, "resources-templates-read": onlyTools, "resources-subscribe": onlyTools, "resources-unsubscribe": onlyTools,
@@ -107,17 +107,17 @@ var notOffered = map[string]string{
 	"server-sse-polling": noResumption,
 }
 
-// besides names the same of single checks, in scenarios that apply.
-var besides = map[string]string{
+// skippedChecks lists individual checks that do not apply, in scenarios that do.
+var skippedChecks = map[string]string{
 	"sep-2549-prompts-list-caching-hints": onlyTools, "sep-2549-resources-list-caching-hints": onlyTools,
 	"sep-2549-resources-templates-list-caching-hints": onlyTools,
 
 	"sep-2575-http-server-no-independent-requests-on-stream": timed, "sep-2575-server-no-log-without-loglevel": notRelayed,
 }
 
-// TestTheGatewayPassesWhatItOffers runs all that a revision requires of a server, and what
-// the suite gained since or runs without counting it, but for the extensions.
-func TestTheGatewayPassesWhatItOffers(t *testing.T) {
+// TestGateway_PassesApplicableScenarios runs the required and unscored server scenarios of each revision,
+// except the extensions.
+func TestGateway_PassesApplicableScenarios(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts the official suite")
 	}
@@ -143,9 +143,9 @@ func TestTheGatewayPassesWhatItOffers(t *testing.T) {
 						}
 					}
 					checks := slices.DeleteFunc(suite.play(t, scenario, revision, "server", "--url", at), func(one check) bool {
-						return besides[one.ID] != ""
+						return skippedChecks[one.ID] != ""
 					})
-					judgeAll(t, checks)
+					requirePassed(t, checks)
 				})
 			}
 		})

@@ -16,8 +16,8 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 
-// scenarioTime bounds one scenario, the start of Node.js included.
-const scenarioTime = 2 * time.Minute
+// scenarioTimeout limits one scenario, including the start of Node.js.
+const scenarioTimeout = 2 * time.Minute
 
 //go:embed package.json package-lock.json
 var pinned embed.FS
@@ -34,7 +34,7 @@ func install(t *testing.T) suite {
 	}
 }
 
-// requirements is what a revision demands, in the suite's own words.
+// requirements is the suite's list of scenarios for one revision.
 type requirements struct {
 	Client    []string `yaml:"client"`
 	Server    []string `yaml:"server"`
@@ -58,7 +58,7 @@ func (s suite) requirements(t *testing.T, revision string) requirements {
 	return read
 }
 
-// check is one judgement of the suite.
+// check is one result that the suite reports.
 type check struct {
 	ID           string `json:"id"`
 	Name         string `json:"name"`
@@ -66,9 +66,9 @@ type check struct {
 	ErrorMessage string `json:"errorMessage"`
 }
 
-func (c check) complains() bool { return c.Status == "FAILURE" || c.Status == "WARNING" }
+func (c check) failed() bool { return c.Status == "FAILURE" || c.Status == "WARNING" }
 
-// run has the suite play one scenario to this binary and returns its judgements.
+// run runs one client scenario against this binary and returns its checks.
 func (s suite) run(t *testing.T, scenario, revision string) []check {
 	t.Helper()
 	self, err := os.Executable()
@@ -78,10 +78,10 @@ func (s suite) run(t *testing.T, scenario, revision string) []check {
 	return s.play(t, scenario, revision, "client", "--command", self)
 }
 
-// play has the suite play one scenario to whom the arguments name.
+// play runs one scenario against the client or server that the arguments specify.
 func (s suite) play(t *testing.T, scenario, revision string, to ...string) []check {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), scenarioTime)
+	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
 	results := t.TempDir()
 	command := exec.CommandContext(ctx, s.node, slices.Concat([]string{filepath.Join(s.directory, "dist/index.js")}, to, []string{
@@ -102,9 +102,9 @@ func (s suite) play(t *testing.T, scenario, revision string, to ...string) []che
 	if err := json.Unmarshal(text, &checks); err != nil {
 		t.Fatal(err)
 	}
-	// The suite fails where a check complains, and where the client itself failed.
-	if ended != nil && !slices.ContainsFunc(checks, check.complains) {
-		t.Errorf("the suite is not content: %v\n%s", ended, output)
+	// The suite exits with an error if a check failed or if the client itself did.
+	if ended != nil && !slices.ContainsFunc(checks, check.failed) {
+		t.Errorf("the suite failed: %v\n%s", ended, output)
 	}
 	return checks
 }

@@ -12,17 +12,16 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// person stands in for somebody who consents to whatever page is shown, in a
-// browser that comes back by itself, and says yes to whatever a server asks.
-type person struct{}
+// fakeUser consents on every authorization page and accepts every elicitation request.
+type fakeUser struct{}
 
 // Begin implements [psych.AuthorizationRedirect].
-func (person) Begin(context.Context, psych.Authorization) (psych.Redirection, error) {
+func (fakeUser) Begin(context.Context, psych.Authorization) (psych.Redirection, error) {
 	return &visit{back: make(chan url.Values, 1)}, nil
 }
 
-// decide answers what a Run waits for.
-func (person) decide(ctx context.Context, runs psych.Runs, id string, wait journal.Suspended) error {
+// decide answers the elicitation request that suspended a Run.
+func (fakeUser) decide(ctx context.Context, runs psych.Runs, id string, wait journal.Suspended) error {
 	if wait.Reason != journal.ReasonInput {
 		return fmt.Errorf("the run waits for %s: %s", wait.Reason, wait.Because)
 	}
@@ -38,7 +37,7 @@ func (person) decide(ctx context.Context, runs psych.Runs, id string, wait journ
 				continue // the runtime applies the default
 			}
 			if field.Type != elicitation.Boolean {
-				return fmt.Errorf("the field %q is a %s, which this person cannot answer", field.Name, field.Type)
+				return fmt.Errorf("the field %q is a %s, which the fake user cannot answer", field.Name, field.Type)
 			}
 			content[field.Name] = true
 		}
@@ -51,11 +50,11 @@ func (person) decide(ctx context.Context, runs psych.Runs, id string, wait journ
 	return runs.Answer(ctx, id, wait.CallID, "person", written)
 }
 
-// visit is one flow in the person's browser.
+// visit is one authorization flow in the user's browser.
 type visit struct{ back chan url.Values }
 
-// RedirectURI implements [psych.Redirection]. Nobody listens there, because the
-// browser hands its query over by itself.
+// RedirectURI implements [psych.Redirection]. Nothing listens there, because Visit delivers the query
+// directly.
 func (*visit) RedirectURI() string { return "http://127.0.0.1:3000/callback" }
 
 // Visit implements [psych.Redirection].
@@ -71,7 +70,7 @@ func (v *visit) Visit(ctx context.Context, authorizationURL string) error {
 	_ = response.Body.Close()
 	location, err := response.Location()
 	if err != nil {
-		return fmt.Errorf("the authorization page answered %s and sent nobody back", response.Status)
+		return fmt.Errorf("the authorization page returned %s without a redirect", response.Status)
 	}
 	v.back <- location.Query()
 	return nil
