@@ -21,9 +21,9 @@ func measureAgent(t testing.TB, e effort) []row {
 		t.Fatalf("building the eino worker: %v\n%s", err, output)
 	}
 	e.rounds = 7
-	burst := e.inTurns(agentSide(t, runtimeAgent, 64, 0), agentSide(t, eino, 64, 0))
+	burst := e.alternateAll(agentSide(t, runtimeAgent, 64, 0), agentSide(t, eino, 64, 0))
 	e.rounds = 3
-	paced := e.inTurns(agentSide(t, runtimeAgent, 16, time.Millisecond), agentSide(t, eino, 16, time.Millisecond))
+	paced := e.alternateAll(agentSide(t, runtimeAgent, 16, time.Millisecond), agentSide(t, eino, 16, time.Millisecond))
 	ours, theirs := burst[0], burst[1]
 	if math.Abs(ours[1]/theirs[1]-1) > 0.02 {
 		t.Errorf("model requests differ by more than 2%%: %.1f KB per Run against %.1f KB", ours[1], theirs[1])

@@ -7,32 +7,32 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// audience is connections that hear of each change of their server's tools.
-type audience struct {
-	*house
+// subscribers is a set of connections that receive their server's change notifications.
+type subscribers struct {
+	*fixture
 
 	peer    peer
 	all     []*messages.Target
 	changes int
 }
 
-func newAudience(t testing.TB, n int) *audience {
+func newSubscribers(t testing.TB, n int) *subscribers {
 	t.Helper()
-	p := newPeer(t, kindFar)
-	a := &audience{house: newHouse(t, p), peer: p, all: tenants(t, p.origin+"/small", n)}
+	p := newPeer(t, kindSlow)
+	a := &subscribers{fixture: newFixture(t, p), peer: p, all: tenants(t, p.origin+"/small", n)}
 	a.connect(t, a.all, 64)
-	p.settled(t, n)
+	p.awaitSettled(t, n)
 	return a
 }
 
-// change has the tools change once, does something until every connection has fetched
-// them, and returns how many lists that took.
-func (a *audience) change(t testing.TB, meanwhile func()) (listings int) {
+// change changes the tools once and calls meanwhile until every connection has fetched them. It returns the
+// number of listings.
+func (a *subscribers) change(t testing.TB, meanwhile func()) (listings int) {
 	t.Helper()
-	before := a.peer.heard(t, "tools/list")
+	before := a.peer.received(t, "tools/list")
 	a.peer.get(t, "/change")
 	a.changes++
-	for a.peer.heard(t, "tools/list") < before+len(a.all) {
+	for a.peer.received(t, "tools/list") < before+len(a.all) {
 		meanwhile()
 	}
 	for _, to := range a.all {
@@ -40,5 +40,5 @@ func (a *audience) change(t testing.TB, meanwhile func()) (listings int) {
 			t.Fatalf("after change %d a connection has %s", a.changes, tools)
 		}
 	}
-	return a.peer.heard(t, "tools/list") - before
+	return a.peer.received(t, "tools/list") - before
 }

@@ -72,7 +72,7 @@ func serveEvents(args []string) error {
 func measureEvents(t testing.TB, e effort) []row {
 	streams, deltas := sized(4, 200), sized(4, 160)
 	e.rounds = sized(1, 3)
-	medians := e.inTurns(func() []float64 {
+	medians := e.alternateAll(func() []float64 {
 		all, cpu := deltaLatencies(t, streams, deltas)
 		return []float64{all[len(all)*99/100], all[len(all)/2], float64(cpu.Microseconds()) / float64(len(all))}
 	})[0]

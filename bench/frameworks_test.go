@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 
-// frameworks is the npm packages that are measured beside the runtime, and for each a
-// program that uses it as its documentation shows.
+// frameworks pins the npm packages that the runtime is compared with. Each has a program that uses it as its
+// documentation shows.
 //
 //go:embed frameworks/package.json frameworks/package-lock.json
 var frameworks embed.FS
@@ -24,8 +24,8 @@ var _ = registerGroup("frameworks", measureFrameworks)
 
 // A measured Run has turnsOfARun turns of callsAtOnce concurrent calls, and then a final response.
 const (
-	turnsOfARun = 10
-	callsAtOnce = 3
+	turnsPerRun  = 10
+	callsPerTurn = 3
 )
 
 // measureFrameworks compares Runs in a process that embeds the runtime with Runs in
@@ -43,25 +43,23 @@ func measureFrameworks(t testing.TB, e effort) (rows []row) {
 	}
 	directory := npm.Install(t, "frameworks", within(frameworks))
 	node, scripts := npm.Pinned(t, directory), npm.Scripts(t, directory, within(frameworkPrograms))
-	// The least program that embeds the runtime: this one is larger by all that it measures.
+	// Measure a minimal embedding program, because the test binary also links every baseline.
 	self := filepath.Join(t.TempDir(), "embedding")
 	if printed, err := exec.Command("go", "build", "-o", self, "./testdata/embedding").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, printed)
 	}
 	p := newPeer(t, kindStub)
-	endpoint, server := modelAt(p.origin, turnsOfARun+1, callsAtOnce), p.origin+"/small"
+	endpoint, server := modelAt(p.origin, turnsPerRun+1, callsPerTurn), p.origin+"/small"
 	ours := newWorker(t, "the runtime", exec.Command(self, endpoint, server))
 	e.rounds = 5
 	for _, framework := range []struct{ name, script, server string }{
-		// It keeps a list of tools only where there is a session, and without one it fails
-		// when two Runs list at once.
+		// It caches the tool list only in a session, and without one it fails when two Runs list concurrently.
 		{"`@openai/agents`", "agents.mjs", p.origin + withSessions},
 		{"`@mastra/core`", "mastra.mjs", server},
 	} {
 		command := exec.Command(node, scripts+"/"+framework.script, endpoint, framework.server)
 		command.Dir = directory
-		// Nothing of a measurement is told to anybody, nothing is looked up, and no time goes
-		// into warnings, of which there is one for each request from some number on.
+		// Disable telemetry, network lookups and warnings. Under load it prints a warning for every request.
 		command.Env = append(os.Environ(), "NODE_ENV=production", "NODE_NO_WARNINGS=1", "MASTRA_TELEMETRY_DISABLED=1", "MASTRA_OFFLINE=1")
 		theirs := newWorker(t, framework.name, command)
 		rows = append(rows, compareRuns(t, e, framework.name, ours, theirs))
@@ -69,11 +67,11 @@ func measureFrameworks(t testing.TB, e effort) (rows []row) {
 	return rows
 }
 
-// compareRuns compares throughput and memory. Each side has its Runs 8 and 32 at once in
-// each round, and what was better counts.
+// compareRuns compares throughput and memory. Each round runs each side with 8 and with 32 concurrent Runs,
+// and the better rate counts.
 func compareRuns(t testing.TB, e effort, name string, ours, theirs *worker) row {
 	best := func(w *worker, count int) func() float64 {
-		w.rate(t, "runs", count, 32) // opens the connections, and has the code compiled that is used often
+		w.rate(t, "runs", count, 32) // opens the connections and warms up the JIT compiler
 		return func() float64 { return max(w.rate(t, "runs", count, 8), w.rate(t, "runs", count, 32)) }
 	}
 	us, them := e.alternate(best(ours, 160), best(theirs, 32))

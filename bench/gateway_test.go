@@ -48,7 +48,7 @@ func measureGateway(t testing.TB, e effort) []row {
 			h.cpuPerCall(t, load) // warm-up
 			sides = append(sides, func() []float64 { return []float64{h.cpuPerCall(t, load)} })
 		}
-		medians := e.inTurns(sides...)
+		medians := e.alternateAll(sides...)
 		few, many, proxy, pooled := medians[0][0], medians[1][0], medians[2][0], medians[3][0]
 		details := fmt.Sprintf("%.0f µs with 5 tools, %.0f µs with 351; proxy %.0f µs, or %.0f µs with a buffer pool", few, many, proxy, pooled)
 		t.Logf("%+v: %s", load, details)
@@ -123,7 +123,7 @@ func (h *hop) cpuPerCall(t testing.TB, load gatewayLoad) float64 {
 	const name = "github__" + calledTool
 	want, before := []byte(`"text":`+resultText(load.size)), h.cpu(t)
 	var calls atomic.Int64
-	together(t, load.callers, load.calls/load.callers, func(ctx context.Context) error {
+	concurrently(t, load.callers, load.calls/load.callers, func(ctx context.Context) error {
 		id := calls.Add(1)
 		got, err := h.send(ctx, http.MethodPost, h.path, http.Header{
 			"Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},

@@ -97,7 +97,7 @@ var githubRole = registerRole("github", func(args []string) error {
 		case json.NewDecoder(r.Body).Decode(&call) != nil:
 			w.WriteHeader(http.StatusBadRequest)
 		default:
-			server.answer(w, call.ID, results[call.Params.Arguments.PerPage])
+			server.respond(w, call.ID, results[call.Params.Arguments.PerPage])
 		}
 	}))
 })

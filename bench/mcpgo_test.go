@@ -12,7 +12,7 @@ import (
 	"github.com/mark3labs/mcp-go/mcp"
 )
 
-// mcpGo is mcp-go's client as a program would use it, as [bare] is go-sdk's.
+// mcpGo is mcp-go's client, set up like [sdkClient].
 type mcpGo struct{ session *mcpclient.Client }
 
 func newMCPGo(t testing.TB, url string) mcpGo {
@@ -39,7 +39,7 @@ func newMCPGo(t testing.TB, url string) mcpGo {
 	return mcpGo{session}
 }
 
-// calls is [house.calls] with this client.
+// calls is like [fixture.calls], but uses this client.
 func (c mcpGo) calls(t testing.TB, callers, each int) []time.Duration {
 	t.Helper()
 	return timed(t, callers, each, func(ctx context.Context) error {

@@ -14,16 +14,16 @@ var _ = registerGroup("memory", func(t testing.TB, _ effort) []row {
 func measureIdle(t testing.TB, count int) row {
 	each := func(kind string) float64 {
 		p := newPeer(t, kind)
-		h := newHouse(t, p)
+		h := newFixture(t, p)
 		h.catalogue(t, target(t, "first", p.origin+"/small"))
-		before := live()
+		before := liveBytes()
 		for _, to := range tenants(t, p.origin+"/small", count) {
 			h.catalogue(t, to)
 		}
-		for p.heard(t, "subscriptions/listen") <= count {
+		for p.received(t, "subscriptions/listen") <= count {
 			time.Sleep(10 * time.Millisecond)
 		}
-		return (live() - before) / float64(count) / 1024
+		return (liveBytes() - before) / float64(count) / 1024
 	}
 	http1, http2 := each(kindStub), each(kindTLS)
 	return atMost(fmt.Sprintf("Memory per idle connection, of %d", count), max(http1, http2), 60, "KB").

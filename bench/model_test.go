@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// modelAt is the base URL of a model that asks for some calls of the tool echo at once, in
-// each turn but the last. It speaks chat completions.
+// modelAt returns the base URL of a chat completions endpoint that requests parallel calls of echo in every
+// turn but the last.
 func modelAt(origin string, turns, calls int) string {
 	return fmt.Sprintf("%s/model/%d/%d", origin, turns, calls)
 }
 
-// modelRequest is what the model reads of a request.
+// modelRequest holds the fields of a request that the model reads.
 type modelRequest struct {
 	Messages []struct{ Role string }
 	Tools    []struct{ Function struct{ Name string } }
@@ -24,7 +24,7 @@ type modelRequest struct {
 	} `json:"stream_options"`
 }
 
-// echo is the name that the tool has with whoever asks: some put the server's before it.
+// echo returns the client's name for the tool. Some clients prefix it with the server's name.
 func (r modelRequest) echo() string {
 	for _, tool := range r.Tools {
 		if strings.HasSuffix(tool.Function.Name, "echo") {
@@ -34,8 +34,8 @@ func (r modelRequest) echo() string {
 	return ""
 }
 
-// answered is how many turns the model has answered.
-func (r modelRequest) answered() int {
+// pastTurns returns the number of earlier model responses.
+func (r modelRequest) pastTurns() int {
 	turns := 0
 	for _, message := range r.Messages {
 		if message.Role == "assistant" {
@@ -47,7 +47,7 @@ func (r modelRequest) answered() int {
 
 const usage = `{"prompt_tokens":100,"completion_tokens":10,"total_tokens":110}`
 
-// generate answers a request to the model, streamed or whole, as it is asked for.
+// generate responds to a model request, streaming if the request specifies it.
 func generate(w http.ResponseWriter, r *http.Request) {
 	var turns, calls int
 	var request modelRequest
@@ -59,24 +59,24 @@ func generate(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	said, reason := `"role":"assistant","content":"done"`, "stop"
-	if turn := request.answered(); turn < turns-1 {
+	message, reason := `"role":"assistant","content":"done"`, "stop"
+	if turn := request.pastTurns(); turn < turns-1 {
 		asked := make([]string, calls)
 		for i := range asked {
 			asked[i] = fmt.Sprintf(`{"index":%d,"id":"call_%d_%d","type":"function","function":{"name":%q,"arguments":"{\"text\":\"hello\"}"}}`,
 				i, turn, i, request.echo())
 		}
-		said, reason = `"role":"assistant","content":null,"tool_calls":[`+strings.Join(asked, ",")+`]`, "tool_calls"
+		message, reason = `"role":"assistant","content":null,"tool_calls":[`+strings.Join(asked, ",")+`]`, "tool_calls"
 	}
 	const begin = `{"id":"answer","created":1,"model":"none","object":"chat.completion`
 	if !request.Stream {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = fmt.Fprintf(w, begin+`","choices":[{"index":0,"message":{%s},"finish_reason":%q}],"usage":%s}`, said, reason, usage)
+		_, _ = fmt.Fprintf(w, begin+`","choices":[{"index":0,"message":{%s},"finish_reason":%q}],"usage":%s}`, message, reason, usage)
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	_, _ = fmt.Fprintf(w, "data: "+begin+`.chunk","choices":[{"index":0,"delta":{%s},"finish_reason":null}]}`+"\n\n"+
-		"data: "+begin+`.chunk","choices":[{"index":0,"delta":{},"finish_reason":%q}]}`+"\n\n", said, reason)
+		"data: "+begin+`.chunk","choices":[{"index":0,"delta":{},"finish_reason":%q}]}`+"\n\n", message, reason)
 	if request.Options.Usage {
 		_, _ = io.WriteString(w, "data: "+begin+`.chunk","choices":[],"usage":`+usage+"}\n\n")
 	}

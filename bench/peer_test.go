@@ -19,14 +19,15 @@ import (
 	"go.uber.org/goleak"
 )
 
-// asPeer has the test binary be a process of another kind, which is its value.
+// asPeer is the environment variable that makes the test binary run as a server. Its value is the kind of
+// server.
 const asPeer = "PSYCH_BENCH_PEER"
 
 // The kinds of servers.
 const (
 	kindStub = "stub"
 	kindTLS  = "stub over HTTP/2"
-	kindFar  = "stub far away"
+	kindSlow = "slow stub"
 )
 
 func TestMain(m *testing.M) {
@@ -44,7 +45,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// servePeer serves until standard input ends, which is when the parent does.
+// servePeer serves until standard input closes, which happens when the parent exits.
 func servePeer(kind string) {
 	server := httptest.NewUnstartedServer(newStub())
 	switch kind {
@@ -52,8 +53,8 @@ func servePeer(kind string) {
 		server.EnableHTTP2 = true
 		server.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}, MinVersion: tls.VersionTLS12}
 		server.StartTLS()
-	case kindFar:
-		server.Config.Handler = newFar()
+	case kindSlow:
+		server.Config.Handler = newSlowStub()
 		server.EnableHTTP2 = true
 		server.StartTLS()
 	default:
@@ -71,13 +72,13 @@ func servePeer(kind string) {
 // peer is a server in a process of its own.
 type peer struct {
 	origin string
-	// line is what it said when it was there, by which other processes know it.
+	// line is the server's startup line, from which other processes can find it.
 	line string
-	// roots believe its certificate; nil without TLS.
+	// roots trusts the server's certificate. It is nil without TLS.
 	roots *x509.CertPool
 }
 
-// newPeer starts a server that ends with the test.
+// newPeer starts a server that stops when the test finishes.
 func newPeer(t testing.TB, kind string) peer {
 	t.Helper()
 	self, err := os.Executable()
@@ -109,7 +110,7 @@ func newPeer(t testing.TB, kind string) peer {
 	return peerOf(t, line)
 }
 
-// peerOf is the server that said a line.
+// peerOf parses a server's startup line.
 func peerOf(t testing.TB, line string) peer {
 	t.Helper()
 	origin, certificate, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -129,17 +130,17 @@ func peerOf(t testing.TB, line string) peer {
 	return p
 }
 
-// client is a client of the server that keeps no connections.
+// client returns an HTTP client for the server, without keep-alive.
 func (p peer) client() *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: p.roots, MinVersion: tls.VersionTLS12},
 	}}
 }
 
-// heard is how many requests of a method a stub has had.
-func (p peer) heard(t testing.TB, method string) int {
+// received returns how many requests with a method the stub has received.
+func (p peer) received(t testing.TB, method string) int {
 	t.Helper()
-	response, err := p.client().Get(p.origin + "/heard")
+	response, err := p.client().Get(p.origin + "/received")
 	if err != nil {
 		t.Fatal(err)
 	}

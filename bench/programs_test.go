@@ -16,22 +16,22 @@ import (
 
 const python = "/usr/bin/python3"
 
-// callsOfAProgram is how many calls are made in both ways.
-const callsOfAProgram = 40
+// lookupCalls is the number of calls, both with and without a program.
+const lookupCalls = 40
 
 func TestProgram_SavesPromptBytes(t *testing.T) {
 	inOne, turns := promptBytes(t, true)
 	oneByOne, each := promptBytes(t, false)
-	if turns != 2 || each != callsOfAProgram+1 {
-		t.Errorf("%d turns with a program and %d without, want 2 and %d", turns, each, callsOfAProgram+1)
+	if turns != 2 || each != lookupCalls+1 {
+		t.Errorf("%d turns with a program and %d without, want 2 and %d", turns, each, lookupCalls+1)
 	}
 	if inOne > oneByOne/10 {
 		t.Errorf("%.0f bytes with a program and %.0f without, want at most a tenth", inOne, oneByOne)
 	}
 }
 
-// promptBytes is the bytes of all requests to the model of a Run that makes the calls, and
-// how many requests there were.
+// promptBytes executes a Run that makes the calls, and returns the total size and number of its model
+// requests.
 func promptBytes(t testing.TB, program bool) (bytes float64, turns int) {
 	t.Helper()
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{
@@ -52,9 +52,9 @@ func promptBytes(t testing.TB, program bool) (bytes float64, turns int) {
 		switch {
 		case program && made == 0:
 			arguments, _ := json.Marshal(map[string]string{"code": fmt.Sprintf(
-				"prices = [await shop__lookup(sku=n) for n in range(%d)]\nlen(prices)", callsOfAProgram)})
+				"prices = [await shop__lookup(sku=n) for n in range(%d)]\nlen(prices)", lookupCalls)})
 			return mcptest.Ask(mcptest.ModelCall{ID: "p", Name: "run_code", Arguments: string(arguments)})
-		case !program && made < callsOfAProgram:
+		case !program && made < lookupCalls:
 			return mcptest.Ask(mcptest.ModelCall{ID: fmt.Sprint("call_", made), Name: "shop__lookup", Arguments: fmt.Sprintf(`{"sku":%d}`, made)})
 		default:
 			return mcptest.Say("done")
@@ -84,7 +84,7 @@ func promptBytes(t testing.TB, program bool) (bytes float64, turns int) {
 			turns++
 		}
 	}
-	if called := len(server.Requests("tools/call")); called != callsOfAProgram {
+	if called := len(server.Requests("tools/call")); called != lookupCalls {
 		t.Fatalf("%d calls were made", called)
 	}
 	return bytes, turns

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// effort is how much is measured.
+// effort sets the size of the measurements.
 type effort struct {
-	// rounds take turns between the two sides.
+	// rounds is how often each side is measured.
 	rounds int
-	// calls is how many a side makes in a round, all callers together.
+	// calls is the total number of calls that one side makes in a round.
 	calls int
 }
 
@@ -25,15 +25,15 @@ func median[T time.Duration | float64 | int64](values []T) T {
 	return sorted[len(sorted)/2]
 }
 
-// alternate measures two sides in turns, each after a collection of all garbage, and
-// returns the medians. The side that begins changes from round to round.
+// alternate measures two sides alternately, each after a garbage collection, and returns the medians. The side
+// that goes first changes each round.
 func (e effort) alternate(ours, theirs func() float64) (us, them float64) {
-	medians := e.inTurns(func() []float64 { return []float64{ours()} }, func() []float64 { return []float64{theirs()} })
+	medians := e.alternateAll(func() []float64 { return []float64{ours()} }, func() []float64 { return []float64{theirs()} })
 	return medians[0][0], medians[1][0]
 }
 
-// inTurns is [effort.alternate] for any number of sides, each with several figures.
-func (e effort) inTurns(sides ...func() []float64) (medians [][]float64) {
+// alternateAll is [effort.alternate] for any number of sides, each with several figures.
+func (e effort) alternateAll(sides ...func() []float64) (medians [][]float64) {
 	measured := make([][][]float64, len(sides)) // by side, figure and round
 	for round := range e.rounds {
 		for i := range sides {
@@ -56,9 +56,9 @@ func (e effort) inTurns(sides ...func() []float64) (medians [][]float64) {
 	return medians
 }
 
-// live is the heap and the stacks in use after a collection, in bytes.
-func live() float64 {
-	for range 5 { // each frees what the one before finalized, and halves the stacks that are not needed
+// liveBytes returns the size of the heap and stacks in use after garbage collection.
+func liveBytes() float64 {
+	for range 5 { // each cycle frees what the previous one finalized, and halves oversized stacks
 		runtime.GC()
 	}
 	debug.FreeOSMemory()

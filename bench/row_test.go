@@ -14,23 +14,23 @@ type row struct {
 	measure string
 	value   float64
 	unit    string
-	bound   string
-	holds   bool
-	// detail is what the value was made from.
+	target  string
+	met     bool
+	// detail holds the figures behind the value.
 	detail string
 }
 
 func atMost(measure string, value, bound float64, unit string) row {
 	return row{
-		measure: measure, value: value, unit: unit, bound: "at most " + number(bound) + " " + unit,
-		holds: value <= bound,
+		measure: measure, value: value, unit: unit, target: "at most " + number(bound) + " " + unit,
+		met: value <= bound,
 	}
 }
 
 func atLeast(measure string, value, bound float64, unit string) row {
 	return row{
-		measure: measure, value: value, unit: unit, bound: "at least " + number(bound) + " " + unit,
-		holds: value >= bound,
+		measure: measure, value: value, unit: unit, target: "at least " + number(bound) + " " + unit,
+		met: value >= bound,
 	}
 }
 
@@ -39,16 +39,16 @@ func (r row) with(format string, args ...any) row {
 	return r
 }
 
-// String is the row as Markdown.
+// String formats the row as Markdown.
 func (r row) String() string {
 	verdict := "yes"
-	if !r.holds {
+	if !r.met {
 		verdict = "**no**"
 	}
-	return fmt.Sprintf("| %s | %s %s | %s | %s | %s |", r.measure, number(r.value), r.unit, r.bound, verdict, r.detail)
+	return fmt.Sprintf("| %s | %s %s | %s | %s | %s |", r.measure, number(r.value), r.unit, r.target, verdict, r.detail)
 }
 
-// number is a number with two significant places behind the point where it is small.
+// number formats a value with up to two decimals, or none from 100 up.
 func number(value float64) string {
 	if math.Abs(value) >= 100 {
 		return strconv.FormatFloat(value, 'f', 0, 64)

@@ -77,7 +77,7 @@ func measureQueries(t testing.TB, e effort, server *postgrestest.Server) []row {
 			}))
 		}
 	}
-	medians := e.inTurns(side(sized(600, 20_000)), side(sized(800, 1_000_000)))
+	medians := e.alternateAll(side(sized(600, 20_000)), side(sized(800, 1_000_000)))
 	few, many, get, worst := medians[0], medians[1], len(lists), 0
 	for i := range lists {
 		if many[i]/few[i] > many[worst]/few[worst] {

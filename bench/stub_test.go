@@ -9,20 +9,19 @@ import (
 	"sync"
 )
 
-// stub is just enough of an MCP server of revision 2026-07-28 for its own cost to
-// be small beside a client's. Its path says what it lists: /small, or /public and
-// /private with a catalogue of 2 MB. At /sessions it is one of revision 2025-11-25, with
-// sessions, that lists what /small does.
+// stub is a minimal MCP server of revision 2026-07-28, cheap compared with a client. The path selects the
+// tools: /small has one, and /public and /private have a 2 MB catalogue. /sessions is like /small, but uses
+// revision 2025-11-25 with sessions.
 type stub struct {
-	mu    sync.Mutex
-	heard map[string]int // requests by method, "" for all
-	lists map[string]string
+	mu       sync.Mutex
+	received map[string]int // requests by method, "" for all
+	lists    map[string]string
 }
 
 func newStub() *stub {
 	small := `{"name":"echo","inputSchema":{"type":"object"},"annotations":{"readOnlyHint":true}}`
 	large := small + catalogue(largeCatalogue-1)
-	return &stub{heard: map[string]int{}, lists: map[string]string{
+	return &stub{received: map[string]int{}, lists: map[string]string{
 		"/small": listOf(small, "private"), "/public": listOf(large, "public"), "/private": listOf(large, "private"),
 		withSessions: listOf(small, "private"),
 	}}
@@ -38,8 +37,7 @@ func listOf(tools, scope string) string {
 	return `{"resultType":"complete","ttlMs":3600000,"cacheScope":"` + scope + `","tools":[` + tools + `]}`
 }
 
-// catalogue is n tools as they are generated from a description of an API, with
-// schemas of some 6 kB each.
+// catalogue returns n tools like those generated from an API description, with schemas of about 6 kB each.
 func catalogue(n int) string {
 	var out strings.Builder
 	for i := range n {
@@ -56,12 +54,12 @@ func catalogue(n int) string {
 	return out.String()
 }
 
-// ServeHTTP implements [http.Handler]. GET /heard tells what was asked so far.
+// ServeHTTP implements [http.Handler]. GET /received returns the request counts.
 func (s *stub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == "/heard" {
+	if r.URL.Path == "/received" {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		_ = json.NewEncoder(w).Encode(s.heard)
+		_ = json.NewEncoder(w).Encode(s.received)
 		return
 	}
 	if strings.HasPrefix(r.URL.Path, "/model/") {
@@ -69,7 +67,7 @@ func (s *stub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method != http.MethodPost {
-		w.WriteHeader(http.StatusMethodNotAllowed) // it has no stream beside its answers
+		w.WriteHeader(http.StatusMethodNotAllowed) // it has no standalone stream
 		return
 	}
 	var request struct {
@@ -81,8 +79,8 @@ func (s *stub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.mu.Lock()
-	s.heard[request.Method]++
-	s.heard[""]++
+	s.received[request.Method]++
+	s.received[""]++
 	s.mu.Unlock()
 	if r.URL.Path == withSessions && request.Method == "server/discover" {
 		http.Error(w, "no such method", http.StatusNotFound)
@@ -91,15 +89,15 @@ func (s *stub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch request.Method {
 	case "initialize":
 		w.Header().Set("Mcp-Session-Id", "session")
-		s.answer(w, request.ID, `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"stub","version":"1"}}`)
+		s.respond(w, request.ID, `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"stub","version":"1"}}`)
 	case "notifications/initialized":
 		w.WriteHeader(http.StatusAccepted)
 	case "server/discover":
-		s.answer(w, request.ID, `{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{"listChanged":true}}}`)
+		s.respond(w, request.ID, `{"resultType":"complete","supportedVersions":["2026-07-28"],"capabilities":{"tools":{"listChanged":true}}}`)
 	case "tools/list":
-		s.answer(w, request.ID, s.lists[r.URL.Path])
+		s.respond(w, request.ID, s.lists[r.URL.Path])
 	case "tools/call":
-		s.answer(w, request.ID, `{"resultType":"complete","content":[{"type":"text","text":"ok"}]}`)
+		s.respond(w, request.ID, `{"resultType":"complete","content":[{"type":"text","text":"ok"}]}`)
 	case "subscriptions/listen":
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = fmt.Fprintf(w, `data: {"jsonrpc":"2.0","method":"notifications/subscriptions/acknowledged","params":{"_meta":`+
@@ -111,7 +109,7 @@ func (s *stub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *stub) answer(w http.ResponseWriter, id json.RawMessage, result string) {
+func (s *stub) respond(w http.ResponseWriter, id json.RawMessage, result string) {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = io.WriteString(w, `{"jsonrpc":"2.0","id":`+string(id)+`,"result":`+result+`}`)
 }

@@ -14,28 +14,27 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// asking is a model that asks for a call of one tool in each turn but the last.
-type asking struct {
+// callingModel requests one tool call in every turn but the last.
+type callingModel struct {
 	turns           int
 	tool, arguments string
 }
 
 // Generate implements [model.Port].
-func (a asking) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (a callingModel) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	if len(request.Messages) >= 2*a.turns-1 {
 		return model.Response{Text: "done"}, nil
 	}
 	return model.Response{ToolCalls: []model.ToolCall{{ID: fmt.Sprint(len(request.Messages)), Name: a.tool, Arguments: a.arguments}}}, nil
 }
 
-// runs is a runtime that starts the same Run again and again.
+// runs is a runtime and the Spec that it runs repeatedly.
 type runs struct {
 	runtime *psych.Runtime
 	version spec.Version
 }
 
-// newRunsOf makes a runtime of options for Runs of a Spec, which may name the host tool
-// "tick".
+// newRunsOf creates a runtime for a Spec, which may use the host tool "tick".
 func newRunsOf(t testing.TB, definition spec.Spec, options psych.Options) runs {
 	t.Helper()
 	options.MCP, options.Egress = &psych.MCP{}, loopback
@@ -62,8 +61,7 @@ func TestFirstRequest_IsSmallWithDeferredTools(t *testing.T) {
 	}
 }
 
-// firstRequest is how many bytes the first turn's request to the model has, with
-// empty instructions and an input of 10 characters.
+// firstRequest returns the size of the first model request, with empty instructions and a 10-character input.
 func firstRequest(t testing.TB, url string, preload bool) int64 {
 	t.Helper()
 	endpoint := mcptest.NewModel(t, mcptest.Say("done"))

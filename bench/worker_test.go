@@ -11,17 +11,16 @@ import (
 	"time"
 )
 
-// worker is a program in a process of its own that runs agents. It says "ready", and takes
-// orders on standard input, a line each, such as "runs 100 8" for a hundred Runs of which
-// eight are under way at once. It answers each with "done".
+// worker is a child process that runs agents. It prints "ready" and then reads one command per line. "runs 100
+// 8" executes 100 Runs, 8 at a time, and prints "done".
 type worker struct {
 	name   string
 	pid    int
-	orders io.Writer
-	said   *bufio.Reader
+	stdin  io.Writer
+	stdout *bufio.Reader
 }
 
-// newWorker starts a worker that ends with the test, or when its standard input does.
+// newWorker starts a worker that exits when the test finishes or its standard input closes.
 func newWorker(t testing.TB, name string, command *exec.Cmd) *worker {
 	t.Helper()
 	command.Stderr = os.Stderr
@@ -37,7 +36,7 @@ func newWorker(t testing.TB, name string, command *exec.Cmd) *worker {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = command.Process.Kill() // it may have ended, and has nothing to lose
+		_ = command.Process.Kill() // it may have exited
 		_ = command.Wait()
 	})
 	w := &worker{name, command.Process.Pid, stdin, bufio.NewReader(stdout)}
@@ -47,17 +46,17 @@ func newWorker(t testing.TB, name string, command *exec.Cmd) *worker {
 
 func (w *worker) await(t testing.TB, word string) {
 	t.Helper()
-	line, err := w.said.ReadString('\n')
+	line, err := w.stdout.ReadString('\n')
 	if err != nil || strings.TrimSpace(line) != word {
-		t.Fatalf("%s says %q (%v) and not %q", w.name, line, err, word)
+		t.Fatalf("%s printed %q (%v), want %q", w.name, line, err, word)
 	}
 }
 
-// rate has something done so many times, and returns how often that is in a second.
-func (w *worker) rate(t testing.TB, what string, count, atOnce int) float64 {
+// rate sends a command and returns the operations per second.
+func (w *worker) rate(t testing.TB, what string, count, concurrency int) float64 {
 	t.Helper()
 	began := time.Now()
-	if _, err := fmt.Fprintln(w.orders, what, count, atOnce); err != nil {
+	if _, err := fmt.Fprintln(w.stdin, what, count, concurrency); err != nil {
 		t.Fatalf("cannot send a command to %s: %v", w.name, err)
 	}
 	w.await(t, "done")

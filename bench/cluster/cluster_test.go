@@ -24,7 +24,7 @@ import (
 
 var measuring = flag.Bool("table", false, "measure in full and update docs/performance.md")
 
-// effort is how much is measured.
+// effort sets the size of the measurements.
 type effort struct {
 	rounds, times, turns int
 	// kills is how many nodes are killed.
@@ -37,8 +37,7 @@ var (
 	full  = effort{rounds: 7, times: 40, turns: 20, kills: 3, lease: 9 * time.Second}
 )
 
-// TestCluster measures everything, shortly, or with -table in full. No figure of time is
-// asserted.
+// TestCluster runs every measurement on small inputs, or in full with -table. It never asserts timings.
 func TestCluster(t *testing.T) {
 	e := short
 	if *measuring {
@@ -46,8 +45,8 @@ func TestCluster(t *testing.T) {
 	}
 	program := testenv.SelfWithoutRace(t)
 	var rows []string
-	t.Run("remote call", func(t *testing.T) { rows = append(rows, measureRemote(t, newHouse(t, program, e), e)) })
-	t.Run("killed node", func(t *testing.T) { rows = append(rows, measureKills(t, newHouse(t, program, e), e)) })
+	t.Run("remote call", func(t *testing.T) { rows = append(rows, measureRemote(t, newFixture(t, program, e), e)) })
+	t.Run("killed node", func(t *testing.T) { rows = append(rows, measureKills(t, newFixture(t, program, e), e)) })
 	t.Log("\n" + strings.Join(rows, "\n"))
 	if *measuring && !t.Failed() {
 		if err := page.Update("../../docs/performance.md", "cluster", rows); err != nil {
@@ -56,8 +55,8 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// house is what nodes need.
-type house struct {
+// fixture holds what the nodes share.
+type fixture struct {
 	t                         *testing.T
 	program, database, server string
 	ca                        *linktest.CA
@@ -65,28 +64,28 @@ type house struct {
 	nodes                     int
 }
 
-func newHouse(t *testing.T, program string, e effort) *house {
+func newFixture(t *testing.T, program string, e effort) *fixture {
 	t.Helper()
 	tool := mcptest.Tool{Name: "echo", Annotations: `{"readOnlyHint":true}`}
-	h := &house{
+	h := &fixture{
 		t: t, program: program, ca: linktest.NewCA(t), lease: e.lease, database: postgrestest.Start(t).Database(),
 		server: mcptest.NewServer(t, mcptest.Modern(), mcptest.WithoutListChanged(), mcptest.Cache(time.Hour, "public"), mcptest.Tools(tool)).URL(),
 	}
 	return h
 }
 
-// process is a node's.
+// process is a running node.
 type process struct {
 	t       *testing.T
 	name    string
 	command *exec.Cmd
-	orders  io.WriteCloser
-	answers *bufio.Scanner
-	told    sync.Mutex
+	stdin   io.WriteCloser
+	stdout  *bufio.Scanner
+	mu      sync.Mutex
 }
 
-// node starts a node, on an address of loopback of its own.
-func (h *house) node() *process {
+// node starts a node on its own loopback address.
+func (h *fixture) node() *process {
 	h.nodes++
 	given := settings{
 		Name: fmt.Sprintf("n%d", h.nodes), Listen: testenv.ReservePort(h.t, fmt.Sprintf("127.0.0.%d", 10+h.nodes)).String(),
@@ -98,9 +97,9 @@ func (h *house) node() *process {
 }
 
 // alone starts a process without a cluster.
-func (h *house) alone() *process { return h.start(settings{Database: h.database, Server: h.server}) }
+func (h *fixture) alone() *process { return h.start(settings{Database: h.database, Server: h.server}) }
 
-func (h *house) start(given settings) *process {
+func (h *fixture) start(given settings) *process {
 	h.t.Helper()
 	text, err := json.Marshal(given)
 	if err != nil {
@@ -110,15 +109,15 @@ func (h *house) start(given settings) *process {
 	p.command.Env = append(os.Environ(), asNode+"="+string(text))
 	p.command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	p.command.Stderr = os.Stderr
-	if p.orders, err = p.command.StdinPipe(); err != nil {
+	if p.stdin, err = p.command.StdinPipe(); err != nil {
 		h.t.Fatal(err)
 	}
 	printed, err := p.command.StdoutPipe()
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	p.answers = bufio.NewScanner(printed)
-	p.answers.Buffer(nil, 64<<20)
+	p.stdout = bufio.NewScanner(printed)
+	p.stdout.Buffer(nil, 64<<20)
 	if err := p.command.Start(); err != nil {
 		h.t.Fatal(err)
 	}
@@ -132,42 +131,42 @@ func (p *process) kill() {
 	_ = p.command.Wait()
 }
 
-func (p *process) read() answer {
+func (p *process) read() response {
 	p.t.Helper()
-	var done answer
-	if !p.answers.Scan() {
-		p.t.Fatalf("the node %s is gone", p.name)
+	var done response
+	if !p.stdout.Scan() {
+		p.t.Fatalf("the node %s has exited", p.name)
 	}
-	if err := json.Unmarshal(p.answers.Bytes(), &done); err != nil {
-		p.t.Fatalf("%v: %s", err, p.answers.Text())
+	if err := json.Unmarshal(p.stdout.Bytes(), &done); err != nil {
+		p.t.Fatalf("%v: %s", err, p.stdout.Text())
 	}
 	return done
 }
 
-// do has a node do something; none of it may fail.
-func (p *process) do(told order) answer {
+// do sends a command to the node and fails the test if any operation fails.
+func (p *process) do(req request) response {
 	p.t.Helper()
-	p.told.Lock()
-	defer p.told.Unlock()
-	text, err := json.Marshal(told)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	text, err := json.Marshal(req)
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	if _, err := p.orders.Write(append(text, '\n')); err != nil {
+	if _, err := p.stdin.Write(append(text, '\n')); err != nil {
 		p.t.Fatal(err)
 	}
 	done := p.read()
 	if done.Error != "" || done.Failed > 0 {
-		p.t.Errorf("%s: %s: %d failed: %s", p.name, told.Do, done.Failed, done.Error)
+		p.t.Errorf("%s: %s: %d failed: %s", p.name, req.Do, done.Failed, done.Error)
 	}
 	return done
 }
 
-// owned is the numbers of the tenants whose connections a node owns.
+// owned returns the numbers of the tenants whose connections the node owns.
 func (p *process) owned() map[int]bool {
 	p.t.Helper()
 	mine := map[int]bool{}
-	for _, about := range p.do(order{Do: "owned"}).Owned {
+	for _, about := range p.do(request{Do: "owned"}).Owned {
 		var tenant int
 		if _, err := fmt.Sscanf(about, "t%d/", &tenant); err != nil {
 			p.t.Fatalf("%v: %s", err, about)

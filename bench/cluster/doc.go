@@ -1,8 +1,7 @@
 // Package cluster measures cluster overhead against the same work on the owning node or in
 // a single process, in alternating rounds.
 //
-// The nodes are processes of this package's own test program, on addresses of loopback,
-// over a PostgreSQL that is started for them; the tool server is a third process's.
-// "make bench-cluster" measures in full and updates docs/performance.md; as a part of
-// the tests the same is done shortly, to see that it can.
+// Each node is a process of this package's test binary on its own loopback address. The nodes share a
+// PostgreSQL server, and the tool server runs in another process. "make bench-cluster" measures in full and
+// updates docs/performance.md; the tests run the same code on small inputs.
 package cluster

@@ -12,16 +12,16 @@ func median[N int | int64 | float64 | time.Duration](all []N) N {
 	return all[len(all)/2]
 }
 
-// some is how many tenants a measure needs so that each node owns one.
-const some = 24
+// tenantCount is large enough for each node to own at least one tenant's connection.
+const tenantCount = 24
 
-// measureRemote compares turns with one call on a connection of the own node, on one of
-// another, and in a process without a cluster.
-func measureRemote(t *testing.T, h *house, e effort) string {
+// measureRemote compares one-call turns on a local connection, on another node's connection, and without a
+// cluster.
+func measureRemote(t *testing.T, h *fixture, e effort) string {
 	alone := h.alone()
 	near, far := h.node(), h.node()
 	for _, one := range []*process{alone, near} {
-		one.do(order{Do: "ask", To: some, Callers: 8, Times: some})
+		one.do(request{Do: "list", To: tenantCount, Callers: 8, Times: tenantCount})
 	}
 	mine, others := near.owned(), far.owned()
 	own, remote := slices.Collect(keys(mine))[0], slices.Collect(keys(others))[0]
@@ -33,7 +33,7 @@ func measureRemote(t *testing.T, h *house, e effort) string {
 			by     *process
 			tenant int
 		}{{"alone", alone, own}, {"own", near, own}, {"remote", near, remote}} {
-			about := order{Do: "turns", From: one.tenant, To: one.tenant + 1, Turns: e.turns, Callers: 1, Times: e.times}
+			about := request{Do: "turns", From: one.tenant, To: one.tenant + 1, Turns: e.turns, Callers: 1, Times: e.times}
 			done := one.by.do(about)
 			took[one.name] = append(took[one.name], median(done.Took))
 			about.Callers, about.Times = 64, 4*e.times
@@ -58,28 +58,28 @@ func keys(of map[int]bool) func(yield func(int) bool) {
 	}
 }
 
-// measureKills kills a node again and again, and asks for all that it owned at once.
-func measureKills(t *testing.T, h *house, e effort) string {
+// measureKills repeatedly kills a node and then requests all of its connections concurrently.
+func measureKills(t *testing.T, h *fixture, e effort) string {
 	stays := h.node()
 	h.node()
 	var waits []time.Duration
 	for range e.kills {
 		dies := h.node()
-		dies.do(order{Do: "ask", To: some, Callers: 8, Times: some})
+		dies.do(request{Do: "list", To: tenantCount, Callers: 8, Times: tenantCount})
 		lost := slices.Collect(keys(dies.owned()))
 		dies.kill()
-		waits = append(waits, slices.Max(asked(stays, lost)))
+		waits = append(waits, slices.Max(listLatencies(stays, lost)))
 	}
 	return fmt.Sprintf("| Recovery of a killed node's connections | %.2f s | none |  | lease %s; worst of %d kills %.2f s |",
 		median(waits).Seconds(), h.lease, e.kills, slices.Max(waits).Seconds())
 }
 
-// asked is how long a node waits for tenants, all at once.
-func asked(by *process, tenants []int) []time.Duration {
+// listLatencies lists the tenants' tools concurrently on a node, and returns the latencies.
+func listLatencies(by *process, tenants []int) []time.Duration {
 	if len(tenants) == 0 {
 		return []time.Duration{0}
 	}
-	// One order for the whole range: what is not lost answers at once.
+	// One command covers the whole range; unaffected tenants respond immediately.
 	first, last := slices.Min(tenants), slices.Max(tenants)
-	return by.do(order{Do: "ask", From: first, To: last + 1, Callers: last - first + 1, Times: last - first + 1}).Took
+	return by.do(request{Do: "list", From: first, To: last + 1, Callers: last - first + 1, Times: last - first + 1}).Took
 }

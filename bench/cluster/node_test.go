@@ -25,10 +25,10 @@ import (
 	tokens "github.com/psych-systems/psych-go/tokenstore/postgres"
 )
 
-// asNode is the variable that makes the test program a node: its settings in JSON.
+// asNode is the environment variable that makes the test binary run as a node. It holds the settings as JSON.
 const asNode = "PSYCH_BENCH_NODE"
 
-// settings are a node's; without a name it is a process of its own.
+// settings configures a node. Without a Name, the process runs standalone.
 type settings struct {
 	Name, Listen, Database, Server string
 	TLS                            mutualtls.Files
@@ -37,7 +37,7 @@ type settings struct {
 
 func TestMain(m *testing.M) {
 	if text := os.Getenv(asNode); text != "" {
-		if err := beNode(text); err != nil {
+		if err := runNode(text); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -46,20 +46,20 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// order is what a node is told to do, a line of JSON each.
-type order struct {
+// request is a command for a node, sent as one line of JSON.
+type request struct {
 	Do string
-	// From and To are the tenants that it is about, To not included.
+	// From and To are the range of tenants, excluding To.
 	From, To int
-	// Turns is how many turns with one call each Run has, Callers how many Runs or
-	// questions are under way at once, and Times how many are asked for in all.
+	// Turns is the number of one-call turns per Run. Callers is the number of concurrent Runs or listings, and
+	// Times their total.
 	Turns, Callers, Times int
 }
 
-// answer is what came of an order.
-type answer struct {
+// response is the result of a request.
+type response struct {
 	Error string `json:",omitempty"`
-	// Took is all times that were measured, sorted.
+	// Took holds the measured durations, sorted.
 	Took []time.Duration `json:",omitempty"`
 	// Owned is the tenants whose connections the node owns.
 	Owned  []string      `json:",omitempty"`
@@ -67,13 +67,13 @@ type answer struct {
 	Failed int           `json:",omitempty"`
 }
 
-// worker is a node at work.
+// worker executes requests in a node's process.
 type worker struct {
 	*psych.Runtime
 	settings settings
 }
 
-func beNode(text string) error {
+func runNode(text string) error {
 	var given settings
 	if err := json.Unmarshal([]byte(text), &given); err != nil {
 		return err
@@ -83,12 +83,12 @@ func beNode(text string) error {
 	if err != nil {
 		return err
 	}
-	kept, err := tokens.Open(ctx, given.Database)
+	tokenStore, err := tokens.Open(ctx, given.Database)
 	if err != nil {
 		return err
 	}
 	options := psych.Options{
-		Store: records, Model: psych.UseModel(caller{}), MCP: &psych.MCP{TokenStore: kept, MaxConnections: 100_000},
+		Store: records, Model: psych.UseModel(caller{}), MCP: &psych.MCP{TokenStore: tokenStore, MaxConnections: 100_000},
 		Egress:    egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, AllowHTTP: true},
 		Approvals: approval.Rules{Selectors: []string{}},
 	}
@@ -106,11 +106,11 @@ func beNode(text string) error {
 	w := worker{made, given}
 	fmt.Println(`{}`)
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		var told order
-		if err := json.Unmarshal(lines.Bytes(), &told); err != nil {
+		var req request
+		if err := json.Unmarshal(lines.Bytes(), &req); err != nil {
 			return err
 		}
-		done, err := w.do(ctx, told)
+		done, err := w.do(ctx, req)
 		if err != nil {
 			done.Error = err.Error()
 		}
@@ -120,16 +120,16 @@ func beNode(text string) error {
 	return nil
 }
 
-func (w worker) do(ctx context.Context, told order) (answer, error) {
-	switch told.Do {
-	case "ask":
-		return w.ask(ctx, told)
+func (w worker) do(ctx context.Context, req request) (response, error) {
+	switch req.Do {
+	case "list":
+		return w.list(ctx, req)
 	case "turns":
-		return w.turns(ctx, told)
+		return w.turns(ctx, req)
 	case "owned":
 		return w.owned(ctx)
 	default:
-		return answer{}, fmt.Errorf("there is no order %q", told.Do)
+		return response{}, fmt.Errorf("unknown command %q", req.Do)
 	}
 }
 
@@ -141,25 +141,24 @@ func (w worker) version() (spec.Version, error) {
 	return spec.Parse("bench.yaml", []byte("name: bench\nmodel: {model: none}\nmcp_servers: [{name: s, url: '"+w.settings.Server+"'}]\nlimits: {max_turns: 1000}\n"))
 }
 
-// each does work Times times with Callers at once, each time for the next tenant, and
-// tells how long each took.
-func each(told order, work func(tenant int) error) answer {
+// each calls work Times times from Callers goroutines, cycling through the tenants, and reports each duration.
+func each(req request, work func(tenant int) error) response {
 	var mu sync.Mutex
-	var done answer
+	var done response
 	next, began := 0, time.Now()
 	var working sync.WaitGroup
-	for range told.Callers {
+	for range req.Callers {
 		working.Go(func() {
 			for {
 				mu.Lock()
 				count := next
 				next++
 				mu.Unlock()
-				if count >= told.Times {
+				if count >= req.Times {
 					return
 				}
 				started := time.Now()
-				err := work(told.From + count%(told.To-told.From))
+				err := work(req.From + count%(req.To-req.From))
 				took := time.Since(started)
 				mu.Lock()
 				if err != nil {
@@ -177,13 +176,13 @@ func each(told order, work func(tenant int) error) answer {
 	return done
 }
 
-// ask asks the connections of tenants for their tools.
-func (w worker) ask(ctx context.Context, told order) (answer, error) {
+// list lists the tools of each tenant.
+func (w worker) list(ctx context.Context, req request) (response, error) {
 	version, err := w.version()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	return each(told, func(tenant int) error {
+	return each(req, func(tenant int) error {
 		tools, err := w.Tools(ctx, scopeOf(tenant), version)
 		if err == nil && (len(tools.Tools) == 0 || !tools.Tools[0].Callable) {
 			err = fmt.Errorf("the tools of the tenant %d are %+v", tenant, tools)
@@ -192,15 +191,14 @@ func (w worker) ask(ctx context.Context, told order) (answer, error) {
 	}), nil
 }
 
-// turns has Runs of tenants make calls one after the other; what is told is the time of
-// one turn.
-func (w worker) turns(ctx context.Context, told order) (answer, error) {
+// turns executes Runs that make sequential calls, and reports the duration per turn.
+func (w worker) turns(ctx context.Context, req request) (response, error) {
 	version, err := w.version()
 	if err != nil {
-		return answer{}, err
+		return response{}, err
 	}
-	done := each(told, func(tenant int) error {
-		run, err := w.Start(ctx, scopeOf(tenant), version, fmt.Sprint(told.Turns))
+	done := each(req, func(tenant int) error {
+		run, err := w.Start(ctx, scopeOf(tenant), version, fmt.Sprint(req.Turns))
 		if err != nil {
 			return err
 		}
@@ -211,16 +209,16 @@ func (w worker) turns(ctx context.Context, told order) (answer, error) {
 		return err
 	})
 	for i := range done.Took {
-		done.Took[i] /= time.Duration(told.Turns)
+		done.Took[i] /= time.Duration(req.Turns)
 	}
 	return done, nil
 }
 
-// owned is the connections that the node owns.
-func (w worker) owned(ctx context.Context) (answer, error) {
-	told, err := w.Cluster(ctx)
-	var done answer
-	for _, node := range told.Nodes {
+// owned reports the connections that the node owns.
+func (w worker) owned(ctx context.Context) (response, error) {
+	status, err := w.Cluster(ctx)
+	var done response
+	for _, node := range status.Nodes {
 		for _, seat := range node.Owned {
 			done.Owned = append(done.Owned, seat.About)
 		}
@@ -228,7 +226,7 @@ func (w worker) owned(ctx context.Context) (answer, error) {
 	return done, err
 }
 
-// caller is a model that calls the tool as often as the input says.
+// caller is a model that calls the tool as many times as the input specifies.
 type caller struct{}
 
 // Generate implements [model.Port].

@@ -1,7 +1,6 @@
-// Command embedding is the least program that embeds the runtime and runs agents: it
-// says "ready", takes orders on standard input, a line each, such as "runs 100 8" for a
-// hundred Runs of which eight are under way at once, and answers each with "done". Of a
-// Run that has ended it keeps nothing. It is built and measured by the tests above it.
+// Command embedding is a minimal program that embeds the runtime, for the benchmarks to measure. It prints
+// "ready" and then reads one command per line. "runs 100 8" executes 100 Runs, 8 at a time, and prints "done".
+// It retains no finished Run.
 package main
 
 import (
@@ -28,7 +27,7 @@ func main() {
 	}
 }
 
-// serve runs agents whose model is at an endpoint and whose tools are a server's.
+// serve runs agents with the given model endpoint and MCP server.
 func serve(endpoint, server string) error {
 	runtime, err := psych.New(psych.Options{
 		Model: psych.OpenAI(endpoint, nil), MCP: &psych.MCP{}, Store: memory.New(1),
@@ -44,13 +43,13 @@ func serve(endpoint, server string) error {
 		return err
 	}
 	fmt.Println("ready")
-	orders := bufio.NewScanner(os.Stdin)
-	for orders.Scan() {
-		var count, atOnce int
-		if _, err := fmt.Sscanf(orders.Text(), "runs %d %d", &count, &atOnce); err != nil {
+	commands := bufio.NewScanner(os.Stdin)
+	for commands.Scan() {
+		var count, concurrency int
+		if _, err := fmt.Sscanf(commands.Text(), "runs %d %d", &count, &concurrency); err != nil {
 			return err
 		}
-		if err := runs(runtime, version, count, atOnce); err != nil {
+		if err := runs(runtime, version, count, concurrency); err != nil {
 			return err
 		}
 		fmt.Println("done")
@@ -58,12 +57,12 @@ func serve(endpoint, server string) error {
 	return runtime.Close(context.Background())
 }
 
-func runs(runtime *psych.Runtime, version spec.Version, count, atOnce int) error {
-	var begun atomic.Int64
+func runs(runtime *psych.Runtime, version spec.Version, count, concurrency int) error {
+	var started atomic.Int64
 	group, ctx := errgroup.WithContext(context.Background())
-	for range atOnce {
+	for range concurrency {
 		group.Go(func() error {
-			for begun.Add(1) <= int64(count) {
+			for started.Add(1) <= int64(count) {
 				run, err := runtime.Start(ctx, messages.Scope{Tenant: "acme"}, version, "go")
 				if err != nil {
 					return err

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// bare is go-sdk's client as a program would use it: one session that listed its
-// tools, over as many kept connections as there are callers.
-type bare struct{ session *mcp.ClientSession }
+// sdkClient is go-sdk's client in typical use: one session that has listed its tools, with a keep-alive
+// connection for each caller.
+type sdkClient struct{ session *mcp.ClientSession }
 
-func newBare(t testing.TB, url string) bare {
+func newSDKClient(t testing.TB, url string) sdkClient {
 	t.Helper()
 	transport := &http.Transport{MaxIdleConnsPerHost: 256}
 	t.Cleanup(transport.CloseIdleConnections)
@@ -28,11 +28,11 @@ func newBare(t testing.TB, url string) bare {
 	if _, err := session.ListTools(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	return bare{session}
+	return sdkClient{session}
 }
 
-// calls is [house.calls] with this client.
-func (c bare) calls(t testing.TB, callers, each int) []time.Duration {
+// calls is like [fixture.calls], but uses this client.
+func (c sdkClient) calls(t testing.TB, callers, each int) []time.Duration {
 	t.Helper()
 	return timed(t, callers, each, func(ctx context.Context) error {
 		result, err := c.session.CallTool(ctx, &mcp.CallToolParams{Name: "echo", Arguments: map[string]any{"text": "hello"}})
@@ -52,16 +52,15 @@ func textOf(result *mcp.CallToolResult) string {
 	return ""
 }
 
-// together has a number of callers do something as often each, and returns how long
-// that took.
-func together(t testing.TB, callers, each int, call func(context.Context) error) time.Duration {
+// concurrently is like [timed], but returns the total duration.
+func concurrently(t testing.TB, callers, each int, call func(context.Context) error) time.Duration {
 	t.Helper()
 	began := time.Now()
 	timed(t, callers, each, call)
 	return time.Since(began)
 }
 
-// timed is [together], and returns how long each took.
+// timed calls call each times from each of callers goroutines, and returns the duration of every call.
 func timed(t testing.TB, callers, each int, call func(context.Context) error) []time.Duration {
 	t.Helper()
 	group, ctx := errgroup.WithContext(context.Background())

@@ -11,28 +11,28 @@ import (
 	"time"
 )
 
-// distance is how long a far server takes to answer what opens a session or lists tools.
-const distance = 100 * time.Millisecond
+// slowDelay is how long a slowStub takes to respond to discovery and listing requests.
+const slowDelay = 100 * time.Millisecond
 
-// far is a stub that is far away, whose tools change, and which counts what it has at once.
-type far struct {
+// slowStub is a stub with high latency whose tools can change. It tracks concurrent requests.
+type slowStub struct {
 	*stub
 
 	mu sync.Mutex
-	// now is how many requests of a method are there, and most how many there were at once.
-	now, most map[string]int
+	// inFlight counts the current requests by method, and peak holds their maximum.
+	inFlight, peak map[string]int
 	// change counts the changes of the tools, and changed is closed at the next one.
 	change  int
 	changed chan struct{}
 }
 
-func newFar() *far {
-	return &far{stub: newStub(), now: map[string]int{}, most: map[string]int{}, changed: make(chan struct{})}
+func newSlowStub() *slowStub {
+	return &slowStub{stub: newStub(), inFlight: map[string]int{}, peak: map[string]int{}, changed: make(chan struct{})}
 }
 
-// ServeHTTP implements [http.Handler]. GET /change has the tools change, and GET /most
-// tells what was there at once since it was asked last.
-func (f *far) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP implements [http.Handler]. GET /change changes the tools, and GET /peak returns and resets the
+// peak concurrency.
+func (f *slowStub) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/change":
 		f.mu.Lock()
@@ -41,11 +41,11 @@ func (f *far) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		close(f.changed)
 		f.changed = make(chan struct{})
 		return
-	case "/most":
+	case "/peak":
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		_ = json.NewEncoder(w).Encode(f.most)
-		clear(f.most)
+		_ = json.NewEncoder(w).Encode(f.peak)
+		clear(f.peak)
 		return
 	}
 	body, err := io.ReadAll(r.Body)
@@ -57,7 +57,7 @@ func (f *far) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "server/discover", "tools/list":
 		defer f.count(method)()
 		select {
-		case <-time.After(distance):
+		case <-time.After(slowDelay):
 		case <-r.Context().Done():
 			return
 		}
@@ -73,15 +73,15 @@ func (f *far) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // count counts a request until the returned function is called.
-func (f *far) count(method string) (done func()) {
+func (f *slowStub) count(method string) (done func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.now[method]++
-	f.most[method] = max(f.most[method], f.now[method])
+	f.inFlight[method]++
+	f.peak[method] = max(f.peak[method], f.inFlight[method])
 	return func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.now[method]--
+		f.inFlight[method]--
 	}
 }
 
@@ -92,32 +92,32 @@ func idOf(body []byte) json.RawMessage {
 }
 
 // list lists the tool echo and one that is named after the last change.
-func (f *far) list(w http.ResponseWriter, body []byte) {
+func (f *slowStub) list(w http.ResponseWriter, body []byte) {
 	f.mu.Lock()
 	tools := fmt.Sprintf(`{"name":"echo","inputSchema":{"type":"object"}},{"name":"change_%d","inputSchema":{"type":"object"}}`, f.change)
 	f.mu.Unlock()
-	f.heardOf("tools/list")
-	f.answer(w, idOf(body), listOf(tools, "private"))
+	f.record("tools/list")
+	f.respond(w, idOf(body), listOf(tools, "private"))
 }
 
-// listen tells of each change.
-func (f *far) listen(w http.ResponseWriter, r *http.Request, body []byte) {
+// listen sends a notification for each change.
+func (f *slowStub) listen(w http.ResponseWriter, r *http.Request, body []byte) {
 	id := idOf(body)
 	f.mu.Lock()
 	changed := f.changed
 	f.mu.Unlock()
-	tell := func(method, params string) {
+	notify := func(method, params string) {
 		_, _ = fmt.Fprintf(w, `data: {"jsonrpc":"2.0","method":"notifications/%s","params":{"_meta":`+
 			`{"io.modelcontextprotocol/subscriptionId":%s}%s}}`+"\n\n", method, id, params)
 		_ = http.NewResponseController(w).Flush()
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
-	tell("subscriptions/acknowledged", `,"notifications":{"toolsListChanged":true}`)
-	f.heardOf("subscriptions/listen")
+	notify("subscriptions/acknowledged", `,"notifications":{"toolsListChanged":true}`)
+	f.record("subscriptions/listen")
 	for {
 		select {
 		case <-changed:
-			tell("tools/list_changed", "")
+			notify("tools/list_changed", "")
 		case <-r.Context().Done():
 			return
 		}
@@ -127,20 +127,20 @@ func (f *far) listen(w http.ResponseWriter, r *http.Request, body []byte) {
 	}
 }
 
-// heardOf counts a request that the stub does not see.
-func (f *far) heardOf(method string) {
+// record counts a request that does not reach the embedded stub.
+func (f *slowStub) record(method string) {
 	f.stub.mu.Lock()
 	defer f.stub.mu.Unlock()
-	f.heard[method]++
+	f.received[method]++
 }
 
-// most is how many requests of each method a far server had at once since the last time.
-func (p peer) most(t testing.TB) (most map[string]int) {
+// peak returns and resets a slowStub's peak concurrency, by method.
+func (p peer) peak(t testing.TB) (peak map[string]int) {
 	t.Helper()
-	if err := json.Unmarshal(p.get(t, "/most"), &most); err != nil {
+	if err := json.Unmarshal(p.get(t, "/peak"), &peak); err != nil {
 		t.Fatal(err)
 	}
-	return most
+	return peak
 }
 
 func (p peer) get(t testing.TB, path string) []byte {
@@ -157,12 +157,12 @@ func (p peer) get(t testing.TB, path string) []byte {
 	return body
 }
 
-// until waits until a stub has had so many requests of a method.
-func (p peer) until(t testing.TB, method string, requests int) {
+// awaitRequests waits until the stub has received the given number of requests with a method.
+func (p peer) awaitRequests(t testing.TB, method string, requests int) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); p.heard(t, method) < requests; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(2 * time.Minute); p.received(t, method) < requests; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d of %d requests of %s came", p.heard(t, method), requests, method)
+			t.Fatalf("received %d of %d %s requests", p.received(t, method), requests, method)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// tenants is the keys of so many tenants on one server.
+// tenants returns the targets of n tenants on one server.
 func tenants(t testing.TB, url string, n int) []*messages.Target {
 	t.Helper()
 	all := make([]*messages.Target, n)
@@ -20,11 +20,11 @@ func tenants(t testing.TB, url string, n int) []*messages.Target {
 	return all
 }
 
-// connect has keys connect, so many at once.
-func (h *house) connect(t testing.TB, all []*messages.Target, atOnce int) {
+// connect connects all targets, with limited concurrency.
+func (h *fixture) connect(t testing.TB, all []*messages.Target, concurrency int) {
 	t.Helper()
 	var next atomic.Int64
-	together(t, atOnce, 1, func(context.Context) error {
+	concurrently(t, concurrency, 1, func(context.Context) error {
 		for {
 			i := int(next.Add(1)) - 1
 			if i >= len(all) {
@@ -42,10 +42,10 @@ func (h *house) connect(t testing.TB, all []*messages.Target, atOnce int) {
 	})
 }
 
-// settled waits until all connections have their streams of changes, and the list that
-// each fetches once more when its stream has opened.
-func (p peer) settled(t testing.TB, connections int) {
+// awaitSettled waits until every connection has opened its notification stream and then listed its tools
+// again.
+func (p peer) awaitSettled(t testing.TB, connections int) {
 	t.Helper()
-	p.until(t, "subscriptions/listen", connections)
-	p.until(t, "tools/list", 2*connections)
+	p.awaitRequests(t, "subscriptions/listen", connections)
+	p.awaitRequests(t, "tools/list", 2*connections)
 }

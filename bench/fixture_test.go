@@ -22,32 +22,30 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// loopback opens what the servers listen on.
+// loopback allows connections to the benchmark's servers.
 var loopback = egress.Policy{AllowHTTP: true, AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 
-// nothing is the logger of all that is measured.
-var nothing = zap.NewNop()
+var nopLogger = zap.NewNop()
 
-// house is a pool with its connections and catalogs, wired as the runtime wires
-// them, and without Runs.
-type house struct {
+// fixture is a pool with its connections and catalogs, wired as in the runtime but without Runs.
+type fixture struct {
 	system *actor.ActorSystem
 	pool   *actor.PID
 	egress *egress.Egress
 	lists  mcpwire.ToolLists
-	// dials and listings are nil where nothing is bounded.
+	// dials and listings are nil for no limit.
 	dials, listings connection.Limiter
 	crowd           limiter.Crowd
 }
 
-func newHouse(t testing.TB, p peer) *house {
+func newFixture(t testing.TB, p peer) *fixture {
 	t.Helper()
 	logger := zap.NewNop()
 	out, err := egress.New(egress.Options{Policy: loopback, RootCAs: p.roots})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &house{
+	h := &fixture{
 		system: supervision.NewSystem(logger), egress: out,
 		dials:    limiter.New(limiter.Dials, limiter.DialsPerServer),
 		listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
@@ -71,19 +69,19 @@ func newHouse(t testing.TB, p peer) *house {
 }
 
 // Dial implements [connection.Dialer].
-func (h *house) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
+func (h *fixture) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {
 		return nil, err
 	}
-	h.crowd.Join() // until the house ends
+	h.crowd.Join() // never released
 	return mcpwire.Connect(ctx, mcpwire.Options{
 		URL: key.URL(), Server: target.GetServer(), Client: h.egress.Client(key.Scope().Tenant),
 		Calls: h.egress.CallClient(key.Scope().Tenant),
 		Authorize: func(context.Context, string) (mcpwire.Token, error) {
 			return mcpwire.Token{Value: secret.NewText("token")}, nil
 		},
-		MaxResponseBytes: h.egress.MaxResponseBytes, Lists: &h.lists, Logger: nothing,
+		MaxResponseBytes: h.egress.MaxResponseBytes, Lists: &h.lists, Logger: nopLogger,
 	}, target.GetCredential())
 }
 
@@ -96,8 +94,8 @@ func target(t testing.TB, tenant, url string) *messages.Target {
 	return &messages.Target{Key: key.Message(), Server: "s", Credential: "token"}
 }
 
-// catalogue asks for a key's tools, which connects it.
-func (h *house) catalogue(t testing.TB, to *messages.Target) *messages.Snapshot {
+// catalogue returns a key's tools, connecting if necessary.
+func (h *fixture) catalogue(t testing.TB, to *messages.Target) *messages.Snapshot {
 	t.Helper()
 	answer, err := h.system.Root.RequestFuture(h.pool,
 		&messages.GetCatalogue{RequestId: "bench", Target: to}, time.Minute).Result()
@@ -111,9 +109,8 @@ func (h *house) catalogue(t testing.TB, to *messages.Target) *messages.Snapshot 
 	return listed.GetSnapshot()
 }
 
-// calls has a number of callers make as many calls each, one after the other, and
-// returns how long each call took.
-func (h *house) calls(t testing.TB, to *messages.Target, callers, each int) []time.Duration {
+// calls makes each sequential calls from each of callers actors, and returns the duration of every call.
+func (h *fixture) calls(t testing.TB, to *messages.Target, callers, each int) []time.Duration {
 	t.Helper()
 	var done sync.WaitGroup
 	took := make([][]time.Duration, callers)
@@ -137,8 +134,8 @@ func (h *house) calls(t testing.TB, to *messages.Target, callers, each int) []ti
 	return flat
 }
 
-// caller is an actor that calls a tool again as soon as it has the answer, as a Run
-// does which has nothing else to do. It is made as a Run is.
+// caller is an actor that calls a tool again as soon as it has the response, like a busy Run. It is spawned in
+// the same way as a Run.
 type caller struct {
 	pool   *actor.PID
 	to     *messages.Target
@@ -170,7 +167,7 @@ func (c *caller) Receive(ctx actor.Context) {
 	}
 }
 
-// End implements [supervision.Answerer]: nobody asks a caller anything.
+// End implements [supervision.Answerer]. A caller receives no requests.
 func (*caller) End(actor.Context) {}
 
 func (c *caller) call(ctx actor.Context) {
