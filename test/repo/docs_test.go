@@ -38,7 +38,7 @@ func run(t testing.TB, dir, command string) string {
 	t.Helper()
 	shell := exec.CommandContext(t.Context(), "bash", "-c", command)
 	shell.Dir = dir
-	// A make within a make speaks of that.
+	// A nested make would print "Entering directory".
 	shell.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool { return strings.HasPrefix(variable, "MAKE") })
 	var out bytes.Buffer
 	shell.Stdout, shell.Stderr = &out, &out
@@ -115,12 +115,10 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// TestTheReadmesCodeBuildsInAModuleOfItsOwn embeds the project as the README
-// says.
-func TestTheReadmesCodeBuildsInAModuleOfItsOwn(t *testing.T) {
+func TestReadme_CodeBuildsInSeparateModule(t *testing.T) {
 	blocks := harness.Fenced(harness.ReadFile(t, "README.md"), "go")
 	if len(blocks) != 1 || strings.Count(blocks[0], "\n") > 12 {
-		t.Fatalf("the README has %d pieces of code", len(blocks))
+		t.Fatalf("the README has %d code blocks", len(blocks))
 	}
 	embed(t, fmt.Sprintf(`package main
 
@@ -138,12 +136,10 @@ func main() { embed(context.Background()) }
 `, blocks[0]))
 }
 
-// TestTheCodeOfANodeBuildsInAModuleOfItsOwn makes a runtime a node as docs/cluster.md
-// says.
-func TestTheCodeOfANodeBuildsInAModuleOfItsOwn(t *testing.T) {
+func TestDocs_ClusterCodeBuildsInSeparateModule(t *testing.T) {
 	blocks := harness.Fenced(harness.ReadFile(t, "docs/cluster.md"), "go")
 	if len(blocks) != 1 {
-		t.Fatalf("the document has %d pieces of code", len(blocks))
+		t.Fatalf("the document has %d code blocks", len(blocks))
 	}
 	imports, body, _ := strings.Cut(blocks[0], "\n)\n")
 	embed(t, fmt.Sprintf(`package main
@@ -163,8 +159,7 @@ func main() { embed(context.Background(), context.Background(), "", secret.Text{
 `, imports, body))
 }
 
-// embed builds a program in a module of its own, which has the project as the README
-// says.
+// embed builds a program in a separate module, adding the dependency as the README describes.
 func embed(t *testing.T, source string) {
 	t.Helper()
 	testenv.Heavy(t, "builds another module")
@@ -185,8 +180,7 @@ func embed(t *testing.T, source string) {
 	run(t, dir, "go vet ./...")
 }
 
-// TestTheDocumentsSpecsAndConfigurationsAreValid reads every YAML block.
-func TestTheDocumentsSpecsAndConfigurationsAreValid(t *testing.T) {
+func TestDocs_YAMLExamplesAreValid(t *testing.T) {
 	var blocks []string
 	for _, text := range pages(t) {
 		blocks = append(blocks, harness.Fenced(text, "yaml")...)
@@ -215,9 +209,8 @@ func TestTheDocumentsSpecsAndConfigurationsAreValid(t *testing.T) {
 	}
 }
 
-// TestTheDocumentsSecretsDo seals tokens with the key that the documents' configurations
-// name, as their file of secrets has it.
-func TestTheDocumentsSecretsDo(t *testing.T) {
+// The key in the example secrets file must be usable for sealing tokens.
+func TestDocs_ExampleKeySealsTokens(t *testing.T) {
 	file, found := filepath.Join(t.TempDir(), "secrets.yaml"), 0
 	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/configuration.md"), "yaml") {
 		if !strings.HasPrefix(block, "acme:") {
@@ -240,8 +233,7 @@ func TestTheDocumentsSecretsDo(t *testing.T) {
 	}
 }
 
-// TestTheCertificatesOfADocumentAreThoseOfANode makes them as docs/cluster.md says.
-func TestTheCertificatesOfADocumentAreThoseOfANode(t *testing.T) {
+func TestDocs_ClusterInitCreatesNodeCertificates(t *testing.T) {
 	dir, made := t.TempDir(), 0
 	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/cluster.md"), "sh") {
 		if strings.HasPrefix(block, "runtime cluster init") {
@@ -249,13 +241,13 @@ func TestTheCertificatesOfADocumentAreThoseOfANode(t *testing.T) {
 			run(t, dir, testenv.RuntimeBinary(t)+strings.TrimPrefix(block, "runtime"))
 		}
 	}
-	keeper, err := mutualtls.Open(mutualtls.Files{
+	certificates, err := mutualtls.Open(mutualtls.Files{
 		CA: filepath.Join(dir, "certs/ca.pem"), Certificate: filepath.Join(dir, "certs/n1.pem"), Key: filepath.Join(dir, "certs/n1-key.pem"),
 	}, func(err error) { t.Error(err) })
 	if err != nil || made != 1 {
 		t.Fatalf("%d authorities and their nodes: %v", made, err)
 	}
-	if err := keeper.Covers("n1.example.com"); err != nil {
+	if err := certificates.Covers("n1.example.com"); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 const module = "github.com/psych-systems/psych-go"
 
-// listed is a package as "go list" tells of it.
+// listed is a package as "go list" reports it.
 type listed struct {
 	ImportPath, Dir, Doc               string
 	Imports, TestImports, XTestImports []string
@@ -50,10 +50,9 @@ func packages(t *testing.T) []listed {
 	}
 }
 
-// What a program embeds is in its memory, used or not. So what only some programs need, the
-// root does not import: they name it in the options. A template package keeps the linker
-// from leaving out any exported method of the whole program besides.
-func TestAProgramEmbedsNoMoreThanItNeeds(t *testing.T) {
+// Every dependency of the root package costs every embedder memory, so optional ones are passed in through the
+// options. A template package would also stop the linker from removing any unused exported method.
+func TestRoot_HasNoHeavyDependencies(t *testing.T) {
 	output, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
 	if err != nil {
 		t.Fatalf("what the root imports cannot be listed: %v", err)
@@ -61,12 +60,12 @@ func TestAProgramEmbedsNoMoreThanItNeeds(t *testing.T) {
 	heavy := regexp.MustCompile(`^(google\.golang\.org/grpc|github\.com/(openai|anthropics|jackc)/.*|modernc\.org/.*|go\.etcd\.io/.*|(text|html)/template)$`)
 	for path := range strings.Lines(string(output)) {
 		if path = strings.TrimSpace(path); heavy.MatchString(path) {
-			t.Errorf("every program that embeds the runtime has %s in it", path)
+			t.Errorf("the root package depends on %s", path)
 		}
 	}
 }
 
-func TestFilesAreReadInOneSitting(t *testing.T) {
+func TestFiles_HaveAtMost500Lines(t *testing.T) {
 	const limit = 500
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		switch {
@@ -79,7 +78,7 @@ func TestFilesAreReadInOneSitting(t *testing.T) {
 		}
 		text, err := os.ReadFile(path)
 		if lines := bytes.Count(text, []byte("\n")); lines > limit {
-			t.Errorf("%s has %d lines; %d are the most", path, lines, limit)
+			t.Errorf("%s has %d lines, want at most %d", path, lines, limit)
 		}
 		return err
 	})
@@ -88,8 +87,7 @@ func TestFilesAreReadInOneSitting(t *testing.T) {
 	}
 }
 
-// docs/dependencies.md says of each module that this one imports why it is here.
-func TestDependenciesAreExplained(t *testing.T) {
+func TestDependencies_AreDocumented(t *testing.T) {
 	text, err := os.ReadFile("docs/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +100,7 @@ func TestDependenciesAreExplained(t *testing.T) {
 	required := requirements(t)
 	for _, one := range packages(t) {
 		for _, path := range slices.Concat(one.Imports, one.TestImports, one.XTestImports) {
-			module := "" // the innermost of those that the path is in
+			module := "" // the longest module path that contains the import
 			for _, candidate := range required {
 				if len(candidate) > len(module) && (path == candidate || strings.HasPrefix(path, candidate+"/")) {
 					module = candidate
