@@ -11,7 +11,8 @@ import (
 	"github.com/tidwall/gjson"
 )
 
-// administered is what the clients of the stored tenant "globex" kept from the release.
+// administered holds the IDs and credentials that clients of the stored tenant "globex" obtained from the
+// release.
 type administered struct {
 	Token, Session string
 	// Attached is a Run with an image, FollowUp continues it, and Large has a large result.

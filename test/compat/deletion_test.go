@@ -57,7 +57,7 @@ func testSearchAndDelete(t *testing.T, r release) {
 		// The release still has the digests of the deleted documents in its cache.
 		searchAndDelete(converse())
 
-		// A kept Run holds the Spec and the tools, so only the history is missing this time.
+		// Another Run still references the Spec and the tools, so only the history is missing this time.
 		kept := old.start("refund")
 		old.await(kept, "suspended")
 		for range 2 {

@@ -28,8 +28,8 @@ func runStarted(t *testing.T, definition string) journal.RunStarted {
 	}
 }
 
-// newerRuns returns Runs in each state that invites a claim or a follow-up. Those named
-// tagged_* have content that the release does not know.
+// newerRuns returns Runs in each state that allows a claim or a follow-up. Those named tagged_* have content
+// that the release does not know.
 func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry {
 	plain := runStarted(t, peers.spec())
 	tuned := runStarted(t, strings.Replace(peers.spec(), "model: m", "model: m, temperature: 0.5", 1))
@@ -120,7 +120,7 @@ func testRollingUpgrade(t *testing.T, r release) {
 		if got := peers.refunds.Load(); got != 2 {
 			t.Errorf("got %d refunds, want 2", got)
 		}
-		// The release never takes an excerpt for the whole result.
+		// The release never mistakes an excerpt for the whole result.
 		large := current.start("large")
 		current.await(large, "completed")
 		records, err := old.request("GET", "runs/"+large+"/records", "")

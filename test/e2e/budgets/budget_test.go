@@ -184,7 +184,7 @@ func (f *flakyLedger) ReserveUsage(ctx context.Context, r journal.Reservation, a
 	return f.UsageLedger.ReserveUsage(ctx, r, admit)
 }
 
-func TestBudget_WaitsOutStoreOutage(t *testing.T) {
+func TestBudget_RetriesDuringStoreOutage(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	flaky := &flakyLedger{Store: store, UsageLedger: store.(journal.UsageLedger)}

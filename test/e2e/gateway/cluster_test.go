@@ -22,7 +22,7 @@ import (
 
 func TestGateway_WorksFromEveryNode(t *testing.T) {
 	t.Parallel()
-	asking := askingServers(t)[older]
+	asking := elicitingServers(t)[older]
 	store, leases, tokens, authority := harness.NewStore(t), memory.New(), tokenmemory.New(), linktest.NewCA(t)
 	var nodes []*psych.Runtime
 	for _, name := range []string{"one", "two"} {

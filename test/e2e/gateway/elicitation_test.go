@@ -24,8 +24,8 @@ const (
 	accepted = `{"action":"accept","content":{"name":"Ann"}}`
 )
 
-// askingServers returns a server of each generation. Its tool asks twice and returns the last answer.
-func askingServers(t *testing.T) map[string]string {
+// elicitingServers returns a server of each generation. Its tool asks twice and returns the last answer.
+func elicitingServers(t *testing.T) map[string]string {
 	modern := mcptest.NewServer(t, mcptest.Tools(harness.Tool("ask", func(call mcptest.Call) mcptest.Result {
 		if string(call.RequestState) == `"state"` {
 			return mcptest.Text(gjson.GetBytes(call.InputResponses, "second").Raw)
@@ -52,7 +52,7 @@ func askingServers(t *testing.T) map[string]string {
 
 func TestGateway_RelaysElicitation(t *testing.T) {
 	t.Parallel()
-	servers := askingServers(t)
+	servers := elicitingServers(t)
 	runtime := newRuntime(t, psych.Options{Store: harness.NewStore(t)})
 	for generation, upstream := range servers {
 		url := serve(t, spec.Server{URL: upstream}, runtime, runtime) + "a"
@@ -81,7 +81,7 @@ func TestGateway_RelaysElicitation(t *testing.T) {
 
 func TestGateway_AbortsUnansweredCall(t *testing.T) {
 	t.Parallel()
-	upstream := askingServers(t)[newest]
+	upstream := elicitingServers(t)[newest]
 	runtime := newRuntime(t, psych.Options{Store: harness.NewStore(t)})
 	c := connect(t, serve(t, spec.Server{URL: upstream}, runtime)+"a", "ann", older)
 	aborted := func() bool {

@@ -225,7 +225,7 @@ func TestPrincipal_ExportAndErase(t *testing.T) {
 	run(ann, "s__find")
 }
 
-func TestErase_ServeRemovesWhatAStoppedNodeLeft(t *testing.T) {
+func TestErase_ServeRemovesFilesOfStoppedNode(t *testing.T) {
 	t.Parallel()
 	store, launchers, acme := harness.NewStore(t), seedFiles(t), psych.Scope{Tenant: "acme"}
 	check(t, harness.Start(t, psych.Options{Store: store}).Admin().Erase(t.Context(), acme))

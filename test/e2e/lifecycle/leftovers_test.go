@@ -158,7 +158,7 @@ func TestErase_WaitsUntilJournalFilesAreClean(t *testing.T) {
 	}
 }
 
-func TestServe_EmptiesLogThatBlockedDeletionLeft(t *testing.T) {
+func TestServe_TruncatesWALAfterBlockedDeletion(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "psych.db")
 	store, err := sqlite.Open(t.Context(), path)

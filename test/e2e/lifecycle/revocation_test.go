@@ -209,7 +209,7 @@ func TestRevocation_CallerMayEndItsOwnAccess(t *testing.T) {
 	}
 }
 
-func TestErase_EndsListeningAndNothingComesBack(t *testing.T) {
+func TestErase_ClosesStreamsAndRecreatesNothing(t *testing.T) {
 	t.Parallel()
 	_, protected := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 	local := stdiotest.Launcher(t, "", stdiotest.Modern)

@@ -37,12 +37,12 @@ func restarter(t *testing.T, server *mcptest.Server, settings string) func(key s
 
 func (f *fixture) authorize() {
 	f.t.Helper()
-	_, begun := f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorize", "{}")
-	callback, err := mcptest.Person{Name: "ann"}.Visit(f.t.Context(), begun.Get("page").String())
+	_, consent := f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorize", "{}")
+	callback, err := mcptest.Person{Name: "ann"}.Visit(f.t.Context(), consent.Get("page").String())
 	if err != nil {
-		f.t.Fatalf("authorize returned %s: %v", begun, err)
+		f.t.Fatalf("authorize returned %s: %v", consent, err)
 	}
-	body := fmt.Sprintf(`{"proof":%q,"query":%q}`, begun.Get("proof").String(), callback.Encode())
+	body := fmt.Sprintf(`{"proof":%q,"query":%q}`, consent.Get("proof").String(), callback.Encode())
 	if status, response := f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorized", body); status != http.StatusOK {
 		f.t.Fatalf("authorized returned %d %s", status, response)
 	}

@@ -87,7 +87,7 @@ func TestRotation_ReplacesProcessAfterCallsInFlight(t *testing.T) {
 	f.awaitExits(1)
 }
 
-func TestFailures_CostOneCallAndRevealNoSecret(t *testing.T) {
+func TestFailures_AffectOneCallAndRevealNoSecret(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, stdiotest.Launcher(t, "token"), psych.MCP{MaxResponseBytes: 64 << 10})
 	first := f.call(ann, "id {}")

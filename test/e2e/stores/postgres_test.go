@@ -124,11 +124,11 @@ func TestSessions_OverrideAsynchronousCommitAndRecoverFromReadOnly(t *testing.T)
 				cancel()
 			}
 			server.Do("postgres", "ALTER DATABASE "+database+" RESET default_transaction_read_only")
-			began := time.Now()
+			start := time.Now()
 			for name, write := range writes {
 				eventually(t, name, func() bool { return write(t.Context()) == nil })
 			}
-			t.Logf("recovered in %s", time.Since(began))
+			t.Logf("recovered in %s", time.Since(start))
 		})
 	}
 }
@@ -203,7 +203,7 @@ func TestJournal_SurvivesTableLock(t *testing.T) {
 			}
 			time.Sleep(*lockTime)
 			unlock()
-			began := time.Now()
+			start := time.Now()
 			var conflict *journal.Conflict
 			if err := <-result; err != nil && (!errors.As(err, &conflict) || conflict.Actual != 2) {
 				t.Errorf("repeated Append = %v", err)
@@ -211,7 +211,7 @@ func TestJournal_SurvivesTableLock(t *testing.T) {
 			if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) != 2 {
 				t.Errorf("Read = %d records, %v; want 2", len(got), err)
 			}
-			t.Logf("recovered in %s", time.Since(began))
+			t.Logf("recovered in %s", time.Since(start))
 		})
 	}
 }

@@ -99,7 +99,7 @@ func TestProgress_ReachesFollower(t *testing.T) {
 	}
 }
 
-func TestElicitation_EachRunGetsItsOwnQuestion(t *testing.T) {
+func TestElicitation_EachRunGetsItsOwnRequest(t *testing.T) {
 	t.Parallel()
 	_, definition := sdkServer(t)
 	runtime := harness.Start(t, options(harness.NewStore(t)))
@@ -112,7 +112,7 @@ func TestElicitation_EachRunGetsItsOwnQuestion(t *testing.T) {
 	}
 }
 
-func TestElicitation_RejectsQuestionThatMayBeAnotherRuns(t *testing.T) {
+func TestElicitation_RejectsRequestWithAmbiguousRun(t *testing.T) {
 	t.Parallel()
 	_, definition := sdkServer(t)
 	runtime := harness.Start(t, options(harness.NewStore(t)))

@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-func committing(t *testing.T) psych.Options {
+func commitOptions(t *testing.T) psych.Options {
 	o := options(harness.NewStore(t))
 	o.MCP.TokenStore = memory.New()
 	o.Model = psych.UseModel(harness.Play(
@@ -38,7 +38,7 @@ func TestSession_KeptAcrossSuspension(t *testing.T) {
 	server, definition := sdkServer(t)
 	definition.Session = spec.SessionRun
 	for _, c := range []struct{ restart, dropped bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
-		o := committing(t)
+		o := commitOptions(t)
 		runtime := harness.Start(t, o)
 		run := start(t, runtime, definition, "go")
 		wait := first[journal.Suspended](t, run)
@@ -73,7 +73,7 @@ func TestSession_ReleasedAfterSuspendedRunIsCancelled(t *testing.T) {
 	t.Parallel()
 	_, definition := sdkServer(t)
 	definition.Session = spec.SessionRun
-	o := committing(t)
+	o := commitOptions(t)
 	o.MCP.IdleClose = time.Second
 	runtime := harness.Start(t, o)
 	run := start(t, runtime, definition, "go")

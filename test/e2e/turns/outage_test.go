@@ -177,7 +177,7 @@ func TestCallWaitingForToken(t *testing.T) {
 					t.Errorf("unsent call was recorded as %+v", got)
 				}
 			}
-			store.stalled.Store(false) // a renewed lease must not license the call
+			store.stalled.Store(false) // a renewed lease must not allow the call to be sent
 			eventually(t, living)
 			close(token.release)
 			result, err := run.Wait(t.Context())
