@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // Transport wraps a transport with the plan's network faults, if there are any.
@@ -36,7 +38,7 @@ func (b *faultyTransport) RoundTrip(request *http.Request) (*http.Response, erro
 		return nil, reset("write")
 	}
 	if hit && fault.What == Slow {
-		if err := rest(request.Context(), fault.For); err != nil {
+		if err := backoff.Sleep(request.Context(), fault.For); err != nil {
 			closeBody(request.Body)
 			return nil, err
 		}

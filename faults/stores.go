@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
@@ -38,20 +39,9 @@ func (p *Plan) inject(ctx context.Context, where, operation string) error {
 	case p.isDown(where):
 		return errOutage
 	case hit && fault.What == Slow:
-		return rest(ctx, fault.For)
+		return backoff.Sleep(ctx, fault.For)
 	default:
 		return nil
-	}
-}
-
-func rest(ctx context.Context, wait time.Duration) error {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 

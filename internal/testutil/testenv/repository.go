@@ -21,7 +21,7 @@ var (
 
 func findRoot(dir string) string {
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "internal", "testenv")); err == nil {
+		if _, err := os.Stat(filepath.Join(dir, "internal", "testutil", "testenv")); err == nil {
 			break
 		}
 	}
