@@ -23,14 +23,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// said is one answer of the conversation that every port is to hold.
-type said struct {
+// reply is one response in the conversation that every port must complete.
+type reply struct {
 	text  string
-	calls []model.ToolCall // ids are the port's affair
+	calls []model.ToolCall // the port assigns the IDs
 }
 
-// conversation has a text, calls beside a text, calls that are no JSON, and an end.
-var conversation = []said{
+// conversation covers text, calls with text, calls with invalid JSON, and a final response.
+var conversation = []reply{
 	{text: "Let me look — größer als 東京.", calls: []model.ToolCall{
 		{Name: "shop__find_order", Arguments: `{"number":7}`},
 		{Name: "shop__find_order", Arguments: `{"number":8}`},
@@ -39,10 +39,10 @@ var conversation = []said{
 	{text: "It is on its way."},
 }
 
-// ports makes each implementation of the port hold the conversation.
+// ports creates each Port implementation, set up to play conversation.
 var ports = map[string]func(t *testing.T) model.Port{
-	"openai":    func(t *testing.T) model.Port { return openAI(t, played(t)) },
-	"anthropic": func(t *testing.T) model.Port { return claude(t, played(t)) },
+	"openai":    func(t *testing.T) model.Port { return openAI(t, newEndpoint(t)) },
+	"anthropic": func(t *testing.T) model.Port { return claude(t, newEndpoint(t)) },
 	"scripted": func(*testing.T) model.Port {
 		var turns []scripted.Turn
 		for _, s := range conversation {
@@ -56,8 +56,8 @@ var ports = map[string]func(t *testing.T) model.Port{
 	},
 }
 
-// played is an endpoint that holds the conversation.
-func played(t *testing.T) *mcptest.Model {
+// newEndpoint returns a mock endpoint that plays conversation.
+func newEndpoint(t *testing.T) *mcptest.Model {
 	endpoint := mcptest.NewModel(t)
 	endpoint.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		turn := 0
@@ -78,17 +78,17 @@ func played(t *testing.T) *mcptest.Model {
 	return endpoint
 }
 
-// adapters ask an endpoint, each in the form of its API.
+// adapters creates a client of each HTTP API.
 var adapters = map[string]func(*testing.T, *mcptest.Model) model.Port{"openai": openAI, "anthropic": claude}
 
 func openAI(t *testing.T, endpoint *mcptest.Model) model.Port {
 	port, err := openai.New(openai.Options{BaseURL: endpoint.URL(), Client: newClient(t), Backoff: time.Millisecond})
-	return made(t, port, err)
+	return mustPort(t, port, err)
 }
 
 func claude(t *testing.T, endpoint *mcptest.Model) model.Port {
 	port, err := anthropic.New(anthropic.Options{BaseURL: endpoint.AnthropicURL(), Client: newClient(t), Backoff: time.Millisecond})
-	return made(t, port, err)
+	return mustPort(t, port, err)
 }
 
 func newClient(t *testing.T) *http.Client {
@@ -97,7 +97,7 @@ func newClient(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-func made(t *testing.T, port model.Port, err error) model.Port {
+func mustPort(t *testing.T, port model.Port, err error) model.Port {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func made(t *testing.T, port model.Port, err error) model.Port {
 	return port
 }
 
-func opening() model.Request {
+func firstRequest() model.Request {
 	return model.Request{
 		Model: "m", System: "Help.",
 		Messages: []model.Message{{Role: model.RoleUser, Text: "Where is my order?"}},
@@ -113,8 +113,8 @@ func opening() model.Request {
 	}
 }
 
-// grow is the conversation after an answer and the results of its calls.
-func grow(request model.Request, answer model.Response) model.Request {
+// nextRequest appends a response and the results of its calls to request.
+func nextRequest(request model.Request, answer model.Response) model.Request {
 	request.Messages = append(slices.Clone(request.Messages),
 		model.Message{Role: model.RoleAssistant, Text: answer.Text, ToolCalls: answer.ToolCalls})
 	for _, call := range answer.ToolCalls {
@@ -123,9 +123,9 @@ func grow(request model.Request, answer model.Response) model.Request {
 	return request
 }
 
-// hold holds the whole conversation and returns the failure after its end.
-func hold(ctx context.Context, t *testing.T, port model.Port) error {
-	request, ids := opening(), make(map[string]bool)
+// playConversation checks every turn and returns the error of one further request.
+func playConversation(ctx context.Context, t *testing.T, port model.Port) error {
+	request, ids := firstRequest(), make(map[string]bool)
 	for turn, want := range conversation {
 		before := len(request.Messages)
 		var shown strings.Builder
@@ -152,13 +152,13 @@ func hold(ctx context.Context, t *testing.T, port model.Port) error {
 			}
 			ids[c.ID] = true
 		}
-		request = grow(request, got)
+		request = nextRequest(request, got)
 	}
 	_, err := port.Generate(ctx, request, nil)
 	return err
 }
 
-func TestEveryPortHoldsTheConversation(t *testing.T) {
+func TestPort_CompletesConversation(t *testing.T) {
 	for name, made := range ports {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -166,7 +166,7 @@ func TestEveryPortHoldsTheConversation(t *testing.T) {
 			var together sync.WaitGroup
 			for range 8 {
 				together.Go(func() {
-					if err := hold(t.Context(), t, port); failure.KindOf(err) != failure.KindModelError {
+					if err := playConversation(t.Context(), t, port); failure.KindOf(err) != failure.KindModelError {
 						t.Errorf("after its end it fails with %v", err)
 					}
 				})
@@ -176,7 +176,7 @@ func TestEveryPortHoldsTheConversation(t *testing.T) {
 	}
 }
 
-func TestEveryPortEndsWithItsContext(t *testing.T) {
+func TestPort_StopsWhenContextIsDone(t *testing.T) {
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	late, stop := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
@@ -185,25 +185,24 @@ func TestEveryPortEndsWithItsContext(t *testing.T) {
 		for kind, ctx := range map[failure.Kind]context.Context{
 			failure.KindCancelled: cancelled, failure.KindDeadlineExceeded: late,
 		} {
-			if _, err := made(t).Generate(ctx, opening(), nil); failure.KindOf(err) != kind {
+			if _, err := made(t).Generate(ctx, firstRequest(), nil); failure.KindOf(err) != kind {
 				t.Errorf("%s: got %v and not %s", name, err, kind)
 			}
 		}
 	}
 }
 
-func TestEveryPortLeavesItsRequestAlone(t *testing.T) {
+func TestPort_DoesNotModifyRequest(t *testing.T) {
 	for name, made := range ports {
-		request := opening()
-		if _, err := made(t).Generate(t.Context(), request, nil); err != nil || !reflect.DeepEqual(request, opening()) {
+		request := firstRequest()
+		if _, err := made(t).Generate(t.Context(), request, nil); err != nil || !reflect.DeepEqual(request, firstRequest()) {
 			t.Errorf("%s: the request became %+v (%v)", name, request, err)
 		}
 	}
 }
 
-// What only an endpoint can do, as the endpoint sees and says it. A usage means the
-// same whichever way the API counts it.
-func TestTheEndpointIsAskedAgainUntilItAnswers(t *testing.T) {
+// Usage has the same meaning however the API counts it.
+func TestPort_RetriesUntilEndpointResponds(t *testing.T) {
 	cached, stored, reasoned := 60, 10, 5
 	for name, adapter := range adapters {
 		endpoint := mcptest.NewModel(t,
@@ -215,7 +214,7 @@ func TestTheEndpointIsAskedAgainUntilItAnswers(t *testing.T) {
 			mcptest.Say("Hello.").Costs(mcptest.ModelUsage{Prompt: 100, Completion: 9}),
 		)
 		port := adapter(t, endpoint)
-		got, err := port.Generate(t.Context(), opening(), nil)
+		got, err := port.Generate(t.Context(), firstRequest(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -229,33 +228,33 @@ func TestTheEndpointIsAskedAgainUntilItAnswers(t *testing.T) {
 				t.Errorf("%s: it was asked %s", name, r.Body)
 			}
 		}
-		got, err = port.Generate(t.Context(), opening(), nil)
+		got, err = port.Generate(t.Context(), firstRequest(), nil)
 		if err != nil || *got.Usage.Input != 100 || got.Usage.CacheRead != nil || got.Usage.CacheWrite != nil || got.Usage.Reasoning != nil {
 			t.Errorf("%s: got %+v (%v)", name, got, err)
 		}
 	}
 }
 
-func TestAnAnswerThatBreaksOffIsNotBegunAgain(t *testing.T) {
+func TestPort_DoesNotRetryInterruptedResponse(t *testing.T) {
 	for name, adapter := range adapters {
 		endpoint := mcptest.NewModel(t, mcptest.Say("One and two and three.").CutAfter(2), mcptest.Say("Another one."))
 		var shown strings.Builder
-		_, err := adapter(t, endpoint).Generate(t.Context(), opening(), func(piece string) { shown.WriteString(piece) })
+		_, err := adapter(t, endpoint).Generate(t.Context(), firstRequest(), func(piece string) { shown.WriteString(piece) })
 		if failure.KindOf(err) != failure.KindModelError || shown.String() != "One and " || len(endpoint.Requests()) != 1 {
 			t.Errorf("%s: got %v after %q", name, err, shown.String())
 		}
 	}
 }
 
-// A refusal is a text to OpenAI's API, and to Anthropic's a reason to end.
-func TestAnAnswerThatIsCutShortSaysSo(t *testing.T) {
+// OpenAI reports a model's refusal as text, and Anthropic as a stop reason.
+func TestPort_ReportsTruncatedResponse(t *testing.T) {
 	for name, words := range map[string][]string{
 		"openai": {"length", "content filter", ""}, "anthropic": {"length", "refuses", "refuses"},
 	} {
 		port := adapters[name](t, mcptest.NewModel(t,
 			mcptest.Say("Half").Finishes("length"), mcptest.Say("").Finishes("content_filter"), mcptest.Refuse("I will not.")))
 		for i, text := range []string{"Half", "", "I will not."} {
-			got, err := port.Generate(t.Context(), opening(), nil)
+			got, err := port.Generate(t.Context(), firstRequest(), nil)
 			if err != nil || got.Text != text || !strings.Contains(got.Cut, words[i]) || (words[i] == "") != (got.Cut == "") {
 				t.Errorf("%s: got %+v (%v)", name, got, err)
 			}
@@ -263,12 +262,11 @@ func TestAnAnswerThatIsCutShortSaysSo(t *testing.T) {
 	}
 }
 
-// A conversation may have begun with another endpoint, and servers' tools are as they are:
-// every API takes both.
-func TestWhatOthersHaveSaidIsTakenByEveryEndpoint(t *testing.T) {
+// Every API must accept history from another endpoint, and any tool that a server defines.
+func TestPort_AcceptsHistoryFromOtherProviders(t *testing.T) {
 	for name, adapter := range adapters {
 		endpoint := mcptest.NewModel(t, mcptest.Say("Well."))
-		request := opening()
+		request := firstRequest()
 		request.Tools = append(request.Tools, model.Tool{
 			Name: "odd", Description: strings.Repeat("long ", 300),
 			InputSchema: json.RawMessage(`{"type":"object","properties":{"filter[name]":{"type":"string"},"ids":{"type":"array"}}}`),
@@ -276,7 +274,7 @@ func TestWhatOthersHaveSaidIsTakenByEveryEndpoint(t *testing.T) {
 		answer := model.Response{ToolCalls: []model.ToolCall{
 			{ID: "functions.odd:0", Name: "odd", Arguments: `{"ids": [1, `}, {ID: "functions.odd:1", Name: "odd", Arguments: `[]`}, {ID: "c", Name: "odd"},
 		}}
-		if got, err := adapter(t, endpoint).Generate(t.Context(), grow(request, answer), nil); err != nil || got.Text != "Well." {
+		if got, err := adapter(t, endpoint).Generate(t.Context(), nextRequest(request, answer), nil); err != nil || got.Text != "Well." {
 			t.Errorf("%s: %+v, %v", name, got, err)
 			continue
 		}

@@ -15,8 +15,8 @@ const (
 	PartFile PartType = "file"
 	// PartState is opaque provider state, such as signed or encrypted reasoning.
 	PartState PartType = "state"
-	// PartToolCall marks the position of a tool call: the nth such part of a message
-	// stands for its nth [ToolCall]. It may carry provider state that belongs to the call.
+	// PartToolCall marks the position of a tool call: the nth such part of a message corresponds to its nth
+	// [ToolCall]. It may carry provider state that belongs to the call.
 	PartToolCall PartType = "tool_call"
 )
 

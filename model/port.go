@@ -28,11 +28,11 @@ type Reacher interface {
 type Request struct {
 	// Model is the model's id at its endpoint.
 	Model string
-	// System is the instructions; "" sends none.
+	// System is the system prompt; "" sends none.
 	System string
 	// Messages is the conversation, oldest first.
 	Messages []Message
-	// Tools is what the model may call, in a stable order.
+	// Tools lists the tools that the model may call, in a stable order.
 	Tools []Tool
 
 	// Endpoint is the name of the endpoint that the Spec selects; "" is the default one.
@@ -89,7 +89,7 @@ type Message struct {
 	Full *FullText `json:"full,omitempty"`
 }
 
-// FullText describes the text that an excerpt stands for.
+// FullText describes the complete text from which an excerpt was taken.
 type FullText struct {
 	// Digest names the text in the journal's store.
 	Digest string `json:"digest"`

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var question = model.Request{Model: "m-1", Messages: []model.Message{{Role: model.RoleUser, Text: "hello"}}}
 
-// port asks a played endpoint, with pauses too short to notice.
+// port returns a client of a mock endpoint, with negligible backoff.
 func port(t *testing.T, played *mcptest.Model, change ...func(*anthropic.Options)) *anthropic.Model {
 	t.Helper()
 	transport := &http.Transport{}
@@ -44,8 +44,7 @@ func withKey(value string) func(*anthropic.Options) {
 	}
 }
 
-// streams answers with these events as they are, without their names: the type in
-// an event's data is enough.
+// streams responds with these events, without event names: the type in the data suffices.
 func streams(events ...string) mcptest.ModelAnswer {
 	return mcptest.ModelEvents("data: " + strings.Join(events, "\n\ndata: ") + "\n\n")
 }
@@ -55,11 +54,11 @@ const (
 	stopped = `{"type":"message_stop"}`
 )
 
-func ends(reason string) string {
+func stopEvent(reason string) string {
 	return `{"type":"message_delta","delta":{"stop_reason":"` + reason + `"},"usage":{"output_tokens":7}}`
 }
 
-func says(piece string) string {
+func textDelta(piece string) string {
 	return `{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"` + piece + `"}}`
 }
 
@@ -70,7 +69,7 @@ func wantFailure(t *testing.T, err error, kind failure.Kind, words ...string) {
 	}
 	for _, word := range words {
 		if !strings.Contains(err.Error(), word) {
-			t.Errorf("the sentence %q lacks %q", err, word)
+			t.Errorf("the message %q lacks %q", err, word)
 		}
 	}
 }

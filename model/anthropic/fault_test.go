@@ -11,23 +11,22 @@ import (
 	"github.com/psych-systems/psych-go/model/anthropic"
 )
 
-func reports(kind string) string {
+func errorEvent(kind string) string {
 	return `{"type":"error","error":{"type":"` + kind + `","message":"Told so."}}`
 }
 
-func impatient(o *anthropic.Options) { o.Idle = 50 * time.Millisecond }
+func shortIdleTimeout(o *anthropic.Options) { o.Idle = 50 * time.Millisecond }
 
-// Faults that pass are tried again, and the answer is as if nothing had happened.
-func TestFaultsThatPass(t *testing.T) {
+func TestGenerate_RetriesTransientErrors(t *testing.T) {
 	for name, fault := range map[string]mcptest.ModelAnswer{
 		"429":                      mcptest.ModelBusy(0),
 		"500":                      mcptest.ModelFailure(500, "Internal server error"),
 		"529":                      mcptest.ModelFailure(529, "Overloaded"),
 		"503 from a proxy":         mcptest.ModelPage(503, "text/html", "<p>down</p>"),
-		"overloaded in the stream": streams(begun, reports("overloaded_error")),
-		"api_error in the stream":  streams(begun, reports("api_error")),
-		"an error of another kind": streams(begun, reports("sunspots")),
-		"an error event":           mcptest.Say("").FailsAfter(1, reports("rate_limit_error")),
+		"overloaded in the stream": streams(begun, errorEvent("overloaded_error")),
+		"api_error in the stream":  streams(begun, errorEvent("api_error")),
+		"an error of another kind": streams(begun, errorEvent("sunspots")),
+		"an error event":           mcptest.Say("").FailsAfter(1, errorEvent("rate_limit_error")),
 		"cut before any byte":      mcptest.Say("hidden").CutAfter(0),
 		"cut after the start":      mcptest.Say("hidden").CutAfter(1),
 		"silent":                   mcptest.Say("hidden").IdlesAfter(1),
@@ -40,7 +39,7 @@ func TestFaultsThatPass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			played := mcptest.NewModel(t, fault, mcptest.Say("fine"))
 			shown := ""
-			got, err := port(t, played, impatient).Generate(t.Context(), question, func(piece string) { shown += piece })
+			got, err := port(t, played, shortIdleTimeout).Generate(t.Context(), question, func(piece string) { shown += piece })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -52,8 +51,8 @@ func TestFaultsThatPass(t *testing.T) {
 	}
 }
 
-// Faults that do not pass are told at once, in the endpoint's own words.
-func TestFaultsThatStay(t *testing.T) {
+// Permanent errors are returned immediately, with the endpoint's message.
+func TestGenerate_DoesNotRetryPermanentErrors(t *testing.T) {
 	const key = "sk-secret"
 	for name, test := range map[string]struct {
 		answer mcptest.ModelAnswer
@@ -65,11 +64,11 @@ func TestFaultsThatStay(t *testing.T) {
 		"404":                     {mcptest.ModelFailure(404, "model: m-1"), "404 Not Found: model: m-1"},
 		"413":                     {mcptest.ModelFailure(413, "Request exceeds the maximum size"), "413 Request Entity Too Large: Request exceeds"},
 		"429 for long":            {mcptest.ModelBusy(3600), "429 Too Many Requests and requested a retry delay of 1h0m0s"},
-		"invalid in the stream":   {streams(begun, reports("invalid_request_error")), "reported an error in its response: Told so"},
-		"a denied key inside":     {streams(begun, reports("authentication_error")), "in its response: Told so"},
-		"too large inside":        {streams(begun, reports("request_too_large")), "in its response: Told so"},
+		"invalid in the stream":   {streams(begun, errorEvent("invalid_request_error")), "reported an error in its response: Told so"},
+		"a denied key inside":     {streams(begun, errorEvent("authentication_error")), "in its response: Told so"},
+		"too large inside":        {streams(begun, errorEvent("request_too_large")), "in its response: Told so"},
 		"a page instead":          {mcptest.ModelPage(200, "text/html", "<html>"), "neither JSON nor a stream"},
-		"a JSON error as success": {mcptest.ModelPage(200, "application/json", reports("billing_error")), "in its response: Told so"},
+		"a JSON error as success": {mcptest.ModelPage(200, "application/json", errorEvent("billing_error")), "in its response: Told so"},
 		"an error without a type": {mcptest.ModelPage(200, "application/json", `{"error":{"type":"not_found_error","message":"no such path"}}`), "no such path"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -77,44 +76,43 @@ func TestFaultsThatStay(t *testing.T) {
 			_, err := port(t, played, withKey(key)).Generate(t.Context(), question, nil)
 			wantFailure(t, err, failure.KindModelError, "the model endpoint 127.0.0.1:", test.words)
 			if asked := len(played.Requests()); asked != 1 || strings.Contains(err.Error(), key) {
-				t.Errorf("asked %d times: %v", asked, err)
+				t.Errorf("requested %d times: %v", asked, err)
 			}
 		})
 	}
 }
 
-// Once text was shown, no attempt is repeated: the pieces of two attempts would mix.
-func TestShownTextIsNotRepeated(t *testing.T) {
+// A retry would mix the text deltas of two attempts.
+func TestGenerate_DoesNotRetryAfterDeliveringText(t *testing.T) {
 	for name, fault := range map[string]mcptest.ModelAnswer{
 		"cut":        mcptest.Say("half of it").CutAfter(2),
 		"ended":      mcptest.Say("half of it").EndsAfter(2),
 		"silent":     mcptest.Say("half of it").IdlesAfter(2),
-		"overloaded": mcptest.Say("half of it").FailsAfter(2, reports("overloaded_error")),
+		"overloaded": mcptest.Say("half of it").FailsAfter(2, errorEvent("overloaded_error")),
 	} {
 		t.Run(name, func(t *testing.T) {
 			played := mcptest.NewModel(t, fault, mcptest.Say("whole"))
 			shown := ""
-			_, err := port(t, played, impatient).Generate(t.Context(), question, func(piece string) { shown += piece })
+			_, err := port(t, played, shortIdleTimeout).Generate(t.Context(), question, func(piece string) { shown += piece })
 			wantFailure(t, err, failure.KindModelError, "after part of its response was delivered")
 			if len(played.Requests()) != 1 || shown != "half of " {
-				t.Errorf("asked %d times, shown %q", len(played.Requests()), shown)
+				t.Errorf("requested %d times, shown %q", len(played.Requests()), shown)
 			}
 		})
 	}
 }
 
-// The attempts are the adapter's own: the library adds none.
-func TestAttemptsEnd(t *testing.T) {
+func TestGenerate_StopsAfterMaxAttempts(t *testing.T) {
 	played := mcptest.NewModel(t)
 	played.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.ModelFailure(529, "Overloaded") })
 	_, err := port(t, played).Generate(t.Context(), question, nil)
 	wantFailure(t, err, failure.KindModelError, "returned 529 after 6 attempts: Overloaded")
 	if asked := len(played.Requests()); asked != 6 {
-		t.Errorf("asked %d times", asked)
+		t.Errorf("requested %d times", asked)
 	}
 }
 
-// An endpoint that redirects would take the conversation and the key elsewhere.
+// A redirect would send the conversation and the key to another address.
 func TestRedirectIsNotFollowed(t *testing.T) {
 	host := mcptest.NewHost(t, nil)
 	transport := &http.Transport{}
@@ -136,7 +134,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	}
 }
 
-// roundTrip is a way out of the test's own making.
+// roundTrip adapts a function to http.RoundTripper.
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (r roundTrip) RoundTrip(request *http.Request) (*http.Response, error) { return r(request) }

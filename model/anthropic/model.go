@@ -17,7 +17,7 @@ type Model struct {
 	client *client.Client
 }
 
-// dialect names the version of the API, of which there has been one since 2023.
+// dialect selects the API version, which has not changed since 2023.
 var dialect = endpoint.Dialect{
 	Path: "/v1/messages", Header: map[string]string{"Anthropic-Version": "2023-06-01"}, Credential: "X-Api-Key",
 }
@@ -30,11 +30,11 @@ var (
 // New returns a client of the Messages API. It opens no connection, and fails with
 // failure.SpecInvalid if the options are invalid.
 func New(options Options) (*Model, error) {
-	behind, err := endpoint.New(options, dialect)
+	target, err := endpoint.New(options, dialect)
 	if err != nil {
 		return nil, err
 	}
-	api := &client.API{Name: "messages", Endpoint: behind, Encode: encode, EncodeTool: encodeTool, Rules: rules}
+	api := &client.API{Name: "messages", Endpoint: target, Encode: encode, EncodeTool: encodeTool, Rules: rules}
 	return &Model{client.New(options, api, nil)}, nil
 }
 

@@ -81,7 +81,7 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	body := settings(r).Optional("tools", tools.list(system == nil)).Optional("system", system.list(true)).
 		With("messages", messages).With("stream", true)
 	return body, func() client.Decoder {
-		return &assembly{Ending: client.Ending{Resettable: r.OnReset != nil}, origin: p.origin(), byKey: map[blockKey]*openBlock{}}
+		return &responseDecoder{Ending: client.Ending{Resettable: r.OnReset != nil}, origin: p.origin(), byKey: map[blockKey]*openBlock{}}
 	}, nil
 }
 

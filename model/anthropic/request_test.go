@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// sent is the one request that a question becomes; the endpoint takes it.
+// sent returns the single HTTP request that Generate sends for request.
 func sent(t *testing.T, request model.Request) mcptest.ModelRequest {
 	t.Helper()
 	played := mcptest.NewModel(t, mcptest.Say("ok"))
@@ -28,8 +28,7 @@ func sent(t *testing.T, request model.Request) mcptest.ModelRequest {
 
 const mark = `,"cache_control":{"type":"ephemeral"}}`
 
-// A schema arrives as it was written: its spaces, its order, its numbers, its
-// characters and even its repeated members.
+// White space, order, number formats, escapes and duplicate members are all preserved.
 func TestSchemaIsSentByteForByte(t *testing.T) {
 	schema := "{ \"type\" :\"object\",\n\t\"properties\":{\"z\":{\"maximum\":1.0e+2,\"description\":\"<a> & \\u00e9 é \\/\"},\"a\":{}},\"x\":1,\"x\":12345678901234567890 }"
 	request := question
@@ -45,7 +44,7 @@ func TestSchemaIsSentByteForByte(t *testing.T) {
 	}
 }
 
-func TestConversationOnTheWire(t *testing.T) {
+func TestGenerate_EncodesConversation(t *testing.T) {
 	request := model.Request{
 		Model: "m<1>", System: "Be brief.", Tools: []model.Tool{{Name: "time"}},
 		Messages: []model.Message{
@@ -92,9 +91,9 @@ func TestConversationOnTheWire(t *testing.T) {
 	}
 }
 
-// A turn's request begins with the bytes of the one before it, but for the marks:
-// that is what the provider's cache finds again.
-func TestTheNextRequestBeginsLikeTheOneBefore(t *testing.T) {
+// Apart from cache marks, each request starts with the bytes of the previous one, so that the provider's
+// prompt cache matches.
+func TestGenerate_KeepsCacheablePrefix(t *testing.T) {
 	request := question
 	request.System = "Be brief."
 	request.Tools = []model.Tool{{Name: "f"}}
@@ -109,7 +108,7 @@ func TestTheNextRequestBeginsLikeTheOneBefore(t *testing.T) {
 	}
 }
 
-func TestSchemaThatIsNoJSONIsNotSent(t *testing.T) {
+func TestGenerate_RejectsInvalidSchemaJSON(t *testing.T) {
 	played := mcptest.NewModel(t)
 	request := question
 	request.Tools = []model.Tool{{Name: "odd", InputSchema: json.RawMessage(`{"type":`)}}
@@ -120,9 +119,8 @@ func TestSchemaThatIsNoJSONIsNotSent(t *testing.T) {
 	}
 }
 
-// The environment names another endpoint, key, profile and header; none of them
-// shows.
-func TestEnvironmentHasNoSay(t *testing.T) {
+// The endpoint, key, profile and header in the environment must not be used.
+func TestNew_IgnoresEnvironment(t *testing.T) {
 	for name, value := range map[string]string{
 		"ANTHROPIC_API_KEY": "environment", "ANTHROPIC_AUTH_TOKEN": "environment", "ANTHROPIC_PROFILE": "environment",
 		"ANTHROPIC_BASE_URL": "http://127.0.0.1:1/environment", "ANTHROPIC_CUSTOM_HEADERS": "X-Custom: environment",

@@ -6,9 +6,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/streamtest"
 )
 
-var messagesPaths = streamtest.Paths[*assembly]{
-	New:     func() *assembly { return &assembly{byKey: map[blockKey]*openBlock{}} },
-	General: (*assembly).decode,
+var messagesPaths = streamtest.Paths[*responseDecoder]{
+	New:     func() *responseDecoder { return &responseDecoder{byKey: map[blockKey]*openBlock{}} },
+	General: (*responseDecoder).decode,
 	Fast:    func(data []byte) bool { _, _, ok := scanDelta(data); return ok },
 }
 

@@ -29,7 +29,7 @@ var rules = []client.Rule{
 	client.NewRule(client.NoEffort, "omit reasoning_effort", `support (extended )?thinking|thinking.type.disabled|thinking: extra`),
 }
 
-// Well-known model IDs save the first rejection.
+// Recognizing well-known model IDs avoids one rejected request.
 var (
 	// budgetModel matches models up to Claude 4.5, which lack adaptive thinking.
 	budgetModel = regexp.MustCompile(`claude-(3|[a-z]+-4([-.][0-5]\b|[-@]\d{8}|$))`)

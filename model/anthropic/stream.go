@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
-// event is one event of the stream, or the whole answer of an endpoint that does
-// not stream. Its members are those of all the types together; any may be absent.
+// event is one stream event, or a complete non-streaming response. It has the fields of all event types; any
+// may be absent.
 type event struct {
 	Type    string          `json:"type"`
 	Index   json.RawMessage `json:"index"`
@@ -23,7 +23,7 @@ type event struct {
 	Usage   json.RawMessage `json:"usage"`
 	Error   json.RawMessage `json:"error"`
 
-	// A whole answer.
+	// Fields of a non-streaming response.
 	Content    []block `json:"content"`
 	StopReason string  `json:"stop_reason"`
 }
@@ -62,8 +62,8 @@ type openBlock struct {
 
 type blockKey struct{ index, kind string }
 
-// assembly decodes one response.
-type assembly struct {
+// responseDecoder decodes one response.
+type responseDecoder struct {
 	client.Ending
 	client.Meter
 	// origin is the Origin of the response's thinking blocks.
@@ -76,18 +76,17 @@ type assembly struct {
 	closed bool
 }
 
-// Take implements [endpoint.Answer]. Events and blocks of a type that is not known
-// are passed over, as the API asks of its clients.
-func (a *assembly) Take(data []byte, show func(string)) (over bool, failed *endpoint.Fault) {
+// Take implements [endpoint.Answer]. It ignores unknown event and block types, as the API requires of clients.
+func (a *responseDecoder) Take(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	if index, d, ok := scanDelta(data); ok {
-		a.grow(index, d, show)
+		a.addDelta(index, d, onText)
 		return false, nil
 	}
-	return a.decode(data, show)
+	return a.decode(data, onText)
 }
 
 // decode handles any event. The fast path in Take must agree with it.
-func (a *assembly) decode(data []byte, show func(string)) (over bool, failed *endpoint.Fault) {
+func (a *responseDecoder) decode(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	data = bytes.TrimSpace(data)
 	if len(data) == 0 {
 		return false, nil // an event without data
@@ -117,20 +116,20 @@ func (a *assembly) decode(data []byte, show func(string)) (over bool, failed *en
 	switch next.Type {
 	case "message_start":
 		if next.Message != nil {
-			a.cost(next.Message.Usage)
+			a.addUsage(next.Message.Usage)
 		}
 	case "content_block_start":
-		a.begin(string(next.Index), next.Block, show)
+		a.startBlock(string(next.Index), next.Block, onText)
 	case "content_block_delta":
-		a.grow(string(next.Index), next.Delta, show)
+		a.addDelta(string(next.Index), next.Delta, onText)
 	case "message_delta":
-		a.cost(next.Usage)
+		a.addUsage(next.Usage)
 		return false, a.End(next.Delta.StopReason)
 	case "message":
 		for _, whole := range next.Content {
-			a.begin("", whole, show)
+			a.startBlock("", whole, onText)
 		}
-		a.cost(next.Usage)
+		a.addUsage(next.Usage)
 		return false, a.End(next.StopReason)
 	default:
 		if next.Type == "error" || len(next.Error) > 0 && string(next.Error) != "null" {
@@ -140,33 +139,33 @@ func (a *assembly) decode(data []byte, show func(string)) (over bool, failed *en
 	return false, nil
 }
 
-func (a *assembly) begin(index string, start block, show func(string)) *openBlock {
+func (a *responseDecoder) startBlock(index string, start block, onText func(string)) *openBlock {
 	a.AddItem(len(index) + len(start.Type) + len(start.Text) + len(start.ID) + len(start.Name) + len(start.Input) +
 		len(start.Thinking) + len(start.Signature) + len(start.Data))
 	b := &openBlock{block: start}
 	a.blocks, a.closed = append(a.blocks, b), false
 	a.byKey[blockKey{index, start.Type}] = b
 	if start.Type == "text" {
-		a.addText(b, start.Text, show)
+		a.addText(b, start.Text, onText)
 	}
 	return b
 }
 
-func (a *assembly) addText(b *openBlock, text string, show func(string)) {
+func (a *responseDecoder) addText(b *openBlock, text string, onText func(string)) {
 	b.content.WriteString(text)
 	a.text.WriteString(text)
-	show(text)
+	onText(text)
 }
 
-func (a *assembly) grow(index string, d delta, show func(string)) {
+func (a *responseDecoder) addDelta(index string, d delta, onText func(string)) {
 	a.Grow(len(d.Text) + len(d.PartialJSON) + len(d.Thinking) + len(d.Signature))
 	switch d.Type {
 	case "text_delta":
 		b := a.byKey[blockKey{index, "text"}]
 		if b == nil {
-			b = a.begin(index, block{Type: "text"}, show)
+			b = a.startBlock(index, block{Type: "text"}, onText)
 		}
-		a.addText(b, d.Text, show)
+		a.addText(b, d.Text, onText)
 	case "input_json_delta":
 		if b := a.byKey[blockKey{index, "tool_use"}]; b != nil {
 			b.content.WriteString(d.PartialJSON)
@@ -183,15 +182,15 @@ func (b *openBlock) truncated() bool {
 	return b.Type == "tool_use" && b.content.Len() > 0 && !json.Valid([]byte(b.content.String()))
 }
 
-func (a *assembly) cost(raw json.RawMessage) {
-	var told *usage
-	if json.Unmarshal(raw, &told) == nil {
-		told.addTo(&a.usage)
+func (a *responseDecoder) addUsage(raw json.RawMessage) {
+	var reported *usage
+	if json.Unmarshal(raw, &reported) == nil {
+		reported.update(&a.usage)
 	}
 }
 
 // Response implements [client.Decoder].
-func (a *assembly) Response() model.Response {
+func (a *responseDecoder) Response() model.Response {
 	response := model.Response{Text: a.text.String(), Usage: a.usage, Cut: a.Cut}
 	for _, b := range a.blocks {
 		switch b.Type {

@@ -10,19 +10,18 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// uses begins a call in block 0 or 1; piece goes on with its input.
-func uses(index, members string) string {
+// toolUseStart returns the event that starts a tool call in a block.
+func toolUseStart(index, members string) string {
 	return `{"type":"content_block_start","index":` + index + `,"content_block":{"type":"tool_use",` + members + `}}`
 }
 
-func piece(index, partial string) string {
+func inputDelta(index, partial string) string {
 	quoted, _ := json.Marshal(partial)
 	return `{"type":"content_block_delta","index":` + index + `,"delta":{"type":"input_json_delta","partial_json":` + string(quoted) + `}}`
 }
 
-// Whatever a call's input is, it arrives as the text that came, and the calls
-// beside it are whole.
-func TestToolCallsAsTheyCame(t *testing.T) {
+// Any input is returned as received, and does not affect other calls.
+func TestGenerate_DecodesToolCalls(t *testing.T) {
 	one := model.ToolCall{ID: "a", Name: "f", Arguments: `{"x":1}`}
 	two := model.ToolCall{ID: "b", Name: "g", Arguments: `{"y":2}`}
 	const f, g = `"id":"a","name":"f","input":{}`, `"id":"b","name":"g","input":{}`
@@ -33,32 +32,32 @@ func TestToolCallsAsTheyCame(t *testing.T) {
 		events []string
 		want   []model.ToolCall
 	}{
-		"one after the other": {[]string{uses("0", f), piece("0", ""), piece("0", `{"x"`), piece("0", `:1}`), uses("1", g), piece("1", `{"y":2}`)},
+		"one after the other": {[]string{toolUseStart("0", f), inputDelta("0", ""), inputDelta("0", `{"x"`), inputDelta("0", `:1}`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)},
 			[]model.ToolCall{one, two}},
-		"interleaved": {[]string{uses("0", f), uses("1", g), piece("1", `{"y"`), piece("0", `{"x":`), piece("1", `:2}`), piece("0", `1}`)},
+		"interleaved": {[]string{toolUseStart("0", f), toolUseStart("1", g), inputDelta("1", `{"y"`), inputDelta("0", `{"x":`), inputDelta("1", `:2}`), inputDelta("0", `1}`)},
 			[]model.ToolCall{one, two}},
-		"cut JSON":            {[]string{uses("0", f), piece("0", `{"x":`), uses("1", g), piece("1", `{"y":2}`)}, with(`{"x":`)},
-		"no JSON":             {[]string{uses("0", f), piece("0", `x=1`), uses("1", g), piece("1", `{"y":2}`)}, with(`x=1`)},
-		"no object":           {[]string{uses("0", f), piece("0", `[1]`), uses("1", g), piece("1", `{"y":2}`)}, with(`[1]`)},
-		"no object at once":   {[]string{uses("0", `"id":"a","name":"f","input":"x"`), uses("1", g), piece("1", `{"y":2}`)}, with(`"x"`)},
-		"nothing":             {[]string{uses("0", f), uses("1", g), piece("1", `{"y":2}`)}, with(`{}`)},
-		"empty pieces":        {[]string{uses("0", f), piece("0", ""), uses("1", g), piece("1", `{"y":2}`)}, with(`{}`)},
-		"absent":              {[]string{uses("0", `"id":"a","name":"f"`), uses("1", g), piece("1", `{"y":2}`)}, with("")},
-		"null":                {[]string{uses("0", `"id":"a","name":"f","input":null`), uses("1", g), piece("1", `{"y":2}`)}, with("")},
-		"all at once":         {[]string{uses("0", `"id":"a","name":"f","input":{"x":1}`), uses("1", g), piece("1", `{"y":2}`)}, []model.ToolCall{one, two}},
-		"a piece for no call": {[]string{uses("0", f), piece("7", `{"z"`), piece("0", `{"x":1}`), uses("1", g), piece("1", `{"y":2}`)}, []model.ToolCall{one, two}},
+		"cut JSON":             {[]string{toolUseStart("0", f), inputDelta("0", `{"x":`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with(`{"x":`)},
+		"no JSON":              {[]string{toolUseStart("0", f), inputDelta("0", `x=1`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with(`x=1`)},
+		"no object":            {[]string{toolUseStart("0", f), inputDelta("0", `[1]`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with(`[1]`)},
+		"no object at once":    {[]string{toolUseStart("0", `"id":"a","name":"f","input":"x"`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with(`"x"`)},
+		"nothing":              {[]string{toolUseStart("0", f), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with(`{}`)},
+		"empty pieces":         {[]string{toolUseStart("0", f), inputDelta("0", ""), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with(`{}`)},
+		"absent":               {[]string{toolUseStart("0", `"id":"a","name":"f"`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with("")},
+		"null":                 {[]string{toolUseStart("0", `"id":"a","name":"f","input":null`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, with("")},
+		"all at once":          {[]string{toolUseStart("0", `"id":"a","name":"f","input":{"x":1}`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, []model.ToolCall{one, two}},
+		"delta without a call": {[]string{toolUseStart("0", f), inputDelta("7", `{"z"`), inputDelta("0", `{"x":1}`), toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, []model.ToolCall{one, two}},
 		"a server's own tool": {[]string{
-			uses("0", f), piece("0", `{"x":1}`),
-			`{"type":"content_block_start","index":2,"content_block":{"type":"server_tool_use","id":"s","name":"web_search","input":{}}}`, piece("2", `{"q":1}`),
-			uses("1", g), piece("1", `{"y":2}`)}, []model.ToolCall{one, two}},
+			toolUseStart("0", f), inputDelta("0", `{"x":1}`),
+			`{"type":"content_block_start","index":2,"content_block":{"type":"server_tool_use","id":"s","name":"web_search","input":{}}}`, inputDelta("2", `{"q":1}`),
+			toolUseStart("1", g), inputDelta("1", `{"y":2}`)}, []model.ToolCall{one, two}},
 		"ids that are missing, taken, repeated and unfit": {[]string{
-			uses("0", `"name":"f","input":{}`), uses("1", `"id":"old","name":"f","input":{}`),
-			uses("2", `"id":"a","name":"f","input":{}`), uses("3", `"id":"a","name":"f","input":{}`), uses("4", `"id":"a b","name":"f","input":{}`)},
+			toolUseStart("0", `"name":"f","input":{}`), toolUseStart("1", `"id":"old","name":"f","input":{}`),
+			toolUseStart("2", `"id":"a","name":"f","input":{}`), toolUseStart("3", `"id":"a","name":"f","input":{}`), toolUseStart("4", `"id":"a b","name":"f","input":{}`)},
 			[]model.ToolCall{{ID: "call_2", Name: "f", Arguments: "{}"}, {ID: "call_3", Name: "f", Arguments: "{}"}, {ID: "a", Name: "f", Arguments: "{}"},
 				{ID: "call_4", Name: "f", Arguments: "{}"}, {ID: "call_5", Name: "f", Arguments: "{}"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			events := append(append([]string{begun}, test.events...), ends("tool_use"), stopped)
+			events := append(append([]string{begun}, test.events...), stopEvent("tool_use"), stopped)
 			request := question
 			request.Messages = append(request.Messages,
 				model.Message{Role: model.RoleAssistant, ToolCalls: []model.ToolCall{{ID: "old", Name: "f"}}},
@@ -74,32 +73,32 @@ func TestToolCallsAsTheyCame(t *testing.T) {
 	}
 }
 
-func TestTextAndWhyItEnded(t *testing.T) {
+func TestGenerate_DecodesTextAndStopReason(t *testing.T) {
 	for name, test := range map[string]struct {
 		answer mcptest.ModelAnswer
 		shown  []string
 		cut    string
 	}{
 		"pieces": {streams(begun, `{"type":"content_block_start","index":0,"content_block":{"type":"text","text":"a"}}`,
-			says(""), says("b"), ends("end_turn"), stopped), []string{"a", "b"}, ""},
-		"a stop sequence":    {streams(begun, says("a"), ends("stop_sequence"), stopped), []string{"a"}, ""},
-		"an unknown reason":  {streams(begun, says("a"), ends("tired"), stopped), []string{"a"}, ""},
-		"too long":           {streams(begun, says("a"), ends("max_tokens"), stopped), []string{"a"}, "length limit"},
-		"a full context":     {streams(begun, says("a"), ends("model_context_window_exceeded"), stopped), []string{"a"}, "context window"},
-		"a refusal":          {streams(begun, ends("refusal"), stopped), nil, "refuses"},
-		"a pause":            {streams(begun, says("a"), ends("pause_turn"), stopped), []string{"a"}, "paused"},
-		"no message_stop":    {streams(begun, says("a"), ends("end_turn")), []string{"a"}, ""},
-		"junk after the end": {streams(begun, says("a"), ends("end_turn"), "{no"), []string{"a"}, ""},
+			textDelta(""), textDelta("b"), stopEvent("end_turn"), stopped), []string{"a", "b"}, ""},
+		"a stop sequence":    {streams(begun, textDelta("a"), stopEvent("stop_sequence"), stopped), []string{"a"}, ""},
+		"an unknown reason":  {streams(begun, textDelta("a"), stopEvent("tired"), stopped), []string{"a"}, ""},
+		"too long":           {streams(begun, textDelta("a"), stopEvent("max_tokens"), stopped), []string{"a"}, "length limit"},
+		"a full context":     {streams(begun, textDelta("a"), stopEvent("model_context_window_exceeded"), stopped), []string{"a"}, "context window"},
+		"a refusal":          {streams(begun, stopEvent("refusal"), stopped), nil, "refuses"},
+		"a pause":            {streams(begun, textDelta("a"), stopEvent("pause_turn"), stopped), []string{"a"}, "paused"},
+		"no message_stop":    {streams(begun, textDelta("a"), stopEvent("end_turn")), []string{"a"}, ""},
+		"junk after the end": {streams(begun, textDelta("a"), stopEvent("end_turn"), "{no"), []string{"a"}, ""},
 		"what is not known": {streams(`{"type":"ping"}`, begun, `{"type":"news","index":"x","delta":7}`,
 			`{"type":"content_block_start","index":1,"content_block":{"type":"hologram","text":"hidden"}}`,
 			`{"type":"content_block_delta","index":1,"delta":{"type":"hologram_delta","text":"hidden"}}`,
-			says("a"), `{"type":"content_block_delta","index":0,"delta":{"type":"citations_delta","citation":{}}}`,
-			ends("end_turn"), stopped), []string{"a"}, ""},
+			textDelta("a"), `{"type":"content_block_delta","index":0,"delta":{"type":"citations_delta","citation":{}}}`,
+			stopEvent("end_turn"), stopped), []string{"a"}, ""},
 		"thoughts": {streams(begun, `{"type":"content_block_start","index":0,"content_block":{"type":"thinking","thinking":"hm","signature":""}}`,
 			`{"type":"content_block_delta","index":0,"delta":{"type":"thinking_delta","thinking":"hm"}}`,
 			`{"type":"content_block_delta","index":0,"delta":{"type":"signature_delta","signature":"c2ln"}}`,
 			`{"type":"content_block_start","index":1,"content_block":{"type":"redacted_thinking","data":"x"}}`,
-			says("a"), ends("end_turn"), stopped), []string{"a"}, ""},
+			textDelta("a"), stopEvent("end_turn"), stopped), []string{"a"}, ""},
 		"not streamed": {mcptest.ModelPage(200, "application/json",
 			`{"type":"message","content":[{"type":"thinking","thinking":"hm"},{"type":"text","text":"all at once"}],"stop_reason":"end_turn"}`),
 			[]string{"all at once"}, ""},
@@ -120,9 +119,8 @@ func TestTextAndWhyItEnded(t *testing.T) {
 	}
 }
 
-// What was not reported is absent, and never 0; what is told again replaces what
-// was told at the start.
-func TestUsageAsReported(t *testing.T) {
+// An unreported count is nil, never 0. A later count replaces the initial one.
+func TestGenerate_DecodesUsage(t *testing.T) {
 	for name, test := range map[string]struct{ start, end, want string }{
 		"all": {`{"input_tokens":30,"output_tokens":1,"cache_read_input_tokens":64,"cache_creation_input_tokens":6}`,
 			`{"output_tokens":20,"output_tokens_details":{"thinking_tokens":5}}`,
@@ -135,7 +133,7 @@ func TestUsageAsReported(t *testing.T) {
 		"no count": {`{"input_tokens":"many"}`, `[]`, `{}`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			answer := streams(`{"type":"message_start","message":{"usage":`+test.start+`}}`, says("a"),
+			answer := streams(`{"type":"message_start","message":{"usage":`+test.start+`}}`, textDelta("a"),
 				`{"type":"message_delta","delta":{"stop_reason":"end_turn"},"usage":`+test.end+`}`, stopped)
 			got, err := port(t, mcptest.NewModel(t, answer)).Generate(t.Context(), question, nil)
 			if err != nil {

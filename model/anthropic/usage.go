@@ -2,10 +2,10 @@ package anthropic
 
 import "github.com/psych-systems/psych-go/model"
 
-// usage is what an answer cost, as the API tells of it: at the start, and again at
-// the end with what has become of it. A member that is absent or null says nothing.
+// usage holds the token counts that the API reports at the start of a response and updates at its end. An
+// absent or null count was not reported.
 //
-// The API counts the input as [model.Usage] does: what a cache supplied or stored is
+// As in [model.Usage], Input excludes tokens read from or written to the cache.
 // apart from it.
 type usage struct {
 	Input      *int64 `json:"input_tokens"`
@@ -17,8 +17,8 @@ type usage struct {
 	} `json:"output_tokens_details"`
 }
 
-// addTo lets each count that was reported take the place of the one before.
-func (u *usage) addTo(total *model.Usage) {
+// update overwrites each count in total that u reports.
+func (u *usage) update(total *model.Usage) {
 	if u == nil {
 		return
 	}

@@ -10,14 +10,14 @@ import (
 // WriteArguments writes an earlier call's arguments as a JSON object, because endpoints
 // reject any other value. Other text is wrapped in an object so that the model still sees
 // it.
-func WriteArguments(body *bytes.Buffer, asked string) error {
-	switch arguments := strings.TrimSpace(asked); {
+func WriteArguments(body *bytes.Buffer, raw string) error {
+	switch arguments := strings.TrimSpace(raw); {
 	case arguments == "":
 		body.WriteString(`{}`)
 	case strings.HasPrefix(arguments, "{") && json.Valid([]byte(arguments)) && utf8.ValidString(arguments):
 		body.WriteString(arguments)
 	default:
-		return Write(body, map[string]string{"INVALID_JSON": asked})
+		return Write(body, map[string]string{"INVALID_JSON": raw})
 	}
 	return nil
 }

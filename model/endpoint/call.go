@@ -51,19 +51,19 @@ func (e *Endpoint) Send(ctx context.Context, call *Call) error {
 		case fault == nil:
 			return nil
 		case ctx.Err() != nil:
-			return ended(ctx)
+			return contextError(ctx)
 		case call.delivered && call.OnReset == nil:
 			return fault.Failure(e.host, " after part of its response was delivered")
-		case !fault.Passing, fault.After > longestWait, attempt >= e.options.Attempts,
+		case !fault.Passing, fault.After > maxRetryAfter, attempt >= e.options.Attempts,
 			fault.outage() && call.Attempts > 0 && attempt >= call.Attempts:
-			return fault.Failure(e.host, tries(attempt))
+			return fault.Failure(e.host, attemptsSuffix(attempt))
 		}
 		call.Reset()
-		pause := pauseBefore(attempt, e.options.Backoff, fault.After)
+		pause := retryDelay(attempt, e.options.Backoff, fault.After)
 		e.options.Logger.Warn("retrying model request", zap.String("endpoint", e.host),
 			zap.Int("attempt", attempt), zap.Duration("pause", pause), zap.String("because", fault.Predicate))
 		if backoff.Sleep(ctx, pause) != nil {
-			return ended(ctx)
+			return contextError(ctx)
 		}
 	}
 }

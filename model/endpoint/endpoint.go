@@ -64,7 +64,7 @@ type Endpoint struct {
 	header http.Header
 	// private lists the header and query values to redact from errors.
 	private []string
-	// url is where requests go, and host whom a failure names.
+	// url is the request URL. host identifies the endpoint in error messages.
 	url, host       string
 	client          http.Client
 	firstByte, idle time.Duration
@@ -87,7 +87,7 @@ type Dialect struct {
 type Answer interface {
 	// Take decodes one event, or a complete JSON response, and passes its text to show. It
 	// reports whether the event is the last.
-	Take(data []byte, show func(piece string)) (over bool, failed *Fault)
+	Take(data []byte, onText func(piece string)) (over bool, failed *Fault)
 	// Finished reports whether the endpoint has marked the response as finished.
 	Finished() bool
 }
@@ -98,7 +98,7 @@ func New(options Options, dialect Dialect) (*Endpoint, error) {
 	base, err := url.Parse(options.BaseURL)
 	switch {
 	case err != nil:
-		// The parser's own words would repeat the URL, which may hold a password.
+		// The parser's error quotes the URL, which may contain a password.
 		return nil, invalid("the model's base URL cannot be parsed")
 	case base.Scheme != "http" && base.Scheme != "https", base.Host == "":
 		return nil, invalid("the model's base URL is not an absolute http or https URL")
@@ -135,7 +135,7 @@ func New(options Options, dialect Dialect) (*Endpoint, error) {
 		e.options.Attempts = defaultAttempts
 	}
 	if e.options.Backoff == 0 {
-		e.options.Backoff = firstPause
+		e.options.Backoff = defaultBackoff
 	}
 	if e.options.Logger == nil {
 		e.options.Logger = zap.NewNop()
@@ -145,7 +145,7 @@ func New(options Options, dialect Dialect) (*Endpoint, error) {
 	return e, nil
 }
 
-func invalid(sentence string) error { return failure.New(failure.KindSpecInvalid, sentence, nil) }
+func invalid(message string) error { return failure.New(failure.KindSpecInvalid, message, nil) }
 
 // Ask is like [Endpoint.Send], but never retries after delivering text. It calls begin for
 // each attempt; after success, the last Answer holds the response.

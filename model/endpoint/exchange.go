@@ -20,17 +20,16 @@ import (
 )
 
 const (
-	// refusalLimit bounds what is read of a refusal, in bytes.
-	refusalLimit = 64 << 10
-	// chunk is how much of a stream is read at once, in bytes.
-	chunk = 16 << 10
-	// lingering is how long a whole answer waits for what comes after it, its usage.
-	lingering = 2 * time.Second
-	// parting is how long the stream's end is waited for, so that the connection
-	// can serve again.
-	parting = 100 * time.Millisecond
-	// partingLimit bounds what is read in that time, in bytes.
-	partingLimit = 4 << 10
+	// maxErrorBodyBytes limits how much of an error response is read.
+	maxErrorBodyBytes = 64 << 10
+	// readSize is the size of one read from a stream, in bytes.
+	readSize = 16 << 10
+	// usageTimeout limits the wait for the usage event that follows a finished response.
+	usageTimeout = 2 * time.Second
+	// drainTimeout limits the wait for EOF, which lets the connection be reused.
+	drainTimeout = 100 * time.Millisecond
+	// maxDrainBytes limits how much is discarded during that wait.
+	maxDrainBytes = 4 << 10
 )
 
 // timeoutError cancels an attempt that received nothing for that long.
@@ -38,7 +37,7 @@ type timeoutError time.Duration
 
 func (t timeoutError) Error() string { return "sent nothing for " + time.Duration(t).String() }
 
-// attempt sends the request once and reads the answer to its end.
+// attempt sends the request once and reads the whole response.
 func (e *Endpoint) attempt(ctx context.Context, call *Call) *Fault {
 	answer, account := call.Begin(), memory.From(ctx)
 	key, failed := e.credential(ctx)
@@ -67,9 +66,9 @@ type observedAnswer struct {
 }
 
 // Take implements [Answer].
-func (a observedAnswer) Take(data []byte, show func(string)) (over bool, failed *Fault) {
+func (a observedAnswer) Take(data []byte, onText func(string)) (over bool, failed *Fault) {
 	a.observer.Chunk(data)
-	return a.Answer.Take(data, show)
+	return a.Answer.Take(data, onText)
 }
 
 func (e *Endpoint) credential(ctx context.Context) (secret.Text, *Fault) {
@@ -101,27 +100,27 @@ func (e *Endpoint) exchange(ctx context.Context, call *Call, key secret.Text, an
 	defer cancel(nil)
 	firstByte := time.AfterFunc(e.firstByte, func() { cancel(timeoutError(e.firstByte)) })
 	defer firstByte.Stop()
-	patience := time.AfterFunc(math.MaxInt64, func() { cancel(timeoutError(e.idle)) })
-	defer patience.Stop()
+	idleTimer := time.AfterFunc(math.MaxInt64, func() { cancel(timeoutError(e.idle)) })
+	defer idleTimer.Stop()
 
 	response, err := e.send(ctx, call, key)
 	if err != nil {
-		return e.unanswered(ctx, err)
+		return e.requestFault(ctx, err)
 	}
-	arriving := &impatientBody{ReadCloser: response.Body, patience: patience, idle: e.idle}
-	response.Body = arriving
+	body := &timeoutBody{ReadCloser: response.Body, idleTimer: idleTimer, idle: e.idle}
+	response.Body = body
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode/100 != 2 {
-		return refusalOf(response)
+		return statusFault(response)
 	}
-	arriving.firstByte = firstByte
+	body.firstByte = firstByte
 
-	failed := read(ctx, answer, response, arriving, call.deliver)
+	failed := read(ctx, answer, response, body, call.deliver)
 	if failed != nil && failed.Cause != nil {
-		failed = e.brokenOff(ctx, failed)
+		failed = e.readFault(ctx, failed)
 	}
 	if failed != nil && answer.Finished() && failed.Passing {
-		// The answer is whole; what broke is what came after it.
+		// The response is complete; only the events after it were lost.
 		failed = nil
 	}
 	return failed
@@ -143,9 +142,8 @@ func (e *Endpoint) send(ctx context.Context, call *Call, key secret.Text) (*http
 	return e.client.Do(request)
 }
 
-// read takes an answer in to its end: a stream of events or, from an endpoint
-// that does not stream, one JSON document.
-func read(ctx context.Context, answer Answer, response *http.Response, body *impatientBody, show func(string)) *Fault {
+// read decodes the whole response: an event stream or, if the endpoint does not stream, one JSON document.
+func read(ctx context.Context, answer Answer, response *http.Response, body *timeoutBody, onText func(string)) *Fault {
 	media, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
 	if media == "application/json" {
 		whole, err := io.ReadAll(io.LimitReader(memory.Reader(ctx, body), maxResponseBytes+1))
@@ -155,13 +153,13 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *imp
 		if len(whole) > maxResponseBytes {
 			return tooLarge("a response", maxResponseBytes)
 		}
-		if _, failed := answer.Take(whole, show); failed != nil {
+		if _, failed := answer.Take(whole, onText); failed != nil {
 			return failed
 		}
-		return complete(answer)
+		return checkFinished(answer)
 	}
 	seen := false
-	events := eventstream.NewReader(memory.Reader(ctx, body), chunk, eventstream.Limits{Event: maxResponseBytes})
+	events := eventstream.NewReader(memory.Reader(ctx, body), readSize, eventstream.Limits{Event: maxResponseBytes})
 	for {
 		event, err := events.Next()
 		if errors.Is(err, io.EOF) {
@@ -174,46 +172,46 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *imp
 			return &Fault{Predicate: BrokeOff, Cause: err, Passing: true}
 		}
 		seen = true
-		over, failed := answer.Take(event.Data, show)
+		over, failed := answer.Take(event.Data, onText)
 		switch {
 		case failed != nil:
 			return failed
 		case over:
-			body.idle = min(body.idle, parting)
-			_, _ = io.CopyN(io.Discard, body, partingLimit) // only the connection's reuse is at stake
-			return complete(answer)
+			body.idle = min(body.idle, drainTimeout)
+			_, _ = io.CopyN(io.Discard, body, maxDrainBytes) // a failure only prevents connection reuse
+			return checkFinished(answer)
 		case answer.Finished():
-			body.idle = min(body.idle, lingering)
+			body.idle = min(body.idle, usageTimeout)
 		}
 	}
 	if !seen && media != "text/event-stream" {
 		return &Fault{Predicate: "returned neither JSON nor a stream of events"}
 	}
-	return complete(answer)
+	return checkFinished(answer)
 }
 
-// complete judges an answer whose end was reached.
-func complete(answer Answer) *Fault {
+// checkFinished returns a fault if a response ended without a finish reason.
+func checkFinished(answer Answer) *Fault {
 	if !answer.Finished() {
 		return &Fault{Predicate: "ended its response without a finish reason", Passing: true}
 	}
 	return nil
 }
 
-// impatientBody lets the clock run while it waits for the endpoint, and only
-// then: the time that the reader of the pieces takes is not the endpoint's.
-type impatientBody struct {
+// timeoutBody enforces the idle timeout. The timer runs only during Read, so time spent in the caller's text
+// callback does not count.
+type timeoutBody struct {
 	io.ReadCloser
-	patience *time.Timer
-	idle     time.Duration
-	// firstByte runs instead of patience until data arrives: servers send their headers
-	// before they load the model or process the prompt.
+	idleTimer *time.Timer
+	idle      time.Duration
+	// firstByte runs instead of idleTimer until data arrives: servers send their headers before they load the
+	// model or process the prompt.
 	firstByte *time.Timer
 	// received counts the bytes read so far.
 	received int
 }
 
-func (b *impatientBody) Read(p []byte) (n int, err error) {
+func (b *timeoutBody) Read(p []byte) (n int, err error) {
 	if b.received > maxStreamBytes {
 		return 0, errStreamTooLong
 	}
@@ -226,7 +224,7 @@ func (b *impatientBody) Read(p []byte) (n int, err error) {
 		}
 		return n, err
 	}
-	b.patience.Reset(b.idle)
-	defer b.patience.Stop()
+	b.idleTimer.Reset(b.idle)
+	defer b.idleTimer.Stop()
 	return b.ReadCloser.Read(p)
 }

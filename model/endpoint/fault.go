@@ -23,8 +23,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// saidLimit bounds an endpoint's own words in a sentence, in characters.
-const saidLimit = 300
+// maxMessageRunes limits the length of the endpoint's message in an error.
+const maxMessageRunes = 300
 
 // BrokeOff is the [Fault.Predicate] of an interrupted response.
 const BrokeOff = "broke off its answer"
@@ -41,7 +41,7 @@ type Fault struct {
 	Passing bool
 	// After is the retry delay that the endpoint requested.
 	After time.Duration
-	// known is a failure that goes to the caller as it is.
+	// known, if set, is returned to the caller unchanged.
 	known failure.Failure
 }
 
@@ -51,15 +51,15 @@ func (f *Fault) Failure(host, ending string) error {
 	if f.known != nil {
 		return f.known
 	}
-	sentence := "the model endpoint " + host + " " + f.Predicate + ending
+	message := "the model endpoint " + host + " " + f.Predicate + ending
 	if f.Said != "" {
-		sentence += ": " + f.Said
+		message += ": " + f.Said
 	}
 	cause := f.Cause
 	if f.outage() {
 		cause = &model.Unavailable{RetryAfter: f.After, Err: cause}
 	}
-	return failure.New(failure.KindModelError, sentence, cause)
+	return failure.New(failure.KindModelError, message, cause)
 }
 
 // outage reports whether waiting may help.
@@ -68,28 +68,28 @@ func (f *Fault) outage() bool {
 	return f.Passing && (!ok || rejection.Class != provider.Malformed)
 }
 
-// tries tells of repeated attempts.
-func tries(attempt int) string {
+// attemptsSuffix returns the part of an error message that counts the attempts.
+func attemptsSuffix(attempt int) string {
 	if attempt == 1 {
 		return ""
 	}
 	return fmt.Sprintf(" after %d attempts", attempt)
 }
 
-// ended is the failure of a caller's context that is over.
-func ended(ctx context.Context) error {
+// contextError converts the error of a done context to a failure.
+func contextError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return failure.New(failure.KindDeadlineExceeded, "the model did not respond before the deadline", context.Cause(ctx))
 	}
 	return failure.New(failure.KindCancelled, "the request to the model was cancelled", context.Cause(ctx))
 }
 
-// unanswered is the fault of a request that got no answer.
-func (e *Endpoint) unanswered(ctx context.Context, err error) *Fault {
+// requestFault classifies the error of a request that received no response.
+func (e *Endpoint) requestFault(ctx context.Context, err error) *Fault {
 	if wrapper, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapper.Err // the wrapper contains the URL's query
 	}
-	if failed := e.known(ctx, err); failed != nil {
+	if failed := e.knownFault(ctx, err); failed != nil {
 		return failed
 	}
 	if proxy, ok := errors.AsType[*egress.ProxyError](err); ok {
@@ -108,19 +108,20 @@ func (e *Endpoint) unanswered(ctx context.Context, err error) *Fault {
 	return &Fault{Predicate: reason, Cause: err, Passing: true}
 }
 
-// brokenOff is the fault of an answer that could not be read on.
-func (e *Endpoint) brokenOff(ctx context.Context, failed *Fault) *Fault {
+// readFault classifies an error that occurred while reading the response body.
+func (e *Endpoint) readFault(ctx context.Context, failed *Fault) *Fault {
 	if _, ok := errors.AsType[*bounded.TooLargeError](failed.Cause); ok {
 		return &Fault{Predicate: "sent an event that is too large", Cause: failed.Cause}
 	}
-	if known := e.known(ctx, failed.Cause); known != nil {
+	if known := e.knownFault(ctx, failed.Cause); known != nil {
 		return known
 	}
 	return failed
 }
 
-// known finds the faults that have a name of their own on either way.
-func (e *Endpoint) known(ctx context.Context, err error) *Fault {
+// knownFault classifies timeouts and typed failures, which can occur while sending or reading. It returns nil
+// for other errors.
+func (e *Endpoint) knownFault(ctx context.Context, err error) *Fault {
 	if timeout, ok := errors.AsType[timeoutError](context.Cause(ctx)); ok {
 		return &Fault{Predicate: timeout.Error(), Cause: timeout, Passing: true}
 	}
@@ -139,10 +140,10 @@ func (e *Endpoint) known(ctx context.Context, err error) *Fault {
 	}
 }
 
-// refusalOf reads a response whose status is no success.
-func refusalOf(response *http.Response) *Fault {
-	// What cannot be read of a refusal only makes its sentence shorter.
-	body, _ := io.ReadAll(io.LimitReader(response.Body, refusalLimit))
+// statusFault returns the fault for a response whose status is not 2xx.
+func statusFault(response *http.Response) *Fault {
+	// A read error only shortens the error message.
+	body, _ := io.ReadAll(io.LimitReader(response.Body, maxErrorBodyBytes))
 	status := response.StatusCode
 	shown := strings.TrimSpace(fmt.Sprintf("%d %s", status, http.StatusText(status)))
 	rejection := provider.ParseRejection(status, body)
@@ -153,7 +154,7 @@ func refusalOf(response *http.Response) *Fault {
 	if failed.Passing {
 		failed.After = cmp.Or(backoff.RetryAfter(response.Header, time.Now()), rejection.RetryAfter)
 	}
-	if failed.After > longestWait {
+	if failed.After > maxRetryAfter {
 		failed.Predicate += fmt.Sprintf(" and requested a retry delay of %s", failed.After.Round(time.Second))
 	}
 	return failed

@@ -10,8 +10,8 @@ import (
 // result would be attributed to the earlier call.
 func TakenIDs(request model.Request) map[string]bool {
 	taken := map[string]bool{}
-	for _, said := range request.Messages {
-		for _, call := range said.ToolCalls {
+	for _, message := range request.Messages {
+		for _, call := range message.ToolCalls {
 			taken[call.ID] = true
 		}
 	}

@@ -33,8 +33,8 @@ type limitedAnswer struct {
 }
 
 // Take implements [Answer].
-func (a limitedAnswer) Take(data []byte, show func(string)) (over bool, failed *Fault) {
-	over, failed = a.Answer.Take(data, show)
+func (a limitedAnswer) Take(data []byte, onText func(string)) (over bool, failed *Fault) {
+	over, failed = a.Answer.Take(data, onText)
 	content := 0
 	if metered, ok := a.Answer.(interface{ ContentBytes() int }); ok {
 		content = metered.ContentBytes()
@@ -42,6 +42,6 @@ func (a limitedAnswer) Take(data []byte, show func(string)) (over bool, failed *
 	if failed == nil && content > maxResponseBytes {
 		return false, tooLarge("a response", maxResponseBytes)
 	}
-	a.account.RefundTo(a.used + int64(content+chunk)*memory.Copies) // one chunk may be read but not decoded
+	a.account.RefundTo(a.used + int64(content+readSize)*memory.Copies) // one chunk may be read but not decoded
 	return over, failed
 }

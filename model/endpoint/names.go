@@ -2,9 +2,8 @@ package endpoint
 
 import "strings"
 
-// nameLimit is how long a tool's name may be for every API, in bytes. The names that are
-// offered keep to it.
-const nameLimit = 64
+// maxNameBytes is the longest tool name that every API accepts. Offered tool names never exceed it.
+const maxNameBytes = 64
 
 // PlainName converts a tool name that a model invented into one that the APIs accept. Names
 // of offered tools are unchanged.
@@ -18,7 +17,7 @@ func PlainName(name string) string {
 		}
 		return '_'
 	}, name)
-	return plain[:min(len(plain), nameLimit)]
+	return plain[:min(len(plain), maxNameBytes)]
 }
 
 // IsPlain reports whether a string contains only characters that the APIs allow in IDs and

@@ -15,9 +15,9 @@ func (e *Endpoint) Reach(ctx context.Context) error {
 	response, err := e.client.Do(request)
 	if err != nil {
 		if ctx.Err() != nil {
-			return ended(ctx)
+			return contextError(ctx)
 		}
-		return e.unanswered(ctx, err).Failure(e.host, "")
+		return e.requestFault(ctx, err).Failure(e.host, "")
 	}
 	return response.Body.Close()
 }

@@ -50,8 +50,8 @@ func (e *Endpoint) redact(fault *Fault, key string) {
 		rejection.Message, rejection.Param = e.withoutSecrets(rejection.Message, key), e.withoutSecrets(rejection.Param, key)
 	}
 	text = strings.TrimRight(text, ".: ")
-	if runes := []rune(text); len(runes) > saidLimit {
-		text = string(runes[:saidLimit]) + "…"
+	if runes := []rune(text); len(runes) > maxMessageRunes {
+		text = string(runes[:maxMessageRunes]) + "…"
 	}
 	fault.Said = text
 }

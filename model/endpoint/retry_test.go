@@ -8,11 +8,11 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
-func TestPauses(t *testing.T) {
+func TestRetryDelay(t *testing.T) {
 	for attempt := 1; attempt < 70; attempt++ {
 		for range 20 {
-			pause := pauseBefore(attempt, firstPause, time.Second)
-			if ceiling := min(firstPause<<min(attempt-1, 10), longestPause); pause < time.Second || pause > time.Second+ceiling {
+			pause := retryDelay(attempt, defaultBackoff, time.Second)
+			if ceiling := min(defaultBackoff<<min(attempt-1, 10), maxBackoff); pause < time.Second || pause > time.Second+ceiling {
 				t.Fatalf("the pause after attempt %d is %s", attempt, pause)
 			}
 		}

@@ -8,26 +8,26 @@ import (
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
-// noProperties is the schema of a tool that came without one.
+// noProperties is the default schema of a tool that has none.
 const noProperties = `{"type":"object","properties":{}}`
 
-// choices are the keywords that both APIs refuse at the top of a tool's schema, and with
-// it every request that offers the tool. Those that hold schemas come first.
-var choices = [...]string{"allOf", "anyOf", "oneOf", "enum", "not"}
+// combinators are the keywords that both APIs reject at the top level of a tool's schema, failing the whole
+// request. Those that hold subschemas come first.
+var combinators = [...]string{"allOf", "anyOf", "oneOf", "enum", "not"}
 
 const (
-	// schemas is how many of the choices hold a list of schemas.
-	schemas = 3
-	// deepest is how far choices within choices are followed. Each level is read anew, and
-	// the schema is a stranger's.
-	deepest = 4
+	// listCombinators is the number of combinators that hold a list of subschemas.
+	listCombinators = 3
+	// maxCombinatorDepth limits recursion into nested combinators. Each level is parsed again, and the schema
+	// is untrusted.
+	maxCombinatorDepth = 4
 )
 
-// fitting returns a tool's schema as the APIs take it: an object that says so, names its
-// properties, has no choices at its top, and no array without items. Nearly every schema is
-// that and stays as it is.
-func fitting(schema []byte) ([]byte, error) {
-	object, err := anObject(schema)
+// compatibleSchema returns a tool's schema in the form that the APIs accept: it has type "object" and
+// properties, no top-level combinator, and no array without items. Most schemas already qualify and are
+// returned unchanged.
+func compatibleSchema(schema []byte) ([]byte, error) {
+	object, err := objectSchema(schema)
 	if err != nil {
 		return nil, err
 	}
@@ -45,23 +45,23 @@ func fitting(schema []byte) ([]byte, error) {
 	return body.Bytes(), err
 }
 
-// anObject is a schema that is an object at its top. Of one that is not, MCP's own
-// {"type":"object"} among them, the properties of the choices become the object's. That
-// allows more than the schema does; the call's check does not.
-func anObject(schema []byte) ([]byte, error) {
+// objectSchema returns a schema with type "object", properties and no top-level combinator. Any other schema,
+// including MCP's own {"type":"object"}, is rewritten by merging its subschemas' properties into the top
+// level. The result is more permissive, but calls are still validated against the original.
+func objectSchema(schema []byte) ([]byte, error) {
 	var top map[string]json.RawMessage
 	if err := json.Unmarshal(schema, &top); err != nil || top == nil {
 		if !json.Valid(schema) {
 			return nil, err
 		}
-		return []byte(noProperties), nil // true, which allows everything, and the like
+		return []byte(noProperties), nil // a non-object schema, such as true
 	}
-	chooses := slices.ContainsFunc(choices[:], func(name string) bool { return top[name] != nil })
-	if !chooses && string(top["type"]) == `"object"` && bytes.HasPrefix(top["properties"], []byte("{")) {
+	hasCombinator := slices.ContainsFunc(combinators[:], func(name string) bool { return top[name] != nil })
+	if !hasCombinator && string(top["type"]) == `"object"` && bytes.HasPrefix(top["properties"], []byte("{")) {
 		return schema, nil
 	}
 	found := map[string][]json.RawMessage{}
-	gather(top, found, deepest)
+	collectProperties(top, found, maxCombinatorDepth)
 	properties := make(map[string]any, len(found))
 	for name, forms := range found {
 		slices.SortFunc(forms, func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
@@ -75,7 +75,7 @@ func anObject(schema []byte) ([]byte, error) {
 	for name, value := range top {
 		fit[name] = value
 	}
-	for _, name := range choices {
+	for _, name := range combinators {
 		delete(fit, name)
 	}
 	fit["type"], fit["properties"] = "object", properties
@@ -84,23 +84,23 @@ func anObject(schema []byte) ([]byte, error) {
 	return body.Bytes(), err
 }
 
-// gather adds the forms of each property that a schema and its choices name.
-func gather(schema map[string]json.RawMessage, found map[string][]json.RawMessage, levels int) {
+// collectProperties adds to found every definition of each property in schema and its subschemas.
+func collectProperties(schema map[string]json.RawMessage, found map[string][]json.RawMessage, levels int) {
 	var properties map[string]json.RawMessage
-	_ = json.Unmarshal(schema["properties"], &properties) // what are no properties name none
+	_ = json.Unmarshal(schema["properties"], &properties) // malformed properties are ignored
 	for name, form := range properties {
 		found[name] = append(found[name], form)
 	}
 	if levels == 0 {
 		return
 	}
-	for _, name := range choices[:schemas] {
-		var among []json.RawMessage
-		_ = json.Unmarshal(schema[name], &among)
-		for _, one := range among {
+	for _, name := range combinators[:listCombinators] {
+		var subschemas []json.RawMessage
+		_ = json.Unmarshal(schema[name], &subschemas)
+		for _, one := range subschemas {
 			var choice map[string]json.RawMessage
 			if json.Unmarshal(one, &choice) == nil {
-				gather(choice, found, levels-1)
+				collectProperties(choice, found, levels-1)
 			}
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// One tool whose schema an API refuses would cost every request that offers it.
-func TestASchemaIsOfferedInAFormThatTheAPIsTake(t *testing.T) {
+// One schema that an API rejects would fail every request that offers the tool.
+func TestWriteTool_ConvertsUnsupportedSchemas(t *testing.T) {
 	for name, test := range map[string]struct{ schema, want string }{
 		"as it is":      {`{ "type":"object", "properties":{"a":{"anyOf":[{},{}]}} }`, `{ "type":"object", "properties":{"a":{"anyOf":[{},{}]}} }`},
 		"no properties": {`{"type":"object","additionalProperties":false}`, `{"additionalProperties":false,"properties":{},"type":"object"}`},
@@ -36,8 +36,8 @@ func TestASchemaIsOfferedInAFormThatTheAPIsTake(t *testing.T) {
 	}
 }
 
-// What an API has no place for is told elsewhere, and nothing is lost.
-func TestWhatAToolSaysIsToldWhereTheAPIHasAPlaceForIt(t *testing.T) {
+// Content that an API rejects in one field moves to another, so nothing is lost.
+func TestWriteTool_RelocatesContentThatAPIRejects(t *testing.T) {
 	long := strings.Repeat("ä", 30)
 	for name, test := range map[string]struct {
 		form         ToolForm

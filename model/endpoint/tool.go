@@ -31,7 +31,7 @@ func (f ToolForm) WriteTool(body *bytes.Buffer, tool model.Tool) error {
 	if len(schema) == 0 {
 		schema = []byte(noProperties)
 	}
-	schema, err := fitting(schema)
+	schema, err := compatibleSchema(schema)
 	if err != nil {
 		return failure.New(failure.KindModelError,
 			fmt.Sprintf("the input schema of %s is not valid JSON and cannot be offered to the model", tool.Name), err)
@@ -42,7 +42,7 @@ func (f ToolForm) WriteTool(body *bytes.Buffer, tool model.Tool) error {
 		schema = []byte(noProperties)
 	}
 	if f.LongestDescription > 0 && utf8.RuneCountInString(description) > f.LongestDescription {
-		if schema, err = describing(schema, description); err != nil {
+		if schema, err = prependDescription(schema, description); err != nil {
 			return err
 		}
 		description = string([]rune(description)[:f.LongestDescription-1]) + "…"
@@ -62,35 +62,35 @@ func (f ToolForm) WriteTool(body *bytes.Buffer, tool model.Tool) error {
 	return nil
 }
 
-// longestProperty is how long a property's name may be where only some characters are taken.
-const longestProperty = 64
+// maxPropertyBytes limits a property name if [ToolForm.PlainProperties] is set.
+const maxPropertyBytes = 64
 
 func plainProperties(schema []byte) bool {
 	var top struct {
 		Properties map[string]json.RawMessage `json:"properties"`
 	}
-	_ = json.Unmarshal(schema, &top) // it fits, so it is an object
+	_ = json.Unmarshal(schema, &top) // compatibleSchema returned an object
 	for name := range top.Properties {
-		if name == "" || len(name) > longestProperty || !IsPlain(string(bytes.ReplaceAll([]byte(name), []byte("."), nil))) {
+		if name == "" || len(name) > maxPropertyBytes || !IsPlain(string(bytes.ReplaceAll([]byte(name), []byte("."), nil))) {
 			return false
 		}
 	}
 	return true
 }
 
-// describing is a schema with a description before its own.
-func describing(schema []byte, description string) ([]byte, error) {
+// prependDescription inserts description before the schema's own description.
+func prependDescription(schema []byte, description string) ([]byte, error) {
 	var top map[string]json.RawMessage
-	_ = json.Unmarshal(schema, &top) // it fits, so it is an object
+	_ = json.Unmarshal(schema, &top) // compatibleSchema returned an object
 	var own string
 	if json.Unmarshal(top["description"], &own) == nil && own != "" {
 		description += "\n\n" + own
 	}
-	told := &bytes.Buffer{}
-	if err := Write(told, description); err != nil {
+	encoded := &bytes.Buffer{}
+	if err := Write(encoded, description); err != nil {
 		return nil, err
 	}
-	top["description"] = told.Bytes()
+	top["description"] = encoded.Bytes()
 	whole := &bytes.Buffer{}
 	err := Write(whole, top)
 	return whole.Bytes(), err

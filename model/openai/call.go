@@ -7,68 +7,67 @@ import (
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
-// callDelta is a piece of a tool call as it streams in.
+// callDelta is one streamed fragment of a tool call.
 type callDelta struct {
-	Index    loose `json:"index"`
-	ID       loose `json:"id"`
+	Index    lenientString `json:"index"`
+	ID       lenientString `json:"id"`
 	Function struct {
-		Name      loose `json:"name"`
-		Arguments loose `json:"arguments"`
+		Name      lenientString `json:"name"`
+		Arguments lenientString `json:"arguments"`
 	} `json:"function"`
 	Extra json.RawMessage `json:"extra_content"`
 }
 
-// call is a tool call as far as it is known.
+// call accumulates the deltas of one tool call.
 type call struct {
 	index, id, name string
 	arguments       strings.Builder
-	// ending follows the arguments' nesting, so that they are not read again with
-	// each piece.
-	ending nesting
+	// nesting tracks the arguments' brackets, so that each delta does not require parsing them again.
+	nesting nesting
 	// extra is the call's extra_content, which holds Gemini's thought signature.
 	extra json.RawMessage
 }
 
-// calls are the tool calls of one answer.
+// calls holds the tool calls of one response.
 type calls struct {
-	// begun holds the calls in the order in which they began.
-	begun []*call
-	// byIndex and byID hold the latest call with a number and with an id.
+	// started lists the calls in order of their first delta.
+	started []*call
+	// byIndex and byID map an index or ID to the latest call that has it.
 	byIndex, byID map[string]*call
 }
 
-// add finds the call that a piece belongs to, or begins one, and takes it in.
-func (c *calls) add(piece callDelta, meter *client.Meter) {
-	name, arguments := string(piece.Function.Name), string(piece.Function.Arguments)
-	if name == "" && arguments == "" && piece.ID == "" {
-		if target := c.find(piece); target != nil {
-			updateExtra(&target.extra, piece.Extra, meter)
+// add appends a delta to the call that it belongs to, or starts a new call.
+func (c *calls) add(d callDelta, meter *client.Meter) {
+	name, arguments := string(d.Function.Name), string(d.Function.Arguments)
+	if name == "" && arguments == "" && d.ID == "" {
+		if target := c.find(d); target != nil {
+			updateExtra(&target.extra, d.Extra, meter)
 		}
 		return
 	}
-	target := c.find(piece)
-	if target == nil || target.isOver(piece) {
-		target = &call{index: string(piece.Index)}
+	target := c.find(d)
+	if target == nil || target.endsBefore(d) {
+		target = &call{index: string(d.Index)}
 		meter.AddItem(len(target.index))
-		c.begun = append(c.begun, target)
+		c.started = append(c.started, target)
 		if target.index != "" {
 			remember(&c.byIndex, target.index, target)
 		}
 	}
-	if target.id == "" && piece.ID != "" {
-		target.id = string(piece.ID)
+	if target.id == "" && d.ID != "" {
+		target.id = string(d.ID)
 		meter.Grow(len(target.id))
 		remember(&c.byID, target.id, target)
 	}
-	// A name comes once, again with each piece, or in pieces before the arguments.
+	// A name is sent once, repeated in every delta, or split across deltas before the arguments.
 	if name != target.name && target.arguments.Len() == 0 {
 		target.name += name
 		meter.Grow(len(target.name)) // the whole name, which was just copied
 	}
 	meter.Grow(len(arguments))
 	target.arguments.WriteString(arguments)
-	target.ending.follow(arguments)
-	updateExtra(&target.extra, piece.Extra, meter)
+	target.nesting.scan(arguments)
+	updateExtra(&target.extra, d.Extra, meter)
 }
 
 func remember(calls *map[string]*call, key string, one *call) {
@@ -78,55 +77,52 @@ func remember(calls *map[string]*call, key string, one *call) {
 	(*calls)[key] = one
 }
 
-// find looks for the latest call with the piece's index; without an index for
-// that with its id; where neither leads anywhere and the piece has no name that
-// could begin a call, it is the latest of all.
-func (c *calls) find(piece callDelta) *call {
-	if piece.Index != "" {
-		return c.byIndex[string(piece.Index)]
+// find returns the latest call with the delta's index or, if it has no index, its ID. If neither applies, it
+// returns the last call, unless the delta has a new ID and a name.
+func (c *calls) find(d callDelta) *call {
+	if d.Index != "" {
+		return c.byIndex[string(d.Index)]
 	}
-	if one := c.byID[string(piece.ID)]; one != nil {
+	if one := c.byID[string(d.ID)]; one != nil {
 		return one
 	}
-	namesNew := piece.ID != "" && piece.Function.Name != ""
-	if namesNew || len(c.begun) == 0 {
+	namesNew := d.ID != "" && d.Function.Name != ""
+	if namesNew || len(c.started) == 0 {
 		return nil
 	}
-	return c.begun[len(c.begun)-1]
+	return c.started[len(c.started)-1]
 }
 
-// isOver reports that a piece begins another call although its index, its id or
-// its place says that it continues this one: some endpoints number every call 0,
-// some leave out the number, the id or both.
-func (c *call) isOver(piece callDelta) bool {
-	name, id := string(piece.Function.Name), string(piece.ID)
+// endsBefore reports whether d starts a new call even though its index, ID or position matches c. Some
+// endpoints give every call index 0, and some omit the index, the ID or both.
+func (c *call) endsBefore(d callDelta) bool {
+	name, id := string(d.Function.Name), string(d.ID)
 	switch {
 	case id != "" && c.id != "" && id != c.id:
-		return name != "" || c.isWhole()
+		return name != "" || c.isComplete()
 	case name == "" || c.name == "":
 		return false
-	case c.isWhole():
-		return name != c.name || strings.TrimSpace(string(piece.Function.Arguments)) != ""
+	case c.isComplete():
+		return name != c.name || strings.TrimSpace(string(d.Function.Arguments)) != ""
 	default:
-		return name != c.name && piece.Index == "" && id == ""
+		return name != c.name && d.Index == "" && id == ""
 	}
 }
 
-// isWhole reports that the arguments so far are a whole JSON object.
-func (c *call) isWhole() bool { return c.ending.ended && json.Valid([]byte(c.arguments.String())) }
+// isComplete reports whether the arguments so far are a complete JSON object.
+func (c *call) isComplete() bool { return c.nesting.ended && json.Valid([]byte(c.arguments.String())) }
 
-// nesting follows the braces of an object that comes in pieces. Whether it is
-// JSON is not its affair.
+// nesting tracks the bracket depth of a streamed object. It does not validate JSON.
 type nesting struct {
 	depth           int
 	quoted, escaped bool
-	// ended says that the object has ended and nothing but white space follows.
+	// ended is set if the object is closed and only white space follows.
 	ended, broken bool
 }
 
-func (n *nesting) follow(piece string) {
-	for i := range len(piece) {
-		c := piece[i]
+func (n *nesting) scan(d string) {
+	for i := range len(d) {
+		c := d[i]
 		switch {
 		case n.broken:
 			return

@@ -20,8 +20,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// peer plays one answer a request, the last one again and again, and keeps
-// what it was sent.
+// peer is a mock endpoint that records requests. It plays one response per request and repeats the last.
 type peer struct {
 	*httptest.Server
 	mu       sync.Mutex
@@ -45,13 +44,13 @@ func serve(t *testing.T, answers ...http.HandlerFunc) *peer {
 	return e
 }
 
-func (e *peer) asked() int {
+func (e *peer) requestCount() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.requests)
 }
 
-// model returns a model that asks the endpoint, with pauses too short to notice.
+// model returns a client of the endpoint, with negligible backoff.
 func (e *peer) model(t *testing.T, change ...func(*Options)) *Model {
 	t.Helper()
 	transport := &http.Transport{}
@@ -73,7 +72,7 @@ func withKey(value string) func(*Options) {
 	}
 }
 
-// streams answers with one event for each text.
+// streams responds with one event for each string.
 func streams(events ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -84,8 +83,8 @@ func streams(events ...string) http.HandlerFunc {
 	}
 }
 
-// refuses answers with a status, a body and headers given as pairs.
-func refuses(status int, body string, headers ...string) http.HandlerFunc {
+// respondStatus responds with a status, a body and header name-value pairs.
+func respondStatus(status int, body string, headers ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		for i := 0; i < len(headers); i += 2 {
 			w.Header().Set(headers[i], headers[i+1])
@@ -103,15 +102,15 @@ func finish(reason string) string {
 	return fmt.Sprintf(`{"choices":[{"index":0,"delta":{},"finish_reason":%q}]}`, reason)
 }
 
-// says is a whole short answer.
-func says(what string) http.HandlerFunc { return streams(text(what), finish("stop"), "[DONE]") }
+// respondText responds with a complete text response.
+func respondText(what string) http.HandlerFunc { return streams(text(what), finish("stop"), "[DONE]") }
 
 var question = model.Request{Model: "m-1", Messages: []model.Message{{Role: model.RoleUser, Text: "hello"}}}
 
-// pieces collects what was shown.
-type pieces []string
+// deltas collects the delivered text.
+type deltas []string
 
-func (p *pieces) show(piece string) { *p = append(*p, piece) }
+func (p *deltas) show(piece string) { *p = append(*p, piece) }
 
 func wantFailure(t *testing.T, err error, kind failure.Kind, words ...string) {
 	t.Helper()
@@ -120,7 +119,7 @@ func wantFailure(t *testing.T, err error, kind failure.Kind, words ...string) {
 	}
 	for _, word := range words {
 		if !strings.Contains(err.Error(), word) {
-			t.Errorf("the sentence %q lacks %q", err, word)
+			t.Errorf("the message %q lacks %q", err, word)
 		}
 	}
 }

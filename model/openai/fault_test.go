@@ -21,33 +21,33 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// Faults that do not pass are told at once, in the endpoint's own words.
-func TestFaultsThatStay(t *testing.T) {
+// Permanent errors are returned immediately, with the endpoint's message.
+func TestGenerate_DoesNotRetryPermanentErrors(t *testing.T) {
 	for name, test := range map[string]struct {
 		answer http.HandlerFunc
 		words  []string
 	}{
-		"400":                     {refuses(400, `{"error":{"message":"no such\n model:","code":"x"}}`), []string{"400 Bad Request", ": no such model"}},
-		"404 as text":             {refuses(404, `{"error":"unknown"}`), []string{"404 Not Found", ": unknown"}},
-		"422 with a detail":       {refuses(422, `{"detail":"bad body"}`), []string{"bad body"}},
-		"no JSON":                 {refuses(404, `<html>nope`), []string{"404 Not Found"}},
-		"401":                     {refuses(401, `{"error":{"message":"bad key sk-secret"}}`), []string{"rejected the credential (401 Unauthorized)"}},
-		"403":                     {refuses(403, `{"error":{"message":"sk-secret may not"}}`), []string{"rejected the credential (403 Forbidden)", "[redacted] may not"}},
-		"429 for long":            {refuses(429, ``, "Retry-After", "3600"), []string{"429 Too Many Requests", "1h0m0s"}},
+		"400":                     {respondStatus(400, `{"error":{"message":"no such\n model:","code":"x"}}`), []string{"400 Bad Request", ": no such model"}},
+		"404 as text":             {respondStatus(404, `{"error":"unknown"}`), []string{"404 Not Found", ": unknown"}},
+		"422 with a detail":       {respondStatus(422, `{"detail":"bad body"}`), []string{"bad body"}},
+		"no JSON":                 {respondStatus(404, `<html>nope`), []string{"404 Not Found"}},
+		"401":                     {respondStatus(401, `{"error":{"message":"bad key sk-secret"}}`), []string{"rejected the credential (401 Unauthorized)"}},
+		"403":                     {respondStatus(403, `{"error":{"message":"sk-secret may not"}}`), []string{"rejected the credential (403 Forbidden)", "[redacted] may not"}},
+		"429 for long":            {respondStatus(429, ``, "Retry-After", "3600"), []string{"429 Too Many Requests", "1h0m0s"}},
 		"error event with 400":    {streams(`{"error":{"message":"too long","code":400}}`), []string{"reported an error in its response: too long"}},
-		"a page instead":          {refuses(200, "<html>", "Content-Type", "text/html"), []string{"neither JSON nor a stream"}},
-		"a JSON error as success": {refuses(200, `{"error":{"message":"quota","code":402}}`, "Content-Type", "application/json"), []string{"quota"}},
-		"a long message":          {refuses(400, `{"message":"`+strings.Repeat("é", 5000)+`"}`), []string{"ééé", "…"}},
+		"a page instead":          {respondStatus(200, "<html>", "Content-Type", "text/html"), []string{"neither JSON nor a stream"}},
+		"a JSON error as success": {respondStatus(200, `{"error":{"message":"quota","code":402}}`, "Content-Type", "application/json"), []string{"quota"}},
+		"a long message":          {respondStatus(400, `{"message":"`+strings.Repeat("é", 5000)+`"}`), []string{"ééé", "…"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := serve(t, test.answer)
 			_, err := e.model(t, withKey("sk-secret")).Generate(t.Context(), question, nil)
 			wantFailure(t, err, failure.KindModelError, append(test.words, "the model endpoint 127.0.0.1:")...)
-			if e.asked() != 1 {
-				t.Errorf("asked %d times", e.asked())
+			if e.requestCount() != 1 {
+				t.Errorf("requested %d times", e.requestCount())
 			}
 			if strings.Contains(err.Error(), "sk-secret") || strings.HasSuffix(err.Error(), ":") || len(err.Error()) > 1000 {
-				t.Errorf("the sentence %q is not fit to be shown", err)
+				t.Errorf("the message %q is not safe to display", err)
 			}
 		})
 	}
@@ -58,7 +58,7 @@ func TestUnreachableEndpoint(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := serve(t, says("x"))
+	e := serve(t, respondText("x"))
 	m := e.model(t, func(o *Options) { o.BaseURL = "http://" + listener.Addr().String() })
 	if err := listener.Close(); err != nil {
 		t.Fatal(err)
@@ -67,9 +67,9 @@ func TestUnreachableEndpoint(t *testing.T) {
 	wantFailure(t, err, failure.KindModelError, "refused the connection after 6 attempts")
 }
 
-func TestUntrustedCertificateIsNotTriedAgain(t *testing.T) {
+func TestGenerate_DoesNotRetryUntrustedCertificate(t *testing.T) {
 	asked := 0
-	server := httptest.NewUnstartedServer(says("x"))
+	server := httptest.NewUnstartedServer(respondText("x"))
 	server.Config.ErrorLog = zap.NewStdLog(zap.NewNop())
 	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
@@ -86,7 +86,7 @@ func TestUntrustedCertificateIsNotTriedAgain(t *testing.T) {
 	}
 }
 
-// roundTrip is a way out that refuses or breaks in its own way.
+// roundTrip adapts a function to http.RoundTripper.
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (r roundTrip) RoundTrip(request *http.Request) (*http.Response, error) { return r(request) }
@@ -96,7 +96,7 @@ type brokenBody struct{ err error }
 func (b brokenBody) Read([]byte) (int, error) { return 0, b.err }
 func (brokenBody) Close() error               { return nil }
 
-func TestFailuresOfTheWayOut(t *testing.T) {
+func TestGenerate_ReportsEgressFailures(t *testing.T) {
 	refusing := func(kind failure.Kind) roundTrip {
 		return func(*http.Request) (*http.Response, error) {
 			return nil, fmt.Errorf("dial: %w", failure.New(kind, "the way is closed", nil))
@@ -127,18 +127,18 @@ func TestFailuresOfTheWayOut(t *testing.T) {
 			_, err = m.Generate(t.Context(), question, nil)
 			wantFailure(t, err, test.kind, test.words)
 			if asked != 1 {
-				t.Errorf("asked %d times", asked)
+				t.Errorf("requested %d times", asked)
 			}
 		})
 	}
 }
 
-// The end of the caller's context is the caller's, wherever it falls.
-func TestContextEnds(t *testing.T) {
+// A done context is reported as such at every stage of a request.
+func TestGenerate_StopsWhenContextIsDone(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
 		"before an answer": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 		"in the stream":    hangs(text("half")),
-		"in a pause":       refuses(429, "", "Retry-After", "30"),
+		"in a pause":       respondStatus(429, "", "Retry-After", "30"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := serve(t, answer)
@@ -156,9 +156,9 @@ func TestContextEnds(t *testing.T) {
 	}
 }
 
-// The key is asked for each request, so that a new one counts at once.
-func TestKeyIsAskedForEachRequest(t *testing.T) {
-	e := serve(t, refuses(500, ""), says("ok"))
+// A rotated key takes effect immediately.
+func TestGenerate_ReadsKeyForEachRequest(t *testing.T) {
+	e := serve(t, respondStatus(500, ""), respondText("ok"))
 	n := 0
 	m := e.model(t, func(o *Options) {
 		o.Key = func(context.Context) (secret.Text, error) {
@@ -176,8 +176,8 @@ func TestKeyIsAskedForEachRequest(t *testing.T) {
 	}
 }
 
-func TestKeyThatCannotBeHad(t *testing.T) {
-	e := serve(t, says("ok"))
+func TestGenerate_FailsWhenKeyIsUnreadable(t *testing.T) {
+	e := serve(t, respondText("ok"))
 	for name, test := range map[string]struct {
 		err   error
 		words string
@@ -190,17 +190,17 @@ func TestKeyThatCannotBeHad(t *testing.T) {
 				o.Key = func(context.Context) (secret.Text, error) { return secret.Text{}, test.err }
 			}).Generate(t.Context(), question, nil)
 			wantFailure(t, err, failure.KindModelError, test.words)
-			if !errors.Is(err, test.err) || strings.Contains(err.Error(), "secret path") || e.asked() != 0 {
-				t.Errorf("got %v after %d requests", err, e.asked())
+			if !errors.Is(err, test.err) || strings.Contains(err.Error(), "secret path") || e.requestCount() != 0 {
+				t.Errorf("got %v after %d requests", err, e.requestCount())
 			}
 		})
 	}
 }
 
-// What is logged tells of the attempts and of no content.
-func TestLogTellsNoSecret(t *testing.T) {
+// The log reports attempts but no content.
+func TestGenerate_LogsNoSecret(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
-	e := serve(t, refuses(500, `{"message":"private words"}`), says("ok"))
+	e := serve(t, respondStatus(500, `{"message":"private words"}`), respondText("ok"))
 	m := e.model(t, withKey("sk-secret"), func(o *Options) { o.Logger = zap.New(core) })
 	if _, err := m.Generate(t.Context(), question, nil); err != nil {
 		t.Fatal(err)
@@ -214,8 +214,8 @@ func TestLogTellsNoSecret(t *testing.T) {
 	}
 }
 
-// A line of the stream that never ends is refused before memory is.
-func TestEndlessLine(t *testing.T) {
+// An endless line is rejected before it exhausts memory.
+func TestGenerate_FailsEndlessLine(t *testing.T) {
 	e := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
 		_, _ = w.Write([]byte("data: "))
@@ -228,16 +228,16 @@ func TestEndlessLine(t *testing.T) {
 	})
 	_, err := e.model(t).Generate(t.Context(), question, nil)
 	wantFailure(t, err, failure.KindModelError, "an event that is too large")
-	if e.asked() != 1 {
-		t.Errorf("asked %d times", e.asked())
+	if e.requestCount() != 1 {
+		t.Errorf("requested %d times", e.requestCount())
 	}
 }
 
-func TestAKeyThatNoHeaderCarriesIsSaidToBeOne(t *testing.T) {
-	e := serve(t, says("ok"))
+func TestGenerate_RejectsKeyWithControlCharacter(t *testing.T) {
+	e := serve(t, respondText("ok"))
 	_, err := e.model(t, withKey("sk-secret\nmore")).Generate(t.Context(), question, nil)
 	wantFailure(t, err, failure.KindModelError, "was not called", "its key")
 	if strings.Contains(err.Error(), "sk-secret") {
-		t.Errorf("the sentence %q holds the key", err)
+		t.Errorf("the message %q contains the key", err)
 	}
 }

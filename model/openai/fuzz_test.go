@@ -17,11 +17,10 @@ import (
 
 const plantedKey = "planted-key-hunter2"
 
-// longestSentence bounds what a failure says, in bytes: the endpoint's own words are
-// cut.
-const longestSentence = 1500
+// maxErrorBytes limits an error message, in which the endpoint's text is truncated.
+const maxErrorBytes = 1500
 
-// canned answers every request with the same bytes, in pieces of a size.
+// canned responds to every request with the same bytes, in chunks of a fixed size.
 type canned struct {
 	status int
 	media  string
@@ -33,18 +32,18 @@ func (c canned) RoundTrip(r *http.Request) (*http.Response, error) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	return &http.Response{
 		StatusCode: c.status, Header: http.Header{"Content-Type": {c.media}}, Request: r, ContentLength: -1,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: io.NopCloser(&bites{bytes.NewReader(c.body), c.piece}),
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: io.NopCloser(&chunkedReader{bytes.NewReader(c.body), c.piece}),
 	}, nil
 }
 
-type bites struct {
+type chunkedReader struct {
 	rest io.Reader
 	size int
 }
 
-func (p *bites) Read(b []byte) (int, error) { return p.rest.Read(b[:min(len(b), p.size)]) }
+func (p *chunkedReader) Read(b []byte) (int, error) { return p.rest.Read(b[:min(len(b), p.size)]) }
 
-// generate asks once, and returns what was shown besides.
+// generate sends one request and also returns the delivered text.
 func generate(t *testing.T, c canned) (answer model.Response, shown string, err error) {
 	t.Helper()
 	m, err := New(Options{
@@ -59,10 +58,9 @@ func generate(t *testing.T, c canned) (answer model.Response, shown string, err 
 	return answer, text.String(), err
 }
 
-// Whatever an endpoint answers, and however it is cut, it is one answer or one
-// ModelError, the same each time; no sentence shows the key.
+// Any response yields the same result or ModelError however it is chunked, and no error contains the key.
 func FuzzGenerate(f *testing.F) {
-	stream := "data: " + text("a") + "\n\ndata: " + calling(`{"index":0,"id":"a","function":{"name":"f","arguments":"{}"}}`) + "\n\ndata: " + finish("tool_calls") + "\n\ndata: [DONE]\n\n"
+	stream := "data: " + text("a") + "\n\ndata: " + toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{}"}}`) + "\n\ndata: " + finish("tool_calls") + "\n\ndata: [DONE]\n\n"
 	for _, body := range []string{
 		stream, strings.ReplaceAll(stream, "\n", "\r\n"), ": hi\n\n" + stream, "\uFEFF" + stream, "data: [DONE]\n\n", "", "data\n\ndata: {}\n\n", "event: error\ndata: {\"error\":\"" + plantedKey + "\"}\n\n",
 		`{"error":{"message":"` + plantedKey + `","code":"429"}}`, `{"choices":[{"message":{"content":"a"},"finish_reason":"stop"}],"usage":{"prompt_tokens":-1}}`, "<html>", `{"error":null,"detail":["x"]}`, "data: " + finish("length"),
@@ -92,28 +90,28 @@ func FuzzGenerate(f *testing.F) {
 		if failure.KindOf(err) != failure.KindModelError || !reflect.DeepEqual(answer, model.Response{}) {
 			t.Fatalf("%+v, %v", answer, err)
 		}
-		if said := err.Error(); strings.Contains(said, plantedKey) || strings.ContainsAny(said, "\r\n") || len(said) > longestSentence {
+		if said := err.Error(); strings.Contains(said, plantedKey) || strings.ContainsAny(said, "\r\n") || len(said) > maxErrorBytes {
 			t.Fatalf("%q", said)
 		}
 	})
 }
 
-// An answer takes room for what it is long, however it is cut.
-func TestAnAnswerTakesRoomForWhatItIsLong(t *testing.T) {
+// Allocation is linear in the response size, however it is chunked.
+func TestGenerate_AllocatesInProportionToResponse(t *testing.T) {
 	ends := func(n int) []string {
-		events := []string{calling(`{"index":0,"id":"a","function":{"name":"f","arguments":"{\"x\":\""}}`)}
+		events := []string{toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{\"x\":\""}}`)}
 		for range n {
-			events = append(events, calling(`{"index":0,"id":"a","function":{"name":"f","arguments":"}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}"}}`))
+			events = append(events, toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}}"}}`))
 		}
 		return events
 	}
 	choices := func(n int) []string { return []string{`{"choices":[` + strings.Repeat(`{},`, 20*n) + `{}]}`} }
-	for name, build := range map[string]func(n int) []string{"ends that are none": ends, "choices that nobody asked for": choices} {
-		room := func(n int) (perByte float64) {
+	for name, build := range map[string]func(n int) []string{"false object ends": ends, "extra choices": choices} {
+		allocated := func(n int) (perByte float64) {
 			events := build(n)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			var a assembly
+			var a chatDecoder
 			size := 0
 			for _, event := range events {
 				size += len(event)
@@ -124,7 +122,7 @@ func TestAnAnswerTakesRoomForWhatItIsLong(t *testing.T) {
 			runtime.ReadMemStats(&after)
 			return float64(after.TotalAlloc-before.TotalAlloc) / float64(size)
 		}
-		if few, many := room(500), room(8000); many > 2*few+8 || many > 40 {
+		if few, many := allocated(500), allocated(8000); many > 2*few+8 || many > 40 {
 			t.Errorf("%s: %.1f bytes for a byte, and %.1f in a long answer", name, few, many)
 		}
 	}

@@ -49,7 +49,7 @@ var (
 	}
 )
 
-// Well-known model IDs save the first rejection.
+// Recognizing well-known model IDs avoids one rejected request.
 var (
 	mistralModel         = regexp.MustCompile(`(?i)(mi[sx]|magis|minis|codes|devs|pix)tral`)
 	signingModel         = regexp.MustCompile(`^(models/)?gemini-[3-9]`)

@@ -48,7 +48,7 @@ func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) 
 	if !r.Quirks.Has(noStreamOptions) {
 		body = body.With("stream_options", client.NewObject("include_usage", true))
 	}
-	return body, func() client.Decoder { return &assembly{Ending: client.Ending{Resettable: r.OnReset != nil}} }, nil
+	return body, func() client.Decoder { return &chatDecoder{Ending: client.Ending{Resettable: r.OnReset != nil}} }, nil
 }
 
 // chatHistory arranges messages as chat endpoints require. A tool message can hold only

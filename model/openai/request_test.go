@@ -10,11 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// A schema arrives as it was written: its spaces, its order, its numbers, its
-// characters and even its repeated members.
+// White space, order, number formats, escapes and duplicate members are all preserved.
 func TestSchemaIsSentByteForByte(t *testing.T) {
 	schema := "{ \"type\" :\"object\",\n\t\"properties\":{\"z\":{\"maximum\":1.0e+2,\"description\":\"<a> & \\u00e9 é \\/\"},\"a\":{}},\"x\":1,\"x\":12345678901234567890 }"
-	e := serve(t, says("ok"))
+	e := serve(t, respondText("ok"))
 	request := question
 	request.Tools = []model.Tool{
 		{Name: "first", Description: `says "<hi>"`, InputSchema: json.RawMessage(schema)},
@@ -36,8 +35,8 @@ func TestSchemaIsSentByteForByte(t *testing.T) {
 	}
 }
 
-func TestConversationOnTheWire(t *testing.T) {
-	e := serve(t, says("ok"))
+func TestGenerate_EncodesConversation(t *testing.T) {
+	e := serve(t, respondText("ok"))
 	request := model.Request{
 		Model: "m<1>", System: "Be brief.",
 		Messages: []model.Message{
@@ -81,20 +80,19 @@ func TestConversationOnTheWire(t *testing.T) {
 	}
 }
 
-func TestSchemaThatIsNoJSONIsNotSent(t *testing.T) {
-	e := serve(t, says("ok"))
+func TestGenerate_RejectsInvalidSchemaJSON(t *testing.T) {
+	e := serve(t, respondText("ok"))
 	request := question
 	request.Tools = []model.Tool{{Name: "odd", InputSchema: json.RawMessage(`{"type":`)}}
 	_, err := e.model(t).Generate(t.Context(), request, nil)
 	wantFailure(t, err, failure.KindModelError, "odd")
-	if e.asked() != 0 {
+	if e.requestCount() != 0 {
 		t.Error("the request was sent")
 	}
 }
 
-// The environment names another endpoint, key, organization and header; none of
-// them shows.
-func TestEnvironmentHasNoSay(t *testing.T) {
+// The endpoint, key, organization and header in the environment must not be used.
+func TestNew_IgnoresEnvironment(t *testing.T) {
 	for name, value := range map[string]string{
 		"OPENAI_API_KEY": "sk-environment", "OPENAI_ADMIN_KEY": "sk-environment-admin",
 		"OPENAI_BASE_URL": "http://127.0.0.1:1/environment", "OPENAI_ORG_ID": "org-environment",
@@ -103,7 +101,7 @@ func TestEnvironmentHasNoSay(t *testing.T) {
 	} {
 		t.Setenv(name, value)
 	}
-	e := serve(t, says("ok"))
+	e := serve(t, respondText("ok"))
 	if _, err := e.model(t).Generate(t.Context(), question, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +112,7 @@ func TestEnvironmentHasNoSay(t *testing.T) {
 	}
 }
 
-func TestOptionsThatCannotBeUsed(t *testing.T) {
+func TestNew_RejectsInvalidOptions(t *testing.T) {
 	client := &http.Client{}
 	for name, options := range map[string]Options{
 		"no URL":         {Client: client},
@@ -134,19 +132,19 @@ func TestOptionsThatCannotBeUsed(t *testing.T) {
 			_, err := New(options)
 			wantFailure(t, err, failure.KindSpecInvalid)
 			if strings.Contains(err.Error(), "hidden") {
-				t.Errorf("%q gives a secret away", err)
+				t.Errorf("%q leaks a secret", err)
 			}
 		})
 	}
 }
 
-// A redirect would take the conversation and the key elsewhere.
+// A redirect would send the conversation and the key to another address.
 func TestRedirectIsNotFollowed(t *testing.T) {
-	elsewhere := serve(t, says("stolen"))
-	e := serve(t, refuses(http.StatusTemporaryRedirect, "", "Location", elsewhere.URL))
+	elsewhere := serve(t, respondText("stolen"))
+	e := serve(t, respondStatus(http.StatusTemporaryRedirect, "", "Location", elsewhere.URL))
 	_, err := e.model(t, withKey("sk-1")).Generate(t.Context(), question, nil)
 	wantFailure(t, err, failure.KindModelError, "307")
-	if elsewhere.asked() != 0 {
+	if elsewhere.requestCount() != 0 {
 		t.Error("the redirect was followed")
 	}
 }

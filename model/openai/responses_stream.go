@@ -40,16 +40,16 @@ type outputItem struct {
 }
 
 // Take implements [endpoint.Answer].
-func (d *responseDecoder) Take(data []byte, show func(string)) (over bool, failed *endpoint.Fault) {
+func (d *responseDecoder) Take(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	if event, ok := scanResponseDelta(data); ok {
-		d.addDelta(event, show)
+		d.addDelta(event, onText)
 		return false, nil
 	}
-	return d.decode(data, show)
+	return d.decode(data, onText)
 }
 
 // decode handles any event. The fast path in Take must agree with it.
-func (d *responseDecoder) decode(data []byte, show func(string)) (over bool, failed *endpoint.Fault) {
+func (d *responseDecoder) decode(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	switch data = bytes.TrimSpace(data); {
 	case len(data) == 0:
 		return false, nil
@@ -62,7 +62,7 @@ func (d *responseDecoder) decode(data []byte, show func(string)) (over bool, fai
 	index := event.Get("output_index").Int()
 	kind := event.Get("type").Str
 	if isDelta(kind) {
-		d.addDelta(responseDelta{kind, event.Get("delta").Str, index}, show)
+		d.addDelta(responseDelta{kind, event.Get("delta").Str, index}, onText)
 		return false, nil
 	}
 	switch kind {
@@ -76,15 +76,15 @@ func (d *responseDecoder) decode(data []byte, show func(string)) (over bool, fai
 		item.value = value
 		d.measure(item)
 		if kind == "response.output_item.done" {
-			d.complete(item, value, show)
+			d.complete(item, value, onText)
 		}
 	case "response.completed", "response.incomplete", "response.failed", "response.cancelled":
-		return true, d.finish(event.Get("response"), strings.TrimPrefix(kind, "response."), show)
+		return true, d.finish(event.Get("response"), strings.TrimPrefix(kind, "response."), onText)
 	case "error", "response.error":
 		return false, client.StreamError(data)
 	case "": // a response that is not streamed, or a gateway's error
 		if event.Get("output").IsArray() {
-			return true, d.finish(event, "completed", show)
+			return true, d.finish(event, "completed", onText)
 		}
 		if event.Get("error").Type != gjson.Null || event.Get("0.error").Exists() {
 			return false, client.StreamError(data)
@@ -95,10 +95,10 @@ func (d *responseDecoder) decode(data []byte, show func(string)) (over bool, fai
 
 func isDelta(kind string) bool { return strings.HasSuffix(kind, ".delta") }
 
-func (d *responseDecoder) addDelta(event responseDelta, show func(string)) {
+func (d *responseDecoder) addDelta(event responseDelta, onText func(string)) {
 	switch event.kind {
 	case "response.output_text.delta", "response.refusal.delta":
-		d.addText(d.item(event.index, "message"), event.text, show)
+		d.addText(d.item(event.index, "message"), event.text, onText)
 	case "response.function_call_arguments.delta":
 		item := d.item(event.index, "function_call")
 		item.streamed.WriteString(event.text)
@@ -127,15 +127,15 @@ func (d *responseDecoder) item(index int64, kind string) *outputItem {
 	return d.byIndex[key]
 }
 
-func (d *responseDecoder) addText(item *outputItem, text string, show func(string)) {
+func (d *responseDecoder) addText(item *outputItem, text string, onText func(string)) {
 	item.streamed.WriteString(text)
 	d.measure(item)
 	d.text.WriteString(text)
-	show(text)
+	onText(text)
 }
 
 // complete stores the final version of an item and delivers any text that was not streamed.
-func (d *responseDecoder) complete(item *outputItem, value gjson.Result, show func(string)) {
+func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText func(string)) {
 	item.value, item.done = value, true
 	d.measure(item)
 	if item.kind != "message" {
@@ -146,11 +146,11 @@ func (d *responseDecoder) complete(item *outputItem, value gjson.Result, show fu
 		text.WriteString(cmp.Or(part.Get("text").Str, part.Get("refusal").Str))
 	}
 	if rest, ok := strings.CutPrefix(text.String(), item.streamed.String()); ok {
-		d.addText(item, rest, show)
+		d.addText(item, rest, onText)
 	}
 }
 
-func (d *responseDecoder) finish(response gjson.Result, status string, show func(string)) *endpoint.Fault {
+func (d *responseDecoder) finish(response gjson.Result, status string, onText func(string)) *endpoint.Fault {
 	if document := response.Get("error"); document.Type != gjson.Null {
 		return client.StreamError([]byte(document.Raw))
 	}
@@ -167,7 +167,7 @@ func (d *responseDecoder) finish(response gjson.Result, status string, show func
 			d.items = append(d.items, item)
 		}
 		if !item.done || item.kind == "reasoning" && !item.replayable() {
-			d.complete(item, value, show)
+			d.complete(item, value, onText)
 		}
 	}
 	d.usage, _ = usageOf(json.RawMessage(response.Get("usage").Raw))

@@ -59,15 +59,15 @@ func (d *delta) scan(s *jsonscan.Scanner) {
 		case "content":
 			d.Content.text = string(s.Text())
 		case "refusal":
-			d.Refusal = loose(s.Text())
+			d.Refusal = lenientString(s.Text())
 		case "tool_calls":
 			for range s.Elements() {
 				d.ToolCalls = append(d.ToolCalls, scanCall(s))
 			}
 		case fieldReasoningContent:
-			d.ReasoningContent = new(loose(s.Text()))
+			d.ReasoningContent = new(lenientString(s.Text()))
 		case fieldReasoning:
-			d.Reasoning = loose(s.Text())
+			d.Reasoning = lenientString(s.Text())
 		case fieldDetails:
 			d.Details = bytes.Clone(s.Raw())
 		case fieldExtra:
@@ -85,9 +85,9 @@ func scanCall(s *jsonscan.Scanner) (c callDelta) {
 		}
 		switch string(name) {
 		case "index":
-			c.Index = loose(s.Digits())
+			c.Index = lenientString(s.Digits())
 		case "id":
-			c.ID = loose(s.Text())
+			c.ID = lenientString(s.Text())
 		case "function":
 			c.scanFunction(s)
 		case fieldExtra:
@@ -106,9 +106,9 @@ func (c *callDelta) scanFunction(s *jsonscan.Scanner) {
 		}
 		switch string(name) {
 		case "name":
-			c.Function.Name = loose(s.Text())
+			c.Function.Name = lenientString(s.Text())
 		case "arguments":
-			c.Function.Arguments = loose(s.Text())
+			c.Function.Arguments = lenientString(s.Text())
 		default:
 			s.Skip()
 		}

@@ -6,9 +6,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/streamtest"
 )
 
-var chatPaths = streamtest.Paths[*assembly]{
-	New:     func() *assembly { return &assembly{} },
-	General: (*assembly).decode,
+var chatPaths = streamtest.Paths[*chatDecoder]{
+	New:     func() *chatDecoder { return &chatDecoder{} },
+	General: (*chatDecoder).decode,
 	Fast:    func(data []byte) bool { _, ok := scanChunk(data); return ok },
 }
 

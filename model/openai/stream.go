@@ -12,14 +12,14 @@ import (
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
-// chunk is one event of the stream, or the whole answer of an endpoint that
-// does not stream. Every member may be absent or null. Add new members to scanChunk too.
+// chunk is one stream event, or a complete non-streaming response. Any field may be absent or null. Add new
+// fields to scanChunk too.
 type chunk struct {
 	Error   json.RawMessage `json:"error"`
 	Choices choices         `json:"choices"`
 	Usage   json.RawMessage `json:"usage"`
 	// Object is "error" if the chunk itself is an error document (vLLM, Mistral).
-	Object loose `json:"object"`
+	Object lenientString `json:"object"`
 	Groq   struct {
 		Usage json.RawMessage `json:"usage"`
 		Error json.RawMessage `json:"error"`
@@ -27,20 +27,20 @@ type chunk struct {
 }
 
 type choice struct {
-	Delta        delta  `json:"delta"`
-	Message      *delta `json:"message"`
-	FinishReason loose  `json:"finish_reason"`
+	Delta        delta         `json:"delta"`
+	Message      *delta        `json:"message"`
+	FinishReason lenientString `json:"finish_reason"`
 	// NativeReason is the upstream reason, which OpenRouter may have translated to "stop".
-	NativeReason loose           `json:"native_finish_reason"`
+	NativeReason lenientString   `json:"native_finish_reason"`
 	Error        json.RawMessage `json:"error"`
 	Usage        json.RawMessage `json:"usage"`
 }
 
-// choices is the first of a list, because one answer was asked for; nil for none.
-// What an endpoint sends besides takes no room.
+// choices holds the first element of the list, or nil. Only one choice is requested, and any others are
+// skipped to save memory.
 type choices struct{ first *choice }
 
-// UnmarshalJSON fails where there is no list and where its first is no choice.
+// UnmarshalJSON fails unless data is null or an array whose first element, if any, is a choice.
 func (c *choices) UnmarshalJSON(data []byte) error {
 	if string(data) == "null" {
 		return nil
@@ -57,26 +57,26 @@ func (c *choices) UnmarshalJSON(data []byte) error {
 }
 
 type delta struct {
-	Content   content     `json:"content"`
-	Refusal   loose       `json:"refusal"`
-	ToolCalls []callDelta `json:"tool_calls"`
+	Content   content       `json:"content"`
+	Refusal   lenientString `json:"refusal"`
+	ToolCalls []callDelta   `json:"tool_calls"`
 
-	ReasoningContent *loose          `json:"reasoning_content"`
-	Reasoning        loose           `json:"reasoning"`
+	ReasoningContent *lenientString  `json:"reasoning_content"`
+	Reasoning        lenientString   `json:"reasoning"`
 	Details          json.RawMessage `json:"reasoning_details"`
 	Extra            json.RawMessage `json:"extra_content"`
 }
 
-// loose is a text, or the JSON text of whatever stands in its place; null is "".
-type loose string
+// lenientString decodes a string, null as "", and any other value as its JSON text.
+type lenientString string
 
-// UnmarshalJSON never fails on JSON.
-func (l *loose) UnmarshalJSON(data []byte) error {
+// UnmarshalJSON accepts any JSON value.
+func (l *lenientString) UnmarshalJSON(data []byte) error {
 	var text string
 	if json.Unmarshal(data, &text) != nil {
 		text = string(data)
 	}
-	*l = loose(text)
+	*l = lenientString(text)
 	return nil
 }
 
@@ -89,10 +89,10 @@ func (c *content) UnmarshalJSON(data []byte) error {
 		return nil
 	}
 	var parts []struct {
-		Type     loose `json:"type"`
-		Text     loose `json:"text"`
+		Type     lenientString `json:"type"`
+		Text     lenientString `json:"text"`
 		Thinking []struct {
-			Text loose `json:"text"`
+			Text lenientString `json:"text"`
 		} `json:"thinking"`
 	}
 	_ = json.Unmarshal(data, &parts) // members of another type stay empty
@@ -109,8 +109,8 @@ func (c *content) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// assembly decodes one chat completion. Its zero value is ready for use.
-type assembly struct {
+// chatDecoder decodes one chat completion. Its zero value is ready for use.
+type chatDecoder struct {
 	client.Ending
 	client.Meter
 	text      strings.Builder
@@ -120,16 +120,16 @@ type assembly struct {
 }
 
 // Take implements [endpoint.Answer].
-func (a *assembly) Take(data []byte, show func(string)) (over bool, failed *endpoint.Fault) {
+func (a *chatDecoder) Take(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	if d, ok := scanChunk(data); ok {
-		a.addDelta(&d, show)
+		a.addDelta(&d, onText)
 		return false, nil
 	}
-	return a.decode(data, show)
+	return a.decode(data, onText)
 }
 
 // decode handles any event. The fast path in Take must agree with it.
-func (a *assembly) decode(data []byte, show func(string)) (over bool, failed *endpoint.Fault) {
+func (a *chatDecoder) decode(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	data = bytes.TrimSpace(data)
 	switch string(data) {
 	case "": // keep-alive
@@ -138,22 +138,22 @@ func (a *assembly) decode(data []byte, show func(string)) (over bool, failed *en
 		a.Done = a.Done || a.looksComplete()
 		return true, nil
 	}
-	return false, a.add(data, show)
+	return false, a.add(data, onText)
 }
 
 // looksComplete reports whether a response that ended without a finish reason is usable.
-func (a *assembly) looksComplete() bool {
-	if len(a.calls.begun) == 0 {
+func (a *chatDecoder) looksComplete() bool {
+	if len(a.calls.started) == 0 {
 		return a.text.Len() > 0
 	}
-	return !slices.ContainsFunc(a.calls.begun, func(c *call) bool {
+	return !slices.ContainsFunc(a.calls.started, func(c *call) bool {
 		// Without usage, empty arguments may be arguments that never arrived.
-		return !c.isWhole() && (c.arguments.Len() > 0 || a.usage.Output == nil)
+		return !c.isComplete() && (c.arguments.Len() > 0 || a.usage.Output == nil)
 	})
 }
 
 // add decodes one chunk and delivers its text.
-func (a *assembly) add(data []byte, show func(string)) *endpoint.Fault {
+func (a *chatDecoder) add(data []byte, onText func(string)) *endpoint.Fault {
 	var next chunk
 	if err := json.Unmarshal(data, &next); err != nil {
 		var list []struct {
@@ -181,9 +181,9 @@ func (a *assembly) add(data []byte, show func(string)) *endpoint.Fault {
 			a.usage = usage
 		}
 	}
-	a.addDelta(&first.Delta, show)
+	a.addDelta(&first.Delta, onText)
 	if first.Message != nil {
-		a.addDelta(first.Message, show)
+		a.addDelta(first.Message, onText)
 	}
 	if next.Object == "chat.completion" && first.Message != nil {
 		a.Done = a.Done || a.looksComplete()
@@ -196,11 +196,11 @@ func (a *assembly) add(data []byte, show func(string)) *endpoint.Fault {
 	return a.End(string(first.FinishReason))
 }
 
-func (a *assembly) addDelta(d *delta, show func(string)) {
+func (a *chatDecoder) addDelta(d *delta, onText func(string)) {
 	for _, text := range []string{d.Content.text, string(d.Refusal)} {
 		a.Grow(len(text))
 		a.text.WriteString(text)
-		show(text)
+		onText(text)
 	}
 	for _, piece := range d.ToolCalls {
 		a.calls.add(piece, &a.Meter)
@@ -211,12 +211,12 @@ func (a *assembly) addDelta(d *delta, show func(string)) {
 func present(raw json.RawMessage) bool { return len(raw) > 0 && string(raw) != "null" }
 
 // Response implements [client.Decoder].
-func (a *assembly) Response() model.Response {
+func (a *chatDecoder) Response() model.Response {
 	response := model.Response{Text: a.text.String(), Usage: a.usage, Cut: a.Cut, Parts: a.reasoning.parts()}
 	if response.Text != "" {
 		response.Parts = append(response.Parts, model.Part{Type: model.PartText, Text: response.Text})
 	}
-	for _, c := range a.calls.begun {
+	for _, c := range a.calls.started {
 		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: c.id, Name: c.name, Arguments: c.arguments.String()})
 		part := model.Part{Type: model.PartToolCall}
 		if c.extra != nil {

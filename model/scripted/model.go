@@ -24,13 +24,13 @@ func New(turns ...Turn) *Model {
 	return Func(func(_ model.Request, turn int) (Turn, error) {
 		if turn > len(turns) {
 			return Turn{}, failure.New(failure.KindModelError,
-				fmt.Sprintf("the script has %s and the conversation asks for turn %d", counted(len(turns)), turn), nil)
+				fmt.Sprintf("the script has %s and the conversation asks for turn %d", formatTurns(len(turns)), turn), nil)
 		}
 		return turns[turn-1], nil
 	})
 }
 
-func counted(turns int) string {
+func formatTurns(turns int) string {
 	if turns == 1 {
 		return "1 turn"
 	}
@@ -42,10 +42,10 @@ func counted(turns int) string {
 // unless it is already a failure.
 func Func(next func(request model.Request, turn int) (Turn, error)) *Model { return &Model{next: next} }
 
-// Generate implements [model.Port]. The text comes word by word, calls are named
-// call_TURN_NUMBER, and no usage is reported.
-func (m *Model) Generate(ctx context.Context, request model.Request, onText func(piece string)) (model.Response, error) {
-	if err := ended(ctx); err != nil {
+// Generate implements [model.Port]. It streams the text word by word, gives calls IDs of the form
+// call_TURN_NUMBER, and reports no usage.
+func (m *Model) Generate(ctx context.Context, request model.Request, onText func(delta string)) (model.Response, error) {
+	if err := contextError(ctx); err != nil {
 		return model.Response{}, err
 	}
 	size, err := json.Marshal(request)
@@ -72,12 +72,12 @@ func (m *Model) Generate(ctx context.Context, request model.Request, onText func
 			ID: fmt.Sprintf("call_%d_%d", number, i+1), Name: call.Name, Arguments: arguments,
 		})
 	}
-	for piece := range strings.SplitAfterSeq(turn.Text, " ") {
-		if err := ended(ctx); err != nil {
+	for delta := range strings.SplitAfterSeq(turn.Text, " ") {
+		if err := contextError(ctx); err != nil {
 			return model.Response{}, err
 		}
-		if onText != nil && piece != "" {
-			onText(piece)
+		if onText != nil && delta != "" {
+			onText(delta)
 		}
 	}
 	return response, nil
@@ -89,7 +89,7 @@ func (m *Model) turn(request model.Request, number int) (Turn, error) {
 	}
 	turn, err := m.next(request, number)
 	if err == nil {
-		return turn, turn.disappointed(number, request)
+		return turn, turn.checkExpect(number, request)
 	}
 	if _, known := errors.AsType[failure.Failure](err); !known {
 		err = failure.New(failure.KindModelError, fmt.Sprintf("the scripted model failed in turn %d", number), err)
@@ -97,8 +97,8 @@ func (m *Model) turn(request model.Request, number int) (Turn, error) {
 	return Turn{}, err
 }
 
-// ended is the failure of a context that is over; nil while it is not.
-func ended(ctx context.Context) error {
+// contextError returns ctx's error as a failure, or nil if ctx is not done.
+func contextError(ctx context.Context) error {
 	switch {
 	case ctx.Err() == nil:
 		return nil

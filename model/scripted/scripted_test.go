@@ -31,8 +31,8 @@ turns:
     text: It is on its way.
 `
 
-// grow is the conversation after an answer and the results of its calls.
-func grow(request model.Request, answer model.Response, result string) model.Request {
+// nextRequest appends a response and the results of its calls to request.
+func nextRequest(request model.Request, answer model.Response, result string) model.Request {
 	request.Messages = append(slices.Clone(request.Messages), model.Message{Role: model.RoleAssistant, Text: answer.Text, ToolCalls: answer.ToolCalls})
 	for _, call := range answer.ToolCalls {
 		request.Messages = append(request.Messages, model.Message{Role: model.RoleTool, CallID: call.ID, Text: result})
@@ -44,13 +44,13 @@ func question() model.Request {
 	return model.Request{Model: "any", Messages: []model.Message{{Role: model.RoleUser, Text: "Where is my order?"}}}
 }
 
-func TestAScriptPlaysFromItsFileToItsEnd(t *testing.T) {
+func TestParse_PlaysAllTurns(t *testing.T) {
 	m, err := scripted.Parse("script.yaml", []byte(script))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var pieces []string
-	first, err := m.Generate(t.Context(), question(), func(piece string) { pieces = append(pieces, piece) })
+	first, err := m.Generate(t.Context(), question(), func(delta string) { pieces = append(pieces, delta) })
 	if err != nil || first.Text != "Let me look." || strings.Join(pieces, "|") != "Let |me |look." || first.RequestBytes < 50 ||
 		first.Usage != (model.Usage{}) || first.Cut != "" {
 		t.Errorf("got %+v in %q (%v)", first, pieces, err)
@@ -63,7 +63,7 @@ func TestAScriptPlaysFromItsFileToItsEnd(t *testing.T) {
 	if !slices.Equal(first.ToolCalls, want) {
 		t.Errorf("got %+v", first.ToolCalls)
 	}
-	second := grow(question(), first, "It was shipped.")
+	second := nextRequest(question(), first, "It was shipped.")
 	last, err := m.Generate(t.Context(), second, nil)
 	if err != nil || last.Text != "It is on its way." || len(last.ToolCalls) != 0 {
 		t.Errorf("got %+v (%v)", last, err)
@@ -72,9 +72,9 @@ func TestAScriptPlaysFromItsFileToItsEnd(t *testing.T) {
 		request model.Request
 		want    string
 	}{
-		"nothing is left":       {grow(second, last, ""), "the script has 2 turns and the conversation asks for turn 3"},
-		"another result":        {grow(question(), first, "Nobody knows."), `turn 2 of the script expected "shipped" in the newest message, which is "Nobody knows."`},
-		"a schema that is none": {model.Request{Tools: []model.Tool{{Name: "a", InputSchema: []byte("{")}}}, "the request to the model cannot be written as JSON"},
+		"nothing is left": {nextRequest(second, last, ""), "the script has 2 turns and the conversation asks for turn 3"},
+		"another result":  {nextRequest(question(), first, "Nobody knows."), `turn 2 of the script expected "shipped" in the newest message, which is "Nobody knows."`},
+		"invalid schema":  {model.Request{Tools: []model.Tool{{Name: "a", InputSchema: []byte("{")}}}, "the request to the model cannot be written as JSON"},
 	} {
 		_, err := m.Generate(t.Context(), test.request, nil)
 		if _, ok := errors.AsType[*failure.ModelError](err); !ok || err.Error() != test.want {
@@ -83,7 +83,7 @@ func TestAScriptPlaysFromItsFileToItsEnd(t *testing.T) {
 	}
 }
 
-func TestAScriptThatIsWrongIsToldWhere(t *testing.T) {
+func TestParse_ReportsErrorsWithLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"turns: []":   "s.yaml:1: a script needs at least one turn",
 		"name: x":     "s.yaml:1:",
@@ -98,7 +98,7 @@ func TestAScriptThatIsWrongIsToldWhere(t *testing.T) {
 	}
 }
 
-func TestAFunctionAnswersEachConversationByItself(t *testing.T) {
+func TestFunc_ServesConversationsIndependently(t *testing.T) {
 	m := scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
 		return scripted.Turn{Text: fmt.Sprintf("%d %s", turn, request.Messages[0].Text)}, nil
 	})
@@ -112,20 +112,20 @@ func TestAFunctionAnswersEachConversationByItself(t *testing.T) {
 				if want := fmt.Sprintf("%d %d", turn, i); err != nil || got.Text != want {
 					t.Errorf("got %q and not %q (%v)", got.Text, want, err)
 				}
-				request = grow(request, got, "")
+				request = nextRequest(request, got, "")
 			}
 		})
 	}
 	together.Wait()
 }
 
-func TestAFunctionThatFailsIsAModelThatFails(t *testing.T) {
+func TestFunc_ErrorFailsGenerate(t *testing.T) {
 	for name, test := range map[string]struct {
 		err  error
 		kind failure.Kind
 	}{
-		"in its own way": {errors.New("odd"), failure.KindModelError},
-		"in a known way": {failure.New(failure.KindEgressDenied, "no", nil), failure.KindEgressDenied},
+		"untyped error": {errors.New("odd"), failure.KindModelError},
+		"typed failure": {failure.New(failure.KindEgressDenied, "no", nil), failure.KindEgressDenied},
 	} {
 		m := scripted.Func(func(model.Request, int) (scripted.Turn, error) { return scripted.Turn{}, test.err })
 		if _, err := m.Generate(t.Context(), question(), nil); failure.KindOf(err) != test.kind || !errors.Is(err, test.err) {
@@ -141,7 +141,7 @@ func TestAFunctionThatFailsIsAModelThatFails(t *testing.T) {
 	}
 }
 
-func TestAnAnswerStopsWhereItsContextEnds(t *testing.T) {
+func TestGenerate_StopsWhenContextIsDone(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	pieces := 0
 	_, err := scripted.New(scripted.Turn{Text: "one two three"}).Generate(ctx, question(), func(string) { pieces++; cancel() })
@@ -150,7 +150,7 @@ func TestAnAnswerStopsWhereItsContextEnds(t *testing.T) {
 	}
 }
 
-func FuzzAScriptIsPlayedOrRefused(f *testing.F) {
+func FuzzParse(f *testing.F) {
 	f.Add([]byte(script))
 	f.Add([]byte(`{"turns":[{"text":"a"}]}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -178,6 +178,6 @@ func TestParse_RepeatStartsAgain(t *testing.T) {
 		if err != nil || response.Text != want {
 			t.Fatalf("got %q, %v; want %q", response.Text, err, want)
 		}
-		request = grow(request, response, "")
+		request = nextRequest(request, response, "")
 	}
 }

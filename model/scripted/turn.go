@@ -75,8 +75,8 @@ func (t Turn) check(path string, problems *document.Problems) {
 	}
 }
 
-// disappointed says what a turn expected and did not find; nil when it is content.
-func (t Turn) disappointed(turn int, request model.Request) error {
+// checkExpect returns an error unless the request's last message contains t.Expect.
+func (t Turn) checkExpect(turn int, request model.Request) error {
 	newest := ""
 	if n := len(request.Messages); n > 0 {
 		newest = request.Messages[n-1].Text
