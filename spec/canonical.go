@@ -6,8 +6,8 @@ import (
 	"github.com/gowebpki/jcs"
 )
 
-// object is a part of the canonical form. Values are put into it with put,
-// which leaves out what has its default; what is set directly is always there.
+// object is a JSON object in the canonical form. put omits default values; members that are assigned directly
+// are always present.
 type object map[string]any
 
 func put[T comparable](o object, name string, value, fallback T) {
@@ -28,8 +28,7 @@ func putPointer[T any](o object, name string, value *T) {
 	}
 }
 
-// canonical returns the canonical form of a Spec in which every default is
-// written out.
+// canonical returns the canonical form of s, whose defaults must be filled in.
 func canonical(s Spec) ([]byte, error) {
 	encoded, err := json.Marshal(s.canonical())
 	if err != nil {

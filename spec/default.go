@@ -26,8 +26,7 @@ const (
 	methodNoneAuthentication = "none"
 )
 
-// withDefaults returns a copy that shares nothing with s and in which every
-// default is written out.
+// withDefaults returns a deep copy of s with all defaults filled in.
 func (s Spec) withDefaults() Spec {
 	s.MCPServers = slices.Clone(s.MCPServers)
 	for i := range s.MCPServers {
@@ -81,7 +80,7 @@ func (o OAuth) mayRegister() bool {
 	return *o.AllowDynamicRegistration
 }
 
-// sorted is a copy in which each pattern stands once.
+// sorted returns a sorted copy of patterns without duplicates.
 func sorted(patterns []string) []string {
 	patterns = slices.Clone(patterns)
 	slices.Sort(patterns)

@@ -40,8 +40,7 @@ func CredentialFault(name string) string {
 	return credentialRule
 }
 
-// printable reports whether a text is UTF-8 without control characters, except
-// those that are listed.
+// printable reports whether text is valid UTF-8 with no control characters other than those in except.
 func printable(text, except string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool {
 		return unicode.IsControl(r) && !strings.ContainsRune(except, r)

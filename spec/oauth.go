@@ -9,11 +9,11 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// scopeToken is RFC 6749 section 3.3.
+// scopeToken matches a scope token (RFC 6749 section 3.3).
 var scopeToken = regexp.MustCompile(`^[\x21\x23-\x5B\x5D-\x7E]+$`)
 
 func (o OAuth) validate(path string, found *document.Problems) {
-	o.validateForm(path, found)
+	o.validateFields(path, found)
 	o.validateClient(path, found)
 	o.validateAssertion(path, found)
 	for i, scope := range o.Scopes {
@@ -28,8 +28,8 @@ func (o OAuth) validate(path string, found *document.Problems) {
 	}
 }
 
-// validateForm checks each field by itself.
-func (o OAuth) validateForm(path string, found *document.Problems) {
+// validateFields checks each field in isolation.
+func (o OAuth) validateFields(path string, found *document.Problems) {
 	switch o.Grant {
 	case "", GrantClientCredentials, GrantAuthorizationCode, GrantJWTBearer, GrantTokenExchange:
 	default:
@@ -66,8 +66,8 @@ func (o OAuth) validateForm(path string, found *document.Problems) {
 	}
 }
 
-// validateClient checks that the fields together name a client that can
-// authenticate itself as it is told to.
+// validateClient checks that the fields identify a client and supply the credentials that its authentication
+// method needs.
 func (o OAuth) validateClient(path string, found *document.Problems) {
 	var (
 		method        = o.method()
@@ -106,7 +106,7 @@ func (o OAuth) validateClient(path string, found *document.Problems) {
 	}
 }
 
-// method is the authentication method, "" to go by metadata.
+// method returns the authentication method, or "" if the server's metadata decides.
 func (o OAuth) method() string {
 	if o.TokenEndpointAuthMethod == nil {
 		return ""
@@ -124,8 +124,8 @@ func secureURL(raw string) bool {
 	return parsed.Scheme == "https" || parsed.Scheme == "http" && hostname.IsLoopback(parsed.Hostname())
 }
 
-// clientIDURL reports whether a URL can be a client's id
-// (draft-ietf-oauth-client-id-metadata-document-00, section 3).
+// clientIDURL reports whether a URL is a valid client ID (draft-ietf-oauth-client-id-metadata-document-00,
+// section 3).
 func clientIDURL(raw string) bool {
 	parsed, err := url.Parse(raw)
 	if err != nil || !secureURL(raw) || strings.Trim(parsed.Path, "/") == "" {

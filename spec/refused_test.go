@@ -13,9 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// TestWhatIsRefusedAndWhere reads every file of testdata/refused. Its name says
-// what is wrong; its whole sentence stands in refused.txt.
-func TestWhatIsRefusedAndWhere(t *testing.T) {
+// Each file in testdata/refused is named after its mistake. refused.txt holds the expected error messages.
+func TestParse_ReportsErrorsWithLine(t *testing.T) {
 	listed, err := os.ReadFile("testdata/refused/refused.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +26,7 @@ func TestWhatIsRefusedAndWhere(t *testing.T) {
 	}
 	files, err := filepath.Glob("testdata/refused/*.yaml")
 	if err != nil || len(files) != len(sentences) {
-		t.Fatalf("%d files and %d sentences: %v", len(files), len(sentences), err)
+		t.Fatalf("%d files and %d expected errors: %v", len(files), len(sentences), err)
 	}
 	for _, path := range files {
 		file := filepath.Base(path)
@@ -41,12 +40,12 @@ func TestWhatIsRefusedAndWhere(t *testing.T) {
 			continue
 		}
 		if strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: a secret that stands in the wrong place is repeated: %v", file, err)
+			t.Errorf("%s: the error quotes a misplaced secret: %v", file, err)
 		}
 	}
 }
 
-func TestWhatIsAccepted(t *testing.T) {
+func TestParse_AcceptsValidSpecs(t *testing.T) {
 	const head = "name: s\nmodel: {model: m}\nmcp_servers:\n  - name: a\n    url: https://example.com/\n"
 	for name, text := range map[string]string{
 		"an alias of any form":       "name: _\nmodel: {model: m}\nmcp_servers: [{name: A.b-c_d, url: http://127.0.0.1:8080}]",
@@ -80,8 +79,8 @@ func FuzzParse(f *testing.F) {
 		}
 		f.Add(data)
 	}
-	f.Add([]byte(whole))
-	f.Add([]byte(written))
+	f.Add([]byte(sampleSpec))
+	f.Add([]byte(explicitSpec))
 	f.Add([]byte("{name: s, instructions: \"a\\u0085b\\u2028c\\u00a0 \\ufeff\\td\", model: {model: m}}"))
 	f.Add([]byte("name: s\nmodel: {model: m}\ninstructions: |\n  # a\n\n   b: 'c'\n  \\n \U0001F600 \u2028\n"))
 	f.Add([]byte(`{"name":"s","model":{"model":"m"},"mcp_servers":[{"name":"a","url":"https://e/"}]}`))
@@ -95,10 +94,9 @@ func FuzzParse(f *testing.F) {
 		}
 		again, err := spec.New(version.Spec())
 		if err != nil || again.Hash() != version.Hash() {
-			t.Fatalf("the Version does not stand: %v", err)
+			t.Fatalf("the Version is not stable: %v", err)
 		}
-		// The canonical form is a Spec, the same one, in whatever order and however
-		// it is indented.
+		// The canonical form parses to the same Version, in any order and indentation.
 		if again, err = spec.Parse("f", version.Canonical()); err != nil || again.Hash() != version.Hash() || !bytes.Equal(again.Canonical(), version.Canonical()) {
 			t.Fatalf("the canonical form %s is another Spec: %v", version.Canonical(), err)
 		}

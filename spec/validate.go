@@ -13,11 +13,11 @@ import (
 const (
 	maxTurns    = 1000
 	maxDeadline = 24 * time.Hour
-	// maxModel bounds a model's id, in bytes.
+	// maxModel limits the length of a model ID, in bytes.
 	maxModel = 256
 )
 
-// validate finds everything that keeps a Spec from having a Version.
+// validate returns all problems in s.
 func validate(s Spec) document.Problems {
 	var found document.Problems
 	if s.Name == "" {
@@ -101,18 +101,18 @@ func (c CodeExecution) validate(path string, found *document.Problems) {
 		found.Add(path+".approvals", "code_execution.approvals must be refuse or suspend, not %.80q", string(c.Approvals))
 	}
 	for i, pattern := range c.Bindings {
-		if begins := strings.TrimSuffix(pattern, "*"); !narrow.ValidPattern(pattern) || begins != "" && !narrow.Legal(begins) {
+		if prefix := strings.TrimSuffix(pattern, "*"); !narrow.ValidPattern(pattern) || prefix != "" && !narrow.Legal(prefix) {
 			found.Add(document.Index(path+".bindings", i),
 				"the binding %.80q must be a public name (server__tool), or a prefix followed by \"*\"", pattern)
 		}
 	}
 }
 
-// validateTools checks the host tools' names, which are public as they are.
+// validateTools checks the host tools' names, which the model sees without a prefix.
 func validateTools(s Spec, found *document.Problems) {
-	wearers := make(map[string]string, len(s.MCPServers))
+	serverByPrefix := make(map[string]string, len(s.MCPServers))
 	for _, server := range s.MCPServers {
-		wearers[narrow.Prefix(server.Name)] = server.Name
+		serverByPrefix[narrow.Prefix(server.Name)] = server.Name
 	}
 	seen := make(map[string]bool, len(s.Tools))
 	for i, tool := range s.Tools {
@@ -127,7 +127,7 @@ func validateTools(s Spec, found *document.Problems) {
 		}
 		seen[tool] = true
 		for end := range len(tool) + 1 {
-			if server, worn := wearers[tool[:end]]; worn {
+			if server, ok := serverByPrefix[tool[:end]]; ok {
 				found.Add(path, "the host tool %q starts with the prefix of server %q and could be mistaken for one of its tools", tool, server)
 				break
 			}

@@ -14,7 +14,7 @@ import (
 // Version is a validated Spec with its hash. It is immutable and safe to share. The zero value
 // is invalid.
 type Version struct {
-	// spec has every default written out. It is a pointer because many messages copy a Version.
+	// spec has all defaults filled in. It is a pointer because many messages copy a Version.
 	spec      *Spec
 	hash      string
 	canonical []byte
@@ -30,7 +30,7 @@ func Parse(file string, data []byte) (Version, error) {
 	}
 	written = written.withStandardSpellings()
 	found := validate(written)
-	// In a program 0 stands for the default. In a file somebody meant it.
+	// In Go, 0 selects the default. In a file, an explicit 0 is an error.
 	if source.Has("$.limits.max_turns") && written.Limits.MaxTurns == 0 {
 		found.Add("$.limits.max_turns", "max_turns must be from 1 to %d", maxTurns)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-const whole = `
+const sampleSpec = `
 name: support
 instructions: |
   Help the customer.
@@ -38,8 +38,8 @@ mcp_servers:
 tools: [lookup_order]
 `
 
-// written is whole with every default written out, other orders, and CRLF.
-const written = "tools:\r\n  - lookup_order\r\n" + `
+// explicitSpec is sampleSpec with explicit defaults, a different order, and CRLF.
+const explicitSpec = "tools:\r\n  - lookup_order\r\n" + `
 limits: {deadline: 600s, max_turns: 32}
 mcp_servers:
   - url: https://mcp.example.com/github
@@ -94,7 +94,7 @@ func full() spec.Spec {
 	}
 }
 
-// changes holds one change for every field of a Spec, and some more.
+// changes holds at least one change for every field of a Spec.
 var changes = map[string]func(*spec.Spec){
 	"name":                           func(s *spec.Spec) { s.Name = "Support" },
 	"instructions":                   func(s *spec.Spec) { s.Instructions += " " },
@@ -188,8 +188,8 @@ func parse(t testing.TB, text string) spec.Version {
 	return version
 }
 
-func TestDefaultsAreWrittenOutForReaders(t *testing.T) {
-	got := parse(t, whole).Spec()
+func TestVersion_SpecFillsInDefaults(t *testing.T) {
+	got := parse(t, sampleSpec).Spec()
 	github, records := got.MCPServers[0], got.MCPServers[1]
 	if github.Transport != messages.TransportHTTP || github.Session != spec.SessionShared || github.Preload != nil ||
 		!slices.Equal(github.Allow, []string{"list_*", "search_issues"}) || github.OAuth != nil ||
@@ -203,13 +203,13 @@ func TestDefaultsAreWrittenOutForReaders(t *testing.T) {
 	}
 }
 
-func TestTheVersionStandsStill(t *testing.T) {
-	// A change of these values renames the Specs of every user.
+func TestVersion_HashIsStable(t *testing.T) {
+	// Changing these hashes would change every user's Versions.
 	for _, test := range []struct {
 		version func() (spec.Version, error)
 		want    string
 	}{
-		{func() (spec.Version, error) { return spec.Parse("f", []byte(whole)) }, "e6f0ce344cfa5385dfc824b6ded3214107f309b7af97b5260fa57eef582c4a44"},
+		{func() (spec.Version, error) { return spec.Parse("f", []byte(sampleSpec)) }, "e6f0ce344cfa5385dfc824b6ded3214107f309b7af97b5260fa57eef582c4a44"},
 		{func() (spec.Version, error) { return spec.New(full()) }, "171078360b0acc190078130b884337bc4ab451e61004b12ac9172f2b3806a149"},
 		{func() (spec.Version, error) { return spec.Parse("f", []byte("{name: s, model: {model: m}}")) }, "7893af54f2af6e953ee2dadcae2d54dd4f1405b7c7698e6c741cf6b3ccd6eeed"},
 	} {
@@ -220,17 +220,17 @@ func TestTheVersionStandsStill(t *testing.T) {
 	}
 }
 
-func TestWrittenOutDefaultsOrderAndLineEndsDoNotCount(t *testing.T) {
-	if a, b := parse(t, whole), parse(t, written); a.Hash() != b.Hash() {
+func TestVersion_IgnoresDefaultsOrderAndLineEndings(t *testing.T) {
+	if a, b := parse(t, sampleSpec), parse(t, explicitSpec); a.Hash() != b.Hash() {
 		t.Errorf("canonical forms differ:\n%s\n%s", a.Canonical(), b.Canonical())
 	}
-	unix, dos := parse(t, whole), parse(t, strings.ReplaceAll(whole, "\n", "\r\n"))
+	unix, dos := parse(t, sampleSpec), parse(t, strings.ReplaceAll(sampleSpec, "\n", "\r\n"))
 	if unix.Hash() != dos.Hash() || strings.Contains(dos.Spec().Instructions, "\r") {
-		t.Errorf("line ends count: %q", dos.Spec().Instructions)
+		t.Errorf("line endings affect the hash: %q", dos.Spec().Instructions)
 	}
 }
 
-func TestTheCanonicalFormLeavesDefaultsOut(t *testing.T) {
+func TestCanonical_OmitsDefaults(t *testing.T) {
 	const want = `{"mcp_servers":[{"name":"a","oauth":{},"url":"https://example.com/"}],"model":{"model":"m"},"name":"s"}`
 	got := parse(t, "name: s\nmodel: {model: m}\nmcp_servers: [{name: a, url: https://example.com/, oauth: {}}]")
 	if string(got.Canonical()) != want {
@@ -238,7 +238,7 @@ func TestTheCanonicalFormLeavesDefaultsOut(t *testing.T) {
 	}
 }
 
-// fieldsOf lists the fields of a type that hold no fields of their own.
+// fieldsOf calls add with the path of each leaf field of a type.
 func fieldsOf(structure reflect.Type, path string, add func(string)) {
 	for structure.Kind() == reflect.Slice || structure.Kind() == reflect.Pointer {
 		structure = structure.Elem()
@@ -252,7 +252,7 @@ func fieldsOf(structure reflect.Type, path string, add func(string)) {
 	}
 }
 
-func TestEveryFieldCounts(t *testing.T) {
+func TestVersion_DependsOnEveryField(t *testing.T) {
 	fieldsOf(reflect.TypeFor[spec.Spec](), "", func(field string) {
 		if changes[field] == nil {
 			t.Errorf("no change of %s is tried", field)
@@ -278,7 +278,7 @@ func TestEveryFieldCounts(t *testing.T) {
 	}
 }
 
-func TestACallerCannotChangeAVersion(t *testing.T) {
+func TestVersion_IsImmutable(t *testing.T) {
 	mine := full()
 	version, err := spec.New(mine)
 	if err != nil {
@@ -299,7 +299,7 @@ func TestACallerCannotChangeAVersion(t *testing.T) {
 	}
 }
 
-// tree is a valid Spec as JSON.
+// tree generates a valid Spec as decoded JSON.
 func tree(t *rapid.T) map[string]any {
 	var servers []any
 	for i := range rapid.IntRange(0, 3).Draw(t, "servers") {
@@ -330,8 +330,7 @@ func tree(t *rapid.T) map[string]any {
 	}
 }
 
-// shuffled writes a tree with its keys, and the patterns of allow, in another
-// order, and with other line ends.
+// shuffled encodes a tree with its keys and allow patterns reordered, and with other line endings.
 func shuffled(value any, seed *rand.Rand, key string) string {
 	switch value := value.(type) {
 	case map[string]any:
@@ -367,7 +366,7 @@ func shuffled(value any, seed *rand.Rand, key string) string {
 	}
 }
 
-func TestTheHashFollowsWhatCountsAndNothingElse(t *testing.T) {
+func TestVersion_HashChangesOnlyWithMeaning(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		one := tree(t)
 		seed := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
@@ -381,7 +380,7 @@ func TestTheHashFollowsWhatCountsAndNothingElse(t *testing.T) {
 		}
 		c, err := spec.New(a.Spec())
 		if err != nil || c.Hash() != a.Hash() {
-			t.Fatalf("written-out defaults count: %v", err)
+			t.Fatalf("explicit defaults affect the hash: %v", err)
 		}
 		var form struct{ Instructions string }
 		if err := json.Unmarshal(a.Canonical(), &form); err != nil || form.Instructions != one["instructions"] {
@@ -391,12 +390,12 @@ func TestTheHashFollowsWhatCountsAndNothingElse(t *testing.T) {
 		other.Instructions += rapid.SampledFrom([]string{"x", " ", "\n", "\r"}).Draw(t, "more")
 		d, err := spec.New(other)
 		if err != nil || d.Hash() == a.Hash() {
-			t.Fatalf("a change does not count: %v\n%s\n%s", err, a.Canonical(), d.Canonical())
+			t.Fatalf("a change did not affect the hash: %v\n%s\n%s", err, a.Canonical(), d.Canonical())
 		}
 	})
 }
 
-func TestAProgramIsToldTheFieldInsteadOfTheLine(t *testing.T) {
+func TestNew_ReportsFieldPath(t *testing.T) {
 	for want, broken := range map[string]func(*spec.Spec){
 		"mcp_servers[0].url: the server URL must begin with http:// or https://":                             func(s *spec.Spec) { s.MCPServers[0].URL = "x" },
 		"instructions: the instructions must be UTF-8 text without control characters":                       func(s *spec.Spec) { s.Instructions = "\xff" },
