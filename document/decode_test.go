@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// level is a type that reads itself from a text.
+// level implements encoding.TextUnmarshaler.
 type level int
 
 func (l *level) UnmarshalText(written []byte) error {
@@ -53,7 +53,7 @@ func (part) WhyNot(field string) string {
 	return ""
 }
 
-func TestEverySpellingOfOneDocumentReadsTheSame(t *testing.T) {
+func TestDecode_AcceptsYAMLAndJSONVariants(t *testing.T) {
 	want := shape{
 		Name: "two\nlines\n", Count: 3, Share: 0.5, On: new(false), Wait: 5 * time.Minute, Level: 3,
 		Parts: []part{{Names: []string{"a", "b"}}, {Names: []string{}}}, Tags: map[string]string{"x": "1", "y.z": "no"},
@@ -94,7 +94,7 @@ any:
 	}
 }
 
-func TestNullLeavesADefaultAlone(t *testing.T) {
+func TestDecode_NullKeepsDefault(t *testing.T) {
 	got := shape{Name: "default", Tags: map[string]string{"a": "b"}}
 	source, err := document.Decode("f.yaml", []byte("{name: null, tags: ~, on: null, count: 0}"), &got)
 	if err != nil || got.Name != "default" || got.Tags["a"] != "b" || got.On != nil {
@@ -107,7 +107,7 @@ func TestNullLeavesADefaultAlone(t *testing.T) {
 	}
 }
 
-func TestADocumentNeedNotBeAStruct(t *testing.T) {
+func TestDecode_NonStructTargets(t *testing.T) {
 	var names map[string]map[string]string
 	if _, err := document.Decode("f", []byte("a: {b: c}"), &names); err != nil || names["a"]["b"] != "c" {
 		t.Errorf("%v: got %v", err, names)
@@ -121,25 +121,24 @@ func TestADocumentNeedNotBeAStruct(t *testing.T) {
 	}
 }
 
-// TestWhatIsRefusedAndWhere reads every file of testdata/refused. Its name says
-// what is wrong; its sentence stands in refused.txt.
-func TestWhatIsRefusedAndWhere(t *testing.T) {
-	sentences := refusals(t)
+// Each file in testdata/refused is named after its mistake. refused.txt holds the expected error messages.
+func TestDecode_ReportsErrorsWithLine(t *testing.T) {
+	sentences := expectedErrors(t)
 	files, err := filepath.Glob("testdata/refused/*.yaml")
 	if err != nil || len(files) != len(sentences) {
-		t.Fatalf("%d files and %d sentences: %v", len(files), len(sentences), err)
+		t.Fatalf("%d files and %d expected errors: %v", len(files), len(sentences), err)
 	}
 	for _, file := range files {
 		data, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		refused(t, filepath.Base(file), data, sentences[filepath.Base(file)])
+		checkRejected(t, filepath.Base(file), data, sentences[filepath.Base(file)])
 	}
 }
 
-// refusals maps a file's name to its whole sentence.
-func refusals(t *testing.T) map[string]string {
+// expectedErrors maps a file name to its expected error message.
+func expectedErrors(t *testing.T) map[string]string {
 	t.Helper()
 	data, err := os.ReadFile("testdata/refused/refused.txt")
 	if err != nil {
@@ -153,7 +152,7 @@ func refusals(t *testing.T) map[string]string {
 	return sentences
 }
 
-func refused(t *testing.T, file string, data []byte, want string) {
+func checkRejected(t *testing.T, file string, data []byte, want string) {
 	t.Helper()
 	var got shape
 	source, err := document.Decode(file, data, &got)
@@ -162,7 +161,7 @@ func refused(t *testing.T, file string, data []byte, want string) {
 	}
 }
 
-func TestWhatNoEditorShowsIsRefused(t *testing.T) {
+func TestDecode_RejectsInvalidBytesAndOversizedInput(t *testing.T) {
 	var keys strings.Builder
 	for range 20_001 {
 		keys.WriteString("{a: 1}, ")
@@ -173,19 +172,19 @@ func TestWhatNoEditorShowsIsRefused(t *testing.T) {
 		{"truncated UTF-16", "\xff\xfen\x00a", "f:1: the document is not UTF-8 text; save it as UTF-8"},
 		{"a zero byte", "name: a\x00\n", "f:1: the document has the control character U+0000"},
 		{"a bell behind CR and CRLF", "name: a\r\ncount: 1\r# \a", "f:3: the document has the control character U+0007"},
-		{"brackets without end", strings.Repeat("[", 1<<16), "f:1: the document is nested deeper than 32 levels"},
-		{"braces without end", "any: " + strings.Repeat("{a: ", 1<<16), "f:1: the document is nested deeper than 32 levels"},
-		{"dashes without end", "any:\n" + strings.Repeat("- ", 1<<16) + "x", "f:2: the document is nested deeper than 32 levels"},
+		{"endless brackets", strings.Repeat("[", 1<<16), "f:1: the document is nested deeper than 32 levels"},
+		{"endless braces", "any: " + strings.Repeat("{a: ", 1<<16), "f:1: the document is nested deeper than 32 levels"},
+		{"endless dashes", "any:\n" + strings.Repeat("- ", 1<<16) + "x", "f:2: the document is nested deeper than 32 levels"},
 		{"dashes in a bracket", "any: [" + strings.Repeat("- ", 1<<16), "f:1: the document is nested deeper than 32 levels"},
 		{"many keys", "any: [" + keys.String() + "]", "f:1: the document has more than 20000 keys"},
 		{"a long key", strings.Repeat("k", 257) + ": 1", "f:1: a key of the document has 257 bytes; the limit is 256"},
 		{"a long document", "name: " + strings.Repeat("x", 1<<20), "f:1: the document has 1048582 bytes; the limit is 1048576"},
 	} {
-		t.Run(test.name, func(t *testing.T) { refused(t, "f", []byte(test.written), test.want) })
+		t.Run(test.name, func(t *testing.T) { checkRejected(t, "f", []byte(test.written), test.want) })
 	}
 }
 
-func TestProblemsAreToldInTheOrderOfTheFile(t *testing.T) {
+func TestFirst_ReturnsEarliestProblem(t *testing.T) {
 	var got shape
 	source, err := document.Decode("f.yaml", []byte(`
 name: x
@@ -234,7 +233,7 @@ tags:
 	}
 }
 
-func TestPathsOfAnyKeyAreFoundAgain(t *testing.T) {
+func TestJoin_RoundTripsAnyKey(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		keys := rapid.SliceOfN(rapid.String(), 1, 4).Draw(t, "keys")
 		var tree any = "leaf"
@@ -260,7 +259,7 @@ func TestPathsOfAnyKeyAreFoundAgain(t *testing.T) {
 	})
 }
 
-// values are what JSON can say, up to a depth.
+// values generates JSON values up to a depth.
 func values(depth int) *rapid.Generator[any] {
 	texts := rapid.OneOf(rapid.String(), rapid.StringOf(rapid.SampledFrom([]rune("a \"'\\/\n\r\t:#-[]{},&*!|>%@`?~<=0.1e\u00e9\u0085\u2028\ufeff\U0001F600"))))
 	return rapid.Custom(func(t *rapid.T) any {
@@ -283,7 +282,7 @@ func values(depth int) *rapid.Generator[any] {
 	})
 }
 
-// asJSON turns whole numbers into what encoding/json makes of them.
+// asJSON converts integers to float64, as encoding/json does.
 func asJSON(value any) any {
 	switch value := value.(type) {
 	case int64:
@@ -300,7 +299,7 @@ func asJSON(value any) any {
 	return value
 }
 
-func TestJSONReadsAsEncodingJSONReadsIt(t *testing.T) {
+func TestDecode_MatchesEncodingJSON(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		indent := rapid.SampledFrom([]string{"", " ", "\t"}).Draw(t, "indent")
 		encoded, err := json.MarshalIndent(values(3).Draw(t, "value"), "", indent)

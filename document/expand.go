@@ -25,7 +25,7 @@ func (s *Source) expanded(node ast.Node, into reflect.Value, path string) (ast.N
 	}
 	switch {
 	case err != nil:
-		return nil, s.because(positionOf(node).line, err, "%s: %v", named(path), err)
+		return nil, s.lineError(positionOf(node).line, err, "%s: %v", displayPath(path), err)
 	case value == written:
 		return node, nil
 	case into.Kind() == reflect.Bool || into.CanInt() || into.CanFloat():

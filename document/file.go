@@ -20,14 +20,14 @@ type File[T any] struct {
 	path, what string
 	parse      func(path string, data []byte) (T, error)
 	limit      int
-	last       atomic.Pointer[reading[T]]
-	// mu lets concurrent callers share one reading. started counts the readings.
+	last       atomic.Pointer[snapshot[T]]
+	// mu lets concurrent callers share one read. started counts the reads.
 	mu      sync.Mutex
 	started atomic.Int64
 }
 
-// reading is what one content of a file means.
-type reading[T any] struct {
+// snapshot is the result of reading and parsing the file once.
+type snapshot[T any] struct {
 	digest [sha256.Size]byte
 	value  T
 	err    error
@@ -39,7 +39,7 @@ type reading[T any] struct {
 // NewFile returns the file at path, which need not exist yet. Errors refer to it by what, such
 // as "the secrets file". It may have up to 1 MiB.
 func NewFile[T any](path, what string, parse func(path string, data []byte) (T, error)) *File[T] {
-	return &File[T]{path: path, what: what, parse: parse, limit: sizeLimit}
+	return &File[T]{path: path, what: what, parse: parse, limit: maxBytes}
 }
 
 // NewLargeFile is like [NewFile] for a file of up to [LargeSize] bytes.
@@ -59,7 +59,7 @@ func (f *File[T]) Read() (T, error) {
 	if last = f.last.Load(); last != nil && last.number > arrival {
 		return last.value, last.err
 	}
-	now := &reading[T]{readAt: time.Now(), number: f.started.Add(1)}
+	now := &snapshot[T]{readAt: time.Now(), number: f.started.Add(1)}
 	data, err := f.load(&now.stamp)
 	if err != nil {
 		var none T
@@ -74,11 +74,11 @@ func (f *File[T]) Read() (T, error) {
 	return now.value, now.err
 }
 
-// load reads the bytes up to the limit, and stores the stamp that the file had before.
+// load reads the file, up to the size limit. It sets *before to the file's stamp before the read.
 func (f *File[T]) load(before *stamp) ([]byte, error) {
 	opened, err := os.Open(f.path)
 	if at, ok := errors.AsType[*fs.PathError](err); ok {
-		err = at.Err // the sentence names the file already
+		err = at.Err // the message already names the file
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", err)

@@ -27,7 +27,7 @@ type Shorthand interface {
 	SetShorthand(value string)
 }
 
-// decode fills what into points to from the document's body.
+// decode stores the document's body in the value that into points to.
 func (s *Source) decode(into any) error {
 	target := reflect.ValueOf(into)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
@@ -84,13 +84,13 @@ func (s *Source) fillStruct(node ast.Node, into reflect.Value, path string) erro
 		case !known && path == root && (key == "$schema" || strings.HasPrefix(key, "x-")):
 			return nil
 		case !known:
-			return s.at(entry.Key, "%s", unknown(key, path, into, fields))
+			return s.errorAt(entry.Key, "%s", unknownField(key, path, into, fields))
 		case kindOf(entry.Value) != null:
 			return s.fill(entry.Value, into.Field(field.index), Join(path, key))
 		case yamlinput.IsEmpty(entry.Value.GetToken()) && !field.mayBeBlank:
 			return s.blank(entry, Join(path, key))
 		case field.nonnull:
-			return s.at(entry.Value, "%s must not be null; give it a value or remove the key", named(Join(path, key)))
+			return s.errorAt(entry.Value, "%s must not be null; give it a value or remove the key", displayPath(Join(path, key)))
 		default:
 			return nil
 		}
@@ -113,7 +113,7 @@ func (s *Source) fillMap(node ast.Node, into reflect.Value, path string) error {
 }
 
 func (s *Source) blank(entry *ast.MappingValueNode, path string) error {
-	return s.at(entry.Key, "%s has no value; give it one or remove the key", named(path))
+	return s.errorAt(entry.Key, "%s has no value; give it one or remove the key", displayPath(path))
 }
 
 func (s *Source) fillSlice(node ast.Node, into reflect.Value, path string) error {
@@ -130,15 +130,14 @@ func (s *Source) fillSlice(node ast.Node, into reflect.Value, path string) error
 	return nil
 }
 
-// fillAny decodes a value of any shape into what JSON would be decoded into,
-// but whole numbers into int64.
+// fillAny decodes into an interface as encoding/json does, except that integers become int64.
 func (s *Source) fillAny(node ast.Node, into reflect.Value, path string) error {
 	kind := kindOf(node)
 	if kind == null {
 		into.SetZero()
 		return nil
 	}
-	target := reflect.New(natural[kind]).Elem()
+	target := reflect.New(defaultTypes[kind]).Elem()
 	if err := s.fill(node, target, path); err != nil {
 		return err
 	}
@@ -157,7 +156,7 @@ func (s *Source) fillJSON(node ast.Node, unmarshaler json.Unmarshaler, path stri
 		err = unmarshaler.UnmarshalJSON(encoded)
 	}
 	if err != nil {
-		return s.because(positionOf(node).line, err, "%s is invalid: %v", named(path), err)
+		return s.lineError(positionOf(node).line, err, "%s is invalid: %v", displayPath(path), err)
 	}
 	return nil
 }
@@ -168,7 +167,7 @@ func (s *Source) fillText(node ast.Node, unmarshaler encoding.TextUnmarshaler, i
 		return s.mismatch(node, into, path)
 	}
 	if err := unmarshaler.UnmarshalText([]byte(written)); err != nil {
-		return s.because(positionOf(node).line, err, "%s is invalid: %v", named(path), err)
+		return s.lineError(positionOf(node).line, err, "%s is invalid: %v", displayPath(path), err)
 	}
 	return nil
 }
@@ -180,17 +179,16 @@ func (s *Source) fillDuration(node ast.Node, into reflect.Value, path string) er
 	}
 	duration, ok := units.ParseDuration(written)
 	if !ok {
-		return s.at(node, "%s must be %s, not %.40q", named(path), expected(into.Type()), written)
+		return s.errorAt(node, "%s must be %s, not %.40q", displayPath(path), expected(into.Type()), written)
 	}
 	into.SetInt(int64(duration))
 	return nil
 }
 
-// longestKey bounds a key, in bytes, so that sentences may quote it.
-const longestKey = 256
+// maxKeyBytes limits a key's length, so that error messages can quote it.
+const maxKeyBytes = 256
 
-// each visits a mapping's entries in order. It refuses a key that is no text
-// or that stands twice.
+// each visits a mapping's entries in order. It rejects non-string and duplicate keys.
 func (s *Source) each(node ast.Node, into reflect.Value, path string, visit func(string, *ast.MappingValueNode) error) error {
 	mapping, ok := node.(*ast.MappingNode)
 	if !ok {
@@ -200,14 +198,14 @@ func (s *Source) each(node ast.Node, into reflect.Value, path string, visit func
 	for _, entry := range mapping.Values {
 		key, ok := textOf(entry.Key)
 		if !ok {
-			return s.at(entry.Key, "a key of %s must be a string, not %s; put it in quotes", named(path), kindOf(entry.Key))
+			return s.errorAt(entry.Key, "a key of %s must be a string, not %s; put it in quotes", displayPath(path), kindOf(entry.Key))
 		}
-		if len(key) > longestKey {
-			return s.at(entry.Key, "a key of %s has %d bytes; the limit is %d", named(path), len(key), longestKey)
+		if len(key) > maxKeyBytes {
+			return s.errorAt(entry.Key, "a key of %s has %d bytes; the limit is %d", displayPath(path), len(key), maxKeyBytes)
 		}
 		here := positionOf(entry.Key).line
 		if first, twice := seen[key]; twice {
-			return s.at(entry.Key, "duplicate key %q in %s, first on line %d", key, named(path), first)
+			return s.errorAt(entry.Key, "duplicate key %q in %s, first on line %d", key, displayPath(path), first)
 		}
 		seen[key] = here
 		if err := visit(key, entry); err != nil {
@@ -217,7 +215,7 @@ func (s *Source) each(node ast.Node, into reflect.Value, path string, visit func
 	return nil
 }
 
-// field is a struct's field, for a document.
+// field describes how a struct field is decoded.
 type field struct {
 	index      int
 	nonnull    bool

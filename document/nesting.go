@@ -2,21 +2,19 @@ package document
 
 import "github.com/goccy/go-yaml/token"
 
-// depthLimit bounds the nesting of a document. The parser calls itself for each
-// level, and takes time that grows with the square of the levels.
-const depthLimit = 32
+// maxDepth limits the nesting of a document. The parser is recursive, and its time is quadratic in the depth.
+const maxDepth = 32
 
-// nesting follows how deep a document is nested, by its tokens alone.
+// nesting tracks a document's depth from its tokens, without parsing it.
 type nesting struct {
-	// columns is where the open blocks begin, each further right than the one
-	// before it.
+	// columns holds the start column of each open block, in increasing order.
 	columns []int
-	// brackets is how many brackets and braces are open.
+	// brackets counts the open brackets and braces.
 	brackets int
 	line     int
 }
 
-// enter takes the next token and returns the depth at which it stands.
+// enter consumes the next token and returns its depth.
 func (n *nesting) enter(t *token.Token) int {
 	opensLine := t.Position.Line != n.line
 	n.line = t.Position.Line
@@ -35,7 +33,7 @@ func (n *nesting) enter(t *token.Token) int {
 	return len(n.columns) + n.brackets
 }
 
-// block opens a block at a column and closes those that it leaves.
+// block opens a block at column, after closing those at or to the right of it.
 func (n *nesting) block(column int) {
 	for len(n.columns) > 0 && n.columns[len(n.columns)-1] >= column {
 		n.columns = n.columns[:len(n.columns)-1]

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// root is the path of a document itself.
+// root is the path of the top-level value.
 const root = "$"
 
-// simpleKey is a key that a path holds as it is.
+// simpleKey matches a key that needs no quoting in a path.
 var simpleKey = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
 // Join returns the path of a mapping entry: path.key, or path["key"] if the key has characters
@@ -49,8 +49,8 @@ func steps(path string) []string {
 	return all
 }
 
-// named is a path in the words of a sentence.
-func named(path string) string {
+// displayPath formats a path for an error message.
+func displayPath(path string) string {
 	if path == root {
 		return "the document"
 	}

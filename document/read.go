@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// sizeLimit bounds a document, in bytes.
-	sizeLimit = 1 << 20
-	// keyLimit bounds the keys of a document: the parser's time grows with the
-	// square of the keys in one mapping.
-	keyLimit = 20_000
+	// maxBytes limits the size of a document.
+	maxBytes = 1 << 20
+	// maxKeys limits the keys in a document, because the parser's time is quadratic in the keys of one
+	// mapping.
+	maxKeys = 20_000
 
 	// LargeSize is the size limit of [DecodeLarge] and [NewLargeFile], in bytes.
-	LargeSize     = 32 << 20
-	largeKeyLimit = 500_000
+	LargeSize    = 32 << 20
+	maxLargeKeys = 500_000
 )
 
 // limits holds the maximum size of a document.
@@ -33,34 +33,34 @@ type limits struct{ bytes, keys int }
 // read parses a document's text into the source's body.
 func (s *Source) read(data []byte) error {
 	if len(data) > s.limits.bytes {
-		return s.because(1, nil, "the document has %d bytes; the limit is %d", len(data), s.limits.bytes)
+		return s.lineError(1, nil, "the document has %d bytes; the limit is %d", len(data), s.limits.bytes)
 	}
 	data = yamlinput.Text(data)
-	if line, what := illegible(data); what != "" {
-		return s.because(line, nil, "%s", what)
+	if line, what := checkText(data); what != "" {
+		return s.lineError(line, nil, "%s", what)
 	}
 	tokens, err := tokenize(string(data))
 	if err != nil {
-		return s.unreadable(data, err)
+		return s.syntaxError(data, err)
 	}
-	if err := s.admit(tokens); err != nil {
+	if err := s.checkTokens(tokens); err != nil {
 		return err
 	}
 	parsed, err := parse(tokens)
 	if err != nil {
-		return s.unreadable(data, err)
+		return s.syntaxError(data, err)
 	}
 	for _, document := range parsed.Docs {
 		if document.Body != nil && document.Body.Type() != ast.CommentType {
 			body, problems := yamlinput.ResolveWithin(document.Body, s.aliasBudget(data))
 			if len(problems) > 0 {
-				return s.at(problems[0].Node, "%s", problems[0].Message)
+				return s.errorAt(problems[0].Node, "%s", problems[0].Message)
 			}
 			s.body = body
 			return nil
 		}
 	}
-	return s.because(1, nil, "the document is empty")
+	return s.lineError(1, nil, "the document is empty")
 }
 
 // aliasBudget returns how many bytes aliases may expand to. It grows with a large document, in which
@@ -70,8 +70,9 @@ func (s *Source) aliasBudget(data []byte) int {
 	return max(yamlinput.MaxExpansion, min(len(data), s.limits.bytes/32)*perByte)
 }
 
-// illegible returns what keeps data from being text, and in which line.
-func illegible(data []byte) (line int, what string) {
+// checkText describes the first invalid UTF-8 sequence or control character in data, and returns its line.
+// what is "" if there is none.
+func checkText(data []byte) (line int, what string) {
 	line = 1
 	for i := 0; i < len(data); {
 		r, size := utf8.DecodeRune(data[i:])
@@ -88,9 +89,9 @@ func illegible(data []byte) (line int, what string) {
 	return 0, ""
 }
 
-// admit refuses tokens that the parser must not see: those of features that are
-// not read, and more of them than it can take.
-func (s *Source) admit(tokens token.Tokens) error {
+// checkTokens rejects unsupported YAML features and documents that exceed the limits, before they reach the
+// parser.
+func (s *Source) checkTokens(tokens token.Tokens) error {
 	var (
 		depth          nesting
 		keys, chained  int
@@ -98,15 +99,15 @@ func (s *Source) admit(tokens token.Tokens) error {
 	)
 	for _, t := range tokens {
 		refuse := func(format string, args ...any) error {
-			return s.because(t.Position.Line, nil, format, args...)
+			return s.lineError(t.Position.Line, nil, format, args...)
 		}
 		switch t.Type {
 		case token.InvalidType:
-			// The parser tells it.
+			// The parser reports this error.
 			return nil
 		case token.AnchorType, token.AliasType, token.TagType:
 			// The parser recurses on each of these too.
-			if chained++; chained > depthLimit {
+			if chained++; chained > maxDepth {
 				return refuse("a value has too many anchors, aliases or tags")
 			}
 		case token.CollectEntryType, token.SequenceEntryType:
@@ -128,15 +129,14 @@ func (s *Source) admit(tokens token.Tokens) error {
 			return refuse("a second document starts here; a file may contain only one")
 		}
 		started = true
-		if depth.enter(t) > depthLimit {
-			return refuse("the document is nested deeper than %d levels", depthLimit)
+		if depth.enter(t) > maxDepth {
+			return refuse("the document is nested deeper than %d levels", maxDepth)
 		}
 	}
 	return nil
 }
 
-// tokenize and parse guard against panics, which some malformed documents cause
-// in the library.
+// tokenize and parse recover from the panics that some malformed documents cause in go-yaml.
 func tokenize(text string) (tokens token.Tokens, err error) {
 	defer recovered(&err)
 	return yamlinput.Tokenize(text), nil
@@ -153,15 +153,15 @@ func recovered(err *error) {
 	}
 }
 
-// unreadable tells an error of the library, without its picture of the file.
-func (s *Source) unreadable(data []byte, err error) error {
+// syntaxError converts a go-yaml error, omitting its source excerpt.
+func (s *Source) syntaxError(data []byte, err error) error {
 	line, why := 1, "syntax error"
 	if syntax, ok := errors.AsType[yaml.Error](err); ok {
-		// One of the library's messages quotes the file behind a colon.
+		// One go-yaml message quotes the file's content after a colon.
 		why, _, _ = strings.Cut(syntax.GetMessage(), ": \"")
 		if t := syntax.GetToken(); t != nil && t.Position != nil {
 			line = t.Position.Line
 		}
 	}
-	return s.because(line, err, "invalid YAML: %s", cmp.Or(yamlinput.Hint(data, line), why))
+	return s.lineError(line, err, "invalid YAML: %s", cmp.Or(yamlinput.Hint(data, line), why))
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/units"
 )
 
-// kind is what a node is written as, in the words of a sentence.
+// kind is a node's type, phrased for error messages.
 type kind string
 
 const (
@@ -24,19 +24,19 @@ const (
 	list    kind = "a list"
 	text    kind = "a string"
 	boolean kind = "true or false"
-	whole   kind = "an integer"
+	integer kind = "an integer"
 	number  kind = "a number"
 	null    kind = "null"
 	other   kind = "something else"
 )
 
-// natural is what a value of any shape becomes.
-var natural = map[kind]reflect.Type{
+// defaultTypes maps a kind to the Go type that is stored in an interface.
+var defaultTypes = map[kind]reflect.Type{
 	mapping: reflect.TypeFor[map[string]any](),
 	list:    reflect.TypeFor[[]any](),
 	text:    reflect.TypeFor[string](),
 	boolean: reflect.TypeFor[bool](),
-	whole:   reflect.TypeFor[int64](),
+	integer: reflect.TypeFor[int64](),
 	number:  reflect.TypeFor[float64](),
 	other:   reflect.TypeFor[string](),
 }
@@ -45,18 +45,18 @@ var (
 	durationType = reflect.TypeFor[time.Duration]()
 	textType     = reflect.TypeFor[encoding.TextUnmarshaler]()
 
-	// wholePattern and numberPattern are the numbers of YAML 1.2's core schema
+	// integerPattern and numberPattern are the numbers of YAML 1.2's core schema
 	// (section 10.3.2), in decimal only. Integers may have "_" separators.
-	wholePattern  = regexp.MustCompile(`^[-+]?(0|[1-9][0-9]*(_[0-9]+)*)$`)
-	numberPattern = regexp.MustCompile(`^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`)
+	integerPattern = regexp.MustCompile(`^[-+]?(0|[1-9][0-9]*(_[0-9]+)*)$`)
+	numberPattern  = regexp.MustCompile(`^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`)
 )
 
 // booleans includes the words of YAML 1.1. They apply only to bool fields, so the string
 // "no" stays a string.
 var booleans = map[string]bool{"true": true, "yes": true, "on": true, "false": false, "no": false, "off": false}
 
-// kindOf says what a node is written as. The library takes some numbers for
-// texts; here a plain scalar that looks like a number is one.
+// kindOf returns the kind of a node. A plain scalar that looks like a number is a number,
+// even if go-yaml parses it as a string.
 func kindOf(node ast.Node) kind {
 	switch node := node.(type) {
 	case *ast.MappingNode:
@@ -84,13 +84,13 @@ func kindOf(node ast.Node) kind {
 }
 
 func numeric(written string) kind {
-	if wholePattern.MatchString(written) {
-		return whole
+	if integerPattern.MatchString(written) {
+		return integer
 	}
 	return number
 }
 
-// textOf returns a scalar that is written as a text.
+// textOf returns the value of a string scalar.
 func textOf(node ast.Node) (string, bool) {
 	if kindOf(node) != text {
 		return "", false
@@ -117,24 +117,24 @@ func (s *Source) fillScalar(node ast.Node, into reflect.Value, path string) erro
 	case into.CanInt() && is == text && strings.HasSuffix(path, "_bytes"):
 		size, ok := units.ParseSize(written)
 		if !ok || into.OverflowInt(size) {
-			return s.at(node, `%s must be a size such as 65536, "16MiB" or "10MB"`, named(path))
+			return s.errorAt(node, `%s must be a size such as 65536, "16MiB" or "10MB"`, displayPath(path))
 		}
 		into.SetInt(size)
-	case into.CanInt() && node.Type() == ast.IntegerType && is != whole:
-		return s.at(node, "%s must be written in decimal digits", named(path))
-	case into.CanInt() && is == whole:
+	case into.CanInt() && node.Type() == ast.IntegerType && is != integer:
+		return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
+	case into.CanInt() && is == integer:
 		value, err := strconv.ParseInt(strings.ReplaceAll(written, "_", ""), 10, into.Type().Bits())
 		if err != nil {
-			return s.at(node, "%s is out of range", named(path))
+			return s.errorAt(node, "%s is out of range", displayPath(path))
 		}
 		into.SetInt(value)
-	case into.CanFloat() && (is == number || is == whole):
+	case into.CanFloat() && (is == number || is == integer):
 		value, err := strconv.ParseFloat(written, 64)
 		switch {
 		case errors.Is(err, strconv.ErrRange):
-			return s.at(node, "%s is out of range", named(path))
+			return s.errorAt(node, "%s is out of range", displayPath(path))
 		case err != nil || !numberPattern.MatchString(written):
-			return s.at(node, "%s must be written in decimal digits", named(path))
+			return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
 		}
 		into.SetFloat(value)
 	default:
@@ -147,18 +147,18 @@ func (s *Source) mismatch(node ast.Node, into reflect.Value, path string) error 
 	hint := ""
 	if wanted := expected(into.Type()); wanted == text && kindOf(node) != mapping && kindOf(node) != list {
 		hint = "; put it in quotes"
-	} else if value, _ := textOf(node); (wanted == whole || wanted == number) && numberPattern.MatchString(value) {
+	} else if value, _ := textOf(node); (wanted == integer || wanted == number) && numberPattern.MatchString(value) {
 		hint = "; remove the quotes"
 	} else if strings.HasPrefix(value, "//") {
 		hint = `; comments start with "#"`
-	} else if wanted == whole && kindOf(node) == number {
+	} else if wanted == integer && kindOf(node) == number {
 		hint = "; write digits only"
 	}
-	return s.at(node, "%s must be %s, not %s%s", named(path), expected(into.Type()), kindOf(node), hint)
+	return s.errorAt(node, "%s must be %s, not %s%s", displayPath(path), expected(into.Type()), kindOf(node), hint)
 }
 
-// expected says how a value of a type is written. A type that no document can
-// fill is a mistake of the caller's, and panics.
+// expected returns the kind of node that decodes into a type. It panics if the type is unsupported, which is a
+// programming error.
 func expected(into reflect.Type) kind {
 	if into == durationType {
 		return `a duration such as "90s" or "10m"`
@@ -176,7 +176,7 @@ func expected(into reflect.Type) kind {
 	case reflect.String:
 		return text
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		return whole
+		return integer
 	case reflect.Float64:
 		return number
 	default:

@@ -45,14 +45,14 @@ func Decode(file string, data []byte, into any) (*Source, error) {
 // and comments are not expanded, and a result cannot change the document's structure.
 // Errors show [redacted] in place of an expanded value.
 func DecodeExpanding(file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
-	return decodeWithin(limits{sizeLimit, keyLimit}, file, data, into, expand)
+	return decodeWithin(limits{maxBytes, maxKeys}, file, data, into, expand)
 }
 
 // DecodeLarge is like [DecodeExpanding], but accepts [LargeSize] bytes and 500,000 keys instead of
 // 1 MiB and 20,000. Parsing time grows with the square of a mapping's size, so use it only for
 // trusted files. expand may be nil.
 func DecodeLarge(file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
-	return decodeWithin(limits{LargeSize, largeKeyLimit}, file, data, into, expand)
+	return decodeWithin(limits{LargeSize, maxLargeKeys}, file, data, into, expand)
 }
 
 func decodeWithin(within limits, file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
@@ -69,30 +69,30 @@ func decodeWithin(within limits, file string, data []byte, into any, expand func
 // Invalid returns an error located at a path such as $.servers[0].name, or at its nearest
 // existing parent. Use [Join] for arbitrary keys.
 func (s *Source) Invalid(path, format string, args ...any) error {
-	return s.because(s.find(path).at.line, nil, format, args...)
+	return s.lineError(s.find(path).at.line, nil, format, args...)
 }
 
 // Has reports whether the document has a non-null value at a path.
 func (s *Source) Has(path string) bool {
 	found := s.find(path)
-	return found.whole && kindOf(found.node) != null
+	return found.exact && kindOf(found.node) != null
 }
 
-// place is what a path leads to.
-type place struct {
+// location is the result of looking up a path.
+type location struct {
 	node ast.Node
 	at   position
-	// whole is whether the path was walked to its end.
-	whole bool
+	// exact is false if node is only the path's nearest existing parent.
+	exact bool
 }
 
-// find walks a path as far as the document goes.
-func (s *Source) find(path string) place {
-	found := place{node: s.body, at: positionOf(s.body), whole: true}
+// find returns the node at path, or its nearest existing parent.
+func (s *Source) find(path string) location {
+	found := location{node: s.body, at: positionOf(s.body), exact: true}
 	for _, step := range steps(path) {
 		next, at := child(found.node, step)
 		if next == nil {
-			found.whole = false
+			found.exact = false
 			return found
 		}
 		found.node, found.at = next, at
@@ -100,8 +100,7 @@ func (s *Source) find(path string) place {
 	return found
 }
 
-// child returns what stands under a key, or at an index, of a node, and where
-// the key or the element begins.
+// child returns the value at a key or index of node, and the position of that key or element.
 func child(node ast.Node, step string) (ast.Node, position) {
 	switch node := node.(type) {
 	case *ast.SequenceNode:
@@ -118,12 +117,12 @@ func child(node ast.Node, step string) (ast.Node, position) {
 	return nil, position{}
 }
 
-// at returns the failure of what stands at a node.
-func (s *Source) at(node ast.Node, format string, args ...any) error {
-	return s.because(positionOf(node).line, nil, format, args...)
+// errorAt returns an error located at node.
+func (s *Source) errorAt(node ast.Node, format string, args ...any) error {
+	return s.lineError(positionOf(node).line, nil, format, args...)
 }
 
-func (s *Source) because(line int, cause error, format string, args ...any) error {
+func (s *Source) lineError(line int, cause error, format string, args ...any) error {
 	message := fmt.Sprintf(format, args...)
 	if safe := s.redact(message); safe != message {
 		message, cause = safe, nil
@@ -131,7 +130,7 @@ func (s *Source) because(line int, cause error, format string, args ...any) erro
 	return failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s:%d: %s", s.file, max(line, 1), message), cause)
 }
 
-// position is where something stands, both counted from 1; zero when unknown.
+// position is a line and column, both counted from 1, or zero if unknown.
 type position struct{ line, column int }
 
 func (p position) before(other position) bool {

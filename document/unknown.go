@@ -8,43 +8,43 @@ import (
 	"strings"
 )
 
-// unknown is the sentence about a field that a struct does not have.
-func unknown(key, path string, into reflect.Value, fields map[string]field) string {
-	sentence := fmt.Sprintf("%s has no field %q", named(path), key)
+// unknownField returns the error message for a key that matches no struct field.
+func unknownField(key, path string, into reflect.Value, fields map[string]field) string {
+	message := fmt.Sprintf("%s has no field %q", displayPath(path), key)
 	if explainer, ok := into.Addr().Interface().(Explainer); ok {
 		if why := explainer.WhyNot(key); why != "" {
-			return sentence + "; " + why
+			return message + "; " + why
 		}
 	}
 	known := slices.Sorted(maps.Keys(fields))
 	if near := nearest(key, known); near != "" {
-		return fmt.Sprintf("%s; did you mean %q?", sentence, near)
+		return fmt.Sprintf("%s; did you mean %q?", message, near)
 	}
-	return sentence + "; its fields are " + strings.Join(known, ", ")
+	return message + "; its fields are " + strings.Join(known, ", ")
 }
 
-// nearest returns the known name that a mistyped one is close to, "" for none.
+// nearest returns the known name closest to a mistyped one, or "" if none is close.
 func nearest(typed string, known []string) string {
-	const most = 2
-	best, distance := "", most+1
+	const limit = 2
+	best, distance := "", limit+1
 	for _, name := range known {
-		if d := edits(plain(typed), plain(name), most); d < distance && d < len(name)-1 {
+		if d := editDistance(normalizeName(typed), normalizeName(name), limit); d < distance && d < len(name)-1 {
 			best, distance = name, d
 		}
 	}
 	return best
 }
 
-// plain is a name without what people mix up in names: case, "-" and "_".
-func plain(name string) string {
+// normalizeName removes the differences that users often get wrong: case, "-" and "_".
+func normalizeName(name string) string {
 	return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name))
 }
 
-// edits counts the letters to insert, delete, replace or swap with their
-// neighbour that turn a into b; more than most is most+1.
-func edits(a, b string, most int) int {
-	if len(a)-len(b) > most || len(b)-len(a) > most {
-		return most + 1
+// editDistance returns the number of insertions, deletions, substitutions and transpositions that turn a into
+// b, or limit+1 if it exceeds limit.
+func editDistance(a, b string, limit int) int {
+	if len(a)-len(b) > limit || len(b)-len(a) > limit {
+		return limit + 1
 	}
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range row {
@@ -64,5 +64,5 @@ func edits(a, b string, most int) int {
 			}
 		}
 	}
-	return min(row[len(b)], most+1)
+	return min(row[len(b)], limit+1)
 }
