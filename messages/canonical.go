@@ -2,21 +2,20 @@ package messages
 
 import "strings"
 
-// isCanonical reports whether a URL is plainly in canonical form already: a host of
-// lower-case letters, a path and a query without escapes. Nearly every URL that comes in
-// a message is, because a [PoolKey] wrote it, and parsing each one again was a tenth of
-// the processor's time of a tool call. False says nothing.
+// isCanonical is a fast path for [CanonicalURL]: it reports whether url has a lower-case host and no escapes.
+// A false result is inconclusive. Most URLs in messages come from a [PoolKey], and parsing them again took a
+// tenth of a tool call's CPU time.
 func isCanonical(url string) bool {
-	rest, standard := strings.TrimPrefix(url, "https://"), "443"
+	rest, defaultPort := strings.TrimPrefix(url, "https://"), "443"
 	if len(rest) == len(url) {
-		rest, standard = strings.TrimPrefix(url, "http://"), "80"
+		rest, defaultPort = strings.TrimPrefix(url, "http://"), "80"
 	}
 	slash := strings.IndexByte(rest, '/')
 	if len(rest) == len(url) || slash <= 0 {
 		return false
 	}
-	host, port, ported := strings.Cut(rest[:slash], ":")
-	if host == "" || ported && !isCanonicalPort(port, standard) {
+	host, port, hasPort := strings.Cut(rest[:slash], ":")
+	if host == "" || hasPort && !isCanonicalPort(port, defaultPort) {
 		return false
 	}
 	for i := range len(host) {
@@ -28,9 +27,9 @@ func isCanonical(url string) bool {
 	return isPlain(path, "/") && isPlain(query, "/=&")
 }
 
-// isCanonicalPort leaves out the last ports of all, which may be none.
-func isCanonicalPort(port, standard string) bool {
-	if port == "" || len(port) > 5 || port[0] == '0' || port == standard || len(port) == 5 && port > "65535" {
+// isCanonicalPort reports whether port is valid, has no leading zero and is not the scheme's default.
+func isCanonicalPort(port, defaultPort string) bool {
+	if port == "" || len(port) > 5 || port[0] == '0' || port == defaultPort || len(port) == 5 && port > "65535" {
 		return false
 	}
 	for i := range len(port) {
@@ -41,7 +40,7 @@ func isCanonicalPort(port, standard string) bool {
 	return true
 }
 
-// isPlain reports whether a text holds unreserved characters and some others only.
+// isPlain reports whether text contains only unreserved characters and those in others.
 func isPlain(text, others string) bool {
 	for i := range len(text) {
 		if c := text[i]; !isUnreserved(c) && strings.IndexByte(others, c) < 0 {

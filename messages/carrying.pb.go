@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: carrying.proto
 
-// What the nodes of a cluster say to each other. No message holds a secret's value:
-// credentials travel by name, tokens by version.
+// Messages between cluster nodes. They contain no secrets: credentials are referred to by name, and
+// tokens by version.
 
 package messages
 
@@ -30,11 +30,11 @@ const (
 	Refused_REASON_UNSPECIFIED Refused_Reason = 0
 	// The node does not own the connection.
 	Refused_REASON_NOT_OWNER Refused_Reason = 1
-	// The node has taken as much as it can.
+	// The node is at capacity.
 	Refused_REASON_BUSY Refused_Reason = 2
-	// The node that was meant has ended, and this is another life in its place.
+	// The addressed instance has exited, and a new one has its address.
 	Refused_REASON_ANOTHER_LIFE Refused_Reason = 3
-	// The node does not know what it was asked: its release is an earlier one.
+	// The node runs an earlier release that does not support the request.
 	Refused_REASON_NOT_KNOWN Refused_Reason = 4
 )
 
@@ -83,17 +83,16 @@ func (Refused_Reason) EnumDescriptor() ([]byte, []int) {
 	return file_carrying_proto_rawDescGZIP(), []int{2, 0}
 }
 
-// Carry asks a node for what a connection that it owns is asked. It is answered by
-// Taken or Refused at once, and after Taken by Answered. A node that gets it a second
-// time answers as it did the first time, and does nothing twice.
+// Carry forwards a request to the node that owns its connection. The node immediately replies with
+// Taken or Refused, and after Taken with Answered. A duplicate gets the same replies and is not
+// executed again.
 type Carry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names the question in the whole cluster; one that is carried to another node, or
-	// once more, has another name.
+	// Unique in the cluster. A request that is rerouted or retried gets a new ID.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The life of the node that is meant; another life refuses.
+	// The ID of the receiving node instance. Any other instance rejects the request.
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// The life of the node that asks.
+	// The ID of the sending node instance.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Types that are valid to be assigned to Content:
 	//
@@ -104,10 +103,10 @@ type Carry struct {
 	//	*Carry_ListConnections
 	//	*Carry_Disconnect
 	Content isCarry_Content `protobuf_oneof:"content"`
-	// The etag of the tools that the asking node has already; they do not travel again.
+	// The etag of the sender's cached tools, which are not sent again.
 	HaveEtag string `protobuf:"bytes,10,opt,name=have_etag,json=haveEtag,proto3" json:"have_etag,omitempty"`
-	// For how long the asker waits, milliseconds; 0 = the question's own limit. Clocks of
-	// nodes differ, so a moment does not travel.
+	// The sender's remaining timeout in milliseconds; 0 = the request's own limit. It is relative
+	// because the nodes' clocks differ.
 	RemainingMs int64 `protobuf:"varint,11,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
 	// The sender's clock when it sent this, Unix milliseconds. The receiver uses it to
 	// convert CallTool.send_by_unix_ms to its own clock.
@@ -272,7 +271,7 @@ type Carry_CallTool struct {
 }
 
 type Carry_CancelCall struct {
-	// Nobody waits for an answer to these two.
+	// The sender waits for no response to these two.
 	CancelCall *CancelCall `protobuf:"bytes,6,opt,name=cancel_call,json=cancelCall,proto3,oneof"`
 }
 
@@ -281,7 +280,7 @@ type Carry_ReleaseSession struct {
 }
 
 type Carry_ListConnections struct {
-	// These two are asked of every node.
+	// These two are sent to every node.
 	ListConnections *ListConnections `protobuf:"bytes,8,opt,name=list_connections,json=listConnections,proto3,oneof"`
 }
 
@@ -301,7 +300,7 @@ func (*Carry_ListConnections) isCarry_Content() {}
 
 func (*Carry_Disconnect) isCarry_Content() {}
 
-// Taken says that a node took a Carry: what comes of it, it alone tells.
+// Taken acknowledges a Carry. Only the acknowledging node reports its result.
 type Taken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -354,7 +353,7 @@ func (x *Taken) GetBy() string {
 	return ""
 }
 
-// Refused says that a node did nothing for a Carry and never will.
+// Refused means that a node has not executed a Carry and never will.
 type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -415,8 +414,8 @@ func (x *Refused) GetReason() Refused_Reason {
 	return Refused_REASON_UNSPECIFIED
 }
 
-// Answered is what became of a Carry. The node keeps it until it is told Settled. One
-// without content says that the node took the Carry and does not know any more.
+// Answered is the result of a Carry. The node keeps it until it receives Settled. Without content,
+// it means that the node accepted the Carry but no longer has the result.
 type Answered struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -428,7 +427,7 @@ type Answered struct {
 	//	*Answered_Connections
 	//	*Answered_Disconnected
 	Content isAnswered_Content `protobuf_oneof:"content"`
-	// The catalogue's tools are left out: they are those of have_etag.
+	// The catalogue's tools are omitted because they match have_etag.
 	Unchanged     bool `protobuf:"varint,7,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -556,7 +555,7 @@ func (*Answered_Connections) isAnswered_Content() {}
 
 func (*Answered_Disconnected) isAnswered_Content() {}
 
-// Settled says that answers have arrived.
+// Settled acknowledges Answered messages.
 type Settled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -601,8 +600,8 @@ func (x *Settled) GetIds() []string {
 	return nil
 }
 
-// Inquire asks a node what became of questions, and whether it lives. A question that
-// the node never saw is refused from then on; so is one that is cancelled.
+// Inquire requests the status of Carry messages and checks that a node is alive. From then on, the
+// node rejects any of them that it has never received or that was cancelled.
 type Inquire struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	To            string                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
@@ -663,7 +662,7 @@ func (x *Inquire) GetIds() []string {
 	return nil
 }
 
-// Heard answers Inquire, besides the Taken, Refused or Answered of each question.
+// Heard is the response to Inquire, in addition to a Taken, Refused or Answered for each ID.
 type Heard struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	By            string                 `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
@@ -708,10 +707,10 @@ func (x *Heard) GetBy() string {
 	return ""
 }
 
-// Piece is a part of a message that is too large to travel at once.
+// Piece is one chunk of a Parcel that is too large for a single message.
 type Piece struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names the whole, among those of its sender.
+	// Identifies the Parcel among those of its sender.
 	Whole string `protobuf:"bytes,1,opt,name=whole,proto3" json:"whole,omitempty"`
 	// Counts from 0.
 	Index         uint32 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
@@ -779,7 +778,7 @@ func (x *Piece) GetData() []byte {
 	return nil
 }
 
-// PieceTaken makes room for further pieces.
+// PieceTaken acknowledges a Piece, which lets the sender send more.
 type PieceTaken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Whole         string                 `protobuf:"bytes,1,opt,name=whole,proto3" json:"whole,omitempty"`
@@ -832,7 +831,7 @@ func (x *PieceTaken) GetIndex() uint32 {
 	return 0
 }
 
-// Parcel is the whole that pieces make.
+// Parcel is a message that is sent in Pieces.
 type Parcel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Content:

@@ -30,7 +30,7 @@ func FailureOf(err error) *Failure {
 	}
 }
 
-// Err is the failure as an error, nil for nil.
+// Err converts the failure to an error. It returns nil if f is nil.
 func (f *Failure) Err() error {
 	if f == nil {
 		return nil

@@ -9,9 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// A canonical URL is its own canonical form, and a key that travels in a message
-// is the same key where it arrives: otherwise a connection would refuse its own
-// messages.
+// Canonicalization is idempotent, and a key survives conversion to a message. Otherwise a connection would
+// reject its own messages.
 func FuzzCanonicalURL(f *testing.F) {
 	for _, seed := range []string{
 		"https://example.com", "HTTP://EXAMPLE.com:80/%7euser/%2f?q=%41&r=%zz", "http://h/?%%34%31", "http://[fe80::1%25eth0]:8080/",
@@ -50,7 +49,7 @@ func FuzzCanonicalURL(f *testing.F) {
 	})
 }
 
-// A scope that was read is read the same from what it prints.
+// A parsed Scope round-trips through String.
 func FuzzScope(f *testing.F) {
 	for _, seed := range []string{"acme", "acme/ann", "a/b/c", "/", "a/", "", "a\x00", "a/\x7f", "*", "\xff"} {
 		f.Add(seed)

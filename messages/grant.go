@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// grantPrefix begins the credential identity of every key with OAuth, and of no
-// other: resolvers' own are hexadecimal or chosen by programs that do not mean one.
+// grantPrefix starts the credential identity of every OAuth key. The built-in resolvers' identities are
+// hexadecimal, and custom resolvers are not expected to use it.
 const grantPrefix = "oauth:"
 
 // Identity returns the grant's credential identity, a digest of its configuration and
@@ -22,8 +22,7 @@ func (g *Grant) Identity() string {
 	return grantPrefix + g.digest(g.GetConsent())
 }
 
-// ConfigurationDigest is a digest of the configuration alone, whatever consent was
-// given.
+// ConfigurationDigest returns a digest of the grant's configuration, excluding its consent.
 func (g *Grant) ConfigurationDigest() string { return g.digest("") }
 
 func (g *Grant) digest(consent string) string {

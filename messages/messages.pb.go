@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: messages.proto
 
-// What actors say to each other. No message holds a secret's value: credentials
-// travel by name, tokens by version.
+// Messages between actors. They contain no secrets: credentials are referred to by name, and tokens
+// by version.
 
 package messages
 
@@ -24,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// A pool key in transit. PoolKeyOf checks it on arrival.
+// Key is the protobuf form of a pool key. PoolKeyOf validates it.
 type Key struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Tenant             string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -101,18 +101,18 @@ func (x *Key) GetCredentialIdentity() string {
 	return ""
 }
 
-// Target names a connection and what its owner needs besides the key.
+// Target identifies a connection and holds the settings needed to open it.
 type Target struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// The Spec's alias of the server, for sentences that people read.
+	// The server's alias in the Spec, for error messages.
 	Server string `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
 	// The NAME of the credential, resolved where it is used; "" for none.
 	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
-	// "" for the session that all Runs of the key share; a Run's id for its own.
+	// "" for the session that all Runs of the key share, or a Run's ID for its own session.
 	Session string `protobuf:"bytes,4,opt,name=session,proto3" json:"session,omitempty"`
-	// The server's OAuth grant, of whose configuration the key's credential
-	// identity is made; absent for a server without OAuth.
+	// The server's OAuth grant, from which the key's credential identity is derived; absent for a
+	// server without OAuth.
 	Grant *Grant `protobuf:"bytes,5,opt,name=grant,proto3" json:"grant,omitempty"`
 	// Absent for a server that uses none of these settings.
 	Http          *HTTPSettings `protobuf:"bytes,6,opt,name=http,proto3" json:"http,omitempty"`
@@ -332,8 +332,8 @@ func (x *HTTPHeader) GetCredential() string {
 	return ""
 }
 
-// Grant is the configuration of an OAuth grant, without a secret: credentials are
-// named. GrantIdentity is its digest.
+// Grant is the configuration of an OAuth grant. Secrets appear by name. Grant.Identity returns its
+// digest.
 type Grant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "client_credentials", "authorization_code", "jwt_bearer" or "token_exchange".
@@ -343,15 +343,15 @@ type Grant struct {
 	PrivateKeyCredential   string   `protobuf:"bytes,4,opt,name=private_key_credential,json=privateKeyCredential,proto3" json:"private_key_credential,omitempty"`
 	Issuer                 string   `protobuf:"bytes,5,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	Scopes                 []string `protobuf:"bytes,6,rep,name=scopes,proto3" json:"scopes,omitempty"`
-	// "" goes by the authorization server's metadata.
+	// "" lets the authorization server's metadata decide.
 	TokenEndpointAuthMethod string   `protobuf:"bytes,7,opt,name=token_endpoint_auth_method,json=tokenEndpointAuthMethod,proto3" json:"token_endpoint_auth_method,omitempty"`
 	ClientIdMetadataUrl     string   `protobuf:"bytes,8,opt,name=client_id_metadata_url,json=clientIdMetadataUrl,proto3" json:"client_id_metadata_url,omitempty"`
 	AllowRegistration       bool     `protobuf:"varint,9,opt,name=allow_registration,json=allowRegistration,proto3" json:"allow_registration,omitempty"`
 	ApplicationType         string   `protobuf:"bytes,10,opt,name=application_type,json=applicationType,proto3" json:"application_type,omitempty"`
 	ClientName              string   `protobuf:"bytes,11,opt,name=client_name,json=clientName,proto3" json:"client_name,omitempty"`
 	RedirectUris            []string `protobuf:"bytes,12,rep,name=redirect_uris,json=redirectUris,proto3" json:"redirect_uris,omitempty"`
-	// The id of the consent that a person gave; "" before the first. A refresh keeps
-	// it, another consent does not.
+	// The ID of the user's consent; "" before the first one. A refresh keeps it, and a new consent
+	// replaces it.
 	Consent string `protobuf:"bytes,13,opt,name=consent,proto3" json:"consent,omitempty"`
 	// The settings of the Target, which also apply to OAuth requests.
 	Http *HTTPSettings `protobuf:"bytes,14,opt,name=http,proto3" json:"http,omitempty"`
@@ -538,14 +538,14 @@ func (x *Grant) GetIdTokenCredential() string {
 	return ""
 }
 
-// Failure is a failure.Failure in transit.
+// Failure is the protobuf form of a failure.Failure.
 type Failure struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Kind    string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// The pool key no longer names what it was made from: the asker makes it anew.
+	// The credential no longer matches the pool key; the caller must derive a new key.
 	StaleKey bool `protobuf:"varint,3,opt,name=stale_key,json=staleKey,proto3" json:"stale_key,omitempty"`
-	// What failed is the runtime's own and may pass; the server was not asked.
+	// A transient failure of the runtime itself; nothing was sent to the server.
 	OwnFault bool `protobuf:"varint,4,opt,name=own_fault,json=ownFault,proto3" json:"own_fault,omitempty"`
 	// The server is up and rejected the credential, so waiting does not help.
 	Rejected bool `protobuf:"varint,5,opt,name=rejected,proto3" json:"rejected,omitempty"`
@@ -654,17 +654,17 @@ func (x *Failure) GetTokenStoreUnavailable() bool {
 	return false
 }
 
-// GetCatalogue asks a connection for its tools; it connects first where it must.
+// GetCatalogue requests a connection's tools. The connection is opened if necessary.
 type GetCatalogue struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Target    *Target                `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	// True asks for a list fetched after this message was sent.
+	// Require a list that was fetched after this message was sent.
 	Fresh bool `protobuf:"varint,3,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// When the asker stops waiting, Unix milliseconds; 0 = the connection's own limit.
+	// The caller's deadline, Unix milliseconds; 0 = the connection's own limit.
 	DeadlineUnixMs int64 `protobuf:"varint,4,opt,name=deadline_unix_ms,json=deadlineUnixMs,proto3" json:"deadline_unix_ms,omitempty"`
-	// What the asker may use of the tools; absent for all. Another node narrows by it before
-	// the tools travel; the asker narrows again.
+	// The tools that the caller may use; absent for all. A remote node applies it before sending the
+	// tools, and the caller applies it again.
 	View *View `protobuf:"bytes,5,opt,name=view,proto3" json:"view,omitempty"`
 	// Obtain a token first if the grant has none, even if the server lists tools without one.
 	Authorize     bool `protobuf:"varint,20,opt,name=authorize,proto3" json:"authorize,omitempty"`
@@ -744,7 +744,7 @@ func (x *GetCatalogue) GetAuthorize() bool {
 	return false
 }
 
-// View is what a tenant permits and a Spec grants of a server's tools.
+// View selects the tools of a server that both the tenant and the Spec permit.
 type View struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        *Names                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -850,7 +850,7 @@ func (x *Names) GetPatterns() []string {
 	return nil
 }
 
-// Catalogue answers GetCatalogue: a snapshot or a failure, never both.
+// Catalogue is the response to GetCatalogue: a snapshot or a failure, never both.
 type Catalogue struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -915,18 +915,18 @@ func (x *Catalogue) GetFailure() *Failure {
 // and must not change it.
 type Snapshot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts up from 1 within one connection; restarts with it.
+	// Starts at 1 for each connection and increases with each snapshot.
 	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// Digest of the raw tools: equal etags mean equal tools.
 	Etag  string  `protobuf:"bytes,2,opt,name=etag,proto3" json:"etag,omitempty"`
 	Tools []*Tool `protobuf:"bytes,3,rep,name=tools,proto3" json:"tools,omitempty"`
-	// "public", "private" or "" as the server said (MCP 2026-07-28, caching).
+	// "public", "private" or "", as sent by the server (MCP 2026-07-28, caching).
 	CacheScope string `protobuf:"bytes,4,opt,name=cache_scope,json=cacheScope,proto3" json:"cache_scope,omitempty"`
 	// How long the list is fresh, milliseconds, after clamping.
 	TtlMs           int64  `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	FetchedUnixMs   int64  `protobuf:"varint,6,opt,name=fetched_unix_ms,json=fetchedUnixMs,proto3" json:"fetched_unix_ms,omitempty"`
 	ProtocolVersion string `protobuf:"bytes,7,opt,name=protocol_version,json=protocolVersion,proto3" json:"protocol_version,omitempty"`
-	// The server's own instructions, whole.
+	// The server's instructions, untruncated.
 	Instructions  string `protobuf:"bytes,8,opt,name=instructions,proto3" json:"instructions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1024,15 +1024,15 @@ type Tool struct {
 	// The server's own name, byte for byte.
 	Name        string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	// The raw input schema as it came.
+	// The input schema as received.
 	InputSchema []byte `protobuf:"bytes,3,opt,name=input_schema,json=inputSchema,proto3" json:"input_schema,omitempty"`
 	// "read-only", "write" or "destructive", from the annotations.
 	Class string `protobuf:"bytes,4,opt,name=class,proto3" json:"class,omitempty"`
-	// The annotations say that a repeated call changes nothing more.
+	// The annotations mark the tool as idempotent.
 	Idempotent bool `protobuf:"varint,5,opt,name=idempotent,proto3" json:"idempotent,omitempty"`
-	// Characters of name, description and input schema.
+	// The number of characters in name, description and input schema.
 	Chars int64 `protobuf:"varint,6,opt,name=chars,proto3" json:"chars,omitempty"`
-	// The asker's view takes the tool away: only its name and its class are here.
+	// The caller's view excludes the tool, so only name and class are set.
 	Narrowed bool `protobuf:"varint,7,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
 	// A JSON object with every member of the definition that name, description and
 	// input_schema do not hold. An older node leaves it empty.
@@ -1134,9 +1134,9 @@ type Listing struct {
 	// Digest of the raw tools.
 	Etag       string `protobuf:"bytes,2,opt,name=etag,proto3" json:"etag,omitempty"`
 	CacheScope string `protobuf:"bytes,3,opt,name=cache_scope,json=cacheScope,proto3" json:"cache_scope,omitempty"`
-	// What the server said, milliseconds, unclamped; absent when it said nothing.
+	// The server's TTL in milliseconds, unclamped; absent if it sent none.
 	TtlMs *int64 `protobuf:"varint,4,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
-	// The etag equals the one the fetch was given; tools is then empty.
+	// The etag equals the one passed to the fetch; tools is then empty.
 	Unchanged     bool `protobuf:"varint,5,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1207,7 +1207,7 @@ func (x *Listing) GetUnchanged() bool {
 	return false
 }
 
-// CallTool asks a connection for one tool call.
+// CallTool requests one tool call from a connection.
 type CallTool struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CallId string                 `protobuf:"bytes,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
@@ -1215,14 +1215,14 @@ type CallTool struct {
 	Tool   string                 `protobuf:"bytes,3,opt,name=tool,proto3" json:"tool,omitempty"`
 	// The raw arguments, a JSON object.
 	Arguments []byte `protobuf:"bytes,4,opt,name=arguments,proto3" json:"arguments,omitempty"`
-	// When the asker stops waiting, Unix milliseconds; 0 = the connection's own limit.
+	// The caller's deadline, Unix milliseconds; 0 = the connection's own limit.
 	DeadlineUnixMs int64 `protobuf:"varint,5,opt,name=deadline_unix_ms,json=deadlineUnixMs,proto3" json:"deadline_unix_ms,omitempty"`
-	// The deployment trusts the tool's annotations that a repetition is harmless:
-	// a call that was cut off may be issued once more.
+	// The tool is annotated as safe to repeat and the deployment trusts annotations, so an
+	// interrupted call may be retried once.
 	Repeatable bool `protobuf:"varint,6,opt,name=repeatable,proto3" json:"repeatable,omitempty"`
-	// What a server is answered that asked for input; absent for a first call.
+	// The response to the server's input request; absent for a first call.
 	InputResponse *InputResponse `protobuf:"bytes,7,opt,name=input_response,json=inputResponse,proto3" json:"input_response,omitempty"`
-	// The trace context that goes along with the request, as W3C's traceparent; empty = none.
+	// The W3C traceparent to send with the request; empty = none.
 	TraceParent string `protobuf:"bytes,8,opt,name=trace_parent,json=traceParent,proto3" json:"trace_parent,omitempty"`
 	// When the caller's lease on its Run may expire, Unix milliseconds; 0 = never. The
 	// request is not sent after that time.
@@ -1557,7 +1557,7 @@ func (x *CallProgress) GetResultWaits() bool {
 	return false
 }
 
-// CallDone answers CallTool, exactly once: a result or a failure, never both.
+// CallDone is the only response to CallTool: a result or a failure, never both.
 type CallDone struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	CallId  string                 `protobuf:"bytes,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
@@ -1565,11 +1565,10 @@ type CallDone struct {
 	Failure *Failure               `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The request was written, so the tool may have run although the call failed.
 	Sent bool `protobuf:"varint,4,opt,name=sent,proto3" json:"sent,omitempty"`
-	// The credential no longer resolves to the key's identity. Nothing was sent;
-	// the asker makes the key anew.
+	// The credential no longer resolves to the key's identity. Nothing was sent; the caller must
+	// derive a new key.
 	StaleKey bool `protobuf:"varint,5,opt,name=stale_key,json=staleKey,proto3" json:"stale_key,omitempty"`
-	// The server asks for input before it answers; then there is neither result nor
-	// failure.
+	// The server requires input before it responds. Neither result nor failure is then set.
 	InputRequired *InputRequired `protobuf:"bytes,6,opt,name=input_required,json=inputRequired,proto3" json:"input_required,omitempty"`
 	// The JSON-RPC error object that caused failure, for a verbatim call.
 	RawError      []byte `protobuf:"bytes,7,opt,name=raw_error,json=rawError,proto3" json:"raw_error,omitempty"`
@@ -1656,12 +1655,12 @@ func (x *CallDone) GetRawError() []byte {
 	return nil
 }
 
-// InputRequired is what a server asks for before it answers a call (SEP-2322).
+// InputRequired is the input that a server requires before it completes a call (SEP-2322).
 type InputRequired struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// inputRequests, as it came: a JSON object.
+	// inputRequests as received: a JSON object.
 	Requests []byte `protobuf:"bytes,1,opt,name=requests,proto3" json:"requests,omitempty"`
-	// requestState, as it came in JSON; meaningless without has_state.
+	// requestState as received, in JSON; valid only if has_state is set.
 	RequestState  []byte `protobuf:"bytes,2,opt,name=request_state,json=requestState,proto3" json:"request_state,omitempty"`
 	HasState      bool   `protobuf:"varint,3,opt,name=has_state,json=hasState,proto3" json:"has_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1719,12 +1718,12 @@ func (x *InputRequired) GetHasState() bool {
 	return false
 }
 
-// InputResponse answers an InputRequired.
+// InputResponse is the response to an InputRequired.
 type InputResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// inputResponses: a JSON object.
 	Responses []byte `protobuf:"bytes,1,opt,name=responses,proto3" json:"responses,omitempty"`
-	// requestState, byte for byte as it came.
+	// requestState, byte for byte as received.
 	RequestState  []byte `protobuf:"bytes,2,opt,name=request_state,json=requestState,proto3" json:"request_state,omitempty"`
 	HasState      bool   `protobuf:"varint,3,opt,name=has_state,json=hasState,proto3" json:"has_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1786,9 +1785,9 @@ func (x *InputResponse) GetHasState() bool {
 type ToolResult struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	IsError bool                   `protobuf:"varint,1,opt,name=is_error,json=isError,proto3" json:"is_error,omitempty"`
-	// All content as text: text as it came, other content as a line that names it.
+	// All content as text: text blocks unchanged, and a placeholder line for each other block.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// structuredContent as it came; empty when absent.
+	// structuredContent as received; empty when absent.
 	Structured []byte `protobuf:"bytes,3,opt,name=structured,proto3" json:"structured,omitempty"`
 	// The content in order, if it has an image or a file. The parts' texts, joined by line
 	// breaks, equal text.
@@ -1961,23 +1960,21 @@ func (x *ContentPart) GetName() string {
 	return ""
 }
 
-// NeedToken asks the owner of a grant for another token than the one that the
-// asker has.
+// NeedToken requests a replacement for the caller's token from the owner of a grant.
 type NeedToken struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// The version of the token that was refused or has run out; 0 for none.
+	// The version of the rejected or expired token; 0 for none.
 	Have uint64 `protobuf:"varint,2,opt,name=have,proto3" json:"have,omitempty"`
-	// The status with which the server refused: 401 or 403; 0 when nothing was sent.
+	// The HTTP status of the rejection: 401 or 403; 0 if nothing was sent.
 	Status int32 `protobuf:"varint,3,opt,name=status,proto3" json:"status,omitempty"`
-	// The WWW-Authenticate fields that came with it.
+	// The rejection's WWW-Authenticate headers.
 	Challenge []string `protobuf:"bytes,4,rep,name=challenge,proto3" json:"challenge,omitempty"`
-	// What was refused, such as "tools/call search"; the same words for the same
-	// operation.
+	// The rejected operation, such as "tools/call search". Equal operations have equal strings.
 	Operation string `protobuf:"bytes,5,opt,name=operation,proto3" json:"operation,omitempty"`
-	// Nobody waits for the operation's outcome: no person is bothered for it.
+	// No caller waits for the operation, so it must not prompt a user.
 	Background bool `protobuf:"varint,6,opt,name=background,proto3" json:"background,omitempty"`
-	// When the asker stops waiting, Unix milliseconds; 0 = the grant's own limit.
+	// The caller's deadline, Unix milliseconds; 0 = the grant's own limit.
 	DeadlineUnixMs int64 `protobuf:"varint,7,opt,name=deadline_unix_ms,json=deadlineUnixMs,proto3" json:"deadline_unix_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2062,7 +2059,7 @@ func (x *NeedToken) GetDeadlineUnixMs() int64 {
 	return 0
 }
 
-// TokenReady answers NeedToken: another token can be used now, or why not.
+// TokenReady is the response to NeedToken: a new token is available, or a failure.
 type TokenReady struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -2128,8 +2125,7 @@ type GrantStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// none, acquiring, valid, refreshing, backing-off or needs-authorization.
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// Until when the token is good, Unix milliseconds; 0 when it does not say or
-	// there is none.
+	// When the token expires, Unix milliseconds; 0 if that is unknown or there is no token.
 	ValidUntilUnixMs int64 `protobuf:"varint,2,opt,name=valid_until_unix_ms,json=validUntilUnixMs,proto3" json:"valid_until_unix_ms,omitempty"`
 	// Why there is no token, or why it could not be refreshed; "" for neither.
 	Why           string   `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
@@ -2204,7 +2200,7 @@ func (x *GrantStatus) GetScopes() []string {
 	return nil
 }
 
-// CancelCall tells a connection that nobody waits for a call any more.
+// CancelCall notifies a connection that the caller has abandoned a call.
 type CancelCall struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CallId        string                 `protobuf:"bytes,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
@@ -2257,7 +2253,7 @@ func (x *CancelCall) GetTarget() *Target {
 	return nil
 }
 
-// ReleaseSession tells a connection that a Run's own session is no longer used.
+// ReleaseSession notifies a connection that a Run's own session is no longer used.
 type ReleaseSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Target        *Target                `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
@@ -2355,7 +2351,7 @@ func (x *ListConnections) GetTenant() string {
 	return ""
 }
 
-// Connections answers ListConnections.
+// Connections is the response to ListConnections.
 type Connections struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -2416,8 +2412,8 @@ func (x *Connections) GetFailure() *Failure {
 	return nil
 }
 
-// ConnectionStatus is what an operator may see of a connection. A connection
-// tells it to the pool at each change.
+// ConnectionStatus is what an operator may see of a connection. The connection sends it to the pool
+// after each change.
 type ConnectionStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The key's digest, which is the actor's name.
@@ -2435,18 +2431,18 @@ type ConnectionStatus struct {
 	LastError     string `protobuf:"bytes,10,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	CallsInFlight int64  `protobuf:"varint,11,opt,name=calls_in_flight,json=callsInFlight,proto3" json:"calls_in_flight,omitempty"`
 	CallsWaiting  int64  `protobuf:"varint,12,opt,name=calls_waiting,json=callsWaiting,proto3" json:"calls_waiting,omitempty"`
-	// The Spec's alias of the server by which it was last asked for.
+	// The server alias that the latest request used.
 	Server string `protobuf:"bytes,13,opt,name=server,proto3" json:"server,omitempty"`
 	// Restarts by the supervisor since the connection was made.
 	Restarts         int64  `protobuf:"varint,14,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	CatalogueVersion uint64 `protobuf:"varint,15,opt,name=catalogue_version,json=catalogueVersion,proto3" json:"catalogue_version,omitempty"`
 	// Absent for a server without OAuth.
 	Grant *GrantStatus `protobuf:"bytes,16,opt,name=grant,proto3" json:"grant,omitempty"`
-	// The names, descriptions and input schemas of its tools.
+	// The total size of its tools' names, descriptions and input schemas.
 	CatalogueBytes int64 `protobuf:"varint,17,opt,name=catalogue_bytes,json=catalogueBytes,proto3" json:"catalogue_bytes,omitempty"`
-	// A tool list is being fetched, for which somebody may wait.
+	// A tool list is being fetched, and a caller may be waiting for it.
 	Listing bool `protobuf:"varint,18,opt,name=listing,proto3" json:"listing,omitempty"`
-	// A Run has a session of its own with the server, which may hold what it did.
+	// A Run has its own session, in which the server may keep state.
 	OwnSession bool `protobuf:"varint,19,opt,name=own_session,json=ownSession,proto3" json:"own_session,omitempty"`
 	// The cluster node that holds the connection. The node that collects the list sets it.
 	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
@@ -2694,7 +2690,7 @@ func (x *Disconnect) GetUrl() string {
 	return ""
 }
 
-// Disconnected answers Disconnect after the connections have ended.
+// Disconnected is the response to Disconnect, sent after the connections have closed.
 type Disconnected struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -2755,8 +2751,8 @@ func (x *Disconnected) GetFailure() *Failure {
 	return nil
 }
 
-// Retire tells the pool that a connection belongs to another node now: it is closed as
-// soon as nobody uses it any more.
+// Retire notifies the pool that another node now owns a connection. The pool closes it once it is
+// unused.
 type Retire struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The key's digest.
@@ -2802,9 +2798,8 @@ func (x *Retire) GetId() string {
 	return ""
 }
 
-// ConnectionIdle is a connection's request to be closed: it has been unused and
-// had received this many routed messages when it asked. The pool closes it only
-// when it has routed no more.
+// ConnectionIdle is an idle connection's request to be closed, with the number of routed messages
+// that it has received. The pool closes it only if it has routed no more since.
 type ConnectionIdle struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2857,7 +2852,7 @@ func (x *ConnectionIdle) GetReceived() uint64 {
 	return 0
 }
 
-// SessionOpened tells a catalog that its connection can be asked through again.
+// SessionOpened notifies a catalog that its connection accepts requests again.
 type SessionOpened struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -2902,7 +2897,7 @@ func (x *SessionOpened) GetEpoch() uint64 {
 	return 0
 }
 
-// SessionClosed tells a catalog that nothing can be fetched for now, and why.
+// SessionClosed notifies a catalog that tools cannot be fetched for now, and why.
 type SessionClosed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -2955,7 +2950,7 @@ func (x *SessionClosed) GetFailure() *Failure {
 	return nil
 }
 
-// CataloguePublished tells a connection its catalog's newest snapshot.
+// CataloguePublished sends a catalog's latest snapshot to its connection.
 type CataloguePublished struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snapshot      *Snapshot              `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
@@ -3000,7 +2995,7 @@ func (x *CataloguePublished) GetSnapshot() *Snapshot {
 	return nil
 }
 
-// CatalogueFailed tells a connection that its catalog's fetch failed.
+// CatalogueFailed notifies a connection that its catalog's fetch failed.
 type CatalogueFailed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Failure       *Failure               `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
@@ -3045,8 +3040,7 @@ func (x *CatalogueFailed) GetFailure() *Failure {
 	return nil
 }
 
-// CatalogueWanted tells a catalog to refresh: its server's tools look different
-// from what the snapshot says.
+// CatalogueWanted asks a catalog to refresh because its snapshot appears to be stale.
 type CatalogueWanted struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`

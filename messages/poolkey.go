@@ -107,7 +107,7 @@ func canonicalURL(raw string) (string, error) {
 	invalid := func(why string) (string, error) {
 		return "", failure.New(failure.KindSpecInvalid, "the server URL "+why, nil)
 	}
-	if !strings.Contains(raw, "://") { // a host with its port alone would be told as no URL
+	if !strings.Contains(raw, "://") { // url.Parse would report a bare host:port less helpfully
 		return invalid("must begin with http:// or https://")
 	}
 	parsed, err := url.Parse(raw)
@@ -155,10 +155,9 @@ func canonicalURL(raw string) (string, error) {
 	return canonical, nil
 }
 
-// canonicalEscapes decodes the escapes of unreserved characters and writes the
-// others in upper case (RFC 3986 sections 6.2.2.1 and 6.2.2.2). A percent sign
-// that begins no escape stands for itself and is escaped: what is decoded behind
-// it must not make it begin one.
+// canonicalEscapes decodes the escapes of unreserved characters and converts the others to upper case (RFC
+// 3986 sections 6.2.2.1 and 6.2.2.2). It escapes a stray percent sign, so that the characters decoded after it
+// cannot form a new escape.
 func canonicalEscapes(escaped string) string {
 	if !strings.Contains(escaped, "%") {
 		return escaped

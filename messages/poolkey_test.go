@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func TestEqualServersHaveOneCanonicalURL(t *testing.T) {
+func TestCanonicalURL_NormalizesEquivalentURLs(t *testing.T) {
 	for raw, want := range map[string]string{
 		"https://MCP.Example.com":               "https://mcp.example.com/",
 		"HTTPS://mcp.example.com:443/":          "https://mcp.example.com/",
@@ -65,7 +65,7 @@ func key(t *rapid.T, label string) (messages.PoolKey, string) {
 	return made, fmt.Sprintf("%q", []string{scope.Tenant, scope.Principal, url, string(transport), identity})
 }
 
-func TestKeysAndTheirDigestsAreEqualExactlyWhereAllPartsAre(t *testing.T) {
+func TestPoolKey_EqualOnlyIfAllFieldsAre(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, partsOfA := key(t, "a")
 		b, partsOfB := key(t, "b")
@@ -87,7 +87,7 @@ func TestKeysAndTheirDigestsAreEqualExactlyWhereAllPartsAre(t *testing.T) {
 	})
 }
 
-func TestAKeyNeedsAScopeAndATransport(t *testing.T) {
+func TestNewPoolKey_RequiresScopeAndTransport(t *testing.T) {
 	for name, build := range map[string]func() (messages.PoolKey, error){
 		"no tenant": func() (messages.PoolKey, error) {
 			return messages.NewPoolKey(messages.Scope{}, "https://e/", messages.TransportHTTP, "")
@@ -121,25 +121,25 @@ func TestScopes(t *testing.T) {
 	}
 }
 
-func TestAFailureTravelsWithoutItsCause(t *testing.T) {
+func TestFailureOf_DropsCause(t *testing.T) {
 	err := failure.New(failure.KindBusy, "full", errors.New("planted-cause"))
 	back := messages.FailureOf(err).Err()
 	if failure.KindOf(back) != failure.KindBusy || back.Error() != "full" || errors.Unwrap(back) != nil {
 		t.Errorf("it came back as %v", back)
 	}
 	if odd := messages.FailureOf(errors.New("planted-cause")); strings.Contains(odd.String(), "planted") {
-		t.Errorf("an untyped error travels as %v", odd)
+		t.Errorf("an untyped error is converted to %v", odd)
 	}
 	own := messages.FailureOf(failure.New(failure.KindMcpServerUnreachable, "away", messages.OwnFault(errors.New("planted-cause"))))
 	if !errors.Is(own.Err(), messages.ErrOwnFault) || strings.Contains(own.String(), "planted") {
-		t.Errorf("a fault of the runtime's own came back as %v", own.Err())
+		t.Errorf("ErrOwnFault came back as %v", own.Err())
 	}
 	if messages.FailureOf(nil).Err() != nil {
-		t.Error("no error travels as one")
+		t.Error("a nil error was converted to a Failure")
 	}
 }
 
-func TestEveryQuestionKnowsItsFailure(t *testing.T) {
+func TestQuestion_FailedBuildsErrorReply(t *testing.T) {
 	why := &messages.Failure{Kind: "Busy", Message: "full"}
 	for _, question := range []messages.Question{
 		&messages.GetCatalogue{RequestId: "1"}, &messages.CallTool{CallId: "1"},

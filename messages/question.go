@@ -11,7 +11,7 @@ type Question interface {
 	Failed(why *Failure) proto.Message
 }
 
-// Failed is a [Catalogue] without a snapshot.
+// Failed returns a [Catalogue] without a snapshot.
 func (q *GetCatalogue) Failed(why *Failure) proto.Message {
 	return &Catalogue{RequestId: q.GetRequestId(), Failure: why}
 }
@@ -27,27 +27,27 @@ func (q *ListConnections) Failed(why *Failure) proto.Message {
 	return &Connections{RequestId: q.GetRequestId(), Failure: why}
 }
 
-// Failed is a [Disconnected] that closed nothing.
+// Failed returns a [Disconnected] that reports no closed connections.
 func (q *Disconnect) Failed(why *Failure) proto.Message {
 	return &Disconnected{RequestId: q.GetRequestId(), Failure: why}
 }
 
-// Failed is a [TokenReady] without a token.
+// Failed returns a [TokenReady] without a token.
 func (q *NeedToken) Failed(why *Failure) proto.Message {
 	return &TokenReady{RequestId: q.GetRequestId(), Failure: why}
 }
 
-// QuestionID is the request's id.
+// QuestionID returns the request ID.
 func (q *NeedToken) QuestionID() string { return q.GetRequestId() }
 
-// QuestionID is the request's id.
+// QuestionID returns the request ID.
 func (q *GetCatalogue) QuestionID() string { return q.GetRequestId() }
 
-// QuestionID is the call's id.
+// QuestionID returns the call ID.
 func (q *CallTool) QuestionID() string { return q.GetCallId() }
 
-// QuestionID is the request's id.
+// QuestionID returns the request ID.
 func (q *ListConnections) QuestionID() string { return q.GetRequestId() }
 
-// QuestionID is the request's id.
+// QuestionID returns the request ID.
 func (q *Disconnect) QuestionID() string { return q.GetRequestId() }

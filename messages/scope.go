@@ -32,15 +32,15 @@ func NewScope(tenant, principal string) (Scope, error) {
 
 // ParseScope parses TENANT or TENANT/PRINCIPAL, splitting at the first slash.
 func ParseScope(text string) (Scope, error) {
-	tenant, principal, divided := strings.Cut(text, "/")
-	if divided && principal == "" {
+	tenant, principal, hasSlash := strings.Cut(text, "/")
+	if hasSlash && principal == "" {
 		return Scope{}, failure.New(failure.KindSpecInvalid,
 			fmt.Sprintf("scope %q has no principal after the slash", text), nil)
 	}
 	return NewScope(tenant, principal)
 }
 
-// String is TENANT or TENANT/PRINCIPAL.
+// String returns TENANT or TENANT/PRINCIPAL.
 func (s Scope) String() string {
 	if s.Principal == "" {
 		return s.Tenant
