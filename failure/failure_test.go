@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// kinds is every kind of the contract.
+// kinds lists every Kind.
 var kinds = []failure.Kind{
 	"McpServerUnreachable", "McpProtocolError", "McpResponseTooLarge", "McpInputRequiredError", "McpHeaderMismatchError",
 	"McpMissingClientCapabilityError", "McpUnsupportedProtocolVersionError", "McpToolError", "CredentialNotFound", "AccessDenied",
@@ -18,7 +18,7 @@ var kinds = []failure.Kind{
 	"InsufficientScope", "OutcomeUnknown", "Cancelled", "Internal",
 }
 
-func TestEveryKindIsATypeOfItsOwn(t *testing.T) {
+func TestNew_ReturnsDistinctTypePerKind(t *testing.T) {
 	cause := errors.New("beneath")
 	types := map[reflect.Type]failure.Kind{}
 	for _, kind := range kinds {
@@ -36,7 +36,7 @@ func TestEveryKindIsATypeOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestWhatHasNoKindIsInternal(t *testing.T) {
+func TestKindOf_DefaultsToInternal(t *testing.T) {
 	if got := failure.KindOf(errors.New("odd")); got != failure.KindInternal {
 		t.Errorf("an odd error is %s", got)
 	}
@@ -49,7 +49,7 @@ func TestWhatHasNoKindIsInternal(t *testing.T) {
 	}
 }
 
-func TestAFailureIsFoundByItsType(t *testing.T) {
+func TestFailure_MatchesErrorsAs(t *testing.T) {
 	err := fmt.Errorf("while connecting: %w", failure.New(failure.KindBusy, "full", nil))
 	var busy *failure.Busy
 	var other *failure.AccessDenied

@@ -2,11 +2,11 @@ package failure
 
 import "errors"
 
-// Kind names a failure in records, in JSON and in messages between actors. The
-// names are part of the program's contract and never change their meaning.
+// Kind identifies a type of failure in records, JSON and actor messages. Its values are stable across
+// releases.
 type Kind string
 
-// The kinds, each the name of the type that carries it.
+// The kinds. Each corresponds to one error type.
 const (
 	KindMcpServerUnreachable            Kind = "McpServerUnreachable"
 	KindMcpProtocolError                Kind = "McpProtocolError"
@@ -40,10 +40,10 @@ const (
 	KindInternal                        Kind = "Internal"
 )
 
-// Failure is any failure of this module.
+// Failure is implemented by every error type in this package.
 type Failure interface {
 	error
-	// Kind is the name of the failure's type.
+	// Kind identifies the failure's type.
 	Kind() Kind
 	// Unwrap returns the underlying cause, or nil.
 	Unwrap() error

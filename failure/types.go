@@ -1,8 +1,7 @@
 package failure
 
-// detail is what every failure carries: a sentence fit to be shown and the
-// cause beneath it. Its zero value is a failure without words, which only a
-// mistake makes.
+// detail holds the fields of every failure: a user-facing message and an optional cause. Create failures with
+// [New]; the zero value has no message.
 type detail struct {
 	message string
 	cause   error
