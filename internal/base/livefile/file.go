@@ -62,8 +62,8 @@ func (f *File[T]) SetLogger(logger *zap.Logger) {
 	_, _, _ = f.Read()
 }
 
-// Read returns what the parser makes of the current content, never of an earlier one. A file
-// that has changed may be incomplete, so it is read again once its writer has finished.
+// Read returns the parsed current content, never an earlier version. A file that has changed may be
+// incomplete, so it is read again once its writer has finished.
 func (f *File[T]) Read() (value T, problems []error, err error) {
 	last := f.last.Load()
 	now, err := f.source.Read()

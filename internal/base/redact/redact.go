@@ -42,9 +42,9 @@ type pattern struct {
 	messagesOnly bool
 }
 
-// New returns the set of secrets, or nil if there is nothing to redact. A secret of the form
-// "Scheme value" also stands for its value. Pass a short value in that form, so that it is
-// recognized after its scheme.
+// New returns the set of secrets, or nil if there is nothing to redact. For a secret of the form "Scheme
+// value", the value alone is redacted too. Pass a short value in that form, so that it is recognized after its
+// scheme.
 func New(secrets ...string) *Set {
 	s := &Set{}
 	for _, secret := range secrets {

@@ -7,27 +7,26 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 )
 
-// A schema is a stranger's program: one that refers to itself never ends, and
-// one that refers to another twice, which does so in turn, does not end in a
-// lifetime. The library that runs it follows wherever it leads, and a stack that
-// overflows ends the process. So the cost of a check is told before it is made.
+// Schemas are untrusted. A self-reference never terminates, and repeated references take exponential time. The
+// validator follows them without limit, and a stack overflow kills the process, so the cost of a validation is
+// estimated before it runs.
 const (
-	// largestSchema bounds a schema, in bytes; mostSchemas bounds, by the braces in
-	// it, the schemas that it is made of.
-	largestSchema = 256 << 10
-	mostSchemas   = 4096
-	// mostSteps bounds the cost of one check: a step is a visit of a value by a
-	// schema, or what takes about as long.
-	mostSteps = 1 << 18
-	// mostLevels bounds how deep visits may nest.
-	mostLevels = 500
-	// textStep is how many bytes of text cost a step.
-	textStep = 16
-	// repeated is what a pattern is taken to be long that repeats parts of itself.
-	repeated = 1000
+	// maxSchemaBytes limits a schema's size. maxSubschemas limits its subschemas, estimated by counting
+	// braces.
+	maxSchemaBytes = 256 << 10
+	maxSubschemas  = 4096
+	// maxSteps limits the cost of one validation. A step is roughly the work of applying one schema to one
+	// value.
+	maxSteps = 1 << 18
+	// maxLevels limits the recursion depth.
+	maxLevels = 500
+	// bytesPerStep is how many bytes of text cost one step.
+	bytesPerStep = 16
+	// repeatPatternLength is the assumed length of a pattern with a counted repetition.
+	repeatPatternLength = 1000
 )
 
-// budget is what is left of the cost of one check.
+// budget tracks the steps that remain for one validation.
 type budget struct {
 	root  *jsonschema.Schema
 	steps int
@@ -40,16 +39,16 @@ func (b *budget) spend(steps int) bool {
 	return b.steps > 0
 }
 
-// visit follows what a schema asks about a value. Everything is paid for that an
-// error could print, which is the whole value, at each visit.
+// visit charges the cost of validating value against s, and reports whether steps remain. Each visit is
+// charged for the whole value, because an error could print all of it.
 func (b *budget) visit(s *jsonschema.Schema, value any, level int) bool {
 	if s == nil {
 		return true
 	}
-	if level > mostLevels || !b.weigh(value) || !b.spend(1+len(s.Enum)+len(s.Required)) {
+	if level > maxLevels || !b.chargeValue(value) || !b.spend(1+len(s.Enum)+len(s.Required)) {
 		return false
 	}
-	if text, ok := value.(string); ok && s.Pattern != "" && !b.match(s.Pattern, text) {
+	if text, ok := value.(string); ok && s.Pattern != "" && !b.chargeMatch(s.Pattern, text) {
 		return false
 	}
 	b.ambiguous = b.ambiguous || ambiguous(s, value)
@@ -71,8 +70,8 @@ func (b *budget) visit(s *jsonschema.Schema, value any, level int) bool {
 	return true
 }
 
-// inPlace are the schemas that judge the same value; followed is false where one
-// is named in a way that is not followed here.
+// inPlace returns the subschemas that apply to the same value as s. followed is false if s uses a reference
+// that cannot be resolved here.
 func (b *budget) inPlace(s *jsonschema.Schema) (all []*jsonschema.Schema, followed bool) {
 	if s.DynamicRef != "" || s != b.root && s.ID != "" {
 		return nil, false
@@ -100,14 +99,14 @@ func (b *budget) inPlace(s *jsonschema.Schema) (all []*jsonschema.Schema, follow
 
 func (b *budget) elements(s *jsonschema.Schema, values []any, level int) bool {
 	for i, value := range values {
-		asked := []*jsonschema.Schema{s.Items, s.AdditionalItems, s.Contains, s.UnevaluatedItems}
+		applicable := []*jsonschema.Schema{s.Items, s.AdditionalItems, s.Contains, s.UnevaluatedItems}
 		if i < len(s.PrefixItems) {
-			asked = append(asked, s.PrefixItems[i])
+			applicable = append(applicable, s.PrefixItems[i])
 		}
 		if i < len(s.ItemsArray) {
-			asked = append(asked, s.ItemsArray[i])
+			applicable = append(applicable, s.ItemsArray[i])
 		}
-		for _, inner := range asked {
+		for _, inner := range applicable {
 			if !b.visit(inner, value, level) {
 				return false
 			}
@@ -128,7 +127,7 @@ func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int)
 		}
 		for pattern, inner := range s.PatternProperties {
 			b.ambiguous = b.ambiguous || engineDependent(pattern, name)
-			if !b.match(pattern, name) || !b.visit(inner, value, level) {
+			if !b.chargeMatch(pattern, name) || !b.visit(inner, value, level) {
 				return false
 			}
 		}
@@ -136,16 +135,16 @@ func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int)
 	return true
 }
 
-// weigh pays for a value by its size.
-func (b *budget) weigh(value any) bool {
+// chargeValue charges for a value in proportion to its size.
+func (b *budget) chargeValue(value any) bool {
 	switch value := value.(type) {
 	case string:
-		return b.spend(1 + len(value)/textStep)
+		return b.spend(1 + len(value)/bytesPerStep)
 	case []any:
-		return b.spend(1) && !slices.ContainsFunc(value, func(inner any) bool { return !b.weigh(inner) })
+		return b.spend(1) && !slices.ContainsFunc(value, func(inner any) bool { return !b.chargeValue(inner) })
 	case map[string]any:
 		for name, inner := range value {
-			if !b.spend(1+len(name)/textStep) || !b.weigh(inner) {
+			if !b.spend(1+len(name)/bytesPerStep) || !b.chargeValue(inner) {
 				return false
 			}
 		}
@@ -153,17 +152,16 @@ func (b *budget) weigh(value any) bool {
 	return b.spend(1)
 }
 
-// match pays for a search: a pattern's length times a text's.
-func (b *budget) match(pattern, text string) bool {
+// chargeMatch charges for a regular expression match: the pattern's length times the text's.
+func (b *budget) chargeMatch(pattern, text string) bool {
 	length := len(pattern)
 	if strings.Contains(pattern, "{") {
-		length = max(length, repeated)
+		length = max(length, repeatPatternLength)
 	}
-	return b.spend(1 + len(text)/textStep*length/textStep)
+	return b.spend(1 + len(text)/bytesPerStep*length/bytesPerStep)
 }
 
-// find is the schema that a reference within the document leads to (RFC 6901);
-// nil for any other reference.
+// find resolves a reference within the document (RFC 6901). It returns nil for any other reference.
 func (b *budget) find(ref string) *jsonschema.Schema {
 	pointer, local := strings.CutPrefix(ref, "#")
 	if !local {

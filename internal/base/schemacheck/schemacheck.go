@@ -35,8 +35,8 @@ type Schema struct {
 // Compile compiles a schema for callers that can skip validation on [ErrTooCostly]. The
 // schema rejects only values that are certainly invalid.
 func Compile(source []byte) (*Schema, error) {
-	if len(source) > largestSchema || bytes.Count(source, []byte{'{'}) > mostSchemas {
-		return nil, fmt.Errorf("it has more than %d bytes or %d objects", largestSchema, mostSchemas)
+	if len(source) > maxSchemaBytes || bytes.Count(source, []byte{'{'}) > maxSubschemas {
+		return nil, fmt.Errorf("it has more than %d bytes or %d objects", maxSchemaBytes, maxSubschemas)
 	}
 	var schema jsonschema.Schema
 	if err := json.Unmarshal(source, &schema); err != nil {
@@ -59,7 +59,7 @@ func Compile(source []byte) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: mostSteps, divisors: divisors}, nil
+	return &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: maxSteps, divisors: divisors}, nil
 }
 
 // CompileStrict compiles a schema for callers that must validate every value. It allows a
@@ -78,7 +78,7 @@ func CompileStrict(source []byte) (*Schema, error) {
 	if err := checkSupported(root); err != nil {
 		return nil, err
 	}
-	if !(&budget{root: root, steps: mostSteps}).visit(root, nil, 0) {
+	if !(&budget{root: root, steps: maxSteps}).visit(root, nil, 0) {
 		return nil, errors.New("its references form a loop")
 	}
 	return schema, nil
@@ -115,10 +115,10 @@ func (s *Schema) Validate(data []byte) error {
 
 // oneLine shortens a reason, in which the validator repeats the value and the schema.
 func oneLine(text string) string {
-	const most = MaxReason * utf8.UTFMax
-	cut := len(text) > most
+	const maxBytes = MaxReason * utf8.UTFMax
+	cut := len(text) > maxBytes
 	if cut {
-		text = text[:most]
+		text = text[:maxBytes]
 	}
 	text = strings.ToValidUTF8(strings.Join(strings.Fields(withDecimals(text)), " "), "")
 	if kept := truncate.Runes(text, MaxReason); cut || len(kept) < len(text) {

@@ -23,8 +23,8 @@ func markMistyped(result *messages.ToolResult, field string, value []byte) {
 	}
 }
 
-// render fills in a result from its content. Text has text as it came and a placeholder line
-// for everything else. If no block has text, the structured value is the text.
+// render fills in a result from its content. Text contains the text blocks unchanged and a placeholder line
+// for each other block. If no block has text, the structured value is used.
 func render(content []byte, result *messages.ToolResult) {
 	var parts []string
 	var binaries map[int]*messages.ContentPart
@@ -64,7 +64,7 @@ func render(content []byte, result *messages.ToolResult) {
 	}
 }
 
-// contentBlock is one block of content, of whatever type.
+// contentBlock is a content block of any type.
 type contentBlock struct {
 	kind, text, data, blob, mimeType, uri, name string
 	hasText                                     bool
@@ -96,7 +96,7 @@ func readBlock(raw []byte) (b contentBlock, ok bool) {
 	}) == nil
 }
 
-// renderBlock is one block as text; isText says that the text is the block's own.
+// renderBlock returns a block as text. isText is false if the text is a placeholder.
 func renderBlock(raw []byte) (text string, isText bool) {
 	if text, ok := rawjson.String(raw); ok {
 		return text, true
@@ -126,17 +126,17 @@ func renderBlock(raw []byte) (text string, isText bool) {
 		}
 		return "[a text block without text]", false
 	case "image", "audio":
-		return note(b.kind, b.mimeType, decodedSize(b.data), b.uri), false
+		return placeholderLine(b.kind, b.mimeType, decodedSize(b.data), b.uri), false
 	case "resource_link":
-		return note("link to a resource", b.mimeType, -1, cmp.Or(b.uri, b.name)), false
+		return placeholderLine("link to a resource", b.mimeType, -1, cmp.Or(b.uri, b.name)), false
 	case "resource":
 		return renderResource(b.resource)
 	default:
-		return note(fmt.Sprintf("content of type %q", excerpt(b.kind)), b.mimeType, len(raw), b.uri), false
+		return placeholderLine(fmt.Sprintf("content of type %q", excerpt(b.kind)), b.mimeType, len(raw), b.uri), false
 	}
 }
 
-// renderResource is an embedded resource: its text where it has one.
+// renderResource returns the text of an embedded resource, or a placeholder.
 func renderResource(raw []byte) (text string, isText bool) {
 	if rawjson.Absent(raw) {
 		return "[an embedded resource without content]", false
@@ -153,12 +153,12 @@ func renderResource(raw []byte) (text string, isText bool) {
 			return string(decoded), true
 		}
 	}
-	return note("embedded resource", b.mimeType, decodedSize(b.blob), b.uri), false
+	return placeholderLine("embedded resource", b.mimeType, decodedSize(b.blob), b.uri), false
 }
 
-// note names content that is not shown: what it is, its MIME type, its size and
-// where it is from. It never repeats the content.
-func note(what, mimeType string, size int, uri string) string {
+// placeholderLine describes omitted content by its kind, MIME type, size and URI. It never includes the
+// content.
+func placeholderLine(what, mimeType string, size int, uri string) string {
 	var line strings.Builder
 	line.WriteString("[" + what)
 	if media := excerpt(mimeType); media != "" {
@@ -177,7 +177,7 @@ func note(what, mimeType string, size int, uri string) string {
 	return line.String()
 }
 
-// decodedSize is how many bytes a base64 text stands for.
+// decodedSize returns the decoded length of base64 text, in bytes.
 func decodedSize(text string) int {
 	return len(strings.TrimRight(text, "=")) * 3 / 4
 }

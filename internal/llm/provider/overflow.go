@@ -24,7 +24,7 @@ var overflowWording = regexp.MustCompile(strings.Join([]string{
 
 // isOverflow reports whether an error, given in lower case, means that the request is too large.
 func isOverflow(status int, text string) bool {
-	// "Request too large for" a per-minute token limit has status 429, but never passes.
+	// "Request too large for" a per-minute token limit has status 429, but a retry never succeeds.
 	if status == http.StatusRequestEntityTooLarge || strings.Contains(text, "request too large for") {
 		return true
 	}

@@ -23,7 +23,7 @@ func fault(predicate string, rejection *provider.Rejection) *endpoint.Fault {
 	}
 }
 
-// Ending is how a response ended.
+// Ending records how a response ended.
 type Ending struct {
 	// Resettable specifies that the caller can discard the text that it has received.
 	Resettable bool
