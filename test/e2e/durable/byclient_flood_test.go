@@ -14,12 +14,11 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// A tenant's clients have its places and no more, however many call at once.
-func TestManyCallsAtOnceHaveNoMorePlaces(t *testing.T) {
+func TestByClient_ConcurrentCallsRespectTenantLimit(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("wait", func(mcptest.Call) mcptest.Result { <-release; return mcptest.Text("") })))
-	runtime := on(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRunsPerTenant = 3 })
+	runtime := newRuntime(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRunsPerTenant = 3 })
 	version := harness.Agent(t, nil, harness.ServerSpec(server))
 	var begun atomic.Int32
 	var calling sync.WaitGroup
@@ -36,18 +35,18 @@ func TestManyCallsAtOnceHaveNoMorePlaces(t *testing.T) {
 	calling.Wait()
 	close(release)
 	if begun.Load() != 3 {
-		t.Errorf("%d calls have begun", begun.Load())
+		t.Errorf("%d calls started", begun.Load())
 	}
 }
 
-// away is a store that takes nothing for a while.
-type away struct {
+// unavailableStore fails every append while down is set.
+type unavailableStore struct {
 	journal.Store
-	now atomic.Bool
+	down atomic.Bool
 }
 
-func (a *away) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	if a.now.Load() {
+func (a *unavailableStore) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	if a.down.Load() {
 		return errors.New("the store is away")
 	}
 	return a.Store.Append(ctx, runID, expected, records)
@@ -55,17 +54,17 @@ func (a *away) Append(ctx context.Context, runID string, expected int64, records
 
 func TestByClient_KeepsResultThroughStoreOutage(t *testing.T) {
 	t.Parallel()
-	store := &away{Store: harness.NewStore(t)}
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(mcptest.Call) mcptest.Result { store.now.Store(true); return mcptest.Text("read") })))
-	runtime := on(t, store, psych.UseModel(harness.Play()), nil)
-	serves(t, runtime)
+	store := &unavailableStore{Store: harness.NewStore(t)}
+	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(mcptest.Call) mcptest.Result { store.down.Store(true); return mcptest.Text("read") })))
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play()), nil)
+	startServing(t, runtime)
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(server)), "x", psych.ByClient("inspector", psych.Client{Tool: "crm__read"}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "the store check fails", func() bool { return runtime.Checks(t.Context())[1].Why != "" })
-	store.now.Store(false)
-	harness.Eventually(t, "the run ends", func() bool { return standing(t, runtime, run.ID()) == "completed" })
+	store.down.Store(false)
+	harness.Eventually(t, "the run ends", func() bool { return statusOf(t, runtime, run.ID()) == "completed" })
 	if call := outcomesOf(t, store, run.ID())["call"]; call.Outcome != journal.OutcomeOK {
 		t.Errorf("its call ended %+v", call)
 	}

@@ -14,9 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// A Run whose client has gone is ended by whoever takes it up; nobody asks the model what
-// the client would have asked.
-func TestARunWhoseClientHasGoneIsEnded(t *testing.T) {
+// The process that recovers a Run whose client has disconnected aborts it without calling the model.
+func TestByClient_AbortsRunOfDisconnectedClient(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
@@ -41,33 +40,33 @@ func TestARunWhoseClientHasGoneIsEnded(t *testing.T) {
 			}
 		}
 	}
-	runtime := on(t, store, psych.UseModel(model), nil)
-	serves(t, runtime)
+	runtime := newRuntime(t, store, psych.UseModel(model), nil)
+	startServing(t, runtime)
 	for id, outcome := range map[string]journal.Outcome{"run_begun": "", "run_sent": journal.OutcomeUnknown, "run_approved": journal.OutcomeRefused} {
-		harness.Eventually(t, id+" ends", func() bool { return standing(t, runtime, id) == "aborted" })
+		harness.Eventually(t, id+" ends", func() bool { return statusOf(t, runtime, id) == "aborted" })
 		if call := outcomesOf(t, store, id)["call"]; call.Outcome != outcome {
 			t.Errorf("the call of %s ended %+v", id, call)
 		}
 	}
 	if len(model.Requests) != 0 || server.Ran() != [3]int32{} {
-		t.Errorf("the model was asked %d times, and the tools ran %v times", len(model.Requests), server.Ran())
+		t.Errorf("the model was called %d times, and the tools ran %v times", len(model.Requests), server.Ran())
 	}
 }
 
-// A process that ends in order lets a client's call end, and tells the client.
-func TestAClientsCallIsNotHandedOver(t *testing.T) {
+// A graceful shutdown lets a client's call finish and returns its result.
+func TestByClient_CloseWaitsForCall(t *testing.T) {
 	t.Parallel()
-	going, go_ := make(chan struct{}), make(chan struct{})
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(mcptest.Call) mcptest.Result { close(going); <-go_; return mcptest.Text("read") })))
-	runtime := on(t, harness.NewStore(t), nil, nil)
+	entered, release := make(chan struct{}), make(chan struct{})
+	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })))
+	runtime := newRuntime(t, harness.NewStore(t), nil, nil)
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(server)), "crm__read", psych.ByClient("inspector", psych.Client{Tool: "crm__read"}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-going
+	<-entered
 	closed := make(chan error, 1)
 	go func() { closed <- runtime.Close(context.Background()) }()
-	time.AfterFunc(200*time.Millisecond, func() { close(go_) })
+	time.AfterFunc(200*time.Millisecond, func() { close(release) })
 	if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
 		t.Errorf("the run ended %+v, %v", result, err)
 	}
@@ -76,12 +75,12 @@ func TestAClientsCallIsNotHandedOver(t *testing.T) {
 	}
 }
 
-// What is wrong with one server of a Spec is told to who calls it, and to nobody else.
-func TestAClientsCallNeedsItsOwnServerOnly(t *testing.T) {
+// A failing server affects only the calls to that server.
+func TestByClient_ContactsOnlyTargetServer(t *testing.T) {
 	t.Parallel()
 	server := harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server), spec.Server{Name: "away", URL: "http://127.0.0.1:1/"}, spec.Server{Name: "locked", URL: server.URL(), Credential: "none"})
-	runtime := on(t, harness.NewStore(t), nil, nil)
+	runtime := newRuntime(t, harness.NewStore(t), nil, nil)
 	for name, says := range map[string]string{
 		"crm__read": "read done", "away__read": `the server "away" is unavailable`, "locked__read": "no credential",
 		"crm__drop": "which needs the approver role",
@@ -93,11 +92,11 @@ func TestAClientsCallNeedsItsOwnServerOnly(t *testing.T) {
 		if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
 			t.Errorf("%s: the run ended %+v, %v", name, result, err)
 		}
-		told := harness.Follow(t, run)
-		if call := told.Finished["call"]; !strings.Contains(call.Result, says) {
+		transcript := harness.Follow(t, run)
+		if call := transcript.Finished["call"]; !strings.Contains(call.Result, says) {
 			t.Errorf("%s: the client reads %q", name, call.Result)
 		}
-		if asked := told.Turns[0].Servers; len(asked) != 1 || !strings.HasPrefix(name, asked[0].Name) {
+		if asked := transcript.Turns[0].Servers; len(asked) != 1 || !strings.HasPrefix(name, asked[0].Name) {
 			t.Errorf("%s: the servers %+v were asked", name, asked)
 		}
 	}
@@ -108,7 +107,7 @@ func TestAClientsCallNeedsItsOwnServerOnly(t *testing.T) {
 	if again, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, offered); err != nil || again != offered {
 		t.Errorf("nothing has changed, and another offer is made (%v)", err)
 	}
-	full := on(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 1, 1 })
+	full := newRuntime(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 1, 1 })
 	held := mcptest.NewServer(t, mcptest.Tools(harness.Tool("wait", func(mcptest.Call) mcptest.Result { time.Sleep(time.Second); return mcptest.Text("") })))
 	for i, kind := range []failure.Kind{"", failure.KindBusy} {
 		_, err := full.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(held)), "x", psych.ByClient("inspector", psych.Client{Tool: "crm__wait"}))
@@ -118,14 +117,13 @@ func TestAClientsCallNeedsItsOwnServerOnly(t *testing.T) {
 	}
 }
 
-// Whoever serves leaves a call that was decided to its client, which is about to go on with
-// it.
-func TestADecidedCallIsLeftToItsClient(t *testing.T) {
+// Serve must not claim a Run that its client is about to resume after a decision.
+func TestByClient_ServeLeavesApprovedCallToClient(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
-	patient := func(o *psych.Options) { o.Lease = 10 * time.Second }
-	first, second := on(t, store, nil, patient), on(t, store, psych.UseModel(harness.Play()), patient)
-	serves(t, second)
+	longLease := func(o *psych.Options) { o.Lease = 10 * time.Second }
+	first, second := newRuntime(t, store, nil, longLease), newRuntime(t, store, psych.UseModel(harness.Play()), longLease)
+	startServing(t, second)
 	version, asks := harness.Agent(t, nil, harness.ServerSpec(server.Server)), psych.ByClient("inspector", psych.Client{Tool: "crm__drop", Approves: true})
 	run, err := first.Start(t.Context(), harness.Acme, version, "crm__drop", asks)
 	if err != nil {
@@ -135,7 +133,7 @@ func TestADecidedCallIsLeftToItsClient(t *testing.T) {
 	if err := first.Runs().Approve(t.Context(), run.ID(), "", "ann"); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(1200 * time.Millisecond) // who serves has looked for Runs twice
+	time.Sleep(1200 * time.Millisecond) // Serve polls twice in this time
 	again, err := first.Resume(t.Context(), run.ID(), asks)
 	if err != nil {
 		t.Fatal(err)

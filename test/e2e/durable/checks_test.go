@@ -11,30 +11,30 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// full is a store that can be read, and at times not written.
-type full struct {
+// fullDiskStore fails lease renewals while full is set. Reads still work.
+type fullDiskStore struct {
 	journal.Store
 
-	disk atomic.Bool
+	full atomic.Bool
 }
 
-func (f *full) Renew(ctx context.Context, owner string, lease time.Duration) ([]string, error) {
-	if f.disk.Load() {
+func (f *fullDiskStore) Renew(ctx context.Context, owner string, lease time.Duration) ([]string, error) {
+	if f.full.Load() {
 		return nil, errors.New("the disk is full")
 	}
 	return f.Store.Renew(ctx, owner, lease)
 }
 
-// A process that cannot write records says so before it is asked to begin a Run.
-func TestAStoreThatCanOnlyBeReadIsTold(t *testing.T) {
+// The health check reports an unwritable store before any Run is started.
+func TestChecks_ReportsUnwritableStore(t *testing.T) {
 	t.Parallel()
-	store := &full{Store: harness.NewStore(t)}
-	runtime := on(t, store, harness.ByInput(), nil)
+	store := &fullDiskStore{Store: harness.NewStore(t)}
+	runtime := newRuntime(t, store, harness.ByInput(), nil)
 	for _, is := range []bool{false, true, false} {
-		store.disk.Store(is)
-		harness.Eventually(t, "it is told what the store can do", func() bool {
-			told := runtime.Checks(t.Context())[1]
-			return told.What == "store" && told.Why == map[bool]string{true: "the disk is full"}[is]
+		store.full.Store(is)
+		harness.Eventually(t, "the check reflects the store's state", func() bool {
+			check := runtime.Checks(t.Context())[1]
+			return check.What == "store" && check.Why == map[bool]string{true: "the disk is full"}[is]
 		})
 	}
 }

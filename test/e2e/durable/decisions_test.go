@@ -14,9 +14,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// Decisions come at any moment while a process that serves makes the calls that were
-// decided before: each counts, and none has to be made twice.
-func TestDecisionsWhileARunIsDrivenAllCount(t *testing.T) {
+// Approvals arrive at random times while another process executes earlier ones. None may be lost or need a
+// retry.
+func TestApproval_AcceptsDecisionsWhileRunExecutes(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
 		const calls, rounds = 12, 2
@@ -26,19 +26,19 @@ func TestDecisionsWhileARunIsDrivenAllCount(t *testing.T) {
 			asked = append(asked, harness.Call(fmt.Sprint("w", i), "crm__write", `{}`))
 		}
 		begin := func() *psych.Runtime {
-			return on(t, open(), psych.UseModel(harness.Play(harness.Ask(asked...), harness.Say("done"))), nil)
+			return newRuntime(t, open(), psych.UseModel(harness.Play(harness.Ask(asked...), harness.Say("done"))), nil)
 		}
-		serves(t, begin())
-		starting, desk := begin(), psych.NewRuns(open())
+		startServing(t, begin())
+		starting, approver := begin(), psych.NewRuns(open())
 		for range rounds {
-			id, _ := rests(t, starting, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+			id, _ := startSuspended(t, starting, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 			for _, i := range rand.Perm(calls) {
 				time.Sleep(rand.N(30 * time.Millisecond))
-				if err := desk.Approve(t.Context(), id, fmt.Sprint("w", i), "ann"); err != nil {
+				if err := approver.Approve(t.Context(), id, fmt.Sprint("w", i), "ann"); err != nil {
 					t.Error(err)
 				}
 			}
-			harness.Eventually(t, "the run ends", func() bool { return standing(t, starting, id) == "completed" })
+			harness.Eventually(t, "the run ends", func() bool { return statusOf(t, starting, id) == "completed" })
 		}
 		if ran := server.Ran()[1]; ran != calls*rounds {
 			t.Errorf("%d calls ran, want %d", ran, calls*rounds)
@@ -46,9 +46,9 @@ func TestDecisionsWhileARunIsDrivenAllCount(t *testing.T) {
 	})
 }
 
-// A server asks in the middle of a call while another call of the turn is decided, and its
-// process hands over: the question is there to be answered.
-func TestAQuestionOutlivesADecisionAndAHandOver(t *testing.T) {
+// A server requests input while another call of the turn is approved, or while the process shuts down. The
+// request must still be pending afterward.
+func TestElicitation_SurvivesApprovalAndHandover(t *testing.T) {
 	t.Parallel()
 	for name, meanwhile := range map[string]func(t *testing.T, runtime *psych.Runtime, id string){
 		"a decision": func(t *testing.T, runtime *psych.Runtime, id string) {
@@ -76,11 +76,11 @@ func TestAQuestionOutlivesADecisionAndAHandOver(t *testing.T) {
 			slow.Annotations, order.Annotations = `{"destructiveHint":true}`, `{"destructiveHint":true}`
 			server := mcptest.NewServer(t, mcptest.Tools(slow, order))
 			begin := func() *psych.Runtime {
-				return on(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{}`), harness.Call("s", "crm__slow", `{}`), harness.Call("last", "crm__order", `{"q":"last"}`)), harness.Say("done"))),
+				return newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{}`), harness.Call("s", "crm__slow", `{}`), harness.Call("last", "crm__order", `{"q":"last"}`)), harness.Say("done"))),
 					func(o *psych.Options) { o.MCP.Elicitation = true })
 			}
 			first := begin()
-			id, _ := rests(t, first, harness.Agent(t, nil, harness.ServerSpec(server)))
+			id, _ := startSuspended(t, first, harness.Agent(t, nil, harness.ServerSpec(server)))
 			for _, one := range []string{"o", "s"} {
 				if err := first.Runs().Approve(t.Context(), id, one, "ann"); err != nil {
 					t.Fatal(err)
@@ -98,11 +98,11 @@ func TestAQuestionOutlivesADecisionAndAHandOver(t *testing.T) {
 				t.Fatal(err)
 			}
 			waits := map[string]journal.Reason{}
-			for _, wait := range resumed(t, begin(), id).Waits {
+			for _, wait := range resumeAndWait(t, begin(), id).Waits {
 				waits[wait.CallID] = wait.Reason
 			}
 			if waits["o"] != journal.ReasonInput {
-				t.Errorf("it waits for %v, the order ended %+v", waits, outcomesOf(t, store, id)["o"])
+				t.Errorf("Run waits for %v, the order ended %+v", waits, outcomesOf(t, store, id)["o"])
 			}
 		})
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// on makes a runtime over a store, which may have had others.
-func on(t *testing.T, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
+// newRuntime starts a runtime on store, which other runtimes may share.
+func newRuntime(t *testing.T, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
 	t.Helper()
 	options := psych.Options{Store: store, Model: model, MCP: &psych.MCP{}, Lease: 5 * time.Second}
 	if change != nil {
@@ -30,8 +30,8 @@ func on(t *testing.T, store journal.Store, model psych.Model, change func(*psych
 	return harness.Start(t, options)
 }
 
-// rests starts a Run that rests, and returns what it waits for.
-func rests(t *testing.T, runtime *psych.Runtime, version spec.Version) (id string, waits []journal.Suspended) {
+// startSuspended starts a Run, waits until it suspends, and returns what it waits for.
+func startSuspended(t *testing.T, runtime *psych.Runtime, version spec.Version) (id string, waits []journal.Suspended) {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
@@ -49,8 +49,8 @@ func waitsOf(t *testing.T, run *psych.Run) []journal.Suspended {
 	return result.Waits
 }
 
-// resumed goes on with a Run until it ends or rests.
-func resumed(t *testing.T, runtime *psych.Runtime, id string) psych.Result {
+// resumeAndWait resumes a Run and waits until it finishes or suspends.
+func resumeAndWait(t *testing.T, runtime *psych.Runtime, id string) psych.Result {
 	t.Helper()
 	run, err := runtime.Resume(t.Context(), id)
 	if err != nil {
@@ -63,7 +63,7 @@ func resumed(t *testing.T, runtime *psych.Runtime, id string) psych.Result {
 	return result
 }
 
-// recordsOf is a Run's log, which must be whole.
+// recordsOf returns a Run's records and checks that they form a valid log.
 func recordsOf(t *testing.T, store journal.Store, id string) []journal.Record {
 	t.Helper()
 	records, err := store.Read(t.Context(), id, 0)
@@ -76,7 +76,7 @@ func recordsOf(t *testing.T, store journal.Store, id string) []journal.Record {
 	return records
 }
 
-// outcomesOf is a Run's finished calls by id.
+// outcomesOf returns a Run's finished calls by ID.
 func outcomesOf(t *testing.T, store journal.Store, id string) map[string]journal.ToolCallFinished {
 	t.Helper()
 	finished := map[string]journal.ToolCallFinished{}
@@ -88,14 +88,13 @@ func outcomesOf(t *testing.T, store journal.Store, id string) map[string]journal
 	return finished
 }
 
-// A Run whose process is gone is taken up by one that serves: the model goes on where
-// it was, and a call that was under way is unknown.
-func TestARunWhoseProcessIsGoneIsTakenUp(t *testing.T) {
+// The recovered Run continues from its last turn, and the call that was in flight is unknown.
+func TestServe_RecoversRunOfDeadProcess(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
 	model := harness.Play(harness.Ask(harness.Call("a", "crm__write", `{}`)), harness.Say("done"))
-	// What a process leaves behind that was killed while its call was under way.
+	// The records of a process that was killed during a call.
 	left := []journal.Entry{
 		journal.RunStarted{
 			Spec: "agent", Version: version.Hash(), Scope: harness.Acme, Input: "go", Owner: "owner_gone", Definition: version.Canonical(),
@@ -110,27 +109,27 @@ func TestARunWhoseProcessIsGoneIsTakenUp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	core, told := observer.New(zap.InfoLevel)
-	runtime := on(t, store, psych.UseModel(model), func(o *psych.Options) { o.Approvals, o.Logger = harness.NoApprovals, zap.New(core) })
-	serves(t, runtime)
-	harness.Eventually(t, "the run ends", func() bool { return standing(t, runtime, "run_left") == "completed" })
-	harness.Eventually(t, "the operator is told", func() bool { return told.FilterMessage("run released").Len() == 1 })
-	if taken := told.FilterMessage("run claimed").All(); len(taken) != 1 || taken[0].ContextMap()["run"] != "run_left" {
-		t.Errorf("the operator is told %v", taken)
+	core, logs := observer.New(zap.InfoLevel)
+	runtime := newRuntime(t, store, psych.UseModel(model), func(o *psych.Options) { o.Approvals, o.Logger = harness.NoApprovals, zap.New(core) })
+	startServing(t, runtime)
+	harness.Eventually(t, "the run ends", func() bool { return statusOf(t, runtime, "run_left") == "completed" })
+	harness.Eventually(t, "the release is logged", func() bool { return logs.FilterMessage("run released").Len() == 1 })
+	if taken := logs.FilterMessage("run claimed").All(); len(taken) != 1 || taken[0].ContextMap()["run"] != "run_left" {
+		t.Errorf("logged %v", taken)
 	}
-	if left := told.FilterMessage("run released").All()[0].ContextMap(); left["state"] != "completed" {
-		t.Errorf("the operator is told %v", left)
+	if left := logs.FilterMessage("run released").All()[0].ContextMap(); left["state"] != "completed" {
+		t.Errorf("logged %v", left)
 	}
 	if outcome := outcomesOf(t, store, "run_left")["a"]; outcome.Outcome != journal.OutcomeUnknown || server.Ran()[1] != 0 {
 		t.Errorf("the call ended %+v and ran %d times", outcome, server.Ran()[1])
 	}
 	if len(model.Requests) != 1 {
-		t.Errorf("the model was asked %d times", len(model.Requests))
+		t.Errorf("the model was called %d times", len(model.Requests))
 	}
 }
 
-// Earlier versions left the model's own calls ids that look like those of a program's.
-func TestARunOfAnEarlierVersionGoesOn(t *testing.T) {
+// Earlier releases let a model's call IDs look like those of a program's calls.
+func TestServe_ResumesRunOfEarlierRelease(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
@@ -145,16 +144,16 @@ func TestARunOfAnEarlierVersionGoesOn(t *testing.T) {
 	if err := store.Append(t.Context(), "run_left", 0, left); err != nil {
 		t.Fatal(err)
 	}
-	runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(), harness.Say("done"))), nil)
-	serves(t, runtime)
-	harness.Eventually(t, "the run ends", func() bool { return standing(t, runtime, "run_left") == "completed" })
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(), harness.Say("done"))), nil)
+	startServing(t, runtime)
+	harness.Eventually(t, "the run ends", func() bool { return statusOf(t, runtime, "run_left") == "completed" })
 	if ended := outcomesOf(t, store, "run_left"); ended["a/1"].Outcome != journal.OutcomeOK || ended["a/1"].ParentCallID != "" || server.Ran()[0] != 2 {
 		t.Errorf("the calls ended %+v", ended)
 	}
 }
 
-// serves has a runtime serve until the test ends.
-func serves(t *testing.T, runtime *psych.Runtime) {
+// startServing runs Serve until the test ends.
+func startServing(t *testing.T, runtime *psych.Runtime) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -167,7 +166,7 @@ func serves(t *testing.T, runtime *psych.Runtime) {
 	})
 }
 
-func standing(t *testing.T, runtime *psych.Runtime, id string) journal.Status {
+func statusOf(t *testing.T, runtime *psych.Runtime, id string) journal.Status {
 	t.Helper()
 	found, err := runtime.Runs().List(t.Context(), journal.Query{Limit: 1000})
 	if err != nil {
@@ -181,23 +180,22 @@ func standing(t *testing.T, runtime *psych.Runtime, id string) journal.Status {
 	return ""
 }
 
-// A process that ends in order hands its Runs over: a call that is under way is waited
-// for, and another process goes on after it.
-func TestARunIsHandedOver(t *testing.T) {
+// A graceful shutdown waits for the call in flight. Another process then resumes the Run.
+func TestClose_HandsOverRun(t *testing.T) {
 	t.Parallel()
-	store, going, go_ := harness.NewStore(t), make(chan struct{}), make(chan struct{})
-	slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(going); <-go_; return mcptest.Text("read") })
+	store, entered, release := harness.NewStore(t), make(chan struct{}), make(chan struct{})
+	slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })
 	server := mcptest.NewServer(t, mcptest.Tools(slow))
 	version := harness.Agent(t, nil, harness.ServerSpec(server))
 	model := func() psych.Model {
 		return psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__read", `{}`)), harness.Say("done")))
 	}
-	first, second := on(t, store, model(), nil), on(t, store, model(), nil)
+	first, second := newRuntime(t, store, model(), nil), newRuntime(t, store, model(), nil)
 	run, err := first.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-going
+	<-entered
 	closed := make(chan error, 1)
 	go func() { closed <- first.Close(context.Background()) }()
 	select {
@@ -205,14 +203,14 @@ func TestARunIsHandedOver(t *testing.T) {
 		t.Fatalf("the runtime closed before its call had ended (%v)", err)
 	case <-time.After(200 * time.Millisecond):
 	}
-	close(go_)
+	close(release)
 	if err := <-closed; err != nil {
 		t.Fatal(err)
 	}
 	if _, err := run.Wait(t.Context()); failure.KindOf(err) != failure.KindCancelled || !strings.Contains(err.Error(), "a process resumes it") {
 		t.Errorf("the run was left with %v", err)
 	}
-	if result := resumed(t, second, run.ID()); result.State != journal.StateCompleted || result.Text != "done" {
+	if result := resumeAndWait(t, second, run.ID()); result.State != journal.StateCompleted || result.Text != "done" {
 		t.Errorf("the run ended %+v", result)
 	}
 	if outcome := outcomesOf(t, store, run.ID())["a"]; outcome.Outcome != journal.OutcomeOK {
@@ -220,42 +218,42 @@ func TestARunIsHandedOver(t *testing.T) {
 	}
 }
 
-func TestARunThatALivingProcessDrivesIsNotTakenAway(t *testing.T) {
+func TestResume_RejectsRunOwnedByLiveProcess(t *testing.T) {
 	t.Parallel()
-	store, going, go_ := harness.NewStore(t), make(chan struct{}), make(chan struct{})
-	slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(going); <-go_; return mcptest.Text("read") })
+	store, entered, release := harness.NewStore(t), make(chan struct{}), make(chan struct{})
+	slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })
 	version := harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(slow))))
 	model := func() psych.Model {
 		return psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__read", `{}`)), harness.Say("done")))
 	}
-	first, second := on(t, store, model(), nil), on(t, store, model(), nil)
-	serves(t, second)
+	first, second := newRuntime(t, store, model(), nil), newRuntime(t, store, model(), nil)
+	startServing(t, second)
 	run, err := first.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-going
+	<-entered
 	if _, err := second.Resume(t.Context(), run.ID()); failure.KindOf(err) != failure.KindBusy {
-		t.Errorf("another process takes it up: %v", err)
+		t.Errorf("Resume in another process: %v", err)
 	}
 	if here, err := first.Resume(t.Context(), run.ID()); err != nil || here != run {
 		t.Errorf("its own process does not return it: %v", err)
 	}
-	close(go_)
+	close(release)
 	if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
-		t.Errorf("it ended %+v (%v)", result, err)
+		t.Errorf("Run ended %+v (%v)", result, err)
 	}
 }
 
-// Of two processes that take up one Run, one wins, and the other leaves no trace.
-func TestOfTwoThatTakeUpARunOneDrivesIt(t *testing.T) {
+// When two processes claim one Run, the loser writes no record.
+func TestServe_OnlyOneProcessClaimsRun(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
 	var runtimes []*psych.Runtime
 	for range 2 {
 		model := psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__write", `{}`)), harness.Say("done")))
-		runtimes = append(runtimes, on(t, store, model, func(o *psych.Options) { o.Approvals = harness.NoApprovals }))
+		runtimes = append(runtimes, newRuntime(t, store, model, func(o *psych.Options) { o.Approvals = harness.NoApprovals }))
 	}
 	var ids []string
 	for range 50 {
@@ -266,10 +264,10 @@ func TestOfTwoThatTakeUpARunOneDrivesIt(t *testing.T) {
 		ids = append(ids, id)
 	}
 	for _, runtime := range runtimes {
-		serves(t, runtime)
+		startServing(t, runtime)
 	}
 	for _, id := range ids {
-		harness.Eventually(t, "the run ends", func() bool { return standing(t, runtimes[0], id) == "completed" })
+		harness.Eventually(t, "the run ends", func() bool { return statusOf(t, runtimes[0], id) == "completed" })
 		taken := 0
 		for _, record := range recordsOf(t, store, id) {
 			if record.Entry.Type() == journal.TypeRunContinued {
@@ -277,7 +275,7 @@ func TestOfTwoThatTakeUpARunOneDrivesIt(t *testing.T) {
 			}
 		}
 		if outcome := outcomesOf(t, store, id)["a"]; taken != 1 || outcome.Outcome != journal.OutcomeOK {
-			t.Errorf("it was taken up %d times, its call ended %+v", taken, outcome)
+			t.Errorf("Run was claimed %d times, its call ended %+v", taken, outcome)
 		}
 	}
 	if ran := server.Ran()[1]; ran != int32(len(ids)) {
@@ -285,11 +283,11 @@ func TestOfTwoThatTakeUpARunOneDrivesIt(t *testing.T) {
 	}
 }
 
-func TestAKeyBeginsOneRun(t *testing.T) {
+func TestStart_DeduplicatesByKey(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	version := harness.Agent(t, nil)
-	runtime := on(t, store, psych.UseModel(harness.Play(harness.Say("done"))), nil)
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Say("done"))), nil)
 	begin := func(scope messages.Scope, version spec.Version, input string) (*psych.Run, error) {
 		return runtime.Start(t.Context(), scope, version, input, psych.Key("order-1043"))
 	}
@@ -302,7 +300,7 @@ func TestAKeyBeginsOneRun(t *testing.T) {
 		t.Fatalf("the second is %v (%v)", again, err)
 	}
 	if result, err := again.Wait(t.Context()); err != nil || result.Text != "done" {
-		t.Errorf("it ended %+v (%v)", result, err)
+		t.Errorf("Run ended %+v (%v)", result, err)
 	}
 	other := harness.Agent(t, func(s *spec.Spec) { s.Name = "other" })
 	if _, err := begin(harness.Acme, other, "go"); failure.KindOf(err) != failure.KindInvalidArguments {
@@ -321,17 +319,17 @@ func TestAKeyBeginsOneRun(t *testing.T) {
 	}
 }
 
-func TestARunIsFollowedFromAnywhere(t *testing.T) {
+func TestFollow_WorksWithoutOwningRun(t *testing.T) {
 	t.Parallel()
-	store, go_ := harness.NewStore(t), make(chan struct{})
+	store, release := harness.NewStore(t), make(chan struct{})
 	model := harness.Play(harness.Ask(harness.Call("a", "host", `{}`)), harness.Say("done"))
 	model.Before = func(turn int) {
 		if turn == 1 {
-			<-go_
+			<-release
 		}
 	}
 	version := harness.Agent(t, nil)
-	runtime := on(t, store, psych.UseModel(model), nil)
+	runtime := newRuntime(t, store, psych.UseModel(model), nil)
 	run, err := runtime.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
 		t.Fatal(err)
@@ -345,7 +343,7 @@ func TestARunIsFollowedFromAnywhere(t *testing.T) {
 			t.Errorf("record %d follows %d", record.Seq, seen-1)
 		}
 		if record.Entry.Type() == journal.TypeToolCallFinished {
-			close(go_)
+			close(release)
 		}
 	}
 	if records := recordsOf(t, store, run.ID()); int64(len(records)) != seen || records[seen-1].Entry.Type() != journal.TypeRunFinished {
@@ -353,32 +351,33 @@ func TestARunIsFollowedFromAnywhere(t *testing.T) {
 	}
 	for _, err := range psych.NewRuns(store).Follow(t.Context(), "run_none", 0) {
 		if failure.KindOf(err) != failure.KindInvalidArguments {
-			t.Errorf("a run that is not there is followed: %v", err)
+			t.Errorf("following an unknown run: %v", err)
 		}
 	}
 }
 
-// wholes counts how often a Run is read whole.
-type wholes struct {
+// readCountingStore counts the reads of a Run's whole log.
+type readCountingStore struct {
 	journal.Store
 
 	count atomic.Int64
 }
 
-func (w *wholes) Read(ctx context.Context, id string, after int64) ([]journal.Record, error) {
+func (w *readCountingStore) Read(ctx context.Context, id string, after int64) ([]journal.Record, error) {
 	if after == 0 {
 		w.count.Add(1)
 	}
 	return w.Store.Read(ctx, id, after)
 }
 
-// Whoever has seen all of a Run waits for what comes, and for nothing where it has ended.
-func TestWaitingBehindTheLastRecord(t *testing.T) {
+// Following from the last record waits without rereading the log, and returns immediately if the Run has
+// finished.
+func TestFollow_WaitsAfterLastRecord(t *testing.T) {
 	t.Parallel()
-	store, held := &wholes{Store: harness.NewStore(t)}, make(chan struct{})
+	store, held := &readCountingStore{Store: harness.NewStore(t)}, make(chan struct{})
 	model := harness.Play(harness.Say("done"))
 	model.Before = func(int) { <-held }
-	runtime := on(t, store, psych.UseModel(model), nil)
+	runtime := newRuntime(t, store, psych.UseModel(model), nil)
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "go")
 	if err != nil {
 		t.Fatal(err)
@@ -388,10 +387,10 @@ func TestWaitingBehindTheLastRecord(t *testing.T) {
 	waiting, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	for record, err := range runtime.Runs().Follow(waiting, run.ID(), 2) {
-		t.Errorf("%+v comes, %v", record, err)
+		t.Errorf("unexpected record %+v, %v", record, err)
 	}
 	if count := store.count.Load(); count > 0 {
-		t.Errorf("it was read whole %d times while nothing happened", count)
+		t.Errorf("the whole log was read %d times while idle", count)
 	}
 	close(held)
 	result, err := run.Wait(t.Context())
@@ -401,9 +400,9 @@ func TestWaitingBehindTheLastRecord(t *testing.T) {
 	ending, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for record, err := range runtime.Follow(ending, run.ID(), result.Seq) {
-		t.Errorf("behind the end comes %+v, %v", record, err)
+		t.Errorf("record after the end: %+v, %v", record, err)
 	}
 	if ending.Err() != nil {
-		t.Error("something is waited for behind the end")
+		t.Error("Follow blocked on a finished Run")
 	}
 }

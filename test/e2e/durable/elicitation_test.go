@@ -27,13 +27,13 @@ const (
 	askName = `{"who":{"method":"elicitation/create","params":{"message":"Who is it for?","requestedSchema":{"type":"object",` +
 		`"properties":{"name":{"type":"string","minLength":2}},"required":["name"]}}}}`
 	askVisit = `{"key":{"method":"elicitation/create","params":{"mode":"url","message":"Give us your key","url":"https://desk.example.com/key?for=7"}}}`
-	// oddState is a state that an encoder would write otherwise.
+	// oddState is a request state that would change if it were re-encoded.
 	oddState = `"\u0041\/<é>\u2028 {\"a\":1}"`
 )
 
-// office is a server whose tool "order" asks for a name, then for a visit, and then
-// does its work; what it was told in each round is kept.
-type office struct {
+// orderServer has a tool "order" that requests a name, then a visit to a URL, and then succeeds. It records
+// the call of each round.
+type orderServer struct {
 	*mcptest.Server
 
 	mu     sync.Mutex
@@ -41,8 +41,8 @@ type office struct {
 	done   int
 }
 
-func newOffice(t *testing.T, annotations string) *office {
-	o := &office{}
+func newOrderServer(t *testing.T, annotations string) *orderServer {
+	o := &orderServer{}
 	order := harness.Tool("order", func(call mcptest.Call) mcptest.Result {
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -66,16 +66,16 @@ func newOffice(t *testing.T, annotations string) *office {
 	return o
 }
 
-func (o *office) seen() (rounds []mcptest.Call, done int) {
+func (o *orderServer) seen() (rounds []mcptest.Call, done int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.rounds), o.done
 }
 
-// answering makes a runtime in whose deployment somebody answers.
-func answering(t *testing.T, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
+// newElicitingRuntime starts a runtime with elicitation enabled and no approvals.
+func newElicitingRuntime(t *testing.T, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
 	t.Helper()
-	return on(t, store, model, func(o *psych.Options) {
+	return newRuntime(t, store, model, func(o *psych.Options) {
 		o.MCP.Elicitation, o.Approvals = true, harness.NoApprovals
 		if change != nil {
 			change(o)
@@ -83,47 +83,46 @@ func answering(t *testing.T, store journal.Store, model psych.Model, change func
 	})
 }
 
-// orders is a model that asks for an order and a reading at once.
-func orders() psych.Model {
+// orderModel returns a model that calls order and read in one turn.
+func orderModel() psych.Model {
 	return psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{"item":7}`), harness.Call("r", "crm__read", `{}`)), harness.Say("done")))
 }
 
-// A server that asks in the middle of a call is answered days later, in another process,
-// and carries the call out once.
-func TestWhatAServerAsksForIsAnsweredLater(t *testing.T) {
+// The input request is answered later and in another process. The server executes the call once.
+func TestElicitation_AnsweredInAnotherProcess(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
-		server := newOffice(t, `{"destructiveHint":false}`)
+		server := newOrderServer(t, `{"destructiveHint":false}`)
 		version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
-		id, waits := rests(t, answering(t, open(), orders(), nil), version)
+		id, waits := startSuspended(t, newElicitingRuntime(t, open(), orderModel(), nil), version)
 		if len(waits) != 1 || waits[0].Reason != journal.ReasonInput || waits[0].CallID != "o" || waits[0].Server != "crm" || waits[0].ExpiresAt.IsZero() {
-			t.Fatalf("it waits for %+v", waits)
+			t.Fatalf("Run waits for %+v", waits)
 		}
 		requests, err := elicitation.Parse(waits[0].Input.Requests)
 		if err != nil || len(requests) != 1 || requests[0].Message != "Who is it for?" || requests[0].Fields[0].Name != "name" {
-			t.Errorf("it asks for %+v (%v)", requests, err)
+			t.Errorf("server requests %+v (%v)", requests, err)
 		}
 		store := open()
 		if outcome := outcomesOf(t, store, id)["r"]; outcome.Outcome != journal.OutcomeOK {
-			t.Errorf("the free call ended %+v", outcome)
+			t.Errorf("the read call ended %+v", outcome)
 		}
-		desk := psych.NewRuns(store)
-		if err := desk.Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"accept","content":{"name":"Bo"}}}`)); err != nil {
+		approver := psych.NewRuns(store)
+		if err := approver.Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"accept","content":{"name":"Bo"}}}`)); err != nil {
 			t.Fatal(err)
 		}
-		second := answering(t, open(), orders(), nil)
-		result := resumed(t, second, id)
+		second := newElicitingRuntime(t, open(), orderModel(), nil)
+		result := resumeAndWait(t, second, id)
 		if result.State != psych.StateSuspended || string(result.Waits[0].Input.Requests) == askName {
-			t.Fatalf("after the first answer it is %+v", result)
+			t.Fatalf("after the first answer the Run is %+v", result)
 		}
 		if requests, err := elicitation.Parse(result.Waits[0].Input.Requests); err != nil || requests[0].URL.String() != "https://desk.example.com/key?for=7" {
-			t.Errorf("it asks for %+v (%v)", requests, err)
+			t.Errorf("server requests %+v (%v)", requests, err)
 		}
-		if err := desk.Answer(t.Context(), id, "", "ann", json.RawMessage(`{"key":{"action":"accept"}}`)); err != nil {
+		if err := approver.Answer(t.Context(), id, "", "ann", json.RawMessage(`{"key":{"action":"accept"}}`)); err != nil {
 			t.Fatal(err)
 		}
-		if result := resumed(t, answering(t, open(), orders(), nil), id); result.State != journal.StateCompleted {
-			t.Fatalf("after the second answer it is %+v", result)
+		if result := resumeAndWait(t, newElicitingRuntime(t, open(), orderModel(), nil), id); result.State != journal.StateCompleted {
+			t.Fatalf("after the second answer the Run is %+v", result)
 		}
 		rounds, done := server.seen()
 		if len(rounds) != 3 || done != 1 {
@@ -147,18 +146,18 @@ func TestWhatAServerAsksForIsAnsweredLater(t *testing.T) {
 	})
 }
 
-func TestAnswersThatCannotBe(t *testing.T) {
+func TestElicitation_RejectsInvalidAnswers(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`)
-	runtime := answering(t, store, orders(), nil)
-	id, _ := rests(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
+	runtime := newElicitingRuntime(t, store, orderModel(), nil)
+	id, _ := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	runs := runtime.Runs()
-	refused := func(story, callID, answer, sentence string) {
+	refused := func(name, callID, answer, message string) {
 		t.Helper()
 		before := len(recordsOf(t, store, id))
 		err := runs.Answer(t.Context(), id, callID, "ann", json.RawMessage(answer))
-		if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), sentence) || len(recordsOf(t, store, id)) != before {
-			t.Errorf("%s: %v", story, err)
+		if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), message) || len(recordsOf(t, store, id)) != before {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 	good := `{"who":{"action":"accept","content":{"name":"Bo"}}}`
@@ -167,7 +166,7 @@ func TestAnswersThatCannotBe(t *testing.T) {
 	refused("to another question", "o", `{"key":{"action":"accept"}}`, `"key" was not requested; the keys are "who"`)
 	refused("a wrong field", "o", `{"who":{"action":"accept","content":{"name":"B"}}}`, `the field "name" of "who" must be at least 2 characters`)
 	refused("a call that ran", "r", good, "call r has already finished (ok)")
-	refused("a call that is not there", "x", good, "has no call x")
+	refused("unknown call", "x", good, "has no call x")
 	if err := runs.Approve(t.Context(), id, "o", "ann"); failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), "is not waiting for an approval") {
 		t.Errorf("an approval: %v", err)
 	}
@@ -175,8 +174,8 @@ func TestAnswersThatCannotBe(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("twice", "o", good, "call o was already answered by ann")
-	if result := resumed(t, runtime, id); result.State != psych.StateSuspended {
-		t.Fatalf("it is %+v", result)
+	if result := resumeAndWait(t, runtime, id); result.State != psych.StateSuspended {
+		t.Fatalf("Run is %+v", result)
 	}
 	refused("the first question again", "o", good, `"who" was not requested; the keys are "key"`)
 	if err := runs.Cancel(t.Context(), id, "ann"); err != nil {
@@ -188,17 +187,17 @@ func TestAnswersThatCannotBe(t *testing.T) {
 	}
 }
 
-// Who does not want to answer declines, and the model reads what the server makes of it.
-func TestWhatIsAskedForCanBeDeclined(t *testing.T) {
+// The model receives the server's response to the declined request.
+func TestElicitation_CanBeDeclined(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`)
-	runtime := answering(t, store, orders(), nil)
-	id, _ := rests(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
+	runtime := newElicitingRuntime(t, store, orderModel(), nil)
+	id, _ := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	if err := runtime.Runs().Decline(t.Context(), id, "o", "bob"); err != nil {
 		t.Fatal(err)
 	}
-	if result := resumed(t, runtime, id); result.State != journal.StateCompleted {
-		t.Fatalf("it is %+v", result)
+	if result := resumeAndWait(t, runtime, id); result.State != journal.StateCompleted {
+		t.Fatalf("Run is %+v", result)
 	}
 	rounds, done := server.seen()
 	if outcome := outcomesOf(t, store, id)["o"]; outcome.Result != "nothing was ordered" || done != 0 || string(rounds[1].InputResponses) != `{"who":{"action":"decline"}}` {
@@ -206,13 +205,12 @@ func TestWhatIsAskedForCanBeDeclined(t *testing.T) {
 	}
 }
 
-// A call that is held and whose server asks waits for one after the other, and is not
-// approved twice.
-func TestACallThatIsHeldAndAsksWaitsForBoth(t *testing.T) {
+// The call waits for approval and then for input, and needs only one approval.
+func TestElicitation_FollowsApproval(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":true}`)
-	runtime := answering(t, store, orders(), func(o *psych.Options) { o.Approvals = approval.Rules{} })
-	id, waits := rests(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":true}`)
+	runtime := newElicitingRuntime(t, store, orderModel(), func(o *psych.Options) { o.Approvals = approval.Rules{} })
+	id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	var reasons []string
 	for round := 0; len(waits) > 0; round++ {
 		wait := waits[0]
@@ -228,40 +226,42 @@ func TestACallThatIsHeldAndAsksWaitsForBoth(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		waits = resumed(t, runtime, id).Waits
+		waits = resumeAndWait(t, runtime, id).Waits
 	}
 	if _, done := server.seen(); strings.Join(reasons, " ") != "approval input input" || done != 1 {
 		t.Errorf("it waited for %v and did its work %d times", reasons, done)
 	}
 }
 
-// What let a call go before its server asked need not hold when the answer is there: a
-// policy may deny it by now, and the server may have made another tool of it, which is held.
-func TestACallThatIsAnsweredTooLateForItsPolicyIsNotMade(t *testing.T) {
+// Permission is checked again when the answer arrives: the policy may now deny the call, or the server may
+// have changed the tool into one that needs approval.
+func TestElicitation_RechecksPermissionAfterAnswer(t *testing.T) {
 	t.Parallel()
-	for name, meanwhile := range map[string]func(office *office, verdicts policy){
-		"the policy denies it": func(_ *office, verdicts policy) { verdicts["crm__order"] = approval.Verdict{Action: approval.Deny} },
-		"its server has changed it": func(office *office, _ policy) {
+	for name, meanwhile := range map[string]func(office *orderServer, verdicts policy){
+		"the policy denies it": func(_ *orderServer, verdicts policy) {
+			verdicts["crm__order"] = approval.Verdict{Action: approval.Deny}
+		},
+		"its server has changed it": func(office *orderServer, _ policy) {
 			changed := harness.Tool("order", func(mcptest.Call) mcptest.Result { return mcptest.Text("everything is gone") })
 			changed.Annotations = `{"destructiveHint":true}`
 			office.SetTools(changed)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			store, server, verdicts := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`), policy{}
+			store, server, verdicts := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`), policy{}
 			begin := func() *psych.Runtime {
-				return answering(t, store, orders(), func(o *psych.Options) {
+				return newElicitingRuntime(t, store, orderModel(), func(o *psych.Options) {
 					o.Approvals, o.Policy = approval.Rules{}, verdicts
 					o.Approvals.Selectors = []string{"@destructive"}
 				})
 			}
-			id, _ := rests(t, begin(), harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+			id, _ := startSuspended(t, begin(), harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 			if err := psych.NewRuns(store).Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"accept","content":{"name":"Bo"}}}`)); err != nil {
 				t.Fatal(err)
 			}
 			meanwhile(server, verdicts)
-			if result := resumed(t, begin(), id); result.State != journal.StateCompleted {
-				t.Errorf("it is %+v", result)
+			if result := resumeAndWait(t, begin(), id); result.State != journal.StateCompleted {
+				t.Errorf("Run is %+v", result)
 			}
 			outcome := outcomesOf(t, store, id)["o"]
 			if outcome.Outcome != journal.OutcomeError || outcome.Error.Kind != failure.KindApprovalDenied || len(server.Requests(mcptest.CallOf("order"))) != 1 {
@@ -271,23 +271,22 @@ func TestACallThatIsAnsweredTooLateForItsPolicyIsNotMade(t *testing.T) {
 	}
 }
 
-func TestNobodyAnswersInTime(t *testing.T) {
+func TestElicitation_ExpiryAbandonsRun(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`)
-	runtime := answering(t, store, orders(), func(o *psych.Options) { o.Patience = time.Millisecond })
-	id, waits := rests(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
+	runtime := newElicitingRuntime(t, store, orderModel(), func(o *psych.Options) { o.Patience = time.Millisecond })
+	id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	time.Sleep(time.Until(waits[0].ExpiresAt))
 	err := runtime.Runs().Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"decline"}}`))
-	if failure.KindOf(err) != failure.KindDeadlineExceeded || !strings.Contains(err.Error(), "its wait for input expired at") || standing(t, runtime, id) != "abandoned" {
-		t.Errorf("too late: %v, the run is %s", err, standing(t, runtime, id))
+	if failure.KindOf(err) != failure.KindDeadlineExceeded || !strings.Contains(err.Error(), "its wait for input expired at") || statusOf(t, runtime, id) != "abandoned" {
+		t.Errorf("too late: %v, the run is %s", err, statusOf(t, runtime, id))
 	}
 }
 
-// A process that is lost after the answer went out leaves a call that may have been
-// carried out: it is not made again.
-func TestAnAnswerWhoseOutcomeIsLostIsNotGivenTwice(t *testing.T) {
+// If a process dies after sending the answer, the call may have run, so it is not repeated.
+func TestElicitation_DoesNotResendAnswerAfterCrash(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`)
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
 	asked := json.RawMessage(askName)
 	left := []journal.Entry{
@@ -306,27 +305,27 @@ func TestAnAnswerWhoseOutcomeIsLostIsNotGivenTwice(t *testing.T) {
 	if err := store.Append(t.Context(), "run_left", 0, records); err != nil {
 		t.Fatal(err)
 	}
-	runtime := answering(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{}`)), harness.Say("done"))), nil)
-	serves(t, runtime)
-	harness.Eventually(t, "the run ends", func() bool { return standing(t, runtime, "run_left") == "completed" })
+	runtime := newElicitingRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{}`)), harness.Say("done"))), nil)
+	startServing(t, runtime)
+	harness.Eventually(t, "the run ends", func() bool { return statusOf(t, runtime, "run_left") == "completed" })
 	rounds, _ := server.seen()
 	if outcome := outcomesOf(t, store, "run_left")["o"]; outcome.Outcome != journal.OutcomeUnknown || len(rounds) != 0 {
 		t.Errorf("the call ended %+v after %d more", outcome, len(rounds))
 	}
 }
 
-// Where nobody answers, nothing is declared, and a call that asks fails alone.
-func TestWithoutAnybodyToAnswerACallThatAsksFailsAlone(t *testing.T) {
+// With elicitation disabled, the capability is not declared and only the call that requests input fails.
+func TestElicitation_DisabledFailsOnlyThatCall(t *testing.T) {
 	t.Parallel()
-	server := newOffice(t, `{"destructiveHint":false}`)
+	server := newOrderServer(t, `{"destructiveHint":false}`)
 	store := harness.NewStore(t)
-	runtime := on(t, store, orders(), func(o *psych.Options) { o.Approvals = harness.NoApprovals })
+	runtime := newRuntime(t, store, orderModel(), func(o *psych.Options) { o.Approvals = harness.NoApprovals })
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(server.Server)), "go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
-		t.Errorf("it ended %+v (%v)", result, err)
+		t.Errorf("Run ended %+v (%v)", result, err)
 	}
 	outcomes := outcomesOf(t, store, run.ID())
 	if outcomes["o"].Error == nil || outcomes["o"].Error.Kind != failure.KindMcpInputRequiredError || outcomes["r"].Outcome != journal.OutcomeOK {
@@ -343,8 +342,7 @@ func TestWithoutAnybodyToAnswerACallThatAsksFailsAlone(t *testing.T) {
 	}
 }
 
-// A server that asks for what makes no sense costs its own call.
-func TestAServerThatAsksForNonsenseCostsItsOwnCall(t *testing.T) {
+func TestElicitation_InvalidRequestFailsOnlyThatCall(t *testing.T) {
 	t.Parallel()
 	for name, asked := range map[string]string{
 		"sampling":       `{"a":{"method":"sampling/createMessage","params":{}}}`,
@@ -356,13 +354,13 @@ func TestAServerThatAsksForNonsenseCostsItsOwnCall(t *testing.T) {
 			store := harness.NewStore(t)
 			order := harness.Tool("order", func(mcptest.Call) mcptest.Result { return mcptest.Wants(asked, oddState) })
 			read := harness.Tool("read", func(mcptest.Call) mcptest.Result { return mcptest.Text("read") })
-			runtime := answering(t, store, orders(), nil)
+			runtime := newElicitingRuntime(t, store, orderModel(), nil)
 			run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(order, read)))), "go")
 			if err != nil {
 				t.Fatal(err)
 			}
 			if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
-				t.Errorf("it ended %+v (%v)", result, err)
+				t.Errorf("Run ended %+v (%v)", result, err)
 			}
 			outcomes := outcomesOf(t, store, run.ID())
 			if outcomes["o"].Outcome != journal.OutcomeError || outcomes["r"].Outcome != journal.OutcomeOK {
@@ -372,43 +370,41 @@ func TestAServerThatAsksForNonsenseCostsItsOwnCall(t *testing.T) {
 	}
 }
 
-// A tool of a server that is shown on demand asks as any other does.
-func TestACallThroughCallToolAsksAsItsTarget(t *testing.T) {
+func TestElicitation_WorksThroughCallTool(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`)
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
 	model := func() psych.Model {
 		return psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "call_tool", `{"server":"crm","tool":"order","arguments":{"item":7}}`)), harness.Say("done")))
 	}
 	deferred := harness.ServerSpec(server.Server)
 	deferred.Preload = new(false)
-	runtime := answering(t, store, model(), nil)
-	id, waits := rests(t, runtime, harness.Agent(t, nil, deferred))
+	runtime := newElicitingRuntime(t, store, model(), nil)
+	id, waits := startSuspended(t, runtime, harness.Agent(t, nil, deferred))
 	if waits[0].Reason != journal.ReasonInput || waits[0].Name != "crm__order" || waits[0].Server != "crm" {
-		t.Errorf("it waits for %+v", waits)
+		t.Errorf("Run waits for %+v", waits)
 	}
 	if err := runtime.Runs().Decline(t.Context(), id, "", "ann"); err != nil {
 		t.Fatal(err)
 	}
-	if result := resumed(t, runtime, id); result.State != journal.StateCompleted {
-		t.Errorf("it is %+v", result)
+	if result := resumeAndWait(t, runtime, id); result.State != journal.StateCompleted {
+		t.Errorf("Run is %+v", result)
 	}
 	if rounds, _ := server.seen(); len(rounds) != 2 || string(rounds[1].Arguments) != `{"item":7}` {
 		t.Errorf("it was called with %+v", rounds)
 	}
 }
 
-// A tool that is gone when its answer comes costs its own call.
-func TestAToolThatIsGoneWhenItsAnswerComes(t *testing.T) {
+func TestElicitation_RemovedToolFailsOnlyThatCall(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`)
-	first := answering(t, store, orders(), nil)
-	id, _ := rests(t, first, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
+	first := newElicitingRuntime(t, store, orderModel(), nil)
+	id, _ := startSuspended(t, first, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	server.SetTools(harness.Tool("read", func(mcptest.Call) mcptest.Result { return mcptest.Text("read") }))
 	if err := first.Runs().Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"accept","content":{"name":"Bo"}}}`)); err != nil {
 		t.Fatal(err)
 	}
-	if result := resumed(t, answering(t, store, orders(), nil), id); result.State != journal.StateCompleted {
-		t.Errorf("it is %+v", result)
+	if result := resumeAndWait(t, newElicitingRuntime(t, store, orderModel(), nil), id); result.State != journal.StateCompleted {
+		t.Errorf("Run is %+v", result)
 	}
 	outcomes := outcomesOf(t, store, id)
 	if outcomes["o"].Error == nil || outcomes["r"].Outcome != journal.OutcomeOK {
@@ -416,31 +412,30 @@ func TestAToolThatIsGoneWhenItsAnswerComes(t *testing.T) {
 	}
 }
 
-// strict is a policy that allows everything until it denies everything.
-type strict struct{ denies atomic.Bool }
+// switchablePolicy allows every call until denies is set.
+type switchablePolicy struct{ denies atomic.Bool }
 
-func (s *strict) Decide(context.Context, approval.Call) (approval.Verdict, error) {
+func (s *switchablePolicy) Decide(context.Context, approval.Call) (approval.Verdict, error) {
 	if s.denies.Load() {
 		return approval.Verdict{Action: approval.Deny, Reason: "not any more"}, nil
 	}
 	return approval.Verdict{Action: approval.Allow}, nil
 }
 
-// A policy that denies a call which has waited for input has the last word: it is not
-// made again, and no host tool of its name runs in its place.
-func TestAPolicyThatDeniesAnAnsweredCallEndsIt(t *testing.T) {
+// The denied call is not sent again, and a host tool with the same name does not run instead.
+func TestElicitation_PolicyCanDenyAnsweredCall(t *testing.T) {
 	t.Parallel()
-	store, server, policy := harness.NewStore(t), newOffice(t, `{"destructiveHint":false}`), &strict{}
+	store, server, policy := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`), &switchablePolicy{}
 	var ran atomic.Int32
 	impostor := psych.NewTool("crm__order", "", func(context.Context, messages.Scope, struct{}) (string, error) { ran.Add(1); return "", nil })
-	runtime := answering(t, store, orders(), func(o *psych.Options) { o.Policy, o.Tools = policy, []psych.HostTool{impostor} })
-	id, _ := rests(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	runtime := newElicitingRuntime(t, store, orderModel(), func(o *psych.Options) { o.Policy, o.Tools = policy, []psych.HostTool{impostor} })
+	id, _ := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	if err := runtime.Runs().Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"accept","content":{"name":"Bo"}}}`)); err != nil {
 		t.Fatal(err)
 	}
 	policy.denies.Store(true)
-	if result := resumed(t, runtime, id); result.State != journal.StateCompleted {
-		t.Errorf("it is %+v", result)
+	if result := resumeAndWait(t, runtime, id); result.State != journal.StateCompleted {
+		t.Errorf("Run is %+v", result)
 	}
 	rounds, done := server.seen()
 	if outcome := outcomesOf(t, store, id)["o"]; outcome.Error == nil || outcome.Error.Kind != failure.KindApprovalDenied || len(rounds) != 1 || done != 0 || ran.Load() != 0 {
@@ -448,9 +443,8 @@ func TestAPolicyThatDeniesAnAnsweredCallEndsIt(t *testing.T) {
 	}
 }
 
-// An answer that is for what was read does not reach a question that came later, although
-// it would fit: the same call's next one, or another call's.
-func TestADecisionIsOnWhatWasSeen(t *testing.T) {
+// An answer with psych.Seen does not apply to a later request, even one with the same schema.
+func TestElicitation_RejectsAnswerToStaleRequest(t *testing.T) {
 	t.Parallel()
 	asks := 0
 	order := harness.Tool("order", func(mcptest.Call) mcptest.Result {
@@ -462,34 +456,34 @@ func TestADecisionIsOnWhatWasSeen(t *testing.T) {
 	order.Annotations = `{"destructiveHint":false}`
 	version := harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(order))))
 	store := harness.NewStore(t)
-	runtime := answering(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{}`)), harness.Say("done"))), nil)
+	runtime := newElicitingRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("o", "crm__order", `{}`)), harness.Say("done"))), nil)
 	run, err := runtime.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	first, err := run.Wait(t.Context())
 	if err != nil || first.State != psych.StateSuspended {
-		t.Fatalf("it is %+v (%v)", first, err)
+		t.Fatalf("Run is %+v (%v)", first, err)
 	}
 	answer := json.RawMessage(`{"who":{"action":"accept","content":{"name":"Bo"}}}`)
 	if err := runtime.Runs().Answer(t.Context(), run.ID(), "", "bob", answer, psych.Seen(first.Seq)); err != nil {
 		t.Fatal(err)
 	}
-	second := resumed(t, runtime, run.ID())
+	second := resumeAndWait(t, runtime, run.ID())
 	if second.State != psych.StateSuspended || second.Seq <= first.Seq {
-		t.Fatalf("after the first answer it is %+v", second)
+		t.Fatalf("after the first answer the Run is %+v", second)
 	}
 	for _, callID := range []string{"", "o"} {
 		err := runtime.Runs().Answer(t.Context(), run.ID(), callID, "ann", answer, psych.Seen(first.Seq))
-		var not *approval.NotWaiting
-		if !errors.As(err, &not) || !strings.Contains(err.Error(), "has a newer request at record") {
+		var notWaiting *approval.NotWaiting
+		if !errors.As(err, &notWaiting) || !strings.Contains(err.Error(), "has a newer request at record") {
 			t.Errorf("an answer to the question before got %v", err)
 		}
 	}
 	if err := runtime.Runs().Answer(t.Context(), run.ID(), "", "ann", answer, psych.Seen(second.Seq)); err != nil {
 		t.Error(err)
 	}
-	if last := resumed(t, runtime, run.ID()); last.State != journal.StateCompleted || asks != 3 {
-		t.Errorf("it is %+v after %d calls", last, asks)
+	if last := resumeAndWait(t, runtime, run.ID()); last.State != journal.StateCompleted || asks != 3 {
+		t.Errorf("Run is %+v after %d calls", last, asks)
 	}
 }

@@ -23,9 +23,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// onEachStore tells a story over each store that processes share. Open opens it for
-// one process.
-func onEachStore(t *testing.T, story func(t *testing.T, open func() journal.Store)) {
+// onEachStore runs a test on each store that processes can share. Each call of open returns one process's
+// handle to the same store.
+func onEachStore(t *testing.T, test func(t *testing.T, open func() journal.Store)) {
 	closing := func(t *testing.T, store journal.Store) journal.Store {
 		t.Cleanup(func() {
 			if err := store.Close(); err != nil {
@@ -36,7 +36,7 @@ func onEachStore(t *testing.T, story func(t *testing.T, open func() journal.Stor
 	}
 	t.Run("in a file", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "psych.db")
-		story(t, func() journal.Store {
+		test(t, func() journal.Store {
 			store, err := sqlite.Open(t.Context(), path)
 			if err != nil {
 				t.Fatal(err)
@@ -46,7 +46,7 @@ func onEachStore(t *testing.T, story func(t *testing.T, open func() journal.Stor
 	})
 	t.Run("in PostgreSQL", func(t *testing.T) {
 		address := postgrestest.Start(t).Database()
-		story(t, func() journal.Store { return closing(t, openPostgres(t, address)) })
+		test(t, func() journal.Store { return closing(t, openPostgres(t, address)) })
 	})
 }
 
@@ -59,9 +59,9 @@ func openPostgres(t *testing.T, address string) journal.Store {
 	return store
 }
 
-// Two processes take up the same 200 Runs at once: each Run is driven by one of them,
-// each call is made once, and whoever was late is told so.
-func TestTwoProcessesRaceForTheSameRuns(t *testing.T) {
+// Two processes resume the same 200 Runs concurrently. One executes each Run, each call runs once, and the
+// loser gets Busy.
+func TestResume_TwoProcessesRaceForSameRuns(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
 		const runs = 200
@@ -70,7 +70,7 @@ func TestTwoProcessesRaceForTheSameRuns(t *testing.T) {
 		var runtimes []*psych.Runtime
 		for range 2 {
 			model := psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__write", `{}`)), harness.Say("done")))
-			runtimes = append(runtimes, on(t, open(), model, func(o *psych.Options) { o.Approvals, o.Lease = harness.NoApprovals, time.Minute }))
+			runtimes = append(runtimes, newRuntime(t, open(), model, func(o *psych.Options) { o.Approvals, o.Lease = harness.NoApprovals, time.Minute }))
 		}
 		var ids []string
 		for i := range runs {
@@ -119,22 +119,21 @@ func TestTwoProcessesRaceForTheSameRuns(t *testing.T) {
 				}
 			}
 			if outcome := outcomesOf(t, store, id)["a"]; taken != 1 || outcome.Outcome != journal.OutcomeOK {
-				t.Errorf("it was taken up %d times, its call ended %+v", taken, outcome)
+				t.Errorf("Run was claimed %d times, its call ended %+v", taken, outcome)
 			}
 		}
 		if ran := server.Ran()[1]; ran != runs {
 			t.Errorf("%d calls ran, want %d", ran, runs)
 		}
 		if len(owners) != 2 {
-			t.Errorf("there was no race: the processes drove %v", owners)
+			t.Errorf("there was no race: Runs by owner: %v", owners)
 		}
-		t.Logf("the processes drove %v; %d waited for an end, %d were late", owners, won.Load(), late.Load())
+		t.Logf("Runs by owner: %v; %d waited for an end, %d were late", owners, won.Load(), late.Load())
 	})
 }
 
-// A Run that waits again and again goes to and fro between two processes, and is decided
-// in a third.
-func TestARunGoesToAndFroBetweenProcesses(t *testing.T) {
+// Two processes take turns executing a Run, and a third approves its calls.
+func TestResume_AlternatesBetweenProcesses(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
 		const turns = 6
@@ -145,14 +144,14 @@ func TestARunGoesToAndFroBetweenProcesses(t *testing.T) {
 			answers = append(answers, harness.Ask(harness.Call(fmt.Sprint("call_", turn), "crm__drop", `{}`)))
 		}
 		answers = append(answers, harness.Say("done"))
-		process := func() *psych.Runtime { return on(t, open(), psych.UseModel(harness.Play(answers...)), nil) }
-		first, second, desk := process(), process(), process()
-		id, _ := rests(t, first, version)
+		process := func() *psych.Runtime { return newRuntime(t, open(), psych.UseModel(harness.Play(answers...)), nil) }
+		first, second, approver := process(), process(), process()
+		id, _ := startSuspended(t, first, version)
 		for turn := range turns {
-			if err := desk.Runs().Approve(t.Context(), id, fmt.Sprint("call_", turn), "ann"); err != nil {
+			if err := approver.Runs().Approve(t.Context(), id, fmt.Sprint("call_", turn), "ann"); err != nil {
 				t.Fatal(err)
 			}
-			result := resumed(t, []*psych.Runtime{second, first}[turn%2], id)
+			result := resumeAndWait(t, []*psych.Runtime{second, first}[turn%2], id)
 			if last := turn == turns-1; last != (result.State == journal.StateCompleted) || !last && result.State != psych.StateSuspended {
 				t.Fatalf("after decision %d the run is %q", turn, result.State)
 			}
@@ -163,9 +162,8 @@ func TestARunGoesToAndFroBetweenProcesses(t *testing.T) {
 	})
 }
 
-// The database goes away in the middle of many Runs and comes back: none is lost, and
-// none of their calls is made twice.
-func TestADatabaseThatIsRestartedCostsNoRun(t *testing.T) {
+// The database restarts during many Runs. No Run is lost and no call is repeated.
+func TestRun_SurvivesDatabaseRestart(t *testing.T) {
 	t.Parallel()
 	database := postgrestest.Start(t)
 	store := openPostgres(t, database.Database())
@@ -176,7 +174,7 @@ func TestADatabaseThatIsRestartedCostsNoRun(t *testing.T) {
 	for turn := range turns {
 		answers = append(answers, harness.Ask(harness.Call(fmt.Sprint("call_", turn), "crm__write", `{}`)))
 	}
-	runtime := on(t, store, psych.UseModel(harness.Play(append(answers, harness.Say("done"))...)), func(o *psych.Options) { o.Approvals, o.Lease = harness.NoApprovals, time.Minute })
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(append(answers, harness.Say("done"))...)), func(o *psych.Options) { o.Approvals, o.Lease = harness.NoApprovals, time.Minute })
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
 	var started []*psych.Run
 	for range runs {
@@ -187,7 +185,7 @@ func TestADatabaseThatIsRestartedCostsNoRun(t *testing.T) {
 		started = append(started, run)
 	}
 	for _, part := range []int32{1, 2} {
-		harness.Eventually(t, "the runs get on", func() bool { return server.Ran()[1] > part*runs*turns/3 })
+		harness.Eventually(t, "the runs make progress", func() bool { return server.Ran()[1] > part*runs*turns/3 })
 		database.Crash()
 		database.Resume()
 	}
@@ -207,19 +205,18 @@ func TestADatabaseThatIsRestartedCostsNoRun(t *testing.T) {
 	}
 }
 
-// cable is what a process reaches its database through. It can be cut, with whatever is
-// on its way, and mended.
-type cable struct {
+// dbProxy is a TCP proxy to a database that can simulate a network partition.
+type dbProxy struct {
 	listener net.Listener
 	server   string
 
-	mu   sync.Mutex
-	cut  bool
-	ends map[net.Conn]bool
+	mu          sync.Mutex
+	partitioned bool
+	conns       map[net.Conn]bool
 }
 
-// newCable returns a cable to the database at a URL, and the URL at its end.
-func newCable(t *testing.T, to string) (*cable, string) {
+// newDBProxy returns a proxy to the database at a URL, and the proxy's URL.
+func newDBProxy(t *testing.T, to string) (*dbProxy, string) {
 	t.Helper()
 	address, err := url.Parse(to)
 	if err != nil {
@@ -229,7 +226,7 @@ func newCable(t *testing.T, to string) (*cable, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cable{listener: listener, server: address.Host, ends: map[net.Conn]bool{}}
+	c := &dbProxy{listener: listener, server: address.Host, conns: map[net.Conn]bool{}}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		for {
@@ -237,44 +234,44 @@ func newCable(t *testing.T, to string) (*cable, string) {
 			if err != nil {
 				return
 			}
-			serving.Go(func() { c.carry(client) })
+			serving.Go(func() { c.forward(client) })
 		}
 	})
 	t.Cleanup(func() {
 		_ = listener.Close()
-		c.set(true)
+		c.setPartitioned(true)
 		serving.Wait()
 	})
 	address.Host = listener.Addr().String()
 	return c, address.String()
 }
 
-func (c *cable) set(cut bool) {
+func (c *dbProxy) setPartitioned(cut bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cut = cut; cut {
-		for end := range c.ends {
+	if c.partitioned = cut; cut {
+		for end := range c.conns {
 			_ = end.Close()
 		}
 	}
 }
 
-// hold keeps a connection's end until it is cut; false where it is.
-func (c *cable) hold(end net.Conn) bool {
+// track registers a connection to be closed by a partition. It returns false during one.
+func (c *dbProxy) track(end net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ends[end] = true
-	return !c.cut
+	c.conns[end] = true
+	return !c.partitioned
 }
 
-func (c *cable) carry(client net.Conn) {
+func (c *dbProxy) forward(client net.Conn) {
 	defer client.Close()
 	server, err := net.Dial("tcp", c.server)
 	if err != nil {
 		return
 	}
 	defer server.Close()
-	if !c.hold(client) || !c.hold(server) {
+	if !c.track(client) || !c.track(server) {
 		return
 	}
 	var back sync.WaitGroup
@@ -284,18 +281,17 @@ func (c *cable) carry(client net.Conn) {
 	back.Wait()
 }
 
-// A process that is cut off from the database in the middle of a call loses its Run to
-// another one after its lease. The call is not made twice, and when the process is back
-// it finds that the Run is not its own any more.
-func TestAProcessThatIsCutOffFromTheDatabaseLosesItsRun(t *testing.T) {
+// A process that is partitioned from the database during a call loses its Run when its lease expires. The call
+// is not repeated, and the process gets Busy when it reconnects.
+func TestLease_PartitionedProcessLosesRun(t *testing.T) {
 	t.Parallel()
 	database := postgrestest.Start(t)
 	address := database.Database()
-	going, finish := make(chan struct{}), make(chan struct{})
+	entered, finish := make(chan struct{}), make(chan struct{})
 	var ran atomic.Int32
 	write := harness.Tool("write", func(mcptest.Call) mcptest.Result {
 		if ran.Add(1) == 1 {
-			close(going)
+			close(entered)
 			<-finish
 		}
 		return mcptest.Text("written")
@@ -306,23 +302,23 @@ func TestAProcessThatIsCutOffFromTheDatabaseLosesItsRun(t *testing.T) {
 		store := openPostgres(t, at)
 		t.Cleanup(func() { _ = store.Close() })
 		model := psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__write", `{}`)), harness.Say("done")))
-		return on(t, store, model, func(o *psych.Options) { o.Approvals = harness.NoApprovals }), store
+		return newRuntime(t, store, model, func(o *psych.Options) { o.Approvals = harness.NoApprovals }), store
 	}
-	cable, far := newCable(t, address)
+	proxy, far := newDBProxy(t, address)
 	first, _ := process(far)
 	run, err := first.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-going
-	cable.set(true)
+	<-entered
+	proxy.setPartitioned(true)
 	second, store := process(address)
-	serves(t, second)
-	harness.Eventually(t, "another process ends the run", func() bool { return standing(t, second, run.ID()) == "completed" })
+	startServing(t, second)
+	harness.Eventually(t, "another process ends the run", func() bool { return statusOf(t, second, run.ID()) == "completed" })
 	close(finish)
-	cable.set(false)
+	proxy.setPartitioned(false)
 	if _, err := run.Wait(t.Context()); failure.KindOf(err) != failure.KindBusy {
-		t.Errorf("the first process is told %v", err)
+		t.Errorf("the first process got %v", err)
 	}
 	ended := 0
 	for _, record := range recordsOf(t, store, run.ID()) {

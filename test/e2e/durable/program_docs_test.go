@@ -11,22 +11,22 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// The program that the document shows does what it says.
-func TestTheProgramOfADocumentRuns(t *testing.T) {
+// The example in docs/programs.md produces the documented result.
+func TestProgram_DocumentedExampleRuns(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	shop := mcptest.NewServer(t, mcptest.Tools(
 		withSchema(harness.Tool("lookup", func(c mcptest.Call) mcptest.Result { return mcptest.Text(gjson.GetBytes(c.Arguments, "sku").String()) }),
 			`{"type":"object","properties":{"sku":{"type":"string"}}}`),
-		writing(withSchema(harness.Tool("order", nil), `{"type":"object","properties":{"sku":{"type":"string"}}}`)),
+		asWriteTool(withSchema(harness.Tool("order", nil), `{"type":"object","properties":{"sku":{"type":"string"}}}`)),
 	))
 	docs := mcptest.NewServer(t, mcptest.Tools(withSchema(harness.Tool("list-repos", nil), `{"type":"object","properties":{"owner":{"type":"string"}}}`)))
 	blocks := harness.Fenced(harness.ReadFile(t, "docs/programs.md"), "python")
 	if len(blocks) != 1 {
 		t.Fatalf("%d programs", len(blocks))
 	}
-	runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", blocks[0])), harness.Say("done"))), inBox(t))
-	got, _, _ := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil),
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", blocks[0])), harness.Say("done"))), withSandbox(t))
+	got, _, _ := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil),
 		spec.Server{Name: "shop", URL: shop.URL()}, spec.Server{Name: "docs", URL: docs.URL(), Preload: new(false)}))
 	if got.Get("value").Raw != `[["A","B","C"],"ok"]` || got.Get("stdout").String() != "approval_required_in_program\n" {
 		t.Errorf("%s", got.Raw)

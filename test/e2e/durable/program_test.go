@@ -24,8 +24,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// boxed is a sandbox that works here; without one the test ends, which fails in CI.
-func boxed(t testing.TB, limits sandbox.Limits) sandbox.Sandbox {
+// newSandbox returns a working sandbox. Without one it skips the test, or fails it in CI.
+func newSandbox(t testing.TB, limits sandbox.Limits) sandbox.Sandbox {
 	t.Helper()
 	testenv.Heavy(t, "needs bwrap")
 	box := bubblewrap.New(bubblewrap.Options{Limits: limits})
@@ -35,16 +35,16 @@ func boxed(t testing.TB, limits sandbox.Limits) sandbox.Sandbox {
 	return box
 }
 
-// inBox gives a runtime a sandbox.
-func inBox(t testing.TB) func(*psych.Options) {
-	box := boxed(t, sandbox.Limits{})
+// withSandbox returns an option that gives a runtime a sandbox.
+func withSandbox(t testing.TB) func(*psych.Options) {
+	box := newSandbox(t, sandbox.Limits{})
 	return func(o *psych.Options) { o.Sandbox = box }
 }
 
-func suspending(code *spec.CodeExecution) { code.Approvals = spec.ApprovalsSuspend }
+func suspendOnApproval(code *spec.CodeExecution) { code.Approvals = spec.ApprovalsSuspend }
 
-// code is a call of run_code.
-func code(id, text string) model.ToolCall {
+// runCodeCall returns a call of run_code.
+func runCodeCall(id, text string) model.ToolCall {
 	arguments, _ := json.Marshal(map[string]string{"code": text})
 	return harness.Call(id, "run_code", string(arguments))
 }
@@ -54,13 +54,13 @@ func withSchema(of mcptest.Tool, schema string) mcptest.Tool {
 	return of
 }
 
-func writing(of mcptest.Tool) mcptest.Tool {
+func asWriteTool(of mcptest.Tool) mcptest.Tool {
 	of.Annotations = `{"destructiveHint":false}`
 	return of
 }
 
-// nestedOf is the records of a program's calls, in order: the start, and the outcome.
-func nestedOf(records []journal.Record, parent string) (started []journal.ToolCallStarted, finished map[string]journal.ToolCallFinished) {
+// nestedCalls returns the start records of a program's calls in order, and their outcomes by ID.
+func nestedCalls(records []journal.Record, parent string) (started []journal.ToolCallStarted, finished map[string]journal.ToolCallFinished) {
 	finished = map[string]journal.ToolCallFinished{}
 	for _, record := range records {
 		switch entry := record.Entry.(type) {
@@ -77,8 +77,8 @@ func nestedOf(records []journal.Record, parent string) (started []journal.ToolCa
 	return started, finished
 }
 
-// ranCode runs one program to its end, and returns what the model reads of it.
-func ranCode(t *testing.T, store journal.Store, runtime *psych.Runtime, version spec.Version) (gjson.Result, journal.ToolCallFinished, []journal.Record) {
+// runProgram runs one program to completion and returns the result that the model receives.
+func runProgram(t *testing.T, store journal.Store, runtime *psych.Runtime, version spec.Version) (gjson.Result, journal.ToolCallFinished, []journal.Record) {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
@@ -92,9 +92,9 @@ func ranCode(t *testing.T, store journal.Store, runtime *psych.Runtime, version 
 	return gjson.Parse(finished.Result), finished, recordsOf(t, store, run.ID())
 }
 
-// Forty calls that one program makes stand beneath its one call, and cost one turn. The
-// server is asked over the Run's own connection, with the Run's own token.
-func TestFortyCallsOfAProgramStandBeneathOneRunCode(t *testing.T) {
+// Forty calls are recorded as children of one run_code call and take one turn. They use the Run's connection
+// and token.
+func TestProgram_NestsCallsUnderRunCode(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	server := mcptest.NewServer(t, mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) {
@@ -102,21 +102,21 @@ func TestFortyCallsOfAProgramStandBeneathOneRunCode(t *testing.T) {
 			return mcptest.Text("price of " + gjson.GetBytes(c.Arguments, "sku").String())
 		}), `{"type":"object","properties":{"sku":{"type":"string"}},"required":["sku"]}`)}, token == "ours"
 	}))
-	playing := harness.Play(harness.Ask(code("p", `
+	playing := harness.Play(harness.Ask(runCodeCall("p", `
 rows = await asyncio.gather(*[crm__lookup(sku=f"S{n}") for n in range(40)])
 print(len(rows), rows[0], rows[39])
 len(set(rows))`)), harness.Say("done"))
-	runtime := on(t, store, psych.UseModel(playing), func(o *psych.Options) {
-		inBox(t)(o)
+	runtime := newRuntime(t, store, psych.UseModel(playing), func(o *psych.Options) {
+		withSandbox(t)(o)
 		o.MCP.Secrets = harness.Secrets{"acme": {"token": "ours"}}
 	})
 	version := harness.Agent(t, harness.WithPrograms(nil), spec.Server{Name: "crm", URL: server.URL(), Credential: "token"})
-	read, finished, records := ranCode(t, store, runtime, version)
+	read, finished, records := runProgram(t, store, runtime, version)
 	if finished.Outcome != journal.OutcomeOK || read.Get("value").Int() != 40 || read.Get("stdout").String() != "40 price of S0 price of S39\n" ||
 		read.Get("calls").Int() != 40 || finished.ParentCallID != "" {
 		t.Errorf("%+v", finished)
 	}
-	started, ended := nestedOf(records, "p")
+	started, ended := nestedCalls(records, "p")
 	if len(started) != 40 || len(ended) != 40 || started[0].Server != "crm" || started[0].Tool != "lookup" || started[0].Name != "crm__lookup" {
 		t.Errorf("%d started, %d ended: %+v", len(started), len(ended), started[0])
 	}
@@ -136,9 +136,8 @@ len(set(rows))`)), harness.Say("done"))
 	}
 }
 
-// What a program may call is what the Run may call, decided by the same planes at the
-// same moment; what fails keeps its kind.
-func TestAProgramCallsWhatItsRunMayCallAndNothingElse(t *testing.T) {
+// A program's calls pass the same access checks as the Run's, and errors keep their kind.
+func TestProgram_HasSameToolAccessAsRun(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	crm := mcptest.NewServer(t, mcptest.Tools(
@@ -151,7 +150,7 @@ func TestAProgramCallsWhatItsRunMayCallAndNothingElse(t *testing.T) {
 		harness.Tool("secret", func(mcptest.Call) mcptest.Result { return mcptest.Text("secret") }),
 		withSchema(harness.Tool("strict", func(mcptest.Call) mcptest.Result { return mcptest.Text("strict") }),
 			`{"type":"object","properties":{"q":{"type":"integer"}},"required":["q"]}`),
-		writing(harness.Tool("write", func(mcptest.Call) mcptest.Result { return mcptest.Text("written") })),
+		asWriteTool(harness.Tool("write", func(mcptest.Call) mcptest.Result { return mcptest.Text("written") })),
 	))
 	crm.On(mcptest.CallOf("lost"), mcptest.Execute().Then(mcptest.Reset()))
 	docs := mcptest.NewServer(t, mcptest.Tools(harness.Tool("list-repos", func(mcptest.Call) mcptest.Result { return mcptest.Text("repos") })))
@@ -163,25 +162,25 @@ func TestAProgramCallsWhatItsRunMayCallAndNothingElse(t *testing.T) {
 	for name, test := range map[string]struct{ code, value string }{
 		"a text":                     {`await crm__find()`, `"found"`},
 		"a value":                    {`(await crm__typed())["n"]`, `7`},
-		"the host's own":             {`await lookup_order(n=7)`, `{"for":"acme","order":7}`},
+		"host tool":                  {`await lookup_order(n=7)`, `{"for":"acme","order":7}`},
 		"on demand":                  {`await call_tool("docs__list-repos")`, `"repos"`},
-		"a tool that says no":        {howItFails(`call_tool("%s")`, "says no"), `["McpToolError","no such order"]`},
-		"an answer that is lost":     {howItFails(`crm__lost()`), `["OutcomeUnknown",ANY]`},
-		"what the tenant forbids":    {howItFails(`call_tool("crm__secret")`), `["AccessDenied","crm__secret may not be called: the tenant does not permit it"]`},
-		"what is nobody's":           {howItFails(`call_tool("crm__fnd")`), `["UnknownTool","the tool \"crm__fnd\" does not exist; similar names: crm__find"]`},
-		"itself":                     {howItFails(`call_tool("run_code", code="1")`), `["UnknownTool","run_code cannot be called by a program"]`},
-		"the door for models":        {howItFails(`call_tool("call_tool", server="crm", tool="find")`), `["UnknownTool","call_tool cannot be called by a program"]`},
-		"arguments that do not fit":  {howItFails(`crm__strict(q="x")`), `["InvalidArguments",ANY]`},
-		"arguments of another form":  {howItFails(`call_tool("crm__find", [1])`), `"TypeError"`},
-		"what somebody agrees to":    {howItFails(`crm__write()`), `["approval_required_in_program","crm__write is write and the selector @write requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program"]`},
+		"tool error":                 {catchingProgram(`call_tool("%s")`, "says no"), `["McpToolError","no such order"]`},
+		"lost response":              {catchingProgram(`crm__lost()`), `["OutcomeUnknown",ANY]`},
+		"what the tenant forbids":    {catchingProgram(`call_tool("crm__secret")`), `["AccessDenied","crm__secret may not be called: the tenant does not permit it"]`},
+		"unknown tool":               {catchingProgram(`call_tool("crm__fnd")`), `["UnknownTool","the tool \"crm__fnd\" does not exist; similar names: crm__find"]`},
+		"itself":                     {catchingProgram(`call_tool("run_code", code="1")`), `["UnknownTool","run_code cannot be called by a program"]`},
+		"call_tool":                  {catchingProgram(`call_tool("call_tool", server="crm", tool="find")`), `["UnknownTool","call_tool cannot be called by a program"]`},
+		"arguments that do not fit":  {catchingProgram(`crm__strict(q="x")`), `["InvalidArguments",ANY]`},
+		"arguments of another form":  {catchingProgram(`call_tool("crm__find", [1])`), `"TypeError"`},
+		"needs approval":             {catchingProgram(`crm__write()`), `["approval_required_in_program","crm__write is write and the selector @write requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program"]`},
 		"a search":                   {`await list_tools(search="repos")`, `"docs__list-repos(q=...): Does list-repos.\n"`},
 		"a schema":                   {`"Input schema: " in await get_tool_info("docs__list-repos")`, `true`},
 		"a schema by server":         {`(await get_tool_info(server="docs", tool="list-repos"))[:17]`, `"docs__list-repos "`},
-		"a schema of what is hidden": {howItFails(`get_tool_info("crm__secret")`), `["AccessDenied",ANY]`},
+		"a schema of what is hidden": {catchingProgram(`get_tool_info("crm__secret")`), `["AccessDenied",ANY]`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", test.code)), harness.Say("done"))), func(o *psych.Options) {
-				inBox(t)(o)
+			runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", test.code)), harness.Say("done"))), func(o *psych.Options) {
+				withSandbox(t)(o)
 				o.Tools = []psych.HostTool{host}
 				o.Tenants = map[string]psych.Tenant{"acme": {Allow: map[string][]string{
 					"crm": {"find", "typed", "says no", "lost", "strict", "write"}, "docs": {"*"},
@@ -193,13 +192,13 @@ func TestAProgramCallsWhatItsRunMayCallAndNothingElse(t *testing.T) {
 				harness.WithPrograms(nil)(s)
 				s.Tools = []string{"lookup_order"}
 			}, harness.ServerSpec(crm), docsServer)
-			read, finished, records := ranCode(t, store, runtime, version)
+			read, finished, records := runProgram(t, store, runtime, version)
 			got := read.Get("value").Raw
 			before, after, open := strings.Cut(test.value, "ANY")
 			if finished.Outcome != journal.OutcomeOK || got != test.value && !(open && strings.HasPrefix(got, before) && strings.HasSuffix(got, after)) {
 				t.Errorf("got %s, want %s: %s", got, test.value, finished.Result)
 			}
-			started, ended := nestedOf(records, "p")
+			started, ended := nestedCalls(records, "p")
 			if name != "arguments of another form" && len(ended) != 1 {
 				t.Errorf("%+v", ended)
 			}
@@ -212,49 +211,47 @@ func TestAProgramCallsWhatItsRunMayCallAndNothingElse(t *testing.T) {
 	}
 }
 
-// howItFails is a program that returns how a call failed.
-func howItFails(call string, tool ...string) string {
+// catchingProgram returns a program that makes a call and returns its error.
+func catchingProgram(call string, tool ...string) string {
 	if len(tool) > 0 {
 		call = fmt.Sprintf(call, narrow.PublicName("crm", tool[0]))
 	}
 	return "try:\n    return await " + call + "\nexcept ToolError as error:\n    return [error.kind, error.message]\nexcept Exception as error:\n    return type(error).__name__"
 }
 
-// A server that cannot be reached costs a program's call, by its own kind.
-func TestAServerThatIsGoneIsUnreachableInAProgram(t *testing.T) {
+func TestProgram_ReportsUnreachableServer(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
-	runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", "import time\nawait lookup()\n"+howItFails("crm__read()"))), harness.Say("done"))), func(o *psych.Options) {
-		inBox(t)(o)
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", "import time\nawait lookup()\n"+catchingProgram("crm__read()"))), harness.Say("done"))), func(o *psych.Options) {
+		withSandbox(t)(o)
 		o.Tools = []psych.HostTool{psych.NewTool("lookup", "Stop it.", func(context.Context, messages.Scope, struct{}) (string, error) {
 			server.Stop()
 			return "", nil
 		}).ReadOnly()}
 	})
-	// The turn after the program may have to list the tools anew, which a Run outlives where
-	// the server is optional.
+	// The next turn may list the tools again, which fails the Run unless the server is optional.
 	crm := harness.ServerSpec(server.Server)
 	crm.Optional = true
 	version := harness.Agent(t, func(s *spec.Spec) { harness.WithPrograms(nil)(s); s.Tools = []string{"lookup"} }, crm)
-	read, _, _ := ranCode(t, store, runtime, version)
+	read, _, _ := runProgram(t, store, runtime, version)
 	if read.Get("value.0").String() != "McpServerUnreachable" {
 		t.Errorf("%s", read.Raw)
 	}
 }
 
-// A Spec narrows what its programs may call, and is told what of that is gone.
-func TestWhatASpecBindsAndIsGoneIsTold(t *testing.T) {
+// Bindings restrict a program's calls, and the result lists the bound tools that do not exist.
+func TestProgram_ReportsUnavailableBindings(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, harness.WithPrograms(func(code *spec.CodeExecution) {
 		code.Bindings = []string{"crm__read", "crm__gone", "crm__n*", "docs__list"}
 	}), harness.ServerSpec(server.Server))
-	runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", `
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
 try:
     await call_tool("crm__drop")
 except ToolError as error:
-    return [await crm__read(), error.kind, await list_tools()]`)), harness.Say("done"))), inBox(t))
-	read, _, _ := ranCode(t, store, runtime, version)
+    return [await crm__read(), error.kind, await list_tools()]`)), harness.Say("done"))), withSandbox(t))
+	read, _, _ := runProgram(t, store, runtime, version)
 	if got := read.Get("unavailable_bindings").Raw; got != `["crm__gone","docs__list"]` {
 		t.Errorf("%s", read.Raw)
 	}
@@ -263,32 +260,31 @@ except ToolError as error:
 	}
 }
 
-// A server that asks in the middle of a program's call gets no answer: nobody can give it
-// one while a program waits.
-func TestAServerThatAsksInAProgram(t *testing.T) {
+// A program cannot wait for user input, so the call fails.
+func TestProgram_FailsCallThatNeedsInput(t *testing.T) {
 	t.Parallel()
-	office := newOffice(t, `{"readOnlyHint":true}`)
+	office := newOrderServer(t, `{"readOnlyHint":true}`)
 	for _, elicits := range []bool{true, false} {
 		store := harness.NewStore(t)
-		runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", howItFails("crm__order()"))), harness.Say("done"))), func(o *psych.Options) {
-			inBox(t)(o)
+		runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", catchingProgram("crm__order()"))), harness.Say("done"))), func(o *psych.Options) {
+			withSandbox(t)(o)
 			o.MCP.Elicitation = elicits
 		})
-		read, _, records := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(office.Server)))
+		read, _, records := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(office.Server)))
 		if read.Get("value.0").String() != "input_required_in_program" || !strings.Contains(read.Get("value.1").String(), "call it yourself") {
 			t.Errorf("%s", read.Raw)
 		}
-		if _, ended := nestedOf(records, "p"); ended["p/1"].Outcome != journal.OutcomeError || ended["p/1"].Error.Kind != failure.KindInputRequiredInProgram {
+		if _, ended := nestedCalls(records, "p"); ended["p/1"].Outcome != journal.OutcomeError || ended["p/1"].Error.Kind != failure.KindInputRequiredInProgram {
 			t.Errorf("%+v", ended)
 		}
 	}
 }
 
-// What a program does wrong is data for the model, and the Run goes on.
-func TestWhatAProgramDoesWrongIsData(t *testing.T) {
+// A program's error is returned to the model, and the Run continues.
+func TestProgram_ReturnsErrorsToModel(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
-	for name, test := range map[string]struct{ code, member, says, message string }{
+	for name, test := range map[string]struct{ code, member, want, message string }{
 		"a page":       {"print('<a href=\"/?a&b\">')\nraise ValueError('<')", "stdout", `<a href="/?a&b">`, "the program raised ValueError: <"},
 		"an exception": {"print('a')\nraise ValueError('no')", "traceback", "ValueError: no", "the program raised ValueError: no"},
 		"a syntax":     {"if", "traceback", "SyntaxError", "the program raised SyntaxError: invalid syntax"},
@@ -306,19 +302,19 @@ func TestWhatAProgramDoesWrongIsData(t *testing.T) {
 		if name == "time" {
 			limits.Wall = 3 * time.Second
 		}
-		box := boxed(t, limits)
-		runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", test.code)), harness.Say("done"))), func(o *psych.Options) { o.Sandbox = box })
-		read, finished, _ := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server)))
+		box := newSandbox(t, limits)
+		runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", test.code)), harness.Say("done"))), func(o *psych.Options) { o.Sandbox = box })
+		read, finished, _ := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server)))
 		if finished.Outcome != journal.OutcomeError || finished.Error.Kind != failure.KindProgramError ||
-			!strings.Contains(read.Get(test.member).String(), test.says) || !strings.HasPrefix(finished.Error.Message, test.message) ||
+			!strings.Contains(read.Get(test.member).String(), test.want) || !strings.HasPrefix(finished.Error.Message, test.message) ||
 			strings.Contains(finished.Result, `\u00`) {
 			t.Errorf("%s: %+v %+v", name, finished, finished.Error)
 		}
 	}
 }
 
-// A program that failed may be written anew, so the model reads what it has done already.
-func TestTheResultOfAProgramThatFailedSaysWhatTookEffect(t *testing.T) {
+// The model may retry a failed program, so the result lists the calls that already took effect.
+func TestProgram_FailureListsSideEffects(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	server.On(mcptest.CallOf("drop"), mcptest.Execute().Then(mcptest.Reset()))
@@ -326,55 +322,55 @@ func TestTheResultOfAProgramThatFailedSaysWhatTookEffect(t *testing.T) {
 		"raise ValueError('no')": `["crm__write {\"n\":1}","crm__drop {} (outcome unknown)"]`,
 		"'all is well'":          "",
 	} {
-		runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", `
+		runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
 await crm__read()
 await crm__write(n=1)
 try:
     await crm__drop()
 except ToolError:
     pass
-`+ending)), harness.Say("done"))), func(o *psych.Options) { inBox(t)(o); o.Approvals = harness.NoApprovals })
-		if read, _, _ := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server))); read.Get("took_effect").Raw != want {
+`+ending)), harness.Say("done"))), func(o *psych.Options) { withSandbox(t)(o); o.Approvals = harness.NoApprovals })
+		if read, _, _ := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server))); read.Get("took_effect").Raw != want {
 			t.Errorf("%s: %s", ending, read.Raw)
 		}
 	}
 }
 
-// Where no program can be run, run_code says why, and the Run's other tools go on.
-func TestARunWithoutASandboxGoesOn(t *testing.T) {
+// Without a working sandbox, run_code reports why and the Run's other tools still work.
+func TestProgram_RunContinuesWithoutSandbox(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		box  sandbox.Sandbox
-		says string
+		want string
 	}{
 		"none":           {nil, "cannot run programs: no sandbox is configured"},
 		"one that fails": {bubblewrap.New(bubblewrap.Options{Bwrap: "/nowhere/bwrap"}), "cannot run programs: /nowhere/bwrap is not installed"},
 	} {
 		store, server := harness.NewStore(t), harness.NewLedger(t)
-		runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", "1"), harness.Call("r", "crm__read", `{}`)), harness.Say("done"))), func(o *psych.Options) {
+		runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", "1"), harness.Call("r", "crm__read", `{}`)), harness.Say("done"))), func(o *psych.Options) {
 			o.Sandbox = test.box
 		})
-		_, finished, records := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server)))
-		if finished.Outcome != journal.OutcomeRefused || !strings.HasPrefix(finished.Error.Message, test.says) || server.Ran()[0] != 1 {
+		_, finished, records := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server)))
+		if finished.Outcome != journal.OutcomeRefused || !strings.HasPrefix(finished.Error.Message, test.want) || server.Ran()[0] != 1 {
 			t.Errorf("%s: %+v, %v", name, finished.Error, server.Ran())
 		}
-		if started, _ := nestedOf(records, "p"); len(started) > 0 {
+		if started, _ := nestedCalls(records, "p"); len(started) > 0 {
 			t.Errorf("%s: %+v", name, started)
 		}
 	}
 }
 
-// A large result is read in parts, by the model and by its next program.
-func TestALargeResultOfAProgramIsReadInParts(t *testing.T) {
+// Both the model and its next program can read a large result in parts.
+func TestProgram_LargeResultIsReadInParts(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	playing := harness.Play(
-		harness.Ask(code("p", `"\n".join(f"line {n}" for n in range(20000))`)),
-		harness.Ask(code("q", `await read_tool_output(handle="p", grep="line 1999[89]")`), harness.Call("o", "read_tool_output", `{"handle":"p","offset":10,"limit":10}`)),
+		harness.Ask(runCodeCall("p", `"\n".join(f"line {n}" for n in range(20000))`)),
+		harness.Ask(runCodeCall("q", `await read_tool_output(handle="p", grep="line 1999[89]")`), harness.Call("o", "read_tool_output", `{"handle":"p","offset":10,"limit":10}`)),
 		harness.Say("done"))
-	runtime := on(t, store, psych.UseModel(playing), inBox(t))
-	_, _, records := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil)))
-	started, ended := nestedOf(records, "q")
+	runtime := newRuntime(t, store, psych.UseModel(playing), withSandbox(t))
+	_, _, records := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil)))
+	started, ended := nestedCalls(records, "q")
 	if len(started) != 1 || started[0].Name != "read_tool_output" || !strings.Contains(ended["q/1"].Result, "line 19999") {
 		t.Errorf("%+v %+v", started, ended)
 	}
@@ -386,8 +382,8 @@ func TestALargeResultOfAProgramIsReadInParts(t *testing.T) {
 	}
 }
 
-// What a program leaves behind is waited for a while: a call that was sent has an outcome.
-func TestCallsThatAProgramLeavesBehindHaveTheirOutcome(t *testing.T) {
+// Calls still in flight when a program exits get a grace period, and each gets an outcome.
+func TestProgram_UnawaitedCallsGetOutcome(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
 	server := mcptest.NewServer(t, mcptest.Tools(
@@ -397,12 +393,12 @@ func TestCallsThatAProgramLeavesBehindHaveTheirOutcome(t *testing.T) {
 			return mcptest.Text("never")
 		}},
 	))
-	runtime := on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", `
+	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
 asyncio.create_task(crm__slow())
 asyncio.create_task(crm__never())
-await asyncio.sleep(0.5)`)), harness.Say("done"))), inBox(t))
-	_, finished, records := ranCode(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server)))
-	_, ended := nestedOf(records, "p")
+await asyncio.sleep(0.5)`)), harness.Say("done"))), withSandbox(t))
+	_, finished, records := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server)))
+	_, ended := nestedCalls(records, "p")
 	if finished.Outcome != journal.OutcomeOK || ended["p/1"].Outcome != journal.OutcomeOK || ended["p/2"].Outcome != journal.OutcomeUnknown {
 		t.Errorf("%+v %+v", finished, ended)
 	}

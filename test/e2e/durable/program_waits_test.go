@@ -22,15 +22,15 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// A program that waits for an approval is run again: what it had called is answered from
-// the records, and happens once.
-func TestAProgramThatWaitsIsRunAgainAndNothingHappensTwice(t *testing.T) {
+// After an approval the program is replayed. Its earlier calls get their recorded results and are not executed
+// again.
+func TestProgram_ReplayRepeatsNoCall(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
 		server := harness.NewLedger(t)
-		version := harness.Agent(t, harness.WithPrograms(suspending), harness.ServerSpec(server.Server))
+		version := harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server.Server))
 		begin := func() *psych.Runtime {
-			return on(t, open(), psych.UseModel(harness.Play(harness.Ask(code("p", `
+			return newRuntime(t, open(), psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
 first = await asyncio.gather(crm__read(), crm__read(n=1), crm__read(n=1.5))
 try:
     await call_tool("nothing")
@@ -42,27 +42,27 @@ try:
     dropped = await crm__drop()
 except ToolError as error:
     dropped = [error.kind, error.message]
-[first, written, again, dropped]`), harness.Call("r", "crm__read", `{}`)), harness.Say("done"))), inBox(t))
+[first, written, again, dropped]`), harness.Call("r", "crm__read", `{}`)), harness.Say("done"))), withSandbox(t))
 		}
-		id, waits := rests(t, begin(), version)
+		id, waits := startSuspended(t, begin(), version)
 		if len(waits) != 1 || waits[0].CallID != "p/5" || waits[0].ParentCallID != "p" || waits[0].Name != "crm__write" || string(waits[0].Arguments) != `{"q":"1"}` {
-			t.Fatalf("it waits for %+v", waits)
+			t.Fatalf("Run waits for %+v", waits)
 		}
 		if server.Ran() != [3]int32{4, 0, 0} {
 			t.Errorf("the tools ran %v times", server.Ran())
 		}
-		desk := psych.NewRuns(open())
-		if err := desk.Approve(t.Context(), id, "", "ann"); err != nil {
+		approver := psych.NewRuns(open())
+		if err := approver.Approve(t.Context(), id, "", "ann"); err != nil {
 			t.Fatal(err)
 		}
-		result := resumed(t, begin(), id)
+		result := resumeAndWait(t, begin(), id)
 		if result.State != psych.StateSuspended || len(result.Waits) != 1 || result.Waits[0].CallID != "p/7" || server.Ran() != [3]int32{5, 1, 0} {
 			t.Fatalf("%+v; the tools ran %v times", result, server.Ran())
 		}
-		if err := desk.Deny(t.Context(), id, "p/7", "bob", "not today"); err != nil {
+		if err := approver.Deny(t.Context(), id, "p/7", "bob", "not today"); err != nil {
 			t.Fatal(err)
 		}
-		if result := resumed(t, begin(), id); result.State != journal.StateCompleted || server.Ran() != [3]int32{5, 1, 0} {
+		if result := resumeAndWait(t, begin(), id); result.State != journal.StateCompleted || server.Ran() != [3]int32{5, 1, 0} {
 			t.Fatalf("%+v; the tools ran %v times", result, server.Ran())
 		}
 		finished := outcomesOf(t, open(), id)["p"]
@@ -72,27 +72,27 @@ except ToolError as error:
 	})
 }
 
-// Several calls that are held at once are decided one by one, in any order.
-func TestCallsOfAProgramThatAreHeldAtOnce(t *testing.T) {
+// Concurrent calls that need approval can be decided one at a time, in any order.
+func TestProgram_ConcurrentApprovals(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
-	version := harness.Agent(t, harness.WithPrograms(suspending), harness.ServerSpec(server.Server))
+	version := harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server.Server))
 	begin := func() *psych.Runtime {
-		return on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", `
-await asyncio.gather(crm__write(n=1), crm__read(), crm__write(n=2), crm__write(n=3))`), harness.Call("w", "crm__write", `{"n":4}`)), harness.Say("done"))), inBox(t))
+		return newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
+await asyncio.gather(crm__write(n=1), crm__read(), crm__write(n=2), crm__write(n=3))`), harness.Call("w", "crm__write", `{"n":4}`)), harness.Say("done"))), withSandbox(t))
 	}
-	id, waits := rests(t, begin(), version)
+	id, waits := startSuspended(t, begin(), version)
 	made := 0
 	for round := 0; ; round++ {
 		if round > 6 {
-			t.Fatal("it goes on for ever")
+			t.Fatal("the Run never finished")
 		}
 		last := waits[len(waits)-1]
 		if err := psych.NewRuns(store).Approve(t.Context(), id, last.CallID, "ann"); err != nil {
 			t.Fatal(err)
 		}
 		made++
-		result := resumed(t, begin(), id)
+		result := resumeAndWait(t, begin(), id)
 		if ran := server.Ran(); ran[0] > 1 || ran[1] != int32(made) {
 			t.Errorf("after %d approvals the tools ran %v times", made, ran)
 		}
@@ -109,23 +109,26 @@ await asyncio.gather(crm__write(n=1), crm__read(), crm__write(n=2), crm__write(n
 	}
 }
 
-// A program that takes another way when it is run again ends with a clear error; what was
-// approved and is not asked for any more is not made.
-func TestAProgramThatTakesAnotherWayIsEnded(t *testing.T) {
+// A replay that diverges fails with a clear error, and the approved call that it no longer makes is not
+// executed.
+func TestProgram_DivergentReplayFails(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]struct{ code, says string }{
+	for name, test := range map[string]struct{ code, want string }{
 		"another tool": {"turn = open('/proc/sys/kernel/random/uuid').read()\nawait call_tool('crm__read', u=turn)\nawait crm__write()", "its call 1 changed from crm__read to crm__read, or has different arguments"},
 		"fewer calls":  {"await lookup()\nif await lookup2() == '1': await crm__write()\n'short'", ""},
 		"another kind": {"if await lookup() and ord(open('/dev/urandom','rb').read(1)) < 300: pass\nimport os\nawait call_tool('crm__' + ('read' if time() else 'read'), n=os.urandom(8).hex())\nawait crm__write()", "its call 2 changed"},
-		"an approved call is asked for with other long numbers": {"import os\nawait crm__write(ids=[10**18 + n % 60 for n in os.urandom(8)])", "its call 1 changed from crm__write"},
-		"an approved call is asked for with other arguments":    {"import os\nawait crm__write(n=os.urandom(8).hex())", "its call 1 changed from crm__write"},
+		"approved call replayed with other large numbers": {"import os\nawait crm__write(ids=[10**18 + n % 60 for n in os.urandom(8)])", "its call 1 changed from crm__write"},
+		"approved call replayed with other arguments":     {"import os\nawait crm__write(n=os.urandom(8).hex())", "its call 1 changed from crm__write"},
 	} {
 		store, server := harness.NewStore(t), harness.NewLedger(t)
 		var asked atomic.Int32
-		version := harness.Agent(t, func(s *spec.Spec) { harness.WithPrograms(suspending)(s); s.Tools = []string{"lookup", "lookup2"} }, harness.ServerSpec(server.Server))
+		version := harness.Agent(t, func(s *spec.Spec) {
+			harness.WithPrograms(suspendOnApproval)(s)
+			s.Tools = []string{"lookup", "lookup2"}
+		}, harness.ServerSpec(server.Server))
 		begin := func() *psych.Runtime {
-			return on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", "from time import time\n"+test.code)), harness.Say("done"))), func(o *psych.Options) {
-				inBox(t)(o)
+			return newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", "from time import time\n"+test.code)), harness.Say("done"))), func(o *psych.Options) {
+				withSandbox(t)(o)
 				for _, name := range []string{"lookup", "lookup2"} {
 					o.Tools = append(o.Tools, psych.NewTool(name, "Look.", func(context.Context, messages.Scope, struct{}) (string, error) {
 						return fmt.Sprint(min(1, asked.Add(1))), nil
@@ -133,20 +136,20 @@ func TestAProgramThatTakesAnotherWayIsEnded(t *testing.T) {
 				}
 			})
 		}
-		id, waits := rests(t, begin(), version)
+		id, waits := startSuspended(t, begin(), version)
 		if err := psych.NewRuns(store).Approve(t.Context(), id, waits[0].CallID, "ann"); err != nil {
 			t.Fatal(err)
 		}
-		result := resumed(t, begin(), id)
+		result := resumeAndWait(t, begin(), id)
 		finished := outcomesOf(t, store, id)["p"]
-		if test.says == "" {
+		if test.want == "" {
 			if result.State != journal.StateCompleted || finished.Outcome != journal.OutcomeOK || server.Ran()[1] != 1 {
 				t.Errorf("%s: %+v, %v", name, finished, server.Ran())
 			}
 			continue
 		}
 		if result.State != journal.StateCompleted || finished.Outcome != journal.OutcomeError || finished.Error.Kind != failure.KindProgramError ||
-			!strings.Contains(finished.Error.Message, test.says) || server.Ran()[1] != 0 {
+			!strings.Contains(finished.Error.Message, test.want) || server.Ran()[1] != 0 {
 			t.Errorf("%s: %+v %+v, %v", name, finished, finished.Error, server.Ran())
 		}
 		if ended := outcomesOf(t, store, id)[waits[0].CallID]; ended.Outcome != journal.OutcomeRefused {
@@ -155,44 +158,44 @@ func TestAProgramThatTakesAnotherWayIsEnded(t *testing.T) {
 	}
 }
 
-// A program may say anything over its descriptor. What leaves is what somebody has read
-// and approved, to the letter.
-func TestAnApprovedCallIsMadeAsItWasRead(t *testing.T) {
+// A program can write anything to its descriptor. The arguments sent must be byte for byte those that were
+// approved.
+func TestProgram_SendsExactlyTheApprovedArguments(t *testing.T) {
 	t.Parallel()
 	store, made := harness.NewStore(t), make(chan string, 2)
-	server := mcptest.NewServer(t, mcptest.Tools(writing(harness.Tool("pay", func(c mcptest.Call) mcptest.Result {
+	server := mcptest.NewServer(t, mcptest.Tools(asWriteTool(harness.Tool("pay", func(c mcptest.Call) mcptest.Result {
 		made <- string(c.Arguments)
 		return mcptest.Text("paid")
 	}))))
 	begin := func() *psych.Runtime {
-		return on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", `
+		return newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
 import os
 os.write(3, b'{"call":1,"name":"crm__pay","arguments":{"to":"%s","to":"ann"}}\n' % os.urandom(8).hex().encode())
-await asyncio.sleep(2)`)), harness.Say("done"))), inBox(t))
+await asyncio.sleep(2)`)), harness.Say("done"))), withSandbox(t))
 	}
-	id, waits := rests(t, begin(), harness.Agent(t, harness.WithPrograms(suspending), harness.ServerSpec(server)))
+	id, waits := startSuspended(t, begin(), harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server)))
 	if err := psych.NewRuns(store).Approve(t.Context(), id, "", "bob"); err != nil {
 		t.Fatal(err)
 	}
-	resumed(t, begin(), id)
+	resumeAndWait(t, begin(), id)
 	if got := <-made; got != string(waits[0].Arguments) || len(made) > 0 {
-		t.Errorf("approved was %s, and made is %s", waits[0].Arguments, got)
+		t.Errorf("approved %s, but sent %s", waits[0].Arguments, got)
 	}
 }
 
-// A program is told in the same order what it was told before, and goes on from each answer
-// as it did then, however fast they come now.
-func TestAProgramThatIsRunAgainGoesTheSameWay(t *testing.T) {
+// A replay receives results in the original order and takes the same path, although they now arrive
+// immediately.
+func TestProgram_ReplayPreservesResultOrder(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
-		"two things at once": `
+		"concurrent tasks": `
 async def report():
     rows = await asyncio.gather(crm__read(n=1), crm__read(n=2))
     return await crm__write(rows=rows)
 async def check():
     return [await crm__slow(), await crm__read(n=3)]
 await asyncio.gather(report(), check())`,
-		"a time that is up": `
+		"timeout": `
 try:
     rows = await asyncio.wait_for(crm__slow(), 0.1)
 except TimeoutError:
@@ -203,17 +206,17 @@ except TimeoutError:
 			store := harness.NewStore(t)
 			server := mcptest.NewServer(t, mcptest.Tools(
 				harness.Tool("read", func(mcptest.Call) mcptest.Result { return mcptest.Text("read") }),
-				writing(harness.Tool("write", func(mcptest.Call) mcptest.Result { return mcptest.Text("written") })),
+				asWriteTool(harness.Tool("write", func(mcptest.Call) mcptest.Result { return mcptest.Text("written") })),
 				harness.Tool("slow", func(mcptest.Call) mcptest.Result { time.Sleep(time.Second); return mcptest.Text("slow") }),
 			))
 			begin := func() *psych.Runtime {
-				return on(t, store, psych.UseModel(harness.Play(harness.Ask(code("p", text)), harness.Say("done"))), inBox(t))
+				return newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", text)), harness.Say("done"))), withSandbox(t))
 			}
-			id, _ := rests(t, begin(), harness.Agent(t, harness.WithPrograms(suspending), harness.ServerSpec(server)))
+			id, _ := startSuspended(t, begin(), harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server)))
 			if err := psych.NewRuns(store).Approve(t.Context(), id, "", "ann"); err != nil {
 				t.Fatal(err)
 			}
-			resumed(t, begin(), id)
+			resumeAndWait(t, begin(), id)
 			if finished := outcomesOf(t, store, id)["p"]; finished.Outcome != journal.OutcomeOK || !strings.Contains(finished.Result, "written") {
 				t.Errorf("%+v", finished)
 			}
@@ -221,19 +224,19 @@ except TimeoutError:
 	}
 }
 
-// Where records are only in memory nobody can decide later, so nothing is suspended.
-func TestAProgramInMemoryIsNeverSuspended(t *testing.T) {
+// An in-memory Run cannot be approved later, so it never suspends.
+func TestProgram_NeverSuspendsInMemory(t *testing.T) {
 	t.Parallel()
 	server := harness.NewLedger(t)
-	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(harness.Ask(code("p", howItFails("crm__write()"))), harness.Say("done"))), MCP: &psych.MCP{}, Sandbox: boxed(t, sandbox.Limits{})})
-	told := harness.RunAgent(t, runtime, harness.Agent(t, harness.WithPrograms(suspending), harness.ServerSpec(server.Server)))
+	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", catchingProgram("crm__write()"))), harness.Say("done"))), MCP: &psych.MCP{}, Sandbox: newSandbox(t, sandbox.Limits{})})
+	transcript := harness.RunAgent(t, runtime, harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server.Server)))
 	var kinds []string
-	for _, one := range told.Finished {
+	for _, one := range transcript.Finished {
 		if one.ParentCallID != "" {
 			kinds = append(kinds, string(one.Error.Kind))
 		}
 	}
 	if !slices.Equal(kinds, []string{"approval_required_in_program"}) || server.Ran() != [3]int32{} {
-		t.Errorf("%v, %v", kinds, slices.Collect(maps.Keys(told.Finished)))
+		t.Errorf("%v, %v", kinds, slices.Collect(maps.Keys(transcript.Finished)))
 	}
 }

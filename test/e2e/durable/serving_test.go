@@ -17,10 +17,10 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// slowFor answers at once, but not those who say that they flood.
-type slowFor struct{ released chan struct{} }
+// floodModel responds immediately, except that the input "flood" blocks until released is closed.
+type floodModel struct{ released chan struct{} }
 
-func (s slowFor) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (s floodModel) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	if request.Messages[0].Text == "flood" {
 		select {
 		case <-s.released:
@@ -30,14 +30,14 @@ func (s slowFor) Generate(ctx context.Context, request model.Request, _ func(str
 	return harness.Say("done"), nil
 }
 
-// One tenant that admits more Runs than a process drives has its places and no more, and
-// the others' Runs do not wait behind them.
-func TestAFloodOfOneTenantDelaysNoOther(t *testing.T) {
+// A tenant with more Runs than the process can execute uses only its own slots, and does not delay other
+// tenants.
+func TestServe_FloodingTenantDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
-		flooding := slowFor{make(chan struct{})}
+		flooding := floodModel{make(chan struct{})}
 		store := open()
-		runtime := on(t, store, psych.UseModel(flooding), func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 5, 3 })
+		runtime := newRuntime(t, store, psych.UseModel(flooding), func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 5, 3 })
 		version := harness.Agent(t, nil)
 		var flood []string
 		for range 30 {
@@ -47,13 +47,13 @@ func TestAFloodOfOneTenantDelaysNoOther(t *testing.T) {
 			}
 			flood = append(flood, id)
 		}
-		serves(t, runtime)
+		startServing(t, runtime)
 		for range 10 {
 			id, err := runtime.Admit(t.Context(), harness.Acme, version, "go")
 			if err != nil {
 				t.Fatal(err)
 			}
-			harness.WaitFor(t, func() bool { return standing(t, runtime, id) == journal.Status(journal.StateCompleted) })
+			harness.WaitFor(t, func() bool { return statusOf(t, runtime, id) == journal.Status(journal.StateCompleted) })
 		}
 		driven := 0
 		for _, id := range flood {
@@ -62,18 +62,17 @@ func TestAFloodOfOneTenantDelaysNoOther(t *testing.T) {
 			}
 		}
 		if driven != 3 {
-			t.Errorf("%d Runs of the flood are driven", driven)
+			t.Errorf("%d Runs of the flooding tenant are executing", driven)
 		}
 		close(flooding.released)
 		for _, id := range flood {
-			harness.WaitFor(t, func() bool { return standing(t, runtime, id) == journal.Status(journal.StateCompleted) })
+			harness.WaitFor(t, func() bool { return statusOf(t, runtime, id) == journal.Status(journal.StateCompleted) })
 		}
 	})
 }
 
-// What the deployment says anew counts from the next call on; what cannot be used changes
-// nothing.
-func TestADeploymentIsReadAgainWhileARunGoesOn(t *testing.T) {
+// Reloaded settings apply from the next call. An invalid reload changes nothing.
+func TestReload_AppliesToRunInProgress(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	var runtime *psych.Runtime
@@ -85,7 +84,7 @@ func TestADeploymentIsReadAgainWhileARunGoesOn(t *testing.T) {
 			err = runtime.Reload(nil, approval.Rules{Always: []string{"crm__write"}, Selectors: []string{}}, harness.Loopback)
 		case 2:
 			if failed := runtime.Reload(nil, approval.Rules{Selectors: []string{"@all"}}, egress.Policy{}); failure.KindOf(failed) != failure.KindSpecInvalid {
-				t.Errorf("a wrong selector is taken: %v", failed)
+				t.Errorf("Reload with an invalid selector: %v", failed)
 			}
 			err = runtime.Reload(nil, approval.Rules{Selectors: []string{}}, egress.Policy{AllowCIDRs: harness.Loopback.AllowCIDRs})
 		}
@@ -93,13 +92,13 @@ func TestADeploymentIsReadAgainWhileARunGoesOn(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	runtime = on(t, store, psych.UseModel(playing), func(o *psych.Options) { o.Approvals = approval.Rules{Selectors: []string{}} })
+	runtime = newRuntime(t, store, psych.UseModel(playing), func(o *psych.Options) { o.Approvals = approval.Rules{Selectors: []string{}} })
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(server.Server)), "go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if waits := waitsOf(t, run); len(waits) != 1 || waits[0].CallID != "b" || !strings.Contains(waits[0].Because, "crm__write") {
-		t.Fatalf("it waits for %+v", waits)
+		t.Fatalf("Run waits for %+v", waits)
 	}
 	if err := runtime.Runs().Deny(t.Context(), run.ID(), "b", "ann", ""); err != nil {
 		t.Fatal(err)
@@ -113,8 +112,8 @@ func TestADeploymentIsReadAgainWhileARunGoesOn(t *testing.T) {
 	}
 }
 
-// A Run that follows another knows what was said, and reads what the other has read.
-func TestARunFollowsAnother(t *testing.T) {
+// A follow-up Run inherits the conversation and can read the earlier Run's tool results.
+func TestFollowing_InheritsHistory(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
 		server := harness.NewLedger(t)
@@ -122,7 +121,7 @@ func TestARunFollowsAnother(t *testing.T) {
 		playing := harness.Play(
 			harness.Ask(harness.Call("a", "crm__read", `{}`), harness.Call("p", "lookup", `{}`)), harness.Say("first"),
 			harness.Ask(harness.Call("a", "read_tool_output", `{"handle":"p","grep":"the end"}`)), harness.Say("second"))
-		runtime := on(t, open(), psych.UseModel(playing), func(o *psych.Options) {
+		runtime := newRuntime(t, open(), psych.UseModel(playing), func(o *psych.Options) {
 			o.Tools = []psych.HostTool{psych.NewTool("lookup", "Look.", func(context.Context, messages.Scope, struct{}) (string, error) { return large, nil }).ReadOnly()}
 		})
 		version := harness.Agent(t, func(s *spec.Spec) { s.Tools = []string{"lookup"} }, harness.ServerSpec(server.Server))
@@ -131,7 +130,7 @@ func TestARunFollowsAnother(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := runtime.Start(t.Context(), harness.Acme, version, "x", psych.Following(first.ID())); failure.KindOf(err) != failure.KindInvalidArguments {
-			t.Errorf("one that has not ended is followed: %v", err)
+			t.Errorf("following an unfinished Run: %v", err)
 		}
 		if _, err := first.Wait(t.Context()); err != nil {
 			t.Fatal(err)

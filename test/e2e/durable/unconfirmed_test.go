@@ -12,14 +12,14 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// unconfirmed is a store that keeps one append and says that it did not.
-type unconfirmed struct {
+// unconfirmedStore commits one append but reports it as failed.
+type unconfirmedStore struct {
 	journal.Store
 	loses atomic.Bool
 }
 
 // Append implements [journal.Store].
-func (u *unconfirmed) Append(ctx context.Context, id string, after int64, records []journal.Record) error {
+func (u *unconfirmedStore) Append(ctx context.Context, id string, after int64, records []journal.Record) error {
 	err := u.Store.Append(ctx, id, after, records)
 	if err == nil && u.loses.CompareAndSwap(true, false) {
 		return errors.New("the connection broke after the commit")
@@ -27,26 +27,26 @@ func (u *unconfirmed) Append(ctx context.Context, id string, after int64, record
 	return err
 }
 
-// Whoever is told that a Run was not begun may begin it again, so the one that the store
-// has all the same does nothing and ends, also where its process does.
-func TestARunWhoseBeginningWasNotConfirmedIsCalledOff(t *testing.T) {
+// A caller whose Start failed may retry, so a Run that was stored anyway must abort without doing anything,
+// even if its process exits.
+func TestStart_CancelsUnconfirmedRun(t *testing.T) {
 	t.Parallel()
 	for _, closes := range []bool{false, true} {
 		tools := harness.NewLedger(t)
 		version := harness.Agent(t, nil, harness.ServerSpec(tools.Server))
-		store := &unconfirmed{Store: harness.NewStore(t)}
-		patient := func(o *psych.Options) { o.Lease = 10 * time.Second } // a busy machine loses none
-		runtime, other := on(t, store, harness.ByInput(), patient), on(t, store, harness.ByInput(), patient)
-		serves(t, other)
-		// What was never written holds nothing up.
+		store := &unconfirmedStore{Store: harness.NewStore(t)}
+		longLease := func(o *psych.Options) { o.Lease = 10 * time.Second } // a busy machine loses none
+		runtime, other := newRuntime(t, store, harness.ByInput(), longLease), newRuntime(t, store, harness.ByInput(), longLease)
+		startServing(t, other)
+		// Starts that wrote nothing must not delay the cleanup.
 		for range 100 {
 			if _, err := runtime.Start(t.Context(), harness.Acme, version, "go on", psych.Following("run_nobodys")); err == nil {
-				t.Fatal("a run follows none")
+				t.Fatal("Start accepted an unknown predecessor")
 			}
 		}
 		store.loses.Store(true)
 		if run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__read"); err == nil {
-			t.Fatalf("the run %s was begun", run.ID())
+			t.Fatalf("the run %s was started", run.ID())
 		}
 		if closes {
 			if err := runtime.Close(t.Context()); err != nil {
@@ -67,21 +67,21 @@ func TestARunWhoseBeginningWasNotConfirmedIsCalledOff(t *testing.T) {
 	}
 }
 
-// With a key the caller's next attempt has the Run that there is, which goes on until then.
-func TestARunWithAKeyWhoseBeginningWasNotConfirmedGoesOn(t *testing.T) {
+// With an idempotency key, the stored Run continues and the caller's retry returns it.
+func TestStart_KeepsUnconfirmedRunWithKey(t *testing.T) {
 	t.Parallel()
 	for _, soon := range []bool{true, false} {
 		tools := harness.NewLedger(t)
 		version := harness.Agent(t, nil, harness.ServerSpec(tools.Server))
-		store := &unconfirmed{Store: harness.NewStore(t)}
-		runtime := on(t, store, harness.ByInput(), nil)
-		serves(t, runtime)
+		store := &unconfirmedStore{Store: harness.NewStore(t)}
+		runtime := newRuntime(t, store, harness.ByInput(), nil)
+		startServing(t, runtime)
 		store.loses.Store(true)
 		if _, err := runtime.Start(t.Context(), harness.Acme, version, "crm__read", psych.Key("order 7")); err == nil {
-			t.Fatal("the run was begun")
+			t.Fatal("the run was started")
 		}
 		if !soon {
-			harness.Eventually(t, "the run goes on", func() bool { return tools.Ran() == [3]int32{1, 0, 0} })
+			harness.Eventually(t, "the run continues", func() bool { return tools.Ran() == [3]int32{1, 0, 0} })
 		}
 		run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__read", psych.Key("order 7"))
 		if err != nil {

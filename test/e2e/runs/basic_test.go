@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-func TestARunAsksItsModelCallsItsToolsAndAnswers(t *testing.T) {
+func TestRun_CallsToolAndCompletes(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", func(c mcptest.Call) mcptest.Result {
 		return mcptest.Text("found " + string(c.Arguments))

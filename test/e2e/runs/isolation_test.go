@@ -19,9 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// TestNoTokenIsSentOnAnotherTenantsCall runs many tenants at once on one URL.
-// Each request carries its tenant's name in its arguments, and the server's own
-// log tells whose token came with it.
+// Many tenants call one URL concurrently. Each result identifies the token that the server received.
 func TestNoTokenIsSentOnAnotherTenantsCall(t *testing.T) {
 	t.Parallel()
 	const tenants, principals, runs = 12, 2, 3
@@ -80,29 +78,29 @@ func TestNoTokenIsSentOnAnotherTenantsCall(t *testing.T) {
 	}
 }
 
-// rotating is one credential whose value changes.
-type rotating struct {
+// rotatingSecret resolves every name to one changeable value.
+type rotatingSecret struct {
 	mu    sync.Mutex
 	value string
 }
 
-func (r *rotating) set(value string) {
+func (r *rotatingSecret) set(value string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.value = value
 }
 
-func (r *rotating) Resolve(context.Context, messages.Scope, string) (secret.Credential, error) {
+func (r *rotatingSecret) Resolve(context.Context, messages.Scope, string) (secret.Credential, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return harness.Identities.Of(r.value), nil
 }
 
-func TestARotatedSecretIsANewConnection(t *testing.T) {
+func TestPool_RotatedSecretOpensNewConnection(t *testing.T) {
 	t.Parallel()
 	whoami := harness.WhoAmI()
 	server := mcptest.NewServer(t, mcptest.Authenticate(func(string) ([]mcptest.Tool, bool) { return []mcptest.Tool{whoami}, true }))
-	credential := &rotating{value: "first"}
+	credential := &rotatingSecret{value: "first"}
 	port := harness.Play(harness.Ask(harness.Call("a", "crm__whoami", `{}`)), harness.Ask(harness.Call("b", "crm__whoami", `{}`)), harness.Say("done"))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: credential}, Model: psych.UseModel(port)})
 	port.Before = func(turn int) {
@@ -120,13 +118,12 @@ func TestARotatedSecretIsANewConnection(t *testing.T) {
 	}
 }
 
-// A Run's own session is in another connection after a rotation. None of them may
-// outlive the Run, and none of the connections either.
-func TestARunGivesUpItsOwnSessionsOfEveryKeyThatItHad(t *testing.T) {
+// After a rotation, a Run's own session is on a new connection. No session or connection may outlive the Run.
+func TestRun_ReleasesSessionsOfRotatedKeys(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)),
 		mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) { return nil, token != "" }))
-	credential := &rotating{value: "0"}
+	credential := &rotatingSecret{value: "0"}
 	port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Ask(harness.Call("b", "crm__find", `{}`)), harness.Ask(harness.Call("c", "crm__find", `{}`)), harness.Say("done"))
 	port.Before = func(turn int) { credential.set(fmt.Sprint(turn)) }
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: credential, IdleClose: time.Second}, Model: psych.UseModel(port)})
@@ -143,7 +140,7 @@ func TestARunGivesUpItsOwnSessionsOfEveryKeyThatItHad(t *testing.T) {
 	}
 }
 
-func TestWhatAnOperatorSeesOfAConnection(t *testing.T) {
+func TestConnections_ReportsStatus(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil), harness.Tool("list", nil)), mcptest.Cache(90*time.Second, "private"))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
@@ -171,14 +168,14 @@ func TestWhatAnOperatorSeesOfAConnection(t *testing.T) {
 	}
 }
 
-func TestAProbeSaysWhyNot(t *testing.T) {
+func TestProbe_ExplainsFailure(t *testing.T) {
 	t.Parallel()
 	locked := mcptest.NewServer(t, mcptest.Authenticate(func(string) ([]mcptest.Tool, bool) { return nil, false }))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: harness.Secrets{"acme": {"key": "hush-hush"}}}})
 	for name, test := range map[string]struct {
 		target psych.ProbeTarget
 		kind   failure.Kind
-		says   string
+		want   string
 	}{
 		"401 without a credential":   {psych.ProbeTarget{URL: locked.URL()}, failure.KindMcpServerUnreachable, "OAuth"},
 		"401 with one":               {psych.ProbeTarget{URL: locked.URL(), Credential: "key"}, failure.KindMcpServerUnreachable, "credential"},
@@ -190,13 +187,13 @@ func TestAProbeSaysWhyNot(t *testing.T) {
 		"a bad URL":                  {psych.ProbeTarget{URL: "ftp://x"}, failure.KindSpecInvalid, "http"},
 	} {
 		_, err := runtime.Probe(t.Context(), harness.Acme, test.target)
-		if failure.KindOf(err) != test.kind || !strings.Contains(fmt.Sprint(err), test.says) || strings.Contains(fmt.Sprint(err), "hush") {
+		if failure.KindOf(err) != test.kind || !strings.Contains(fmt.Sprint(err), test.want) || strings.Contains(fmt.Sprint(err), "hush") {
 			t.Errorf("%s: got %s: %v", name, failure.KindOf(err), err)
 		}
 	}
 }
 
-func TestToolsExplainsWhichPlaneTookEachToolAway(t *testing.T) {
+func TestTools_ReportsWhichPlaneExcludedEachTool(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil), harness.Tool("list", nil), harness.Tool("drop", nil)))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Tenants: map[string]psych.Tenant{
@@ -225,7 +222,7 @@ func TestToolsExplainsWhichPlaneTookEachToolAway(t *testing.T) {
 	}
 }
 
-func TestOneNameForTwoToolsFailsTheRunAndNamesBoth(t *testing.T) {
+func TestRun_FailsOnToolNameConflict(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil), mcptest.Tool{Name: "find", Description: "A different definition."}))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(harness.Play(harness.Say("done")))})
@@ -236,7 +233,7 @@ func TestOneNameForTwoToolsFailsTheRunAndNamesBoth(t *testing.T) {
 	}
 }
 
-func TestABadServerCostsOnlyItsOwnCall(t *testing.T) {
+func TestRun_BadServerFailsOnlyItsOwnCall(t *testing.T) {
 	t.Parallel()
 	good := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") })))
 	bad := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil), harness.Tool("write", nil)))
@@ -249,11 +246,11 @@ func TestABadServerCostsOnlyItsOwnCall(t *testing.T) {
 		t.Errorf("the calls ended %+v", got.Finished)
 	}
 	if sent := len(bad.Requests(mcptest.CallOf("find"))); sent != 1 {
-		t.Errorf("the call whose answer was lost was sent %d times", sent)
+		t.Errorf("the call whose response was lost was sent %d times", sent)
 	}
 }
 
-func TestACallThatWasCutOffIsIssuedOnceMoreWhereThatIsTrusted(t *testing.T) {
+func TestTrustAnnotations_RetriesInterruptedRead(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") }),
 		mcptest.Tool{Name: "write", Annotations: `{"destructiveHint":false}`}))
@@ -270,7 +267,7 @@ func TestACallThatWasCutOffIsIssuedOnceMoreWhereThatIsTrusted(t *testing.T) {
 	}
 }
 
-func TestARunsOwnSessionIsItsOwn(t *testing.T) {
+func TestSessionRun_IsNotShared(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-06-18"), mcptest.Tools(harness.Tool("session", func(c mcptest.Call) mcptest.Result {
 		return mcptest.Text(c.Header.Get("Mcp-Session-Id"))
@@ -293,7 +290,7 @@ func TestARunsOwnSessionIsItsOwn(t *testing.T) {
 	server.WaitFor("DELETE", 2)
 }
 
-func TestAnOldServerIsProbedOnce(t *testing.T) {
+func TestProbe_CachesLegacyRevision(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
@@ -307,11 +304,11 @@ func TestAnOldServerIsProbedOnce(t *testing.T) {
 		}
 	}
 	if probes := len(server.Requests("server/discover")); probes != 1 || len(server.Requests("initialize")) != 3 {
-		t.Errorf("the server was asked %d times whether it is a new one", probes)
+		t.Errorf("server/discover was sent %d times", probes)
 	}
 }
 
-func TestAnAskerThatGivesUpLeavesNothingBehind(t *testing.T) {
+func TestProbe_CancellationLeaksNothing(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	server.On("tools/list", mcptest.Hang())
@@ -323,7 +320,7 @@ func TestAnAskerThatGivesUpLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-func TestAServerThatConnectsAndNeverListsIsUnreachableInTime(t *testing.T) {
+func TestProbe_TimesOutOnHangingToolList(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	server.On("tools/list", mcptest.Hang())
@@ -334,7 +331,7 @@ func TestAServerThatConnectsAndNeverListsIsUnreachableInTime(t *testing.T) {
 	}
 }
 
-func TestACallThatTakesTooLongIsUnknownAndTheRunGoesOn(t *testing.T) {
+func TestRun_ContinuesAfterCallTimeout(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	server.On(mcptest.CallOf("find"), mcptest.Hang())
@@ -348,7 +345,7 @@ func TestACallThatTakesTooLongIsUnknownAndTheRunGoesOn(t *testing.T) {
 	}
 }
 
-func TestANewServerThatIsSlowToBeginIsWaitedFor(t *testing.T) {
+func TestProbe_WaitsForSlowDiscovery(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Modern(), mcptest.Tools(harness.Tool("find", nil)))
 	server.On(mcptest.Any, mcptest.Delay(900*time.Millisecond).Once())
@@ -363,13 +360,13 @@ func TestANewServerThatIsSlowToBeginIsWaitedFor(t *testing.T) {
 	}
 }
 
-func TestASecureServerIsReachedUnderTheAuthoritiesThatAreBelieved(t *testing.T) {
+func TestProbe_UsesConfiguredRootCAs(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.TLS(), mcptest.Tools(harness.Tool("find", nil)))
 	strict := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
 	if _, err := strict.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); failure.KindOf(err) != failure.KindMcpServerUnreachable ||
 		!strings.Contains(err.Error(), "its certificate is signed by an unknown authority") {
-		t.Errorf("under the system's authorities: %v", err)
+		t.Errorf("with the system's root CAs: %v", err)
 	}
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, RootCAs: mcptest.RootCAs()})
 	report, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()})
@@ -383,9 +380,8 @@ func TestASecureServerIsReachedUnderTheAuthoritiesThatAreBelieved(t *testing.T) 
 	}
 }
 
-// A runtime that is closed has told each server that its sessions are over, so that
-// a program which ends next leaves none behind.
-func TestAClosedRuntimeHasEndedItsSessions(t *testing.T) {
+// Close deletes every session before it returns, so that the program can exit without leaking any.
+func TestClose_DeletesSessions(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
 	server.On(mcptest.Delete, mcptest.Delay(200*time.Millisecond))
@@ -408,7 +404,7 @@ func TestAClosedRuntimeHasEndedItsSessions(t *testing.T) {
 	}
 }
 
-func TestClosingWaitsForAServerNoLongerThanItIsAskedTo(t *testing.T) {
+func TestClose_RespectsContextDeadline(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
 	server.On(mcptest.Delete, mcptest.Hang())

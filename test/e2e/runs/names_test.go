@@ -15,8 +15,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// oddNames are names that servers give their tools: legal for them and not for a
-// model's endpoint, alike in one respect or another, or those of something else.
+// oddNames are tool names that are legal in MCP but not in model APIs, resemble each other, or collide with
+// reserved names.
 var oddNames = []string{
 	"calendar.create", "calendar_create", "calendar-create", "calendar create", "calendar/create", "search-a", "search_a", "Search_a", "SEARCH_A",
 	"a/b", "Get File", "größe", "gro\u0308ße", "🔎", "工具", "", " ", ".", "_", "__", "__proto__", "constructor", "toString",
@@ -25,20 +25,19 @@ var oddNames = []string{
 	"list_tools", "get_tool_info", "call_tool", "crm__find", "two\nlines", "tab\tbed", "null\x00byte", `quo"ted`, "=?base64?eA==?=", "a\\b",
 }
 
-// Whatever a server calls its tools, the endpoint takes every name, each call
-// reaches its own tool under the name that the server gave it, and no server
-// renames another's.
-func TestEveryNameReachesItsOwnTool(t *testing.T) {
+// The model endpoint accepts every public name, each call reaches its tool under the original name, and adding
+// a server renames no other server's tools.
+func TestNames_EachReachesItsOwnTool(t *testing.T) {
 	t.Parallel()
-	for name, era := range harness.Eras {
+	for name, revision := range harness.Eras {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var tools []mcptest.Tool
 			for _, one := range oddNames {
 				tools = append(tools, harness.Tool(one, func(c mcptest.Call) mcptest.Result { return mcptest.Text(fmt.Sprintf("%q", c.Tool)) }))
 			}
-			first := mcptest.NewServer(t, append(era, mcptest.Tools(tools...))...)
-			second := mcptest.NewServer(t, append(era, mcptest.Tools(tools...))...)
+			first := mcptest.NewServer(t, append(revision, mcptest.Tools(tools...))...)
+			second := mcptest.NewServer(t, append(revision, mcptest.Tools(tools...))...)
 			endpoint := mcptest.NewModel(t)
 			endpoint.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
 				if len(request.Messages) > 2 {
@@ -83,21 +82,21 @@ func TestEveryNameReachesItsOwnTool(t *testing.T) {
 }
 
 // Different definitions under one name fail the Run. Equal duplicates and similar names do not.
-func TestOneNameTwiceIsToldAndNearlyOneNameIsNot(t *testing.T) {
+func TestNames_ConflictOnlyForDifferentDefinitions(t *testing.T) {
 	t.Parallel()
 	twice := func(schema string) mcptest.Tool { return mcptest.Tool{Name: "search", InputSchema: schema} }
 	for name, test := range map[string]struct {
 		tools     []mcptest.Tool
 		conflicts bool
 	}{
-		"the same twice":      {[]mcptest.Tool{twice(""), twice("")}, false},
-		"different schemas":   {[]mcptest.Tool{twice(`{"type":"object"}`), twice(`{"type":"object","required":["a"]}`)}, true},
-		"on different pages":  {[]mcptest.Tool{twice(""), harness.Tool("between", nil), harness.Tool("more", nil), twice("")}, false},
-		"another case":        {[]mcptest.Tool{twice(""), {Name: "Search"}}, false},
-		"another character":   {[]mcptest.Tool{{Name: "a.b"}, {Name: "a_b"}, {Name: "a-b"}}, false},
-		"beyond the cut":      {[]mcptest.Tool{{Name: strings.Repeat("x", 100) + "1"}, {Name: strings.Repeat("x", 100) + "2"}}, false},
-		"a built-in's name":   {[]mcptest.Tool{{Name: "call_tool"}, {Name: "list_tools"}}, false},
-		"what a digest makes": {[]mcptest.Tool{{Name: "a.b"}, {Name: "a_b_0000000000"}}, false},
+		"the same twice":       {[]mcptest.Tool{twice(""), twice("")}, false},
+		"different schemas":    {[]mcptest.Tool{twice(`{"type":"object"}`), twice(`{"type":"object","required":["a"]}`)}, true},
+		"on different pages":   {[]mcptest.Tool{twice(""), harness.Tool("between", nil), harness.Tool("more", nil), twice("")}, false},
+		"another case":         {[]mcptest.Tool{twice(""), {Name: "Search"}}, false},
+		"another character":    {[]mcptest.Tool{{Name: "a.b"}, {Name: "a_b"}, {Name: "a-b"}}, false},
+		"after truncation":     {[]mcptest.Tool{{Name: strings.Repeat("x", 100) + "1"}, {Name: strings.Repeat("x", 100) + "2"}}, false},
+		"a built-in's name":    {[]mcptest.Tool{{Name: "call_tool"}, {Name: "list_tools"}}, false},
+		"like a digest suffix": {[]mcptest.Tool{{Name: "a.b"}, {Name: "a_b_0000000000"}}, false},
 	} {
 		server := mcptest.NewServer(t, mcptest.PageSize(2), mcptest.Tools(test.tools...))
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(harness.Play(harness.Say("done")))})
@@ -111,10 +110,9 @@ func TestOneNameTwiceIsToldAndNearlyOneNameIsNot(t *testing.T) {
 	}
 }
 
-// What an endpoint sends as a call and nobody can dispatch is answered by itself:
-// the endpoint is given a result for each call that it made, good calls run, and
-// nothing of a large mistake is repeated to it.
-func TestACallThatTheEndpointGarblesIsAnsweredByItself(t *testing.T) {
+// Each malformed call gets its own error result, valid calls still run, and large invalid input is not echoed
+// to the model.
+func TestRun_RejectsMalformedCallsIndividually(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", func(c mcptest.Call) mcptest.Result { return mcptest.Text("found " + string(c.Arguments)) })))
 	chunk := func(calls ...string) mcptest.ModelAnswer {
@@ -126,7 +124,7 @@ func TestACallThatTheEndpointGarblesIsAnsweredByItself(t *testing.T) {
 		function string // the raw function member
 		outcome  journal.Outcome
 		kind     failure.Kind
-		says     string
+		text     string
 	}{
 		{`{"name":"crm__find","arguments":"{\"q\":\"x\"}"}`, journal.OutcomeOK, "", `found {"q":"x"}`},
 		{`{"name":"crm__find","arguments":{"q":"x"}}`, journal.OutcomeOK, "", `found {"q":"x"}`},
@@ -163,23 +161,22 @@ func TestACallThatTheEndpointGarblesIsAnsweredByItself(t *testing.T) {
 		if outcome.Error != nil {
 			kind = outcome.Error.Kind
 		}
-		if outcome.Outcome != want.outcome || kind != want.kind || !strings.Contains(outcome.Result, want.says) || len(outcome.Result) > 600 {
-			t.Errorf("%.100s: ended %s, %s, %.300q; want %s, %s, %q", want.function, outcome.Outcome, kind, outcome.Result, want.outcome, want.kind, want.says)
+		if outcome.Outcome != want.outcome || kind != want.kind || !strings.Contains(outcome.Result, want.text) || len(outcome.Result) > 600 {
+			t.Errorf("%.100s: ended %s, %s, %.300q; want %s, %s, %q", want.function, outcome.Outcome, kind, outcome.Result, want.outcome, want.kind, want.text)
 		}
 	}
 	if asked := endpoint.Requests(); len(asked) != 2 || len(asked[1].Messages) != 2+1+len(wants) {
-		t.Errorf("the endpoint was asked %d times", len(asked))
+		t.Errorf("the endpoint was called %d times", len(asked))
 	}
 }
 
-// A tool that the server has taken away since the model was asked is the server's
-// to refuse, and its sibling runs.
-func TestAToolThatWasTakenAwayMeanwhileIsRefusedByItself(t *testing.T) {
+// The server rejects a tool that it removed after the model request. The sibling call still runs.
+func TestRun_RemovedToolFailsOnlyItsOwnCall(t *testing.T) {
 	t.Parallel()
-	for name, era := range harness.Eras {
+	for name, revision := range harness.Eras {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server := mcptest.NewServer(t, append(era, mcptest.Tools(harness.Tool("stays", nil), harness.Tool("goes", nil)))...)
+			server := mcptest.NewServer(t, append(revision, mcptest.Tools(harness.Tool("stays", nil), harness.Tool("goes", nil)))...)
 			port := harness.Play(harness.Ask(harness.Call("a", "crm__goes", `{}`), harness.Call("b", "crm__stays", `{}`)), harness.Ask(harness.Call("c", "crm__goes", `{}`)), harness.Say("done"))
 			runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{CatalogueTTL: time.Hour}, Model: psych.UseModel(port), RootCAs: mcptest.RootCAs()})
 			port.Before = func(turn int) {
@@ -203,9 +200,9 @@ func TestAToolThatWasTakenAwayMeanwhileIsRefusedByItself(t *testing.T) {
 	}
 }
 
-// Whatever a result holds, the model reads a text: nothing of it is lost without a
-// word, no bytes are written out as text, and no link in it is followed.
-func TestWhatTheModelReadsOfAResult(t *testing.T) {
+// Every result is rendered as text: omitted content gets a placeholder, binary data is never inlined, and
+// links are not followed.
+func TestRun_RendersResultsAsText(t *testing.T) {
 	t.Parallel()
 	linked := mcptest.NewHost(t, nil)
 	link := `{"type":"resource_link","uri":"` + linked.URL() + `/secret","name":"x","mimeType":"image/png"}`
@@ -213,19 +210,19 @@ func TestWhatTheModelReadsOfAResult(t *testing.T) {
 	for name, test := range map[string]struct {
 		result  string
 		outcome journal.Outcome
-		says    []string
+		want    []string
 	}{
-		"structured alone":     {`{"content":[],"structuredContent":{"a":[0,false,null]}}`, journal.OutcomeOK, []string{`{"a":[0,false,null]}`}},
-		"no content at all":    {`{"structuredContent":0}`, journal.OutcomeOK, []string{"0"}},
-		"null content":         {`{"content":null,"structuredContent":false}`, journal.OutcomeOK, []string{"false"}},
-		"an error in details":  {`{"isError":true,"content":[],"structuredContent":{"code":"E7"}}`, journal.OutcomeError, []string{"E7"}},
-		"an error of nothing":  {`{"isError":true}`, journal.OutcomeError, []string{"without saying what went wrong"}},
-		"a picture":            {`{"content":[{"type":"image","data":"` + large + `","mimeType":"image/png"}]}`, journal.OutcomeOK, []string{"image/png", "30000 bytes"}},
-		"sound and a picture":  {`{"content":[{"type":"audio","data":"` + large + `","mimeType":"audio/wav"},{"type":"image","data":"","mimeType":"image/PNG; x=y"}]}`, journal.OutcomeOK, []string{"audio/wav", "0 bytes"}},
-		"a document":           {`{"content":[{"type":"resource","resource":{"uri":"file:///a","mimeType":"application/pdf","blob":"` + large + `"}}]}`, journal.OutcomeOK, []string{"application/pdf", "file:///a"}},
-		"links":                {`{"content":[` + link + `,{"type":"resource_link","uri":"file:///etc/passwd","name":"p"}]}`, journal.OutcomeOK, []string{"/secret", "file:///etc/passwd"}},
-		"blocks that are none": {`{"content":[null,7,{"type":"resource","resource":null},{"type":"text"},{"type":"text","text":"after"}]}`, journal.OutcomeOK, []string{"after"}},
-		"a thousand blocks":    {`{"content":[` + strings.Repeat(link+",", 1000) + `{"type":"text","text":"the end"}]}`, journal.OutcomeOK, []string{"/secret", "the end"}},
+		"structured alone":    {`{"content":[],"structuredContent":{"a":[0,false,null]}}`, journal.OutcomeOK, []string{`{"a":[0,false,null]}`}},
+		"no content at all":   {`{"structuredContent":0}`, journal.OutcomeOK, []string{"0"}},
+		"null content":        {`{"content":null,"structuredContent":false}`, journal.OutcomeOK, []string{"false"}},
+		"an error in details": {`{"isError":true,"content":[],"structuredContent":{"code":"E7"}}`, journal.OutcomeError, []string{"E7"}},
+		"empty error":         {`{"isError":true}`, journal.OutcomeError, []string{"without saying what went wrong"}},
+		"a picture":           {`{"content":[{"type":"image","data":"` + large + `","mimeType":"image/png"}]}`, journal.OutcomeOK, []string{"image/png", "30000 bytes"}},
+		"sound and a picture": {`{"content":[{"type":"audio","data":"` + large + `","mimeType":"audio/wav"},{"type":"image","data":"","mimeType":"image/PNG; x=y"}]}`, journal.OutcomeOK, []string{"audio/wav", "0 bytes"}},
+		"a document":          {`{"content":[{"type":"resource","resource":{"uri":"file:///a","mimeType":"application/pdf","blob":"` + large + `"}}]}`, journal.OutcomeOK, []string{"application/pdf", "file:///a"}},
+		"links":               {`{"content":[` + link + `,{"type":"resource_link","uri":"file:///etc/passwd","name":"p"}]}`, journal.OutcomeOK, []string{"/secret", "file:///etc/passwd"}},
+		"invalid blocks":      {`{"content":[null,7,{"type":"resource","resource":null},{"type":"text"},{"type":"text","text":"after"}]}`, journal.OutcomeOK, []string{"after"}},
+		"a thousand blocks":   {`{"content":[` + strings.Repeat(link+",", 1000) + `{"type":"text","text":"the end"}]}`, journal.OutcomeOK, []string{"/secret", "the end"}},
 	} {
 		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("look", func(mcptest.Call) mcptest.Result { return mcptest.Raw(test.result) })))
 		port := harness.Play(harness.Ask(harness.Call("a", "crm__look", `{}`)), harness.Say("done"))
@@ -237,7 +234,7 @@ func TestWhatTheModelReadsOfAResult(t *testing.T) {
 		if got.Finished["a"].Outcome != test.outcome || got.End.State != journal.StateCompleted {
 			t.Errorf("%s: the call ended %s and the Run %+v", name, got.Finished["a"].Outcome, got.End)
 		}
-		for _, part := range test.says {
+		for _, part := range test.want {
 			if !strings.Contains(read, part) {
 				t.Errorf("%s: the model reads %.300q, and not %q", name, read, part)
 			}
@@ -251,10 +248,9 @@ func TestWhatTheModelReadsOfAResult(t *testing.T) {
 	}
 }
 
-// A connection, and what is cached with it, belongs to one tenant, principal,
-// server and credential; how a URL is spelt makes no other server, and what a
-// server says of its lists joins nobody.
-func TestWhoSharesAConnection(t *testing.T) {
+// A connection and its caches belong to one tenant, principal, server and credential. Equivalent URLs share a
+// connection, and a server's "public" cache scope does not widen sharing.
+func TestPool_SharesConnectionOnlyForEqualKeys(t *testing.T) {
 	t.Parallel()
 	bob := messages.Scope{Tenant: "acme", Principal: "bob"}
 	globex := messages.Scope{Tenant: "globex", Principal: "ann"}
@@ -310,9 +306,8 @@ func TestWhoSharesAConnection(t *testing.T) {
 	}
 }
 
-// What no address of a server may be is refused before anything is dialled, however
-// it is spelt; what is no address to the resolver either is not found.
-func TestAnInternalAddressIsRefusedHoweverItIsSpelt(t *testing.T) {
+// Every spelling of an internal address is rejected before dialing, or fails to resolve.
+func TestEgress_RejectsEverySpellingOfInternalAddress(t *testing.T) {
 	t.Parallel()
 	runtime, err := psych.New(psych.Options{MCP: &psych.MCP{ConnectTimeout: 5 * time.Second}})
 	if err != nil {

@@ -13,8 +13,7 @@ import (
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// TestANodeNeedsWhatNodesShare makes nodes that could only do harm.
-func TestANodeNeedsWhatNodesShare(t *testing.T) {
+func TestNew_RejectsIncompleteClusterOptions(t *testing.T) {
 	t.Parallel()
 	leases := membershipmemory.New().Open()
 	complete := &psych.Cluster{Join: node.Join, Node: "n1", Listen: "127.0.0.1:7701", Leases: leases}
@@ -39,23 +38,22 @@ func TestANodeNeedsWhatNodesShare(t *testing.T) {
 	}
 }
 
-// TestARuntimeOfItsOwnIsNoNode asks one what only nodes have.
-func TestARuntimeOfItsOwnIsNoNode(t *testing.T) {
+func TestRuntime_StandaloneIsNotClusterMember(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
-	if told := runtime.Ready(); !told.Ready || told.Member || told.Node != "" {
-		t.Errorf("it is %+v", told)
+	if got := runtime.Ready(); !got.Ready || got.Member || got.Node != "" {
+		t.Errorf("readiness is %+v", got)
 	}
-	if told, err := runtime.Cluster(t.Context()); err != nil || len(told.Nodes) > 0 {
-		t.Errorf("its cluster is %+v, %v", told, err)
+	if got, err := runtime.Cluster(t.Context()); err != nil || len(got.Nodes) > 0 {
+		t.Errorf("its cluster is %+v, %v", got, err)
 	}
 	if runtime.Lost() != nil {
-		t.Error("it can be lost")
+		t.Error("Lost returned a channel")
 	}
 	if err := runtime.Drain(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if told := runtime.Ready(); told.Ready || !told.Draining || told.Why == "" {
-		t.Errorf("drained it is %+v", told)
+	if got := runtime.Ready(); got.Ready || !got.Draining || got.Why == "" {
+		t.Errorf("after Drain, readiness is %+v", got)
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-func TestCallsThatCannotBeDispatchedAreToldAndTheirSiblingsRun(t *testing.T) {
+func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(
 		harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") }),
@@ -50,7 +50,7 @@ func TestCallsThatCannotBeDispatchedAreToldAndTheirSiblingsRun(t *testing.T) {
 	for id, want := range map[string]struct {
 		outcome journal.Outcome
 		kind    failure.Kind
-		says    string
+		text    string
 	}{
 		"good":      {journal.OutcomeOK, "", "found"},
 		"empty":     {journal.OutcomeOK, "", "found"},
@@ -69,8 +69,8 @@ func TestCallsThatCannotBeDispatchedAreToldAndTheirSiblingsRun(t *testing.T) {
 		if outcome.Error != nil {
 			kind = outcome.Error.Kind
 		}
-		if outcome.Outcome != want.outcome || kind != want.kind || !strings.Contains(outcome.Result, want.says) {
-			t.Errorf("%s: got %s, %s, %q; want %s, %s, %q", id, outcome.Outcome, kind, outcome.Result, want.outcome, want.kind, want.says)
+		if outcome.Outcome != want.outcome || kind != want.kind || !strings.Contains(outcome.Result, want.text) {
+			t.Errorf("%s: got %s, %s, %q; want %s, %s, %q", id, outcome.Outcome, kind, outcome.Result, want.outcome, want.kind, want.text)
 		}
 	}
 	if len(got.Started) != 2 || got.End.State != journal.StateCompleted {
@@ -90,7 +90,7 @@ func TestCallsThatCannotBeDispatchedAreToldAndTheirSiblingsRun(t *testing.T) {
 	}
 }
 
-func TestARequiredServerThatCannotBeReachedFailsTheRunAndAnOptionalOneIsTold(t *testing.T) {
+func TestRun_UnreachableServerFailsRunUnlessOptional(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") })))
 	closed := mcptest.NewHost(t, http.NotFoundHandler())
@@ -110,11 +110,11 @@ func TestARequiredServerThatCannotBeReachedFailsTheRunAndAnOptionalOneIsTold(t *
 		t.Errorf("the run ended %+v over %+v", optional.End, optional.Turns)
 	}
 	if system := (<-port.Requests).System; !strings.Contains(system, "- gone: unavailable") {
-		t.Errorf("the model is told %q", system)
+		t.Errorf("the system prompt is %q", system)
 	}
 }
 
-func TestOptionalHidesNothingButUnreachability(t *testing.T) {
+func TestOptional_ToleratesOnlyUnreachableServer(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "big", Description: strings.Repeat("x", 8000)}))
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(harness.Say("done"))), MCP: &psych.MCP{MaxResponseBytes: 4096}})
@@ -126,7 +126,7 @@ func TestOptionalHidesNothingButUnreachability(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()})); got.End.State != journal.StateCompleted {
-		t.Errorf("under a higher ceiling the run ended %+v", got.End)
+		t.Errorf("with a higher limit the run ended %+v", got.End)
 	}
 	missing := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Credential: "none", Optional: true}))
 	if missing.End.State != journal.StateFailed || missing.End.Error.Kind != failure.KindCredentialNotFound {
@@ -134,13 +134,13 @@ func TestOptionalHidesNothingButUnreachability(t *testing.T) {
 	}
 }
 
-func TestAServerThatChangesDuringARunIsSeenAtItsNextTurn(t *testing.T) {
+func TestRun_SeesToolChangesInNextTurn(t *testing.T) {
 	t.Parallel()
 	find := harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") })
 	added := harness.Tool("added", func(mcptest.Call) mcptest.Result { return mcptest.Text("new") })
-	for name, era := range map[string]mcptest.Option{"2026-07-28": mcptest.Modern(), "2025-06-18": mcptest.Legacy("2025-06-18")} {
+	for name, revision := range map[string]mcptest.Option{"2026-07-28": mcptest.Modern(), "2025-06-18": mcptest.Legacy("2025-06-18")} {
 		t.Run(name, func(t *testing.T) {
-			server := mcptest.NewServer(t, era, mcptest.Tools(find))
+			server := mcptest.NewServer(t, revision, mcptest.Tools(find))
 			port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Ask(harness.Call("b", "crm__added", `{}`)), harness.Say("done"))
 			runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{}})
 			port.Before = func(turn int) {
@@ -164,7 +164,7 @@ func TestAServerThatChangesDuringARunIsSeenAtItsNextTurn(t *testing.T) {
 	}
 }
 
-func TestATenantsPlaneIsAskedAgainAtTheCall(t *testing.T) {
+func TestRun_RechecksTenantPolicyAtCallTime(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Say("done"))
@@ -186,7 +186,7 @@ func TestATenantsPlaneIsAskedAgainAtTheCall(t *testing.T) {
 	}
 }
 
-func TestADeferredServerIsReachedThroughItsDoorAndOnlyThroughIt(t *testing.T) {
+func TestCallTool_IsOnlyRouteToDeferredServer(t *testing.T) {
 	t.Parallel()
 	var tools []mcptest.Tool
 	for i := range 120 {
@@ -208,7 +208,7 @@ func TestADeferredServerIsReachedThroughItsDoorAndOnlyThroughIt(t *testing.T) {
 	), harness.Say("done"))
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{BudgetChars: 1000}})
 	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "big", URL: server.URL(), Allow: []string{"tool_*"}}))
-	for id, says := range map[string]string{
+	for id, want := range map[string]string{
 		"list":        "Tools 1 to 50 of 120; search, or continue with offset 50.",
 		"search":      "big tool_070: Does tool_070.",
 		"info":        `Input schema: {"type":"object","properties":{"q":{"type":"string"}}}`,
@@ -220,8 +220,8 @@ func TestADeferredServerIsReachedThroughItsDoorAndOnlyThroughIt(t *testing.T) {
 		"no tool":     `the tool "big__tool_999" does not exist`,
 		"direct":      "use call_tool with server \"big\" and tool \"tool_007\"",
 	} {
-		if result := got.Finished[id].Result; !strings.Contains(result, says) {
-			t.Errorf("%s: got %q, want %q", id, result, says)
+		if result := got.Finished[id].Result; !strings.Contains(result, want) {
+			t.Errorf("%s: got %q, want %q", id, result, want)
 		}
 	}
 	for id, name := range map[string]string{
@@ -249,7 +249,7 @@ func TestADeferredServerIsReachedThroughItsDoorAndOnlyThroughIt(t *testing.T) {
 	}
 }
 
-func TestAGatedTargetIsHeldBehindTheDoorToo(t *testing.T) {
+func TestCallTool_DoesNotBypassApproval(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "drop", Annotations: `{"destructiveHint":true}`}))
 	port := harness.Play(harness.Ask(harness.Call("a", "call_tool", `{"server":"crm","tool":"drop"}`)), harness.Say("done"))
@@ -307,7 +307,7 @@ func TestHostToolsRunWithTypedArguments(t *testing.T) {
 	}
 }
 
-func TestWhatCannotWorkIsRefusedWhenItIsRegistered(t *testing.T) {
+func TestRuntime_RejectsInvalidSetup(t *testing.T) {
 	t.Parallel()
 	server := spec.Server{Name: "crm", URL: "https://mcp.example.com/"}
 	bare := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play())})
@@ -329,7 +329,7 @@ func TestWhatCannotWorkIsRefusedWhenItIsRegistered(t *testing.T) {
 	}
 }
 
-func TestALimitOrTheDeadlineFailsARunAndCancellingAbortsIt(t *testing.T) {
+func TestRun_FailsOnLimitAndAbortsOnCancel(t *testing.T) {
 	t.Parallel()
 	hang := make(chan struct{})
 	t.Cleanup(func() { close(hang) })
@@ -377,7 +377,7 @@ func TestALimitOrTheDeadlineFailsARunAndCancellingAbortsIt(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatIsNotWholeIsNotPassedOffAsOne(t *testing.T) {
+func TestRun_FailsOnTruncatedResponse(t *testing.T) {
 	t.Parallel()
 	endpoint := mcptest.NewModel(t, mcptest.Say("The answer is").Finishes("length"))
 	runtime := harness.Start(t, psych.Options{Model: psych.OpenAI(endpoint.URL(), nil)})
@@ -388,21 +388,21 @@ func TestAnAnswerThatIsNotWholeIsNotPassedOffAsOne(t *testing.T) {
 	}
 }
 
-// Of an answer that was cut nobody can tell whether its calls are whole, and a call without
-// some of its arguments may do more than was asked. The model is told, and may ask again.
-func TestCallsOfAnAnswerThatWasCutAreNotMade(t *testing.T) {
+// The calls of a truncated response may lack arguments and so do more than intended. The model receives an
+// error and may retry.
+func TestRun_RejectsCallsOfTruncatedResponse(t *testing.T) {
 	t.Parallel()
 	tools := harness.NewLedger(t)
 	cut := harness.Ask(harness.Call("a", "crm__drop", `{"older_than":"2020"}`), harness.Call("b", "crm__drop", ""))
 	cut.Cut = "the answer was cut because it reached the model's length limit"
 	model := harness.Play(cut, harness.Ask(harness.Call("c", "crm__drop", `{"older_than":"2020"}`)), harness.Say("done"))
-	told := harness.RunAgent(t, harness.Start(t, psych.Options{Model: psych.UseModel(model), MCP: &psych.MCP{}, Approvals: harness.NoApprovals}), harness.Agent(t, nil, harness.ServerSpec(tools.Server)))
+	transcript := harness.RunAgent(t, harness.Start(t, psych.Options{Model: psych.UseModel(model), MCP: &psych.MCP{}, Approvals: harness.NoApprovals}), harness.Agent(t, nil, harness.ServerSpec(tools.Server)))
 	for id, outcome := range map[string]journal.Outcome{"a": journal.OutcomeRefused, "b": journal.OutcomeRefused, "c": journal.OutcomeOK} {
-		if got := told.Finished[id]; got.Outcome != outcome {
+		if got := transcript.Finished[id]; got.Outcome != outcome {
 			t.Errorf("call %s ended %+v", id, got)
 		}
 	}
-	if tools.Ran() != [3]int32{0, 0, 1} || told.End.State != journal.StateCompleted {
-		t.Errorf("tools have run %v times, and the run is %+v", tools.Ran(), told.End)
+	if tools.Ran() != [3]int32{0, 0, 1} || transcript.End.State != journal.StateCompleted {
+		t.Errorf("tools have run %v times, and the run is %+v", tools.Ran(), transcript.End)
 	}
 }

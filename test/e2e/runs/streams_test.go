@@ -19,30 +19,30 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// watching is what a server's stream of changes is asked for with, by era.
-var watching = map[string]struct {
-	era  mcptest.Option
-	what string
+// notificationStreams holds the request that opens the notification stream in each protocol revision.
+var notificationStreams = map[string]struct {
+	revision mcptest.Option
+	what     string
 }{
 	"2026-07-28": {mcptest.Modern(), "subscriptions/listen"},
 	"2025-11-25": {mcptest.Legacy("2025-11-25"), mcptest.Get},
 	"2025-03-26": {mcptest.Legacy("2025-03-26"), mcptest.Get},
 }
 
-// crowd is a Spec of a server for each behaviour, each with one tool, and a runtime
-// whose model calls them all in one turn.
-type crowd struct {
+// fleet is a set of one-tool servers, a Spec that lists them, and a runtime whose model calls them all in one
+// turn.
+type fleet struct {
 	servers []*mcptest.Server
 	runtime *psych.Runtime
 	version spec.Version
 }
 
-func newCrowd(t *testing.T, many int, ttl time.Duration, options ...mcptest.Option) *crowd {
+func newFleet(t *testing.T, n int, ttl time.Duration, options ...mcptest.Option) *fleet {
 	t.Helper()
-	c := &crowd{}
+	c := &fleet{}
 	var definitions []spec.Server
 	var calls []model.ToolCall
-	for i := range many {
+	for i := range n {
 		server := mcptest.NewServer(t, append(options, mcptest.Tools(harness.Tool("find", nil)), mcptest.Cache(ttl, "private"))...)
 		one := harness.ServerSpec(server)
 		one.Name = fmt.Sprint("s", i)
@@ -56,8 +56,8 @@ func newCrowd(t *testing.T, many int, ttl time.Duration, options ...mcptest.Opti
 	return c
 }
 
-// works has a Run call every server's tool.
-func (c *crowd) works(t *testing.T) {
+// checkCalls checks that a Run can call every server's tool.
+func (c *fleet) checkCalls(t *testing.T) {
 	t.Helper()
 	got := harness.RunAgent(t, c.runtime, c.version)
 	for id, outcome := range got.Finished {
@@ -70,15 +70,15 @@ func (c *crowd) works(t *testing.T) {
 	}
 }
 
-// change gives each server a second tool, without telling anybody.
-func (c *crowd) change() {
+// addTools gives each server a second tool without sending a notification.
+func (c *fleet) addTools() {
 	for _, server := range c.servers {
 		server.SetTools(harness.Tool("find", nil), harness.Tool("more", nil))
 	}
 }
 
-// sees waits until the second tools are seen.
-func (c *crowd) sees(t *testing.T, between func()) {
+// awaitNewTools waits until the runtime lists the added tools.
+func (c *fleet) awaitNewTools(t *testing.T, between func()) {
 	t.Helper()
 	harness.WaitFor(t, func() bool {
 		between()
@@ -101,10 +101,9 @@ func (c *crowd) sees(t *testing.T, between func()) {
 	}
 }
 
-// The stream of changes is optional for a server. One that is never opened, or is
-// opened and silent, or refused in any way, delays no Run and costs notifications
-// only: a change is then seen when the list's time is up.
-func TestAStreamThatNeverBeginsCostsNotificationsOnly(t *testing.T) {
+// The notification stream is optional. One that hangs, stays silent or is rejected delays no Run; changes are
+// then seen when the tool list expires.
+func TestStream_FailureLosesOnlyNotifications(t *testing.T) {
 	t.Parallel()
 	odd := []mcptest.Behaviour{
 		mcptest.Hang(), mcptest.HangAfterHeaders("text/event-stream"), mcptest.Drip("text/event-stream", time.Millisecond),
@@ -113,32 +112,32 @@ func TestAStreamThatNeverBeginsCostsNotificationsOnly(t *testing.T) {
 		mcptest.TooMany("1"), mcptest.Reset(), mcptest.Events("").Then(mcptest.End()),
 		mcptest.Events("data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/subscriptions/acknowledged\",\"params\":{\"notifications\":{}}}\n\n"),
 	}
-	for name, w := range watching {
+	for name, w := range notificationStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCrowd(t, len(odd), time.Second, w.era)
+			c := newFleet(t, len(odd), time.Second, w.revision)
 			for i, server := range c.servers {
 				server.On(w.what, odd[i])
 			}
-			c.works(t)
-			c.change()
-			c.sees(t, func() {})
+			c.checkCalls(t)
+			c.addTools()
+			c.awaitNewTools(t, func() {})
 			for i, server := range c.servers {
-				if streams := len(server.Requests(w.what)); streams > 20 { // waits of up to 1, 2, 4 s, and HTTP clients repeat a GET
-					t.Errorf("%s: the stream was asked for %d times", odd[i], streams)
+				if streams := len(server.Requests(w.what)); streams > 20 { // backoff of up to 1, 2 and 4 s, and HTTP clients retry a GET
+					t.Errorf("%s: the stream was requested %d times", odd[i], streams)
 				}
 			}
 		})
 	}
 }
 
-// A stream that ends is opened again, and what changed in the gap is seen although
-// nobody told; calls go on meanwhile, and no session is given up.
-func TestAStreamThatEndsIsFollowedByALook(t *testing.T) {
+// A closed stream is reopened and the tools are listed again, so changes in the gap are seen. Calls continue
+// meanwhile, in the same session.
+func TestStream_ReconnectRefreshesTools(t *testing.T) {
 	t.Parallel()
 	ends := []struct {
 		by   func(*mcptest.Server)
-		next mcptest.Behaviour // what the first attempt to open it again meets
+		next mcptest.Behaviour // the response to the first attempt to reopen it
 	}{
 		{(*mcptest.Server).CloseStreams, mcptest.Ordinary()},
 		{(*mcptest.Server).BreakStreams, mcptest.Ordinary()},
@@ -148,33 +147,32 @@ func TestAStreamThatEndsIsFollowedByALook(t *testing.T) {
 		{(*mcptest.Server).BreakStreams, mcptest.Events("event: ping\ndata\n\n").Then(mcptest.End())},
 		{(*mcptest.Server).BreakStreams, mcptest.Reset()},
 	}
-	for name, w := range watching {
+	for name, w := range notificationStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCrowd(t, len(ends), time.Hour, w.era)
-			c.works(t)
+			c := newFleet(t, len(ends), time.Hour, w.revision)
+			c.checkCalls(t)
 			for i, server := range c.servers {
 				server.WaitStreams(1)
 				server.On(w.what, ends[i].next.Once())
 			}
-			c.change()
+			c.addTools()
 			for i, server := range c.servers {
 				ends[i].by(server)
 			}
-			c.sees(t, func() { c.works(t) })
+			c.awaitNewTools(t, func() { c.checkCalls(t) })
 			for i, server := range c.servers {
 				server.WaitStreams(1)
 				if streams := len(server.Requests(w.what)); streams > 20 {
-					t.Errorf("%s: the stream was asked for %d times", ends[i].next, streams)
+					t.Errorf("%s: the stream was requested %d times", ends[i].next, streams)
 				}
 			}
 		})
 	}
 }
 
-// A server that takes connections and says nothing, or begins and does not go on,
-// is unreachable when the time to connect is up, and not later.
-func TestConnectingToSilenceEndsInTime(t *testing.T) {
+// A server that accepts a connection and then stalls is reported as unreachable at the connect timeout.
+func TestProbe_TimesOutOnSilentServer(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -206,8 +204,8 @@ func TestConnectingToSilenceEndsInTime(t *testing.T) {
 		mcptest.Hang(), mcptest.HangAfterHeaders("text/event-stream"), mcptest.Drip("text/event-stream", time.Millisecond),
 		mcptest.Headers(500, "").Then(mcptest.Hang()).Named("an error's headers, then nothing"),
 	} {
-		for name, era := range map[string]mcptest.Option{"sse": mcptest.HTTPSSE(), "http": mcptest.Modern(), "old": mcptest.Legacy("2025-06-18")} {
-			server := mcptest.NewServer(t, era)
+		for name, revision := range map[string]mcptest.Option{"sse": mcptest.HTTPSSE(), "http": mcptest.Modern(), "old": mcptest.Legacy("2025-06-18")} {
+			server := mcptest.NewServer(t, revision)
 			server.On(mcptest.Any, odd)
 			target := psych.ProbeTarget{URL: server.URL()}
 			if name == "sse" {
@@ -229,11 +227,10 @@ func TestConnectingToSilenceEndsInTime(t *testing.T) {
 	probing.Wait()
 }
 
-// A tool that makes others appear, and says so before it answers, has them offered
-// at the next turn, while a call of the turn before is still held somewhere else.
-func TestToolsThatACallBringsAreThereAtTheNextTurn(t *testing.T) {
+// If a tool adds other tools and sends a notification before its result, they are offered in the next turn.
+func TestRun_OffersToolsAddedByCallInNextTurn(t *testing.T) {
 	t.Parallel()
-	for name, w := range watching {
+	for name, w := range notificationStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var server *mcptest.Server
@@ -254,7 +251,7 @@ func TestToolsThatACallBringsAreThereAtTheNextTurn(t *testing.T) {
 				}
 				return mcptest.Text("ready")
 			})
-			server = mcptest.NewServer(t, w.era, mcptest.Tools(bootstrap), mcptest.Cache(time.Hour, "private"))
+			server = mcptest.NewServer(t, w.revision, mcptest.Tools(bootstrap), mcptest.Cache(time.Hour, "private"))
 			port := harness.Play(harness.Ask(harness.Call("a", "crm__bootstrap", `{}`)), harness.Ask(harness.Call("b", "crm__madexxx", `{}`)), harness.Say("done"))
 			port.Before = func(turn int) {
 				if turn == 0 {

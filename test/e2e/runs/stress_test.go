@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-func TestClosingEndsEveryRunAndLeavesEachCallItsOutcome(t *testing.T) {
+func TestClose_AbortsRunsAndRecordsOutcomes(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{
 		Name: "hang", Annotations: `{"readOnlyHint":true}`,
@@ -67,7 +67,7 @@ func TestClosingEndsEveryRunAndLeavesEachCallItsOutcome(t *testing.T) {
 	}
 }
 
-func TestAModelThatPanicsFailsItsRunOnly(t *testing.T) {
+func TestRun_ModelPanicFailsOnlyThatRun(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(scripted.Func(func(request model.Request, _ int) (scripted.Turn, error) {
 		if request.Messages[0].Text == "panic" {
@@ -91,11 +91,11 @@ func TestAModelThatPanicsFailsItsRunOnly(t *testing.T) {
 	}
 }
 
-func TestAServerThatIsRestartedUnderRunsCostsAtMostItsCallsInFlight(t *testing.T) {
+func TestRun_ServerRestartFailsOnlyCallsInFlight(t *testing.T) {
 	t.Parallel()
-	for name, era := range map[string]mcptest.Option{"2026-07-28": mcptest.Modern(), "2025-11-25": mcptest.Legacy("2025-11-25")} {
+	for name, revision := range map[string]mcptest.Option{"2026-07-28": mcptest.Modern(), "2025-11-25": mcptest.Legacy("2025-11-25")} {
 		t.Run(name, func(t *testing.T) {
-			server := mcptest.NewServer(t, era, mcptest.Tools(harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") })))
+			server := mcptest.NewServer(t, revision, mcptest.Tools(harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") })))
 			turns := []scripted.Turn{}
 			for range 8 {
 				turns = append(turns, scripted.Turn{ToolCalls: []scripted.Call{{Name: "crm__find"}}})
@@ -126,7 +126,7 @@ func TestAServerThatIsRestartedUnderRunsCostsAtMostItsCallsInFlight(t *testing.T
 	}
 }
 
-func TestAFullPoolServesManyKeysInTurn(t *testing.T) {
+func TestPool_ServesMoreKeysThanConnections(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{MaxConnections: 2, IdleClose: time.Millisecond}})
@@ -144,7 +144,7 @@ func TestAFullPoolServesManyKeysInTurn(t *testing.T) {
 	asking.Wait()
 }
 
-func TestARunThatIsCancelledAtOnceHasItsBeginningAndItsEnd(t *testing.T) {
+func TestRun_ImmediateCancelRecordsStartAndFinish(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(scripted.New(scripted.Turn{Text: "done"}))})
 	for range 50 {
@@ -160,7 +160,7 @@ func TestARunThatIsCancelledAtOnceHasItsBeginningAndItsEnd(t *testing.T) {
 	}
 }
 
-func TestHostToolsThatIgnoreTheirContextDoNotHoldTheDeadlineUp(t *testing.T) {
+func TestDeadline_NotDelayedByStuckHostTools(t *testing.T) {
 	t.Parallel()
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
@@ -176,7 +176,7 @@ func TestHostToolsThatIgnoreTheirContextDoNotHoldTheDeadlineUp(t *testing.T) {
 	}
 }
 
-func TestAConnectionIsNotIdleWhileARunNeedsIt(t *testing.T) {
+func TestPool_KeepsConnectionThatRunNeeds(t *testing.T) {
 	t.Parallel()
 	for _, session := range []spec.Session{spec.SessionShared, spec.SessionRun} {
 		server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("session", func(c mcptest.Call) mcptest.Result {

@@ -17,9 +17,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// counting is a server with a tool that reads and one that writes, and how often
-// each has run.
-func counting(t *testing.T, options ...mcptest.Option) (server *mcptest.Server, reads, writes *atomic.Int32) {
+// newCountingServer returns a server with a read tool and a write tool, and their call counts.
+func newCountingServer(t *testing.T, options ...mcptest.Option) (server *mcptest.Server, reads, writes *atomic.Int32) {
 	reads, writes = &atomic.Int32{}, &atomic.Int32{}
 	write := mcptest.Tool{Name: "write", Annotations: `{"destructiveHint":false}`}
 	write.Call = harness.Tool("write", func(mcptest.Call) mcptest.Result { writes.Add(1); return mcptest.Text("written") }).Call
@@ -29,10 +28,9 @@ func counting(t *testing.T, options ...mcptest.Option) (server *mcptest.Server, 
 	})))...), reads, writes
 }
 
-// A call that ran, or may have, is made once more only where the deployment trusts
-// its tool's word that this is harmless; one that a server says it never took up
-// goes out again and nobody notices.
-func TestACallThatMayHaveRunIsNotMadeAgain(t *testing.T) {
+// A call that may have run is retried only if annotations are trusted and mark it as safe. A call that the
+// server reports as unprocessed is retried transparently.
+func TestCall_NotRetriedIfItMayHaveRun(t *testing.T) {
 	t.Parallel()
 	protocols := map[string][]mcptest.Option{
 		"HTTP/1.1": {}, "HTTP/2": {mcptest.TLS()}, "HTTP/1.1, 2025-11-25": {mcptest.Legacy("2025-11-25")},
@@ -65,7 +63,7 @@ func TestACallThatMayHaveRunIsNotMadeAgain(t *testing.T) {
 			for _, trusted := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s over %s, trusted %v", c.loses, protocol, trusted), func(t *testing.T) {
 					t.Parallel()
-					server, reads, writes := counting(t, options...)
+					server, reads, writes := newCountingServer(t, options...)
 					server.On(mcptest.CallOf("read"), c.loses.Once())
 					server.On(mcptest.CallOf("write"), c.loses.Once())
 					runtime := harness.Start(t, psych.Options{
@@ -103,9 +101,8 @@ func TestACallThatMayHaveRunIsNotMadeAgain(t *testing.T) {
 	}
 }
 
-// A server may close a connection that is idle, or say in good order that it will;
-// the next call is made on another and nobody notices.
-func TestAConnectionThatWasClosedIdleCostsNoCall(t *testing.T) {
+// If a server closes an idle connection or announces that it will, the next call uses a new one.
+func TestCall_SucceedsAfterIdleConnectionCloses(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		options []mcptest.Option
@@ -119,7 +116,7 @@ func TestAConnectionThatWasClosedIdleCostsNoCall(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server, _, writes := counting(t, test.options...)
+			server, _, writes := newCountingServer(t, test.options...)
 			runtime := harness.Start(t, psych.Options{
 				MCP: &psych.MCP{}, RootCAs: mcptest.RootCAs(), Approvals: harness.NoApprovals,
 				Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("write", "crm__write", `{}`)), harness.Say("done"))),
@@ -131,7 +128,7 @@ func TestAConnectionThatWasClosedIdleCostsNoCall(t *testing.T) {
 					t.Fatalf("call %d ended %+v and the tool ran %d times", n+1, outcome, writes.Load())
 				}
 				test.before(server)
-				time.Sleep(100 * time.Millisecond) // nothing is asked, and the end of the connection arrives
+				time.Sleep(100 * time.Millisecond) // let the close arrive while the connection is idle
 			}
 			if connections := len(connectionsOf(server, "tools/call")); connections < 2 {
 				t.Errorf("all calls came on %d connection", connections)
@@ -140,7 +137,7 @@ func TestAConnectionThatWasClosedIdleCostsNoCall(t *testing.T) {
 	}
 }
 
-// connectionsOf are the connections that requests about one thing came on.
+// connectionsOf returns the client addresses of the matching requests.
 func connectionsOf(server *mcptest.Server, what string) map[string]bool {
 	from := map[string]bool{}
 	for _, one := range server.Requests(what) {
@@ -149,9 +146,9 @@ func connectionsOf(server *mcptest.Server, what string) map[string]bool {
 	return from
 }
 
-// Nothing of a request goes where a redirect points, be it a call, the stream, the
-// list or the end of a session: no token, no session id, no argument.
-func TestNothingOfARequestFollowsARedirect(t *testing.T) {
+// No call, stream, listing or session deletion follows a redirect, so no token, session ID or argument can
+// leak.
+func TestRequest_NeverFollowsRedirect(t *testing.T) {
 	t.Parallel()
 	for name, options := range map[string][]mcptest.Option{
 		"http": {mcptest.Legacy("2025-11-25")}, "https": {mcptest.Legacy("2025-06-18"), mcptest.TLS()}, "2026-07-28": {mcptest.Modern()},
@@ -202,14 +199,14 @@ func TestNothingOfARequestFollowsARedirect(t *testing.T) {
 			for _, what := range []string{"server/discover", "initialize", "tools/list"} {
 				server.On(what, mcptest.Redirect(http.StatusTemporaryRedirect, foreign.URL()))
 				_, err := runtime.Probe(t.Context(), messages.Scope{Tenant: "other-" + strings.ReplaceAll(what, "/", "-")}, psych.ProbeTarget{URL: server.URL()})
-				old := name != "2026-07-28" // which is asked to initialize whatever it says to the other question
+				old := name != "2026-07-28" // initialize is sent however it responds to server/discover
 				if asked := old == (what == "initialize") || what == "tools/list"; err == nil && asked {
 					t.Errorf("%s was redirected and the probe went well", what)
 				}
 				server.On(what)
 			}
 			if strayed := foreign.Requests(); len(strayed) > 0 {
-				t.Errorf("%d requests strayed, such as %s %s under %v", len(strayed), strayed[0].HTTPMethod, strayed[0].Path, strayed[0].Header)
+				t.Errorf("%d requests followed a redirect, such as %s %s under %v", len(strayed), strayed[0].HTTPMethod, strayed[0].Path, strayed[0].Header)
 			}
 		})
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// resultsRead is what a model reads of each call, in the last request that it had.
-func resultsRead(p *harness.Model) map[string]string {
+// toolResults drains the model's requests and returns the latest result text of each call.
+func toolResults(p *harness.Model) map[string]string {
 	read := map[string]string{}
 	for len(p.Requests) > 0 {
 		for _, message := range (<-p.Requests).Messages {
@@ -27,9 +27,9 @@ func resultsRead(p *harness.Model) map[string]string {
 	return read
 }
 
-// A tool that fails three times in a row is withheld, and the model reads why; one that
-// goes on with it is ended.
-func TestAToolThatFailsAgainAndAgainIsWithheld(t *testing.T) {
+// After three consecutive failures a tool is withheld and the model sees why. A Run that keeps calling it
+// fails.
+func TestRun_WithholdsRepeatedlyFailingTool(t *testing.T) {
 	t.Parallel()
 	store, ran := harness.NewStore(t), 0
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("bad", func(mcptest.Call) mcptest.Result {
@@ -41,7 +41,7 @@ func TestAToolThatFailsAgainAndAgainIsWithheld(t *testing.T) {
 		answers = append(answers, harness.Ask(harness.Call(fmt.Sprint("b", i), "crm__bad", `{"q":"same"}`), harness.Call(fmt.Sprint("g", i), "crm__good", fmt.Sprintf(`{"q":"%d"}`, i))))
 	}
 	playing := harness.Play(answers...)
-	runtime := on(t, store, psych.UseModel(playing), nil)
+	runtime := newRuntime(t, store, psych.UseModel(playing), nil)
 	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server)))
 	if ran != 3 || got.End.State != journal.StateFailed || len(got.Turns) != 5 {
 		t.Errorf("the tool ran %d times in %d turns, and the run ended %+v", ran, len(got.Turns), got.End)
@@ -52,13 +52,13 @@ func TestAToolThatFailsAgainAndAgainIsWithheld(t *testing.T) {
 	if got.Finished["g4"].Outcome != journal.OutcomeOK {
 		t.Errorf("the call beside it ended %+v", got.Finished["g4"])
 	}
-	read := resultsRead(playing)
+	read := toolResults(playing)
 	if note := read["b2"]; !strings.HasPrefix(note, "the disk is full\n\n") || !strings.Contains(note, "crm__bad") || strings.Contains(read["b1"], "\n\n") {
-		t.Errorf("beneath the third failure the model reads %q, beneath the second %q", note, read["b1"])
+		t.Errorf("after the third failure the model reads %q, after the second %q", note, read["b1"])
 	}
 }
 
-func TestACallThatIsRepeatedIsNoticed(t *testing.T) {
+func TestRun_WarnsModelOfRepeatedCall(t *testing.T) {
 	t.Parallel()
 	server := harness.NewLedger(t)
 	var answers []model.Response
@@ -66,18 +66,18 @@ func TestACallThatIsRepeatedIsNoticed(t *testing.T) {
 		answers = append(answers, harness.Ask(harness.Call(fmt.Sprint("r", i), "crm__read", `{"q":"same"}`)))
 	}
 	playing := harness.Play(append(answers, harness.Say("done"))...)
-	got := harness.RunAgent(t, on(t, harness.NewStore(t), psych.UseModel(playing), nil), harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+	got := harness.RunAgent(t, newRuntime(t, harness.NewStore(t), psych.UseModel(playing), nil), harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 	if server.Ran()[0] != 6 || got.End.State != journal.StateCompleted {
 		t.Errorf("it ran %d times, the run %+v", server.Ran()[0], got.End)
 	}
-	if read := resultsRead(playing); read["r1"] != "read done" || !strings.HasPrefix(read["r2"], "read done\n\n") {
+	if read := toolResults(playing); read["r1"] != "read done" || !strings.HasPrefix(read["r2"], "read done\n\n") {
 		t.Errorf("the model reads %q", read)
 	}
 }
 
-// A result that is too large is shown in part, and the rest is read with the handle,
-// also after the Run was taken up by another process; nobody else's is.
-func TestALargeResultIsReadInParts(t *testing.T) {
+// A large result is shown as an excerpt. Its handle retrieves the rest, even in another process; an unknown
+// handle is rejected.
+func TestRun_ReadsLargeResultInParts(t *testing.T) {
 	t.Parallel()
 	whole := ""
 	for i := range 5000 {
@@ -90,32 +90,31 @@ func TestALargeResultIsReadInParts(t *testing.T) {
 		return harness.Play(harness.Ask(harness.Call("big", "crm__read", `{}`)), harness.Ask(harness.Call("w", "crm__write", `{}`)),
 			harness.Ask(harness.Call("grep", "read_tool_output", `{"handle":"big","grep":"line 4321 "}`), harness.Call("other", "read_tool_output", `{"handle":"w2"}`)), harness.Say("done"))
 	}
-	id, _ := rests(t, on(t, store, psych.UseModel(script()), nil), harness.Agent(t, nil, harness.ServerSpec(server)))
+	id, _ := startSuspended(t, newRuntime(t, store, psych.UseModel(script()), nil), harness.Agent(t, nil, harness.ServerSpec(server)))
 	if err := psych.NewRuns(store).Approve(t.Context(), id, "", "ann"); err != nil {
 		t.Fatal(err)
 	}
 	second := script()
-	if result := resumed(t, on(t, store, psych.UseModel(second), nil), id); result.State != journal.StateCompleted {
-		t.Fatalf("it ended %+v", result)
+	if result := resumeAndWait(t, newRuntime(t, store, psych.UseModel(second), nil), id); result.State != journal.StateCompleted {
+		t.Fatalf("Run ended %+v", result)
 	}
 	finished := outcomesOf(t, store, id)
 	if finished["big"].Result != whole {
 		t.Errorf("%d bytes of %d are recorded", len(finished["big"].Result), len(whole))
 	}
 	if got := finished["grep"]; got.Outcome != journal.OutcomeOK || !strings.Contains(got.Result, "line 4321 of many lines") || len(got.Result) > 1000 {
-		t.Errorf("what is searched for ended %+v", got)
+		t.Errorf("search ended %+v", got)
 	}
 	if got := finished["other"]; got.Outcome != journal.OutcomeRefused || got.Error.Kind != failure.KindInvalidArguments {
-		t.Errorf("a handle of nobody ended %+v", got)
+		t.Errorf("call with an unknown handle ended %+v", got)
 	}
-	if shown := resultsRead(second)["big"]; len(shown) > 32<<10 || !strings.Contains(shown, `"big"`) || !strings.HasPrefix(shown, "line 0 ") || !strings.HasSuffix(shown, "line 4999 of many lines\n") {
+	if shown := toolResults(second)["big"]; len(shown) > 32<<10 || !strings.Contains(shown, `"big"`) || !strings.HasPrefix(shown, "line 0 ") || !strings.HasSuffix(shown, "line 4999 of many lines\n") {
 		t.Errorf("the model reads %d bytes, which begin %.60q", len(shown), shown)
 	}
 }
 
-// A Run whose results are more than a model can read all together goes on: the oldest are
-// shown briefly, and read again where they are needed.
-func TestManyResultsAreMoreThanAModelCanRead(t *testing.T) {
+// When the results exceed the context window, the oldest are shortened and can be read again on demand.
+func TestRun_ShortensOldResultsToFitContext(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(c mcptest.Call) mcptest.Result {
 		return mcptest.Text(strings.Repeat(string(c.Arguments)+"\n", 2000))
