@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// level implements encoding.TextUnmarshaler.
 type level int
 
 func (l *level) UnmarshalText(written []byte) error {

@@ -9,7 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// kinds lists every Kind.
 var kinds = []failure.Kind{
 	"McpServerUnreachable", "McpProtocolError", "McpResponseTooLarge", "McpInputRequiredError", "McpHeaderMismatchError",
 	"McpMissingClientCapabilityError", "McpUnsupportedProtocolVersionError", "McpToolError", "CredentialNotFound", "AccessDenied",

@@ -2,7 +2,6 @@ package messages
 
 import "testing"
 
-// The fast path must agree with the full parser.
 func FuzzIsCanonical(f *testing.F) {
 	for _, url := range []string{
 		"https://mcp.example.com/github", "http://127.0.0.1:8080/mcp?a=b", "http://a:80/", "https://a:443/", "https://a:0443/",

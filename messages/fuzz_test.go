@@ -49,7 +49,6 @@ func FuzzCanonicalURL(f *testing.F) {
 	})
 }
 
-// A parsed Scope round-trips through String.
 func FuzzScope(f *testing.F) {
 	for _, seed := range []string{"acme", "acme/ann", "a/b/c", "/", "a/", "", "a\x00", "a/\x7f", "*", "\xff"} {
 		f.Add(seed)

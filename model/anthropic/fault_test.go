@@ -51,7 +51,6 @@ func TestGenerate_RetriesTransientErrors(t *testing.T) {
 	}
 }
 
-// Permanent errors are returned immediately, with the endpoint's message.
 func TestGenerate_DoesNotRetryPermanentErrors(t *testing.T) {
 	const key = "sk-secret"
 	for name, test := range map[string]struct {
@@ -134,7 +133,6 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	}
 }
 
-// roundTrip adapts a function to http.RoundTripper.
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (r roundTrip) RoundTrip(request *http.Request) (*http.Response, error) { return r(request) }

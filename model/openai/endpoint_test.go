@@ -72,7 +72,6 @@ func withKey(value string) func(*Options) {
 	}
 }
 
-// streams responds with one event for each string.
 func streams(events ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")
@@ -102,12 +101,10 @@ func finish(reason string) string {
 	return fmt.Sprintf(`{"choices":[{"index":0,"delta":{},"finish_reason":%q}]}`, reason)
 }
 
-// respondText responds with a complete text response.
 func respondText(what string) http.HandlerFunc { return streams(text(what), finish("stop"), "[DONE]") }
 
 var question = model.Request{Model: "m-1", Messages: []model.Message{{Role: model.RoleUser, Text: "hello"}}}
 
-// deltas collects the delivered text.
 type deltas []string
 
 func (p *deltas) show(piece string) { *p = append(*p, piece) }

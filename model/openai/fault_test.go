@@ -21,7 +21,6 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// Permanent errors are returned immediately, with the endpoint's message.
 func TestGenerate_DoesNotRetryPermanentErrors(t *testing.T) {
 	for name, test := range map[string]struct {
 		answer http.HandlerFunc
@@ -86,7 +85,6 @@ func TestGenerate_DoesNotRetryUntrustedCertificate(t *testing.T) {
 	}
 }
 
-// roundTrip adapts a function to http.RoundTripper.
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (r roundTrip) RoundTrip(request *http.Request) (*http.Response, error) { return r(request) }
@@ -133,7 +131,6 @@ func TestGenerate_ReportsEgressFailures(t *testing.T) {
 	}
 }
 
-// A done context is reported as such at every stage of a request.
 func TestGenerate_StopsWhenContextIsDone(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
 		"before an answer": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
@@ -156,7 +153,6 @@ func TestGenerate_StopsWhenContextIsDone(t *testing.T) {
 	}
 }
 
-// A rotated key takes effect immediately.
 func TestGenerate_ReadsKeyForEachRequest(t *testing.T) {
 	e := serve(t, respondStatus(500, ""), respondText("ok"))
 	n := 0
@@ -197,7 +193,6 @@ func TestGenerate_FailsWhenKeyIsUnreadable(t *testing.T) {
 	}
 }
 
-// The log reports attempts but no content.
 func TestGenerate_LogsNoSecret(t *testing.T) {
 	core, logs := observer.New(zapcore.DebugLevel)
 	e := serve(t, respondStatus(500, `{"message":"private words"}`), respondText("ok"))
@@ -214,7 +209,6 @@ func TestGenerate_LogsNoSecret(t *testing.T) {
 	}
 }
 
-// An endless line is rejected before it exhausts memory.
 func TestGenerate_FailsEndlessLine(t *testing.T) {
 	e := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/event-stream")

@@ -96,7 +96,6 @@ func FuzzGenerate(f *testing.F) {
 	})
 }
 
-// Allocation is linear in the response size, however it is chunked.
 func TestGenerate_AllocatesInProportionToResponse(t *testing.T) {
 	ends := func(n int) []string {
 		events := []string{toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{\"x\":\""}}`)}

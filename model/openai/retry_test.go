@@ -105,7 +105,6 @@ func TestGenerate_DoesNotRetryAfterDeliveringText(t *testing.T) {
 	}
 }
 
-// Time spent in the text callback does not count toward the idle timeout.
 func TestGenerate_SlowCallbackDoesNotTimeOut(t *testing.T) {
 	e := serve(t, respondText("fine"))
 	answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, func(string) { time.Sleep(120 * time.Millisecond) })
@@ -114,7 +113,6 @@ func TestGenerate_SlowCallbackDoesNotTimeOut(t *testing.T) {
 	}
 }
 
-// Generate returns even if the endpoint never closes the stream.
 func TestGenerate_ReturnsOnceResponseIsComplete(t *testing.T) {
 	e := serve(t, hangs(text("fine"), finish("stop"), "[DONE]"))
 	answer, err := e.model(t).Generate(t.Context(), question, nil)

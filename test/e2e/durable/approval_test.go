@@ -103,7 +103,6 @@ func TestApproval_ExecutesCallsOnceApproved(t *testing.T) {
 	}
 }
 
-// An invalid decision returns a descriptive error and writes no record.
 func TestApproval_RejectsInvalidDecisions(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
@@ -350,7 +349,6 @@ func TestPolicy_DecidesByScopeToolAndArguments(t *testing.T) {
 	}
 }
 
-// call_tool must not bypass the approval that its target requires.
 func TestApproval_AppliesToCallToolTarget(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)

@@ -53,7 +53,6 @@ func TestByClient_AbortsRunOfDisconnectedClient(t *testing.T) {
 	}
 }
 
-// A graceful shutdown lets a client's call finish and returns its result.
 func TestByClient_CloseWaitsForCall(t *testing.T) {
 	t.Parallel()
 	entered, release := make(chan struct{}), make(chan struct{})
@@ -75,7 +74,6 @@ func TestByClient_CloseWaitsForCall(t *testing.T) {
 	}
 }
 
-// A failing server affects only the calls to that server.
 func TestByClient_ContactsOnlyTargetServer(t *testing.T) {
 	t.Parallel()
 	server := harness.NewLedger(t)
@@ -117,7 +115,6 @@ func TestByClient_ContactsOnlyTargetServer(t *testing.T) {
 	}
 }
 
-// Serve must not claim a Run that its client is about to resume after a decision.
 func TestByClient_ServeLeavesApprovedCallToClient(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)

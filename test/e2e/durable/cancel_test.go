@@ -94,7 +94,6 @@ func TestCancel_AbortsSuspendedRun(t *testing.T) {
 	}
 }
 
-// Cancellation waits for an uninterruptible tool and records its result, but interrupts other tools.
 func TestCancel_WaitsForUninterruptibleTool(t *testing.T) {
 	t.Parallel()
 	entered, release := make(chan struct{}, 2), make(chan struct{})

@@ -25,7 +25,6 @@ func (f *fullDiskStore) Renew(ctx context.Context, owner string, lease time.Dura
 	return f.Store.Renew(ctx, owner, lease)
 }
 
-// The health check reports an unwritable store before any Run is started.
 func TestChecks_ReportsUnwritableStore(t *testing.T) {
 	t.Parallel()
 	store := &fullDiskStore{Store: harness.NewStore(t)}

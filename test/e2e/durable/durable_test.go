@@ -49,7 +49,6 @@ func waitsOf(t *testing.T, run *psych.Run) []journal.Suspended {
 	return result.Waits
 }
 
-// resumeAndWait resumes a Run and waits until it finishes or suspends.
 func resumeAndWait(t *testing.T, runtime *psych.Runtime, id string) psych.Result {
 	t.Helper()
 	run, err := runtime.Resume(t.Context(), id)
@@ -76,7 +75,6 @@ func recordsOf(t *testing.T, store journal.Store, id string) []journal.Record {
 	return records
 }
 
-// outcomesOf returns a Run's finished calls by ID.
 func outcomesOf(t *testing.T, store journal.Store, id string) map[string]journal.ToolCallFinished {
 	t.Helper()
 	finished := map[string]journal.ToolCallFinished{}
@@ -152,7 +150,6 @@ func TestServe_ResumesRunOfEarlierRelease(t *testing.T) {
 	}
 }
 
-// startServing runs Serve until the test ends.
 func startServing(t *testing.T, runtime *psych.Runtime) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -245,7 +242,6 @@ func TestResume_RejectsRunOwnedByLiveProcess(t *testing.T) {
 	}
 }
 
-// When two processes claim one Run, the loser writes no record.
 func TestServe_OnlyOneProcessClaimsRun(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)

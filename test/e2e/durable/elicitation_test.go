@@ -314,7 +314,6 @@ func TestElicitation_DoesNotResendAnswerAfterCrash(t *testing.T) {
 	}
 }
 
-// With elicitation disabled, the capability is not declared and only the call that requests input fails.
 func TestElicitation_DisabledFailsOnlyThatCall(t *testing.T) {
 	t.Parallel()
 	server := newOrderServer(t, `{"destructiveHint":false}`)

@@ -162,7 +162,6 @@ func TestResume_AlternatesBetweenProcesses(t *testing.T) {
 	})
 }
 
-// The database restarts during many Runs. No Run is lost and no call is repeated.
 func TestRun_SurvivesDatabaseRestart(t *testing.T) {
 	t.Parallel()
 	database := postgrestest.Start(t)

@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// The example in docs/programs.md produces the documented result.
 func TestProgram_DocumentedExampleRuns(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)

@@ -35,7 +35,6 @@ func newSandbox(t testing.TB, limits sandbox.Limits) sandbox.Sandbox {
 	return box
 }
 
-// withSandbox returns an option that gives a runtime a sandbox.
 func withSandbox(t testing.TB) func(*psych.Options) {
 	box := newSandbox(t, sandbox.Limits{})
 	return func(o *psych.Options) { o.Sandbox = box }
@@ -43,7 +42,6 @@ func withSandbox(t testing.TB) func(*psych.Options) {
 
 func suspendOnApproval(code *spec.CodeExecution) { code.Approvals = spec.ApprovalsSuspend }
 
-// runCodeCall returns a call of run_code.
 func runCodeCall(id, text string) model.ToolCall {
 	arguments, _ := json.Marshal(map[string]string{"code": text})
 	return harness.Call(id, "run_code", string(arguments))
@@ -136,7 +134,6 @@ len(set(rows))`)), harness.Say("done"))
 	}
 }
 
-// A program's calls pass the same access checks as the Run's, and errors keep their kind.
 func TestProgram_HasSameToolAccessAsRun(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)
@@ -260,7 +257,6 @@ except ToolError as error:
 	}
 }
 
-// A program cannot wait for user input, so the call fails.
 func TestProgram_FailsCallThatNeedsInput(t *testing.T) {
 	t.Parallel()
 	office := newOrderServer(t, `{"readOnlyHint":true}`)
@@ -280,7 +276,6 @@ func TestProgram_FailsCallThatNeedsInput(t *testing.T) {
 	}
 }
 
-// A program's error is returned to the model, and the Run continues.
 func TestProgram_ReturnsErrorsToModel(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
@@ -336,7 +331,6 @@ except ToolError:
 	}
 }
 
-// Without a working sandbox, run_code reports why and the Run's other tools still work.
 func TestProgram_RunContinuesWithoutSandbox(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -360,7 +354,6 @@ func TestProgram_RunContinuesWithoutSandbox(t *testing.T) {
 	}
 }
 
-// Both the model and its next program can read a large result in parts.
 func TestProgram_LargeResultIsReadInParts(t *testing.T) {
 	t.Parallel()
 	store := harness.NewStore(t)

@@ -72,7 +72,6 @@ except ToolError as error:
 	})
 }
 
-// Concurrent calls that need approval can be decided one at a time, in any order.
 func TestProgram_ConcurrentApprovals(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
@@ -224,7 +223,6 @@ except TimeoutError:
 	}
 }
 
-// An in-memory Run cannot be approved later, so it never suspends.
 func TestProgram_NeverSuspendsInMemory(t *testing.T) {
 	t.Parallel()
 	server := harness.NewLedger(t)

@@ -30,8 +30,6 @@ func (s floodModel) Generate(ctx context.Context, request model.Request, _ func(
 	return harness.Say("done"), nil
 }
 
-// A tenant with more Runs than the process can execute uses only its own slots, and does not delay other
-// tenants.
 func TestServe_FloodingTenantDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {
@@ -112,7 +110,6 @@ func TestReload_AppliesToRunInProgress(t *testing.T) {
 	}
 }
 
-// A follow-up Run inherits the conversation and can read the earlier Run's tool results.
 func TestFollowing_InheritsHistory(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, open func() journal.Store) {

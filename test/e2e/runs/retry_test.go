@@ -101,7 +101,6 @@ func TestCall_NotRetriedIfItMayHaveRun(t *testing.T) {
 	}
 }
 
-// If a server closes an idle connection or announces that it will, the next call uses a new one.
 func TestCall_SucceedsAfterIdleConnectionCloses(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {

@@ -171,7 +171,6 @@ func TestStream_ReconnectRefreshesTools(t *testing.T) {
 	}
 }
 
-// A server that accepts a connection and then stalls is reported as unreachable at the connect timeout.
 func TestProbe_TimesOutOnSilentServer(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
