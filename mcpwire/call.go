@@ -136,8 +136,6 @@ func (s *Session) callMeta(call *messages.CallTool) []byte {
 	}
 }
 
-func quoted(text string) []byte { return rawjson.AppendQuoted(make([]byte, 0, len(text)+2), text) }
-
 // refreshHeaders lists the tools again after a header mismatch, updates m's headers and reports whether they
 // changed. The server rejected the call before executing it, so a retry is safe (2026-07-28, "Client
 // Behavior").

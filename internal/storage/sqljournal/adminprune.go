@@ -50,7 +50,7 @@ func pruneHistory(ctx context.Context, tx Tx, key journal.ResourceKey) error {
 
 // pruneSometimes limits the tombstones of the tenant that a record concerns.
 func pruneSometimes(ctx context.Context, tx Tx, latest journal.AuditRecord) error {
-	if rand.N(pruneOneIn) != 0 { //nolint:gosec // sampling
+	if rand.N(pruneOneIn) != 0 {
 		return nil
 	}
 	// The tombstone of a policy, which has no name, denies its tenant and must stay. An export finds
