@@ -86,9 +86,9 @@ func (r *run) Receive(ctx actor.Context) {
 	case Cancel:
 		r.do(ctx, r.machine.onCancel())
 	case CancelRequested:
-		r.do(ctx, r.machine.onCancelRequested())
+		r.do(ctx, r.machine.journal.onCancelRequested())
 	case HandOverAll:
-		r.do(ctx, r.machine.onHandOver())
+		r.do(ctx, r.machine.waits.onHandOver())
 	case *async.Done:
 		for _, group := range []*async.Group{r.work, r.journal, r.programs, r.answers} {
 			if group == nil {
@@ -109,45 +109,45 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 			r.giveUp(ctx, message.err)
 			return
 		}
-		r.do(ctx, r.machine.onLoaded(message.records, false, r.deps.Clock()))
+		r.do(ctx, r.machine.journal.onLoaded(message.records, false, r.deps.Clock()))
 	case othersDone:
 		if message.err != nil {
 			r.giveUp(ctx, message.err)
 			return
 		}
-		r.do(ctx, r.machine.onOthers(message.records, r.deps.Clock()))
+		r.do(ctx, r.machine.journal.onExternalRecords(message.records, r.deps.Clock()))
 	case appendDone:
 		if message.err != nil {
-			r.do(ctx, r.machine.onAppendFailed(message.err, r.deps.Clock()))
+			r.do(ctx, r.machine.journal.onAppendFailed(message.err, r.deps.Clock()))
 			return
 		}
 		r.charges.onAppended()
-		r.do(ctx, r.machine.onAppended(message.records))
+		r.do(ctx, r.machine.journal.onAppended(message.records))
 	case targetDone:
 		r.onTarget(ctx, message)
 	case findAgain:
-		r.do(ctx, r.machine.onFindAgain(message.turn, message.index))
+		r.do(ctx, r.machine.turn.onListingRetryDue(message.turn, message.index))
 	case modelDone:
 		r.charges.add(r.deps.Memory.Receive(message.account))
-		r.do(ctx, r.machine.onModelDone(message, r.deps.Clock()))
+		r.do(ctx, r.machine.turn.onModelDone(message, r.deps.Clock()))
 	case retryDue:
-		r.do(ctx, r.machine.onRetryDue(r.deps.Clock()))
+		r.do(ctx, r.machine.waits.onRetryDue(r.deps.Clock()))
 	case hostToolDone:
-		r.do(ctx, r.machine.onHostToolDone(message.callID, message.result, message.err, r.deps.Clock()))
+		r.do(ctx, r.machine.calls.onHostToolDone(message.callID, message.result, message.err, r.deps.Clock()))
 	case sandboxChecked:
-		r.do(ctx, r.machine.onSandboxChecked(message.callID, message.err))
+		r.do(ctx, r.machine.programs.onSandboxChecked(message.callID, message.err))
 	case programAsked:
 		r.onProgramAsked(ctx, message)
 	case programDone:
 		delete(r.running, message.callID)
-		r.do(ctx, r.machine.onProgramDone(message, r.deps.Clock()))
+		r.do(ctx, r.machine.programs.onExit(message, r.deps.Clock()))
 	case programOverdue:
-		r.do(ctx, r.machine.onProgramOverdue(message.callID, r.deps.Clock()))
+		r.do(ctx, r.machine.programs.onOrphanTimeout(message.callID, r.deps.Clock()))
 	case deadlinePassed:
 		r.do(ctx, r.machine.onDeadline())
 	case taskCancelled:
 		if r.cancelling--; r.cancelling == 0 {
-			r.do(ctx, r.machine.onTasksCancelled())
+			r.do(ctx, r.machine.calls.onTasksCancelled())
 		}
 	case catalogueOverdue:
 		r.optional.onTimeout(message.requestID)
@@ -168,7 +168,7 @@ func (r *run) start(ctx actor.Context) {
 		definition.MCPServers = r.drive.Client.Needs(definition.MCPServers)
 	}
 	r.machine = newMachine(r.drive.RunID, definition, r.deps.rules(r.drive.Scope, definition))
-	r.machine.gone, r.machine.client = journal.Owner(r.drive.Log), r.drive.Client
+	r.machine.journal.deadOwner, r.machine.client = journal.Owner(r.drive.Log), r.drive.Client
 	r.work = async.NewGroup(ctx, workers)
 	r.journal = async.NewGroup(ctx, 1)
 	if definition.CodeExecution != nil {
@@ -177,7 +177,7 @@ func (r *run) start(ctx actor.Context) {
 	r.loadOffer()
 	r.overdue = map[any]func(){}
 	if !r.sessions.restarted.Swap(true) {
-		r.do(ctx, r.machine.onLoaded(r.drive.Log, r.drive.Begun, r.deps.Clock()))
+		r.do(ctx, r.machine.journal.onLoaded(r.drive.Log, r.drive.Begun, r.deps.Clock()))
 		return
 	}
 	r.read(0, func(records []journal.Record, err error) any { return loadDone{records, err} })
@@ -212,20 +212,20 @@ func (r *run) onTarget(ctx actor.Context, done targetDone) {
 		return
 	}
 	if done.purpose.callID != "" {
-		r.do(ctx, r.machine.onPrepared(done.purpose.callID, done.target, done.verdict, done.err, r.deps.Clock()))
+		r.do(ctx, r.machine.calls.onPrepared(done.purpose.callID, done.target, done.verdict, done.err, r.deps.Clock()))
 		return
 	}
-	r.do(ctx, r.machine.onCatalogueTarget(done.purpose.turn, done.purpose.index, done.target, done.err, r.deps.Clock()))
+	r.do(ctx, r.machine.turn.onTarget(done.purpose.turn, done.purpose.index, done.target, done.err, r.deps.Clock()))
 }
 
 func (r *run) onCatalogue(ctx actor.Context, requestID string, snapshot *messages.Snapshot, err error) {
 	r.stopTimer(catalogueOverdue{requestID})
-	r.do(ctx, r.machine.onCatalogue(requestID, snapshot, err, r.deps.Clock()))
+	r.do(ctx, r.machine.turn.onCatalogue(requestID, snapshot, err, r.deps.Clock()))
 }
 
 func (r *run) onCallDone(ctx actor.Context, done *messages.CallDone) {
 	r.stopTimer(callOverdue{done.GetCallId()})
-	r.do(ctx, r.machine.onCallDone(done, r.deps.Clock()))
+	r.do(ctx, r.machine.calls.onCallDone(done, r.deps.Clock()))
 }
 
 // setTimer schedules a timeout message, and replaces an equal one that is pending.
@@ -244,7 +244,11 @@ func (r *run) stopTimer(message any) {
 func (r *run) do(ctx actor.Context, effects []effect) {
 	r.storeOffer()
 	r.countHistory(r.machine.footprint())
-	if len(r.machine.writing)+len(r.machine.queued) == 0 {
+	if table := &r.machine.table; table.illegal != nil {
+		r.deps.Logger.Error("illegal phase transition of a tool call", zap.String("run", r.drive.RunID), zap.Error(table.illegal))
+		table.illegal = nil
+	}
+	if !r.machine.journal.busy() {
 		r.charges.releaseAll() // no record needs them
 	}
 	for _, one := range effects {
@@ -325,7 +329,7 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 		SendByUnixMs: r.store.ownedUntil.Load(), IdempotencyKey: toolcall.Info{RunID: r.drive.RunID, CallID: e.callID}.Key(),
 	}
 	if client := r.drive.Client; client != nil && r.machine.parentOf(e.callID) == "" {
-		call.Verbatim, call.RelayInput = client.Verbatim, r.machine.mayWait(journal.ReasonInput)
+		call.Verbatim, call.RelayInput = client.Verbatim, r.machine.waits.canWait(journal.ReasonInput)
 	}
 	if r.deps.TraceParent != nil {
 		call.TraceParent, call.TraceState = r.traced().Join(r.deps.TraceParent(r.drive.RunID, e.callID))

@@ -50,19 +50,19 @@ func aliases(servers []spec.Server) string {
 
 // loadOffer gives the machine an earlier Run's offer, which [offer.Resolve] reuses if it is current.
 func (r *run) loadOffer() {
-	r.machine.offer, _ = r.caches.offers.Get(r.cacheKey(aliases(r.machine.spec.MCPServers)))
+	r.machine.turn.offer, _ = r.caches.offers.Get(r.cacheKey(aliases(r.machine.spec.MCPServers)))
 }
 
 // storeOffer caches the machine's new offer, if it has one.
 func (r *run) storeOffer() {
 	m := r.machine
-	if m.newOffer == nil {
+	if m.turn.newOffer == nil {
 		return
 	}
-	size := entryOverhead*(1+len(m.rules.hosts)) + len(m.newOffer.Lines)
-	for _, server := range m.servers {
+	size := entryOverhead*(1+len(m.rules.hosts)) + len(m.turn.newOffer.Lines)
+	for _, server := range m.turn.listings {
 		size += proto.Size(server.snapshot) + entryOverhead*len(server.snapshot.GetTools())/2
 	}
-	r.caches.offers.Put(r.cacheKey(aliases(m.spec.MCPServers)), m.newOffer, size)
-	m.newOffer = nil
+	r.caches.offers.Put(r.cacheKey(aliases(m.spec.MCPServers)), m.turn.newOffer, size)
+	m.turn.newOffer = nil
 }

@@ -2,250 +2,252 @@ package run
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
-	"github.com/psych-systems/psych-go/spec"
 )
 
-// becomeActing routes every call of the answer that has not been routed: some
-// are refused or answered at once, the others set out together. Of calls that had set
-// out before the Run was taken up, some go on.
-func (m *machine) becomeActing() []effect {
-	if m.state == Acting {
+// leaseRetryDelay delays a call that was rejected for an expired lease. The node that sends it
+// may have a faster clock, and would otherwise reject it again in a tight loop.
+const leaseRetryDelay = 100 * time.Millisecond
+
+// callRunner is the component that takes each tool call from its request to its outcome.
+type callRunner struct {
+	*machine
+	sessions sessionHistory
+	cleanup  cleanup
+}
+
+// becomeActing dispatches the new calls of the model's response concurrently, and continues those
+// that started before the Run was claimed.
+func (c *callRunner) becomeActing() []effect {
+	if c.state == Acting {
 		return nil
 	}
-	m.state = Acting
+	c.state = Acting
 	var effects []effect
-	for _, call := range m.log.Calls {
+	for _, logged := range c.log.Calls {
 		switch {
-		case call.Finished != nil || m.answering(call.CallID):
-		case call.Started == nil:
-			effects = append(effects, m.dispatch(call)...)
-		case call.Wait != nil:
-			m.hold(*call.Wait)
-		case call.Task != nil:
-			m.calls[call.CallID] = pollPlan(call)
-			effects = append(effects, findTarget{purpose: forCall(call.CallID), server: m.server(call.Started.Server)})
+		case logged.Finished != nil || c.journal.hasPendingOutcome(logged.CallID):
+		case logged.Started == nil:
+			effects = append(effects, c.dispatch(logged)...)
+		case logged.Wait != nil:
+			c.waits.hold(*logged.Wait)
+		case logged.Task != nil:
+			effects = append(effects, c.pollTask(logged))
 		default:
-			effects = append(effects, m.again(call)...)
+			effects = append(effects, c.restart(logged)...)
 		}
 	}
 	return effects
 }
 
-// dispatch narrows, gates and sets out one call.
-func (m *machine) dispatch(call journal.Call) []effect {
-	if wait := call.Wait; wait != nil && call.Decision == nil && wait.Reason == journal.ReasonApproval {
-		m.hold(*wait)
+// dispatch routes a call that has not started, and then refuses, answers or prepares it.
+func (c *callRunner) dispatch(logged journal.Call) []effect {
+	if wait := logged.Wait; wait != nil && logged.Decision == nil && wait.Reason == journal.ReasonApproval {
+		c.waits.hold(*wait)
 		return nil
 	}
-	if m.log.Cut != "" {
-		return m.refuse(call.CallID, call.Name, cutShort(m.log.Cut))
+	call := c.table.get(logged.CallID)
+	if c.log.Cut != "" {
+		// The arguments may be truncated, and a tool may do more than intended without some of them.
+		return c.refuse(call, logged.Name, failure.New(failure.KindInvalidArguments,
+			c.log.Cut+", so none of its calls was made; request them again, a few at a time", nil))
 	}
-	route, err := m.offer.Route(call.Name, call.Arguments, m.rules.tenant)
+	route, err := c.turn.offer.Route(logged.Name, logged.Arguments, c.rules.tenant)
 	if err != nil {
-		return m.refuse(call.CallID, cmp.Or(route.Tool.Public, call.Name), err)
+		return c.refuse(call, cmp.Or(route.Tool.Public, logged.Name), err)
 	}
-	if err := cmp.Or(m.withheld(route.Tool), m.client.check(route)); err != nil {
-		return m.refuse(call.CallID, route.Tool.Public, err)
+	call.attempt = attempt{route: route}
+	switch err := cmp.Or(c.turn.guards.check(route.Tool), c.client.check(route)); {
+	case err != nil:
+		return c.refuse(call, route.Tool.Public, err)
+	case route.Output != nil:
+		return c.readOutput(call)
+	case route.Program != nil:
+		call.program = &program{}
+		c.table.move(call, phasePreparing)
+		return []effect{checkSandbox{call.id}}
+	case route.BuiltIn:
+		return c.answerBuiltIn(call)
+	case logged.Decision == nil:
+	case !logged.Decision.Approved:
+		return c.refuse(call, route.Tool.Public, deniedBy(route.Tool, *logged.Decision))
+	default:
+		call.lastWait = logged.Wait
 	}
-	if route.Output != nil {
-		return m.readOutput(call.CallID, route)
-	}
-	if route.Program != nil {
-		m.calls[call.CallID] = &plan{id: call.CallID, route: route, program: &program{}}
-		return []effect{checkSandbox{call.CallID}}
-	}
-	if route.BuiltIn {
-		return m.answerAtOnce(call.CallID, route)
-	}
-	if decision := call.Decision; decision != nil && !decision.Approved {
-		return m.refuse(call.CallID, route.Tool.Public, deniedBy(route.Tool, *decision))
-	}
-	setOut := &plan{id: call.CallID, route: route}
-	if call.Decision != nil {
-		setOut.approved = call.Wait
-	}
-	return m.prepare(setOut)
+	return c.prepare(call, phasePreparing)
 }
 
-// cutShort is why the calls of an answer are not made that was cut: nobody can tell whether
-// their arguments are whole, and without some of them a tool may do more than was asked.
-func cutShort(why string) error {
-	return failure.New(failure.KindInvalidArguments, why+", so none of its calls was made; request them again, a few at a time", nil)
+// restart makes another attempt at a call that started before the Run was claimed.
+func (c *callRunner) restart(logged journal.Call) []effect {
+	call := c.table.get(logged.CallID)
+	route, err := c.turn.offer.Route(logged.Name, logged.Arguments, c.rules.tenant)
+	if call.interrupted && (err != nil || !repeatable(route.Tool)) {
+		c.table.move(call, phaseFinishing)
+		return c.journal.write(interruptedOutcome(logged))
+	}
+	call.attempt = attempt{route: route, startedAt: c.journal.claimedAt, lastWait: logged.Approval}
+	switch {
+	case logged.Resumable():
+		return c.programs.replay(call, logged, err)
+	case err != nil:
+		call.route.Tool.Public = logged.Started.Name
+		return c.settle(call, call.startedAt, failed(err))
+	case route.Output != nil:
+		return []effect{c.send(call)}
+	case call.in(phasesResumable):
+		call.lastWait, call.input = &call.resumption.wait, call.resumption.inputResponse()
+	default:
+		call.resumption = nil
+	}
+	return c.prepare(call, retryPhase(call))
 }
 
-// answerAtOnce records a call of a built-in tool, whose answer is there.
-func (m *machine) answerAtOnce(callID string, route offer.Route) []effect {
-	return m.write(m.startOf(callID, route), journal.ToolCallFinished{
-		CallID: callID, ParentCallID: m.parentOf(callID), Name: route.Tool.Public, Outcome: journal.OutcomeOK, Result: route.Answer,
+// retryPhase returns the phase in which another attempt at a started call is prepared.
+func retryPhase(call *toolCall) phase {
+	if call.interrupted {
+		return phaseRecovering
+	}
+	return phaseResending
+}
+
+// answerBuiltIn records the start and outcome of a call whose result the route already holds.
+func (c *callRunner) answerBuiltIn(call *toolCall) []effect {
+	c.table.move(call, phaseFinishing)
+	return c.journal.write(c.startEntry(call), journal.ToolCallFinished{
+		CallID: call.id, ParentCallID: c.parentOf(call.id), Name: call.route.Tool.Public, Outcome: journal.OutcomeOK, Result: call.route.Answer,
 	})
 }
 
-// again sets out a call that had started before the Run was taken up.
-func (m *machine) again(call journal.Call) []effect {
-	lost := m.lost[call.CallID]
-	waits, retried := m.retried[call.CallID]
-	delete(m.retried, call.CallID)
-	route, err := m.offer.Route(call.Name, call.Arguments, m.rules.tenant)
-	if lost && (err != nil || !repeatable(route.Tool)) {
-		return m.write(lostOutcome(call))
+// readOutput starts a call of read_tool_output.
+func (c *callRunner) readOutput(call *toolCall) []effect {
+	if _, err := findResult(c.log, call.route.Output.Handle); err != nil {
+		return c.refuse(call, call.route.Tool.Public, err)
 	}
-	setOut := &plan{id: call.CallID, route: route, started: m.continuedAt, lost: lost}
-	if call.Resumable() {
-		return m.runAgain(setOut, call, err)
+	return c.start(call)
+}
+
+func (c *callRunner) prepare(call *toolCall, next phase) []effect {
+	c.table.move(call, next)
+	tool := call.route.Tool
+	return []effect{prepareCall{purpose: forCall(call.id), tool: tool, arguments: call.route.Arguments, server: c.server(tool.Server)}}
+}
+
+// onPrepared applies the approval rules to a prepared call. It then records the call's start, or
+// sends the call if its start is already recorded.
+func (c *callRunner) onPrepared(callID string, target *messages.Target, verdict approval.Verdict, err error, now time.Time) []effect {
+	call, active := c.table.find(callID, phasesActive)
+	if !active || c.ending != nil {
+		return nil
 	}
-	if err == nil && route.Output != nil {
-		m.calls[call.CallID] = setOut
-		return []effect{m.send(setOut)}
+	if call.task != nil && err != nil {
+		return c.onTaskResponse(call, &messages.CallDone{Failure: messages.FailureOf(err)}, now)
 	}
+	if effects, postponed := c.postpone(call, err, now); postponed {
+		return effects
+	}
+	if call.in(phasesStarted) {
+		if err == nil && call.task == nil {
+			err = c.checkRetry(call, verdict)
+		}
+		if err != nil {
+			return c.settle(call, call.startedAt, failed(err))
+		}
+		call.target = target
+		return []effect{c.send(call)}
+	}
+	if c.handingOver && c.parentOf(callID) == "" {
+		c.table.drop(call)
+		return c.waits.handOver()
+	}
+	tool := call.route.Tool
 	if err != nil {
-		setOut.route.Tool.Public = call.Started.Name
-		return m.settleCall(setOut, m.continuedAt, failed(err))
+		return c.refuse(call, tool.Public, err)
 	}
-	setOut.waited = call.Approval
-	if retried {
-		setOut.resumes, setOut.waited, setOut.input = &waits, &waits.wait, answerOf(waits)
+	switch action, because := c.rules.approvals().Gate(tool.Public, tool.Class, verdict); {
+	case action == approval.Deny:
+		return c.refuse(call, tool.Public, deniedByPolicy(because))
+	case action == approval.Allow:
+	case call.lastWait != nil && matchesDefinition(call.lastWait, tool): // approved, and the tool is unchanged
+	case c.parentOf(callID) != "":
+		return c.programs.requireApproval(call, because, now)
+	case !c.waits.canWait(journal.ReasonApproval):
+		return c.refuse(call, tool.Public, c.cannotWaitForApproval(tool, because))
+	default:
+		c.waits.hold(c.waits.newWait(journal.ReasonApproval, call, because, now))
+		return c.waits.suspend()
 	}
-	if !lost {
-		m.outages.unsent.set(call.CallID, true)
-	}
-	return m.prepare(setOut)
+	call.target = target
+	return c.start(call)
 }
 
-// readOutput sets out the reading of a large result of this Run.
-func (m *machine) readOutput(callID string, route offer.Route) []effect {
-	if _, err := m.result(route.Output.Handle); err != nil {
-		return m.refuse(callID, route.Tool.Public, err)
+// checkRetry returns an error if a started call must not be sent again. The original permission
+// still applies, unless the policy now denies the call or a tool that needs approval has changed.
+func (c *callRunner) checkRetry(call *toolCall, verdict approval.Verdict) error {
+	tool, wait := call.route.Tool, call.lastWait
+	changed := wait != nil && wait.Definition != "" && !matchesDefinition(wait, tool)
+	switch action, because := c.rules.approvals().Gate(tool.Public, tool.Class, verdict); {
+	case action == approval.Deny:
+		return deniedByPolicy(because)
+	case action == approval.Ask && changed:
+		return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
+			"%s was changed by its server while the call waited, and %s requires approval: call it again", tool.Public, because), nil)
+	default:
+		return nil
 	}
-	m.calls[callID] = &plan{id: callID, route: route}
-	return m.write(m.startOf(callID, route))
 }
 
-// startOf is what the records say of a call that leaves.
-func (m *machine) startOf(callID string, route offer.Route) journal.ToolCallStarted {
+// start records a call's start. The call is sent only after the append has succeeded.
+func (c *callRunner) start(call *toolCall) []effect {
+	c.table.move(call, phaseStarting)
+	return c.journal.write(c.startEntry(call))
+}
+
+func (c *callRunner) startEntry(call *toolCall) journal.ToolCallStarted {
+	tool := call.route.Tool
 	started := journal.ToolCallStarted{
-		CallID: callID, ParentCallID: m.parentOf(callID), Name: route.Tool.Public, Server: route.Tool.Server, Arguments: route.Arguments,
+		CallID: call.id, ParentCallID: c.parentOf(call.id), Name: tool.Public, Server: tool.Server, Arguments: call.route.Arguments,
 	}
-	if route.Tool.Server != "" {
-		started.Tool = route.Tool.Name
+	if tool.Server != "" {
+		started.Tool = tool.Name
 	}
 	return started
 }
 
-func (m *machine) prepare(call *plan) []effect {
-	m.calls[call.id] = call
-	prepare := prepareCall{purpose: forCall(call.id), tool: call.route.Tool, arguments: call.route.Arguments}
-	if definition := m.server(call.route.Tool.Server); definition != nil {
-		prepare.server = definition
-	}
-	return []effect{prepare}
-}
-
-// lostOutcome is the end of a call of which nobody knows what became.
-func lostOutcome(call journal.Call) journal.Entry {
-	return journal.ToolCallFinished{
-		CallID: call.CallID, ParentCallID: call.ParentCallID, Name: call.Started.Name,
-		Outcome: journal.OutcomeUnknown, Result: journal.UnknownResult,
-		Error: &journal.Error{Kind: failure.KindOutcomeUnknown, Message: interruptedSentence},
-	}
-}
-
-// repeatable reports whether a tool's annotations say that a call may be made twice.
-func repeatable(tool offer.Tool) bool { return tool.Class == narrow.ReadOnly || tool.Idempotent }
-
-// onPrepared gates a call whose arguments fit and whose target is known, and writes
-// its start; the call leaves once that is in the journal.
-func (m *machine) onPrepared(callID string, target *messages.Target, verdict approval.Verdict, err error, now time.Time) []effect {
-	call, open := m.calls[callID]
-	if !open || m.ending != nil {
-		return nil
-	}
-	if call.task != nil && err != nil {
-		return m.onTaskResponse(call, &messages.CallDone{Failure: messages.FailureOf(err)}, now)
-	}
-	if effects, postponed := m.postpone(call, err, now); postponed {
-		return effects
-	}
-	tool := call.route.Tool
-	if call.sent() {
-		if err == nil && call.task == nil {
-			err = m.forbidden(call, verdict)
-		}
-		return m.onRekeyed(call, target, err)
-	}
-	if m.leaving && m.parentOf(callID) == "" {
-		delete(m.calls, callID)
-		return m.leave()
-	}
-	if err != nil {
-		delete(m.calls, callID)
-		return m.refuse(callID, tool.Public, err)
-	}
-	switch action, because := m.rules.approvals().Gate(tool.Public, tool.Class, verdict); {
-	case action == approval.Deny:
-		delete(m.calls, callID)
-		return m.refuse(callID, tool.Public, deniedByPolicy(because))
-	case action == approval.Allow || m.approves(call):
-	case m.parentOf(callID) != "":
-		return m.holdProgram(call, because, now)
-	case !m.mayWait(journal.ReasonApproval):
-		delete(m.calls, callID)
-		return m.refuse(callID, tool.Public, m.heldBack(tool, because))
-	default:
-		m.hold(m.waitOf(journal.ReasonApproval, call, because, now))
-		return m.rest()
-	}
-	call.target = target
-	return m.write(m.startOf(callID, call.route))
-}
-
-// approves reports whether the approval that a call stands on is for the tool as it is
-// defined now. It is void otherwise, and is asked for again.
-func (m *machine) approves(call *plan) bool {
-	return call.approved != nil && isFor(call.approved, call.route.Tool)
-}
-
-// onCallRecorded sends a call whose start is in the journal.
-func (m *machine) onCallRecorded(entry journal.ToolCallStarted, at time.Time) []effect {
-	call, open := m.calls[entry.CallID]
+func (c *callRunner) onStartRecorded(entry journal.ToolCallStarted, at time.Time) []effect {
+	call := c.table.get(entry.CallID)
 	switch {
-	case !open && m.state == Finishing && !m.answering(entry.CallID):
-		return m.finish(entry.CallID, entry.Name, time.Time{}, at, journal.ToolCallFinished{
-			Outcome: journal.OutcomeError, Result: "The call was not sent, because the run ended.", Error: m.ending.Error,
+	case call.in(phasesActive):
+		call.startedAt = at
+		return []effect{c.send(call)}
+	case c.state == Finishing && !c.journal.hasPendingOutcome(call.id):
+		return c.finish(call, entry.Name, journal.ToolCallFinished{
+			Outcome: journal.OutcomeError, Result: "The call was not sent, because the run ended.", Error: c.ending.Error,
 		})
-	case !open:
+	default:
 		return nil
 	}
-	call.started = at
-	return []effect{m.send(call)}
 }
 
-// answering reports whether a call's outcome is on its way to the journal.
-func (m *machine) answering(callID string) bool {
-	return slices.ContainsFunc(slices.Concat(m.writing, m.queued), func(entry journal.Entry) bool {
-		finished, ok := entry.(journal.ToolCallFinished)
-		return ok && finished.CallID == callID
-	})
-}
-
-func (m *machine) send(call *plan) effect {
-	delete(m.outages.unsent, call.id)
+func (c *callRunner) send(call *toolCall) effect {
+	c.table.move(call, phaseRunning)
 	tool := call.route.Tool
 	if call.program != nil {
-		return m.runProgram(call)
+		return c.programs.run(call)
 	}
 	if request := call.route.Output; request != nil {
-		result, _ := m.result(request.Handle) // it existed when the call was recorded
+		result, _ := findResult(c.log, request.Handle) // it existed when the call was recorded
 		return readOutput{callID: call.id, text: result.Text, full: result.Full, request: *request}
 	}
 	if call.target == nil {
@@ -253,124 +255,178 @@ func (m *machine) send(call *plan) effect {
 	}
 	return sendCall{
 		callID: call.id, target: call.target, tool: tool.Name, arguments: call.route.Arguments, input: call.input,
-		repeatable: call.input == nil && !call.lost && m.rules.trustAnnotations && repeatable(tool), timeout: m.server(tool.Server).Timeout,
-		detach: m.survivesOutages() && m.parentOf(call.id) == "", task: call.task,
+		repeatable: call.input == nil && !call.interrupted && c.rules.trustAnnotations && repeatable(tool), timeout: c.server(tool.Server).Timeout,
+		detach: c.waits.survivesOutages() && c.parentOf(call.id) == "", task: call.task,
 	}
 }
 
-// onCallDone takes the one answer of a server's call.
-func (m *machine) onCallDone(done *messages.CallDone, now time.Time) []effect {
-	call, open := m.calls[done.GetCallId()]
-	if !open || !call.sent() || m.outages.unsent[call.id] {
+// onCallDone handles the pool's response to a call. It ignores duplicate and late responses.
+func (c *callRunner) onCallDone(done *messages.CallDone, now time.Time) []effect {
+	call, sent := c.table.find(done.GetCallId(), phasesSent)
+	if !sent {
 		return nil
 	}
 	unsent := !done.GetSent() && done.GetResult() == nil
 	switch {
 	case call.task != nil, done.GetResult().GetTask() != nil:
-		return m.onTaskResponse(call, done, now)
-	case m.ending != nil && done.GetResult() == nil:
-		if unsent && !call.lost {
-			m.outages.unsent.set(call.id, true)
+		return c.onTaskResponse(call, done, now)
+	case c.ending != nil && done.GetResult() == nil:
+		if unsent && !call.interrupted {
+			c.table.move(call, phasePostponed)
+		} else {
+			c.table.drop(call)
 		}
-		delete(m.calls, call.id)
-		return m.flush()
-	case done.GetStaleKey() && call.rekeyed < messages.MaxRekeys:
-		call.rekeyed++
-		return m.resend(call, 0)
+		return c.journal.flush()
+	case done.GetStaleKey() && call.rekeys < messages.MaxRekeys:
+		call.rekeys++
+		return c.resend(call, 0)
 	case unsent && done.GetFailure().GetLeaseExpired():
-		return m.resend(call, leasePause)
+		return c.resend(call, leaseRetryDelay)
 	case unsent:
-		if effects, postponed := m.postpone(call, done.GetFailure().Err(), now); postponed {
+		if effects, postponed := c.postpone(call, done.GetFailure().Err(), now); postponed {
 			return effects
 		}
 	}
-	if m.parentOf(call.id) != "" {
-		return m.settleCall(call, now, outcomeInProgram(call.route.Tool, done))
+	if c.parentOf(call.id) != "" {
+		return c.settle(call, now, outcomeInProgram(call.route.Tool, done))
 	}
-	if wait := m.waitFor(call, done, now); wait != nil {
-		m.hold(*wait)
-		return m.rest()
+	if wait := c.waits.requestedBy(done, call, now); wait != nil {
+		c.waits.hold(*wait)
+		return c.waits.suspend()
 	}
-	return m.settleCall(call, now, outcomeOf(done, m.client == nil))
+	return c.settle(call, now, outcomeOf(done, c.client == nil))
 }
 
-// waitFor is what a call waits for that its server did not carry out, nil for an
-// answer that ends it: a person's consent, or input.
-func (m *machine) waitFor(call *plan, done *messages.CallDone, now time.Time) *journal.Suspended {
-	if m.ending != nil {
-		return nil
-	}
-	if err := done.GetFailure().Err(); m.wantsConsent(err) {
-		wait := m.waitOf(journal.ReasonAuthorization, call, err.Error(), now)
-		return &wait
-	}
-	if asked := done.GetInputRequired(); asked != nil && m.mayWait(journal.ReasonInput) {
-		wait := m.waitOf(journal.ReasonInput, call, "", now)
-		wait.Input = inputFrom(asked)
-		return &wait
-	}
-	return nil
-}
-
-// onRekeyed sends a call once more whose credential was rotated before it left.
-func (m *machine) onRekeyed(call *plan, target *messages.Target, err error) []effect {
-	if err != nil {
-		return m.settleCall(call, call.started, failed(err))
-	}
-	call.target = target
-	return []effect{m.send(call)}
-}
-
-// onHostToolDone takes the result of a host tool.
-func (m *machine) onHostToolDone(callID string, result HostResult, err error, now time.Time) []effect {
-	call, open := m.calls[callID]
-	if !open || !call.sent() {
+func (c *callRunner) onHostToolDone(callID string, result HostResult, err error, now time.Time) []effect {
+	call, started := c.table.find(callID, phasesStarted)
+	if !started {
 		return nil
 	}
 	if err != nil {
-		return m.settleCall(call, now, failed(err))
+		return c.settle(call, now, failed(err))
 	}
-	return m.settleCall(call, now, journal.ToolCallFinished{
+	return c.settle(call, now, journal.ToolCallFinished{
 		Outcome: journal.OutcomeOK, Result: result.Text, Structured: result.Structured, Parts: result.Parts,
 	})
 }
 
-func (m *machine) settleCall(call *plan, now time.Time, finished journal.ToolCallFinished) []effect {
-	delete(m.calls, call.id)
-	if call.lost && finished.Outcome == journal.OutcomeError && finished.Error.Kind != failure.KindMcpToolError {
-		// The second attempt failed, which says nothing of the first.
+// postpone keeps a call that could not be sent for a later attempt. It reports false if
+// the error is the call's outcome instead.
+func (c *callRunner) postpone(call *toolCall, err error, now time.Time) ([]effect, bool) {
+	server := c.server(call.route.Tool.Server)
+	cause := serverOutage(server, err)
+	if cause == nil || call.interrupted || !c.waits.survivesOutages() {
+		return nil, false
+	}
+	logged, inProgram := c.log.Call(call.id), c.parentOf(call.id) != ""
+	decided := logged != nil && logged.Decision != nil
+	switch {
+	case (server.Optional || inProgram) && !decided && !errors.Is(err, messages.ErrOwnFault), inProgram && !call.in(phasesStarted):
+		return nil, false
+	case inProgram: // a running program cannot leave memory; its time limit ends the wait
+		call.retries++
+		return c.resend(call, backoff.Delay(call.retries, cause.retryAfter, c.rules.jitter())), true
+	case call.resumption != nil:
+		c.table.move(call, phaseResumable)
+	case call.in(phasesStarted):
+		c.table.move(call, phasePostponed)
+	default:
+		c.table.drop(call)
+	}
+	c.waits.scheduleRetry(*cause, now)
+	return c.waits.suspend(), true
+}
+
+// resend retries a call that did not reach its server.
+func (c *callRunner) resend(call *toolCall, delay time.Duration) []effect {
+	c.table.move(call, retryPhase(call))
+	return []effect{findTarget{purpose: forCall(call.id), server: c.server(call.route.Tool.Server), after: delay}}
+}
+
+// hasUnsentFor reports whether an approved or postponed call is still to be sent to a server.
+func (c *callRunner) hasUnsentFor(alias string) bool {
+	return slices.ContainsFunc(c.log.All(), func(call journal.Call) bool {
+		_, unsent := c.table.find(call.CallID, phasesUnsent)
+		approved := call.Decision != nil && call.Decision.Approved
+		return call.Finished == nil && (approved || unsent) &&
+			(call.Wait != nil && call.Wait.Server == alias || call.Started != nil && call.Started.Server == alias)
+	})
+}
+
+// cancelAll cancels the active calls of a finishing Run.
+func (c *callRunner) cancelAll() (effects []effect) {
+	for _, call := range c.table.list(phasesActive) {
+		switch {
+		case c.ending.State == journal.StateAborted && call.in(phasesStarted) && call.route.Tool.Uninterruptible:
+			// A cancelled Run waits for the result.
+		case call.in(phasesSent) && call.target != nil:
+			// Only the connection knows whether the call was sent, so its reply is awaited briefly.
+			effects = append(effects, cancelCall{callID: call.id, target: call.target})
+		default:
+			c.table.drop(call)
+		}
+	}
+	return effects
+}
+
+// dropHostCalls stops waiting for uninterruptible host tools.
+func (c *callRunner) dropHostCalls() {
+	for _, call := range c.table.list(phasesActive) {
+		if call.target == nil {
+			c.table.drop(call)
+		}
+	}
+}
+
+// settle records the outcome of a call that has started.
+func (c *callRunner) settle(call *toolCall, now time.Time, finished journal.ToolCallFinished) []effect {
+	if call.interrupted && finished.Outcome == journal.OutcomeError && finished.Error.Kind != failure.KindMcpToolError {
+		// The retry failed, but the first attempt may have succeeded.
 		finished.Outcome, finished.Result = journal.OutcomeUnknown, journal.UnknownResult
 	}
-	return m.finish(call.id, call.route.Tool.Public, call.started, now, finished)
+	if !call.startedAt.IsZero() {
+		finished.DurationMS = now.Sub(call.startedAt).Milliseconds()
+	}
+	return c.finish(call, call.route.Tool.Public, finished)
 }
 
-func (m *machine) refuse(callID, name string, err error) []effect {
+// refuse records the outcome of a call that never started.
+func (c *callRunner) refuse(call *toolCall, name string, err error) []effect {
 	finished := failed(err)
 	finished.Outcome = journal.OutcomeRefused
-	return m.finish(callID, name, time.Time{}, time.Time{}, finished)
+	return c.finish(call, name, finished)
 }
 
-// finish writes a call's one outcome.
-func (m *machine) finish(callID, name string, started, now time.Time, finished journal.ToolCallFinished) []effect {
-	finished.CallID, finished.ParentCallID, finished.Name = callID, m.parentOf(callID), name
-	if !m.rules.durable { // a store in memory does not decode its records
+func (c *callRunner) finish(call *toolCall, name string, finished journal.ToolCallFinished) []effect {
+	c.table.move(call, phaseFinishing)
+	finished.CallID, finished.ParentCallID, finished.Name = call.id, c.parentOf(call.id), name
+	if !c.rules.durable { // a store in memory does not decode its records
 		finished = finished.Rendered()
 	}
-	m.sessions.annotate(&finished, m.log)
-	finished.Parts = content.WithDigests(m.log.Started.Scope.Tenant, finished.Parts)
-	if !started.IsZero() {
-		finished.DurationMS = now.Sub(started).Milliseconds()
+	c.sessions.annotate(&finished, c.log)
+	finished.Parts = content.WithDigests(c.log.Started.Scope.Tenant, finished.Parts)
+	if c.client != nil && finished.ParentCallID == "" && c.ending == nil {
+		return c.journal.write(finished, journal.RunFinished{State: journal.StateCompleted}) // one append, because the client is waiting
 	}
-	if m.client != nil && finished.ParentCallID == "" && m.ending == nil {
-		return m.write(finished, journal.RunFinished{State: journal.StateCompleted}) // at once: its client waits
-	}
-	return m.write(finished)
+	return c.journal.write(finished)
 }
 
-func (m *machine) heldBack(tool offer.Tool, because string) error {
+// interruptedOutcome returns the outcome of a call that was in flight when its owner crashed.
+func interruptedOutcome(call journal.Call) journal.Entry {
+	return journal.ToolCallFinished{
+		CallID: call.CallID, ParentCallID: call.ParentCallID, Name: call.Started.Name,
+		Outcome: journal.OutcomeUnknown, Result: journal.UnknownResult,
+		Error: &journal.Error{Kind: failure.KindOutcomeUnknown, Message: "the run was interrupted while the call was in flight"},
+	}
+}
+
+// repeatable reports whether a tool's annotations allow a call to be made twice.
+func repeatable(tool offer.Tool) bool { return tool.Class == narrow.ReadOnly || tool.Idempotent }
+
+func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) error {
 	reason := "which an in-memory run cannot wait for; " +
 		"configure a durable store, or set approvals.selectors: []"
-	if m.client != nil && m.rules.durable {
+	if c.client != nil && c.rules.durable {
 		reason = "which needs the approver role and a client that supports elicitation; it was not called"
 	}
 	return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
@@ -381,21 +437,10 @@ func deniedByPolicy(because string) error {
 	return failure.New(failure.KindApprovalDenied, because, nil)
 }
 
-// deniedBy is what the model reads of a call that somebody denied.
 func deniedBy(tool offer.Tool, decision journal.Resumed) error {
-	sentence := fmt.Sprintf("%s denied the call of %s", decision.By, tool.Public)
+	message := fmt.Sprintf("%s denied the call of %s", decision.By, tool.Public)
 	if decision.Why != "" {
-		sentence += ": " + decision.Why
+		message += ": " + decision.Why
 	}
-	return failure.New(failure.KindApprovalDenied, sentence, nil)
-}
-
-// server returns the Spec's server of an alias, nil for none.
-func (m *machine) server(alias string) *spec.Server {
-	for i := range m.spec.MCPServers {
-		if m.spec.MCPServers[i].Name == alias {
-			return &m.spec.MCPServers[i]
-		}
-	}
-	return nil
+	return failure.New(failure.KindApprovalDenied, message, nil)
 }

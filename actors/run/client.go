@@ -1,8 +1,6 @@
 package run
 
 import (
-	"time"
-
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -70,26 +68,10 @@ func (c Client) Needs(servers []spec.Server) []spec.Server {
 	return needed
 }
 
-// clientPatience is for how long a call waits for its client's answer.
-const clientPatience = 10 * time.Minute
-
 var errClientGone = failure.New(failure.KindCancelled, "the client that made the call has disconnected", nil)
 
-// askedByClient is what the client asks for, in the place of the model's answer.
-func (m *machine) askedByClient(turn int) journal.Entry {
-	step := modelcall.Step{Turn: turn, History: history.History{Messages: m.log.Conversation}}
-	return step.Record(model.Request{}, model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: m.client.Tool, Arguments: m.client.Arguments}}})
-}
-
-// mayWait reports whether the Run can rest until somebody gives what it waits for.
-func (m *machine) mayWait(reason journal.Reason) bool {
-	return m.rules.durable && (m.client == nil || m.client.Approves && reason == journal.ReasonApproval || m.client.Elicits && reason == journal.ReasonInput)
-}
-
-// patience is for how long the Run waits for a decision.
-func (m *machine) patience() time.Duration {
-	if m.client != nil {
-		return min(m.rules.patience, clientPatience)
-	}
-	return m.rules.patience
+// asModelResponse returns the client's call as the record of a model response.
+func (c *Client) asModelResponse(turn int, log *journal.State) journal.Entry {
+	step := modelcall.Step{Turn: turn, History: history.History{Messages: log.Conversation}}
+	return step.Record(model.Request{}, model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: c.Tool, Arguments: c.Arguments}}})
 }

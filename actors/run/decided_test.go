@@ -28,12 +28,12 @@ func heldAtOnce(t *rapid.T) *world {
 		one := w.pending[0]
 		w.pending = w.pending[1:]
 		if e, asks := one.(getCatalogue); asks {
-			w.take(w.machine.onCatalogue(e.requestID, w.theList(), nil, w.now))
+			w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
 			continue
 		}
 		w.take(w.bringBack(one))
 	}
-	w.take(w.machine.onProgramAsked("p", 1, "a__drop", []byte(`{}`)))
+	w.take(w.machine.programs.onCall("p", 1, "a__drop", []byte(`{}`)))
 	return w
 }
 
@@ -42,7 +42,7 @@ func heldAtOnce(t *rapid.T) *world {
 func TestADecisionWhileAProgramRunsAgainCounts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := heldAtOnce(t)
-		w.take(w.machine.onProgramAsked("p", 2, "a__drop", []byte(`{}`)))
+		w.take(w.machine.programs.onCall("p", 2, "a__drop", []byte(`{}`)))
 		w.others(journal.Resumed{Reason: journal.ReasonApproval, CallID: "p/3", Approved: true, By: "bob"})
 		for !w.rests && w.machine.log.Continued < 2 {
 			one := w.pending[0]
@@ -68,15 +68,15 @@ func TestAnApprovedCallIsNotSleptOverWhenItsRunIsHandedOver(t *testing.T) {
 			w.pending = w.pending[1:]
 			switch e := one.(type) {
 			case getCatalogue:
-				w.take(w.machine.onCatalogue(e.requestID, w.theList(), nil, w.now))
+				w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
 			case prepareCall:
 				if e.purpose.callID == "f" { // the other one takes longer
-					w.take(w.machine.onPrepared("f", &messages.Target{}, approval.Verdict{}, nil, w.now))
+					w.take(w.machine.calls.onPrepared("f", &messages.Target{}, approval.Verdict{}, nil, w.now))
 				}
 			case sendCall:
-				w.take(w.machine.onHandOver())
-				w.take(w.machine.onPrepared("d", &messages.Target{}, approval.Verdict{}, nil, w.now))
-				w.take(w.machine.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, InputRequired: &messages.InputRequired{Requests: []byte(`{}`)}}, w.now))
+				w.take(w.machine.waits.onHandOver())
+				w.take(w.machine.calls.onPrepared("d", &messages.Target{}, approval.Verdict{}, nil, w.now))
+				w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, InputRequired: &messages.InputRequired{Requests: []byte(`{}`)}}, w.now))
 			default:
 				w.take(w.bringBack(one))
 			}
@@ -87,7 +87,7 @@ func TestAnApprovedCallIsNotSleptOverWhenItsRunIsHandedOver(t *testing.T) {
 // A call that waited when its program was lost was not on its way, and is not told so.
 func TestWhatALostProgramWaitedForWasNotMade(t *testing.T) {
 	started := &journal.ToolCallStarted{CallID: "p/1", ParentCallID: "p", Name: "a__drop"}
-	entries := lostProgram(journal.Call{CallID: "p", Started: &journal.ToolCallStarted{Name: "run_code"}, Nested: []journal.Call{
+	entries := interruptedProgram(journal.Call{CallID: "p", Started: &journal.ToolCallStarted{Name: "run_code"}, Nested: []journal.Call{
 		{CallID: "p/1", ParentCallID: "p", Started: started}, {CallID: "p/2", ParentCallID: "p", Wait: &journal.Suspended{}},
 	}})
 	for i, want := range []struct {

@@ -123,7 +123,7 @@ type rules struct {
 	describe         func(alias string) string
 	approvals        func() approval.Rules
 	owner            string
-	patience         time.Duration
+	waitTimeout      time.Duration
 	durable          bool
 	hosts            []offer.HostTool
 	budget           int
@@ -146,7 +146,7 @@ func (d Deps) rules(scope messages.Scope, definition spec.Spec) rules {
 		hasRoom: hasRoom, maxBytes: budget.HistoryLimit(),
 		tenant:    func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
 		describe:  func(alias string) string { return planes.Describe(scope, alias) },
-		approvals: d.Approvals, owner: d.Owner, patience: d.Patience, durable: d.Store.Durable(), hosts: d.Hosts.Offered(definition.Tools),
+		approvals: d.Approvals, owner: d.Owner, waitTimeout: d.Patience, durable: d.Store.Durable(), hosts: d.Hosts.Offered(definition.Tools),
 		budget: d.BudgetChars, trustAnnotations: d.TrustAnnotations, jitter: rand.Float64,
 	}
 }

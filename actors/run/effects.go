@@ -54,8 +54,8 @@ type (
 	}
 	// askModel sends the turn's request.
 	askModel struct {
-		asked int
-		step  modelcall.Step
+		request int
+		step    modelcall.Step
 	}
 	// prepareCall checks a call's arguments against the tool's schema, has the policy
 	// judge it and makes its server's key; server is nil for a host tool.

@@ -77,7 +77,7 @@ func (r *run) onProgress(report *messages.CallProgress) {
 		return
 	}
 	follower, follows := unwrap(r.drive.Follower).(ProgressFollower)
-	if call, open := r.machine.calls[report.GetCallId()]; open && follows {
+	if call, active := r.machine.table.find(report.GetCallId(), phasesActive); active && follows {
 		follower.Progressed(Progress{call.id, call.route.Tool.Public, report.GetProgress(), report.GetTotal(), report.GetMessage()})
 	}
 }

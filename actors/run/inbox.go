@@ -61,7 +61,7 @@ type (
 		err     error
 	}
 	modelDone struct {
-		asked   int
+		request int
 		entries []journal.Entry
 		err     error
 		// account holds the memory of the response until it is recorded.

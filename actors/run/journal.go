@@ -1,223 +1,253 @@
 package run
 
 import (
-	"context"
 	"errors"
-	"math"
-	"math/rand/v2"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// storePause is the average delay between attempts to use a store that is down.
-const storePause = 500 * time.Millisecond
-
-// runJournal is the journal of one Run, shared by all incarnations of its actor. Operations
-// run one at a time, so a new incarnation never mistakes an append of the previous one for
-// another owner's. On a durable store they are retried until their context ends.
-type runJournal struct {
-	// store receives the Run's appends. shared is the process's store, which store may wrap.
-	store, shared journal.Store
-	tenant, runID string
-	lease         time.Duration
-	leaseUntil    func() time.Time
-	logger        *zap.Logger
-	turn          chan struct{}
-	// timesOut means that store applies its own timeout to each attempt.
-	timesOut bool
-
-	// last is the last record that this process wrote. It is guarded by turn.
-	last int64
-	// ownedUntil is the time, in Unix milliseconds, before which no other process can claim
-	// the Run; 0 if there is no lease. It is a lease that was read before the journal showed
-	// that the Run is ours: a later renewal proves nothing, because it may follow a gap.
-	ownedUntil atomic.Int64
+// journalWriter is the component that orders appends, applies records, resolves conflicts with
+// other writers and claims the Run.
+type journalWriter struct {
+	*machine
+	// loaded means that the journal has been read. Nothing is appended before that.
+	loaded bool
+	// writing holds the entries of the append in flight, and queued those of the next one. Only one
+	// append is in flight, so that records are in the order of the machine's decisions.
+	writing, queued []journal.Entry
+	// conflicted means that an append failed on a conflict, and the newer records are being read.
+	conflicted bool
+	// deadOwner is a previous owner that is known to be dead, or "".
+	deadOwner string
+	// claimedAt is when this process claimed the Run. It is zero if this process started the Run.
+	claimedAt time.Time
+	// bytes estimates the memory of the applied records, and recordedAt is the time of the last one.
+	bytes      int64
+	recordedAt time.Time
 }
 
-func newRunJournal(deps Deps, tenant, runID string) *runJournal {
-	return &runJournal{
-		store: deps.Store, shared: deps.Store, tenant: tenant, runID: runID, lease: deps.Lease, leaseUntil: deps.LeaseUntil, logger: deps.Logger, turn: make(chan struct{}, 1),
-	}
-}
-
-// buffer reports whether the store has accepted records without I/O, to write them with the next
-// append. Only a [Drive.Store] can.
-func (j *runJournal) buffer(expected int64, records []journal.Record) bool {
-	store, ok := j.store.(interface {
-		Buffer(expected int64, records []journal.Record) bool
-	})
-	return ok && store.Buffer(expected, records)
-}
-
-// append writes records after the sequence number expected, exactly once.
-func (j *runJournal) append(ctx context.Context, expected int64, records []journal.Record) error {
-	attempts := 0
-	return j.do(ctx, func(ctx context.Context) error {
-		attempts++
-		started, until := time.Now(), j.currentLease()
-		err := j.store.Append(fair.WithTenant(ctx, j.tenant), j.runID, expected, records)
-		_, conflict := errors.AsType[*journal.Conflict](err)
-		if conflict && attempts > 1 {
-			err = j.findWritten(ctx, expected, records, err)
-		}
-		if err != nil {
-			return err
-		}
-		j.last = expected + int64(len(records))
-		if conflict || j.lease > 0 && time.Since(started) > j.lease/2 {
-			return j.checkOwner(ctx)
-		}
-		j.ownedUntil.Store(until)
+// onLoaded applies the Run's journal. It claims the Run, unless this process has just started it.
+func (j *journalWriter) onLoaded(records []journal.Record, justStarted bool, now time.Time) []effect {
+	if j.loaded {
 		return nil
-	})
+	}
+	j.loaded = true
+	var effects []effect
+	for i, record := range records {
+		if err := j.apply(record); err != nil {
+			return []effect{giveUp{err}}
+		}
+		effects = append(effects, published{&records[i]})
+	}
+	switch {
+	case j.log.Started == nil:
+		return append(effects, giveUp{failure.New(failure.KindInternal, "the journal has no run "+j.runID, nil)})
+	case j.log.Finished != nil:
+		return append(effects, j.becomeFinished()...)
+	case justStarted && j.ending != nil:
+		return append(effects, j.flush()...)
+	case justStarted:
+		return append(append(effects, armDeadline{j.deadline()}), j.proceed()...)
+	default:
+		return append(effects, j.claim(now)...)
+	}
 }
 
-// findWritten returns nil if an attempt that reported an error did write the records.
-func (j *runJournal) findWritten(ctx context.Context, expected int64, records []journal.Record, conflict error) error {
-	stored, err := runlog.Load(ctx, j.store, j.runID, expected, journal.DetailOutline, math.MaxInt64)
-	if err != nil {
+// apply updates all state that is derived from the journal.
+func (j *journalWriter) apply(record journal.Record) error {
+	if err := j.log.Apply(record); err != nil {
 		return err
 	}
-	stored = stored[:min(len(stored), len(records))]
-	same := func(a, b journal.Record) bool {
-		return a.Entry.Type() == b.Entry.Type() && a.At.Sub(b.At).Abs() < time.Millisecond
-	}
-	if !slices.EqualFunc(stored, records, same) || journal.Owner(stored) != journal.Owner(records) {
-		return conflict
-	}
+	j.bytes, j.recordedAt = j.bytes+runlog.Size(record), record.At
+	j.turn.guards.observe(j.log, j.client != nil)
+	j.turn.meter.Observe(record.Entry, j.log)
+	j.waits.observe(record.Entry)
+	j.table.observe(record.Entry)
+	j.calls.sessions.observe(record.Entry, j.log)
 	return nil
 }
 
-// read returns the abridged records after a sequence number. It does not wait for memory: the Run's
-// own results may hold it until the next append.
-func (j *runJournal) read(ctx context.Context, after int64) (records []journal.Record, err error) {
-	err = j.do(ctx, func(ctx context.Context) error {
-		records, err = runlog.Load(ctx, j.store, j.runID, after, journal.DetailAbridged, math.MaxInt64)
-		return err
-	})
-	return records, err
+// onAppended applies the records of a successful append, and starts the work that waited for them.
+func (j *journalWriter) onAppended(records []journal.Record) []effect {
+	effects := make([]effect, 0, len(records)+2)
+	for i, record := range records {
+		var expired *journal.Suspended
+		if record.Entry.Type() == journal.TypeRunContinued { // which clears authorization waits
+			expired = j.log.Expired(record.At)
+		}
+		if err := j.apply(record); err != nil {
+			return []effect{giveUp{err}}
+		}
+		effects = append(effects, published{&records[i]})
+		switch entry := record.Entry.(type) {
+		case journal.RunContinued:
+			effects = append(effects, j.onClaimed(record.At, expired)...)
+		case journal.ToolCallStarted:
+			effects = append(effects, j.calls.onStartRecorded(entry, record.At)...)
+		case journal.ToolCallFinished:
+			effects = append(effects, j.programs.onOutcomeRecorded(entry, record.At)...)
+		case journal.ContextCompacted:
+			j.turn.onCompacted()
+		case journal.RunFinished:
+			return append(effects, j.becomeFinished()...)
+		}
+	}
+	// The next append must not start earlier: log.Seq is correct only after all records are applied.
+	j.writing = nil
+	if j.log.Resting && j.ending == nil {
+		return append(effects, j.waits.becomeResting()...)
+	}
+	if j.log.Retry != nil && j.ending == nil {
+		return append(effects, j.waits.onRetryRecorded()...)
+	}
+	effects = append(effects, j.proceed()...)
+	return append(effects, j.flush()...)
 }
 
-// document returns content that an abridged record refers to.
-func (j *runJournal) document(ctx context.Context, digest string) (body []byte, err error) {
-	err = j.retry(ctx, func(ctx context.Context) error {
-		body, err = runlog.Document(ctx, j.shared, digest)
-		return err
-	})
-	return body, err
+// busy reports whether any entry is queued or being appended.
+func (j *journalWriter) busy() bool { return len(j.writing)+len(j.queued) > 0 }
+
+// hasPendingOutcome reports whether a call's outcome is queued or being appended.
+func (j *journalWriter) hasPendingOutcome(callID string) bool {
+	isOutcome := func(entry journal.Entry) bool {
+		finished, ok := entry.(journal.ToolCallFinished)
+		return ok && finished.CallID == callID
+	}
+	return slices.ContainsFunc(j.writing, isOutcome) || slices.ContainsFunc(j.queued, isOutcome)
 }
 
-// result returns the whole tool result in a record.
-func (j *runJournal) result(ctx context.Context, seq int64) (finished journal.ToolCallFinished, err error) {
-	err = j.retry(ctx, func(ctx context.Context) error {
-		memory.From(ctx).Reset()
-		record, err := runlog.One(ctx, j.shared, j.runID, seq, journal.DetailJSON)
-		finished, _ = record.Entry.(journal.ToolCallFinished)
-		return err
-	})
-	return finished, err
+func (j *journalWriter) enqueue(entries ...journal.Entry) { j.queued = append(j.queued, entries...) }
+
+func (j *journalWriter) write(entries ...journal.Entry) []effect {
+	j.enqueue(entries...)
+	return j.flush()
 }
 
-// confirm returns once this process is certain to own the Run. It fails with
-// [*journal.Conflict] if another process has claimed it.
-func (j *runJournal) confirm(ctx context.Context) (err error) {
-	for j.leaseUntil != nil && err == nil {
-		switch now := time.Now().UnixMilli(); {
-		case j.ownedUntil.Load() > now:
-			return nil
-		case j.currentLease() > now:
-			err = j.do(ctx, j.checkOwner)
+// flush starts the next append. RunFinished is written last, with outcomes for the calls that have none.
+func (j *journalWriter) flush() []effect {
+	if !j.loaded || len(j.writing) > 0 || j.state == Finished {
+		return nil
+	}
+	j.writing, j.queued = j.queued, nil
+	if len(j.writing) == 0 && j.ending != nil && !j.table.has(phasesActive) {
+		if open := openTasks(j.log); len(open) > 0 && j.calls.cleanup != cleanupDone {
+			return j.calls.cancelTasks(open)
+		}
+		for _, call := range j.table.list(phasesUnsent | phasesResumable) {
+			j.log.Call(call.id).Unsent = true
+		}
+		j.writing = journal.Settle(j.log, *j.ending)
+	}
+	if len(j.writing) == 0 {
+		return nil
+	}
+	return []effect{appendEntries{expected: j.log.Seq, entries: j.writing}}
+}
+
+// keepOnlyOutcomes reduces the queue to what a finishing Run still records: model usage, outcomes
+// with their starts, task handles and the cancellation request.
+func (j *journalWriter) keepOnlyOutcomes() {
+	usage, hasOutcome := j.turn.usage.Interrupt(j.queued), map[string]bool{}
+	for _, entry := range j.queued {
+		if finished, ok := entry.(journal.ToolCallFinished); ok {
+			hasOutcome[finished.CallID] = true
+		}
+	}
+	j.queued = append(usage, slices.DeleteFunc(j.queued, func(entry journal.Entry) bool {
+		switch e := entry.(type) {
+		case journal.ToolCallFinished, journal.TaskStarted, journal.CancelRequested:
+			return false
+		case journal.ToolCallStarted:
+			return !hasOutcome[e.CallID]
 		default:
-			err = backoff.Sleep(ctx, storePause/4)
+			return true
 		}
-	}
-	return err
+	})...)
 }
 
-func (j *runJournal) currentLease() int64 {
-	if j.leaseUntil == nil {
-		return 0
+// dropDuplicateCancel removes a queued cancellation request if another writer has recorded one.
+func (j *journalWriter) dropDuplicateCancel() {
+	if j.log.Cancelled != nil {
+		j.queued = slices.DeleteFunc(j.queued, func(entry journal.Entry) bool { return entry.Type() == journal.TypeCancelRequested })
 	}
-	return max(j.leaseUntil().UnixMilli(), 1)
 }
 
-// checkOwner fails with [*journal.Conflict] if another owner has written since this one.
-func (j *runJournal) checkOwner(ctx context.Context) error {
-	until := j.currentLease()
-	later, err := runlog.Load(ctx, j.store, j.runID, j.last, journal.DetailOutline, math.MaxInt64)
-	if err != nil {
-		return err
+// onCancelRequested reads the cancellation request that another writer has recorded.
+func (j *journalWriter) onCancelRequested() []effect {
+	if !j.loaded || len(j.writing) > 0 || j.ending != nil || j.state == Resting {
+		return nil // the next append conflicts with the record
 	}
-	for _, record := range later {
-		if !byOthers(record) {
-			return &journal.Conflict{RunID: j.runID, Expected: j.last, Actual: record.Seq}
+	return []effect{readOn{after: j.log.Seq}}
+}
+
+// onAppendFailed reads the newer records after a conflict. Any other error stops the actor,
+// because a Run that cannot write must not act.
+func (j *journalWriter) onAppendFailed(err error, now time.Time) []effect {
+	conflict, ok := errors.AsType[*journal.Conflict](err)
+	switch {
+	case ok && conflict.Actual > j.log.Seq:
+		j.conflicted = true
+		return []effect{readOn{after: j.log.Seq}}
+	case ok && conflict.Actual == j.log.Seq:
+		return j.retryAppend(now)
+	default:
+		return []effect{giveUp{err}}
+	}
+}
+
+// onExternalRecords applies the cancellations and decisions of other writers. Any other record
+// means that the Run has a new owner.
+func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Time) []effect {
+	var effects []effect
+	for i, record := range records {
+		if record.Seq <= j.log.Seq {
+			continue
 		}
+		if !isExternal(record) {
+			return append(effects, giveUp{&journal.Conflict{RunID: j.runID, Expected: j.log.Seq, Actual: record.Seq}})
+		}
+		if err := j.log.Apply(record); err != nil {
+			return append(effects, giveUp{err})
+		}
+		effects = append(effects, published{&records[i]})
 	}
-	j.ownedUntil.Store(until)
-	return nil
+	if len(j.writing) > 0 && !j.conflicted {
+		return effects // the append in flight will fail, and is retried then
+	}
+	j.conflicted = false
+	return append(effects, j.retryAppend(now)...)
 }
 
-// byOthers reports a record that those write who do not drive the Run.
-func byOthers(record journal.Record) bool {
+// retryAppend repeats an append that failed on a conflict. Claims and waits are computed again,
+// because a new decision or cancellation may have changed them.
+func (j *journalWriter) retryAppend(now time.Time) []effect {
+	rejected := j.writing
+	j.writing = nil
+	if len(rejected) > 0 && rejected[0].Type() == journal.TypeRunContinued {
+		return j.claim(now)
+	}
+	if slices.ContainsFunc(rejected, func(entry journal.Entry) bool {
+		return entry.Type() == journal.TypeSuspended || entry.Type() == journal.TypeRetryScheduled
+	}) {
+		return append(j.waits.onConflict(), j.flush()...)
+	}
+	j.queued = append(rejected, j.queued...)
+	j.dropDuplicateCancel()
+	if j.log.Cancelled == nil {
+		return j.flush()
+	}
+	return append(j.end(journal.StateAborted, errCancelled), j.flush()...)
+}
+
+// isExternal reports whether a process that does not own the Run may write the record.
+func isExternal(record journal.Record) bool {
 	switch record.Entry.(type) {
 	case journal.CancelRequested, journal.Resumed:
 		return true
 	}
 	return false
-}
-
-// do runs one operation in its turn.
-func (j *runJournal) do(ctx context.Context, operation func(context.Context) error) error {
-	select {
-	case j.turn <- struct{}{}:
-		defer func() { <-j.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return j.retry(ctx, operation)
-}
-
-// retry repeats an operation while a durable store is unavailable.
-func (j *runJournal) retry(ctx context.Context, operation func(context.Context) error) error {
-	if !j.store.Durable() {
-		return operation(ctx)
-	}
-	for attempt := 1; ; attempt++ {
-		err := j.attempt(ctx, operation)
-		if err == nil || isPermanent(err) || ctx.Err() != nil {
-			return err
-		}
-		if attempt == 1 {
-			j.logger.Warn("journal is unavailable; the run retries", zap.String("run", j.runID), zap.Error(err))
-		}
-		if backoff.Sleep(ctx, storePause/2+rand.N(storePause)) != nil {
-			return err
-		}
-	}
-}
-
-func (j *runJournal) attempt(ctx context.Context, operation func(context.Context) error) error {
-	if j.timesOut {
-		return operation(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	return operation(ctx)
-}
-
-func isPermanent(err error) bool {
-	_, conflict := errors.AsType[*journal.Conflict](err)
-	_, corrupt := errors.AsType[*journal.Contradiction](err)
-	_, newer := errors.AsType[*journal.NewerFormat](err)
-	_, missing := errors.AsType[*journal.UnknownDocument](err)
-	return conflict || newer || corrupt || missing || errors.Is(err, journal.ErrClosed)
 }

@@ -74,7 +74,7 @@ func TestAnAnswerThatIsKnownWhenTheRunEndsIsRecordedWithItsStart(t *testing.T) {
 					{ID: "refused", Name: "none"}, {ID: "answered", Name: "list_tools"}, {ID: "sent", Name: "a__find"},
 				}}))
 			case getCatalogue:
-				w.take(w.machine.onCatalogue(e.requestID, w.theList(), nil, w.now))
+				w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
 			case appendEntries:
 				if asked && w.machine.state == Acting {
 					w.take(w.machine.onCancel())
@@ -111,7 +111,7 @@ func TestACredentialThatIsRotatedAgainAndAgainIsGivenUp(t *testing.T) {
 			switch e := one.(type) {
 			case askModel:
 				response := model.Response{Text: "done"}
-				if e.asked == 1 {
+				if e.request == 1 {
 					response.ToolCalls = []model.ToolCall{{ID: "c", Name: "a__find"}}
 				}
 				w.take(w.respond(e, response))
@@ -119,11 +119,11 @@ func TestACredentialThatIsRotatedAgainAndAgainIsGivenUp(t *testing.T) {
 				sent = append(sent, e)
 				w.sent = map[string]int{}
 				stale.CallId = e.callID
-				w.take(w.machine.onCallDone(stale, w.now))
+				w.take(w.machine.calls.onCallDone(stale, w.now))
 			case getCatalogue:
-				w.take(w.machine.onCatalogue(e.requestID, w.theList(), nil, w.now))
+				w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
 			case prepareCall:
-				w.take(w.machine.onPrepared(e.purpose.callID, &messages.Target{}, approval.Verdict{}, nil, w.now))
+				w.take(w.machine.calls.onPrepared(e.purpose.callID, &messages.Target{}, approval.Verdict{}, nil, w.now))
 			default:
 				w.take(w.bringBack(one))
 			}
@@ -178,9 +178,9 @@ func TestToolsThatAreAwayAreWaitedForAWhile(t *testing.T) {
 						if since.IsZero() {
 							since = w.now
 						}
-						w.take(w.machine.onCatalogue(e.requestID, nil, c.why, w.now))
+						w.take(w.machine.turn.onCatalogue(e.requestID, nil, c.why, w.now))
 					case asks:
-						w.take(w.machine.onCatalogue(e.requestID, w.theList(), nil, w.now))
+						w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
 					default:
 						w.take(w.bringBack(one))
 					}
@@ -189,10 +189,21 @@ func TestToolsThatAreAwayAreWaitedForAWhile(t *testing.T) {
 					return
 				}
 				finished := w.journal[len(w.journal)-1].Entry.(journal.RunFinished)
-				if waited := w.now.Sub(since) >= awayTime; waited != c.waits || finished.State != journal.StateFailed || finished.Error.Kind != failure.KindMcpServerUnreachable {
+				if waited := w.now.Sub(since) >= listingRetryTimeout; waited != c.waits || finished.State != journal.StateFailed || finished.Error.Kind != failure.KindMcpServerUnreachable {
 					t.Fatalf("after %s the run ended %+v", w.now.Sub(since), finished)
 				}
 			})
 		})
+	}
+}
+
+func TestCallTable_ReportsIllegalTransition(t *testing.T) {
+	table := callTable{byID: map[string]*toolCall{}}
+	if table.move(table.get("c"), phasePreparing); table.illegal != nil {
+		t.Fatal(table.illegal)
+	}
+	table.move(table.get("c"), phaseRunning) // its start is not recorded
+	if got, want := fmt.Sprint(table.illegal), "call c moved from phase preparing to running"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

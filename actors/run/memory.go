@@ -39,8 +39,8 @@ func (c *charges) releaseAll() {
 
 func (r *run) countHistory(bytes int64) {
 	if m := r.machine; m != nil {
-		r.deps.Memory.AddHistory(r.drive.Scope.Tenant, bytes-m.counted)
-		m.counted = bytes
+		r.deps.Memory.AddHistory(r.drive.Scope.Tenant, bytes-m.chargedBytes)
+		m.chargedBytes = bytes
 	}
 }
 

@@ -16,16 +16,16 @@ const (
 	silentWait   = 100 * time.Millisecond
 )
 
-// dispensable reports whether the turn can start without waiting long for a server. It cannot
+// canSkip reports whether the turn can start without waiting long for a server. It cannot
 // if the model has already requested a call that may need the server.
-func (m *machine) dispensable(index int) bool {
-	server := m.spec.MCPServers[index]
-	if !server.Optional || m.client != nil {
+func (t *turnRunner) canSkip(index int) bool {
+	server := t.spec.MCPServers[index]
+	if !server.Optional || t.client != nil {
 		return false
 	}
-	return !slices.ContainsFunc(m.log.Calls, func(call journal.Call) bool {
-		return call.Finished == nil && call.Task == nil && index < len(m.log.Servers) && m.log.Servers[index].Reachable &&
-			slices.ContainsFunc(Client{Tool: call.Name}.Needs(m.spec.MCPServers), func(needed spec.Server) bool { return needed.Name == server.Name })
+	return !slices.ContainsFunc(t.log.Calls, func(call journal.Call) bool {
+		return call.Finished == nil && call.Task == nil && index < len(t.log.Servers) && t.log.Servers[index].Reachable &&
+			slices.ContainsFunc(Client{Tool: call.Name}.Needs(t.spec.MCPServers), func(needed spec.Server) bool { return needed.Name == server.Name })
 	})
 }
 

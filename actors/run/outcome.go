@@ -62,6 +62,6 @@ func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished 
 
 // failed is the outcome of a call that failed: the model reads why.
 func failed(err error) journal.ToolCallFinished {
-	shown := recorded(err)
+	shown := journalError(err)
 	return journal.ToolCallFinished{Outcome: journal.OutcomeError, Result: shown.Message, Error: shown}
 }

@@ -2,7 +2,9 @@ package run
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"pgregory.net/rapid"
@@ -97,7 +99,7 @@ func (w *world) end(callID string) {
 }
 
 func (w *world) endPrograms() {
-	for callID := range w.programs {
+	for _, callID := range slices.Sorted(maps.Keys(w.programs)) {
 		w.end(callID)
 	}
 }
@@ -117,7 +119,7 @@ func (w *world) stepOf(step programStep) []effect {
 		case rapid.IntRange(0, 9).Draw(w.t, "the sandbox fails") == 0:
 			done.err = failure.New(failure.KindInternal, "the sandbox could not be made", nil)
 		}
-		return w.machine.onProgramDone(done, w.now)
+		return w.machine.programs.onExit(done, w.now)
 	}
 	name := programCalls[played.asked]
 	if played.code == "by answers" && played.asked >= atFirst {
@@ -127,7 +129,7 @@ func (w *world) stepOf(step programStep) []effect {
 		name = rapid.SampledFrom(programCalls).Draw(w.t, "by chance")
 	}
 	played.asked++
-	effects := w.machine.onProgramAsked(step.callID, played.asked, name, []byte(`{"server":"c"}`))
+	effects := w.machine.programs.onCall(step.callID, played.asked, name, []byte(`{"server":"c"}`))
 	if played.ready() {
 		w.pending = append(w.pending, step)
 	}
@@ -146,7 +148,7 @@ func (w *world) unusable() error {
 // is told.
 func (w *world) notCarriedOut(id string) {
 	w.sent[id] = 0
-	if _, n := numberOf(id); n == 0 {
-		w.heldBack[id] = w.durable
+	if _, n := splitNestedID(id); n == 0 {
+		w.heldBack[id] = w.durable && !w.state().Call(id).Lost // an interrupted attempt may have run
 	}
 }

@@ -15,13 +15,13 @@ import (
 const mostEffects = 100
 
 // tookEffect names the calls of a program that have changed something, or may have.
-func (m *machine) tookEffect(callID string) (calls []string) {
-	for _, nested := range m.log.Call(callID).Nested {
+func (r *programRunner) tookEffect(callID string) (calls []string) {
+	for _, nested := range r.log.Call(callID).Nested {
 		outcome := journal.OutcomeUnknown
 		if nested.Finished != nil {
 			outcome = nested.Finished.Outcome
 		}
-		if nested.Started == nil || outcome == journal.OutcomeError || m.offer.ReadOnly(nested.Name) {
+		if nested.Started == nil || outcome == journal.OutcomeError || r.turn.offer.ReadOnly(nested.Name) {
 			continue
 		}
 		if len(calls) == mostEffects {
@@ -39,10 +39,10 @@ func (m *machine) tookEffect(callID string) (calls []string) {
 // outcome is what the model reads of a program that has ended. One that failed may be
 // written anew, so its result says what it has done already.
 func (p *program) outcome(tookEffect []string) journal.ToolCallFinished {
-	if p.ended.err != nil {
-		return failed(p.ended.err)
+	if p.done.err != nil {
+		return failed(p.done.err)
 	}
-	result := p.ended.result
+	result := p.done.result
 	read := struct {
 		Value       json.RawMessage `json:"value,omitempty"`
 		Stdout      string          `json:"stdout,omitempty"`
@@ -53,7 +53,7 @@ func (p *program) outcome(tookEffect []string) journal.ToolCallFinished {
 		Calls       int             `json:"calls,omitempty"`
 		TookEffect  []string        `json:"took_effect,omitempty"`
 		Unavailable []string        `json:"unavailable_bindings,omitempty"`
-	}{result.Value, result.Stdout, result.Stderr, result.Traceback, result.Limit, result.Died, p.asked, nil, p.unavailable}
+	}{result.Value, result.Stdout, result.Stderr, result.Traceback, result.Limit, result.Died, p.calls, nil, p.unavailable}
 	finished := journal.ToolCallFinished{Outcome: journal.OutcomeOK}
 	why := ""
 	switch {

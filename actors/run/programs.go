@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -21,118 +20,110 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// beneath stands between the id of the call that runs a program and the number of a call
-// that the program makes. No call of the model's has it in its id.
-const beneath = "/"
+// nestedSeparator separates the ID of a program's call from the number of a call that the program
+// makes. The IDs of the model's calls never contain it.
+const nestedSeparator = "/"
 
-// leftBehind is how long the calls are waited for that a program made and did not.
-const leftBehind = 5 * time.Second
+// orphanTimeout is how long the Run waits for calls that are in flight when their program exits.
+const orphanTimeout = 5 * time.Second
 
-// program is a program that runs, beside its call.
+var errProgramEnded = failure.New(failure.KindCancelled, "the program ended before the call was made", nil)
+
+// programRunner is the component that runs and replays programs, and dispatches their nested calls.
+type programRunner struct{ *machine }
+
+// program is the state of one execution of a program.
 type program struct {
-	// asked counts its calls.
-	asked int
-	// recorded is what an earlier run of it has asked for, by number, and replay the
-	// outcomes that it is not told yet, in the order in which they were recorded; those
-	// that come meanwhile wait behind them.
+	// calls counts the calls that the program has made.
+	calls int
+	// recorded holds the calls of earlier executions, by number.
 	recorded map[int]journal.Call
-	replay   []int
-	// unavailable is the names that the Spec binds and that could not be called.
+	// undelivered lists the calls whose outcomes are still to be replayed, in journal order. New
+	// outcomes queue behind them.
+	undelivered []int
+	// unavailable lists the Spec's bindings that cannot be called.
 	unavailable []string
-	// suspended says that it is ended because a call of it is held, diverged that it is
-	// because it has taken another way than before, and how.
+	// suspended means that the program is being stopped because one of its calls is held.
 	suspended bool
-	diverged  string
-	// ended is how it ended; nil while it runs.
-	ended *programDone
+	// diverged describes how the replay differs from the earlier execution, or is "".
+	diverged string
+	// done is the program's result. It is nil while the program runs.
+	done *programDone
 }
 
-func nestedID(parent string, n int) string { return parent + beneath + strconv.Itoa(n) }
-
-// parentOf is the call whose program made a call, "" for one of the model's own, which
-// the log knows: earlier versions left it an id that looks like a program's call.
-func (m *machine) parentOf(callID string) string {
-	if call := m.log.Call(callID); call != nil {
-		return call.ParentCallID
-	}
-	parent, _ := numberOf(callID)
-	return parent
-}
-
-// numberOf takes apart the id of a program's call; 0 for any other.
-func numberOf(callID string) (parent string, n int) {
-	if at := strings.LastIndex(callID, beneath); at >= 0 {
-		n, _ = strconv.Atoi(callID[at+len(beneath):])
+// splitNestedID returns the parent and number of a program's call. n is 0 for any other call.
+func splitNestedID(callID string) (parent string, n int) {
+	if at := strings.LastIndex(callID, nestedSeparator); at >= 0 {
+		n, _ = strconv.Atoi(callID[at+len(nestedSeparator):])
 		parent = callID[:at]
 	}
 	return parent, n
 }
 
-// onSandboxChecked writes the start of a program's call, where there is a sandbox for it.
-func (m *machine) onSandboxChecked(callID string, err error) []effect {
-	call, open := m.calls[callID]
-	switch {
-	case !open || call.sent():
+// find returns the call with the given ID, and whether it is active and runs a program.
+func (r *programRunner) find(callID string) (*toolCall, bool) {
+	call, active := r.table.find(callID, phasesActive)
+	return call, active && call.program != nil
+}
+
+// onSandboxChecked starts a call of run_code if the sandbox is usable.
+func (r *programRunner) onSandboxChecked(callID string, err error) []effect {
+	switch call, preparing := r.table.find(callID, phasePreparing); {
+	case !preparing:
 		return nil
-	case m.leaving:
-		delete(m.calls, callID)
-		return m.leave()
+	case r.handingOver:
+		r.table.drop(call)
+		return r.waits.handOver()
 	case err != nil:
-		delete(m.calls, callID)
-		return m.refuse(callID, call.route.Tool.Public, err)
+		return r.calls.refuse(call, call.route.Tool.Public, err)
 	default:
-		return m.write(m.startOf(callID, call.route))
+		return r.calls.start(call)
 	}
 }
 
-func (m *machine) runProgram(call *plan) effect {
-	bound := m.offer.Bind(*call.route.Program, m.rules.tenant)
+func (r *programRunner) run(call *toolCall) effect {
+	bound := r.turn.offer.Bind(*call.route.Program, r.rules.tenant)
 	call.program.unavailable = bound.Unavailable
 	return runProgram{call.id, sandbox.Program{Code: bound.Code, Bindings: bound.Bindings}}
 }
 
-// runAgain runs a program again that waited, unless nothing of what it waits for is
-// decided.
-func (m *machine) runAgain(call *plan, logged journal.Call, err error) []effect {
-	decided := slices.ContainsFunc(logged.Nested, func(nested journal.Call) bool { return nested.Decision != nil })
-	if err == nil && !decided {
+// replay runs a suspended program from the start if at least one of its calls has a decision.
+func (r *programRunner) replay(call *toolCall, logged journal.Call, routeErr error) []effect {
+	if routeErr != nil {
+		call.route.Tool.Public = logged.Started.Name
+		r.journal.enqueue(journal.SettlePrograms(logged, journalError(routeErr))...)
+		return r.calls.settle(call, call.startedAt, failed(routeErr))
+	}
+	if !slices.ContainsFunc(logged.Nested, func(nested journal.Call) bool { return nested.Decision != nil }) {
 		for _, nested := range logged.Nested {
 			if nested.Finished == nil {
-				m.hold(*nested.Wait)
+				r.waits.hold(*nested.Wait)
 			}
 		}
 		return nil
 	}
-	if err != nil {
-		call.route.Tool.Public = logged.Started.Name
-		m.queued = append(m.queued, journal.SettlePrograms(logged, recorded(err))...)
-		return m.settleCall(call, m.continuedAt, failed(err))
-	}
-	call.program = &program{recorded: map[int]journal.Call{}}
+	p := &program{recorded: map[int]journal.Call{}}
 	for _, nested := range logged.Nested {
-		_, n := numberOf(nested.CallID)
-		call.program.recorded[n] = nested
+		_, n := splitNestedID(nested.CallID)
+		p.recorded[n] = nested
 		if nested.Finished != nil {
-			call.program.replay = append(call.program.replay, n)
+			p.undelivered = append(p.undelivered, n)
 		}
 	}
-	slices.SortFunc(call.program.replay, func(a, b int) int {
-		return cmp.Compare(call.program.recorded[a].FinishedSeq, call.program.recorded[b].FinishedSeq)
-	})
-	m.calls[call.id] = call
-	return []effect{m.send(call)}
+	slices.SortFunc(p.undelivered, func(a, b int) int { return cmp.Compare(p.recorded[a].FinishedSeq, p.recorded[b].FinishedSeq) })
+	call.program = p
+	return []effect{r.calls.send(call)}
 }
 
-// onProgramAsked takes a call that a program makes: it is routed, narrowed and gated as
-// the model's own. One that an earlier run of the program has made is answered from the
-// records.
-func (m *machine) onProgramAsked(callID string, n int, name string, arguments json.RawMessage) []effect {
-	call, open := m.calls[callID]
-	if !open || call.program == nil || call.program.ended != nil || call.program.suspended || call.program.diverged != "" {
+// onCall handles the nth call of a program. It passes the same checks as a call of the model,
+// unless an earlier execution has recorded its outcome.
+func (r *programRunner) onCall(callID string, n int, name string, arguments json.RawMessage) []effect {
+	call, ok := r.find(callID)
+	if !ok || call.program.done != nil || call.program.suspended || call.program.diverged != "" {
 		return nil
 	}
 	p := call.program
-	p.asked = n
+	p.calls = n
 	before, known := p.recorded[n]
 	if known && !sameCall(before, name, arguments) {
 		p.diverged = fmt.Sprintf("its call %d changed from %s to %s, or has different arguments", n, before.Name, shortened(name))
@@ -140,124 +131,108 @@ func (m *machine) onProgramAsked(callID string, n int, name string, arguments js
 	}
 	var effects []effect
 	if !known || before.Finished == nil {
-		effects = m.dispatchNested(callID, n, name, arguments, before)
+		effects = r.dispatch(callID+nestedSeparator+strconv.Itoa(n), name, arguments, before)
 	}
-	effects = append(m.replayed(call), effects...)
-	if m.waits(callID) && !p.suspended && !p.decidedAhead() {
-		p.suspended = true
-		effects = append(effects, endProgram{callID})
+	effects = append(p.deliverRecorded(callID), effects...)
+	if len(r.waits.heldNested(callID)) > 0 {
+		effects = append(effects, p.suspend(callID)...)
 	}
 	return effects
 }
 
-// replayed tells a program the outcomes that it was told before, in the order in which
-// they were recorded and not before it has asked for all that it had asked for by then:
-// so a program whose way depends on that order takes it again.
-func (m *machine) replayed(call *plan) (effects []effect) {
-	p := call.program
-	for len(p.replay) > 0 {
-		next := p.recorded[p.replay[0]]
+// deliverRecorded replays outcomes in journal order. Each one waits until the program has repeated
+// the calls that preceded it, so that a program that depends on this order takes the same path.
+func (p *program) deliverRecorded(callID string) (effects []effect) {
+	for len(p.undelivered) > 0 {
+		next := p.recorded[p.undelivered[0]]
 		for n, other := range p.recorded {
-			if n > p.asked && other.AskedSeq <= next.FinishedSeq {
+			if n > p.calls && other.AskedSeq <= next.FinishedSeq {
 				return effects
 			}
 		}
-		effects = append(effects, answerProgram{call.id, p.replay[0], next.Finished, next.FinishedSeq})
-		p.replay = p.replay[1:]
+		effects = append(effects, answerProgram{callID, p.undelivered[0], next.Finished, next.FinishedSeq})
+		p.undelivered = p.undelivered[1:]
 	}
 	return effects
 }
 
-// dispatchNested sets out a program's call, which may have been decided.
-func (m *machine) dispatchNested(parent string, n int, name string, arguments json.RawMessage, before journal.Call) []effect {
-	id := nestedID(parent, n)
-	if wait := before.Wait; wait != nil && before.Decision == nil {
-		return m.suspendProgram(*wait)
+// suspend stops a program that has a held call, unless it has yet to repeat a decided call.
+func (p *program) suspend(callID string) []effect {
+	if p.suspended {
+		return nil
 	}
-	route, err := m.offer.RouteBinding(name, string(arguments), m.rules.tenant)
-	if err == nil {
-		err = m.withheld(route.Tool)
+	for n, before := range p.recorded {
+		if n > p.calls && before.Decision != nil && before.Finished == nil {
+			return nil
+		}
 	}
-	switch {
-	case err != nil:
-		return m.refuse(id, shortened(name), err)
-	case before.Decision != nil && !before.Decision.Approved:
-		return m.refuse(id, route.Tool.Public, deniedBy(route.Tool, *before.Decision))
-	case route.Output != nil:
-		return m.readOutput(id, route)
-	case route.BuiltIn:
-		return m.answerAtOnce(id, route)
-	}
-	setOut := &plan{id: id, route: route, asked: m.log.Seq + 1}
-	if before.Decision != nil {
-		setOut.approved = before.Wait
-		setOut.route.Arguments = before.Wait.Arguments // as somebody has read them
-	}
-	return m.prepare(setOut)
+	p.suspended = true
+	return []effect{endProgram{callID}}
 }
 
-// holdProgram does with a program's call that somebody has to agree to what the Spec says.
-func (m *machine) holdProgram(call *plan, because string, now time.Time) []effect {
-	tool := call.route.Tool
-	if m.spec.CodeExecution.Approvals == spec.ApprovalsSuspend && m.mayWait(journal.ReasonApproval) {
-		return m.suspendProgram(m.waitOf(journal.ReasonApproval, call, because, now))
+// dispatch routes a nested call. before is its state from an earlier execution, if any.
+func (r *programRunner) dispatch(id, name string, arguments json.RawMessage, before journal.Call) []effect {
+	if wait := before.Wait; wait != nil && before.Decision == nil {
+		return r.hold(*wait)
 	}
-	delete(m.calls, call.id)
-	return m.refuse(call.id, tool.Public, failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf(
+	route, err := r.turn.offer.RouteBinding(name, string(arguments), r.rules.tenant)
+	if err == nil {
+		err = r.turn.guards.check(route.Tool)
+	}
+	call := r.table.get(id)
+	call.attempt = attempt{route: route, requestSeq: r.log.Seq + 1}
+	switch {
+	case err != nil:
+		return r.calls.refuse(call, shortened(name), err)
+	case before.Decision != nil && !before.Decision.Approved:
+		return r.calls.refuse(call, route.Tool.Public, deniedBy(route.Tool, *before.Decision))
+	case route.Output != nil:
+		return r.calls.readOutput(call)
+	case route.BuiltIn:
+		return r.calls.answerBuiltIn(call)
+	case before.Decision != nil:
+		call.lastWait, call.route.Arguments = before.Wait, before.Wait.Arguments // exactly what the approver saw
+	}
+	return r.calls.prepare(call, phasePreparing)
+}
+
+// requireApproval holds or refuses a nested call that needs approval, depending on the Spec.
+func (r *programRunner) requireApproval(call *toolCall, because string, now time.Time) []effect {
+	tool := call.route.Tool
+	if r.spec.CodeExecution.Approvals == spec.ApprovalsSuspend && r.waits.canWait(journal.ReasonApproval) {
+		return r.hold(r.waits.newWait(journal.ReasonApproval, call, because, now))
+	}
+	return r.calls.refuse(call, tool.Public, failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf(
 		"%s is %s and %s requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program",
 		tool.Public, tool.Class, because), nil))
 }
 
-// suspendProgram has a program wait for a decision on a call of it: it is ended, and run
-// again once there is one. What it has under way goes on and is recorded; what is decided
-// already and was asked for beside this call, it asks for first.
-func (m *machine) suspendProgram(wait journal.Suspended) []effect {
-	m.hold(wait)
-	var effects []effect
-	if call, open := m.calls[wait.ParentCallID]; open && !call.program.suspended && !call.program.decidedAhead() {
-		call.program.suspended = true
-		effects = []effect{endProgram{call.id}}
+// hold makes a nested call wait and stops its program, which is replayed after the decision. The
+// program's calls in flight still finish and are recorded.
+func (r *programRunner) hold(wait journal.Suspended) (effects []effect) {
+	r.waits.hold(wait)
+	if parent, ok := r.find(wait.ParentCallID); ok {
+		effects = parent.program.suspend(parent.id)
 	}
-	return append(effects, m.rest()...)
+	return append(effects, r.waits.suspend()...)
 }
 
-// decidedAhead reports whether a call that a program has not asked for again is decided.
-func (p *program) decidedAhead() bool {
-	for n, before := range p.recorded {
-		if n > p.asked && before.Decision != nil && before.Finished == nil {
-			return true
-		}
-	}
-	return false
-}
-
-// waits reports whether a call of a program is held.
-func (m *machine) waits(parent string) bool {
-	for _, wait := range m.held {
-		if wait.ParentCallID == parent {
-			return true
-		}
-	}
-	return false
-}
-
-// onOutcomeRecorded tells a program the outcome of its call, now that it is in the
-// journal.
-func (m *machine) onOutcomeRecorded(entry journal.ToolCallFinished, at time.Time) []effect {
-	call, open := m.calls[entry.ParentCallID]
-	if !open || call.program == nil {
+// onOutcomeRecorded delivers the recorded outcome of a nested call to its program.
+func (r *programRunner) onOutcomeRecorded(entry journal.ToolCallFinished, at time.Time) []effect {
+	call, ok := r.find(entry.ParentCallID)
+	if !ok {
 		return nil
 	}
-	if call.program.ended != nil {
-		return m.finishProgram(call, at)
+	if call.program.done != nil {
+		return r.finish(call, at)
 	}
-	_, n := numberOf(entry.CallID)
-	if p := call.program; len(p.replay) > 0 {
-		p.recorded[n] = *m.log.Call(entry.CallID)
-		p.replay = append(p.replay, n)
-		return m.replayed(call)
+	_, n := splitNestedID(entry.CallID)
+	if p := call.program; len(p.undelivered) > 0 {
+		p.recorded[n] = *r.log.Call(entry.CallID)
+		p.undelivered = append(p.undelivered, n)
+		return p.deliverRecorded(call.id)
 	}
-	return []effect{answerProgram{call.id, n, &entry, m.log.Seq}}
+	return []effect{answerProgram{call.id, n, &entry, r.log.Seq}}
 }
 
 // answerFor is what a program learns of its call.
@@ -282,148 +257,89 @@ func outcomeInProgram(tool offer.Tool, done *messages.CallDone) journal.ToolCall
 	return outcomeOf(done, false)
 }
 
-// onProgramDone takes the end of a program. What it asked for and has not left is refused;
-// what has left is waited for, because it has an outcome.
-func (m *machine) onProgramDone(done programDone, now time.Time) []effect {
-	call, open := m.calls[done.callID]
-	if !open || call.program == nil || call.program.ended != nil {
+// onExit handles the exit of a program. Unless the program was stopped to wait for a decision, it
+// refuses the calls that have not started, and waits for the outcomes of the others.
+func (r *programRunner) onExit(done programDone, now time.Time) []effect {
+	call, ok := r.find(done.callID)
+	if !ok || call.program.done != nil {
 		return nil
 	}
-	if call.program.diverged == "" && m.waits(done.callID) {
-		delete(m.calls, done.callID)
-		m.holdUnasked(call.program)
-		return m.rest()
-	}
-	call.program.ended = &done
-	effects := m.dropHeld(done.callID)
-	waiting := false
-	for _, id := range m.beneathCall(done.callID) {
-		nested := m.calls[id]
-		switch {
-		case nested.sent() || m.starting(id):
-			waiting = true
-		default:
-			delete(m.calls, id)
-			effects = append(effects, m.refuse(id, nested.route.Tool.Public, errProgramEnded)...)
+	p, held := call.program, r.waits.heldNested(call.id)
+	if p.diverged == "" && len(held) > 0 {
+		r.table.drop(call)
+		for n, before := range p.recorded {
+			// A waiting call that the replay did not reach is held too, so that a decision on it is noticed.
+			if n > p.calls && before.Finished == nil && before.Decision == nil {
+				r.waits.hold(*before.Wait)
+			}
 		}
+		return r.waits.suspend()
 	}
-	if waiting {
-		effects = append(effects, armProgram{done.callID, leftBehind})
+	p.done = &done
+	var effects []effect
+	for _, nested := range held {
+		effects = append(effects, r.calls.refuse(nested, nested.wait.Name, errProgramEnded)...)
 	}
-	return append(effects, m.finishProgram(call, now)...)
+	for _, nested := range r.nested(call.id, phasePreparing) {
+		effects = append(effects, r.calls.refuse(nested, nested.route.Tool.Public, errProgramEnded)...)
+	}
+	if len(r.nested(call.id, phasesActive)) > 0 {
+		effects = append(effects, armProgram{call.id, orphanTimeout})
+	}
+	return append(effects, r.finish(call, now)...)
 }
 
-// holdUnasked has wait again what a program waited for and did not ask for once more. It
-// may be decided by now.
-func (m *machine) holdUnasked(p *program) {
-	for n, before := range p.recorded {
-		if n > p.asked && before.Finished == nil && before.Decision == nil {
-			m.hold(*before.Wait)
-		}
-	}
-}
-
-var errProgramEnded = failure.New(failure.KindCancelled, "the program ended before the call was made", nil)
-
-// dropHeld refuses the calls that a program which is over would have waited for.
-func (m *machine) dropHeld(parent string) (effects []effect) {
-	for _, id := range slices.Sorted(maps.Keys(m.held)) {
-		if wait := m.held[id]; wait.ParentCallID == parent {
-			delete(m.held, id)
-			effects = append(effects, m.refuse(id, wait.Name, errProgramEnded)...)
-		}
-	}
-	return effects
-}
-
-// onProgramOverdue settles what a program left behind and what has not been answered.
-func (m *machine) onProgramOverdue(callID string, now time.Time) []effect {
-	call, open := m.calls[callID]
-	if !open || call.program == nil || call.program.ended == nil {
+// onOrphanTimeout settles the calls that are still active orphanTimeout after their program exited.
+func (r *programRunner) onOrphanTimeout(callID string, now time.Time) []effect {
+	call, ok := r.find(callID)
+	if !ok || call.program.done == nil {
 		return nil
 	}
 	var effects []effect
-	for _, id := range m.beneathCall(callID) {
-		nested := m.calls[id]
-		if m.outages.unsent[id] {
-			effects = append(effects, m.settleCall(nested, now, failed(errProgramEnded))...)
+	for _, nested := range r.nested(callID, phasesActive) {
+		if nested.in(phaseResending) {
+			effects = append(effects, r.calls.settle(nested, now, failed(errProgramEnded))...)
 			continue
 		}
 		if nested.target != nil {
-			effects = append(effects, cancelCall{callID: id, target: nested.target})
+			effects = append(effects, cancelCall{callID: nested.id, target: nested.target})
 		}
-		effects = append(effects, m.settleCall(nested, now, journal.ToolCallFinished{
+		effects = append(effects, r.calls.settle(nested, now, journal.ToolCallFinished{
 			Outcome: journal.OutcomeUnknown, Result: journal.UnknownResult,
 			Error: &journal.Error{Kind: failure.KindOutcomeUnknown, Message: "the program ended while the call was in flight"},
 		})...)
 	}
-	return append(effects, m.finishProgram(call, now)...)
+	return append(effects, r.finish(call, now)...)
 }
 
-// finishProgram writes the outcome of a program that has ended, once none of its calls
-// is open. What an earlier run of it had asked for and this one has not, is refused.
-func (m *machine) finishProgram(call *plan, now time.Time) []effect {
-	if len(m.beneathCall(call.id)) > 0 {
+// finish records the outcome of a program that has exited, once none of its calls is active. It
+// refuses the calls of an earlier execution that the replay did not repeat.
+func (r *programRunner) finish(call *toolCall, now time.Time) []effect {
+	if len(r.nested(call.id, phasesActive)) > 0 {
 		return nil
 	}
-	left := *m.log.Call(call.id)
-	left.Nested = slices.DeleteFunc(slices.Clone(left.Nested), func(nested journal.Call) bool { return m.answering(nested.CallID) })
-	m.queued = append(m.queued, journal.SettlePrograms(left, recorded(errProgramEnded))...)
-	return m.settleCall(call, now, call.program.outcome(m.tookEffect(call.id)))
+	left := *r.log.Call(call.id)
+	left.Nested = slices.DeleteFunc(slices.Clone(left.Nested), func(nested journal.Call) bool { return r.journal.hasPendingOutcome(nested.CallID) })
+	r.journal.enqueue(journal.SettlePrograms(left, journalError(errProgramEnded))...)
+	return r.calls.settle(call, now, call.program.outcome(r.tookEffect(call.id)))
 }
 
-// beneathCall is the calls of a program that are on their way, sorted.
-func (m *machine) beneathCall(parent string) (ids []string) {
-	for _, id := range slices.Sorted(maps.Keys(m.calls)) {
-		if m.parentOf(id) == parent {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+// nested returns a program's calls that are in one of phases, sorted by ID.
+func (r *programRunner) nested(parent string, phases phase) []*toolCall {
+	return slices.DeleteFunc(r.table.list(phases), func(call *toolCall) bool { return r.parentOf(call.id) != parent })
 }
 
-// starting reports whether the start of a call is on its way to the journal.
-func (m *machine) starting(callID string) bool {
-	return slices.ContainsFunc(slices.Concat(m.writing, m.queued), func(entry journal.Entry) bool {
-		started, ok := entry.(journal.ToolCallStarted)
-		return ok && started.CallID == callID
-	})
-}
-
-// heldBeneath is the waits of a program's calls that the journal does not have.
-func (m *machine) heldBeneath(call journal.Call) (waits []journal.Entry) {
-	for _, id := range slices.Sorted(maps.Keys(m.held)) {
-		if m.held[id].ParentCallID != call.CallID || call.Finished != nil {
-			continue
-		}
-		if logged := m.log.Call(id); logged == nil || logged.Wait == nil {
-			waits = append(waits, m.held[id])
-		}
-	}
-	return waits
-}
-
-// waitsBeneath is all that a program's calls wait for.
-func (m *machine) waitsBeneath(call journal.Call) (waits []journal.Entry) {
-	for _, id := range slices.Sorted(maps.Keys(m.held)) {
-		if m.held[id].ParentCallID == call.CallID {
-			waits = append(waits, m.held[id])
-		}
-	}
-	return waits
-}
-
-// lostProgram ends a call whose program ended with the process that ran it, and the
+// interruptedProgram ends a call whose program ended with the process that ran it, and the
 // calls that the program had open.
-func lostProgram(call journal.Call) (entries []journal.Entry) {
+func interruptedProgram(call journal.Call) (entries []journal.Entry) {
 	for _, nested := range call.Nested {
 		if nested.Started != nil && nested.Finished == nil {
-			entries = append(entries, lostOutcome(nested))
+			entries = append(entries, interruptedOutcome(nested))
 		}
 	}
 	waiting := call
 	waiting.Nested = slices.DeleteFunc(slices.Clone(call.Nested), func(nested journal.Call) bool { return nested.Started != nil })
-	return slices.Concat(entries, journal.SettlePrograms(waiting, recorded(errProgramEnded)), []journal.Entry{lostOutcome(call)})
+	return slices.Concat(entries, journal.SettlePrograms(waiting, journalError(errProgramEnded)), []journal.Entry{interruptedOutcome(call)})
 }
 
 // sameCall reports whether a program makes the call that it had made before: a call that

@@ -14,7 +14,7 @@ func (w *world) mayLeave(id string) {
 	w.sent[id]++
 	delete(w.heldBack, id)
 	most := 1
-	if _, n := numberOf(id); n == 0 && w.trusting && !strings.HasSuffix(w.state().Call(id).Started.Name, "drop") {
+	if _, n := splitNestedID(id); n == 0 && w.trusting && !strings.HasSuffix(w.state().Call(id).Started.Name, "drop") {
 		most = 2
 	}
 	started := slices.ContainsFunc(w.journal, func(r journal.Record) bool {

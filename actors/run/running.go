@@ -46,7 +46,7 @@ func (r *run) onProgramAsked(ctx actor.Context, asked programAsked) {
 	if program, runs := r.running[asked.callID]; runs {
 		program.answers[asked.call.N] = asked.call
 	}
-	r.do(ctx, r.machine.onProgramAsked(asked.callID, asked.call.N, asked.call.Name, asked.call.Arguments))
+	r.do(ctx, r.machine.programs.onCall(asked.callID, asked.call.N, asked.call.Name, asked.call.Arguments))
 }
 
 func (r *run) answerProgram(e answerProgram) {

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-// cleanup is how far an ending Run has come with cancelling its tasks.
+// cleanup is the progress of a finishing Run in cancelling its tasks.
 type cleanup int
 
 const (
@@ -21,50 +21,54 @@ const (
 	cleanupDone
 )
 
-// pollPlan returns the plan that polls a call's task. The tool is already running, so the call
-// is not routed or gated again. The latest answer goes with every poll; the session sends it
-// only while its question is open.
-func pollPlan(call journal.Call) *plan {
-	tool := offer.Tool{Public: call.Started.Name, Server: call.Started.Server, Name: call.Started.Tool}
-	poll := &plan{id: call.CallID, route: offer.Route{Tool: tool, Arguments: call.Started.Arguments}, started: call.Task.StartedAt, task: call.Task}
-	if call.Decision != nil {
-		poll.input = &messages.InputResponse{Responses: call.Decision.Answer}
+// pollTask starts a poll of a call's task. The tool is already running, so the call is not routed
+// or approved again. Every poll carries the latest answer, which the session sends only while the
+// server's input request is open.
+func (c *callRunner) pollTask(logged journal.Call) effect {
+	call, started := c.table.get(logged.CallID), logged.Started
+	tool := offer.Tool{Public: started.Name, Server: started.Server, Name: started.Tool}
+	call.attempt = attempt{route: offer.Route{Tool: tool, Arguments: started.Arguments}, startedAt: logged.Task.StartedAt, task: logged.Task}
+	call.interrupted = false // the task determines the outcome
+	if logged.Decision != nil {
+		call.input = &messages.InputResponse{Responses: logged.Decision.Answer}
 	}
-	return poll
+	c.table.move(call, phaseRecovering)
+	return findTarget{purpose: forCall(call.id), server: c.server(started.Server)}
 }
 
-// onTaskResponse takes a response that creates a task, or any response to a poll.
-func (m *machine) onTaskResponse(call *plan, done *messages.CallDone, now time.Time) []effect {
+// onTaskResponse handles a response that creates a task, or any response to a poll.
+func (c *callRunner) onTaskResponse(call *toolCall, done *messages.CallDone, now time.Time) []effect {
 	task, err := done.GetResult().GetTask(), done.GetFailure().Err()
 	if task == nil && done.GetResult() != nil {
-		return m.settleCall(call, now, outcomeOf(done, m.client == nil))
+		return c.settle(call, now, outcomeOf(done, c.client == nil))
 	}
-	delete(m.calls, call.id)
 	if task != nil && (call.task == nil || call.task.ID != task.GetId()) {
-		m.queued = append(m.queued, journal.TaskStarted{CallID: call.id, TaskID: task.GetId()})
+		c.journal.enqueue(journal.TaskStarted{CallID: call.id, TaskID: task.GetId()})
 	}
 	lost := toolcall.Unrecoverable(task, err)
-	if lost == nil && m.client != nil && len(task.GetInputRequests()) == 0 { // the connection has stopped polling
+	if lost == nil && c.client != nil && len(task.GetInputRequests()) == 0 { // the connection has stopped polling
 		if lost = err; failure.KindOf(err) != failure.KindOutcomeUnknown {
 			lost = toolcall.Unrecoverable(&messages.Task{Lost: cmp.Or(done.GetFailure().GetMessage(), "the connection was replaced")}, nil)
 		}
 	}
 	switch {
-	case m.ending != nil:
-	case m.wantsConsent(err):
-		m.hold(m.waitOf(journal.ReasonAuthorization, call, err.Error(), now))
+	case c.ending != nil:
+		c.table.drop(call)
+	case c.waits.needsConsent(err):
+		c.waits.hold(c.waits.newWait(journal.ReasonAuthorization, call, err.Error(), now))
 	case lost != nil:
-		return m.settleCall(call, now, outcomeOf(&messages.CallDone{Failure: messages.FailureOf(lost)}, true))
+		return c.settle(call, now, outcomeOf(&messages.CallDone{Failure: messages.FailureOf(lost)}, true))
 	case len(task.GetInputRequests()) > 0:
-		wait := m.waitOf(journal.ReasonInput, call, "", now)
+		wait := c.waits.newWait(journal.ReasonInput, call, "", now)
 		wait.Input = &journal.Input{Requests: task.GetInputRequests()}
-		m.hold(wait)
+		c.waits.hold(wait)
 	default:
-		delay := max(toolcall.PollDelay(task, now.Sub(call.started)), time.Duration(done.GetFailure().GetRetryAfterMs())*time.Millisecond)
+		c.table.drop(call)
+		delay := max(toolcall.PollDelay(task, now.Sub(call.startedAt)), time.Duration(done.GetFailure().GetRetryAfterMs())*time.Millisecond)
 		status := cmp.Or(done.GetFailure().GetMessage(), task.GetStatusMessage(), "the task is still running")
-		m.scheduleWait(journal.RetryScheduled{Dependency: journal.DependencyTask, Name: call.route.Tool.Server, Because: status}, delay, now)
+		c.waits.scheduleWait(journal.RetryScheduled{Dependency: journal.DependencyTask, Name: call.route.Tool.Server, Because: status}, delay, now)
 	}
-	return append(m.flush(), m.rest()...)
+	return append(c.journal.flush(), c.waits.suspend()...)
 }
 
 // openTasks returns the unfinished calls that have a task.
@@ -74,15 +78,15 @@ func openTasks(log *journal.State) []journal.Call {
 
 // cancelTasks starts the cancellation, once. The Run's end is recorded afterwards, so that a
 // crash in between leaves the work to the next owner.
-func (m *machine) cancelTasks(open []journal.Call) []effect {
-	if m.cleanup == cleanupRunning {
+func (c *callRunner) cancelTasks(open []journal.Call) []effect {
+	if c.cleanup == cleanupRunning {
 		return nil
 	}
-	m.cleanup = cleanupRunning
+	c.cleanup = cleanupRunning
 	return []effect{cancelTasks{open}}
 }
 
-func (m *machine) onTasksCancelled() []effect {
-	m.cleanup = cleanupDone
-	return m.flush()
+func (c *callRunner) onTasksCancelled() []effect {
+	c.cleanup = cleanupDone
+	return c.journal.flush()
 }

@@ -7,215 +7,287 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
+	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// becomeResolving asks every server of the Spec for its catalogue.
-func (m *machine) becomeResolving() []effect {
-	if m.state == Resolving {
+const (
+	// maxUndispatchableTurns is the number of consecutive turns without a valid call at which the Run fails.
+	maxUndispatchableTurns = 5
+	// A Run that cannot record an outage retries a failed tool listing every listingRetryDelay,
+	// until listingRetryTimeout after the first failure.
+	listingRetryTimeout = time.Minute
+	listingRetryDelay   = time.Second
+)
+
+// turnRunner is the component that lists the servers' tools and calls the model.
+type turnRunner struct {
+	*machine
+	// listings has one entry for each server of the Spec.
+	listings []listing
+	offer    *offer.Offer
+	// newOffer is an offer that other Runs can reuse, until the actor has cached it.
+	newOffer *offer.Offer
+	// offerTurn is the turn that offer belongs to. It differs from log.Turn after a restart, and
+	// until a new turn is recorded.
+	offerTurn int
+	// request numbers the model requests. A response to an older request is ignored.
+	request int
+	// usage holds the usage of the latest model step until it is recorded.
+	usage  *budget.Step
+	meter  modelcall.Meter
+	guards guards
+}
+
+// listing is the state of the turn's request for one server's tools.
+type listing struct {
+	requestID string
+	snapshot  *messages.Snapshot
+	err       error
+	done      bool
+	// retries counts all retries. rekeys counts those after a stale pool key, which a rotated
+	// credential or a new grant causes, up to messages.MaxRekeys.
+	retries, rekeys int
+	// failingSince is the time of the first retryable failure, or zero.
+	failingSince time.Time
+}
+
+// next starts the next turn, unless the Run has reached a limit.
+func (t *turnRunner) next() []effect {
+	switch invalid := modelcall.RepairsExhausted(t.log); {
+	case invalid != nil:
+		return t.fail(invalid)
+	case t.log.Turn >= t.spec.Limits.MaxTurns:
+		return t.fail(failure.New(failure.KindTurnLimit, fmt.Sprintf("the run reached its limit of %d turns", t.spec.Limits.MaxTurns), nil))
+	case t.guards.err != nil:
+		return t.fail(t.guards.err)
+	case t.log.UndispatchableTurns >= maxUndispatchableTurns:
+		return t.fail(failure.New(failure.KindModelError, "the model repeatedly requested calls that cannot be made", nil))
+	case t.waits.mustYield(Acting):
+		return t.waits.yield()
+	default:
+		return t.becomeResolving()
+	}
+}
+
+// becomeResolving starts to list the tools of every server of the Spec.
+func (t *turnRunner) becomeResolving() []effect {
+	if t.state == Resolving {
 		return nil
 	}
-	m.state = Resolving
-	m.servers = make([]resolution, len(m.spec.MCPServers))
+	t.state = Resolving
+	t.listings = make([]listing, len(t.spec.MCPServers))
 	var effects []effect
-	for i := range m.spec.MCPServers {
-		effects = append(effects, findTarget{purpose: forCatalogue(m.resolving(), i), server: &m.spec.MCPServers[i]})
+	for i := range t.listings {
+		effects = append(effects, t.findTarget(i))
 	}
-	return append(effects, m.resolved()...)
+	return append(effects, t.finishResolving()...)
 }
 
-// resolving is the turn that is being resolved: the current one after a
-// restart, else the next.
-func (m *machine) resolving() int {
-	if m.log.Turn > 0 && !(m.log.Answered && m.log.Settled()) {
-		return m.log.Turn
-	}
-	return m.log.Turn + 1
+func (t *turnRunner) findTarget(index int) effect {
+	return findTarget{purpose: forCatalogue(t.number(), index), server: &t.spec.MCPServers[index]}
 }
 
-// onCatalogueTarget asks a server whose key is known.
-func (m *machine) onCatalogueTarget(turn, index int, target *messages.Target, err error, now time.Time) []effect {
-	if m.state != Resolving || turn != m.resolving() || m.servers[index].done {
+// number returns the turn that is being resolved: the current one if it is unfinished, otherwise the next.
+func (t *turnRunner) number() int {
+	if t.log.Turn > 0 && !(t.log.Answered && t.log.Settled()) {
+		return t.log.Turn
+	}
+	return t.log.Turn + 1
+}
+
+func (t *turnRunner) awaitsListing(turn, index int) bool {
+	return t.state == Resolving && turn == t.number() && !t.listings[index].done
+}
+
+// onTarget requests the tools of a server whose pool key is now known.
+func (t *turnRunner) onTarget(turn, index int, target *messages.Target, err error, now time.Time) []effect {
+	if !t.awaitsListing(turn, index) {
 		return nil
 	}
 	if err != nil {
-		return m.onTools(index, nil, err, now)
+		return t.finishListing(index, nil, err, now)
 	}
-	id := fmt.Sprintf("%s/%d/%d", m.runID, turn, index)
-	if again := m.servers[index].rounds; again > 0 {
-		id += fmt.Sprintf("/again%d", again)
+	id := fmt.Sprintf("%s/%d/%d", t.runID, turn, index)
+	if retries := t.listings[index].retries; retries > 0 {
+		id += fmt.Sprintf("/again%d", retries)
 	}
-	m.servers[index].requestID = id
-	return []effect{getCatalogue{requestID: id, target: target, view: m.view(m.spec.MCPServers[index]), optional: m.dispensable(index)}}
+	t.listings[index].requestID = id
+	return []effect{getCatalogue{requestID: id, target: target, view: t.view(t.spec.MCPServers[index]), optional: t.canSkip(index)}}
 }
 
-// onCatalogue takes a server's answer; err stands for an answer that never came.
-func (m *machine) onCatalogue(requestID string, snapshot *messages.Snapshot, err error, now time.Time) []effect {
-	if m.state != Resolving {
+// onCatalogue handles a server's tool list, or the failure or timeout of the request.
+func (t *turnRunner) onCatalogue(requestID string, snapshot *messages.Snapshot, err error, now time.Time) []effect {
+	if t.state != Resolving {
 		return nil
 	}
-	for i := range m.servers {
-		if server := &m.servers[i]; server.requestID == requestID && !server.done {
-			if errors.Is(err, messages.ErrStaleKey) && server.rekeyed < messages.MaxRekeys {
-				server.requestID = ""
-				server.rekeyed++
-				server.rounds++
-				return []effect{findTarget{purpose: forCatalogue(m.resolving(), i), server: &m.spec.MCPServers[i]}}
+	for i := range t.listings {
+		if listing := &t.listings[i]; listing.requestID == requestID && !listing.done {
+			if errors.Is(err, messages.ErrStaleKey) && listing.rekeys < messages.MaxRekeys {
+				listing.requestID = ""
+				listing.rekeys++
+				listing.retries++
+				return []effect{t.findTarget(i)}
 			}
-			return m.onTools(i, snapshot, err, now)
+			return t.finishListing(i, snapshot, err, now)
 		}
 	}
 	return nil
 }
 
-const (
-	// awayTime is how long a Run asks again for tools that are away, counted from the first
-	// time, and awayPause is in between.
-	awayTime  = time.Minute
-	awayPause = time.Second
-)
-
-// waitsOut reports whether a Run waits for tools that are away: for a fault of the runtime's
-// own, and once it has begun its work, for each server that it cannot do without.
-func (m *machine) waitsOut(server spec.Server, err error) bool {
-	transient := failure.KindOf(err) == failure.KindMcpServerUnreachable || m.survivesOutages() && serverOutage(&server, err) != nil
+// shouldRetryListing reports whether the Run retries a failed tool listing. It always retries a
+// failure of the runtime itself. Once the first turn has started, it also retries a server that it needs.
+func (t *turnRunner) shouldRetryListing(server spec.Server, err error) bool {
+	durable := t.waits.survivesOutages()
+	transient := failure.KindOf(err) == failure.KindMcpServerUnreachable || durable && serverOutage(&server, err) != nil
 	return errors.Is(err, messages.ErrOwnFault) ||
-		m.log.Turn > 0 && transient && (!m.tolerates(server, err) || m.survivesOutages() && m.owesCall(server.Name))
+		t.log.Turn > 0 && transient && (!t.tolerates(server, err) || durable && t.calls.hasUnsentFor(server.Name))
 }
 
-// onTools ends the resolution of a server.
-func (m *machine) onTools(index int, snapshot *messages.Snapshot, err error, now time.Time) []effect {
-	server := &m.servers[index]
+// finishListing stores the result of one server's listing, or schedules a retry.
+func (t *turnRunner) finishListing(index int, snapshot *messages.Snapshot, err error, now time.Time) []effect {
+	listing, server := &t.listings[index], &t.spec.MCPServers[index]
 	if errors.Is(err, policy.ErrServerClosed) {
 		snapshot, err = &messages.Snapshot{}, nil
 	}
-	if definition := &m.spec.MCPServers[index]; m.waitsOut(*definition, err) {
-		if cause := serverOutage(definition, err); cause != nil && m.survivesOutages() {
-			server.done = true
-			m.scheduleRetry(*cause, now)
-			return m.resolved()
+	if t.shouldRetryListing(*server, err) {
+		if cause := serverOutage(server, err); cause != nil && t.waits.survivesOutages() {
+			listing.done = true
+			t.waits.scheduleRetry(*cause, now)
+			return t.finishResolving()
 		}
-		if server.away.IsZero() {
-			server.away = now
+		if listing.failingSince.IsZero() {
+			listing.failingSince = now
 		}
-		if now.Sub(server.away) < awayTime {
-			server.requestID = ""
-			server.rounds++
-			return []effect{findTargetLater{findAgain{m.resolving(), index}, awayPause}}
+		if now.Sub(listing.failingSince) < listingRetryTimeout {
+			listing.requestID = ""
+			listing.retries++
+			return []effect{findTargetLater{findAgain{t.number(), index}, listingRetryDelay}}
 		}
 	}
-	server.snapshot, server.err, server.done = snapshot, err, true
-	m.holdForConsent(index, err, now)
-	return m.resolved()
+	listing.snapshot, listing.err, listing.done = snapshot, err, true
+	t.waits.holdListing(server.Name, err, now)
+	return t.finishResolving()
 }
 
-// onFindAgain asks for a server's tools again.
-func (m *machine) onFindAgain(turn, index int) []effect {
-	if m.state != Resolving || turn != m.resolving() || m.servers[index].done {
+func (t *turnRunner) onListingRetryDue(turn, index int) []effect {
+	if !t.awaitsListing(turn, index) {
 		return nil
 	}
-	return []effect{findTarget{purpose: forCatalogue(turn, index), server: &m.spec.MCPServers[index]}}
+	return []effect{t.findTarget(index)}
 }
 
-// holdForConsent has the Run wait where a server's tools cannot be listed without a
-// person's consent, and records outlive the process.
-func (m *machine) holdForConsent(index int, err error, now time.Time) {
-	if m.wantsConsent(err) {
-		m.held.set("", journal.Suspended{
-			Reason: journal.ReasonAuthorization, Server: m.spec.MCPServers[index].Name,
-			Because: err.Error(), ExpiresAt: now.Add(m.patience()),
-		})
-	}
-}
-
-// wantsConsent reports whether an error is one that the Run can wait out.
-func (m *machine) wantsConsent(err error) bool {
-	return m.mayWait(journal.ReasonAuthorization) && failure.KindOf(err) == failure.KindAuthorizationRequired
-}
-
-// resolved ends the resolution once every server has answered.
-func (m *machine) resolved() []effect {
-	for i := range m.servers {
-		if !m.servers[i].done {
+// finishResolving builds the turn's offer once every listing is done.
+func (t *turnRunner) finishResolving() []effect {
+	for i := range t.listings {
+		if !t.listings[i].done {
 			return nil
 		}
 	}
-	servers := make([]offer.Server, len(m.servers))
-	for i, found := range m.servers {
-		definition := m.spec.MCPServers[i]
-		if found.err != nil && !m.wantsConsent(found.err) && !m.tolerates(definition, found.err) {
-			return m.fail(found.err)
+	servers := make([]offer.Server, len(t.listings))
+	for i, found := range t.listings {
+		definition := t.spec.MCPServers[i]
+		if found.err != nil && !t.waits.needsConsent(found.err) && !t.tolerates(definition, found.err) {
+			return t.fail(found.err)
 		}
 		servers[i] = offer.Server{
 			Alias: definition.Name, Snapshot: found.snapshot, Unreachable: found.err,
-			Tenant: m.rules.tenant(definition.Name), Spec: definition.Grant(),
-			Preload: definition.Preload, Description: m.rules.describe(definition.Name),
+			Tenant: t.rules.tenant(definition.Name), Spec: definition.Grant(),
+			Preload: definition.Preload, Description: t.rules.describe(definition.Name),
 		}
 	}
-	turn := m.resolving()
-	if turn == m.log.Turn && m.log.Answered {
-		discloseAgain(servers, m.log.Servers)
+	turn := t.number()
+	if turn == t.log.Turn && t.log.Answered {
+		restorePreload(servers, t.log.Servers)
 	}
-	if _, waits := m.held[""]; waits || m.outages.next != nil {
-		return m.rest()
+	if t.waits.listing != nil || t.waits.nextRetry != nil {
+		return t.waits.suspend()
 	}
-	resolved, err := offer.Resolve(m.offer, servers, m.rules.hosts, m.rules.budget)
+	resolved, err := offer.Resolve(t.offer, servers, t.rules.hosts, t.rules.budget)
 	if err != nil {
-		return m.fail(err)
+		return t.fail(err)
 	}
-	resolved = resolved.WithPrograms(m.spec.CodeExecution)
-	if m.guards.large || m.log.Compaction != (journal.Compaction{}) {
+	resolved = resolved.WithPrograms(t.spec.CodeExecution)
+	if t.guards.truncated || t.log.Compaction != (journal.Compaction{}) {
 		resolved = resolved.WithOutputs()
-	} else if resolved != m.offer {
-		m.newOffer = resolved
+	} else if resolved != t.offer {
+		t.newOffer = resolved
 	}
-	m.offer, m.offerTurn = resolved, turn
-	if turn == m.log.Turn {
-		return m.proceed()
+	t.offer, t.offerTurn = resolved, turn
+	if turn == t.log.Turn {
+		return t.proceed()
 	}
-	began := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
-	if m.client != nil {
-		return m.write(began, m.askedByClient(turn))
+	started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
+	if t.client != nil {
+		return t.journal.write(started, t.client.asModelResponse(turn, t.log))
 	}
-	return m.write(began)
+	return t.journal.write(started)
 }
 
-// discloseAgain has a turn whose answer is there show whole, or defer, what it did when the
-// model was asked: it may have called by name what would be deferred by now.
-func discloseAgain(servers []offer.Server, before []journal.OfferedServer) {
-	for i, known := range before {
+// restorePreload makes a resumed turn preload and defer the same servers as when the model
+// responded. The model may have called a tool by name that would now be deferred.
+func restorePreload(servers []offer.Server, recorded []journal.OfferedServer) {
+	for i, known := range recorded {
 		if i < len(servers) && known.ToolCount > 0 {
 			servers[i].Preload = new(!known.Deferred)
 		}
 	}
 }
 
-// tolerates reports whether the Run goes on without a server: only an optional
-// one that cannot be reached. Every other failure is told, not hidden. The one call of a
-// client is told of its own server's alone.
-func (m *machine) tolerates(server spec.Server, err error) bool {
-	return m.client != nil || server.Optional && failure.KindOf(err) == failure.KindMcpServerUnreachable
+// tolerates reports whether the Run continues without a server whose listing failed. Only an
+// unreachable optional server qualifies, so that other errors are not hidden. A client's Run
+// tolerates every error, and its call reports the error of its own server.
+func (t *turnRunner) tolerates(server spec.Server, err error) bool {
+	return t.client != nil || server.Optional && failure.KindOf(err) == failure.KindMcpServerUnreachable
 }
 
-const (
-	undispatchableSentence = "the model repeatedly requested calls that cannot be made"
-	interruptedSentence    = "the run was interrupted while the call was in flight"
-)
-
-func turnLimitSentence(turns int) string {
-	return fmt.Sprintf("the run reached its limit of %d turns", turns)
+func (t *turnRunner) becomeThinking() []effect {
+	if t.state == Thinking {
+		return nil
+	}
+	t.state = Thinking
+	t.request++
+	step := modelcall.Step{
+		Spec: &t.spec, Scope: t.log.Started.Scope, Turn: t.log.Turn, Servers: t.offer.Lines, Tools: t.offer.Shown, Meter: t.meter,
+		History: history.History{Messages: t.log.Conversation, Notes: t.guards.notes, Compaction: t.log.Compaction},
+	}
+	if t.waits.survivesOutages() {
+		step.Attempts = 1 // retries are recorded waits
+	}
+	return []effect{askModel{t.request, step}}
 }
 
-func deadlineSentence(deadline time.Duration, wait journal.RetryScheduled) string {
-	message := fmt.Sprintf("the run exceeded its deadline of %s", deadline)
-	if wait.Dependency == journal.DependencyTask {
-		return message + "; last task status: " + wait.Because
+func (t *turnRunner) onModelDone(done modelDone, now time.Time) []effect {
+	if t.state != Thinking || done.request != t.request {
+		return nil
 	}
-	if wait.Attempt > 0 {
-		message += "; last error: " + wait.Because
+	if down, ok := errors.AsType[*modelcall.Outage](done.err); ok && t.waits.survivesOutages() {
+		t.waits.scheduleRetry(outage{down.Dependency, down.Endpoint, done.err, down.RetryAfter}, now)
+		return append(t.journal.write(t.usage.Settle(nil)...), t.waits.suspend()...)
 	}
-	return message
+	if done.err != nil {
+		return t.fail(done.err)
+	}
+	return t.journal.write(t.usage.Settle(done.entries)...)
+}
+
+// onCompacted makes proceed repeat the model request, with the tool that reads shortened results.
+func (t *turnRunner) onCompacted() {
+	if t.state == Thinking {
+		t.state, t.offer = Loading, t.offer.WithOutputs()
+	}
+}
+
+// interruptModel abandons the model request in flight if it has unrecorded usage, and returns that usage.
+func (t *turnRunner) interruptModel() []journal.Entry {
+	used := t.usage.Interrupt(nil)
+	if len(used) > 0 {
+		t.request++ // a late response must not be counted again
+	}
+	return used
 }

@@ -11,8 +11,8 @@ func (r *run) meteredModel() model.Port {
 	if r.deps.Budgets == nil {
 		return r.deps.Model
 	}
-	r.machine.usage = r.deps.Budgets.NewStep(r.deps.Model, r.machine.spec.Limits, r.machine.log)
-	return r.machine.usage
+	r.machine.turn.usage = r.deps.Budgets.NewStep(r.deps.Model, r.machine.spec.Limits, r.machine.log)
+	return r.machine.turn.usage
 }
 
 // addressed names the tenant's current webhooks in an entry that suspends or finishes the Run.

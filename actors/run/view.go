@@ -6,10 +6,10 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// view is what the Run may use of a server's tools at this moment. It spares the way from
-// another node what would be taken away here.
-func (m *machine) view(server spec.Server) *messages.View {
-	return &messages.View{Tenant: namesOf(m.rules.tenant(server.Name)), Spec: namesOf(server.Grant())}
+// view returns the tools of a server that the Run may use now. It lets another node omit the
+// rest from its response.
+func (t *turnRunner) view(server spec.Server) *messages.View {
+	return &messages.View{Tenant: namesOf(t.rules.tenant(server.Name)), Spec: namesOf(server.Grant())}
 }
 
 // allNames is shared, because messages are never modified.

@@ -70,7 +70,7 @@ func (r *run) askModel(e askModel) {
 		},
 		func(entries []journal.Entry, err error) any {
 			account.HandOff(account)
-			return modelDone{asked: e.asked, entries: entries, err: err, account: account}
+			return modelDone{request: e.request, entries: entries, err: err, account: account}
 		}))
 }
 

@@ -138,7 +138,7 @@ func (w *world) decide() {
 func (w *world) incarnate() {
 	w.rests, w.lost = false, false
 	w.machine = newMachine("run_1", w.definition, rules{
-		owner: "p", patience: patience, durable: w.durable, trustAnnotations: w.trusting,
+		owner: "p", waitTimeout: patience, durable: w.durable, trustAnnotations: w.trusting,
 		tenant:    func(string) narrow.Grant { return narrow.All() },
 		describe:  func(string) string { return "" },
 		approvals: func() approval.Rules { return approval.Rules{Selectors: []string{"@destructive"}} },
@@ -146,12 +146,15 @@ func (w *world) incarnate() {
 		budget:    1000, jitter: func() float64 { return 1 },
 	})
 	w.pending, w.programs = nil, map[string]*playedProgram{}
-	w.machine.gone, w.machine.client = journal.Owner(w.journal), w.client
+	w.machine.journal.deadOwner, w.machine.client = journal.Owner(w.journal), w.client
 	begun := len(w.journal) == 1 && (w.client != nil || w.state().Started.Client == "")
-	w.take(w.machine.onLoaded(slices.Clone(w.journal), begun, w.now))
+	w.take(w.machine.journal.onLoaded(slices.Clone(w.journal), begun, w.now))
 }
 
 func (w *world) take(effects []effect) {
+	if err := w.machine.table.illegal; err != nil {
+		w.t.Fatal(err)
+	}
 	for _, one := range effects {
 		switch e := one.(type) {
 		case published, armDeadline:
@@ -210,19 +213,19 @@ func (w *world) step() {
 		w.take(w.machine.onCancel())
 	case chance == 45 && w.state().Cancelled == nil && w.state().Finished == nil:
 		w.others(journal.CancelRequested{By: "ann"})
-		w.take(w.machine.onCancelRequested())
+		w.take(w.machine.journal.onCancelRequested())
 	case chance == 48 && len(w.state().Waiting()) > 0 && !w.rests:
 		call := w.state().Waiting()[0]
 		if call.Wait.Reason != journal.ReasonAuthorization {
 			w.others(journal.Resumed{Reason: call.Wait.Reason, CallID: call.CallID, Approved: rapid.Bool().Draw(w.t, "approved"), By: "bob", Answer: []byte(`{}`)})
 		}
 	case chance == 46:
-		w.take(w.machine.onHandOver())
+		w.take(w.machine.waits.onHandOver())
 	case chance == 47 && !w.lost && w.state().Finished == nil:
 		w.lost = true
 		w.others(journal.RunContinued{Owner: "q"})
 	case chance == 44:
-		w.take(w.machine.onCallDone(&messages.CallDone{CallId: "late", Result: &messages.ToolResult{}}, w.now))
+		w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: "late", Result: &messages.ToolResult{}}, w.now))
 	case len(w.pending) > 0:
 		i := rapid.IntRange(0, len(w.pending)-1).Draw(w.t, "which")
 		if ofJournal(w.pending[i]) {
@@ -257,7 +260,7 @@ func (w *world) crash() {
 	w.incarnate()
 	for _, one := range lost {
 		if e, ok := one.(sendCall); ok {
-			w.take(w.machine.onCallDone(&messages.CallDone{CallId: e.callID, Result: &messages.ToolResult{Text: "late"}}, w.now))
+			w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Result: &messages.ToolResult{Text: "late"}}, w.now))
 		}
 	}
 }
@@ -287,27 +290,27 @@ func (w *world) bringBack(one effect) []effect {
 	switch e := one.(type) {
 	case appendEntries:
 		if e.expected < int64(len(w.journal)) {
-			return w.machine.onAppendFailed(&journal.Conflict{RunID: "run_1", Expected: e.expected, Actual: int64(len(w.journal))}, w.now)
+			return w.machine.journal.onAppendFailed(&journal.Conflict{RunID: "run_1", Expected: e.expected, Actual: int64(len(w.journal))}, w.now)
 		}
-		return w.machine.onAppended(w.write(e))
+		return w.machine.journal.onAppended(w.write(e))
 	case readOn:
-		return w.machine.onOthers(slices.Clone(w.journal[e.after:]), w.now)
+		return w.machine.journal.onExternalRecords(slices.Clone(w.journal[e.after:]), w.now)
 	case findTarget:
 		if e.purpose.callID != "" {
 			if w.tasks[e.purpose.callID] != taskNone && w.outage() {
-				return w.machine.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errOwn, w.now)
+				return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errOwn, w.now)
 			}
-			return w.machine.onPrepared(e.purpose.callID, target, approval.Verdict{}, nil, w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, target, approval.Verdict{}, nil, w.now)
 		}
-		return w.machine.onCatalogueTarget(e.purpose.turn, e.purpose.index, target, nil, w.now)
+		return w.machine.turn.onTarget(e.purpose.turn, e.purpose.index, target, nil, w.now)
 	case findTargetLater:
 		w.now = w.now.Add(e.after)
-		return w.machine.onFindAgain(e.turn, e.index)
+		return w.machine.turn.onListingRetryDue(e.turn, e.index)
 	case getCatalogue:
 		if rapid.IntRange(0, 9).Draw(w.t, "away") == 0 {
-			return w.machine.onCatalogue(e.requestID, nil, rapid.SampledFrom([]error{errAway, errConsent, errOwn, errOwn}).Draw(w.t, "why"), w.now)
+			return w.machine.turn.onCatalogue(e.requestID, nil, rapid.SampledFrom([]error{errAway, errConsent, errOwn, errOwn}).Draw(w.t, "why"), w.now)
 		}
-		return w.machine.onCatalogue(e.requestID, w.theList(), nil, w.now)
+		return w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now)
 	case askModel:
 		if client := w.state().Started.Client; client != "" {
 			w.t.Fatalf("the model is asked in the place of %s", client)
@@ -315,17 +318,17 @@ func (w *world) bringBack(one effect) []effect {
 		if w.outage() {
 			caller := modelcall.Caller{Port: unavailableModel{}, Now: time.Now}
 			_, err := caller.Do(w.t.Context(), e.step)
-			return w.machine.onModelDone(modelDone{asked: e.asked, err: err}, w.now)
+			return w.machine.turn.onModelDone(modelDone{request: e.request, err: err}, w.now)
 		}
 		return w.respond(e, w.answer(model.Request{Messages: e.step.History.Render()}))
 	case armRetry:
-		return w.machine.onRetryDue(w.now)
+		return w.machine.waits.onRetryDue(w.now)
 	case prepareCall:
 		if e.server != nil && w.outage() {
-			return w.machine.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errOwn, w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errOwn, w.now)
 		}
 		if rapid.IntRange(0, 4).Draw(w.t, "unfit") == 0 {
-			return w.machine.onPrepared(e.purpose.callID, nil, approval.Verdict{}, failure.New(failure.KindInvalidArguments, "unfit", nil), w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, failure.New(failure.KindInvalidArguments, "unfit", nil), w.now)
 		}
 		if e.server == nil {
 			target = nil
@@ -334,32 +337,32 @@ func (w *world) bringBack(one effect) []effect {
 		if action == approval.Deny {
 			target = nil // which is not looked for then
 		}
-		return w.machine.onPrepared(e.purpose.callID, target, approval.Verdict{Action: action}, nil, w.now)
+		return w.machine.calls.onPrepared(e.purpose.callID, target, approval.Verdict{Action: action}, nil, w.now)
 	case sendCall:
-		return w.machine.onCallDone(w.respondToCall(e), w.now)
+		return w.machine.calls.onCallDone(w.respondToCall(e), w.now)
 	case cancelTasks:
 		for _, call := range e.calls {
 			w.tasks[call.CallID] = taskCancelRequested
 		}
-		return w.machine.onTasksCancelled()
+		return w.machine.calls.onTasksCancelled()
 	case readOutput:
 		text, err := output.Read(e.text, e.request)
-		return w.machine.onHostToolDone(e.callID, HostResult{Text: text}, err, w.now)
+		return w.machine.calls.onHostToolDone(e.callID, HostResult{Text: text}, err, w.now)
 	case runHostTool:
 		var err error
 		if rapid.Bool().Draw(w.t, "host fails") {
 			err = errors.New("no")
 		}
-		return w.machine.onHostToolDone(e.callID, HostResult{Text: "yes"}, err, w.now)
+		return w.machine.calls.onHostToolDone(e.callID, HostResult{Text: "yes"}, err, w.now)
 	case cancelCall:
-		return w.machine.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, Failure: messages.FailureOf(errNoAnswer)}, w.now)
+		return w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, Failure: messages.FailureOf(errNoAnswer)}, w.now)
 	case checkSandbox:
-		return w.machine.onSandboxChecked(e.callID, w.unusable())
+		return w.machine.programs.onSandboxChecked(e.callID, w.unusable())
 	case programStep:
 		return w.stepOf(e)
 	case armProgram:
 		w.now = w.now.Add(e.after)
-		return w.machine.onProgramOverdue(e.callID, w.now)
+		return w.machine.programs.onOrphanTimeout(e.callID, w.now)
 	default:
 		w.t.Fatalf("the effect %T is unknown", one)
 		return nil
@@ -415,7 +418,7 @@ func (w *world) answer(request model.Request) model.Response {
 func (w *world) outage() bool { return w.outages && rapid.IntRange(0, 4).Draw(w.t, "outage") == 4 }
 
 func (w *world) respond(e askModel, response model.Response) []effect {
-	return w.machine.onModelDone(modelDone{asked: e.asked, entries: []journal.Entry{e.step.Record(model.Request{}, response)}}, w.now)
+	return w.machine.turn.onModelDone(modelDone{request: e.request, entries: []journal.Entry{e.step.Record(model.Request{}, response)}}, w.now)
 }
 
 type unavailableModel struct{}

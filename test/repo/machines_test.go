@@ -37,18 +37,19 @@ func TestSideEffects_FollowsCallsAcrossFiles(t *testing.T) {
 	for name, source := range map[string]string{
 		"machine.go": `type machine struct{}`,
 		"step.go":    `func (m *machine) step() { helper() }`,
+		"part.go":    `import "os"; type part struct{ *machine }; func (p *part) step() { os.Exit(1) }`,
 		"helper.go":  `import clock "time"; func helper() { clock.Now() }; func shell() { clock.Sleep(1) }`,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("package p; "+source), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := sideEffects(t, dir); len(got) != 1 || !strings.HasSuffix(got[0], "time.Now") {
-		t.Errorf("got %q, want only time.Now", got)
+	if got := sideEffects(t, dir); len(got) != 2 || !strings.HasSuffix(got[0], "os.Exit") || !strings.HasSuffix(got[1], "time.Now") {
+		t.Errorf("got %q, want os.Exit and time.Now", got)
 	}
 }
 
-// sideEffects inspects machine.go, every method of the type machine, and every function of
+// sideEffects inspects machine.go, every method of the machineTypes, and every function of
 // the package that they reach.
 func sideEffects(t *testing.T, dir string) (effects []string) {
 	t.Helper()
@@ -66,15 +67,16 @@ func sideEffects(t *testing.T, dir string) (effects []string) {
 	}
 	// Imports are not loaded, so type errors are expected. Local names still resolve.
 	info := &types.Info{Uses: map[*ast.Ident]types.Object{}}
-	_, _ = (&types.Config{Error: func(error) {}}).Check(dir, positions, slices.Collect(maps.Values(files)), info)
+	pkg, _ := (&types.Config{Error: func(error) {}}).Check(dir, positions, slices.Collect(maps.Values(files)), info)
 
 	queue, unvisited := slices.Clone(files["machine.go"].Decls), map[token.Pos]ast.Decl{}
 	delete(files, "machine.go")
+	pure := machineTypes(pkg)
 	for _, file := range files {
 		for _, declaration := range file.Decls {
 			switch function, ok := declaration.(*ast.FuncDecl); {
 			case !ok:
-			case function.Recv != nil && strings.TrimPrefix(types.ExprString(function.Recv.List[0].Type), "*") == "machine":
+			case function.Recv != nil && pure[strings.TrimPrefix(types.ExprString(function.Recv.List[0].Type), "*")]:
 				queue = append(queue, function)
 			default:
 				unvisited[function.Name.Pos()] = function
@@ -106,4 +108,17 @@ func sideEffects(t *testing.T, dir string) (effects []string) {
 		})
 	}
 	return effects
+}
+
+// machineTypes returns the names of the type machine and of its components, which embed it.
+func machineTypes(pkg *types.Package) map[string]bool {
+	names := map[string]bool{"machine": true}
+	for _, name := range pkg.Scope().Names() {
+		if fields, ok := pkg.Scope().Lookup(name).Type().Underlying().(*types.Struct); ok {
+			for field := range fields.Fields() {
+				names[name] = names[name] || field.Embedded() && field.Name() == "machine"
+			}
+		}
+	}
+	return names
 }

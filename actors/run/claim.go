@@ -1,0 +1,74 @@
+package run
+
+import (
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// claim records that this process owns the Run, unless the Run is suspended and cannot continue.
+// It restores the phases of the started calls. Interrupted calls that must not be retried get
+// their outcomes in the same append.
+func (j *journalWriter) claim(now time.Time) []effect {
+	if owner := j.log.Owner; owner != "" && owner != j.rules.owner && owner != j.deadOwner {
+		return []effect{giveUp{&journal.Conflict{RunID: j.runID, Expected: j.log.Seq, Actual: j.log.Seq}}}
+	}
+	if j.log.Resting && j.ending == nil && j.log.Expired(now) == nil && !awaitsAuthorization(j.log) {
+		return j.waits.becomeResting()
+	}
+	j.dropDuplicateCancel()
+	var unrecorded []journal.Entry
+	entries := []journal.Entry{journal.RunContinued{Owner: j.rules.owner}}
+	for _, logged := range j.log.Calls {
+		nested := j.waits.unrecordedNested(logged)
+		unrecorded = append(unrecorded, nested...)
+		call := j.table.get(logged.CallID)
+		newlyHeld := call.in(phasesHeld) && logged.Wait == nil
+		switch {
+		case logged.Started == nil || logged.Finished != nil:
+		case logged.Task != nil: // the journal has all that is needed to poll it
+			if newlyHeld {
+				unrecorded = append(unrecorded, *call.wait)
+			}
+		case logged.Unsent || call.in(phasesUnsent):
+			j.table.move(call, phasePostponed)
+		case newlyHeld: // its server asked it to wait while another call was decided
+			unrecorded = append(unrecorded, *call.wait)
+			j.waits.resumeIfOver(call, *call.wait, nil)
+		case logged.Wait != nil:
+			j.waits.resumeIfOver(call, *logged.Wait, logged.Decision)
+		case call.in(phasesResumable), len(nested) > 0, logged.Resumable():
+		case isProgram(logged):
+			entries = append(entries, interruptedProgram(logged)...)
+		case (j.rules.trustAnnotations || logged.Started.Name == narrow.ReadToolOutput) && !logged.Lost:
+			call.interrupted = true
+			j.table.move(call, phaseInterrupted)
+		default:
+			entries = append(entries, interruptedOutcome(logged))
+		}
+	}
+	j.queued = slices.Concat(unrecorded, entries, j.queued)
+	return j.flush()
+}
+
+// onClaimed continues or ends a Run whose claim has been recorded.
+func (j *journalWriter) onClaimed(at time.Time, expired *journal.Suspended) []effect {
+	j.claimedAt = at
+	j.waits.clearHeld()
+	switch {
+	case j.ending != nil:
+		return nil
+	case j.log.Cancelled != nil:
+		return j.end(journal.StateAborted, errCancelled)
+	case expired != nil:
+		return j.abandon(*expired)
+	case j.log.Started.Client != "" && j.client == nil:
+		return j.end(journal.StateAborted, errClientGone)
+	case !at.Before(j.deadline()):
+		return j.onDeadline()
+	default:
+		return []effect{armDeadline{j.deadline()}}
+	}
+}

@@ -1,0 +1,205 @@
+package run
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/offer"
+)
+
+// phase is the state of a tool call in this actor. Each phase is one bit, so a phase value can
+// also be a set of phases.
+type phase uint16
+
+const (
+	// phaseIdle means that the actor knows no more about the call than the journal does.
+	phaseIdle phase = 1 << iota
+	// phasePreparing waits for argument validation, the policy and the target, or for the sandbox check.
+	phasePreparing
+	// phaseStarting waits for the append of ToolCallStarted.
+	phaseStarting
+	// phaseRunning waits for the tool's response.
+	phaseRunning
+	// phaseResending prepares another attempt at a started call that no tool has executed.
+	phaseResending
+	// phaseRecovering prepares a request for a call that may have been executed: a task poll, or
+	// the retry of an interrupted call.
+	phaseRecovering
+	// phaseHeld waits for an approval, input or authorization. It lasts until Suspended is recorded.
+	phaseHeld
+	// phaseReleasing is a held call whose wait is over. It lasts until the claim is recorded.
+	phaseReleasing
+	// phaseResumable is a started call whose wait is over and that has not been sent again.
+	phaseResumable
+	// phasePostponed is a started call that is known not to have reached its tool.
+	phasePostponed
+	// phaseInterrupted is a call that was in flight when its owner crashed, and may be retried once.
+	phaseInterrupted
+	// phaseFinishing waits for the append of ToolCallFinished.
+	phaseFinishing
+
+	// phasesSent are the active phases in which the tool may have received the call.
+	phasesSent = phaseRunning | phaseRecovering
+	// phasesStarted are the active phases in which the call's start is recorded.
+	phasesStarted = phasesSent | phaseResending
+	// phasesActive are the phases in which the machine expects an event for the call.
+	phasesActive = phasePreparing | phaseStarting | phasesStarted
+
+	phasesHeld      = phaseHeld | phaseReleasing
+	phasesResumable = phaseResumable | phaseReleasing
+	phasesUnsent    = phasePostponed | phaseResending
+)
+
+// transitions maps each phase to the phases that may follow it.
+var transitions = map[phase]phase{
+	phaseIdle: phasePreparing | phaseStarting | phasesStarted | phaseHeld | phaseResumable | phasePostponed | phaseInterrupted | phaseFinishing,
+
+	phasePreparing:  phaseIdle | phaseStarting | phaseHeld | phaseFinishing,
+	phaseStarting:   phaseIdle | phaseRunning | phaseFinishing,
+	phaseRunning:    phaseIdle | phaseResending | phaseRecovering | phaseHeld | phaseResumable | phasePostponed | phaseFinishing,
+	phaseResending:  phaseRunning | phaseResending | phaseResumable | phasePostponed | phaseFinishing,
+	phaseRecovering: phaseIdle | phaseRunning | phaseRecovering | phaseHeld | phaseFinishing,
+
+	phaseHeld:        phaseIdle | phaseHeld | phaseReleasing | phaseFinishing,
+	phaseReleasing:   phaseIdle | phaseReleasing | phaseResumable,
+	phaseResumable:   phaseIdle | phaseResending | phaseRecovering | phaseReleasing | phaseResumable | phaseFinishing,
+	phasePostponed:   phaseIdle | phaseRunning | phaseResending | phasePostponed | phaseFinishing,
+	phaseInterrupted: phaseIdle | phaseRunning | phaseRecovering | phaseInterrupted | phaseFinishing,
+	phaseFinishing:   phaseIdle,
+}
+
+var phaseNames = map[phase]string{
+	phaseIdle: "idle", phasePreparing: "preparing", phaseStarting: "starting", phaseRunning: "running",
+	phaseResending: "resending", phaseRecovering: "recovering", phaseHeld: "held", phaseReleasing: "releasing",
+	phaseResumable: "resumable", phasePostponed: "postponed", phaseInterrupted: "interrupted", phaseFinishing: "finishing",
+}
+
+func (p phase) String() string { return phaseNames[p] }
+
+// toolCall is the actor's state for one tool call.
+type toolCall struct {
+	id string
+	// phase is changed only by [callTable.move].
+	phase phase
+	// interrupted means that an earlier attempt may have been executed. It outlasts
+	// phaseInterrupted, because a failed retry leaves the outcome unknown.
+	interrupted bool
+	// wait is what the call waits for in phasesHeld.
+	wait *journal.Suspended
+	// resumption is set in phasesResumable, and during the attempt that follows.
+	resumption *resumption
+	attempt
+}
+
+// attempt holds the data of a call in phasesActive.
+type attempt struct {
+	route offer.Route
+	// target is nil for a host tool, and until the call is prepared.
+	target *messages.Target
+	// startedAt is the time from which the call's duration is measured.
+	startedAt time.Time
+	// rekeys counts the retries after a stale pool key, up to messages.MaxRekeys.
+	rekeys int
+	// retries counts the attempts at a program's call that did not reach the server.
+	retries int
+	// lastWait is the wait that preceded this attempt, or nil. Before the call has started, it is
+	// an approval that was granted.
+	lastWait *journal.Suspended
+	// input answers the server's request for input. It is nil on a first attempt.
+	input *messages.InputResponse
+	// requestSeq is the journal's next sequence number when a program made the call, or 0.
+	requestSeq int64
+	// program is set if the call runs a program.
+	program *program
+	// task is set if the attempt polls a task.
+	task *journal.Task
+}
+
+func (c *toolCall) in(phases phase) bool { return c.phase&phases != 0 }
+
+// callTable holds the tool calls about which the actor knows more than the journal.
+type callTable struct {
+	byID map[string]*toolCall
+	// illegal reports a change of phase that transitions does not allow, which is a bug. The
+	// actor logs it, and the property tests fail.
+	illegal error
+}
+
+// get returns the call with the given ID. An unknown call is idle.
+func (t *callTable) get(id string) *toolCall {
+	if call, ok := t.byID[id]; ok {
+		return call
+	}
+	return &toolCall{id: id, phase: phaseIdle}
+}
+
+// find returns the call with the given ID, and whether it is in one of phases.
+func (t *callTable) find(id string, phases phase) (*toolCall, bool) {
+	call, ok := t.byID[id]
+	return call, ok && call.in(phases)
+}
+
+// has reports whether any call is in one of phases.
+func (t *callTable) has(phases phase) bool {
+	for _, call := range t.byID {
+		if call.in(phases) {
+			return true
+		}
+	}
+	return false
+}
+
+// list returns the calls in phases, sorted by ID.
+func (t *callTable) list(phases phase) (found []*toolCall) {
+	for _, call := range t.byID {
+		if call.in(phases) {
+			found = append(found, call)
+		}
+	}
+	slices.SortFunc(found, func(a, b *toolCall) int { return strings.Compare(a.id, b.id) })
+	return found
+}
+
+// move changes the phase of a call.
+func (t *callTable) move(call *toolCall, to phase) {
+	if transitions[call.phase]&to == 0 {
+		t.illegal = fmt.Errorf("call %s moved from phase %s to %s", call.id, call.phase, to)
+	}
+	if call.phase = to; to == phaseIdle && !call.interrupted {
+		delete(t.byID, call.id)
+	} else {
+		t.byID[call.id] = call
+	}
+}
+
+// drop stops waiting for an active call, but remembers if it is unsent.
+func (t *callTable) drop(call *toolCall) {
+	if call.in(phaseResending) {
+		t.move(call, phasePostponed)
+	} else {
+		t.move(call, phaseIdle)
+	}
+}
+
+// observe makes the calls idle whose state a recorded entry now describes.
+func (t *callTable) observe(entry journal.Entry) {
+	switch entry := entry.(type) {
+	case journal.Suspended:
+		if call, ok := t.find(entry.CallID, phasesHeld|phasesResumable); ok {
+			t.move(call, phaseIdle)
+		}
+	case journal.RetryScheduled:
+		for _, call := range t.list(phasePostponed) {
+			t.move(call, phaseIdle)
+		}
+	case journal.ToolCallFinished:
+		if call, ok := t.find(entry.CallID, phaseFinishing|phasePostponed|phaseInterrupted); ok {
+			call.interrupted = false
+			t.move(call, phaseIdle)
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package run
+
+import (
+	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// storePause is the average delay between attempts to use a store that is down.
+const storePause = 500 * time.Millisecond
+
+// runJournal is the journal of one Run, shared by all incarnations of its actor. Operations
+// run one at a time, so a new incarnation never mistakes an append of the previous one for
+// another owner's. On a durable store they are retried until their context ends.
+type runJournal struct {
+	// store receives the Run's appends. shared is the process's store, which store may wrap.
+	store, shared journal.Store
+	tenant, runID string
+	lease         time.Duration
+	leaseUntil    func() time.Time
+	logger        *zap.Logger
+	turn          chan struct{}
+	// timesOut means that store applies its own timeout to each attempt.
+	timesOut bool
+
+	// last is the last record that this process wrote. It is guarded by turn.
+	last int64
+	// ownedUntil is the time, in Unix milliseconds, before which no other process can claim
+	// the Run; 0 if there is no lease. It is a lease that was read before the journal showed
+	// that the Run is ours: a later renewal proves nothing, because it may follow a gap.
+	ownedUntil atomic.Int64
+}
+
+func newRunJournal(deps Deps, tenant, runID string) *runJournal {
+	return &runJournal{
+		store: deps.Store, shared: deps.Store, tenant: tenant, runID: runID, lease: deps.Lease, leaseUntil: deps.LeaseUntil, logger: deps.Logger, turn: make(chan struct{}, 1),
+	}
+}
+
+// buffer reports whether the store has accepted records without I/O, to write them with the next
+// append. Only a [Drive.Store] can.
+func (j *runJournal) buffer(expected int64, records []journal.Record) bool {
+	store, ok := j.store.(interface {
+		Buffer(expected int64, records []journal.Record) bool
+	})
+	return ok && store.Buffer(expected, records)
+}
+
+// append writes records after the sequence number expected, exactly once.
+func (j *runJournal) append(ctx context.Context, expected int64, records []journal.Record) error {
+	attempts := 0
+	return j.do(ctx, func(ctx context.Context) error {
+		attempts++
+		started, until := time.Now(), j.currentLease()
+		err := j.store.Append(fair.WithTenant(ctx, j.tenant), j.runID, expected, records)
+		_, conflict := errors.AsType[*journal.Conflict](err)
+		if conflict && attempts > 1 {
+			err = j.findWritten(ctx, expected, records, err)
+		}
+		if err != nil {
+			return err
+		}
+		j.last = expected + int64(len(records))
+		if conflict || j.lease > 0 && time.Since(started) > j.lease/2 {
+			return j.checkOwner(ctx)
+		}
+		j.ownedUntil.Store(until)
+		return nil
+	})
+}
+
+// findWritten returns nil if an attempt that reported an error did write the records.
+func (j *runJournal) findWritten(ctx context.Context, expected int64, records []journal.Record, conflict error) error {
+	stored, err := runlog.Load(ctx, j.store, j.runID, expected, journal.DetailOutline, math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	stored = stored[:min(len(stored), len(records))]
+	same := func(a, b journal.Record) bool {
+		return a.Entry.Type() == b.Entry.Type() && a.At.Sub(b.At).Abs() < time.Millisecond
+	}
+	if !slices.EqualFunc(stored, records, same) || journal.Owner(stored) != journal.Owner(records) {
+		return conflict
+	}
+	return nil
+}
+
+// read returns the abridged records after a sequence number. It does not wait for memory: the Run's
+// own results may hold it until the next append.
+func (j *runJournal) read(ctx context.Context, after int64) (records []journal.Record, err error) {
+	err = j.do(ctx, func(ctx context.Context) error {
+		records, err = runlog.Load(ctx, j.store, j.runID, after, journal.DetailAbridged, math.MaxInt64)
+		return err
+	})
+	return records, err
+}
+
+// document returns content that an abridged record refers to.
+func (j *runJournal) document(ctx context.Context, digest string) (body []byte, err error) {
+	err = j.retry(ctx, func(ctx context.Context) error {
+		body, err = runlog.Document(ctx, j.shared, digest)
+		return err
+	})
+	return body, err
+}
+
+// result returns the whole tool result in a record.
+func (j *runJournal) result(ctx context.Context, seq int64) (finished journal.ToolCallFinished, err error) {
+	err = j.retry(ctx, func(ctx context.Context) error {
+		memory.From(ctx).Reset()
+		record, err := runlog.One(ctx, j.shared, j.runID, seq, journal.DetailJSON)
+		finished, _ = record.Entry.(journal.ToolCallFinished)
+		return err
+	})
+	return finished, err
+}
+
+// confirm returns once this process is certain to own the Run. It fails with
+// [*journal.Conflict] if another process has claimed it.
+func (j *runJournal) confirm(ctx context.Context) (err error) {
+	for j.leaseUntil != nil && err == nil {
+		switch now := time.Now().UnixMilli(); {
+		case j.ownedUntil.Load() > now:
+			return nil
+		case j.currentLease() > now:
+			err = j.do(ctx, j.checkOwner)
+		default:
+			err = backoff.Sleep(ctx, storePause/4)
+		}
+	}
+	return err
+}
+
+func (j *runJournal) currentLease() int64 {
+	if j.leaseUntil == nil {
+		return 0
+	}
+	return max(j.leaseUntil().UnixMilli(), 1)
+}
+
+// checkOwner fails with [*journal.Conflict] if another owner has written since this one.
+func (j *runJournal) checkOwner(ctx context.Context) error {
+	until := j.currentLease()
+	later, err := runlog.Load(ctx, j.store, j.runID, j.last, journal.DetailOutline, math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	for _, record := range later {
+		if !isExternal(record) {
+			return &journal.Conflict{RunID: j.runID, Expected: j.last, Actual: record.Seq}
+		}
+	}
+	j.ownedUntil.Store(until)
+	return nil
+}
+
+// do runs one operation in its turn.
+func (j *runJournal) do(ctx context.Context, operation func(context.Context) error) error {
+	select {
+	case j.turn <- struct{}{}:
+		defer func() { <-j.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return j.retry(ctx, operation)
+}
+
+// retry repeats an operation while a durable store is unavailable.
+func (j *runJournal) retry(ctx context.Context, operation func(context.Context) error) error {
+	if !j.store.Durable() {
+		return operation(ctx)
+	}
+	for attempt := 1; ; attempt++ {
+		err := j.attempt(ctx, operation)
+		if err == nil || isPermanent(err) || ctx.Err() != nil {
+			return err
+		}
+		if attempt == 1 {
+			j.logger.Warn("journal is unavailable; the run retries", zap.String("run", j.runID), zap.Error(err))
+		}
+		if backoff.Sleep(ctx, storePause/2+rand.N(storePause)) != nil {
+			return err
+		}
+	}
+}
+
+func (j *runJournal) attempt(ctx context.Context, operation func(context.Context) error) error {
+	if j.timesOut {
+		return operation(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	return operation(ctx)
+}
+
+func isPermanent(err error) bool {
+	_, conflict := errors.AsType[*journal.Conflict](err)
+	_, corrupt := errors.AsType[*journal.Contradiction](err)
+	_, newer := errors.AsType[*journal.NewerFormat](err)
+	_, missing := errors.AsType[*journal.UnknownDocument](err)
+	return conflict || newer || corrupt || missing || errors.Is(err, journal.ErrClosed)
+}

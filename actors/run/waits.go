@@ -1,0 +1,341 @@
+package run
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/jsondigest"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
+)
+
+// clientWaitTimeout limits how long a call waits for its client's decision or input.
+const clientWaitTimeout = 10 * time.Minute
+
+// waiter is the component that pauses the Run: for a decision, for an outage or for a handover.
+type waiter struct {
+	*machine
+	// listing is the unrecorded wait for consent to list a server's tools, or nil.
+	listing *journal.Suspended
+	// nextRetry is the retry to record once nothing is in flight, or nil.
+	nextRetry *journal.RetryScheduled
+	// lastRetry is the latest recorded retry. It is zero once the Run has made progress.
+	lastRetry journal.RetryScheduled
+}
+
+// resumption is a wait that is over. decision is nil for an authorization wait, because consent
+// is not recorded in the journal.
+type resumption struct {
+	wait     journal.Suspended
+	decision *journal.Resumed
+}
+
+// inputResponse returns the answer for a server that requested input, or nil.
+func (r *resumption) inputResponse() *messages.InputResponse {
+	if r.decision == nil {
+		return nil
+	}
+	response := &messages.InputResponse{Responses: r.decision.Answer}
+	if input := r.wait.Input; input != nil && input.State != nil {
+		response.RequestState, response.HasState = []byte(*input.State), true
+	}
+	return response
+}
+
+func (w *waiter) observe(entry journal.Entry) {
+	switch entry := entry.(type) {
+	case journal.RetryScheduled:
+		w.nextRetry, w.lastRetry = nil, entry
+	case journal.RunContinued:
+		w.nextRetry = nil
+	case journal.Suspended:
+		if w.lastRetry = (journal.RetryScheduled{}); entry.CallID == "" {
+			w.listing = nil
+		}
+	case journal.TurnStarted, journal.ModelCallFinished, journal.ToolCallFinished:
+		w.lastRetry = journal.RetryScheduled{}
+	}
+}
+
+// canWait reports whether the Run can be suspended for the given reason.
+func (w *waiter) canWait(reason journal.Reason) bool {
+	return w.rules.durable && (w.client == nil || w.client.Approves && reason == journal.ReasonApproval || w.client.Elicits && reason == journal.ReasonInput)
+}
+
+// needsConsent reports whether err calls for a user's consent, and the Run can wait for it.
+func (w *waiter) needsConsent(err error) bool {
+	return w.canWait(journal.ReasonAuthorization) && failure.KindOf(err) == failure.KindAuthorizationRequired
+}
+
+// expiry returns the time at which a wait that starts now expires.
+func (w *waiter) expiry(now time.Time) time.Time {
+	if w.client != nil {
+		return now.Add(min(w.rules.waitTimeout, clientWaitTimeout))
+	}
+	return now.Add(w.rules.waitTimeout)
+}
+
+func (w *waiter) newWait(reason journal.Reason, call *toolCall, because string, now time.Time) journal.Suspended {
+	tool := call.route.Tool
+	wait := journal.Suspended{
+		Reason: reason, CallID: call.id, ParentCallID: w.parentOf(call.id), Name: tool.Public, Server: tool.Server, Class: string(tool.Class),
+		Arguments: call.route.Arguments, Because: because, Definition: definitionOf(tool), Asked: call.requestSeq, ExpiresAt: w.expiry(now),
+		CanonicalDefinition: canonicalDefinitionOf(tool),
+	}
+	if tool.Server != "" {
+		wait.Tool = tool.Name
+	}
+	return wait
+}
+
+// requestedBy returns the wait for consent or input that a server's response calls for. It returns
+// nil if the response is the call's outcome.
+func (w *waiter) requestedBy(done *messages.CallDone, call *toolCall, now time.Time) *journal.Suspended {
+	if w.ending != nil {
+		return nil
+	}
+	if err := done.GetFailure().Err(); w.needsConsent(err) {
+		return new(w.newWait(journal.ReasonAuthorization, call, err.Error(), now))
+	}
+	if request := done.GetInputRequired(); request != nil && w.canWait(journal.ReasonInput) {
+		wait := w.newWait(journal.ReasonInput, call, "", now)
+		wait.Input = &journal.Input{Requests: json.RawMessage(request.GetRequests())}
+		if request.GetHasState() {
+			wait.Input.State = new(string(request.GetRequestState()))
+		}
+		return &wait
+	}
+	return nil
+}
+
+// hold makes a call wait. Other calls continue, and the Run is suspended once none is active.
+func (w *waiter) hold(wait journal.Suspended) {
+	call := w.table.get(wait.CallID)
+	call.wait = &wait
+	w.table.move(call, phaseHeld)
+}
+
+// holdListing makes the Run wait if listing a server's tools failed for lack of consent.
+func (w *waiter) holdListing(alias string, err error, now time.Time) {
+	if w.needsConsent(err) {
+		w.listing = &journal.Suspended{Reason: journal.ReasonAuthorization, Server: alias, Because: err.Error(), ExpiresAt: w.expiry(now)}
+	}
+}
+
+func (w *waiter) anyHeld() bool { return w.listing != nil || w.table.has(phasesHeld) }
+
+// clearHeld forgets the waits in memory. A Run that continues finds them again.
+func (w *waiter) clearHeld() {
+	w.listing = nil
+	for _, call := range w.table.list(phasesHeld) {
+		if call.in(phaseReleasing) {
+			w.table.move(call, phaseResumable)
+		} else {
+			w.table.move(call, phaseIdle)
+		}
+	}
+}
+
+// resumeIfOver marks a started call for another attempt if its wait has a decision. An
+// authorization wait always qualifies, because only an attempt shows whether the user has consented.
+func (w *waiter) resumeIfOver(call *toolCall, wait journal.Suspended, decision *journal.Resumed) {
+	if decision == nil && wait.Reason != journal.ReasonAuthorization {
+		return
+	}
+	call.resumption = &resumption{wait, decision}
+	if call.in(phasesHeld) {
+		w.table.move(call, phaseReleasing)
+	} else {
+		w.table.move(call, phaseResumable)
+	}
+}
+
+// awaitsAuthorization reports whether a listing or a call waits for a user's consent.
+func awaitsAuthorization(log *journal.State) bool {
+	return log.Wait != nil || slices.ContainsFunc(log.Waiting(), func(call journal.Call) bool {
+		return call.Wait.Reason == journal.ReasonAuthorization
+	})
+}
+
+// suspend records the Run's waits once no call is active and no append is pending. If a decision
+// has arrived in the meantime, the Run continues instead.
+func (w *waiter) suspend() []effect {
+	if w.ending != nil || w.journal.busy() || w.table.has(phasesActive) || !w.anyHeld() && w.nextRetry == nil {
+		return nil
+	}
+	if slices.ContainsFunc(w.log.All(), w.decided) {
+		w.state = Loading
+		return w.journal.claim(time.Time{})
+	}
+	if w.nextRetry != nil {
+		return w.journal.write(append(w.handoverEntries(), w.retryEntries()...)...)
+	}
+	entries := append(w.retryEntries(), w.resumableEntries()...)
+	if w.listing != nil {
+		entries = append(entries, *w.listing)
+	}
+	for _, logged := range w.log.Calls {
+		if call, held := w.table.find(logged.CallID, phasesHeld); held {
+			entries = append(entries, *call.wait)
+		} else if logged.Wait != nil && logged.Decision == nil {
+			entries = append(entries, *logged.Wait)
+		}
+		for _, nested := range w.heldNested(logged.CallID) {
+			entries = append(entries, *nested.wait)
+		}
+	}
+	return w.journal.write(entries...)
+}
+
+// decided reports whether a call has a decision to act on: the call is held, or a handover kept it
+// from starting. A decision on an earlier definition of the tool does not count.
+func (w *waiter) decided(logged journal.Call) bool {
+	if logged.Wait == nil || logged.Decision == nil {
+		return false
+	}
+	if call, held := w.table.find(logged.CallID, phasesHeld); held {
+		return sameDefinition(call.wait, logged.Wait)
+	}
+	return w.handingOver
+}
+
+// onConflict reconsiders the waits whose append conflicted with another writer. Recording them
+// unchanged could erase a new decision.
+func (w *waiter) onConflict() []effect {
+	switch {
+	case w.log.Cancelled != nil:
+		w.journal.dropDuplicateCancel()
+		return w.end(journal.StateAborted, errCancelled)
+	case w.handingOver:
+		return w.handOver()
+	case w.nextRetry == nil && !w.anyHeld() && (w.state == Thinking || w.log.Settled()): // the Run was yielding
+		return w.proceed()
+	default:
+		return w.suspend()
+	}
+}
+
+// heldNested returns the held calls of a program.
+func (w *waiter) heldNested(parent string) []*toolCall {
+	return slices.DeleteFunc(w.table.list(phasesHeld), func(call *toolCall) bool { return call.wait.ParentCallID != parent })
+}
+
+// unrecordedNested returns the waits of an unfinished program's calls that are not in the journal.
+func (w *waiter) unrecordedNested(parent journal.Call) (entries []journal.Entry) {
+	for _, call := range w.heldNested(parent.CallID) {
+		if logged := w.log.Call(call.id); parent.Finished == nil && (logged == nil || logged.Wait == nil) {
+			entries = append(entries, *call.wait)
+		}
+	}
+	return entries
+}
+
+// resumableEntries repeats the waits and decisions of resumable calls, which the claim cleared, so
+// that no user has to decide twice. The decisions come last, so that the Run is not left suspended.
+func (w *waiter) resumableEntries() (entries []journal.Entry) {
+	var decided []journal.Entry
+	for _, logged := range w.log.Calls {
+		switch call, resumable := w.table.find(logged.CallID, phasesResumable); {
+		case !resumable:
+		case call.resumption.decision == nil:
+			entries = append(entries, call.resumption.wait)
+		default:
+			decided = append(decided, call.resumption.wait, *call.resumption.decision)
+		}
+	}
+	return append(entries, decided...)
+}
+
+// handoverEntries returns the waits without which the next owner would treat a started call or a
+// program as interrupted. If there are any, it includes the other waits and their decisions.
+func (w *waiter) handoverEntries() (entries []journal.Entry) {
+	var decided []journal.Entry
+	needed := false
+	for _, logged := range w.log.All() {
+		switch call, held := w.table.find(logged.CallID, phasesHeld); {
+		case w.decided(logged):
+			decided = append(decided, *logged.Wait, *logged.Decision)
+		case held:
+			entries = append(entries, *call.wait)
+			needed = needed || logged.Started != nil && logged.Wait == nil
+		}
+		nested := w.unrecordedNested(logged)
+		entries, needed = append(entries, nested...), needed || len(nested) > 0
+	}
+	if !needed {
+		entries = nil
+	}
+	if entries = append(entries, w.resumableEntries()...); len(entries) == 0 {
+		return nil
+	}
+	return append(entries, decided...) // last, so that the Run is not left suspended
+}
+
+// becomeResting stops the actor until the wait is over.
+func (w *waiter) becomeResting() []effect {
+	w.state = Resting
+	return []effect{stopWork{}, rested{}}
+}
+
+// onHandOver starts to release the Run to another process. A client's Run stays, because the
+// client waits for the result in this process.
+func (w *waiter) onHandOver() []effect {
+	if w.client != nil {
+		return nil
+	}
+	w.handingOver = true
+	return w.handOver()
+}
+
+// handOver stops the actor once no outcome can be lost.
+func (w *waiter) handOver() []effect {
+	if w.ending != nil || !w.journal.loaded || w.journal.busy() || w.state == Resting || w.state == Finished || w.table.has(phasesStarted) {
+		return nil
+	}
+	if used := w.turn.interruptModel(); len(used) > 0 {
+		return w.journal.write(used...)
+	}
+	if entries := append(w.handoverEntries(), w.retryEntries()...); len(entries) > 0 {
+		return w.journal.write(entries...)
+	}
+	if w.log.Takeovers > 0 { // without a record, the handover would count as another crash
+		return w.journal.write(journal.RetryScheduled{
+			Dependency: journal.DependencyLease, Because: "the run was handed over", Attempt: 1, RetryAt: w.journal.recordedAt,
+		})
+	}
+	w.state = Resting
+	return []effect{stopWork{}, handedOver{}}
+}
+
+// definitionOf returns a digest of the tool definition to which an approval applies.
+func definitionOf(tool offer.Tool) string {
+	written, _ := json.Marshal(struct {
+		Server, Name, Description, Schema string
+		Class                             narrow.Class
+		Idempotent                        bool
+	}{tool.Server, tool.Name, tool.Description, string(tool.InputSchema), tool.Class, tool.Idempotent})
+	sum := sha256.Sum256(written)
+	return hex.EncodeToString(sum[:])
+}
+
+// canonicalDefinitionOf is definitionOf without regard to how the schema is formatted.
+func canonicalDefinitionOf(tool offer.Tool) string {
+	digest := jsondigest.Of(tool.InputSchema)
+	tool.InputSchema = hex.AppendEncode(nil, digest[:])
+	return definitionOf(tool)
+}
+
+// matchesDefinition reports whether a wait was recorded for the tool's current definition.
+func matchesDefinition(wait *journal.Suspended, tool offer.Tool) bool {
+	return wait.Definition == definitionOf(tool) || wait.CanonicalDefinition == canonicalDefinitionOf(tool)
+}
+
+func sameDefinition(a, b *journal.Suspended) bool {
+	return a.Definition == b.Definition || a.CanonicalDefinition != "" && a.CanonicalDefinition == b.CanonicalDefinition
+}
