@@ -19,44 +19,41 @@ import (
 )
 
 const (
-	// workers is how much of a Run's own work runs at once, and programs how many of its
-	// programs.
-	workers, programs = 64, 8
-	// storeTimeout bounds one read or append.
+	// maxWorkers limits a Run's concurrent background work, and maxPrograms its concurrent programs.
+	maxWorkers, maxPrograms = 64, 8
+	// storeTimeout limits one read or append.
 	storeTimeout = 30 * time.Second
-	// prepareTimeout bounds the resolution of a credential.
+	// prepareTimeout limits the resolution of a credential.
 	prepareTimeout = 30 * time.Second
 	// catalogueTimeout is how long a Run waits for a server's tools.
 	catalogueTimeout = time.Minute
-	// grace is how much longer than the time that it gave a connection a Run waits for
-	// its word that there was no answer in time.
-	grace = 5 * time.Second
+	// responseGrace is how long a Run waits past a request's deadline for the connection to report the timeout.
+	responseGrace = 5 * time.Second
 	// cancelTimeout is how long a Run waits to learn whether a cancelled call was sent.
 	cancelTimeout = time.Second
 )
 
-// run is the actor.
+// run is the actor of one Run. It passes events to the machine and executes the machine's effects.
 type run struct {
 	deps  *Deps
 	drive *Drive
-	// sessions are shared with the supervisor, which gives them up.
+	// sessions is shared with the supervisor, which releases them.
 	sessions *sessions
 	store    *runJournal
 	machine  *machine
 	work     *async.Group
-	// journal is the reads and appends, which no tool that hangs may hold up, and programs
-	// the programs, which hold up no call of theirs.
+	// journal and programs are separate from work, so that a hung tool cannot block an append and a program
+	// cannot block its own calls.
 	journal, programs *async.Group
-	// running is the programs that run, by the ids of their calls.
-	running map[string]*running
+	// runningProgram holds the running programs by call ID.
+	running map[string]*runningProgram
 	caches  caches
-	// stopActing ends the model call, the host tools and the preparations. They
-	// end with the Run's end, before the actor does.
-	stopActing []func()
-	deadline   time.Time
-	// overdue stops the timer of each pending catalogueOverdue and callOverdue message.
-	overdue  map[any]func()
-	optional silentServers
+	// cancels cancel the model request, host tools and call preparations when the machine emits stopWork.
+	cancels  []func()
+	deadline time.Time
+	// timeouts stops the timer of each pending catalogueOverdue and callOverdue message.
+	timeouts map[any]func()
+	optional slowServers
 	// cancelling counts the task cancellations in flight.
 	cancelling int
 	// answers delivers results to programs, in order; nil without programs.
@@ -106,13 +103,13 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case loadDone:
 		if message.err != nil {
-			r.giveUp(ctx, message.err)
+			r.stopWithError(ctx, message.err)
 			return
 		}
 		r.do(ctx, r.machine.journal.onLoaded(message.records, false, r.deps.Clock()))
 	case othersDone:
 		if message.err != nil {
-			r.giveUp(ctx, message.err)
+			r.stopWithError(ctx, message.err)
 			return
 		}
 		r.do(ctx, r.machine.journal.onExternalRecords(message.records, r.deps.Clock()))
@@ -151,15 +148,15 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 		}
 	case catalogueOverdue:
 		r.optional.onTimeout(message.requestID)
-		r.onCatalogue(ctx, message.requestID, nil, errOverdue)
+		r.onCatalogue(ctx, message.requestID, nil, errListingTimeout)
 	case callOverdue:
-		r.onCallDone(ctx, &messages.CallDone{CallId: message.callID, Failure: messages.FailureOf(errNoAnswer), Sent: true})
+		r.onCallDone(ctx, &messages.CallDone{CallId: message.callID, Failure: messages.FailureOf(errCallTimeout), Sent: true})
 	}
 }
 
 var (
-	errOverdue  = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
-	errNoAnswer = failure.New(failure.KindOutcomeUnknown, "the call timed out; the tool may have run", nil)
+	errListingTimeout = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
+	errCallTimeout    = failure.New(failure.KindOutcomeUnknown, "the call timed out; the tool may have run", nil)
 )
 
 func (r *run) start(ctx actor.Context) {
@@ -169,13 +166,13 @@ func (r *run) start(ctx actor.Context) {
 	}
 	r.machine = newMachine(r.drive.RunID, definition, r.deps.rules(r.drive.Scope, definition))
 	r.machine.journal.deadOwner, r.machine.client = journal.Owner(r.drive.Log), r.drive.Client
-	r.work = async.NewGroup(ctx, workers)
+	r.work = async.NewGroup(ctx, maxWorkers)
 	r.journal = async.NewGroup(ctx, 1)
 	if definition.CodeExecution != nil {
-		r.programs, r.answers, r.running = async.NewGroup(ctx, programs), async.NewGroup(ctx, 1), map[string]*running{}
+		r.programs, r.answers, r.running = async.NewGroup(ctx, maxPrograms), async.NewGroup(ctx, 1), map[string]*runningProgram{}
 	}
 	r.loadOffer()
-	r.overdue = map[any]func(){}
+	r.timeouts = map[any]func(){}
 	if !r.sessions.restarted.Swap(true) {
 		r.do(ctx, r.machine.journal.onLoaded(r.drive.Log, r.drive.Begun, r.deps.Clock()))
 		return
@@ -183,19 +180,19 @@ func (r *run) start(ctx actor.Context) {
 	r.read(0, func(records []journal.Record, err error) any { return loadDone{records, err} })
 }
 
-// read reads the journal after a record.
+// read loads the records after a sequence number in the background.
 func (r *run) read(after int64, done func(records []journal.Record, err error) any) {
 	store := r.store
-	async.Go(r.journal, r.storeLimit(),
+	async.Go(r.journal, r.storeRetryTimeout(),
 		func(ctx context.Context) ([]journal.Record, error) { return store.read(ctx, after) }, done)
 }
 
-// storeLimit is how long a read or append is retried: until shortly after the Run's deadline.
-func (r *run) storeLimit() time.Duration {
+// storeRetryTimeout is how long a read or append is retried: until shortly after the Run's deadline.
+func (r *run) storeRetryTimeout() time.Duration {
 	return max(r.deadline.Sub(r.deps.Clock()), 0) + storeTimeout
 }
 
-// end lets go of all work; there is none where the start did not come that far.
+// end cancels all work and releases the Run's memory. A group is nil if start did not create it.
 func (r *run) end() {
 	for _, group := range []*async.Group{r.work, r.journal, r.programs, r.answers} {
 		if group != nil {
@@ -208,7 +205,7 @@ func (r *run) end() {
 
 func (r *run) onTarget(ctx actor.Context, done targetDone) {
 	if _, claimed := errors.AsType[*journal.Conflict](done.err); claimed {
-		r.giveUp(ctx, done.err)
+		r.stopWithError(ctx, done.err)
 		return
 	}
 	if done.purpose.callID != "" {
@@ -231,13 +228,13 @@ func (r *run) onCallDone(ctx actor.Context, done *messages.CallDone) {
 // setTimer schedules a timeout message, and replaces an equal one that is pending.
 func (r *run) setTimer(wait time.Duration, message any) {
 	r.stopTimer(message)
-	r.overdue[message] = r.work.After(wait, message)
+	r.timeouts[message] = r.work.After(wait, message)
 }
 
 func (r *run) stopTimer(message any) {
-	if stop, set := r.overdue[message]; set {
+	if stop, set := r.timeouts[message]; set {
 		stop()
-		delete(r.overdue, message)
+		delete(r.timeouts, message)
 	}
 }
 
@@ -256,7 +253,7 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 		case appendEntries:
 			r.charges.onAppend()
 			r.append(e)
-		case readOn:
+		case readRecords:
 			r.read(e.after, func(records []journal.Record, err error) any { return othersDone{records, err} })
 		case published:
 			r.drive.Follower.Recorded(*e.record)
@@ -270,7 +267,7 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 		case findTarget:
 			r.findTarget(e)
 		case findTargetLater:
-			r.acts(r.work.After(e.after, e.findAgain))
+			r.onStopWork(r.work.After(e.after, e.findAgain))
 		case getCatalogue:
 			r.getCatalogue(ctx, e)
 		case askModel:
@@ -299,13 +296,13 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 		case cancelTasks:
 			r.cancelTasks(ctx, e)
 		case stopWork:
-			for _, stop := range r.stopActing {
+			for _, stop := range r.cancels {
 				stop()
 			}
-			r.stopActing = nil
-		case giveUp:
-			r.giveUp(ctx, e.err)
-		case stop, rested:
+			r.cancels = nil
+		case stopWithError:
+			r.stopWithError(ctx, e.err)
+		case stop, suspended:
 			r.stop(ctx, nil)
 		case handedOver:
 			r.stop(ctx, errHandedOver)
@@ -313,16 +310,16 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 	}
 }
 
-// sendCall asks for a call. The connection ends it at its deadline; a word of it that
-// does not come is not waited for.
+// sendCall sends a call to the pool. The connection enforces the call's deadline, and a timer covers a lost
+// response.
 func (r *run) sendCall(ctx actor.Context, e sendCall) {
 	limit := cmp.Or(e.timeout, r.deps.CallTimeout)
 	if e.detach && e.task != nil && e.task.ID != "" {
 		limit = toolcall.PollTimeout
 	}
 	deadline := r.callDeadline(limit)
-	r.setTimer(deadline.Sub(r.deps.Clock())+grace, callOverdue{e.callID})
-	r.sessions.note(e.target)
+	r.setTimer(deadline.Sub(r.deps.Clock())+responseGrace, callOverdue{e.callID})
+	r.sessions.add(e.target)
 	call := &messages.CallTool{
 		CallId: e.callID, Target: e.target, Tool: e.tool, Arguments: e.arguments, RunId: r.drive.RunID, Detach: e.detach,
 		DeadlineUnixMs: deadline.UnixMilli(), Repeatable: e.repeatable, InputResponse: e.input,
@@ -332,7 +329,7 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 		call.Verbatim, call.RelayInput = client.Verbatim, r.machine.waits.canWait(journal.ReasonInput)
 	}
 	if r.deps.TraceParent != nil {
-		call.TraceParent, call.TraceState = r.traced().Join(r.deps.TraceParent(r.drive.RunID, e.callID))
+		call.TraceParent, call.TraceState = r.traceContext().Join(r.deps.TraceParent(r.drive.RunID, e.callID))
 	}
 	if e.task != nil {
 		call = toolcall.PollTask(call, e.task.ID)
@@ -340,7 +337,7 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 	ctx.Request(r.deps.Pool, call)
 }
 
-// callDeadline is when a call that leaves now is no longer waited for.
+// callDeadline returns the deadline of a call that is sent now. It is never later than the Run's.
 func (r *run) callDeadline(limit time.Duration) time.Time {
 	if limit > 0 {
 		if at := r.deps.Clock().Add(limit); at.Before(r.deadline) {
@@ -353,9 +350,9 @@ func (r *run) callDeadline(limit time.Duration) time.Time {
 var errHandedOver = failure.New(failure.KindCancelled,
 	"the runtime stopped before the run finished; the run continues when a process resumes it", nil)
 
-// giveUp stops without an end in the journal: another process drives the Run, which
-// is as it should be, or the journal cannot be used.
-func (r *run) giveUp(ctx actor.Context, err error) {
+// stopWithError stops the actor without recording an end, because another process owns the Run or the journal
+// is unusable. Only the latter is logged.
+func (r *run) stopWithError(ctx actor.Context, err error) {
 	if taken, ok := errors.AsType[*journal.Conflict](err); ok {
 		err = failure.New(failure.KindBusy, fmt.Sprintf("run %s is owned by another process", r.drive.RunID), taken)
 	} else {
@@ -377,14 +374,14 @@ func (r *run) append(e appendEntries) {
 	now := r.deps.Clock()
 	records := make([]journal.Record, len(e.entries))
 	for i, entry := range e.entries {
-		records[i] = journal.Record{RunID: r.drive.RunID, Seq: e.expected + int64(i) + 1, At: now, Entry: r.addressed(entry)}
+		records[i] = journal.Record{RunID: r.drive.RunID, Seq: e.expected + int64(i) + 1, At: now, Entry: r.withWebhooks(entry)}
 	}
 	store := r.store
 	if store.buffer(e.expected, records) {
 		r.journal.Tell(appendDone{records: records})
 		return
 	}
-	async.Go(r.journal, r.storeLimit(),
+	async.Go(r.journal, r.storeRetryTimeout(),
 		func(ctx context.Context) ([]journal.Record, error) {
 			if err := store.append(ctx, e.expected, records); err != nil {
 				return nil, err

@@ -28,8 +28,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// following is a follower that may panic, as any code may that an actor calls.
-type following struct {
+// testFollower records a Run's events, and panics on the first few ToolCallStarted records.
+type testFollower struct {
 	mu      sync.Mutex
 	panics  int
 	records map[int64]journal.Record
@@ -37,7 +37,7 @@ type following struct {
 	err     error
 }
 
-func (f *following) Recorded(record journal.Record) {
+func (f *testFollower) Recorded(record journal.Record) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.records[record.Seq] = record
@@ -47,9 +47,9 @@ func (f *following) Recorded(record journal.Record) {
 	}
 }
 
-func (f *following) Said(string) {}
+func (f *testFollower) Said(string) {}
 
-func (f *following) Ended(err error) {
+func (f *testFollower) Ended(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ends++; f.ends == 1 {
@@ -57,43 +57,42 @@ func (f *following) Ended(err error) {
 	}
 }
 
-// around is what surrounds the Runs of a story: a host tool that counts its
-// calls, and a model that asks for it once.
-type around struct {
+// fakeDeps provides a host tool that counts its calls, and a model that requests it once.
+type fakeDeps struct {
 	mu    sync.Mutex
 	calls int
 }
 
-func (a *around) Offered([]string) []offer.HostTool {
+func (a *fakeDeps) Offered([]string) []offer.HostTool {
 	return []offer.HostTool{{Name: "count", Class: narrow.ReadOnly}}
 }
 
-func (a *around) Call(context.Context, messages.Scope, string, json.RawMessage) (run.HostResult, error) {
+func (a *fakeDeps) Call(context.Context, messages.Scope, string, json.RawMessage) (run.HostResult, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.calls++
 	return run.HostResult{Text: "counted"}, nil
 }
 
-func (a *around) Grant(string, string) narrow.Grant { return narrow.All() }
+func (a *fakeDeps) Grant(string, string) narrow.Grant { return narrow.All() }
 
-func (a *around) Describe(messages.Scope, string) string { return "" }
+func (a *fakeDeps) Describe(messages.Scope, string) string { return "" }
 
-func (a *around) Target(context.Context, messages.Scope, spec.Server, string) (*messages.Target, error) {
-	return nil, errors.New("no Spec of these stories names a server")
+func (a *fakeDeps) Target(context.Context, messages.Scope, spec.Server, string) (*messages.Target, error) {
+	return nil, errors.New("unexpected server")
 }
 
-func (a *around) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (a *fakeDeps) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	if len(request.Messages) == 1 {
 		return model.Response{ToolCalls: []model.ToolCall{{ID: "c", Name: "count"}}}, nil
 	}
 	return model.Response{Text: "done"}, nil
 }
 
-// boom has a Run's actor panic.
+// boom makes a Run's actor panic.
 type boom struct{}
 
-func explosive(next actor.ReceiverFunc) actor.ReceiverFunc {
+func panicOnBoom(next actor.ReceiverFunc) actor.ReceiverFunc {
 	return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 		if _, explodes := envelope.Message.(boom); explodes {
 			panic("boom")
@@ -102,28 +101,28 @@ func explosive(next actor.ReceiverFunc) actor.ReceiverFunc {
 	}
 }
 
-// story admits one Run whose follower panics that many times, and waits long. The
-// Run's actor is sent a boom after each of the pauses.
-func story(t *testing.T, through func(journal.Store) journal.Store, panics int, check func(t *testing.T, a *around, f *following, log []journal.Record), pauses ...time.Duration) {
+// runScenario executes one Run whose follower panics the given number of times, and then calls check. It
+// crashes the Run's actor after each pause.
+func runScenario(t *testing.T, wrap func(journal.Store) journal.Store, panics int, check func(t *testing.T, a *fakeDeps, f *testFollower, log []journal.Record), pauses ...time.Duration) {
 	t.Helper()
 	version, err := spec.New(spec.Spec{Name: "s", Model: spec.Model{Model: "m"}, Tools: []string{"count"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		system, a := supervision.NewSystem(zap.NewNop()), &around{}
-		kept := memory.New(0)
+		system, a := supervision.NewSystem(zap.NewNop()), &fakeDeps{}
+		base := memory.New(0)
 		begun := []journal.Record{{RunID: "run_1", Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "s", Input: "go"}}}
-		if err := kept.Append(t.Context(), "run_1", 0, begun); err != nil {
+		if err := base.Append(t.Context(), "run_1", 0, begun); err != nil {
 			t.Fatal(err)
 		}
-		store := through(kept)
+		store := wrap(base)
 		runs := system.Root.Spawn(run.SupervisorProps(run.Deps{
 			Model: a, Store: store, Targets: a, Hosts: a, Planes: a, Clock: time.Now, Logger: zap.NewNop(), Lease: 10 * time.Second,
 			Approvals:  func() approval.Rules { return approval.Rules{} },
-			Middleware: []actor.ReceiverMiddleware{explosive},
+			Middleware: []actor.ReceiverMiddleware{panicOnBoom},
 		}))
-		f := &following{panics: panics, records: map[int64]journal.Record{}}
+		f := &testFollower{panics: panics, records: map[int64]journal.Record{}}
 		system.Root.Send(runs, run.Drive{RunID: "run_1", Version: version, Scope: messages.Scope{Tenant: "acme"}, Log: begun, Begun: true, Follower: f})
 		for _, pause := range pauses {
 			time.Sleep(pause)
@@ -157,63 +156,62 @@ func outcomes(log []journal.Record) map[journal.Outcome]int {
 	return found
 }
 
-func TestARunThatPanicsReadsItsJournalAndGoesOn(t *testing.T) {
-	story(t, plain, 1, func(t *testing.T, a *around, f *following, log []journal.Record) {
+func TestRun_ResumesFromJournalAfterPanic(t *testing.T) {
+	runScenario(t, unwrapped, 1, func(t *testing.T, a *fakeDeps, f *testFollower, log []journal.Record) {
 		finished, ok := log[len(log)-1].Entry.(journal.RunFinished)
 		if !ok || finished.State != journal.StateCompleted || f.err != nil || len(f.records) != len(log) {
-			t.Errorf("the run ended %+v (%v), %d of %d records were told", finished, f.err, len(f.records), len(log))
+			t.Errorf("the run ended %+v (%v), %d of %d records were delivered", finished, f.err, len(f.records), len(log))
 		}
 		if got := outcomes(log); got[journal.OutcomeUnknown] != 1 || len(got) != 1 || a.calls > 1 {
-			t.Errorf("the call ended %v and ran %d times", got, a.calls)
+			t.Errorf("the call had outcomes %v and ran %d times", got, a.calls)
 		}
 	})
 }
 
-func TestARunThatFailsTooOftenStillHasItsEnd(t *testing.T) {
-	story(t, func(kept journal.Store) journal.Store { return refusing{kept} }, 0, func(t *testing.T, _ *around, f *following, log []journal.Record) {
+func TestRun_EndsAfterStoreFailureOrCrashLoop(t *testing.T) {
+	runScenario(t, func(base journal.Store) journal.Store { return failingStore{base} }, 0, func(t *testing.T, _ *fakeDeps, f *testFollower, log []journal.Record) {
 		if f.ends == 0 || failure.KindOf(f.err) != failure.KindInternal || len(log) != 1 {
 			t.Errorf("with a journal that fails, the run ended %d times (%v), with %d records", f.ends, f.err, len(log))
 		}
 	})
-	story(t, plain, 1<<30, func(t *testing.T, a *around, f *following, log []journal.Record) {
+	runScenario(t, unwrapped, 1<<30, func(t *testing.T, a *fakeDeps, f *testFollower, log []journal.Record) {
 		finished, ok := log[len(log)-1].Entry.(journal.RunFinished)
 		if !ok || finished.State != journal.StateFailed || finished.Error.Kind != failure.KindInternal || f.ends == 0 {
-			t.Errorf("the run ended %+v, told %d times", log[len(log)-1], f.ends)
+			t.Errorf("the run ended %+v, Ended called %d times", log[len(log)-1], f.ends)
 		}
 		if got := outcomes(log); got[journal.OutcomeUnknown] != 1 || len(got) != 1 || a.calls > 1 {
-			t.Errorf("the call ended %v and ran %d times", got, a.calls)
+			t.Errorf("the call had outcomes %v and ran %d times", got, a.calls)
 		}
 	})
 }
 
-// refusing is a journal that cannot be written.
-type refusing struct{ journal.Store }
+// failingStore fails every append.
+type failingStore struct{ journal.Store }
 
-func (refusing) Append(context.Context, string, int64, []journal.Record) error {
+func (failingStore) Append(context.Context, string, int64, []journal.Record) error {
 	return errors.New("the disk is full")
 }
 
-// An actor that fails while its append is under way must not take that append for
-// another owner's.
-func TestARunThatPanicsDuringASlowAppendGoesOn(t *testing.T) {
-	for _, heeds := range []bool{true, false} {
-		story(t, func(kept journal.Store) journal.Store { return slow{kept, heeds} }, 0, func(t *testing.T, a *around, f *following, log []journal.Record) {
+// An actor that crashes during an append must not mistake that append for another owner's.
+func TestRun_SurvivesPanicDuringSlowAppend(t *testing.T) {
+	for _, cancellable := range []bool{true, false} {
+		runScenario(t, func(base journal.Store) journal.Store { return slowStore{base, cancellable} }, 0, func(t *testing.T, a *fakeDeps, f *testFollower, log []journal.Record) {
 			finished, ok := log[len(log)-1].Entry.(journal.RunFinished)
 			if !ok || finished.State != journal.StateCompleted || f.err != nil || a.calls > 1 {
-				t.Errorf("a store that heeds its context %t: the run ended %+v (%v), its call ran %d times", heeds, log[len(log)-1].Entry, f.err, a.calls)
+				t.Errorf("store honors cancellation=%t: the run ended %+v (%v), its call ran %d times", cancellable, log[len(log)-1].Entry, f.err, a.calls)
 			}
 		}, time.Second, 2*time.Second, 2*time.Second, 2*time.Second, 1500*time.Millisecond)
 	}
 }
 
-// slow is a journal that takes its time, and heeds its context or does not.
-type slow struct {
+// slowStore delays each append, and may ignore cancellation.
+type slowStore struct {
 	journal.Store
-	heeds bool
+	cancellable bool
 }
 
-func (s slow) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	if !s.heeds {
+func (s slowStore) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	if !s.cancellable {
 		ctx = context.WithoutCancel(ctx)
 	}
 	select {
@@ -224,18 +222,18 @@ func (s slow) Append(ctx context.Context, runID string, expected int64, records 
 	}
 }
 
-func TestOfTwoOwnersOneStops(t *testing.T) {
-	story(t, func(kept journal.Store) journal.Store { return overtaken{kept} }, 0, func(t *testing.T, a *around, f *following, log []journal.Record) {
+func TestRun_StopsWhenAnotherOwnerAppends(t *testing.T) {
+	runScenario(t, func(base journal.Store) journal.Store { return contendedStore{base} }, 0, func(t *testing.T, a *fakeDeps, f *testFollower, log []journal.Record) {
 		if f.ends != 1 || failure.KindOf(f.err) != failure.KindBusy || a.calls != 0 || len(log) != 2 {
 			t.Errorf("the loser ended %d times (%v), made %d calls and left %d records", f.ends, f.err, a.calls, len(log))
 		}
 	})
 }
 
-// overtaken is a journal in which another driver writes first.
-type overtaken struct{ journal.Store }
+// contendedStore lets another owner append first.
+type contendedStore struct{ journal.Store }
 
-func (o overtaken) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+func (o contendedStore) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
 	other := journal.Record{RunID: runID, Seq: expected + 1, Entry: journal.RunContinued{Owner: "another"}}
 	if err := o.Store.Append(ctx, runID, expected, []journal.Record{other}); err != nil {
 		return err
@@ -243,26 +241,26 @@ func (o overtaken) Append(ctx context.Context, runID string, expected int64, rec
 	return o.Store.Append(ctx, runID, expected, records)
 }
 
-// A process that hears only after its lease that a call's start is recorded does not make
-// the call where another one has taken the Run up; the call is unknown to that one.
-func TestACallWhoseStartIsToldTooLateIsNotMade(t *testing.T) {
+// If the append of a call's start returns after the lease has expired, the call is made only if no other
+// process has claimed the Run.
+func TestRun_ChecksOwnershipAfterSlowAppend(t *testing.T) {
 	for another, calls := range map[bool]int{true: 0, false: 1} {
-		story(t, func(kept journal.Store) journal.Store { return late{kept, another} }, 0, func(t *testing.T, a *around, f *following, log []journal.Record) {
+		runScenario(t, func(base journal.Store) journal.Store { return lateStore{base, another} }, 0, func(t *testing.T, a *fakeDeps, f *testFollower, log []journal.Record) {
 			if a.calls != calls || f.ends != 1 || (failure.KindOf(f.err) == failure.KindBusy) != another {
-				t.Errorf("with another driver %t: %d calls were made, the run ended %v with %d records", another, a.calls, f.err, len(log))
+				t.Errorf("another owner=%t: %d calls were made, the run ended %v with %d records", another, a.calls, f.err, len(log))
 			}
 		})
 	}
 }
 
-// late is a journal that tells of a call's start when the lease is over; another driver
-// may have taken the Run up by then.
-type late struct {
+// lateStore acknowledges a call's start after the lease has expired, and may let another owner claim the Run
+// first.
+type lateStore struct {
 	journal.Store
 	another bool
 }
 
-func (l late) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+func (l lateStore) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
 	err := l.Store.Append(ctx, runID, expected, records)
 	if records[0].Entry.Type() != journal.TypeToolCallStarted || err != nil {
 		return err
@@ -275,4 +273,4 @@ func (l late) Append(ctx context.Context, runID string, expected int64, records 
 	return l.Store.Append(ctx, runID, expected+1, []journal.Record{taken})
 }
 
-func plain(kept journal.Store) journal.Store { return kept }
+func unwrapped(base journal.Store) journal.Store { return base }

@@ -21,7 +21,7 @@ const (
 // entry: each use compares it with the current inputs.
 type caches struct {
 	offers  *cache.Cache[cacheKey, *offer.Offer]
-	schemas *cache.Cache[cacheKey, compiled]
+	schemas *cache.Cache[cacheKey, compiledSchema]
 }
 
 type cacheKey struct {
@@ -32,7 +32,7 @@ type cacheKey struct {
 }
 
 func newCaches() caches {
-	return caches{cache.New[cacheKey, *offer.Offer](offerCacheLimit), cache.New[cacheKey, compiled](schemaCacheLimit)}
+	return caches{cache.New[cacheKey, *offer.Offer](offerCacheLimit), cache.New[cacheKey, compiledSchema](schemaCacheLimit)}
 }
 
 func (r *run) cacheKey(name string) cacheKey {

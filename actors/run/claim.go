@@ -13,7 +13,7 @@ import (
 // their outcomes in the same append.
 func (j *journalWriter) claim(now time.Time) []effect {
 	if owner := j.log.Owner; owner != "" && owner != j.rules.owner && owner != j.deadOwner {
-		return []effect{giveUp{&journal.Conflict{RunID: j.runID, Expected: j.log.Seq, Actual: j.log.Seq}}}
+		return []effect{stopWithError{&journal.Conflict{RunID: j.runID, Expected: j.log.Seq, Actual: j.log.Seq}}}
 	}
 	if j.log.Resting && j.ending == nil && j.log.Expired(now) == nil && !awaitsAuthorization(j.log) {
 		return j.waits.becomeResting()

@@ -12,13 +12,12 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Client is a program that stands in the place of the model, with one call: nobody else is
-// asked, and the Run ends with the call. Whoever takes such a Run up without its client
-// ends it.
+// Client replaces the model in a Run that makes exactly one tool call and ends with it. A process that claims
+// such a Run without its Client aborts the Run.
 type Client struct {
-	// Tool and Arguments are what it asks for, as a model would.
+	// Tool and Arguments describe the call, in the form that a model would use.
 	Tool, Arguments string
-	// Approves says that the client can be asked to let its own call go.
+	// Approves means that the client can be asked to approve its own call.
 	Approves bool
 	// Elicits means that the client answers a server's requests for input. The Run is then
 	// suspended for them; otherwise the call fails.
@@ -50,8 +49,8 @@ func (r *run) sessionName() string {
 	return r.drive.RunID
 }
 
-// Needs is the servers of a Spec that the call may lead to: those whose tools have such
-// names, or all for a built-in tool. What is wrong with the others does not concern it.
+// Needs returns the servers that the call may use: those whose alias matches the tool's name, or all of them
+// for a built-in tool. Failures of other servers do not affect the call.
 func (c Client) Needs(servers []spec.Server) []spec.Server {
 	if len(servers) == 1 {
 		return servers

@@ -23,12 +23,11 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Deps is what all Runs of a process share.
+// Deps holds the dependencies and settings that all Runs of a process share.
 type Deps struct {
 	Model model.Port
 	Store journal.Store
-	// Pool reaches the connections; nil in a process without one, which admits no
-	// Spec that names servers.
+	// Pool is the connection pool. It is nil in a process without MCP, which rejects Specs that name servers.
 	Pool    *actor.PID
 	Targets Targets
 	Hosts   Hosts
@@ -43,55 +42,51 @@ type Deps struct {
 	Memory *memory.Budget
 	// Owner names this process in the journal.
 	Owner string
-	// Lease is for how long this process counts as living without a sign of life; 0 for
-	// ever.
+	// Lease is how long this process counts as alive after a heartbeat. Zero means forever.
 	Lease time.Duration
 	// LeaseUntil returns the time, by this process's clock, until which no other process can
 	// claim its Runs. No call is sent after it. Nil means no limit. It must not block.
 	LeaseUntil func() time.Time
-	// Approvals decides which calls are held back, together with Policy, which is nil for
-	// none. It is looked up in memory at each call.
+	// Approvals and Policy decide which calls need approval. Approvals is called for each tool call and must
+	// not block. Policy may be nil.
 	Approvals func() approval.Rules
 	Policy    approval.Policy
-	// Patience is for how long a Run waits for a decision before it is abandoned.
+	// Patience is how long a Run waits for a decision before it is abandoned.
 	Patience time.Duration
-	// BudgetChars is up to how many characters of tools a server is disclosed
-	// whole.
+	// BudgetChars is the size, in characters, up to which a server's tool definitions are sent to the model in
+	// full.
 	BudgetChars int
-	// TrustAnnotations lets a call be issued once more when it was cut off and its
-	// tool's annotations say that this is harmless.
+	// TrustAnnotations allows one retry of an interrupted call if its tool is annotated as read-only or
+	// idempotent.
 	TrustAnnotations bool
-	// CallTimeout bounds one call of a server's tool; 0 leaves it to the Run's
-	// deadline.
+	// CallTimeout limits one call of a server's tool. If it is zero, only the Run's deadline applies.
 	CallTimeout time.Duration
 	// ConnectTimeout is the connections' setting of that name. A Run waits for a tool list
 	// twice as long, and at least a minute.
 	ConnectTimeout time.Duration
-	// TraceParent is the trace context that a call takes along to its server; nil has none.
+	// TraceParent returns the trace context to send with a call. It may be nil.
 	TraceParent func(runID, callID string) string
 	Clock       func() time.Time
 	Logger      *zap.Logger
-	// Middleware is around the Receive of each Run's actor, and SupervisorMiddleware
-	// around their supervisor's.
+	// Middleware wraps the Receive method of each Run's actor, and SupervisorMiddleware that of their
+	// supervisor.
 	Middleware, SupervisorMiddleware []actor.ReceiverMiddleware
-	// Observe is told what is decided of Runs that fail, and of their supervisor; see
-	// [supervision.Watch].
+	// Observe receives the supervision events of the Runs and their supervisor; see [supervision.Watch].
 	Observe func(supervision.Event)
 }
 
-// Targets makes pool keys.
+// Targets resolves a Spec's servers to pool targets.
 type Targets interface {
-	// Target returns where a Spec's server is reached in a scope: its key, which
-	// resolves the credential freshly. Session is the id of the Run for a server
-	// that wants its own session.
+	// Target returns the target of a server in a Scope. It resolves the credential on every call. runID names
+	// the session if the server has "session: run".
 	Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error)
 }
 
 // Hosts runs the embedding program's tools.
 type Hosts interface {
-	// Offered returns the tools of these names, in their order.
+	// Offered returns the named tools, in the same order.
 	Offered(names []string) []offer.HostTool
-	// Call runs a tool. Its arguments fit its schema.
+	// Call runs a tool. The arguments have been validated against its schema.
 	Call(ctx context.Context, scope messages.Scope, name string, arguments json.RawMessage) (HostResult, error)
 }
 
@@ -105,11 +100,11 @@ type HostResult struct {
 	Parts []model.Part
 }
 
-// Planes is the deployment's word on tenants, looked up in memory at each use.
+// Planes provides the deployment's tenant settings. Its methods are called on each use and must not block.
 type Planes interface {
-	// Grant is what a tenant permits of a server.
+	// Grant returns the tools of a server that a tenant may use.
 	Grant(tenant, alias string) narrow.Grant
-	// Describe is the deployment's line on what a server is for; "" for none.
+	// Describe returns the deployment's one-line description of a server, or "".
 	Describe(scope messages.Scope, alias string) string
 }
 
@@ -117,7 +112,7 @@ func (d Deps) watch() supervision.Watch {
 	return supervision.Watch{Logger: d.Logger, Observe: d.Observe}
 }
 
-// rules is what the machine looks up in memory while it decides.
+// rules holds the settings and in-memory lookups that the machine uses.
 type rules struct {
 	tenant           func(alias string) narrow.Grant
 	describe         func(alias string) string

@@ -1,39 +1,63 @@
-// Package run guarantees that one actor drives one Run to its one end, and that
-// each call that the model asks for ends in exactly one recorded outcome.
+// Package run executes Runs. One actor owns each Run and records its end exactly once, and every
+// tool call that the model requests gets exactly one recorded outcome.
 //
-// The actor is event-sourced. What it decides, it first appends to the journal;
-// what it does, it does because a record says so; so a Run that is restarted, in
-// this process or another, reads its journal and goes on.
+// The actor is event-sourced: it appends each decision to the journal before it acts on it. A Run
+// that is restarted, in this process or another, reads its journal and continues.
 //
-// # States
+// # Structure
 //
-//	loading    reads the journal, and writes there that this process drives the Run
-//	resolving  asks every server of the Spec for its catalogue, in parallel
+// All decisions are made by a state machine that does no I/O. The actor (actor.go) passes events
+// to it and executes the effects (effects.go) that it returns.
+//
+//	machine        machine.go            chooses the next step, and ends the Run
+//	turnRunner     turn.go               lists tools and calls the model
+//	callRunner     calls.go, task.go     takes a tool call from its request to its outcome
+//	programRunner  programs.go           runs and replays programs
+//	waiter         waits.go, outage.go   suspends the Run, schedules retries, hands the Run over
+//	journalWriter  journal.go, claim.go  orders appends, resolves conflicts, claims the Run
+//	callTable      phase.go              holds each call's phase, and checks every transition
+//
+// # States of a Run
+//
+//	loading    reads the journal and claims the Run
+//	resolving  lists the tools of all servers in the Spec, concurrently
 //	thinking   waits for the model
-//	acting     runs the calls of the answer, in parallel
-//	resting    waits for a decision; the actor stops, and nothing of the Run is kept
-//	finishing  has decided its end, settles what is open
-//	finished   the end is recorded; the actor stops
+//	acting     runs the calls of the model's response, concurrently
+//	resting    is suspended or handed over; the actor stops and frees the Run's memory
+//	finishing  has decided how the Run ends, and settles the unfinished calls
+//	finished   has recorded the end; the actor stops
 //
-// # Messages in
+// # Phases of a tool call
 //
-// [Cancel], [CancelRequested] and [HandOverAll] from outside; messages.Catalogue and
-// messages.CallDone as answers of the pool; the results of its own work and timers, and the
-// calls of its programs.
+// A call is idle while the journal describes it completely. The other phases exist only in
+// memory. Most calls take the first of these paths:
 //
-// # Messages out
+//	success         idle → preparing → starting → running → finishing → idle
+//	refusal         preparing → finishing
+//	approval        preparing → held → idle, and after the decision → preparing
+//	input, consent  running → held → idle, and after the wait → resumable → resending → running
+//	early decision  held → releasing → resumable
+//	outage          running → postponed → idle, and after the delay → postponed → resending → running
+//	task            running → idle, and for each poll → recovering → running
+//	crash           idle → interrupted → recovering → running
 //
-// messages.GetCatalogue, messages.CallTool and messages.CancelCall to the pool. The
-// supervisor sends messages.ReleaseSession for the Run's own sessions once the Run
-// has finished.
+// phase.go defines the phases and lists all transitions. To add a kind of wait, build its record in
+// waits.go and pass it to waiter.hold. waiter.canWait decides which Runs may wait for it, and
+// waiter.resumeIfOver when a started call is sent again.
 //
-// # Order
+// # Messages
 //
-// One append is in flight at a time. A call leaves after its start is in the journal,
-// and the model reads a result after that is. Whoever drives a Run writes so first: of
-// two that want to, one is taken, and the other stops and leaves no trace. What somebody
-// else may write meanwhile is that the Run is called off, or a decision; the driver
-// reads it and goes on.
+// The actor receives [Cancel], [CancelRequested] and [HandOverAll] from its supervisor, and the
+// results of its own background work, timers and programs. It sends messages.GetCatalogue,
+// messages.CallTool and messages.CancelCall to the pool, which responds with messages.Catalogue and
+// messages.CallDone. The supervisor releases the Run's own sessions once the Run has finished.
+//
+// # Ordering
+//
+// One append is in flight at a time. A call is sent only after its start is recorded, and the model
+// sees a result only after it is recorded. A process claims a Run in the journal before it executes
+// it. If two try, one append fails, and that process stops without writing anything. Other processes
+// may append only cancellations and decisions, which the owner reads when its next append conflicts.
 //
 // # Outages
 //
@@ -44,22 +68,18 @@
 // # Tasks
 //
 // A call that becomes an MCP task has its handle recorded, and is then polled after waits of
-// the same kind. It survives a restart. An ending Run cancels its tasks before it records its end.
+// the same kind. It survives a restart. A finishing Run cancels its tasks before it records its end.
 //
 // # Programs
 //
-// A call of run_code runs a program in a sandbox. What the program calls comes as a
-// message and is a call like any other, with an id beneath the program's; its answer goes
-// back once its outcome is in the journal. A program whose call is held is ended and, after
-// the decision, run again from its beginning: what it had called is answered from the
-// records, in their order.
+// A call of run_code runs a program in a sandbox. The program's calls have IDs nested under its own,
+// and pass through the same phases as the model's. If one needs approval, the program is stopped. After
+// the decision it is replayed from the start, and receives the recorded outcomes in their original order.
 //
-// # What is lost on restart
+// # Crashes
 //
-// A model call in flight is asked again. A tool call that had started is settled as
-// unknown, because it may have run; once, and only where annotations are trusted and
-// say that it is harmless, it is issued again instead. A call of which the server said
-// that it waits was not carried out, and is made again once it may be. A program is unknown,
-// unless it waits. Nothing that was
-// recorded is lost, and nothing recorded happens twice.
+// A model request in flight is repeated. A tool call in flight gets the outcome unknown, because it may
+// have run, unless trusted annotations allow one retry. A call that was waiting for input or consent
+// was not executed, and is sent again after the wait. A program gets the outcome unknown unless it was
+// suspended. Nothing that was recorded is lost or repeated.
 package run

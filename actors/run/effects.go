@@ -15,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// effect is something that the machine wants done; the actor does it.
+// effect is an action that the machine requests and the actor executes.
 type effect interface{ isEffect() }
 
 type (
@@ -24,27 +24,27 @@ type (
 		expected int64
 		entries  []journal.Entry
 	}
-	// readOn reads what others have written to the journal.
-	readOn struct{ after int64 }
-	// published tells those who follow the Run of a record in the journal.
+	// readRecords reads the records that other writers have appended.
+	readRecords struct{ after int64 }
+	// published passes a record to the Run's follower.
 	published struct{ record *journal.Record }
-	// armDeadline sets the Run's alarm.
+	// armDeadline sets the timer of the Run's deadline.
 	armDeadline struct{ at time.Time }
 	// armRetry sets the timer of a wait in memory.
 	armRetry struct{ at time.Time }
-	// findTarget makes a server's key, which resolves its credential.
+	// findTarget resolves a server's credential and pool key.
 	findTarget struct {
 		purpose purpose
 		server  *spec.Server
 		// after is the delay before a call is sent again.
 		after time.Duration
 	}
-	// findTargetLater is asked back with findAgain after a while.
+	// findTargetLater delivers findAgain after a delay.
 	findTargetLater struct {
 		findAgain
 		after time.Duration
 	}
-	// getCatalogue asks the pool.
+	// getCatalogue requests a server's tool list from the pool.
 	getCatalogue struct {
 		requestID string
 		target    *messages.Target
@@ -57,15 +57,15 @@ type (
 		request int
 		step    modelcall.Step
 	}
-	// prepareCall checks a call's arguments against the tool's schema, has the policy
-	// judge it and makes its server's key; server is nil for a host tool.
+	// prepareCall validates a call's arguments, evaluates the policy and finds the target. server is nil for a
+	// host tool.
 	prepareCall struct {
 		purpose   purpose
 		tool      offer.Tool
 		arguments json.RawMessage
 		server    *spec.Server
 	}
-	// sendCall asks the pool.
+	// sendCall sends a tool call to the pool.
 	sendCall struct {
 		callID     string
 		target     *messages.Target
@@ -86,7 +86,7 @@ type (
 	runHostTool struct {
 		callID, name string
 		arguments    json.RawMessage
-		// uninterruptible says that stopWork does not end it.
+		// uninterruptible means that stopWork does not cancel the tool.
 		uninterruptible bool
 	}
 	// readOutput reads a part of a large result.
@@ -97,9 +97,9 @@ type (
 		full    *model.FullText
 		request output.Request
 	}
-	// checkSandbox asks whether programs can be run.
+	// checkSandbox checks whether programs can be run.
 	checkSandbox struct{ callID string }
-	// runProgram runs one; endProgram ends it, whose word still comes.
+	// runProgram starts a program, and endProgram stops it. programDone follows in either case.
 	runProgram struct {
 		callID  string
 		program sandbox.Program
@@ -113,30 +113,30 @@ type (
 		result *journal.ToolCallFinished
 		seq    int64
 	}
-	// armProgram sets the alarm of the calls that a program has left behind.
+	// armProgram sets the timeout for the calls that outlive their program.
 	armProgram struct {
 		callID string
 		after  time.Duration
 	}
-	// cancelCall tells the pool that nobody waits any more.
+	// cancelCall cancels a call in the pool.
 	cancelCall struct {
 		callID string
 		target *messages.Target
 	}
-	// stopWork cancels the Run's own work: model, host tools, preparations.
+	// stopWork cancels the model request, host tools, programs and call preparations.
 	stopWork struct{}
-	// giveUp stops without an end in the journal, because the journal refused.
-	giveUp struct{ err error }
-	// rested stops the actor of a Run that waits, handedOver that of a Run with which
-	// another process goes on.
-	rested     struct{}
+	// stopWithError stops the actor without recording an end, after a journal error or conflict.
+	stopWithError struct{ err error }
+	// suspended stops the actor of a waiting Run, and handedOver that of a Run that another process will
+	// continue.
+	suspended  struct{}
 	handedOver struct{}
-	// stop stops the actor.
+	// stop stops the actor of a finished Run.
 	stop struct{}
 )
 
 func (appendEntries) isEffect()   {}
-func (readOn) isEffect()          {}
+func (readRecords) isEffect()     {}
 func (published) isEffect()       {}
 func (armDeadline) isEffect()     {}
 func (armRetry) isEffect()        {}
@@ -156,16 +156,16 @@ func (armProgram) isEffect()      {}
 func (cancelCall) isEffect()      {}
 func (cancelTasks) isEffect()     {}
 func (stopWork) isEffect()        {}
-func (giveUp) isEffect()          {}
-func (rested) isEffect()          {}
+func (stopWithError) isEffect()   {}
+func (suspended) isEffect()       {}
 func (handedOver) isEffect()      {}
 func (stop) isEffect()            {}
 
-// purpose says what a target is wanted for.
+// purpose identifies the listing or call that needs a target.
 type purpose struct {
-	// turn and index name a server in a turn's resolution.
+	// turn and index identify a server's listing.
 	turn, index int
-	// callID names a call; "" for a resolution.
+	// callID identifies a call. It is "" for a listing.
 	callID string
 }
 

@@ -11,41 +11,38 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Follower is told what becomes of one Run, on the actor's goroutine; it must
-// not block.
+// Follower receives the events of one Run. Its methods must not block. Except for Said, they are called on an
+// actor's goroutine.
 type Follower interface {
-	// Recorded is told of each record once it is in the journal, in order. After
-	// a restart it is told of earlier ones again. If the store is a [journal.Pager],
-	// the records are abridged.
+	// Recorded is called for each record once it is in the journal, in order. After a restart, earlier records
+	// are delivered again. If the store is a [journal.Pager], the records are abridged.
 	Recorded(record journal.Record)
-	// Said is told each piece of the model's text as it arrives, on the goroutine
-	// of the model call.
+	// Said is called with each delta of the model's text, on the goroutine of the model request.
 	Said(piece string)
-	// Ended is told once that nothing more will be recorded here: nil when the
-	// end is in the journal or the Run rests, else why not.
+	// Ended is called once, when this process will record nothing more. err is nil if the Run has finished or
+	// is suspended.
 	Ended(err error)
 }
 
-// lastWord is a Run's follower as its supervisor tells it: the end is told once,
-// by whoever knows it first, and a follower that panics costs its own Run only.
-type lastWord struct {
+// safeFollower is the supervisor's wrapper of a Follower. It delivers Ended only once, and keeps a panicking
+// follower from crashing the supervisor.
+type safeFollower struct {
 	Follower
 	once   sync.Once
-	spoken atomic.Bool
+	ended  atomic.Bool
 	logger *zap.Logger
 }
 
-// said reports whether the end has been told.
-func (l *lastWord) said() bool { return l.spoken.Load() }
+func (l *safeFollower) hasEnded() bool { return l.ended.Load() }
 
 // Ended implements [Follower].
-func (l *lastWord) Ended(err error) {
-	l.spoken.Store(true)
+func (l *safeFollower) Ended(err error) {
+	l.ended.Store(true)
 	l.once.Do(func() { l.protect(func() { l.Follower.Ended(err) }) })
 }
 
-// resetText tells a follower that has a TextReset method that the text of the current model
-// response is void.
+// resetText calls the follower's TextReset method, if it has one, to discard the text of the current model
+// response.
 func resetText(follower Follower) {
 	if resetter, ok := unwrap(follower).(interface{ TextReset() }); ok {
 		resetter.TextReset()
@@ -71,8 +68,8 @@ type ProgressFollower interface {
 
 func (r *run) onProgress(report *messages.CallProgress) {
 	if report.GetResultWaits() {
-		if _, pending := r.overdue[callOverdue{report.GetCallId()}]; pending && r.machine.ending == nil {
-			r.setTimer(r.deadline.Sub(r.deps.Clock())+grace, callOverdue{report.GetCallId()})
+		if _, pending := r.timeouts[callOverdue{report.GetCallId()}]; pending && r.machine.ending == nil {
+			r.setTimer(r.deadline.Sub(r.deps.Clock())+responseGrace, callOverdue{report.GetCallId()})
 		}
 		return
 	}
@@ -83,24 +80,24 @@ func (r *run) onProgress(report *messages.CallProgress) {
 }
 
 func unwrap(follower Follower) Follower {
-	if last, ok := follower.(*lastWord); ok {
-		return last.Follower
+	if safe, ok := follower.(*safeFollower); ok {
+		return safe.Follower
 	}
 	return follower
 }
 
-// catchUp tells the records that the Run's actor did not live to tell.
-func (l *lastWord) catchUp(records []journal.Record) {
+// catchUp delivers the records of a Run whose actor died before it could.
+func (l *safeFollower) catchUp(records []journal.Record) {
 	for _, record := range records {
 		l.protect(func() { l.Follower.Recorded(record) })
 	}
 }
 
-func (l *lastWord) protect(tell func()) {
+func (l *safeFollower) protect(notify func()) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			l.logger.Error("a follower panicked", zap.String("reason", fmt.Sprint(reason)), zap.Stack("stack"))
 		}
 	}()
-	tell()
+	notify()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Drive has the supervisor drive a Run that is in the journal.
+// Drive asks the supervisor to execute a Run that is in the journal.
 type Drive struct {
 	RunID   string
 	Version spec.Version
@@ -17,9 +17,9 @@ type Drive struct {
 	// Log is the Run's records, abridged if the store is a [journal.Pager]. The owner that they
 	// name is this process or is known to be dead.
 	Log []journal.Record
-	// Begun says that this process has just written them; else the Run is taken up.
+	// Begun means that this process has just written Log. Otherwise the actor claims the Run first.
 	Begun bool
-	// Client stands in the place of the model; nil where the model does.
+	// Client replaces the model. It is nil in an ordinary Run.
 	Client   *Client
 	Follower Follower
 	// Store, if not nil, replaces [Deps.Store] for the records of this execution. It must apply
@@ -30,17 +30,17 @@ type Drive struct {
 // Cancel ends a Run as aborted.
 type Cancel struct{ RunID string }
 
-// CancelRequested says that somebody else wrote into the journal that a Run is to end.
+// CancelRequested reports that another writer has recorded a cancellation in a Run's journal.
 type CancelRequested struct{ RunID string }
 
 // CancelAll ends every Run as aborted.
 type CancelAll struct{}
 
-// HandOverAll stops every Run where another process can go on with it: what is on its
-// way is waited for, and nothing more sets out.
+// HandOverAll stops every Run at a point from which another process can continue it. Calls in flight finish,
+// and no new work starts.
 type HandOverAll struct{}
 
-// The results of a Run's own work.
+// Results of the actor's background work.
 type (
 	loadDone struct {
 		records []journal.Record
@@ -76,7 +76,7 @@ type (
 		callID string
 		err    error
 	}
-	// programAsked says that a program makes a call.
+	// programAsked reports that a program has made a call.
 	programAsked struct {
 		callID string
 		call   sandbox.Call
@@ -88,17 +88,16 @@ type (
 	}
 )
 
-// The alarms of a Run.
+// Timer messages.
 type (
 	deadlinePassed struct{}
 	retryDue       struct{}
-	// findAgain says that a server whose tools were kept from the Run by a fault of the
-	// runtime's own is to be asked for them again.
+	// findAgain triggers the retry of a failed tool listing.
 	findAgain struct{ turn, index int }
-	// catalogueOverdue says that a connection did not even report a failure.
+	// catalogueOverdue reports that the pool did not respond to a listing in time.
 	catalogueOverdue struct{ requestID string }
-	// callOverdue says the same of a call.
+	// callOverdue reports that the pool did not respond to a call in time.
 	callOverdue struct{ callID string }
-	// programOverdue says that calls which a program left behind are waited for no longer.
+	// programOverdue ends the wait for the calls that outlived their program.
 	programOverdue struct{ callID string }
 )

@@ -39,13 +39,13 @@ func (j *journalWriter) onLoaded(records []journal.Record, justStarted bool, now
 	var effects []effect
 	for i, record := range records {
 		if err := j.apply(record); err != nil {
-			return []effect{giveUp{err}}
+			return []effect{stopWithError{err}}
 		}
 		effects = append(effects, published{&records[i]})
 	}
 	switch {
 	case j.log.Started == nil:
-		return append(effects, giveUp{failure.New(failure.KindInternal, "the journal has no run "+j.runID, nil)})
+		return append(effects, stopWithError{failure.New(failure.KindInternal, "the journal has no run "+j.runID, nil)})
 	case j.log.Finished != nil:
 		return append(effects, j.becomeFinished()...)
 	case justStarted && j.ending != nil:
@@ -80,7 +80,7 @@ func (j *journalWriter) onAppended(records []journal.Record) []effect {
 			expired = j.log.Expired(record.At)
 		}
 		if err := j.apply(record); err != nil {
-			return []effect{giveUp{err}}
+			return []effect{stopWithError{err}}
 		}
 		effects = append(effects, published{&records[i]})
 		switch entry := record.Entry.(type) {
@@ -181,7 +181,7 @@ func (j *journalWriter) onCancelRequested() []effect {
 	if !j.loaded || len(j.writing) > 0 || j.ending != nil || j.state == Resting {
 		return nil // the next append conflicts with the record
 	}
-	return []effect{readOn{after: j.log.Seq}}
+	return []effect{readRecords{after: j.log.Seq}}
 }
 
 // onAppendFailed reads the newer records after a conflict. Any other error stops the actor,
@@ -191,11 +191,11 @@ func (j *journalWriter) onAppendFailed(err error, now time.Time) []effect {
 	switch {
 	case ok && conflict.Actual > j.log.Seq:
 		j.conflicted = true
-		return []effect{readOn{after: j.log.Seq}}
+		return []effect{readRecords{after: j.log.Seq}}
 	case ok && conflict.Actual == j.log.Seq:
 		return j.retryAppend(now)
 	default:
-		return []effect{giveUp{err}}
+		return []effect{stopWithError{err}}
 	}
 }
 
@@ -208,10 +208,10 @@ func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Tim
 			continue
 		}
 		if !isExternal(record) {
-			return append(effects, giveUp{&journal.Conflict{RunID: j.runID, Expected: j.log.Seq, Actual: record.Seq}})
+			return append(effects, stopWithError{&journal.Conflict{RunID: j.runID, Expected: j.log.Seq, Actual: record.Seq}})
 		}
 		if err := j.log.Apply(record); err != nil {
-			return append(effects, giveUp{err})
+			return append(effects, stopWithError{err})
 		}
 		effects = append(effects, published{&records[i]})
 	}

@@ -15,35 +15,35 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-func TestWhateverHappensARunEndsOnceAndEachCallHasOneOutcome(t *testing.T) {
+func TestMachine_RecordsOneEndAndOneOutcomePerCall(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		w.void, w.durable, w.trusting = rapid.Bool().Draw(t, "void"), rapid.Bool().Draw(t, "durable"), rapid.Bool().Draw(t, "trusting")
+		w.changingTools, w.durable, w.trustAnnotations = rapid.Bool().Draw(t, "changing tools"), rapid.Bool().Draw(t, "durable"), rapid.Bool().Draw(t, "trusting")
 		w.outages = true
-		if rapid.IntRange(0, 3).Draw(t, "driver") == 0 {
-			w.byClient()
+		if rapid.IntRange(0, 3).Draw(t, "client") == 0 {
+			w.useClient()
 		}
-		w.incarnate()
+		w.restart()
 		for range rapid.IntRange(0, 150).Draw(t, "steps") {
 			if w.machine.state == Finished {
 				break
 			}
-			if w.rests {
+			if w.stopped {
 				w.decide()
 			}
 			w.step()
 		}
 		for w.machine.state != Finished {
-			if w.rests {
+			if w.stopped {
 				w.decide()
 				continue
 			}
 			if len(w.pending) == 0 {
-				t.Fatalf("the run hangs %s", w.machine.state)
+				t.Fatalf("the run hangs in state %s", w.machine.state)
 			}
 			one := w.pending[0]
 			w.pending = w.pending[1:]
-			w.take(w.bringBack(one))
+			w.take(w.complete(one))
 		}
 		state, err := journal.Fold(slices.Values(w.journal))
 		if err != nil || state.Finished == nil || w.ends != 1 {
@@ -56,10 +56,10 @@ func TestWhateverHappensARunEndsOnceAndEachCallHasOneOutcome(t *testing.T) {
 	})
 }
 
-func TestAnAnswerThatIsKnownWhenTheRunEndsIsRecordedWithItsStart(t *testing.T) {
+func TestMachine_RecordsKnownOutcomesOnCancel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		w.incarnate()
+		w.restart()
 		asked := false
 		for w.machine.state != Finished {
 			if len(w.pending) == 0 {
@@ -74,14 +74,14 @@ func TestAnAnswerThatIsKnownWhenTheRunEndsIsRecordedWithItsStart(t *testing.T) {
 					{ID: "refused", Name: "none"}, {ID: "answered", Name: "list_tools"}, {ID: "sent", Name: "a__find"},
 				}}))
 			case getCatalogue:
-				w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
+				w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
 			case appendEntries:
 				if asked && w.machine.state == Acting {
 					w.take(w.machine.onCancel())
 				}
-				w.take(w.bringBack(one))
+				w.take(w.complete(one))
 			default:
-				w.take(w.bringBack(one))
+				w.take(w.complete(one))
 			}
 		}
 		got := map[string]journal.Outcome{}
@@ -91,15 +91,15 @@ func TestAnAnswerThatIsKnownWhenTheRunEndsIsRecordedWithItsStart(t *testing.T) {
 			}
 		}
 		if got["refused"] != journal.OutcomeRefused || got["answered"] != journal.OutcomeOK || got["sent"] != journal.OutcomeRefused {
-			t.Fatalf("the calls ended %v", got)
+			t.Fatalf("outcomes = %v", got)
 		}
 	})
 }
 
-func TestACredentialThatIsRotatedAgainAndAgainIsGivenUp(t *testing.T) {
+func TestMachine_LimitsRetriesAfterCredentialRotation(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		w.incarnate()
+		w.restart()
 		var sent []sendCall
 		stale := &messages.CallDone{StaleKey: true}
 		for w.machine.state != Finished {
@@ -121,11 +121,11 @@ func TestACredentialThatIsRotatedAgainAndAgainIsGivenUp(t *testing.T) {
 				stale.CallId = e.callID
 				w.take(w.machine.calls.onCallDone(stale, w.now))
 			case getCatalogue:
-				w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
+				w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
 			case prepareCall:
 				w.take(w.machine.calls.onPrepared(e.purpose.callID, &messages.Target{}, approval.Verdict{}, nil, w.now))
 			default:
-				w.take(w.bringBack(one))
+				w.take(w.complete(one))
 			}
 		}
 		if len(sent) != 1+messages.MaxRekeys {
@@ -133,12 +133,12 @@ func TestACredentialThatIsRotatedAgainAndAgainIsGivenUp(t *testing.T) {
 		}
 		call := w.machine.log.Conversation[2]
 		if call.Role != model.RoleTool || call.Text != "the call was not sent because the credential kept changing" {
-			t.Fatalf("the model reads %+v", call)
+			t.Fatalf("tool result = %+v", call)
 		}
 	})
 }
 
-func TestEveryStateAndPurposeHasAName(t *testing.T) {
+func TestStateAndPurpose_String(t *testing.T) {
 	for state := Loading; state <= Finished; state++ {
 		if state.String() == "" {
 			t.Errorf("state %d has no name", state)
@@ -149,22 +149,22 @@ func TestEveryStateAndPurposeHasAName(t *testing.T) {
 	}
 }
 
-// Tools that are away are waited for, for a minute, where the runtime itself keeps them from the
-// Run or where the Run has something to lose. Who begins one with a wrong address is told at once.
-func TestToolsThatAreAwayAreWaitedForAWhile(t *testing.T) {
+// A failed listing is retried for a minute if the runtime caused the failure or the Run has already done work.
+// A Run that starts with a wrong address fails immediately.
+func TestMachine_RetriesFailedListing(t *testing.T) {
 	for name, c := range map[string]struct {
 		why   error
-		turn  int // from which on they are away
+		turn  int // the first turn in which listings fail
 		waits bool
 	}{
-		"a fault of the runtime's own":        {errOwn, 0, true},
-		"a server that never was there":       {errAway, 0, false},
-		"a server that was there a while ago": {errAway, 1, true},
+		"runtime failure":                         {errRuntimeFailure, 0, true},
+		"server unreachable from the start":       {errUnreachable, 0, false},
+		"server unreachable after the first turn": {errUnreachable, 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			rapid.Check(t, func(t *rapid.T) {
 				w := newWorld(t)
-				w.incarnate()
+				w.restart()
 				var since time.Time
 				for w.machine.state != Finished {
 					if len(w.pending) == 0 {
@@ -180,12 +180,12 @@ func TestToolsThatAreAwayAreWaitedForAWhile(t *testing.T) {
 						}
 						w.take(w.machine.turn.onCatalogue(e.requestID, nil, c.why, w.now))
 					case asks:
-						w.take(w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now))
+						w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
 					default:
-						w.take(w.bringBack(one))
+						w.take(w.complete(one))
 					}
 				}
-				if since.IsZero() { // it ended in its first turn
+				if since.IsZero() { // the Run finished in its first turn
 					return
 				}
 				finished := w.journal[len(w.journal)-1].Entry.(journal.RunFinished)

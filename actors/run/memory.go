@@ -47,7 +47,7 @@ func (r *run) countHistory(bytes int64) {
 // readOutput answers read_tool_output, from the store if the Run has only an excerpt.
 func (r *run) readOutput(e readOutput) {
 	store, account := r.store, r.deps.Memory.Open(r.drive.Scope.Tenant, r.drive.RunID)
-	r.acts(async.Go(r.work, 0,
+	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) (HostResult, error) {
 			defer account.Close()
 			if e.full != nil {

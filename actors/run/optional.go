@@ -9,11 +9,11 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// A turn waits optionalWait for the tools of an optional server, and only silentWait for one
+// A turn waits optionalServerWait for the tools of an optional server, and only slowServerWait for one
 // that has timed out before. The request stays open, so connecting continues in the background.
 const (
-	optionalWait = 3 * time.Second
-	silentWait   = 100 * time.Millisecond
+	optionalServerWait = 3 * time.Second
+	slowServerWait     = 100 * time.Millisecond
 )
 
 // canSkip reports whether the turn can start without waiting long for a server. It cannot
@@ -29,38 +29,38 @@ func (t *turnRunner) canSkip(index int) bool {
 	})
 }
 
-// silentServers remembers which optional servers did not respond in time.
-type silentServers struct {
+// slowServers remembers which optional servers did not respond in time.
+type slowServers struct {
 	// requests maps the open requests to server aliases.
 	requests map[string]string
-	silent   map[string]bool
+	slow     map[string]bool
 }
 
 // wait returns how long to wait for a request. lastTurn covers the time before this actor.
-func (s *silentServers) wait(requestID, alias string, lastTurn []journal.OfferedServer) time.Duration {
+func (s *slowServers) wait(requestID, alias string, lastTurn []journal.OfferedServer) time.Duration {
 	if s.requests == nil {
-		s.requests, s.silent = map[string]string{}, map[string]bool{}
+		s.requests, s.slow = map[string]string{}, map[string]bool{}
 		for _, server := range lastTurn {
-			s.silent[server.Name] = strings.Contains(server.Reason, errOverdue.Error())
+			s.slow[server.Name] = strings.Contains(server.Reason, errListingTimeout.Error())
 		}
 	}
 	s.requests[requestID] = alias
-	if s.silent[alias] {
-		return silentWait
+	if s.slow[alias] {
+		return slowServerWait
 	}
-	return optionalWait
+	return optionalServerWait
 }
 
-func (s *silentServers) onTimeout(requestID string) {
+func (s *slowServers) onTimeout(requestID string) {
 	if alias, open := s.requests[requestID]; open {
-		s.silent[alias] = true
+		s.slow[alias] = true
 	}
 }
 
-// onResponse takes a response, which may be late.
-func (s *silentServers) onResponse(requestID string, listed bool) {
+// onResponse handles a response, which may be late.
+func (s *slowServers) onResponse(requestID string, listed bool) {
 	if listed {
-		delete(s.silent, s.requests[requestID])
+		delete(s.slow, s.requests[requestID])
 	}
 	delete(s.requests, requestID)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// outcomeOf is what an answer of a connection means for the call. A program or a client
-// receives the structured value separately, and no binary content; a model needs both in the result.
+// outcomeOf converts the pool's response to a call's outcome. A program or a client receives the structured
+// value separately, and no binary content; a model needs both in the result.
 func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished {
 	if err := done.GetFailure().Err(); err != nil {
 		finished := failed(err)
@@ -60,8 +60,8 @@ func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished 
 	return finished
 }
 
-// failed is the outcome of a call that failed: the model reads why.
+// failed returns an error outcome whose result is the error message.
 func failed(err error) journal.ToolCallFinished {
-	shown := journalError(err)
-	return journal.ToolCallFinished{Outcome: journal.OutcomeError, Result: shown.Message, Error: shown}
+	cause := journalError(err)
+	return journal.ToolCallFinished{Outcome: journal.OutcomeError, Result: cause.Message, Error: cause}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// mostEffects is how many calls the result of a failed program names.
-const mostEffects = 100
+// maxListedCalls limits the calls that the result of a failed program lists.
+const maxListedCalls = 100
 
-// tookEffect names the calls of a program that have changed something, or may have.
-func (r *programRunner) tookEffect(callID string) (calls []string) {
+// callsWithEffects lists the calls of a program that have changed something, or may have.
+func (r *programRunner) callsWithEffects(callID string) (calls []string) {
 	for _, nested := range r.log.Call(callID).Nested {
 		outcome := journal.OutcomeUnknown
 		if nested.Finished != nil {
@@ -24,26 +24,26 @@ func (r *programRunner) tookEffect(callID string) (calls []string) {
 		if nested.Started == nil || outcome == journal.OutcomeError || r.turn.offer.ReadOnly(nested.Name) {
 			continue
 		}
-		if len(calls) == mostEffects {
+		if len(calls) == maxListedCalls {
 			return append(calls, "and others")
 		}
-		told := shortened(nested.Name + " " + nested.Arguments)
+		summary := shortened(nested.Name + " " + nested.Arguments)
 		if outcome == journal.OutcomeUnknown {
-			told += " (outcome unknown)"
+			summary += " (outcome unknown)"
 		}
-		calls = append(calls, told)
+		calls = append(calls, summary)
 	}
 	return calls
 }
 
-// outcome is what the model reads of a program that has ended. One that failed may be
-// written anew, so its result says what it has done already.
+// outcome returns the result of a program that has exited. The model may rewrite a failed program, so that
+// result lists the calls that already took effect.
 func (p *program) outcome(tookEffect []string) journal.ToolCallFinished {
 	if p.done.err != nil {
 		return failed(p.done.err)
 	}
 	result := p.done.result
-	read := struct {
+	report := struct {
 		Value       json.RawMessage `json:"value,omitempty"`
 		Stdout      string          `json:"stdout,omitempty"`
 		Stderr      string          `json:"stderr,omitempty"`
@@ -58,9 +58,9 @@ func (p *program) outcome(tookEffect []string) journal.ToolCallFinished {
 	why := ""
 	switch {
 	case p.diverged != "":
-		read.Traceback, read.Limit = "", ""
-		read.Died = "the program diverged when it was replayed after a decision: " + p.diverged
-		why = read.Died
+		report.Traceback, report.Limit = "", ""
+		report.Died = "the program diverged when it was replayed after a decision: " + p.diverged
+		why = report.Died
 	case result.Limit != "":
 		why = fmt.Sprintf("the program exceeded its %s limit", result.Limit)
 	case result.Died != "":
@@ -71,12 +71,12 @@ func (p *program) outcome(tookEffect []string) journal.ToolCallFinished {
 	if why != "" {
 		finished.Outcome = journal.OutcomeError
 		finished.Error = &journal.Error{Kind: failure.KindProgramError, Message: why}
-		read.TookEffect = tookEffect
+		report.TookEffect = tookEffect
 	}
 	var written strings.Builder
 	encoder := json.NewEncoder(&written)
-	encoder.SetEscapeHTML(false) // a model reads it, and no page holds it
-	if err := encoder.Encode(read); err != nil {
+	encoder.SetEscapeHTML(false) // the text is for a model, and is never embedded in HTML
+	if err := encoder.Encode(report); err != nil {
 		return failed(failure.New(failure.KindInternal, "cannot encode the program's result", err))
 	}
 	finished.Result = strings.TrimSuffix(written.String(), "\n")
@@ -88,11 +88,11 @@ func lastLine(text string) string {
 	return shortened(text[strings.LastIndex(text, "\n")+1:])
 }
 
-// shortened bounds what a program chose.
+// shortened truncates text that a program controls.
 func shortened(text string) string {
-	const most = 300
-	if len(text) <= most {
+	const maxBytes = 300
+	if len(text) <= maxBytes {
 		return text
 	}
-	return strings.ToValidUTF8(truncate.Bytes(text, most), "") + "…"
+	return strings.ToValidUTF8(truncate.Bytes(text, maxBytes), "") + "…"
 }

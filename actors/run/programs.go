@@ -235,7 +235,7 @@ func (r *programRunner) onOutcomeRecorded(entry journal.ToolCallFinished, at tim
 	return []effect{answerProgram{call.id, n, &entry, r.log.Seq}}
 }
 
-// answerFor is what a program learns of its call.
+// answerFor converts the outcome of a nested call to the value that its program receives.
 func answerFor(finished journal.ToolCallFinished) sandbox.Answer {
 	if finished.Outcome == journal.OutcomeOK {
 		return sandbox.Answer{Text: finished.Result, Structured: finished.Structured}
@@ -247,8 +247,8 @@ func answerFor(finished journal.ToolCallFinished) sandbox.Answer {
 	return answer
 }
 
-// outcomeInProgram is what an answer of a connection means for a program's call: nobody
-// can answer a server that asks while a program waits.
+// outcomeInProgram converts the pool's response to the outcome of a nested call. A request for input is an
+// error, because a running program cannot wait for it.
 func outcomeInProgram(tool offer.Tool, done *messages.CallDone) journal.ToolCallFinished {
 	if done.GetInputRequired() != nil || failure.KindOf(done.GetFailure().Err()) == failure.KindMcpInputRequiredError {
 		return failed(failure.New(failure.KindInputRequiredInProgram, fmt.Sprintf(
@@ -321,7 +321,7 @@ func (r *programRunner) finish(call *toolCall, now time.Time) []effect {
 	left := *r.log.Call(call.id)
 	left.Nested = slices.DeleteFunc(slices.Clone(left.Nested), func(nested journal.Call) bool { return r.journal.hasPendingOutcome(nested.CallID) })
 	r.journal.enqueue(journal.SettlePrograms(left, journalError(errProgramEnded))...)
-	return r.calls.settle(call, now, call.program.outcome(r.tookEffect(call.id)))
+	return r.calls.settle(call, now, call.program.outcome(r.callsWithEffects(call.id)))
 }
 
 // nested returns a program's calls that are in one of phases, sorted by ID.
@@ -329,8 +329,7 @@ func (r *programRunner) nested(parent string, phases phase) []*toolCall {
 	return slices.DeleteFunc(r.table.list(phases), func(call *toolCall) bool { return r.parentOf(call.id) != parent })
 }
 
-// interruptedProgram ends a call whose program ended with the process that ran it, and the
-// calls that the program had open.
+// interruptedProgram returns the outcomes of a program whose owner crashed, and of its unfinished calls.
 func interruptedProgram(call journal.Call) (entries []journal.Entry) {
 	for _, nested := range call.Nested {
 		if nested.Started != nil && nested.Finished == nil {
@@ -342,25 +341,24 @@ func interruptedProgram(call journal.Call) (entries []journal.Entry) {
 	return slices.Concat(entries, journal.SettlePrograms(waiting, journalError(errProgramEnded)), []journal.Entry{interruptedOutcome(call)})
 }
 
-// sameCall reports whether a program makes the call that it had made before: a call that
-// was refused is known by its name alone.
+// sameCall reports whether a replayed call matches the recorded one. A refused call has no recorded arguments,
+// so only its name is compared.
 func sameCall(before journal.Call, name string, arguments json.RawMessage) bool {
 	if before.Name != shortened(name) {
 		return false
 	}
-	return before.Arguments == "" || reflect.DeepEqual(valueOf([]byte(before.Arguments)), valueOf(arguments))
+	return before.Arguments == "" || reflect.DeepEqual(decodeJSON([]byte(before.Arguments)), decodeJSON(arguments))
 }
 
-// valueOf reads JSON, of which a store may keep another form. Numbers stay as they are
-// written: long ids would else be the same.
-func valueOf(text []byte) (value any) {
+// decodeJSON decodes text for comparison, because a store may reformat JSON. Numbers keep their digits, so
+// that long IDs do not round to the same value.
+func decodeJSON(text []byte) (value any) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	_ = decoder.Decode(&value)
 	return value
 }
 
-// isProgram reports whether a call runs a program.
 func isProgram(call journal.Call) bool {
 	return call.Started != nil && call.Started.Name == narrow.RunCode
 }

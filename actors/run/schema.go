@@ -11,15 +11,14 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-type compiled struct {
+type compiledSchema struct {
 	source json.RawMessage
-	// schema is nil when the source is no schema that can be checked against, or is
-	// larger than that is worth; the server then judges the arguments by itself.
+	// schema is nil if source is invalid or too large. Only the server validates the arguments then.
 	schema *schemacheck.Schema
 }
 
-// check returns [failure.InvalidArguments] with what does not fit. Arguments that
-// could only be checked at a price beyond all bounds are left to the server.
+// check returns [failure.InvalidArguments] if the arguments do not match the tool's schema. Validation that
+// would be too expensive is left to the server.
 func (c caches) check(key cacheKey, tool offer.Tool, arguments json.RawMessage) error {
 	schema := c.schema(key, tool.InputSchema)
 	if schema == nil {
@@ -36,7 +35,7 @@ func (c caches) check(key cacheKey, tool offer.Tool, arguments json.RawMessage) 
 func (c caches) schema(key cacheKey, source json.RawMessage) *schemacheck.Schema {
 	known, found := c.schemas.Get(key)
 	if !found || !bytes.Equal(known.source, source) {
-		known = compiled{source: bytes.Clone(source)} // source may point into a whole tool list
+		known = compiledSchema{source: bytes.Clone(source)} // source may point into a whole tool list
 		known.schema, _ = schemacheck.Compile(source)
 		c.schemas.Put(key, known, entryOverhead*(1+bytes.Count(source, []byte{'{'}))+4*len(source))
 	}

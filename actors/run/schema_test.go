@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-// doubling is a schema of levels that each ask about the next one twice.
+// doubling returns a schema in which each level refers to the next one twice.
 func doubling(keyword string, levels int) string {
 	var text strings.Builder
 	text.WriteString(`{"$ref":"#/$defs/s0","$defs":{`)
@@ -22,8 +22,8 @@ func doubling(keyword string, levels int) string {
 	return text.String()
 }
 
-// strangers are schemas of servers that mean harm.
-var strangers = []string{
+// hostileSchemas are cyclic, or very expensive to evaluate.
+var hostileSchemas = []string{
 	`{"$ref":"#"}`,
 	`{"$ref":"#/$defs/a","$defs":{"a":{"$ref":"#/$defs/b"},"b":{"allOf":[{"$ref":"#/$defs/a"}]}}}`,
 	`{"$id":"http://a.example/","$ref":"http://a.example/"}`,
@@ -41,34 +41,32 @@ var strangers = []string{
 	`{"allOf":[` + strings.Repeat(`{},`, 1<<20) + `{}]}`,
 }
 
-// nested is {"a":{"a":…}}, so many levels deep.
+// nested returns {"a":{"a":…}} with the given depth.
 func nested(levels int) string {
 	return strings.Repeat(`{"a":`, levels) + `1` + strings.Repeat(`}`, levels)
 }
 
-// A server's schema costs its own call at most, whatever it refers to.
-func TestASchemaThatDoesNotEndIsLeftToItsServer(t *testing.T) {
-	for _, schema := range strangers {
+func TestSchemaCheck_TerminatesOnHostileSchemas(t *testing.T) {
+	for _, schema := range hostileSchemas {
 		for _, arguments := range []string{`{}`, `{"a":1}`, nested(60), `{"a":"` + strings.Repeat("x", 10_000) + `"}`} {
-			checked(t, schema, arguments)
+			validate(t, schema, arguments)
 		}
 	}
 }
 
-// What people write is checked, also where it refers to itself.
-func TestASchemaThatRefersToItselfIsChecked(t *testing.T) {
+func TestSchemaCheck_ValidatesRecursiveSchema(t *testing.T) {
 	tree := `{"$ref":"#/$defs/node","$defs":{"node":{"type":"object","required":["v"],
 		"properties":{"v":{"type":"integer"},"kids":{"type":"array","items":{"$ref":"#/$defs/node"}}}}}}`
-	if err := checked(t, tree, `{"v":1,"kids":[{"v":2,"kids":[]}]}`); err != nil {
+	if err := validate(t, tree, `{"v":1,"kids":[{"v":2,"kids":[]}]}`); err != nil {
 		t.Error(err)
 	}
-	if err := checked(t, tree, `{"v":1,"kids":[{"v":"no"}]}`); err == nil {
-		t.Error("a text passed for an integer")
+	if err := validate(t, tree, `{"v":1,"kids":[{"v":"no"}]}`); err == nil {
+		t.Error("a string was accepted as an integer")
 	}
 }
 
-// checked checks arguments and what may be said about them.
-func checked(t *testing.T, schema, arguments string) error {
+// validate validates arguments, and checks the kind and form of any error.
+func validate(t *testing.T, schema, arguments string) error {
 	t.Helper()
 	err := newCaches().check(cacheKey{}, offer.Tool{Public: "s__t", InputSchema: json.RawMessage(schema)}, json.RawMessage(arguments))
 	if err != nil && (failure.KindOf(err) != failure.KindInvalidArguments || len(err.Error()) > 4*schemacheck.MaxReason+100 || strings.Contains(err.Error(), "\n")) {
@@ -77,10 +75,9 @@ func checked(t *testing.T, schema, arguments string) error {
 	return err
 }
 
-// Any schema and any arguments are checked, or left to the server; the same ones
-// always with the same result.
+// FuzzSchema checks that validation terminates and is deterministic.
 func FuzzSchema(f *testing.F) {
-	for _, schema := range strangers {
+	for _, schema := range hostileSchemas {
 		if len(schema) < 1<<12 {
 			f.Add(schema, `{"a":{"a":1}}`)
 		}
@@ -89,8 +86,8 @@ func FuzzSchema(f *testing.F) {
 	f.Add(`{"properties":{"n":{"multipleOf":0,"minimum":1e308}},"minProperties":1}`, `{"n":1e-300}`)
 	f.Add(`{"items":[true,false],"uniqueItems":true,"contains":{"const":null},"prefixItems":[{"enum":[{}]}]}`, `[{},null,null]`)
 	f.Fuzz(func(t *testing.T, schema, arguments string) {
-		first := checked(t, schema, arguments)
-		if second := checked(t, schema, arguments); (first == nil) != (second == nil) {
+		first := validate(t, schema, arguments)
+		if second := validate(t, schema, arguments); (first == nil) != (second == nil) {
 			t.Fatalf("first %v, then %v", first, second)
 		}
 	})

@@ -11,12 +11,11 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// sessions is the sessions that one Run has for itself. There may be several for
-// one server: when a credential is rotated under a Run, the next session is another
-// connection's. It outlives the incarnations of the Run's actor, so that whoever
-// sees the Run's end can give all of them up.
+// sessions tracks the MCP sessions that belong to one Run. A server may have several, because a rotated
+// credential leads to a new connection. The value survives restarts of the Run's actor, so that the supervisor
+// can release all of them.
 type sessions struct {
-	// restarted says that the Run's actor has had its first incarnation.
+	// restarted is set when the actor first starts, so that a later start reloads the journal.
 	restarted atomic.Bool
 	// needed means that the actor has stopped but the Run will continue.
 	needed atomic.Bool
@@ -25,9 +24,8 @@ type sessions struct {
 	known []*messages.Target
 }
 
-// note remembers a target of which the pool is asked, if its session is the Run's
-// own.
-func (s *sessions) note(target *messages.Target) {
+// add remembers a target if its session belongs to the Run.
+func (s *sessions) add(target *messages.Target) {
 	if target.GetSession() == "" || toolcall.IsClientSession(target.GetSession()) {
 		return
 	}

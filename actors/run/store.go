@@ -18,8 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// storePause is the average delay between attempts to use a store that is down.
-const storePause = 500 * time.Millisecond
+// storeRetryDelay is the average delay between attempts to use a store that is down.
+const storeRetryDelay = 500 * time.Millisecond
 
 // runJournal is the journal of one Run, shared by all incarnations of its actor. Operations
 // run one at a time, so a new incarnation never mistakes an append of the previous one for
@@ -31,11 +31,11 @@ type runJournal struct {
 	lease         time.Duration
 	leaseUntil    func() time.Time
 	logger        *zap.Logger
-	turn          chan struct{}
+	lock          chan struct{}
 	// timesOut means that store applies its own timeout to each attempt.
 	timesOut bool
 
-	// last is the last record that this process wrote. It is guarded by turn.
+	// last is the last record that this process wrote. It is guarded by lock.
 	last int64
 	// ownedUntil is the time, in Unix milliseconds, before which no other process can claim
 	// the Run; 0 if there is no lease. It is a lease that was read before the journal showed
@@ -45,7 +45,7 @@ type runJournal struct {
 
 func newRunJournal(deps Deps, tenant, runID string) *runJournal {
 	return &runJournal{
-		store: deps.Store, shared: deps.Store, tenant: tenant, runID: runID, lease: deps.Lease, leaseUntil: deps.LeaseUntil, logger: deps.Logger, turn: make(chan struct{}, 1),
+		store: deps.Store, shared: deps.Store, tenant: tenant, runID: runID, lease: deps.Lease, leaseUntil: deps.LeaseUntil, logger: deps.Logger, lock: make(chan struct{}, 1),
 	}
 }
 
@@ -137,7 +137,7 @@ func (j *runJournal) confirm(ctx context.Context) (err error) {
 		case j.currentLease() > now:
 			err = j.do(ctx, j.checkOwner)
 		default:
-			err = backoff.Sleep(ctx, storePause/4)
+			err = backoff.Sleep(ctx, storeRetryDelay/4)
 		}
 	}
 	return err
@@ -166,11 +166,11 @@ func (j *runJournal) checkOwner(ctx context.Context) error {
 	return nil
 }
 
-// do runs one operation in its turn.
+// do runs an operation while it holds the lock.
 func (j *runJournal) do(ctx context.Context, operation func(context.Context) error) error {
 	select {
-	case j.turn <- struct{}{}:
-		defer func() { <-j.turn }()
+	case j.lock <- struct{}{}:
+		defer func() { <-j.lock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -190,7 +190,7 @@ func (j *runJournal) retry(ctx context.Context, operation func(context.Context) 
 		if attempt == 1 {
 			j.logger.Warn("journal is unavailable; the run retries", zap.String("run", j.runID), zap.Error(err))
 		}
-		if backoff.Sleep(ctx, storePause/2+rand.N(storePause)) != nil {
+		if backoff.Sleep(ctx, storeRetryDelay/2+rand.N(storeRetryDelay)) != nil {
 			return err
 		}
 	}

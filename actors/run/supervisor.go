@@ -15,27 +15,26 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// SupervisorProps makes the actor that starts and supervises all Runs of a
-// process: [Drive], [Cancel],
-// [CancelRequested], [CancelAll] and [HandOverAll].
+// SupervisorProps returns the props of the actor that starts and supervises all Runs of a process. The actor
+// accepts [Drive], [Cancel], [CancelRequested], [CancelAll] and [HandOverAll].
 func SupervisorProps(deps Deps) *actor.Props {
 	return actor.PropsFromProducer(func() actor.Actor { return &runs{deps: deps, caches: newCaches()} },
 		actor.WithGuardian(supervision.Guardian(supervision.Runs, deps.watch())),
-		actor.WithReceiverMiddleware(supervision.StopsForGood(), takingUp(deps.Logger)), actor.WithReceiverMiddleware(deps.SupervisorMiddleware...))
+		actor.WithReceiverMiddleware(supervision.StopsForGood(), protectFollowers(deps.Logger)), actor.WithReceiverMiddleware(deps.SupervisorMiddleware...))
 }
 
-// takingUp has a Run's follower be told the end once, and at once where the supervisor
-// panics before it has noted the Run: nobody else knows of it.
-func takingUp(logger *zap.Logger) actor.ReceiverMiddleware {
+// protectFollowers wraps the follower of each Drive in a safeFollower. If the supervisor panics before it has
+// registered the Run, the middleware notifies the follower, because nothing else would.
+func protectFollowers(logger *zap.Logger) actor.ReceiverMiddleware {
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(receiver actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			if drive, begins := envelope.Message.(Drive); begins {
-				last := &lastWord{Follower: drive.Follower, logger: logger}
-				drive.Follower = last
+			if drive, ok := envelope.Message.(Drive); ok {
+				follower := &safeFollower{Follower: drive.Follower, logger: logger}
+				drive.Follower = follower
 				envelope = &actor.MessageEnvelope{Header: envelope.Header, Message: drive, Sender: envelope.Sender}
 				defer func() {
 					if reason := recover(); reason != nil {
-						receiver.Actor().(*runs).lose(drive)
+						receiver.Actor().(*runs).failUnregistered(drive)
 						panic(reason)
 					}
 				}()
@@ -52,27 +51,25 @@ type runs struct {
 	deps    Deps
 	caches  caches
 	work    *async.Group
-	running map[string]*driven
+	running map[string]*supervisedRun
 	names   map[*actor.PID]string
 }
 
-// driven is a Run that has not ended.
-type driven struct {
+// supervisedRun is the supervisor's entry for one Run.
+type supervisedRun struct {
 	Drive
 	pid      *actor.PID
-	lastWord *lastWord
+	follower *safeFollower
 	sessions *sessions
 	store    *runJournal
-	// next is how the Run is to be driven once this actor, which has had its last word,
-	// is gone; nil for not at all.
+	// next is a Drive that arrived while the actor was stopping, or nil. It starts when the actor has
+	// terminated.
 	next *Drive
-	// gaveUp says that its actor failed too often; the supervisor then writes the
-	// Run's end itself.
-	gaveUp bool
+	// crashLooped means that the actor exceeded its restart limit. The supervisor then records the Run's end.
+	crashLooped bool
 }
 
-// closingDone says that the end of a Run that was given up has been written, or
-// could not be.
+// closingDone is the result of closeJournal.
 type closingDone struct {
 	runID   string
 	records []journal.Record
@@ -83,12 +80,12 @@ type closingDone struct {
 func (r *runs) Receive(ctx actor.Context) {
 	switch message := ctx.Message().(type) {
 	case *actor.Started:
-		r.work = async.NewGroup(ctx, workers)
-		r.running = map[string]*driven{}
+		r.work = async.NewGroup(ctx, maxWorkers)
+		r.running = map[string]*supervisedRun{}
 		r.names = map[*actor.PID]string{}
-		r.Supervise(r.deps.watch(), r.work.After, r.onGaveUp)
+		r.Supervise(r.deps.watch(), r.work.After, r.onRestartLimit)
 	case *actor.Restarting:
-		r.end(errFell)
+		r.end(errSupervisorCrashed)
 	case *actor.Stopping:
 		r.end(errStopped)
 	case Drive:
@@ -128,16 +125,16 @@ func (r *runs) receiveOwn(ctx actor.Context, own any) {
 }
 
 func (r *runs) drive(ctx actor.Context, drive Drive) {
-	if found, running := r.running[drive.RunID]; running && found.lastWord.said() && found.next == nil {
+	if found, running := r.running[drive.RunID]; running && found.follower.hasEnded() && found.next == nil {
 		found.next = new(drive)
 		return
 	}
-	last := drive.Follower.(*lastWord) // as takingUp has it
+	follower := drive.Follower.(*safeFollower) // wrapped by protectFollowers
 	store := newRunJournal(r.deps, drive.Scope.Tenant, drive.RunID)
 	if drive.Store != nil {
 		store.store, store.timesOut = drive.Store, true
 	}
-	entry := &driven{Drive: drive, lastWord: last, sessions: &sessions{}, store: store}
+	entry := &supervisedRun{Drive: drive, follower: follower, sessions: &sessions{}, store: store}
 	pid, err := ctx.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newRunActor(&r.deps, &entry.Drive, entry.sessions, store, r.caches) },
 		actor.WithDispatcher(async.Dispatcher(ctx.ActorSystem())), actor.WithReceiverMiddleware(r.deps.Middleware...)), "run/"+drive.RunID)
 	if err != nil {
@@ -148,7 +145,7 @@ func (r *runs) drive(ctx actor.Context, drive Drive) {
 	r.names[pid] = drive.RunID
 }
 
-// end tells the followers of Runs that end without their own word.
+// end notifies the followers of all Runs that the supervisor is stopping.
 func (r *runs) end(why error) {
 	if r.work != nil {
 		r.work.Close()
@@ -161,29 +158,29 @@ func (r *runs) end(why error) {
 	}
 }
 
-// lose tells the follower of a Run that was not taken up.
-func (r *runs) lose(drive Drive) {
+// failUnregistered notifies the follower of a Run that the supervisor did not register.
+func (r *runs) failUnregistered(drive Drive) {
 	found, running := r.running[drive.RunID]
-	if running && (found.lastWord == drive.Follower || found.next != nil && found.next.Follower == drive.Follower) {
+	if running && (found.follower == drive.Follower || found.next != nil && found.next.Follower == drive.Follower) {
 		return
 	}
-	drive.Follower.Ended(errFell)
+	drive.Follower.Ended(errSupervisorCrashed)
 }
 
 var (
-	errStopped = failure.New(failure.KindCancelled, "the runtime stopped before the run finished", nil)
-	errFell    = failure.New(failure.KindInternal,
+	errStopped           = failure.New(failure.KindCancelled, "the runtime stopped before the run finished", nil)
+	errSupervisorCrashed = failure.New(failure.KindInternal,
 		"the run supervisor crashed before the run finished; a durable run can be resumed", nil)
 )
 
-func (r *runs) onGaveUp(child *actor.PID, reason any) {
+func (r *runs) onRestartLimit(child *actor.PID, reason any) {
 	if found, running := r.running[r.names[child]]; running {
-		found.gaveUp = true
+		found.crashLooped = true
 		r.deps.Logger.Error("run actor exceeded its restart limit", zap.String("run", found.RunID), zap.Any("reason", reason))
 	}
 }
 
-// onTerminated takes note that a Run's actor has ended, however that came.
+// onTerminated cleans up after a Run's actor, whatever stopped it.
 func (r *runs) onTerminated(ctx actor.Context, who *actor.PID) {
 	id := r.names[who]
 	delete(r.names, who)
@@ -195,9 +192,9 @@ func (r *runs) onTerminated(ctx actor.Context, who *actor.PID) {
 		ctx.Request(r.deps.Pool, &messages.ReleaseSession{Target: target})
 	}
 	switch {
-	case found.gaveUp:
+	case found.crashLooped:
 		r.closeJournal(found, "the run's actor crashed too often and was not restarted")
-	case !found.lastWord.said():
+	case !found.follower.hasEnded():
 		r.closeJournal(found, "the run's actor stopped unexpectedly")
 	default:
 		delete(r.running, id)
@@ -208,9 +205,8 @@ func (r *runs) onTerminated(ctx actor.Context, who *actor.PID) {
 	}
 }
 
-// closeJournal writes the end of a Run whose actor did not live to write it, so that the
-// Run has one and each of its calls has its outcome.
-func (r *runs) closeJournal(found *driven, why string) {
+// closeJournal fails a Run whose actor died, so that the Run and each of its calls have a recorded outcome.
+func (r *runs) closeJournal(found *supervisedRun, why string) {
 	drive, store, now := found.Drive, found.store, r.deps.Clock()
 	async.Go(r.work, storeTimeout,
 		func(ctx context.Context) ([]journal.Record, error) {
@@ -245,6 +241,6 @@ func (r *runs) onClosed(done closingDone) {
 			fmt.Sprintf("the run failed, and the failure could not be recorded: %v", done.err), done.err))
 		return
 	}
-	found.lastWord.catchUp(done.records)
+	found.follower.catchUp(done.records)
 	found.Follower.Ended(nil)
 }

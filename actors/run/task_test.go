@@ -18,13 +18,13 @@ const (
 	taskCancelRequested
 )
 
-// maySend checks that a call with a recorded task is only polled.
-func (w *world) maySend(e sendCall) {
+// checkSendOrPoll checks that a call with a recorded task is only polled.
+func (w *world) checkSendOrPoll(e sendCall) {
 	switch recorded := w.state().Call(e.callID).Task; {
 	case (recorded == nil) != (e.task == nil):
 		w.t.Fatalf("call %s: recorded task %v, polled task %v", e.callID, recorded, e.task)
 	case recorded == nil:
-		w.mayLeave(e.callID)
+		w.checkSend(e.callID)
 	}
 }
 
@@ -42,7 +42,7 @@ func (w *world) respondToCall(e sendCall) *messages.CallDone {
 	case choice == 0:
 		done.Result = &messages.ToolResult{Text: "collected", SessionLabel: rapid.SampledFrom([]string{"a", "b"}).Draw(w.t, "session")}
 	case choice == 2:
-		done.Result, done.Failure = nil, messages.FailureOf(rapid.SampledFrom([]error{errAway, errNoAnswer, errConsent}).Draw(w.t, "error"))
+		done.Result, done.Failure = nil, messages.FailureOf(rapid.SampledFrom([]error{errUnreachable, errCallTimeout, errConsent}).Draw(w.t, "error"))
 	case choice == 3:
 		task.Lost, w.tasks[e.callID] = "expired", taskLost
 	}
@@ -66,17 +66,17 @@ func (w *world) checkTaskOutcomes(entries []journal.Entry) {
 func TestMachine_CollectsOrCancelsEveryTask(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		w.durable, w.outages, w.trusting = true, true, rapid.Bool().Draw(t, "trusting")
-		w.others(journal.TurnStarted{Turn: 1})
-		w.others(journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{
+		w.durable, w.outages, w.trustAnnotations = true, true, rapid.Bool().Draw(t, "trusting")
+		w.appendExternal(journal.TurnStarted{Turn: 1})
+		w.appendExternal(journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{
 			{CallID: "1", Name: "a__find"}, {CallID: "2", Name: "b__find"}, {CallID: "3", Name: "a__drop"},
 		}})
-		w.others(journal.ToolCallStarted{CallID: "1", Name: "a__find", Server: "a", Tool: "find"})
-		w.others(journal.TaskStarted{CallID: "1", TaskID: "task"})
+		w.appendExternal(journal.ToolCallStarted{CallID: "1", Name: "a__find", Server: "a", Tool: "find"})
+		w.appendExternal(journal.TaskStarted{CallID: "1", TaskID: "task"})
 		w.tasks["1"] = taskWorking
-		for w.incarnate(); w.machine.state != Finished; {
+		for w.restart(); w.machine.state != Finished; {
 			switch {
-			case w.rests:
+			case w.stopped:
 				w.decide()
 			case len(w.pending) == 0:
 				t.Fatalf("the run hangs in state %s", w.machine.state)
@@ -91,18 +91,18 @@ func TestMachine_AbandonsExpiredAuthorizationWait(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		w.durable = true
-		wait := journal.Suspended{Reason: journal.ReasonAuthorization, Server: "a", ExpiresAt: w.now.Add(patience)}
+		wait := journal.Suspended{Reason: journal.ReasonAuthorization, Server: "a", ExpiresAt: w.now.Add(waitTimeout)}
 		if rapid.Bool().Draw(t, "for a call") {
 			wait.CallID = "1"
-			w.others(journal.TurnStarted{Turn: 1})
-			w.others(journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "1", Name: "a__find"}}})
-			w.others(journal.ToolCallStarted{CallID: "1", Name: "a__find", Server: "a", Tool: "find"})
+			w.appendExternal(journal.TurnStarted{Turn: 1})
+			w.appendExternal(journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "1", Name: "a__find"}}})
+			w.appendExternal(journal.ToolCallStarted{CallID: "1", Name: "a__find", Server: "a", Tool: "find"})
 		}
-		w.others(wait)
+		w.appendExternal(wait)
 		w.now = wait.ExpiresAt
-		for w.incarnate(); len(w.pending) > 0; w.pending = w.pending[min(1, len(w.pending)):] {
+		for w.restart(); len(w.pending) > 0; w.pending = w.pending[min(1, len(w.pending)):] {
 			if _, ok := w.pending[0].(appendEntries); ok {
-				w.take(w.bringBack(w.pending[0]))
+				w.take(w.complete(w.pending[0]))
 			}
 		}
 		if end := w.state().Finished; end == nil || end.State != journal.StateAbandoned {

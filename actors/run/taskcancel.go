@@ -30,7 +30,7 @@ func (r *run) cancelTasks(ctx actor.Context, e cancelTasks) {
 				if request.Target, err = deps.Targets.Target(ctx, scope, server, session); err != nil {
 					return nil, err
 				}
-				own.note(request.GetTarget())
+				own.add(request.GetTarget())
 				return supervision.Ask(ctx, root, deps.Pool, request)
 			},
 			func(response any, err error) any {

@@ -15,8 +15,8 @@ func (r *run) meteredModel() model.Port {
 	return r.machine.turn.usage
 }
 
-// addressed names the tenant's current webhooks in an entry that suspends or finishes the Run.
-func (r *run) addressed(entry journal.Entry) journal.Entry {
+// withWebhooks names the tenant's current webhooks in an entry that suspends or finishes the Run.
+func (r *run) withWebhooks(entry journal.Entry) journal.Entry {
 	if kind := entry.Type(); r.deps.Webhooks == nil || kind != journal.TypeSuspended && kind != journal.TypeRunFinished {
 		return entry
 	}

@@ -280,7 +280,7 @@ func (w *waiter) handoverEntries() (entries []journal.Entry) {
 // becomeResting stops the actor until the wait is over.
 func (w *waiter) becomeResting() []effect {
 	w.state = Resting
-	return []effect{stopWork{}, rested{}}
+	return []effect{stopWork{}, suspended{}}
 }
 
 // onHandOver starts to release the Run to another process. A client's Run stays, because the

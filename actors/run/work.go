@@ -18,16 +18,16 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// acts notes work that ends with the Run's end.
-func (r *run) acts(cancel func()) { r.stopActing = append(r.stopActing, cancel) }
+// onStopWork registers a function to call when the machine emits stopWork.
+func (r *run) onStopWork(cancel func()) { r.cancels = append(r.cancels, cancel) }
 
 func (r *run) findTarget(e findTarget) {
 	targets, scope, id, store := r.deps.Targets, r.drive.Scope, r.sessionName(), r.store
 	resend, limit := e.purpose.callID != "", prepareTimeout
 	if resend {
-		limit = r.storeLimit()
+		limit = r.storeRetryTimeout()
 	}
-	r.acts(async.Go(r.work, limit,
+	r.onStopWork(async.Go(r.work, limit,
 		func(ctx context.Context) (*messages.Target, error) {
 			if resend {
 				if err := cmp.Or(backoff.Sleep(ctx, e.after), store.confirm(ctx)); err != nil {
@@ -43,28 +43,28 @@ func (r *run) findTarget(e findTarget) {
 
 func (r *run) getCatalogue(ctx actor.Context, e getCatalogue) {
 	limit := max(catalogueTimeout, 2*r.deps.ConnectTimeout) // one connection attempt and one listing
-	deadline, wait := r.deps.Clock().Add(limit), limit+grace
+	deadline, wait := r.deps.Clock().Add(limit), limit+responseGrace
 	if e.optional {
 		wait = r.optional.wait(e.requestID, e.target.GetServer(), r.machine.log.Servers)
 	}
 	r.setTimer(wait, catalogueOverdue{e.requestID})
-	r.sessions.note(e.target)
+	r.sessions.add(e.target)
 	ctx.Request(r.deps.Pool, &messages.GetCatalogue{
 		RequestId: e.requestID, Target: e.target, DeadlineUnixMs: deadline.UnixMilli(), View: e.view,
 	})
 }
 
-func (r *run) traced() tracecontext.Run {
+func (r *run) traceContext() tracecontext.Run {
 	return tracecontext.Run{ID: r.drive.RunID, Started: r.machine.log.Started}
 }
 
 func (r *run) askModel(e askModel) {
-	traced := r.traced()
+	traced := r.traceContext()
 	follower := r.drive.Follower
 	account := r.deps.Memory.Open(r.drive.Scope.Tenant, "")
 	port := modelcall.Loading{Port: r.meteredModel(), Load: r.store.document}
 	caller := modelcall.Caller{Port: port, OnText: follower.Said, OnReset: func() { resetText(follower) }, Now: r.deps.Clock}
-	r.acts(async.Go(r.work, 0,
+	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) ([]journal.Entry, error) {
 			return caller.Do(memory.With(tracecontext.WithRun(ctx, traced), account), e.step)
 		},
@@ -82,7 +82,7 @@ func (r *run) prepareCall(e prepareCall) {
 	targets, shared, scope, id, policy := r.deps.Targets, r.caches, r.drive.Scope, r.drive.RunID, r.deps.Policy
 	key := r.cacheKey(e.tool.Public)
 	session := r.sessionName()
-	r.acts(async.Go(r.work, prepareTimeout,
+	r.onStopWork(async.Go(r.work, prepareTimeout,
 		func(ctx context.Context) (done prepared, err error) {
 			if err := shared.check(key, e.tool, e.arguments); err != nil {
 				return prepared{}, err
@@ -121,6 +121,6 @@ func (r *run) runHostTool(e runHostTool) {
 		},
 		func(result HostResult, err error) any { return hostToolDone{e.callID, result, err} })
 	if !e.uninterruptible {
-		r.acts(cancel)
+		r.onStopWork(cancel)
 	}
 }

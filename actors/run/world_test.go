@@ -21,34 +21,34 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// world plays everything around a machine: the journal, the servers, the model,
-// and an owner that is lost now and then. What it does next is drawn.
+// world simulates a machine's environment: the journal, the servers, the model and crashes. It picks each
+// event randomly.
 type world struct {
 	t          *rapid.T
 	definition spec.Spec
 	machine    *machine
 	journal    []journal.Record
-	// pending is the effects that have not come back.
+	// pending holds the effects that have not completed.
 	pending []effect
-	// sent counts how often each call left, over all incarnations.
+	// sent counts how often each call was sent, across restarts.
 	sent map[string]int
 	ends int
-	// rests says that the machine has stopped because it waits.
-	rests bool
-	// void says that definitions of tools change all the time, durable that records
-	// outlive the process, trusting that annotations are believed.
-	void, durable, trusting bool
-	// heldBack is the calls that their servers did not carry out and that were not made
-	// again since, as long as nobody was lost who knew.
-	heldBack map[string]bool
-	// programs is those that run, by the ids of their calls, and told what each call of a
-	// program was told in any run of it.
-	programs map[string]*playedProgram
-	told     map[string]sandbox.Answer
-	// client stands in the place of the model, until it has gone; nil where the model does.
+	// stopped means that the machine has stopped for a wait or a handover.
+	stopped bool
+	// changingTools makes tool definitions change randomly. durable and trustAnnotations set the rules of
+	// those names.
+	changingTools, durable, trustAnnotations bool
+	// unexecuted holds the calls that their servers did not execute and that have not been sent again, as far
+	// as the current owner can know.
+	unexecuted map[string]bool
+	// programs holds the running programs by call ID, and delivered the result of each nested call in any
+	// execution.
+	programs  map[string]*fakeProgram
+	delivered map[string]sandbox.Answer
+	// client replaces the model until it disconnects. It is nil in an ordinary Run.
 	client *Client
-	// lost says that another process drives the Run now.
-	lost bool
+	// takenOver means that another process has claimed the Run.
+	takenOver bool
 	// outages makes the model and the secrets unavailable now and then.
 	outages bool
 	// tasks is the state of the task of each call that has one.
@@ -56,16 +56,16 @@ type world struct {
 	now   time.Time
 }
 
-const patience = 24 * time.Hour
+const waitTimeout = 24 * time.Hour
 
-// theList is the tools of a server: one is free, one is held.
-func (w *world) theList() *messages.Snapshot {
+// toolList returns a server's tools. Only "drop" needs approval.
+func (w *world) toolList() *messages.Snapshot {
 	schema := []byte(`{"type":"object"}`)
 	list := &messages.Snapshot{Etag: "e", Tools: []*messages.Tool{
 		{Name: "find", Class: string(narrow.ReadOnly), InputSchema: schema},
 		{Name: "drop", Class: string(narrow.Destructive), InputSchema: schema},
 	}}
-	if w.void && rapid.Bool().Draw(w.t, "changed") {
+	if w.changingTools && rapid.Bool().Draw(w.t, "changed") {
 		list.Etag, list.Tools[1].Description = "f", "now it drops more"
 	}
 	return list
@@ -85,27 +85,27 @@ func newWorld(t *rapid.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &world{t: t, definition: version.Spec(), sent: map[string]int{}, tasks: map[string]taskState{}, heldBack: map[string]bool{}, told: map[string]sandbox.Answer{}, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
-	w.others(journal.RunStarted{Spec: "s", Input: "go"})
+	w := &world{t: t, definition: version.Spec(), sent: map[string]int{}, tasks: map[string]taskState{}, unexecuted: map[string]bool{}, delivered: map[string]sandbox.Answer{}, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
+	w.appendExternal(journal.RunStarted{Spec: "s", Input: "go"})
 	return w
 }
 
-// byClient has a client drive the Run, which may be one that can be asked.
-func (w *world) byClient() {
+// useClient makes the Run a client's Run. The client may be able to approve calls.
+func (w *world) useClient() {
 	w.journal[0].Entry = journal.RunStarted{Spec: "s", Input: "go", Client: "inspector"}
-	asked := w.answer(model.Request{}).ToolCalls
+	asked := w.modelResponse(model.Request{}).ToolCalls
 	if len(asked) == 0 {
 		asked = []model.ToolCall{{Name: "a__drop"}}
 	}
 	w.client = &Client{Tool: asked[0].Name, Arguments: asked[0].Arguments, Approves: rapid.Bool().Draw(w.t, "approves")}
 }
 
-// others has somebody else write to the journal.
-func (w *world) others(entry journal.Entry) {
+// appendExternal appends an entry as another writer.
+func (w *world) appendExternal(entry journal.Entry) {
 	w.journal = append(w.journal, journal.Record{RunID: "run_1", Seq: int64(len(w.journal)) + 1, At: w.now, Entry: entry})
 }
 
-// state is the fold of the journal, which must have one.
+// state replays the journal, and fails the test if it is inconsistent.
 func (w *world) state() *journal.State {
 	state, err := journal.Fold(slices.Values(w.journal))
 	if err != nil {
@@ -114,38 +114,38 @@ func (w *world) state() *journal.State {
 	return state
 }
 
-// decide has somebody decide what the resting Run waits for, or nobody in time.
+// decide decides a waiting call, cancels the Run or lets the wait expire, and then restarts the machine.
 func (w *world) decide() {
-	w.rests = false
+	w.stopped = false
 	state := w.state()
 	waiting := state.Waiting()
 	switch what := rapid.IntRange(0, 9).Draw(w.t, "decision"); {
 	case what == 0:
-		w.now = w.now.Add(patience)
+		w.now = w.now.Add(waitTimeout)
 	case what == 1 && state.Cancelled == nil && state.Finished == nil:
-		w.others(journal.CancelRequested{By: "ann"})
+		w.appendExternal(journal.CancelRequested{By: "ann"})
 	case len(waiting) > 0:
 		call := waiting[rapid.IntRange(0, len(waiting)-1).Draw(w.t, "which")]
 		if call.Wait.Reason != journal.ReasonAuthorization {
 			w.now = w.now.Add(time.Hour / 2)
-			w.others(journal.Resumed{Reason: call.Wait.Reason, CallID: call.CallID, Approved: what > 4, By: "ann", Answer: []byte(`{}`)})
+			w.appendExternal(journal.Resumed{Reason: call.Wait.Reason, CallID: call.CallID, Approved: what > 4, By: "ann", Answer: []byte(`{}`)})
 		}
 	}
-	w.incarnate()
+	w.restart()
 }
 
-// incarnate begins with what the journal holds, as a restarted actor does.
-func (w *world) incarnate() {
-	w.rests, w.lost = false, false
+// restart creates a new machine from the journal, as a restarted actor does.
+func (w *world) restart() {
+	w.stopped, w.takenOver = false, false
 	w.machine = newMachine("run_1", w.definition, rules{
-		owner: "p", waitTimeout: patience, durable: w.durable, trustAnnotations: w.trusting,
+		owner: "p", waitTimeout: waitTimeout, durable: w.durable, trustAnnotations: w.trustAnnotations,
 		tenant:    func(string) narrow.Grant { return narrow.All() },
 		describe:  func(string) string { return "" },
 		approvals: func() approval.Rules { return approval.Rules{Selectors: []string{"@destructive"}} },
 		hosts:     []offer.HostTool{{Name: "host", Class: narrow.ReadOnly}, {Name: "must", Class: narrow.ReadOnly, Uninterruptible: true}},
 		budget:    1000, jitter: func() float64 { return 1 },
 	})
-	w.pending, w.programs = nil, map[string]*playedProgram{}
+	w.pending, w.programs = nil, map[string]*fakeProgram{}
 	w.machine.journal.deadOwner, w.machine.client = journal.Owner(w.journal), w.client
 	begun := len(w.journal) == 1 && (w.client != nil || w.state().Started.Client == "")
 	w.take(w.machine.journal.onLoaded(slices.Clone(w.journal), begun, w.now))
@@ -160,17 +160,17 @@ func (w *world) take(effects []effect) {
 		case published, armDeadline:
 		case stop:
 			w.ends++
-		case rested, handedOver:
-			w.rests = true
-			w.mayRest()
-		case giveUp:
-			if _, taken := errors.AsType[*journal.Conflict](e.err); !taken || !w.lost {
-				w.t.Fatalf("the machine gave up: %v", e.err)
+		case suspended, handedOver:
+			w.stopped = true
+			w.checkSuspension()
+		case stopWithError:
+			if _, taken := errors.AsType[*journal.Conflict](e.err); !taken || !w.takenOver {
+				w.t.Fatalf("the machine stopped with an error: %v", e.err)
 			}
-			w.lost, w.rests = false, true
-			w.forget()
+			w.takenOver, w.stopped = false, true
+			w.forgetUnrecorded()
 		case runProgram, endProgram, answerProgram:
-			w.play(one)
+			w.handleProgramEffect(one)
 		case stopWork:
 			w.endPrograms()
 			w.pending = slices.DeleteFunc(w.pending, func(pending effect) bool {
@@ -183,18 +183,18 @@ func (w *world) take(effects []effect) {
 				default:
 					return false
 				}
-				return rapid.Bool().Draw(w.t, "the work ends in silence")
+				return rapid.Bool().Draw(w.t, "cancelled work returns nothing")
 			})
 		case sendCall:
-			w.maySend(e)
+			w.checkSendOrPoll(e)
 			w.pending = append(w.pending, one)
 		case readOutput:
 			w.pending = append(w.pending, one)
 		case runHostTool:
 			if e.name != "host" && e.name != "must" {
-				w.t.Fatalf("the call %s of a server's tool is made of a host tool %q", e.callID, e.name)
+				w.t.Fatalf("server call %s was run as host tool %q", e.callID, e.name)
 			}
-			w.mayLeave(e.callID)
+			w.checkSend(e.callID)
 			w.pending = append(w.pending, one)
 		default:
 			w.pending = append(w.pending, one)
@@ -202,7 +202,7 @@ func (w *world) take(effects []effect) {
 	}
 }
 
-// step brings one pending effect back, or lets something happen by itself.
+// step completes one pending effect, or injects an external event.
 func (w *world) step() {
 	switch chance := rapid.IntRange(0, 60).Draw(w.t, "chance"); {
 	case chance == 41:
@@ -212,40 +212,40 @@ func (w *world) step() {
 	case chance == 43:
 		w.take(w.machine.onCancel())
 	case chance == 45 && w.state().Cancelled == nil && w.state().Finished == nil:
-		w.others(journal.CancelRequested{By: "ann"})
+		w.appendExternal(journal.CancelRequested{By: "ann"})
 		w.take(w.machine.journal.onCancelRequested())
-	case chance == 48 && len(w.state().Waiting()) > 0 && !w.rests:
+	case chance == 48 && len(w.state().Waiting()) > 0 && !w.stopped:
 		call := w.state().Waiting()[0]
 		if call.Wait.Reason != journal.ReasonAuthorization {
-			w.others(journal.Resumed{Reason: call.Wait.Reason, CallID: call.CallID, Approved: rapid.Bool().Draw(w.t, "approved"), By: "bob", Answer: []byte(`{}`)})
+			w.appendExternal(journal.Resumed{Reason: call.Wait.Reason, CallID: call.CallID, Approved: rapid.Bool().Draw(w.t, "approved"), By: "bob", Answer: []byte(`{}`)})
 		}
 	case chance == 46:
 		w.take(w.machine.waits.onHandOver())
-	case chance == 47 && !w.lost && w.state().Finished == nil:
-		w.lost = true
-		w.others(journal.RunContinued{Owner: "q"})
+	case chance == 47 && !w.takenOver && w.state().Finished == nil:
+		w.takenOver = true
+		w.appendExternal(journal.RunContinued{Owner: "q"})
 	case chance == 44:
 		w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: "late", Result: &messages.ToolResult{}}, w.now))
 	case len(w.pending) > 0:
 		i := rapid.IntRange(0, len(w.pending)-1).Draw(w.t, "which")
-		if ofJournal(w.pending[i]) {
-			i = slices.IndexFunc(w.pending, ofJournal) // which takes one after the other
+		if isJournalEffect(w.pending[i]) {
+			i = slices.IndexFunc(w.pending, isJournalEffect) // journal operations complete in order
 		}
 		one := w.pending[i]
 		w.pending = slices.Delete(w.pending, i, i+1)
-		w.take(w.bringBack(one))
+		w.take(w.complete(one))
 	}
 }
 
-func ofJournal(one effect) bool {
+func isJournalEffect(one effect) bool {
 	switch one.(type) {
-	case appendEntries, readOn:
+	case appendEntries, readRecords:
 		return true
 	}
 	return false
 }
 
-// crash loses the owner. An append in flight may have been written.
+// crash kills the owner. An append in flight may have been written.
 func (w *world) crash() {
 	for _, one := range w.pending {
 		if e, ok := one.(appendEntries); ok && e.expected == int64(len(w.journal)) && rapid.Bool().Draw(w.t, "written") {
@@ -253,11 +253,11 @@ func (w *world) crash() {
 		}
 	}
 	lost := w.pending
-	w.forget()
-	if rapid.Bool().Draw(w.t, "its client is lost too") {
+	w.forgetUnrecorded()
+	if rapid.Bool().Draw(w.t, "client disconnects") {
 		w.client = nil
 	}
-	w.incarnate()
+	w.restart()
 	for _, one := range lost {
 		if e, ok := one.(sendCall); ok {
 			w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Result: &messages.ToolResult{Text: "late"}}, w.now))
@@ -267,9 +267,9 @@ func (w *world) crash() {
 
 func (w *world) write(e appendEntries) []journal.Record {
 	if e.expected != int64(len(w.journal)) {
-		w.t.Fatalf("an append at %d to a journal of %d", e.expected, len(w.journal))
+		w.t.Fatalf("append at sequence %d, but the journal has %d records", e.expected, len(w.journal))
 	}
-	w.mayWrite(e.entries)
+	w.checkAppend(e.entries)
 	w.checkTaskOutcomes(e.entries)
 	var written []journal.Record
 	for _, entry := range e.entries {
@@ -280,12 +280,12 @@ func (w *world) write(e appendEntries) []journal.Record {
 }
 
 var (
-	errAway    = failure.New(failure.KindMcpServerUnreachable, "away", nil)
-	errOwn     = failure.New(failure.KindMcpServerUnreachable, "our own store is away", messages.ErrOwnFault)
-	errConsent = failure.New(failure.KindAuthorizationRequired, "nobody has consented", nil)
+	errUnreachable    = failure.New(failure.KindMcpServerUnreachable, "unreachable", nil)
+	errRuntimeFailure = failure.New(failure.KindMcpServerUnreachable, "the token store is unavailable", messages.ErrOwnFault)
+	errConsent        = failure.New(failure.KindAuthorizationRequired, "consent is required", nil)
 )
 
-func (w *world) bringBack(one effect) []effect {
+func (w *world) complete(one effect) []effect {
 	target := &messages.Target{Key: &messages.Key{Tenant: "t"}}
 	switch e := one.(type) {
 	case appendEntries:
@@ -293,12 +293,12 @@ func (w *world) bringBack(one effect) []effect {
 			return w.machine.journal.onAppendFailed(&journal.Conflict{RunID: "run_1", Expected: e.expected, Actual: int64(len(w.journal))}, w.now)
 		}
 		return w.machine.journal.onAppended(w.write(e))
-	case readOn:
+	case readRecords:
 		return w.machine.journal.onExternalRecords(slices.Clone(w.journal[e.after:]), w.now)
 	case findTarget:
 		if e.purpose.callID != "" {
 			if w.tasks[e.purpose.callID] != taskNone && w.outage() {
-				return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errOwn, w.now)
+				return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errRuntimeFailure, w.now)
 			}
 			return w.machine.calls.onPrepared(e.purpose.callID, target, approval.Verdict{}, nil, w.now)
 		}
@@ -307,35 +307,35 @@ func (w *world) bringBack(one effect) []effect {
 		w.now = w.now.Add(e.after)
 		return w.machine.turn.onListingRetryDue(e.turn, e.index)
 	case getCatalogue:
-		if rapid.IntRange(0, 9).Draw(w.t, "away") == 0 {
-			return w.machine.turn.onCatalogue(e.requestID, nil, rapid.SampledFrom([]error{errAway, errConsent, errOwn, errOwn}).Draw(w.t, "why"), w.now)
+		if rapid.IntRange(0, 9).Draw(w.t, "listing fails") == 0 {
+			return w.machine.turn.onCatalogue(e.requestID, nil, rapid.SampledFrom([]error{errUnreachable, errConsent, errRuntimeFailure, errRuntimeFailure}).Draw(w.t, "why"), w.now)
 		}
-		return w.machine.turn.onCatalogue(e.requestID, w.theList(), nil, w.now)
+		return w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now)
 	case askModel:
 		if client := w.state().Started.Client; client != "" {
-			w.t.Fatalf("the model is asked in the place of %s", client)
+			w.t.Fatalf("the model was called in a run of client %s", client)
 		}
 		if w.outage() {
 			caller := modelcall.Caller{Port: unavailableModel{}, Now: time.Now}
 			_, err := caller.Do(w.t.Context(), e.step)
 			return w.machine.turn.onModelDone(modelDone{request: e.request, err: err}, w.now)
 		}
-		return w.respond(e, w.answer(model.Request{Messages: e.step.History.Render()}))
+		return w.respond(e, w.modelResponse(model.Request{Messages: e.step.History.Render()}))
 	case armRetry:
 		return w.machine.waits.onRetryDue(w.now)
 	case prepareCall:
 		if e.server != nil && w.outage() {
-			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errOwn, w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errRuntimeFailure, w.now)
 		}
-		if rapid.IntRange(0, 4).Draw(w.t, "unfit") == 0 {
-			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, failure.New(failure.KindInvalidArguments, "unfit", nil), w.now)
+		if rapid.IntRange(0, 4).Draw(w.t, "invalid") == 0 {
+			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, failure.New(failure.KindInvalidArguments, "invalid", nil), w.now)
 		}
 		if e.server == nil {
 			target = nil
 		}
 		action := rapid.SampledFrom([]approval.Action{approval.ByRules, approval.ByRules, approval.Ask, approval.Deny}).Draw(w.t, "policy")
 		if action == approval.Deny {
-			target = nil // which is not looked for then
+			target = nil // a denied call has no target
 		}
 		return w.machine.calls.onPrepared(e.purpose.callID, target, approval.Verdict{Action: action}, nil, w.now)
 	case sendCall:
@@ -355,11 +355,11 @@ func (w *world) bringBack(one effect) []effect {
 		}
 		return w.machine.calls.onHostToolDone(e.callID, HostResult{Text: "yes"}, err, w.now)
 	case cancelCall:
-		return w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, Failure: messages.FailureOf(errNoAnswer)}, w.now)
+		return w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, Failure: messages.FailureOf(errCallTimeout)}, w.now)
 	case checkSandbox:
-		return w.machine.programs.onSandboxChecked(e.callID, w.unusable())
+		return w.machine.programs.onSandboxChecked(e.callID, w.sandboxError())
 	case programStep:
-		return w.stepOf(e)
+		return w.stepProgram(e)
 	case armProgram:
 		w.now = w.now.Add(e.after)
 		return w.machine.programs.onOrphanTimeout(e.callID, w.now)
@@ -371,16 +371,16 @@ func (w *world) bringBack(one effect) []effect {
 
 func (w *world) callDone(id string) *messages.CallDone {
 	switch rapid.IntRange(0, 7).Draw(w.t, "outcome") {
-	case 6: // not carried out, so that it may leave again
-		w.notCarriedOut(id)
+	case 6: // not executed, so it may be sent again
+		w.markNotExecuted(id)
 		return &messages.CallDone{CallId: id, Sent: true, Failure: &messages.Failure{Kind: string(failure.KindAuthorizationRequired), Message: "no"}}
 	case 7:
-		w.notCarriedOut(id)
+		w.markNotExecuted(id)
 		return &messages.CallDone{CallId: id, Sent: true, InputRequired: &messages.InputRequired{Requests: []byte(`{}`)}}
 	case 0:
 		return &messages.CallDone{CallId: id, Sent: true, Failure: &messages.Failure{Kind: string(failure.KindOutcomeUnknown), Message: "lost"}}
 	case 1:
-		w.notCarriedOut(id)
+		w.markNotExecuted(id)
 		return &messages.CallDone{CallId: id, Failure: &messages.Failure{
 			Kind: string(failure.KindMcpServerUnreachable), Message: "down", LeaseExpired: rapid.Bool().Draw(w.t, "lease"),
 			RetryAfterMs: rapid.Int64Range(0, 1).Draw(w.t, "long") * 5000,
@@ -390,8 +390,8 @@ func (w *world) callDone(id string) *messages.CallDone {
 	}
 }
 
-// answer checks the history that the model reads, and asks for a few calls.
-func (w *world) answer(request model.Request) model.Response {
+// modelResponse checks that every call in the history has a result, and requests up to three calls.
+func (w *world) modelResponse(request model.Request) model.Response {
 	open := map[string]bool{}
 	for _, message := range request.Messages {
 		for _, call := range message.ToolCalls {
@@ -400,7 +400,7 @@ func (w *world) answer(request model.Request) model.Response {
 		delete(open, message.CallID)
 	}
 	if len(open) > 0 {
-		w.t.Fatalf("the model reads a history in which %v have no result", open)
+		w.t.Fatalf("calls %v have no result in the model's history", open)
 	}
 	var response model.Response
 	for range rapid.IntRange(0, 3).Draw(w.t, "calls") {
@@ -408,7 +408,7 @@ func (w *world) answer(request model.Request) model.Response {
 			ID:   rapid.SampledFrom([]string{"", "x", "y"}).Draw(w.t, "id"),
 			Name: rapid.SampledFrom([]string{"a__find", "a__drop", "b__find", "b__drop", "host", "must", "none", "list_tools", "call_tool", "run_code", "run_code"}).Draw(w.t, "name"),
 			Arguments: rapid.SampledFrom([]string{"", "{}", "{", `{"server":"c","tool":"find"}`, `{"server":"c","tool":"drop"}`,
-				`{"code":"one by one"}`, `{"code":"at once"}`, `{"code":"leaving some behind"}`, `{"code":"by chance"}`, `{"code":"by answers"}`}).Draw(w.t, "arguments"),
+				`{"code":"sequential"}`, `{"code":"concurrent"}`, `{"code":"exits early"}`, `{"code":"random"}`, `{"code":"result-dependent"}`}).Draw(w.t, "arguments"),
 		})
 	}
 	return response

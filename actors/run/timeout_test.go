@@ -21,14 +21,14 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// served is what surrounds a Run whose Spec names a server.
-type served struct{ around }
+// serverDeps is fakeDeps for a Spec that names a server.
+type serverDeps struct{ fakeDeps }
 
-func (*served) Target(context.Context, messages.Scope, spec.Server, string) (*messages.Target, error) {
+func (*serverDeps) Target(context.Context, messages.Scope, spec.Server, string) (*messages.Target, error) {
 	return &messages.Target{Server: "crm"}, nil
 }
 
-func (*served) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (*serverDeps) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	time.Sleep(time.Millisecond) // so that the Run cannot finish before its supervisor kills it
 	if len(request.Messages) == 1 {
 		return model.Response{ToolCalls: []model.ToolCall{{ID: "c", Name: "crm__pay", Arguments: "{}"}}}, nil
@@ -36,22 +36,21 @@ func (*served) Generate(_ context.Context, request model.Request, _ func(string)
 	return model.Response{Text: "done"}, nil
 }
 
-// answering is a pool that answers all questions at once.
-func answering(ctx actor.Context) {
-	switch question := ctx.Message().(type) {
+// fakePool responds to every request immediately.
+func fakePool(ctx actor.Context) {
+	switch request := ctx.Message().(type) {
 	case *messages.GetCatalogue:
-		ctx.Respond(&messages.Catalogue{RequestId: question.GetRequestId(), Snapshot: &messages.Snapshot{
+		ctx.Respond(&messages.Catalogue{RequestId: request.GetRequestId(), Snapshot: &messages.Snapshot{
 			Version: 1, Etag: "e", Tools: []*messages.Tool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`)}},
 		}})
 	case *messages.CallTool:
-		ctx.Respond(&messages.CallDone{CallId: question.GetCallId(), Result: &messages.ToolResult{Text: "paid"}})
+		ctx.Respond(&messages.CallDone{CallId: request.GetCallId(), Result: &messages.ToolResult{Text: "paid"}})
 	}
 }
 
-// An answer of the pool that never arrives, a question that never does, and a Run's
-// actor that is stopped: each Run has its end all the same, at the latest some seconds
-// after the time that the connection had.
-func TestAnAnswerThatIsLostEndsTheWait(t *testing.T) {
+// A Run must finish soon after the request's deadline if a response of the pool is lost, late or duplicated,
+// or if the Run's actor is killed.
+func TestRun_TimesOutLostResponses(t *testing.T) {
 	version, err := spec.New(spec.Spec{Name: "s", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{{Name: "crm", URL: "https://crm.example/mcp"}}})
 	if err != nil {
 		t.Fatal(err)
@@ -63,46 +62,46 @@ func TestAnAnswerThatIsLostEndsTheWait(t *testing.T) {
 		kind    failure.Kind
 		outcome journal.Outcome
 	}{
-		"nothing": {
+		"no fault": {
 			fault: faults.Fault{What: faults.Drop, Where: "run", On: "none", When: faults.Nth(1)}, within: time.Second,
 			state: journal.StateCompleted, outcome: journal.OutcomeOK,
 		},
-		"a catalogue": {
+		"lost tool list": {
 			fault: faults.Fault{What: faults.Drop, Where: "run", On: "Catalogue", When: faults.Nth(1)}, within: 66 * time.Second,
 			state: journal.StateFailed, kind: failure.KindMcpServerUnreachable,
 		},
-		"a call's outcome": {
+		"lost call response": {
 			fault: faults.Fault{What: faults.Drop, Where: "run", On: "CallDone", When: faults.Nth(1)}, within: 16 * time.Second,
 			state: journal.StateCompleted, outcome: journal.OutcomeUnknown,
 		},
-		"a call's outcome, which comes late": {
+		"late call response": {
 			fault: faults.Fault{What: faults.Delay, Where: "run", On: "CallDone", When: faults.Nth(1), For: 20 * time.Second}, within: 16 * time.Second,
 			state: journal.StateCompleted, outcome: journal.OutcomeUnknown,
 		},
-		"nothing, and a call's outcome comes twice": {
+		"duplicate call response": {
 			fault: faults.Fault{What: faults.Duplicate, Where: "run", On: "CallDone", When: faults.Nth(1)}, within: time.Second,
 			state: journal.StateCompleted, outcome: journal.OutcomeOK,
 		},
-		"the actor": {
+		"killed actor": {
 			fault: faults.Fault{What: faults.KillChild, Where: "runs", On: "Drive", When: faults.Nth(1), Child: "run"}, within: time.Second,
 			state: journal.StateFailed, kind: failure.KindInternal,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				plan, store, around := faults.New(t, test.fault), memory.New(0), &served{}
+				plan, store, deps := faults.New(t, test.fault), memory.New(0), &serverDeps{}
 				system := supervision.NewSystem(zap.NewNop())
-				pool := system.Root.Spawn(actor.PropsFromFunc(answering))
+				pool := system.Root.Spawn(actor.PropsFromFunc(fakePool))
 				begun := []journal.Record{{RunID: "run_1", Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "s", Input: "go"}}}
 				if err := store.Append(t.Context(), "run_1", 0, begun); err != nil {
 					t.Fatal(err)
 				}
 				runs := system.Root.Spawn(run.SupervisorProps(run.Deps{
-					Model: around, Store: store, Pool: pool, Targets: around, Hosts: around, Planes: around, Clock: time.Now,
+					Model: deps, Store: store, Pool: pool, Targets: deps, Hosts: deps, Planes: deps, Clock: time.Now,
 					CallTimeout: 10 * time.Second, Approvals: func() approval.Rules { return approval.Rules{Selectors: []string{}} }, Logger: zap.NewNop(), Lease: 10 * time.Second,
 					Middleware: append(plan.Delivery("run"), plan.Receive("run")...), SupervisorMiddleware: plan.Receive("runs"),
 				}))
-				f := &following{records: map[int64]journal.Record{}}
+				f := &testFollower{records: map[int64]journal.Record{}}
 				system.Root.Send(runs, run.Drive{RunID: "run_1", Version: version, Scope: messages.Scope{Tenant: "acme"}, Log: begun, Begun: true, Follower: f})
 				time.Sleep(test.within)
 				synctest.Wait()
@@ -112,13 +111,13 @@ func TestAnAnswerThatIsLostEndsTheWait(t *testing.T) {
 				log, err := store.Read(t.Context(), "run_1", 0)
 				end, ended := log[len(log)-1].Entry.(journal.RunFinished)
 				if err != nil || !ended || ends == 0 || end.State != test.state {
-					t.Errorf("it ended %+v, told %d times (%v)", log[len(log)-1].Entry, ends, err)
+					t.Errorf("last record %+v, Ended called %d times (%v)", log[len(log)-1].Entry, ends, err)
 				}
 				if test.kind != "" && (end.Error == nil || end.Error.Kind != test.kind) {
-					t.Errorf("it ended by %+v", end.Error)
+					t.Errorf("error = %+v", end.Error)
 				}
 				if got := outcomes(log); test.outcome != "" && (got[test.outcome] != 1 || len(got) != 1) {
-					t.Errorf("the call ended %v", got)
+					t.Errorf("the call had outcomes %v", got)
 				}
 				time.Sleep(time.Minute)
 				if after, err := store.Read(t.Context(), "run_1", 0); err != nil || len(after) != len(log) {

@@ -11,11 +11,11 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// checkTimeout bounds the look at the sandbox, which runs a first program.
+// checkTimeout limits the sandbox check, which runs a trial program.
 const checkTimeout = 30 * time.Second
 
-// running is a program that runs.
-type running struct {
+// runningProgram is the actor's handle to a program in the sandbox.
+type runningProgram struct {
 	end func()
 	// answers holds the unanswered calls, by number.
 	answers map[int]sandbox.Call
@@ -23,14 +23,14 @@ type running struct {
 
 func (r *run) checkSandbox(e checkSandbox) {
 	box, tenant := r.deps.Sandbox, r.drive.Scope.Tenant
-	r.acts(async.Go(r.work, checkTimeout,
+	r.onStopWork(async.Go(r.work, checkTimeout,
 		func(ctx context.Context) (struct{}, error) {
 			return struct{}{}, box.Usable(fair.WithTenant(ctx, tenant))
 		},
 		func(_ struct{}, err error) any { return sandboxChecked{e.callID, err} }))
 }
 
-// runProgram runs a program, whose calls come as messages before its end does.
+// runProgram starts a program. Its calls arrive as messages, all before programDone.
 func (r *run) runProgram(e runProgram) {
 	box, group, tenant := r.deps.Sandbox, r.programs, r.drive.Scope.Tenant
 	end := async.Go(group, 0,
@@ -38,30 +38,30 @@ func (r *run) runProgram(e runProgram) {
 			return box.Run(fair.WithTenant(ctx, tenant), e.program, func(call sandbox.Call) { group.Tell(programAsked{e.callID, call}) })
 		},
 		func(result sandbox.Result, err error) any { return programDone{e.callID, result, err} })
-	r.running[e.callID] = &running{end: end, answers: map[int]sandbox.Call{}}
-	r.acts(end)
+	r.running[e.callID] = &runningProgram{end: end, answers: map[int]sandbox.Call{}}
+	r.onStopWork(end)
 }
 
 func (r *run) onProgramAsked(ctx actor.Context, asked programAsked) {
-	if program, runs := r.running[asked.callID]; runs {
+	if program, ok := r.running[asked.callID]; ok {
 		program.answers[asked.call.N] = asked.call
 	}
 	r.do(ctx, r.machine.programs.onCall(asked.callID, asked.call.N, asked.call.Name, asked.call.Arguments))
 }
 
 func (r *run) answerProgram(e answerProgram) {
-	program, runs := r.running[e.callID]
-	if !runs {
+	program, ok := r.running[e.callID]
+	if !ok {
 		return
 	}
-	if call, waits := program.answers[e.n]; waits {
+	if call, pending := program.answers[e.n]; pending {
 		delete(program.answers, e.n)
 		r.deliver(e, call)
 	}
 }
 
 func (r *run) endProgram(e endProgram) {
-	if program, runs := r.running[e.callID]; runs {
+	if program, ok := r.running[e.callID]; ok {
 		program.end()
 	}
 }

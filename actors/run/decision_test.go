@@ -1,0 +1,106 @@
+package run
+
+import (
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// replayingProgram returns a Run whose program has three held calls, of which the first is approved. The
+// program is being replayed and has repeated the first call.
+func replayingProgram(t *rapid.T) *world {
+	w := newWorld(t)
+	w.definition.CodeExecution.Approvals, w.durable = "suspend", true
+	w.appendExternal(journal.TurnStarted{Turn: 1})
+	w.appendExternal(journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "p", Name: "run_code", Arguments: `{"code":"concurrent"}`}}})
+	w.appendExternal(journal.ToolCallStarted{CallID: "p", Name: "run_code", Arguments: []byte(`{"code":"concurrent"}`)})
+	for _, id := range []string{"p/1", "p/2", "p/3"} {
+		w.appendExternal(journal.Suspended{Reason: journal.ReasonApproval, CallID: id, ParentCallID: "p", Name: "a__drop", Arguments: []byte(`{}`), ExpiresAt: w.now.Add(waitTimeout)})
+	}
+	w.appendExternal(journal.Resumed{Reason: journal.ReasonApproval, CallID: "p/1", Approved: true, By: "ann"})
+	w.restart()
+	for len(w.programs) == 0 {
+		one := w.pending[0]
+		w.pending = w.pending[1:]
+		if e, asks := one.(getCatalogue); asks {
+			w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
+			continue
+		}
+		w.take(w.complete(one))
+	}
+	w.take(w.machine.programs.onCall("p", 1, "a__drop", []byte(`{}`)))
+	return w
+}
+
+// A decision that arrives during a replay must take effect, even if the program is stopped before it repeats
+// that call.
+func TestMachine_AppliesDecisionMadeDuringReplay(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := replayingProgram(t)
+		w.take(w.machine.programs.onCall("p", 2, "a__drop", []byte(`{}`)))
+		w.appendExternal(journal.Resumed{Reason: journal.ReasonApproval, CallID: "p/3", Approved: true, By: "bob"})
+		for !w.stopped && w.machine.log.Continued < 2 {
+			one := w.pending[0]
+			w.pending = w.pending[1:]
+			w.take(w.complete(one))
+		}
+	})
+}
+
+// The next owner must make an approved call that a handover kept from starting, even if another call is
+// waiting.
+func TestMachine_KeepsApprovalAcrossHandover(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		w.durable = true
+		w.appendExternal(journal.TurnStarted{Turn: 1})
+		w.appendExternal(journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "f", Name: "a__find"}, {CallID: "d", Name: "a__drop"}}})
+		w.appendExternal(journal.Suspended{Reason: journal.ReasonApproval, CallID: "d", Name: "a__drop", ExpiresAt: w.now.Add(waitTimeout)})
+		w.appendExternal(journal.Resumed{Reason: journal.ReasonApproval, CallID: "d", Approved: true, By: "ann"})
+		w.restart()
+		for !w.stopped {
+			one := w.pending[0]
+			w.pending = w.pending[1:]
+			switch e := one.(type) {
+			case getCatalogue:
+				w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
+			case prepareCall:
+				if e.purpose.callID == "f" { // the other call is prepared later
+					w.take(w.machine.calls.onPrepared("f", &messages.Target{}, approval.Verdict{}, nil, w.now))
+				}
+			case sendCall:
+				w.take(w.machine.waits.onHandOver())
+				w.take(w.machine.calls.onPrepared("d", &messages.Target{}, approval.Verdict{}, nil, w.now))
+				w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, InputRequired: &messages.InputRequired{Requests: []byte(`{}`)}}, w.now))
+			default:
+				w.take(w.complete(one))
+			}
+		}
+	})
+}
+
+// A held call of an interrupted program was never sent, so it is refused rather than unknown.
+func TestInterruptedProgram_RefusesHeldCalls(t *testing.T) {
+	started := &journal.ToolCallStarted{CallID: "p/1", ParentCallID: "p", Name: "a__drop"}
+	entries := interruptedProgram(journal.Call{CallID: "p", Started: &journal.ToolCallStarted{Name: "run_code"}, Nested: []journal.Call{
+		{CallID: "p/1", ParentCallID: "p", Started: started}, {CallID: "p/2", ParentCallID: "p", Wait: &journal.Suspended{}},
+	}})
+	for i, want := range []struct {
+		id      string
+		outcome journal.Outcome
+		kind    failure.Kind
+	}{
+		{"p/1", journal.OutcomeUnknown, failure.KindOutcomeUnknown},
+		{"p/2", journal.OutcomeRefused, failure.KindCancelled},
+		{"p", journal.OutcomeUnknown, failure.KindOutcomeUnknown},
+	} {
+		if got := entries[i].(journal.ToolCallFinished); got.CallID != want.id || got.Outcome != want.outcome || got.Error.Kind != want.kind {
+			t.Errorf("%+v %+v", got, got.Error)
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package run
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// checkSend checks that a call is sent only after its start is recorded, and not too often.
+func (w *world) checkSend(id string) {
+	w.sent[id]++
+	delete(w.unexecuted, id)
+	limit := 1
+	if _, n := splitNestedID(id); n == 0 && w.trustAnnotations && !strings.HasSuffix(w.state().Call(id).Started.Name, "drop") {
+		limit = 2
+	}
+	started := slices.ContainsFunc(w.journal, func(r journal.Record) bool {
+		entry, ok := r.Entry.(journal.ToolCallStarted)
+		return ok && entry.CallID == id
+	})
+	if !started {
+		w.t.Fatalf("call %s was sent before its start was recorded", id)
+	}
+	if w.sent[id] > limit {
+		w.t.Fatalf("call %s was sent %d times", id, w.sent[id])
+	}
+}
+
+// checkAppend checks that entries do not erase a decision on an unchanged tool, and that their outcomes agree
+// with what was sent.
+func (w *world) checkAppend(entries []journal.Entry) {
+	state := w.state()
+	for i, entry := range entries {
+		finished, ends := entry.(journal.ToolCallFinished)
+		if ends && finished.Outcome == journal.OutcomeUnknown && w.unexecuted[finished.CallID] && w.machine.ending == nil {
+			w.t.Fatalf("call %s has outcome unknown, but was not executed", finished.CallID)
+		}
+		if ends && finished.Outcome == journal.OutcomeRefused && (w.sent[finished.CallID] > 0 || finished.Error != nil && finished.Error.Kind == failure.KindOutcomeUnknown) {
+			w.t.Fatalf("call %s was sent, but has outcome refused: %+v", finished.CallID, finished.Error)
+		}
+		if ends && finished.Error != nil && strings.Contains(finished.Result, "diverged") && !strings.Contains(finished.Result, "random") {
+			w.t.Fatalf("%s", finished.Result)
+		}
+		wait, suspends := entry.(journal.Suspended)
+		if !suspends || wait.CallID == "" {
+			continue
+		}
+		call := state.Call(wait.CallID)
+		if call != nil && call.Wait != nil && call.Decision != nil && call.Wait.Definition == wait.Definition && !containsDecision(entries[i:], *call.Decision) {
+			w.t.Fatalf("the decision on call %s was erased", wait.CallID)
+		}
+	}
+}
+
+// checkSuspension checks that a Run is not suspended with a decided call, unless it needs consent or a random
+// program did not repeat the call.
+func (w *world) checkSuspension() {
+	state := w.state()
+	if !state.Resting || state.Wait != nil {
+		return
+	}
+	for _, call := range state.Calls {
+		for _, one := range append(call.Nested, call) {
+			if one.Wait != nil && one.Decision != nil && !strings.Contains(call.Arguments, "random") {
+				w.t.Fatalf("the run is suspended, but call %s has a decision", one.CallID)
+			}
+		}
+	}
+}
+
+// containsDecision reports whether the same append repeats a decision.
+func containsDecision(entries []journal.Entry, decision journal.Resumed) bool {
+	return slices.ContainsFunc(entries, func(entry journal.Entry) bool { return reflect.DeepEqual(entry, decision) })
+}
+
+// forgetUnrecorded models the loss of an owner: a call is known to be unexecuted only if the journal shows it.
+func (w *world) forgetUnrecorded() {
+	for _, call := range w.state().Calls {
+		if call.Wait == nil && !call.Unsent {
+			delete(w.unexecuted, call.CallID)
+		}
+	}
+}
