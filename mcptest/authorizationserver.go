@@ -31,20 +31,19 @@ type AuthorizationServer struct {
 	// and stops it.
 	running *process
 
-	// What follows is guarded by mu.
+	// mu guards the following fields.
 	authority Authority
-	// origin is that of the MCP server which the authorization server is a part of; ""
-	// for its own.
+	// origin is the origin of the MCP server that hosts this server, if any; see [Protection.Within].
 	origin  string
 	clients map[string]Client
 	codes   map[string]*authorizationCode
 	access  map[string]*accessToken
 	refresh map[string]*refreshToken
-	// reused counts the codes and refresh tokens that came again.
+	// reused counts repeated uses of codes and refresh tokens.
 	reused int
-	// assertions are the ids of those that were used.
+	// assertions holds the IDs of used client assertions.
 	assertions map[string]bool
-	// secrets is everything that was given out and is nobody else's business.
+	// secrets holds all tokens, codes and client secrets.
 	secrets []string
 }
 
@@ -66,7 +65,7 @@ func NewAuthorizationServer(tb testing.TB, authority Authority) *AuthorizationSe
 	return a
 }
 
-// Origin is the server's scheme, host and port.
+// Origin returns the server's scheme, host and port.
 func (a *AuthorizationServer) Origin() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -98,7 +97,7 @@ func (a *AuthorizationServer) Change(change func(*Authority)) {
 	}
 }
 
-// know adds a client. Caller holds mu.
+// know registers a client. The caller holds mu.
 func (a *AuthorizationServer) know(client Client) {
 	a.clients[client.ID] = client
 	if client.Secret != "" {
@@ -136,7 +135,7 @@ func (a *AuthorizationServer) Stop() {
 	}
 }
 
-// Restart is a Stop and a Start.
+// Restart stops the server and starts it again.
 func (a *AuthorizationServer) Restart() {
 	a.tb.Helper()
 	a.Stop()
@@ -161,17 +160,17 @@ func (a *AuthorizationServer) Secrets() []string {
 func (a *AuthorizationServer) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	body, err := io.ReadAll(hr.Body)
 	if err != nil {
-		return // the client hung up
+		return // the client disconnected
 	}
 	a.play(a.exchange(w, hr, body))
 }
 
-// exchange is a request of the server: one that no MCP server has a hand in.
+// exchange returns the Exchange for a request that involves no MCP server.
 func (a *AuthorizationServer) exchange(w http.ResponseWriter, hr *http.Request, body []byte) *Exchange {
 	return &Exchange{Request: NewRequest(hr, body), http: hr, writer: w, server: &Server{}, ordinary: a.answer}
 }
 
-// answer makes the ordinary answer to a request.
+// answer returns the default response to a request.
 func (a *AuthorizationServer) answer(x *Exchange) reply {
 	path, method := x.Request.path(), x.Request.HTTPMethod
 	switch {
@@ -201,7 +200,7 @@ func (a *AuthorizationServer) Locations() []string {
 	return []string{oauth + path, openID + path, path + openID}
 }
 
-// document is the metadata (RFC 8414 section 2).
+// document returns the server's metadata (RFC 8414 section 2).
 func (a *AuthorizationServer) document() string {
 	origin, issuer, authority := a.Origin(), a.Issuer(), a.present()
 	document := map[string]any{
@@ -231,17 +230,17 @@ func (a *AuthorizationServer) document() string {
 func jsonOf(value any) string {
 	encoded, err := json.Marshal(value)
 	if err != nil {
-		panic(err) // a test put into it what JSON does not know
+		panic(err) // the test supplied a value that JSON cannot encode
 	}
 	return string(encoded)
 }
 
-// refused is an error answer (RFC 6749 section 5.2).
+// refused returns an error response (RFC 6749 section 5.2).
 func refused(status int, code, description string) reply {
 	return reply{status: status, message: jsonOf(map[string]string{"error": code, "error_description": description})}
 }
 
-// ClientIDs are the ids of all clients that are known, sorted.
+// ClientIDs returns the sorted IDs of all registered clients.
 func (a *AuthorizationServer) ClientIDs() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -23,12 +23,12 @@ type Host struct {
 
 	mu  sync.Mutex
 	log []Request
-	// streams end the streams of changes that are open.
+	// streams holds the cancel functions of the open notification streams.
 	streams map[*context.CancelCauseFunc]struct{}
 }
 
-// NewHost starts a host and stops it at the end of the test. A nil handler responses
-// everything with an empty JSON object.
+// NewHost starts a host and stops it at the end of the test. With a nil handler, it responds to
+// every request with an empty JSON object.
 func NewHost(tb testing.TB, handler http.Handler) *Host {
 	tb.Helper()
 	if handler == nil {
@@ -44,7 +44,7 @@ func NewHost(tb testing.TB, handler http.Handler) *Host {
 	return h
 }
 
-// URL is the host's origin.
+// URL returns the host's origin.
 func (h *Host) URL() string { return "http://" + h.address }
 
 // Requests returns the requests received, oldest first.
@@ -54,7 +54,7 @@ func (h *Host) Requests() []Request {
 	return slices.Clone(h.log)
 }
 
-// Start starts a host that [Host.Stop] stopped, at its old address.
+// Start restarts a stopped host at the same address.
 func (h *Host) Start() {
 	h.tb.Helper()
 	if h.running != nil {
@@ -83,8 +83,8 @@ func (h *Host) Stop() {
 
 var errCut = errors.New("the stream was cut")
 
-// CutStreams breaks the connections that carry a stream of changes: the response to a GET,
-// or to a subscriptions/listen.
+// CutStreams breaks the connections that carry a notification stream: the response to a GET or to
+// subscriptions/listen.
 func (h *Host) CutStreams() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

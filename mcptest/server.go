@@ -23,22 +23,21 @@ type Server struct {
 	settings
 	scripted
 	address string
-	// running is the process, so to speak: nil while the server is stopped. Only
-	// the test's own goroutine starts and stops it.
+	// running is nil while the server is stopped. Only the test's goroutine uses it.
 	running *process
 
-	// What follows is guarded by mu.
+	// mu guards the following fields.
 	streams  []*stream         // open for notifications, oldest first
-	sessions map[string]bool   // the session ids that are alive
+	sessions map[string]bool   // the valid session IDs
 	kept     map[string]string // event id -> the message that follows it, for Resume
-	serial   int               // of sessions and events
+	serial   int               // numbers sessions and events
 }
 
-// process is one life of a server, from a start to a stop.
+// process is a server between a start and a stop.
 type process struct {
 	http   *http.Server
 	cancel context.CancelFunc
-	work   sync.WaitGroup // the accepting, the connections, and work that outlives its request
+	work   sync.WaitGroup // the accept loop, connections and background work
 }
 
 // NewServer starts a server and stops it at the end of the test.
@@ -69,7 +68,7 @@ func (s *Server) URL() string {
 	return s.Origin() + "/mcp"
 }
 
-// Origin is the server's scheme, host and port.
+// Origin returns the server's scheme, host and port.
 func (s *Server) Origin() string {
 	if s.tls {
 		return "https://" + s.address
@@ -84,8 +83,7 @@ func (s *Server) serve(listener net.Listener) *process {
 	return serve(listener, s, nil)
 }
 
-// Start starts a server that [Server.Stop] stopped, at its old address, with
-// no session left.
+// Start restarts a stopped server at the same address, without its sessions.
 func (s *Server) Start() {
 	s.tb.Helper()
 	if s.running != nil {
@@ -94,8 +92,8 @@ func (s *Server) Start() {
 	s.running = s.serve(listen(s.tb, "server", s.address))
 }
 
-// Stop closes the socket and every connection, and waits until each request has
-// ended. Clients are refused until [Server.Start].
+// Stop closes the listener and all connections, and waits for all handlers to return. Connections
+// are refused until [Server.Start].
 func (s *Server) Stop() {
 	if s.running == nil {
 		return
@@ -142,8 +140,8 @@ func (s *Server) currentTools() []Tool {
 	return s.tools
 }
 
-// serve starts a process on a listener; nil for cleartext.
-func serve(listener net.Listener, handler http.Handler, secured *tls.Config) *process {
+// serve serves handler on listener, with TLS unless tlsConfig is nil.
+func serve(listener net.Listener, handler http.Handler, tlsConfig *tls.Config) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{cancel: cancel}
 	p.http = &http.Server{
@@ -162,18 +160,17 @@ func serve(listener net.Listener, handler http.Handler, secured *tls.Config) *pr
 			}
 		},
 	}
-	if secured == nil {
+	if tlsConfig == nil {
 		p.work.Go(func() { _ = p.http.Serve(listener) })
 		return p
 	}
-	p.http.TLSConfig = secured
+	p.http.TLSConfig = tlsConfig
 	p.http.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){http2.NextProtoTLS: serveHTTP2}
 	p.work.Go(func() { _ = p.http.ServeTLS(listener, "", "") })
 	return p
 }
 
-// stop ends the process: every request's context first, so that handlers that
-// wait return, then every connection.
+// stop cancels all requests, so that blocked handlers return, and then closes all connections.
 func (p *process) stop() {
 	p.cancel()
 	_ = p.http.Close()
@@ -188,8 +185,7 @@ func withProcess(p *process, next http.Handler) http.Handler {
 	})
 }
 
-// background runs work that outlives the request it came with; the process waits
-// for it when it stops.
+// background runs work that outlives its request. Stopping the server waits for it.
 func background(ctx context.Context, work func()) {
 	ctx.Value(processKey{}).(*process).work.Go(work)
 }
@@ -198,7 +194,7 @@ func background(ctx context.Context, work func()) {
 func (s *Server) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	body, err := io.ReadAll(hr.Body)
 	if err != nil {
-		return // the client hung up
+		return // the client disconnected
 	}
 	x := &Exchange{Request: NewRequest(hr, body), http: hr, writer: w, server: s, ordinary: s.answer}
 	x.Request.lost = s.isLost(x.Request)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 )
@@ -15,6 +16,7 @@ type Network struct {
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener
 	ports     uint16 // number of ports assigned
+	dialed    []*Conn
 }
 
 type networkKey struct{}
@@ -69,12 +71,27 @@ func (n *Network) Dial(ctx context.Context, _, address string) (net.Conn, error)
 	client, server := newConnPair(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, l.Addr())
 	select {
 	case l.incoming <- server:
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.dialed = append(n.dialed, client)
 		return client, nil
 	case <-l.closed:
 		return nil, opError("dial", syscall.ECONNREFUSED)
 	case <-ctx.Done():
 		return nil, opError("dial", ctx.Err())
 	}
+}
+
+// OpenConnections returns the number of connections that their client has not closed.
+func (n *Network) OpenConnections() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.dialed = slices.DeleteFunc(n.dialed, func(c *Conn) bool {
+		c.changed.L.Lock()
+		defer c.changed.L.Unlock()
+		return c.closed
+	})
+	return len(n.dialed)
 }
 
 func opError(op string, err error) error { return &net.OpError{Op: op, Net: "tcp", Err: err} }

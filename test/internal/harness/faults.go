@@ -9,45 +9,45 @@ import (
 
 // PanicInjector makes an actor panic on a chosen message. Shutdown messages do not count.
 type PanicInjector struct {
-	mu        sync.Mutex
-	countdown int
-	after     bool
-	fell      string
+	mu         sync.Mutex
+	countdown  int
+	after      bool
+	panickedOn string
 }
 
-// Over selects the message by number, and whether the panic follows its processing.
-func (s *PanicInjector) Over(message int, after bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.countdown, s.after, s.fell = message, after, ""
+// Over selects the message to panic on, counting from 1, and whether to panic after handling it.
+func (p *PanicInjector) Over(message int, after bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.countdown, p.after, p.panickedOn = message, after, ""
 }
 
-// On describes the message that caused the panic.
-func (s *PanicInjector) On() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.fell
+// On returns the type of the message that caused the panic, or "".
+func (p *PanicInjector) On() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.panickedOn
 }
 
-func (s *PanicInjector) meets(message any) (before, after bool) {
+func (p *PanicInjector) shouldPanic(message any) (before, after bool) {
 	switch message.(type) {
 	case *actor.Restarting, *actor.Stopping, *actor.Stopped:
 		return false, false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.countdown--; s.countdown != 0 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.countdown--; p.countdown != 0 {
 		return false, false
 	}
-	s.fell = fmt.Sprintf("%T", message)
-	return !s.after, s.after
+	p.panickedOn = fmt.Sprintf("%T", message)
+	return !p.after, p.after
 }
 
 // Middleware returns the middleware that injects the panic.
-func (s *PanicInjector) Middleware() []actor.ReceiverMiddleware {
+func (p *PanicInjector) Middleware() []actor.ReceiverMiddleware {
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			before, after := s.meets(envelope.Message)
+			before, after := p.shouldPanic(envelope.Message)
 			if before {
 				panic("before")
 			}

@@ -14,15 +14,15 @@ import (
 
 // Model returns one prepared response per turn and then blocks. It records its requests.
 type Model struct {
-	answers  []model.Response
-	Requests chan model.Request
-	// Before is called ahead of each answer, with its number from 0.
+	responses []model.Response
+	Requests  chan model.Request
+	// Before is called before each response, with the turn's number from 0.
 	Before func(turn int)
 }
 
 // Play returns a model with the given responses.
-func Play(answers ...model.Response) *Model {
-	return &Model{answers: answers, Requests: make(chan model.Request, 1000)}
+func Play(responses ...model.Response) *Model {
+	return &Model{responses: responses, Requests: make(chan model.Request, 1000)}
 }
 
 // Generate implements [model.Port].
@@ -37,16 +37,16 @@ func (p *Model) Generate(ctx context.Context, request model.Request, onText func
 	if p.Before != nil {
 		p.Before(turn)
 	}
-	if turn >= len(p.answers) {
+	if turn >= len(p.responses) {
 		<-ctx.Done()
 	}
 	if err := ctx.Err(); err != nil {
 		return model.Response{}, err
 	}
-	if onText != nil && p.answers[turn].Text != "" {
-		onText(p.answers[turn].Text)
+	if onText != nil && p.responses[turn].Text != "" {
+		onText(p.responses[turn].Text)
 	}
-	return p.answers[turn], nil
+	return p.responses[turn], nil
 }
 
 // Ask returns a response that requests tool calls.
@@ -63,7 +63,7 @@ func Say(text string) model.Response { return model.Response{Text: text} }
 // NoApprovals lets every call run without approval.
 var NoApprovals = approval.Rules{Selectors: []string{}}
 
-// RunAgent runs a Spec's version to its end.
+// RunAgent runs a Version as [Acme] and waits until it finishes.
 func RunAgent(t testing.TB, runtime *psych.Runtime, version spec.Version) Transcript {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), Acme, version, "go")
@@ -79,10 +79,10 @@ func ToolCaller(calls func(input string) []string) *scripted.Model {
 		if turn > 1 {
 			return scripted.Turn{Text: "done"}, nil
 		}
-		var asked scripted.Turn
+		var next scripted.Turn
 		for i, name := range calls(request.Messages[0].Text) {
-			asked.ToolCalls = append(asked.ToolCalls, scripted.Call{Name: name, Arguments: fmt.Sprintf(`{"q":"%d"}`, i)})
+			next.ToolCalls = append(next.ToolCalls, scripted.Call{Name: name, Arguments: fmt.Sprintf(`{"q":"%d"}`, i)})
 		}
-		return asked, nil
+		return next, nil
 	})
 }

@@ -23,91 +23,91 @@ import (
 
 // Consent simulates users who complete OAuth consent under the name of their principal.
 type Consent struct {
-	// URI is where a person comes back to; "" is a port of this machine.
+	// URI is the redirect URI. The default is a loopback address.
 	URI string
-	// Change changes what a person comes back with; nil leaves it.
+	// Change, if not nil, modifies the query of the redirect.
 	Change func(callback url.Values)
-	// Patience bounds each flow, as that of a program does; 0 leaves it to the flow.
+	// Patience, if positive, is the timeout of each flow.
 	Patience time.Duration
-	// Thinking holds every person up until it is closed; nil holds up nobody.
+	// Thinking, if not nil, blocks every user until it is closed.
 	Thinking <-chan struct{}
 	// Network, if not nil, is the in-memory network of a [Virtual] test.
 	Network *nettest.Network
 
-	mu       sync.Mutex
-	asked    []psych.Authorization
-	pages    []string
-	came     []url.Values
-	outcomes []error
+	mu        sync.Mutex
+	requests  []psych.Authorization
+	pages     []string
+	callbacks []url.Values
+	outcomes  []error
 }
 
 // Begin implements [psych.AuthorizationRedirect].
-func (d *Consent) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.asked = append(d.asked, about)
-	return &consentFlow{desk: d, person: mcptest.Person{Name: about.Scope.Principal}}, nil
+func (c *Consent) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.requests = append(c.requests, about)
+	return &consentFlow{consent: c, person: mcptest.Person{Name: about.Scope.Principal}}, nil
 }
 
 // consentFlow is one authorization flow.
 type consentFlow struct {
-	desk   *Consent
-	person mcptest.Person
-	page   string
+	consent *Consent
+	person  mcptest.Person
+	page    string
 }
 
 // RedirectURI implements [psych.Redirection].
-func (e *consentFlow) RedirectURI() string {
-	return OrElse(e.desk.URI, "http://127.0.0.1:7777/callback")
+func (f *consentFlow) RedirectURI() string {
+	return OrElse(f.consent.URI, "http://127.0.0.1:7777/callback")
 }
 
 // Visit implements [psych.Redirection].
-func (e *consentFlow) Visit(_ context.Context, page string) error {
-	e.desk.mu.Lock()
-	defer e.desk.mu.Unlock()
-	e.page, e.desk.pages = page, append(e.desk.pages, page)
+func (f *consentFlow) Visit(_ context.Context, page string) error {
+	f.consent.mu.Lock()
+	defer f.consent.mu.Unlock()
+	f.page, f.consent.pages = page, append(f.consent.pages, page)
 	return nil
 }
 
 // Callback implements [psych.Redirection].
-func (e *consentFlow) Callback(ctx context.Context) (url.Values, error) {
-	if e.desk.Patience > 0 {
+func (f *consentFlow) Callback(ctx context.Context) (url.Values, error) {
+	if f.consent.Patience > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, e.desk.Patience)
+		ctx, cancel = context.WithTimeout(ctx, f.consent.Patience)
 		defer cancel()
 	}
-	if e.desk.Thinking != nil {
+	if f.consent.Thinking != nil {
 		select {
-		case <-e.desk.Thinking:
+		case <-f.consent.Thinking:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
-	callback, err := e.visit(ctx)
+	callback, err := f.visit(ctx)
 	if errors.Is(err, mcptest.ErrNotSentBack) {
-		<-ctx.Done() // nobody ever comes back
+		<-ctx.Done() // the user is never redirected
 		return nil, ctx.Err()
 	}
-	if err == nil && e.desk.Change != nil {
-		e.desk.Change(callback)
+	if err == nil && f.consent.Change != nil {
+		f.consent.Change(callback)
 	}
-	e.desk.mu.Lock()
-	defer e.desk.mu.Unlock()
-	e.desk.came = append(e.desk.came, callback)
+	f.consent.mu.Lock()
+	defer f.consent.mu.Unlock()
+	f.consent.callbacks = append(f.consent.callbacks, callback)
 	return callback, err
 }
 
 // visit opens the authorization page as the user and returns the query of its redirect.
-func (e *consentFlow) visit(ctx context.Context) (url.Values, error) {
-	if e.desk.Network == nil {
-		return e.person.Visit(ctx, e.page)
+func (f *consentFlow) visit(ctx context.Context) (url.Values, error) {
+	if f.consent.Network == nil {
+		return f.person.Visit(ctx, f.page)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, e.page, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, f.page, nil)
 	if err != nil {
 		return nil, err
 	}
-	request.AddCookie(&http.Cookie{Name: "person", Value: url.QueryEscape(e.person.Name)}) //nolint:gosec // a request cookie has no attributes
-	response, err := (&http.Transport{DialContext: e.desk.Network.Dial, DisableKeepAlives: true}).RoundTrip(request)
+	request.AddCookie(&http.Cookie{Name: "person", Value: url.QueryEscape(f.person.Name)}) //nolint:gosec // a request cookie has no attributes
+	response, err := (&http.Transport{DialContext: f.consent.Network.Dial, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}
@@ -120,17 +120,17 @@ func (e *consentFlow) visit(ctx context.Context) (url.Values, error) {
 }
 
 // Finish implements [psych.Redirection].
-func (e *consentFlow) Finish(outcome error) {
-	e.desk.mu.Lock()
-	defer e.desk.mu.Unlock()
-	e.desk.outcomes = append(e.desk.outcomes, outcome)
+func (f *consentFlow) Finish(outcome error) {
+	f.consent.mu.Lock()
+	defer f.consent.mu.Unlock()
+	f.consent.outcomes = append(f.consent.outcomes, outcome)
 }
 
-// Told returns the recorded requests, pages and outcomes.
-func (d *Consent) Told() (asked []psych.Authorization, pages []string, outcomes []error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Clone(d.asked), slices.Clone(d.pages), slices.Clone(d.outcomes)
+// Told returns the authorization requests, the pages opened and the results of the flows.
+func (c *Consent) Told() (requests []psych.Authorization, pages []string, outcomes []error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.requests), slices.Clone(c.pages), slices.Clone(c.outcomes)
 }
 
 // OrElse returns text, or other if text is empty.
@@ -162,11 +162,11 @@ func FromHex(result string) string {
 }
 
 // Protected starts an authorization server and an MCP server that accepts its tokens.
-func Protected(t testing.TB, authority mcptest.Authority, how mcptest.Protection, options ...mcptest.Option) (*mcptest.AuthorizationServer, *mcptest.Server) {
+func Protected(t testing.TB, authority mcptest.Authority, protection mcptest.Protection, options ...mcptest.Option) (*mcptest.AuthorizationServer, *mcptest.Server) {
 	t.Helper()
 	as := mcptest.NewAuthorizationServer(t, authority)
 	options = append([]mcptest.Option{mcptest.Tools(WhoAmI(), Tool("find", nil))}, options...)
-	return as, mcptest.NewServer(t, append(options, mcptest.Protected(as, how))...)
+	return as, mcptest.NewServer(t, append(options, mcptest.Protected(as, protection))...)
 }
 
 // Probe connects to the server as [Acme].
@@ -178,9 +178,9 @@ func Probe(t testing.TB, runtime *psych.Runtime, server *mcptest.Server, grant *
 // OAuthAgent returns a Spec with one OAuth server.
 func OAuthAgent(t testing.TB, server *mcptest.Server, grant *spec.OAuth) spec.Version {
 	t.Helper()
-	made := ServerSpec(server)
-	made.OAuth = grant
-	return Agent(t, nil, made)
+	entry := ServerSpec(server)
+	entry.OAuth = grant
+	return Agent(t, nil, entry)
 }
 
 // ByInput returns a model that concurrently calls the tools named in the Run's input.
@@ -188,9 +188,9 @@ func ByInput() psych.Model {
 	return psych.UseModel(ToolCaller(func(input string) []string { return strings.Fields(input) }))
 }
 
-// Timeout returns a context that expires.
-func Timeout(t testing.TB, patience time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+// Timeout returns a context that expires after timeout or with the test.
+func Timeout(t testing.TB, timeout time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -198,52 +198,53 @@ func Timeout(t testing.TB, patience time.Duration) context.Context {
 // FlakyTokenStore is a token store that can be made unavailable.
 type FlakyTokenStore struct {
 	tokenstore.Store
+	// Away makes every operation fail.
 	Away atomic.Bool
-	// Fails is after how many questions one is refused.
+	// Fails, if positive, makes the nth next operation fail. Refused counts the failures.
 	Fails   atomic.Int64
 	Refused atomic.Int64
 }
 
-var errFickle = fmt.Errorf("the database does not answer: %w", tokenstore.ErrAway)
+var errStoreDown = fmt.Errorf("the database does not respond: %w", tokenstore.ErrAway)
 
-func (f *FlakyTokenStore) gone() error {
+func (f *FlakyTokenStore) injectError() error {
 	if !f.Away.Load() && f.Fails.Add(-1) != 0 {
 		return nil
 	}
 	f.Refused.Add(1)
-	return errFickle
+	return errStoreDown
 }
 
 // Load implements [tokenstore.Store].
 func (f *FlakyTokenStore) Load(ctx context.Context, key tokenstore.Key) (tokenstore.Record, error) {
-	if err := f.gone(); err != nil {
+	if err := f.injectError(); err != nil {
 		return tokenstore.Record{}, err
 	}
 	return f.Store.Load(ctx, key)
 }
 
 // List implements [tokenstore.Store].
-func (f *FlakyTokenStore) List(ctx context.Context, of tokenstore.Owner) ([]tokenstore.Key, error) {
-	if err := f.gone(); err != nil {
+func (f *FlakyTokenStore) List(ctx context.Context, owner tokenstore.Owner) ([]tokenstore.Key, error) {
+	if err := f.injectError(); err != nil {
 		return nil, err
 	}
-	return f.Store.List(ctx, of)
+	return f.Store.List(ctx, owner)
 }
 
 // Swap implements [tokenstore.Store].
 func (f *FlakyTokenStore) Swap(ctx context.Context, key tokenstore.Key, have uint64, value []byte, guards ...tokenstore.Guard) (uint64, error) {
-	if err := f.gone(); err != nil {
+	if err := f.injectError(); err != nil {
 		return 0, err
 	}
 	return f.Store.Swap(ctx, key, have, value, guards...)
 }
 
-// Take adds the records of another Consent.
-func (d *Consent) Take(other *Consent) {
+// Take appends the pages and results that another Consent recorded.
+func (c *Consent) Take(other *Consent) {
 	_, pages, outcomes := other.Told()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.pages, d.outcomes = append(d.pages, pages...), append(d.outcomes, outcomes...)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.pages, c.outcomes = append(c.pages, pages...), append(c.outcomes, outcomes...)
 }
 
 // ScopedServer requires one scope to list tools and more to call them.

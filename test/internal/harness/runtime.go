@@ -57,7 +57,7 @@ var Loopback = egress.Policy{
 // Acme is the default scope.
 var Acme = messages.Scope{Tenant: "acme", Principal: "ann"}
 
-// Secrets is credentials by tenant and name.
+// Secrets holds credentials by tenant and name.
 type Secrets map[string]map[string]string
 
 // Identities derives credential identities.
@@ -89,7 +89,7 @@ func Start(t testing.TB, options psych.Options) *psych.Runtime {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		if err := runtime.Close(ctx); err != nil {
-			t.Errorf("the runtime does not close: %v", err)
+			t.Errorf("cannot close the runtime: %v", err)
 		}
 	})
 	return runtime
@@ -122,7 +122,7 @@ type Transcript struct {
 func Follow(t testing.TB, run *psych.Run) Transcript {
 	t.Helper()
 	got := Transcript{Finished: map[string]journal.ToolCallFinished{}}
-	asked, seq := map[string]bool{}, int64(0)
+	requested, seq := map[string]bool{}, int64(0)
 	for record := range run.Records() {
 		if seq++; record.Seq != seq || record.RunID != run.ID() {
 			t.Errorf("record %d follows record %d", record.Seq, seq-1)
@@ -133,20 +133,20 @@ func Follow(t testing.TB, run *psych.Run) Transcript {
 		case journal.ModelCallFinished:
 			got.Answers = append(got.Answers, entry)
 			for _, call := range entry.ToolCalls {
-				asked[call.CallID] = true
+				requested[call.CallID] = true
 			}
 		case journal.ToolCallStarted:
 			got.Started = append(got.Started, entry)
 		case journal.ToolCallFinished:
-			if _, twice := got.Finished[entry.CallID]; twice || !asked[entry.CallID] && entry.ParentCallID == "" {
-				t.Errorf("call %s is finished twice, or was not asked for", entry.CallID)
+			if _, twice := got.Finished[entry.CallID]; twice || !requested[entry.CallID] && entry.ParentCallID == "" {
+				t.Errorf("call %s has two outcomes or was not requested", entry.CallID)
 			}
 			got.Finished[entry.CallID] = entry
 		case journal.RunFinished:
 			got.End = entry
 		}
 	}
-	for id := range asked {
+	for id := range requested {
 		if _, ended := got.Finished[id]; !ended {
 			t.Errorf("call %s has no outcome", id)
 		}

@@ -34,18 +34,18 @@ type Ledger struct {
 // NewLedger starts a [Ledger].
 func NewLedger(t *testing.T, options ...mcptest.Option) *Ledger {
 	l := &Ledger{}
-	made := func(name, annotations string, ran *atomic.Int32) mcptest.Tool {
-		one := Tool(name, func(mcptest.Call) mcptest.Result { ran.Add(1); return mcptest.Text(name + " done") })
-		one.Annotations = annotations
-		return one
+	newTool := func(name, annotations string, ran *atomic.Int32) mcptest.Tool {
+		tool := Tool(name, func(mcptest.Call) mcptest.Result { ran.Add(1); return mcptest.Text(name + " done") })
+		tool.Annotations = annotations
+		return tool
 	}
 	l.Server = mcptest.NewServer(t, append(options, mcptest.Tools(
-		made("read", `{"readOnlyHint":true}`, &l.reads),
-		made("write", `{"destructiveHint":false}`, &l.Writes),
-		made("drop", `{"destructiveHint":true}`, &l.drops),
+		newTool("read", `{"readOnlyHint":true}`, &l.reads),
+		newTool("write", `{"destructiveHint":false}`, &l.Writes),
+		newTool("drop", `{"destructiveHint":true}`, &l.drops),
 	))...)
 	return l
 }
 
-// Ran is how often the tools that read, write and drop have run.
+// Ran returns the number of executions of read, write and drop.
 func (l *Ledger) Ran() [3]int32 { return [3]int32{l.reads.Load(), l.Writes.Load(), l.drops.Load()} }

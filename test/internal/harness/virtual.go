@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
@@ -11,9 +12,13 @@ import (
 // Virtual runs test in a testing/synctest bubble with its own in-memory network. The mcptest
 // servers and the runtimes from [Start] that are given its t use that network. Virtual fails
 // if a goroutine is still blocked after the cleanups.
+//
+// Servers with [mcptest.TLS] cannot run in a bubble: golang.org/x/net/http2 pools channels
+// for the whole process.
 func Virtual(t *testing.T, test func(t testing.TB)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets goroutines in a backoff finish
 		test(virtualT{t, nettest.WithNetwork(t.Context(), new(nettest.Network))})
 	})
 }

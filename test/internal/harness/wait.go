@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// ChaosSeed names the environment variable that replays a chaos test.
+	// ChaosSeed names the environment variable that sets the seed of a randomized test.
 	ChaosSeed = "PSYCH_CHAOS_SEED"
-	// ChaosTenants is how many tenants share the servers of a chaos test.
+	// ChaosTenants is the number of tenants in a chaos test.
 	ChaosTenants = 50
 	// ChaosDeadline limits each Run.
 	ChaosDeadline = 10 * time.Second
