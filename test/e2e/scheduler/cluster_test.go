@@ -16,13 +16,14 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
 func TestCluster_FreeNodeTakesRunsOfFullNode(t *testing.T) {
 	t.Parallel()
 	const runs = 40
-	store, leases, tokens, authority := newStore(t), memory.New(), tokenmemory.New(), linktest.NewCA(t)
+	store, leases, tokens, authority := harness.NewStore(t), memory.New(), tokenmemory.New(), linktest.NewCA(t)
 	join := func(name string, slots int, port modelFunc) *psych.Runtime {
 		ca, certificate, key := authority.Files(t, name, "127.0.0.1")
 		// The leases outlast the test, so it fails if a node waits for one.

@@ -3,21 +3,17 @@ package scheduler_test
 
 import (
 	"context"
-	"net/netip"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestMain(m *testing.M) {
@@ -27,19 +23,11 @@ func TestMain(m *testing.M) {
 
 var acme = messages.Scope{Tenant: "acme"}
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func newStore(t *testing.T) journal.Store {
-	t.Helper()
-	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "journal.db"))
-	check(t, err)
-	t.Cleanup(func() { store.Close() })
-	return store
 }
 
 type modelFunc func(request model.Request, onText func(string)) (model.Response, error)
@@ -53,28 +41,18 @@ func done(_ model.Request, onText func(string)) (model.Response, error) {
 	return model.Response{Text: "done", Usage: model.Usage{Output: new(int64(7))}}, nil
 }
 
-func newRuntime(t *testing.T, port modelFunc, options psych.Options) *psych.Runtime {
+func newRuntime(t testing.TB, port modelFunc, options psych.Options) *psych.Runtime {
 	t.Helper()
-	options.Model, options.Approvals = psych.UseModel(port), approval.Rules{Selectors: []string{}}
-	options.Egress = egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}, AllowHTTP: true}
-	runtime, err := psych.New(options)
-	check(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		check(t, runtime.Close(ctx))
-	})
-	return runtime
+	options.Model, options.Approvals = psych.UseModel(port), harness.NoApprovals
+	return harness.Start(t, options)
 }
 
-func agent(t *testing.T, servers ...spec.Server) spec.Version {
+func agent(t testing.TB, servers ...spec.Server) spec.Version {
 	t.Helper()
-	version, err := spec.New(spec.Spec{Name: "agent", Model: spec.Model{Model: "m"}, MCPServers: servers})
-	check(t, err)
-	return version
+	return harness.Agent(t, nil, servers...)
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
+func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -83,7 +61,7 @@ func eventually(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-func wantState(t *testing.T, run *psych.Run, want journal.RunState) psych.Result {
+func wantState(t testing.TB, run *psych.Run, want journal.RunState) psych.Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

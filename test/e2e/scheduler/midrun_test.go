@@ -13,10 +13,11 @@ import (
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // startPaused starts a Run that has listed its tools, and makes its call after proceed.
-func startPaused(t *testing.T, options psych.Options, server spec.Server) (runtime *psych.Runtime, run *psych.Run, proceed func()) {
+func startPaused(t testing.TB, options psych.Options, server spec.Server) (runtime *psych.Runtime, run *psych.Run, proceed func()) {
 	t.Helper()
 	var paused atomic.Bool
 	gate, proceed := context.WithCancel(t.Context())
@@ -33,7 +34,7 @@ func startPaused(t *testing.T, options psych.Options, server spec.Server) (runti
 }
 
 // awaitSecondWait returns once both the call and the next tool listing have been postponed.
-func awaitSecondWait(t *testing.T, run *psych.Run) {
+func awaitSecondWait(t testing.TB, run *psych.Run) {
 	t.Helper()
 	for record := range run.Records() {
 		if wait, ok := record.Entry.(journal.RetryScheduled); ok && wait.Attempt == 2 {
@@ -55,22 +56,24 @@ func TestOutage_OfServerOrAuthorizationServerDuringRun(t *testing.T) {
 		for _, peer := range []string{"server", "authority"} {
 			t.Run(peer+" "+name, func(t *testing.T) {
 				t.Parallel()
-				authority := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
-				server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "write"}), mcptest.Protected(authority, mcptest.Protection{}))
-				runtime, run, proceed := startPaused(t, psych.Options{Store: newStore(t), MCP: &psych.MCP{}},
-					spec.Server{Name: "crm", URL: server.URL(), OAuth: &spec.OAuth{}})
-				script := authority.On
-				if peer == "server" {
-					script = server.On
-					_, err := runtime.Reconnect(t.Context(), acme, server.URL())
-					check(t, err)
-				}
-				script(mcptest.Any, behaviour)
-				authority.RevokeTokens()
-				proceed()
-				awaitSecondWait(t, run)
-				script(mcptest.Any)
-				wantWritten(t, run)
+				harness.Virtual(t, func(t testing.TB) {
+					authority := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
+					server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "write"}), mcptest.Protected(authority, mcptest.Protection{}))
+					runtime, run, proceed := startPaused(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{}},
+						spec.Server{Name: "crm", URL: server.URL(), OAuth: &spec.OAuth{}})
+					script := authority.On
+					if peer == "server" {
+						script = server.On
+						_, err := runtime.Reconnect(t.Context(), acme, server.URL())
+						check(t, err)
+					}
+					script(mcptest.Any, behaviour)
+					authority.RevokeTokens()
+					proceed()
+					awaitSecondWait(t, run)
+					script(mcptest.Any)
+					wantWritten(t, run)
+				})
 			})
 		}
 	}
@@ -78,19 +81,21 @@ func TestOutage_OfServerOrAuthorizationServerDuringRun(t *testing.T) {
 
 func TestOutage_FullPoolDelaysRun(t *testing.T) {
 	t.Parallel()
-	runtime, run, proceed := startPaused(t, psych.Options{Store: newStore(t), MCP: &psych.MCP{MaxConnections: 1}}, newServer(t, func() {}))
-	_, err := runtime.Disconnect(t.Context(), acme, "")
-	check(t, err)
-	var occupied atomic.Bool
-	gate, release := context.WithCancel(t.Context())
-	defer release()
-	_, err = runtime.Start(t.Context(), acme, agent(t, newServer(t, func() { occupied.Store(true); <-gate.Done() })), "go")
-	check(t, err)
-	eventually(t, "another run occupies the pool", occupied.Load)
-	proceed()
-	awaitSecondWait(t, run)
-	release()
-	wantWritten(t, run)
+	harness.Virtual(t, func(t testing.TB) {
+		runtime, run, proceed := startPaused(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{MaxConnections: 1}}, newServer(t, func() {}))
+		_, err := runtime.Disconnect(t.Context(), acme, "")
+		check(t, err)
+		var occupied atomic.Bool
+		gate, release := context.WithCancel(t.Context())
+		defer release()
+		_, err = runtime.Start(t.Context(), acme, agent(t, newServer(t, func() { occupied.Store(true); <-gate.Done() })), "go")
+		check(t, err)
+		eventually(t, "another run occupies the pool", occupied.Load)
+		proceed()
+		awaitSecondWait(t, run)
+		release()
+		wantWritten(t, run)
+	})
 }
 
 type slowSecrets struct{ slow atomic.Bool }
@@ -104,14 +109,16 @@ func (s *slowSecrets) Resolve(ctx context.Context, scope messages.Scope, name st
 
 func TestOutage_ResolverTimeoutDelaysRun(t *testing.T) {
 	t.Parallel()
-	secrets, server := &slowSecrets{}, newServer(t, func() {})
-	server.Credential = "key"
-	_, run, proceed := startPaused(t, psych.Options{Store: newStore(t), MCP: &psych.MCP{Secrets: secrets}}, server)
-	secrets.slow.Store(true)
-	proceed()
-	awaitSecondWait(t, run)
-	secrets.slow.Store(false)
-	wantWritten(t, run)
+	harness.Virtual(t, func(t testing.TB) {
+		secrets, server := &slowSecrets{}, newServer(t, func() {})
+		server.Credential = "key"
+		_, run, proceed := startPaused(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{Secrets: secrets}}, server)
+		secrets.slow.Store(true)
+		proceed()
+		awaitSecondWait(t, run)
+		secrets.slow.Store(false)
+		wantWritten(t, run)
+	})
 }
 
 // corruptible is a store whose records are unusable while corrupt is set.
@@ -136,17 +143,19 @@ func (s *corruptible) Append(ctx context.Context, id string, expected int64, rec
 
 func TestUnreadableRun_ContinuesAfterRepair(t *testing.T) {
 	t.Parallel()
-	store := &corruptible{Store: newStore(t)}
-	runtime, run, proceed := startPaused(t, psych.Options{Store: store, MCP: &psych.MCP{}}, newServer(t, func() {}))
-	store.corrupt.Store(true)
-	proceed()
-	if _, err := run.Wait(t.Context()); err == nil {
-		t.Fatal("Wait did not report the corruption")
-	}
-	awaitRelease(t, runtime)
-	store.corrupt.Store(false)
-	eventually(t, "the owner completes the run", func() bool {
-		completed, err := store.Runs(t.Context(), journal.Query{Status: journal.Status(journal.StateCompleted), Limit: 1})
-		return err == nil && len(completed) == 1
+	harness.Virtual(t, func(t testing.TB) {
+		store := &corruptible{Store: harness.NewStore(t)}
+		runtime, run, proceed := startPaused(t, psych.Options{Store: store, MCP: &psych.MCP{}}, newServer(t, func() {}))
+		store.corrupt.Store(true)
+		proceed()
+		if _, err := run.Wait(t.Context()); err == nil {
+			t.Fatal("Wait did not report the corruption")
+		}
+		awaitRelease(t, runtime)
+		store.corrupt.Store(false)
+		eventually(t, "the owner completes the run", func() bool {
+			completed, err := store.Runs(t.Context(), journal.Query{Status: journal.Status(journal.StateCompleted), Limit: 1})
+			return err == nil && len(completed) == 1
+		})
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func writesOnce(request model.Request, onText func(string)) (model.Response, error) {
@@ -28,7 +29,7 @@ func writesOnce(request model.Request, onText func(string)) (model.Response, err
 	return model.Response{ToolCalls: []model.ToolCall{{ID: "a", Name: "crm__write", Arguments: "{}"}}}, nil
 }
 
-func newServer(t *testing.T, write func(), options ...mcptest.Option) spec.Server {
+func newServer(t testing.TB, write func(), options ...mcptest.Option) spec.Server {
 	server := mcptest.NewServer(t, append(options, mcptest.Tools(mcptest.Tool{
 		Name: "write", InputSchema: `{"type":"object"}`,
 		Call: func(context.Context, mcptest.Call) mcptest.Result { write(); return mcptest.Text("written") },
@@ -36,7 +37,7 @@ func newServer(t *testing.T, write func(), options ...mcptest.Option) spec.Serve
 	return spec.Server{Name: "crm", URL: server.URL()}
 }
 
-func wantWritten(t *testing.T, run *psych.Run) {
+func wantWritten(t testing.TB, run *psych.Run) {
 	t.Helper()
 	wantState(t, run, journal.StateCompleted)
 	if calls := entries[journal.ToolCallFinished](run); len(calls) != 1 || calls[0].Outcome != journal.OutcomeOK {
@@ -62,26 +63,28 @@ func TestOutage_DelaysRun(t *testing.T) {
 	} {
 		t.Run(line, func(t *testing.T) {
 			t.Parallel()
-			var writes atomic.Int32
-			server := newServer(t, func() { writes.Add(1) })
-			server.Credential = "key"
-			if want == journal.DependencyTokenStore {
-				authority := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
-				server = newServer(t, func() { writes.Add(1) }, mcptest.Protected(authority, mcptest.Protection{}))
-				server.OAuth = &spec.OAuth{}
-			}
-			plan := faults.New(t, faults.Replay("seed 1\n"+line))
-			runtime := newRuntime(t, writesOnce, psych.Options{Store: newStore(t), Faults: plan, MCP: &psych.MCP{Secrets: anySecret{}}})
-			run, err := runtime.Start(t.Context(), acme, agent(t, server), "go")
-			check(t, err)
-			wantWritten(t, run)
-			var waitedFor journal.Dependency
-			if waits := entries[journal.RetryScheduled](run); len(waits) > 0 {
-				waitedFor = waits[0].Dependency
-			}
-			if waitedFor != want || writes.Load() != 1 || len(plan.Hits()) != 1 {
-				t.Errorf("waits %+v, %d writes, hits %v", entries[journal.RetryScheduled](run), writes.Load(), plan.Hits())
-			}
+			harness.Virtual(t, func(t testing.TB) {
+				var writes atomic.Int32
+				server := newServer(t, func() { writes.Add(1) })
+				server.Credential = "key"
+				if want == journal.DependencyTokenStore {
+					authority := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
+					server = newServer(t, func() { writes.Add(1) }, mcptest.Protected(authority, mcptest.Protection{}))
+					server.OAuth = &spec.OAuth{}
+				}
+				plan := faults.New(t, faults.Replay("seed 1\n"+line))
+				runtime := newRuntime(t, writesOnce, psych.Options{Store: harness.NewStore(t), Faults: plan, MCP: &psych.MCP{Secrets: anySecret{}}})
+				run, err := runtime.Start(t.Context(), acme, agent(t, server), "go")
+				check(t, err)
+				wantWritten(t, run)
+				var waitedFor journal.Dependency
+				if waits := entries[journal.RetryScheduled](run); len(waits) > 0 {
+					waitedFor = waits[0].Dependency
+				}
+				if waitedFor != want || writes.Load() != 1 || len(plan.Hits()) != 1 {
+					t.Errorf("waits %+v, %d writes, hits %v", entries[journal.RetryScheduled](run), writes.Load(), plan.Hits())
+				}
+			})
 		})
 	}
 }
