@@ -55,11 +55,9 @@ test-all: peers ## run every test and check; as root on Debian, installs the pro
 static:
 	@MAKEFLAGS= nice $(MAKE) --no-print-directory lint lint-js proto-check api-check
 
-# The chaos test runs alone: it needs the CPU to finish enough Runs within their deadlines.
 .PHONY: test-race
 test-race: peers ## run all packages with the race detector, real peers, conformance and the browser
-	$(RACETEST) -skip '^TestChaosStory$$' $(PACKAGES)
-	$(if $(filter ./... ./test/e2e/faults,$(PACKAGES)),$(RACETEST) -run '^TestChaosStory$$' ./test/e2e/faults)
+	$(RACETEST) $(PACKAGES)
 
 # No race detector: Proto.Actor's remote package has data races.
 .PHONY: test-cluster

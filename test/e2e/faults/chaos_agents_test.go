@@ -18,18 +18,18 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// tokens mints a token at each resolution, so that each tells whose it is, of which
-// version of the secret, and which resolution it came from. A version has the same
-// identity for everybody: only the scope keeps two tenants' keys apart.
+// tokens issues a new token on every resolution. A token encodes its owner, the version of the
+// secret and a serial number. A version has the same identity for every Scope, so only the Scope
+// keeps pool keys apart.
 type tokens struct {
 	mu       sync.Mutex
 	versions map[messages.Scope]int
 	minted   int
-	// rotatedAt is how many tokens had been minted when a version ended.
+	// rotatedAt is the value of minted when each version was replaced.
 	rotatedAt map[owner]int
 }
 
-// owner is whose a token is, and of which version of the secret.
+// owner identifies a Scope and a version of its secret.
 type owner struct {
 	tenant, principal string
 	version           int
@@ -58,40 +58,40 @@ func (k *tokens) rotate(scope messages.Scope) {
 	k.versions[scope]++
 }
 
-// begunBeforeTheRotation reports whether a token was resolved while its version was
-// the scope's own.
-func (k *tokens) begunBeforeTheRotation(whose owner, number int) bool {
+// resolvedBeforeRotation reports whether a token was resolved while its version was current.
+func (k *tokens) resolvedBeforeRotation(holder owner, number int) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	ended, rotated := k.rotatedAt[whose]
+	ended, rotated := k.rotatedAt[holder]
 	return number <= k.minted && (!rotated || number <= ended)
 }
 
-// ownerOf reads a token.
-func ownerOf(token string) (whose owner, number int, ok bool) {
-	n, err := fmt.Sscanf(token, "%s %s %d %d", &whose.tenant, &whose.principal, &whose.version, &number)
-	return whose, number, err == nil && n == 4
+// ownerOf parses a token.
+func ownerOf(token string) (holder owner, number int, ok bool) {
+	n, err := fmt.Sscanf(token, "%s %s %d %d", &holder.tenant, &holder.principal, &holder.version, &number)
+	return holder, number, err == nil && n == 4
 }
 
-// errand is the arguments of a call: what the server is told, counts and echoes.
-type errand struct {
+// callArgs is the arguments of a call. The server counts executions by ID and echoes them.
+type callArgs struct {
 	ID        string `json:"id"`
 	Tenant    string `json:"tenant"`
 	Principal string `json:"principal"`
-	// Count must be an integer; a call with another one is refused.
+	// Count must be an integer, or the runtime rejects the call.
 	Count any `json:"count"`
 }
 
-func (e errand) echo() string { return e.Tenant + "/" + e.Principal + "/" + e.ID }
+func (e callArgs) echo() string { return e.Tenant + "/" + e.Principal + "/" + e.ID }
 
-const errandSchema = `{"type":"object","properties":{"id":{"type":"string"},"tenant":{"type":"string"},` +
+const callArgsSchema = `{"type":"object","properties":{"id":{"type":"string"},"tenant":{"type":"string"},` +
 	`"principal":{"type":"string"},"count":{"type":"integer"}},"required":["id","tenant","principal","count"]}`
 
-// repeatable says of a tool that it may be carried out twice.
+// repeatable reports whether a tool may be executed twice.
 func repeatable(tool string) bool { return tool == "find" || tool == "set" }
 
-// open is what tokens open: each tenant's tools have one that is its own by name.
-func (w *world) open() func(token string) ([]mcptest.Tool, bool) {
+// toolsByToken returns the servers' authentication function. Each tenant has one tool that is
+// named after it.
+func (w *chaos) toolsByToken() func(token string) ([]mcptest.Tool, bool) {
 	tools := map[string][2][]mcptest.Tool{}
 	for i := range harness.ChaosTenants {
 		tenant := fmt.Sprintf("t%02d", i)
@@ -103,86 +103,87 @@ func (w *world) open() func(token string) ([]mcptest.Tool, bool) {
 			"mine_" + tenant: `{"destructiveHint":false}`,
 		} {
 			list = append(list, mcptest.Tool{
-				Name: name, Description: "Does it.", Annotations: annotations, InputSchema: errandSchema, Call: w.carryOut,
+				Name: name, Description: "Does it.", Annotations: annotations, InputSchema: callArgsSchema, Call: w.execute,
 			})
 		}
 		tools[tenant] = [2][]mcptest.Tool{list, list[1:]}
 	}
 	return func(token string) ([]mcptest.Tool, bool) {
-		whose, _, ok := ownerOf(token)
-		return tools[whose.tenant][w.listing.Load()%2], ok
+		holder, _, ok := ownerOf(token)
+		return tools[holder.tenant][w.listing.Load()%2], ok
 	}
 }
 
-// carryOut is every tool of the servers.
-func (w *world) carryOut(ctx context.Context, c mcptest.Call) mcptest.Result {
-	var e errand
+// execute implements every tool. It takes time, so that faults occur while calls are in flight.
+func (w *chaos) execute(ctx context.Context, c mcptest.Call) mcptest.Result {
+	var e callArgs
 	if err := json.Unmarshal(c.Arguments, &e); err != nil {
-		w.fault("a call of %s has the arguments %s", c.Tool, c.Arguments)
+		w.errorf("a call of %s has the arguments %s", c.Tool, c.Arguments)
 	}
-	w.noteExecution(e.ID)
+	w.recordExecution(e.ID)
 	draw := fnv.New32a()
 	_, _ = draw.Write([]byte(e.ID))
-	chance := draw.Sum32()
+	random := draw.Sum32()
+	delay := random % 10
 	if c.Tool == "slow" {
-		select {
-		case <-time.After(time.Duration(chance%200) * time.Millisecond):
-		case <-ctx.Done():
-		}
+		delay = random % 200
 	}
-	if chance%19 == 0 {
+	select {
+	case <-time.After(time.Duration(delay) * time.Millisecond):
+	case <-ctx.Done():
+	}
+	if random%19 == 0 {
 		return mcptest.ToolError(e.echo())
 	}
 	return mcptest.Text(e.echo())
 }
 
-// mind is the model: its answers follow from the story's seed, the Run and the turn,
-// whatever the order of things is.
-type mind struct{ w *world }
+// chaosModel's responses depend only on the seed, the Run and the turn, not on scheduling.
+type chaosModel struct{ w *chaos }
 
 // Generate implements [model.Port].
-func (m mind) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
-	var brief briefing
-	if err := json.Unmarshal([]byte(request.Messages[0].Text), &brief); err != nil {
+func (m chaosModel) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
+	var in runInput
+	if err := json.Unmarshal([]byte(request.Messages[0].Text), &in); err != nil {
 		return model.Response{}, err
 	}
 	turn := 0
 	for _, message := range request.Messages {
 		turn += oneIf(message.Role == model.RoleAssistant)
 	}
-	if brief.Identities {
-		return identityCalls(brief, turn), nil
+	if in.DPoP {
+		return dpopResponse(in, turn), nil
 	}
-	chance := rand.New(rand.NewPCG(m.w.seed, uint64(brief.Run*100+turn)))
+	random := rand.New(rand.NewPCG(m.w.seed, uint64(in.Run*100+turn)))
 	select {
-	case <-time.After(time.Duration(chance.IntN(40)) * time.Millisecond):
+	case <-time.After(time.Duration(random.IntN(40)) * time.Millisecond):
 	case <-ctx.Done():
 		return model.Response{}, ctx.Err()
 	}
-	switch roll := chance.IntN(400); {
+	switch roll := random.IntN(400); {
 	case roll == 0:
 		panic("in the model")
 	case roll == 1:
-		return model.Response{}, failure.New(failure.KindModelError, "the endpoint is away", nil)
-	case turn >= brief.Turns:
+		return model.Response{}, failure.New(failure.KindModelError, "the endpoint is down", nil)
+	case turn >= in.Turns:
 		return harness.Say("done"), nil
 	}
 	var answer model.Response
-	for i := range 1 + chance.IntN(6) {
-		// Models repeat ids, and the runtime makes them different.
+	for i := range 1 + random.IntN(6) {
+		// Real models repeat IDs; the runtime must make them unique.
 		id := fmt.Sprint("call ", i%4)
-		alias := m.server(brief, request.Tools, chance)
-		answer.ToolCalls = append(answer.ToolCalls, m.call(id, fmt.Sprintf("%d.%d.%d", brief.Run, turn, i), alias, brief, chance))
+		alias := m.server(in, request.Tools, random)
+		answer.ToolCalls = append(answer.ToolCalls, m.call(id, fmt.Sprintf("%d.%d.%d", in.Run, turn, i), alias, in, random))
 	}
 	return answer, nil
 }
 
-// server draws one of the Run's servers, if it can one that is there.
-func (m mind) server(brief briefing, offered []model.Tool, chance *rand.Rand) string {
-	agent := m.w.agents[brief.Agent]
+// server picks one of the Run's servers, preferring those whose tools were offered.
+func (m chaosModel) server(in runInput, offered []model.Tool, random *rand.Rand) string {
+	agent := m.w.agents[in.Agent]
 	alias := ""
 	for range 4 {
-		alias = agent.servers[chance.IntN(len(agent.servers))]
+		alias = agent.servers[random.IntN(len(agent.servers))]
 		for _, tool := range offered {
 			if strings.HasPrefix(tool.Name, alias+"__") || agent.deferred[alias] && tool.Name == "call_tool" {
 				return alias
@@ -192,18 +193,18 @@ func (m mind) server(brief briefing, offered []model.Tool, chance *rand.Rand) st
 	return alias
 }
 
-func (m mind) call(id, errandID, alias string, brief briefing, chance *rand.Rand) model.ToolCall {
-	agent := m.w.agents[brief.Agent]
-	e := errand{ID: errandID, Tenant: brief.Tenant, Principal: brief.Principal, Count: chance.IntN(10)}
+func (m chaosModel) call(id, argsID, alias string, in runInput, random *rand.Rand) model.ToolCall {
+	agent := m.w.agents[in.Agent]
+	e := callArgs{ID: argsID, Tenant: in.Tenant, Principal: in.Principal, Count: random.IntN(10)}
 	tool := "pay"
-	switch roll := chance.IntN(100); {
+	switch roll := random.IntN(100); {
 	case roll < 30:
 	case roll < 55:
 		tool = "find"
 	case roll < 65:
 		tool = "set"
 	case roll < 75:
-		tool = "mine_" + brief.Tenant
+		tool = "mine_" + in.Tenant
 	case roll < 83:
 		tool = "slow"
 	case roll < 86:
@@ -213,7 +214,7 @@ func (m mind) call(id, errandID, alias string, brief briefing, chance *rand.Rand
 	case roll < 91:
 		tool = "none"
 	case roll < 93:
-		tool = fmt.Sprintf("mine_t%02d", chance.IntN(harness.ChaosTenants))
+		tool = fmt.Sprintf("mine_t%02d", random.IntN(harness.ChaosTenants))
 	case roll < 96:
 		e.Count = "several"
 	case agent.deferred[alias]:
@@ -221,7 +222,7 @@ func (m mind) call(id, errandID, alias string, brief briefing, chance *rand.Rand
 	}
 	arguments, err := json.Marshal(e)
 	if err != nil {
-		panic(err) // of strings and integers only
+		panic(err) // e holds only strings and integers
 	}
 	if agent.deferred[alias] {
 		return harness.Call(id, "call_tool", fmt.Sprintf(`{"server":%q,"tool":%q,"arguments":%s}`, alias, tool, arguments))
@@ -229,8 +230,8 @@ func (m mind) call(id, errandID, alias string, brief briefing, chance *rand.Rand
 	return harness.Call(id, alias+"__"+tool, string(arguments))
 }
 
-// errandOf reads what a model asked for; false for a built-in tool's call.
-func errandOf(name, arguments string) (e errand, tool string, deferred, ok bool) {
+// parseCall parses a requested call. ok is false for a built-in tool.
+func parseCall(name, arguments string) (e callArgs, tool string, deferred, ok bool) {
 	raw := []byte(arguments)
 	_, tool, direct := strings.Cut(name, "__")
 	if !direct {
@@ -239,7 +240,7 @@ func errandOf(name, arguments string) (e errand, tool string, deferred, ok bool)
 			Arguments json.RawMessage `json:"arguments"`
 		}
 		if name != "call_tool" || json.Unmarshal(raw, &through) != nil {
-			return errand{}, "", false, false
+			return callArgs{}, "", false, false
 		}
 		raw, tool = through.Arguments, through.Tool
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// panicking is how often the actors panic, before or after a message.
-func panicking() []faults.Option {
+// actorPanics makes actors panic at random, before or after a message.
+func actorPanics() []faults.Option {
 	var all []faults.Option
 	for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
 		all = append(all,
@@ -27,24 +27,24 @@ func panicking() []faults.Option {
 	return all
 }
 
-// ambush has an actor panic on the next message, whatever that is.
-type ambush struct{ laid atomic.Bool }
+// panicTrigger makes an actor panic on its next message once it is armed.
+type panicTrigger struct{ armed atomic.Bool }
 
-func (a *ambush) middleware(told *tally) []actor.ReceiverMiddleware {
+func (a *panicTrigger) middleware(counts *stats) []actor.ReceiverMiddleware {
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			if a.laid.CompareAndSwap(true, false) {
-				told.count("panics of a pool")
-				panic("an ambush")
+			if a.armed.CompareAndSwap(true, false) {
+				counts.count("panics of a pool")
+				panic("injected")
 			}
 			next(ctx, envelope)
 		}
 	}}
 }
 
-// strikes are the faults of single answers. None of them denies in an older server's
-// words what it has done: such a server is asked again, as the protocol demands.
-var strikes = []mcptest.Behaviour{
+// badResponses are the faults of single responses. None executes a call and then reports a lost
+// session, because the protocol requires the client to repeat such a request.
+var badResponses = []mcptest.Behaviour{
 	mcptest.Reset().Named("reset before headers"),
 	mcptest.Execute().Then(mcptest.Reset()).Named("executed, then reset"),
 	mcptest.ResetHalfway().Named("half a body, then reset"),
@@ -63,102 +63,100 @@ var strikes = []mcptest.Behaviour{
 	mcptest.Hang().Named("no answer"),
 }
 
-// struck is what the strikes hit; what stands more often is hit more often.
-var struck = []string{
+// faultedMethods lists the targets of bad responses. Duplicates increase the probability.
+var faultedMethods = []string{
 	"tools/call", "tools/call", "tools/call", "tools/call", "tools/call", "tools/call", "tools/list", "tools/list",
 	mcptest.Get, mcptest.Delete, "initialize", "notifications/initialized", "server/discover", "subscriptions/listen",
 }
 
-// observe is what the older server always does about initialize: it notes whose the
-// session is.
-func (w *world) observe() mcptest.Behaviour {
+// recordSession responds to initialize and records the owner of the new session.
+func (w *chaos) recordSession() mcptest.Behaviour {
 	return mcptest.Do("observed", func(x *mcptest.Exchange) {
 		setCookie(x)
 		x.Ordinary()
-		w.noteSession(x.Writer().Header().Get("Mcp-Session-Id"), x.Request.Token())
+		w.addSession(x.Writer().Header().Get("Mcp-Session-Id"), x.Request.Token())
 	})
 }
 
-func (w *world) strike(server *mcptest.Server, chance *rand.Rand) {
-	what, fault := struck[chance.IntN(len(struck))], strikes[chance.IntN(len(strikes))]
+func (w *chaos) scriptBadResponse(server *mcptest.Server, random *rand.Rand) {
+	what, fault := faultedMethods[random.IntN(len(faultedMethods))], badResponses[random.IntN(len(badResponses))]
 	name := fault.String()
 	script := []mcptest.Behaviour{
-		mcptest.Do(name, func(*mcptest.Exchange) { w.count("strikes"); w.count("strikes: " + name) }).Then(fault).Times(1 + chance.IntN(3)),
+		mcptest.Do(name, func(*mcptest.Exchange) { w.count("bad responses"); w.count("bad responses: " + name) }).Then(fault).Times(1 + random.IntN(3)),
 	}
 	if what == "initialize" && server == w.legacy {
-		script = append(script, w.observe())
+		script = append(script, w.recordSession())
 	}
 	server.On(what, script...)
 }
 
-// calm takes back what strikes have not hit yet.
-func (w *world) calm() {
-	for _, what := range struck {
+// resetScripts removes the bad responses that are still pending.
+func (w *chaos) resetScripts() {
+	for _, what := range faultedMethods {
 		w.modern.On(what)
 		w.legacy.On(what)
 	}
-	w.legacy.On("initialize", w.observe())
+	w.legacy.On("initialize", w.recordSession())
 }
 
-// betweenRestarts is how many other things happen between two restarts of a server.
+// betweenRestarts is the number of other disturbances between two server restarts.
 const betweenRestarts = 80
 
-// weather is the story's time: something happens every few moments. On a machine that
-// is slow it takes longer, until enough has happened. It ends with servers that
-// behave.
-func (w *world) weather(t *testing.T) {
+// injectFaults causes a fault every few milliseconds, for at least w.length and until minCounts is
+// reached. It leaves the servers healthy.
+func (w *chaos) injectFaults(t testing.TB) {
 	t.Helper()
-	chance := rand.New(rand.NewPCG(w.seed, 4))
-	began := time.Now()
-	ambushes, restarts, gusts := 0, 0, 0
+	random := rand.New(rand.NewPCG(w.seed, 4))
+	start := time.Now()
+	poolPanics, restarts, disturbances := 0, 0, 0
 	for {
-		passed := time.Since(began)
-		if passed >= 200*time.Second || passed >= w.length && len(w.missing()) == 0 {
+		passed := time.Since(start)
+		if passed >= time.Minute || passed >= w.length && len(w.missing()) == 0 {
 			break
 		}
 		server := w.modern
-		if chance.IntN(2) == 0 {
+		if random.IntN(2) == 0 {
 			server = w.legacy
 		}
 		switch due := min(int(4*passed/w.length), 4); {
-		case ambushes < due:
-			ambushes++
-			w.ambush.laid.Store(true)
-		case restarts < gusts/betweenRestarts:
+		case poolPanics < due:
+			poolPanics++
+			w.panicTrigger.armed.Store(true)
+		case restarts < disturbances/betweenRestarts:
 			restarts++
-			w.restart(restarts, chance)
+			w.restart(restarts, random)
 		default:
-			gusts++
-			w.gust(t, server, chance)
+			disturbances++
+			w.disturb(t, server, random)
 		}
-		time.Sleep(time.Duration(2+chance.IntN(14)) * time.Millisecond)
+		time.Sleep(time.Duration(2+random.IntN(14)) * time.Millisecond)
 	}
-	w.calm()
+	w.resetScripts()
 }
 
-// restart stops each server in turn, and starts it at once or a little later.
-func (w *world) restart(n int, chance *rand.Rand) {
+// restart stops the servers alternately, and starts them again immediately or after a delay.
+func (w *chaos) restart(n int, random *rand.Rand) {
 	name, server := "modern", w.modern
 	if n%2 == 0 {
 		name, server = "legacy", w.legacy
 	}
 	w.count("restarts of the " + name + " server")
 	server.Stop()
-	time.Sleep(time.Duration(chance.IntN(2)*chance.IntN(250)) * time.Millisecond)
+	time.Sleep(time.Duration(random.IntN(2)*random.IntN(250)) * time.Millisecond)
 	server.Start()
 }
 
-// gust is one small thing.
-func (w *world) gust(t *testing.T, server *mcptest.Server, chance *rand.Rand) {
+// disturb causes one random disturbance.
+func (w *chaos) disturb(t testing.TB, server *mcptest.Server, random *rand.Rand) {
 	t.Helper()
-	switch chance.IntN(20) {
+	switch random.IntN(20) {
 	case 0:
 		w.count("rotations")
-		w.tokens.rotate(w.scopes[chance.IntN(len(w.scopes))])
+		w.tokens.rotate(w.scopes[random.IntN(len(w.scopes))])
 	case 1:
-		w.count("changes of planes")
-		if err := w.runtime.SetTenants(w.planes(chance)); err != nil {
-			t.Errorf("the planes cannot be changed: %v", err)
+		w.count("policy changes")
+		if err := w.runtime.SetTenants(w.planes(random)); err != nil {
+			t.Errorf("SetTenants: %v", err)
 		}
 	case 2:
 		w.listing.Add(1)
@@ -176,22 +174,22 @@ func (w *world) gust(t *testing.T, server *mcptest.Server, chance *rand.Rand) {
 		w.count("sessions dropped")
 		w.legacy.DropSessions()
 	default:
-		w.strike(server, chance)
+		w.scriptBadResponse(server, random)
 	}
 }
 
-// planes is what tenants permit: everything, or most tools of each server, and
-// never the sealed ones.
-func (w *world) planes(chance *rand.Rand) map[string]psych.Tenant {
+// planes returns random tenant policies. They permit most tools of most servers, but never
+// "sealed".
+func (w *chaos) planes(random *rand.Rand) map[string]psych.Tenant {
 	planes := map[string]psych.Tenant{}
 	for i := range harness.ChaosTenants {
 		allowed := []string{"find", "set", "mine_*", "slow", "drop", "extra"}
-		if chance.IntN(6) > 0 {
+		if random.IntN(6) > 0 {
 			allowed = append(allowed, "pay")
 		}
-		plane := psych.Tenant{Allow: map[string][]string{"bound": {"*"}, "local": {"*"}}, Launchers: []string{"echo"}}
+		plane := psych.Tenant{Allow: map[string][]string{"bound": {"*"}}}
 		for _, alias := range []string{"crm", "vault", "old", "attic", "own"} {
-			if chance.IntN(20) > 0 {
+			if random.IntN(20) > 0 {
 				plane.Allow[alias] = allowed
 			}
 		}

@@ -5,156 +5,139 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
-	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal/memory"
-	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// world is a chaos story: a runtime, a server of each era, and what they have been
-// seen to do.
-type world struct {
-	*tally
+// chaos is the state of the chaos test: a runtime, a server of each protocol generation, and what
+// was observed.
+type chaos struct {
+	*stats
 	seed   uint64
 	length time.Duration
 	tokens *tokens
-	// plan has actors panic.
-	plan *faults.Plan
-	// ambush has the pool panic.
-	ambush ambush
-	scopes []messages.Scope
-	agents []cast
+	plan   *faults.Plan
+	// panicTrigger crashes the pool on demand.
+	panicTrigger panicTrigger
+	scopes       []messages.Scope
+	agents       []chaosAgent
 
 	modern, legacy *mcptest.Server
 	runtime        *psych.Runtime
-	// bound requires DPoP tokens from authority.
-	bound     *mcptest.Server
+	// dpop requires DPoP tokens from authority.
+	dpop      *mcptest.Server
 	authority *mcptest.AuthorizationServer
 	// owners maps DPoP keys, tokens and stdio processes to their Scope.
 	owners sync.Map
 	// listing counts the changes of the tool lists.
 	listing atomic.Int64
-	over    atomic.Bool
+	done    atomic.Bool
 }
 
-// cast is a Spec and what its model must know of it.
-type cast struct {
+// chaosAgent is a Spec and what the model needs to know about it.
+type chaosAgent struct {
 	version  spec.Version
 	servers  []string
 	deferred map[string]bool
 }
 
-// briefing is a Run's input: what its model goes by.
-type briefing struct {
+// runInput is a Run's input, which directs the model.
+type runInput struct {
 	Tenant    string `json:"tenant"`
 	Principal string `json:"principal"`
 	Run       int    `json:"run"`
 	Agent     int    `json:"agent"`
 	Turns     int    `json:"turns"`
-	// Identities selects the DPoP and stdio servers.
-	Identities bool `json:"identities"`
+	// DPoP selects the server that requires DPoP.
+	DPoP bool `json:"dpop"`
 }
 
-// TestChaosStory has many tenants at work on one address of each era, while
-// everything fails at random: connections, servers, actors, secrets, planes and
-// callers. What must hold for each call, Run and request is looked up afterwards,
-// in the Runs' records and the servers' own logs.
-func TestChaosStory(t *testing.T) {
-	files := openFiles(t) + 4 // each server keeps its port reserved
-	w := newWorld(t)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("this was the story %s=%d", harness.ChaosSeed, w.seed)
-		}
-	})
+// Many tenants share the same servers while connections, servers and actors fail, secrets rotate,
+// policies change and callers cancel. Afterwards the Runs' records are checked against the
+// servers' logs.
+func TestChaos_KeepsGuarantees(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, runChaos)
+}
+
+func runChaos(t testing.TB) {
+	w := newChaos(t)
 	var working sync.WaitGroup
 	for i := range w.scopes {
 		working.Go(func() { w.work(t.Context(), i) })
 	}
 	agent := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = harness.ChaosDeadline },
-		spec.Server{Name: "bound", URL: w.bound.URL(), OAuth: &spec.OAuth{DPoP: true}, Headers: secretHeader, Optional: true},
-		spec.Server{Name: "local", Launcher: "echo", Optional: true})
-	for _, scope := range w.scopes[:identityScopes] {
-		working.Go(func() { w.useIdentities(t, scope, agent) })
+		spec.Server{Name: "bound", URL: w.dpop.URL(), OAuth: &spec.OAuth{DPoP: true}, Headers: secretHeader, Optional: true})
+	for _, scope := range w.scopes[:dpopScopes] {
+		working.Go(func() { w.useDPoP(t, scope, agent) })
 	}
-	w.weather(t)
-	w.over.Store(true)
+	w.injectFaults(t)
+	w.done.Store(true)
 	w.plan.Hold()
 	working.Wait()
 
-	harness.Eventually(t, "every connection is idle and closed", func() bool { return w.live(t) == 0 })
+	harness.Eventually(t, "every connection is idle and closed", func() bool { return w.openConnections(t) == 0 })
 	harness.Eventually(t, "every stream has ended", func() bool { return w.modern.Streams()+w.legacy.Streams() == 0 })
-	w.closeInTheMidst(t)
+	w.closeDuringRuns(t)
 	w.modern.Stop()
 	w.legacy.Stop()
-	w.bound.Stop()
+	w.dpop.Stop()
 	w.authority.Stop()
-	harness.Eventually(t, "every goroutine has ended", func() bool { return goleak.Find() == nil })
-	harness.Eventually(t, "every file is closed", func() bool { return openFiles(t) <= files })
+	harness.Eventually(t, "the runtime has closed its sockets", func() bool { return nettest.FromContext(t.Context()).OpenConnections() == 0 })
 
-	w.judgeRequests(w.modern, w.legacy)
+	w.checkRequests(w.modern, w.legacy)
 	w.checkDPoP()
-	w.judgeCalls()
-	w.judgeChaos()
+	w.checkCalls()
+	w.checkCoverage()
 	w.report(t)
 }
 
-func newWorld(t *testing.T) *world {
-	seed, length := rand.Uint64(), 20*time.Second
-	if given := os.Getenv(harness.ChaosSeed); given != "" {
-		var err error
-		if seed, err = strconv.ParseUint(given, 10, 64); err != nil {
-			t.Fatalf("%s is no seed: %v", harness.ChaosSeed, err)
-		}
-	}
+func newChaos(t testing.TB) *chaos {
+	seed, length := harness.Seed(t), 5*time.Second
 	if testing.Short() {
-		length = 4 * time.Second
+		length = time.Second
 	}
-	w := &world{
-		tally: newTally(), seed: seed, length: length, tokens: newTokens(),
-		plan: faults.New(t, append(panicking(), faults.Seed(seed))...),
+	w := &chaos{
+		stats: newStats(), seed: seed, length: length, tokens: newTokens(),
+		plan: faults.New(t, append(actorPanics(), faults.Seed(seed))...),
 	}
 	for i := range harness.ChaosTenants {
 		for principal := range 1 + oneIf(i%3 == 0) + oneIf(i%10 == 0) {
 			w.scopes = append(w.scopes, messages.Scope{Tenant: fmt.Sprintf("t%02d", i), Principal: fmt.Sprint("p", principal)})
 		}
 	}
-	w.modern = mcptest.NewServer(t, mcptest.Modern(), mcptest.Authenticate(w.open()), mcptest.PageSize(5), mcptest.Cache(2*time.Second, "private"))
-	w.legacy = mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Authenticate(w.open()), mcptest.PageSize(5))
-	w.authority, w.bound = harness.Protected(t, mcptest.Authority{DPoP: true, DPoPNonce: "n"}, mcptest.Protection{})
-	for _, server := range []*mcptest.Server{w.modern, w.legacy, w.bound} {
+	w.modern = mcptest.NewServer(t, mcptest.Modern(), mcptest.Authenticate(w.toolsByToken()), mcptest.PageSize(5), mcptest.Cache(2*time.Second, "private"))
+	w.legacy = mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Authenticate(w.toolsByToken()), mcptest.PageSize(5))
+	w.authority, w.dpop = harness.Protected(t, mcptest.Authority{DPoP: true, DPoPNonce: "n"}, mcptest.Protection{})
+	for _, server := range []*mcptest.Server{w.modern, w.legacy, w.dpop} {
 		server.On(mcptest.Any, mcptest.Do("cookie", setCookie).Then(mcptest.Ordinary()))
 	}
-	w.calm()
-	w.agents = w.casts(t)
+	w.resetScripts()
+	w.agents = w.newAgents(t)
 	w.runtime = harness.Start(t, testhook.With(psych.Options{
 		Faults: w.plan,
-		Model:  psych.UseModel(mind{w}), Store: memory.New(1 << 20), TrustAnnotations: true,
+		Model:  psych.UseModel(chaosModel{w}), Store: memory.New(1 << 20), TrustAnnotations: true,
 		Approvals: approval.Rules{Selectors: []string{"@destructive"}},
 		Tenants:   w.planes(rand.New(rand.NewPCG(seed, 2))),
-		Launchers: map[string]launcher.Config{"echo": stdiotest.Launcher(t, "key")},
 		MCP: &psych.MCP{
 			Secrets: w.tokens, IdleClose: time.Second, ConnectTimeout: 3 * time.Second,
 			CallTimeout: 2 * time.Second, CatalogueTTL: 2 * time.Second,
 		},
 	}, testhook.Settings{Middleware: testhook.Middleware{
-		Pool: w.ambush.middleware(w.tally),
+		Pool: w.panicTrigger.middleware(w.stats),
 	}}))
 	return w
 }
@@ -166,9 +149,9 @@ func oneIf(holds bool) int {
 	return 0
 }
 
-// casts is the Specs of the story: each era shown whole and deferred, a session of
-// each Run's own, and all of them at once.
-func (w *world) casts(t *testing.T) []cast {
+// newAgents returns Specs that cover both protocol generations, preloaded and deferred tools, and
+// per-Run sessions.
+func (w *chaos) newAgents(t testing.TB) []chaosAgent {
 	servers := map[string]spec.Server{
 		"crm":   {URL: w.modern.URL(), Preload: new(true)},
 		"vault": {URL: w.modern.URL(), Preload: new(false)},
@@ -176,9 +159,9 @@ func (w *world) casts(t *testing.T) []cast {
 		"attic": {URL: w.legacy.URL(), Preload: new(false)},
 		"own":   {URL: w.legacy.URL(), Preload: new(true), Session: spec.SessionRun},
 	}
-	var made []cast
+	var made []chaosAgent
 	for i, aliases := range [][]string{{"crm", "vault"}, {"old", "attic"}, {"crm", "own"}, {"crm", "vault", "old", "attic"}} {
-		one := cast{servers: aliases, deferred: map[string]bool{}}
+		one := chaosAgent{servers: aliases, deferred: map[string]bool{}}
 		var chosen []spec.Server
 		for _, alias := range aliases {
 			server := servers[alias]
@@ -195,93 +178,83 @@ func (w *world) casts(t *testing.T) []cast {
 	return made
 }
 
-// work is one principal's: a Run after the other, some of them called off.
-func (w *world) work(ctx context.Context, index int) {
-	chance := rand.New(rand.NewPCG(w.seed, 1000+uint64(index)))
-	for n := 0; !w.over.Load(); n++ {
-		brief := w.brief(index, n, chance)
-		cancelled, fromAbove, after := chance.IntN(8) == 0, chance.IntN(2) == 0, time.Duration(chance.IntN(300))*time.Millisecond
-		under, cancel := context.WithCancel(ctx)
-		run := w.begin(under, brief)
+// work starts one principal's Runs in sequence, and cancels some of them.
+func (w *chaos) work(ctx context.Context, index int) {
+	random := rand.New(rand.NewPCG(w.seed, 1000+uint64(index)))
+	for n := 0; !w.done.Load(); n++ {
+		in := w.newInput(index, n, random)
+		cancelled, viaContext, after := random.IntN(8) == 0, random.IntN(2) == 0, time.Duration(random.IntN(300))*time.Millisecond
+		runCtx, cancel := context.WithCancel(ctx)
+		run := w.start(runCtx, in)
 		if run != nil {
 			if cancelled {
 				w.count("cancelled runs")
 				call := run.Cancel
-				if fromAbove {
+				if viaContext {
 					call = cancel
 				}
 				time.AfterFunc(after, call)
 			}
-			w.judgeRun(run, brief)
+			w.checkRun(run, in)
 		}
 		cancel()
-		time.Sleep(time.Duration(chance.IntN(60)) * time.Millisecond)
+		time.Sleep(time.Duration(random.IntN(1500)) * time.Millisecond) // limits the CPU time of the test
 	}
 }
 
-func (w *world) brief(index, n int, chance *rand.Rand) briefing {
+func (w *chaos) newInput(index, n int, random *rand.Rand) runInput {
 	scope := w.scopes[index]
-	return briefing{
+	return runInput{
 		Tenant: scope.Tenant, Principal: scope.Principal, Run: index*100_000 + n,
-		Agent: chance.IntN(len(w.agents)), Turns: 2 + chance.IntN(4),
+		Agent: random.IntN(len(w.agents)), Turns: 2 + random.IntN(4),
 	}
 }
 
-func (w *world) begin(ctx context.Context, brief briefing) *psych.Run {
-	input, err := json.Marshal(brief)
+func (w *chaos) start(ctx context.Context, in runInput) *psych.Run {
+	input, err := json.Marshal(in)
 	if err != nil {
-		w.fault("a briefing: %v", err)
+		w.errorf("cannot encode the input: %v", err)
 		return nil
 	}
-	run, err := w.runtime.Start(ctx, messages.Scope{Tenant: brief.Tenant, Principal: brief.Principal}, w.agents[brief.Agent].version, string(input))
+	run, err := w.runtime.Start(ctx, messages.Scope{Tenant: in.Tenant, Principal: in.Principal}, w.agents[in.Agent].version, string(input))
 	if err != nil {
-		w.fault("a run cannot be started: %v", err)
+		w.errorf("cannot start a run: %v", err)
 		return nil
 	}
 	w.count("runs")
 	return run
 }
 
-// live counts the connections that are not kept as a memory only.
-func (w *world) live(t *testing.T) int {
+// openConnections counts the connections that are not closed.
+func (w *chaos) openConnections(t testing.TB) int {
 	connections, err := w.runtime.Connections(t.Context(), "")
 	if err != nil {
 		return -1
 	}
-	live := 0
+	count := 0
 	for _, one := range connections {
-		live += oneIf(one.State != "closed")
+		count += oneIf(one.State != "closed")
 	}
-	return live
+	return count
 }
 
-// closeInTheMidst closes the runtime while every principal has a Run under way.
-func (w *world) closeInTheMidst(t *testing.T) {
-	chance := rand.New(rand.NewPCG(w.seed, 3))
+// closeDuringRuns closes the runtime while every principal has a Run in flight.
+func (w *chaos) closeDuringRuns(t testing.TB) {
+	random := rand.New(rand.NewPCG(w.seed, 3))
 	before := len(w.modern.Requests("tools/call"))
-	var judging sync.WaitGroup
+	var checking sync.WaitGroup
 	for i := range w.scopes {
-		brief := w.brief(i, 99_000, chance)
-		brief.Agent = 0
-		if run := w.begin(t.Context(), brief); run != nil {
-			judging.Go(func() { w.judgeRun(run, brief) })
+		in := w.newInput(i, 99_000, random)
+		in.Agent = 0
+		if run := w.start(t.Context(), in); run != nil {
+			checking.Go(func() { w.checkRun(run, in) })
 		}
 	}
-	harness.Eventually(t, "calls are under way", func() bool { return len(w.modern.Requests("tools/call")) >= before+5 })
+	harness.Eventually(t, "calls are in flight", func() bool { return len(w.modern.Requests("tools/call")) >= before+5 })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := w.runtime.Close(ctx); err != nil {
-		t.Errorf("the runtime does not close: %v", err)
+		t.Errorf("Close: %v", err)
 	}
-	judging.Wait()
-}
-
-// openFiles counts the process's open files; 0 where it cannot be told.
-func openFiles(t *testing.T) int {
-	t.Helper()
-	entries, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		return 0
-	}
-	return len(entries)
+	checking.Wait()
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// myOptions and myStory are the embedding program's own, in docs/faults.md.
+// myOptions and myStory stand in for the reader's code in docs/faults.md.
 func myOptions(t *testing.T) psych.Options {
 	t.Helper()
 	return psych.Options{
@@ -55,13 +55,13 @@ func TestMyAgentSurvives(t *testing.T) {
 	myStory(t, runtime)
 }
 
-// What the page shows is the test above, word for word, and plans that are read.
-func TestThePageOfFaultsShowsWhatRuns(t *testing.T) {
+// The example in docs/faults.md must be the test above, and its plans must parse.
+func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	t.Parallel()
 	page, source := harness.ReadFile(t, "docs/faults.md"), harness.ReadFile(t, "test/e2e/faults/docs_test.go")
 	for _, block := range harness.Fenced(page, "go") {
 		if !strings.Contains(source, block) {
-			t.Errorf("no test is\n%s", block)
+			t.Errorf("no test contains\n%s", block)
 		}
 	}
 	plans := harness.Fenced(page, "text")
@@ -75,39 +75,39 @@ func TestThePageOfFaultsShowsWhatRuns(t *testing.T) {
 	}
 }
 
-// decided is a row of the page's table of decisions.
-type decided struct {
+// decisionRow is a row of the supervision table in docs/faults.md.
+type decisionRow struct {
 	actor, plan, call, run string
 	decisions              []supervision.Decision
 }
 
-var decidedRow = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| ([^|]+) \\| (\\w+) \\| ([^|]+) \\|")
+var decisionRowPattern = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| ([^|]+) \\| (\\w+) \\| ([^|]+) \\|")
 
-func tableOfDecisions(t *testing.T) []decided {
+func tableOfDecisions(t *testing.T) []decisionRow {
 	t.Helper()
-	var rows []decided
-	for _, cells := range decidedRow.FindAllStringSubmatch(harness.ReadFile(t, "docs/faults.md"), -1) {
-		rows = append(rows, decided{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
+	var rows []decisionRow
+	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/faults.md"), -1) {
+		rows = append(rows, decisionRow{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
 	}
 	return rows
 }
 
-// decisionsOf reads a cell such as "8 × restart, restarted, give up", in which the first
-// two come so often.
+// decisionsOf parses a cell such as "8 × restart, restarted, give up". The count applies to the
+// first two decisions.
 func decisionsOf(cell string) []supervision.Decision {
 	times := 1
 	if number, rest, repeated := strings.Cut(cell, " × "); repeated {
 		times, _ = strconv.Atoi(number)
 		cell = rest
 	}
-	var words []supervision.Decision
-	for _, word := range strings.Split(cell, ", ") {
-		words = append(words, supervision.Decision(word))
+	var decisions []supervision.Decision
+	for _, name := range strings.Split(cell, ", ") {
+		decisions = append(decisions, supervision.Decision(name))
 	}
-	return append(slices.Repeat(words[:2], times), words[2:]...)
+	return append(slices.Repeat(decisions[:2], times), decisions[2:]...)
 }
 
-// decisionsInSource are the decisions that there are.
+// decisionsInSource returns every declared supervision.Decision.
 func decisionsInSource(t *testing.T) []supervision.Decision {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), testenv.Path("actors/supervision/event.go"), nil, parser.SkipObjectResolution)
@@ -125,19 +125,18 @@ func decisionsInSource(t *testing.T) []supervision.Decision {
 	return found
 }
 
-// Each row of the table is provoked by the plan that it names: what is told, what
-// becomes of the call, and what becomes of the Run.
-func TestEveryRowOfTheTableOfDecisionsHappens(t *testing.T) {
+// Each row's plan must produce the decisions, the call's outcome and the Run's state that it
+// documents.
+func TestFaultsDoc_SupervisionTableIsAccurate(t *testing.T) {
 	t.Parallel()
 	rows := tableOfDecisions(t)
-	var stories []story
 	actors, decisions := map[string]bool{}, map[supervision.Decision]bool{}
 	for _, row := range rows {
 		actors[row.actor] = true
 		for _, one := range row.decisions {
 			decisions[one] = true
 		}
-		stories = append(stories, story{row.plan, row.happens})
+		t.Run(row.plan, func(t *testing.T) { harness.Virtual(t, row.check) })
 	}
 	for _, actor := range faults.Actors {
 		if !actors[actor] {
@@ -146,34 +145,33 @@ func TestEveryRowOfTheTableOfDecisionsHappens(t *testing.T) {
 	}
 	for _, one := range decisionsInSource(t) {
 		if !decisions[one] {
-			t.Errorf("no row tells of a %q", one)
+			t.Errorf("no row has the decision %q", one)
 		}
 	}
 	if len(rows) < 10 || len(decisions) < 4 {
 		t.Errorf("the table has %d rows", len(rows))
 	}
-	tell(t, stories)
 }
 
-// held is a model that does not answer before something has happened.
-type held struct {
+// blockedModel responds only after until is closed.
+type blockedModel struct {
 	model.Port
 	until <-chan struct{}
 }
 
 // Generate implements [model.Port].
-func (h held) Generate(ctx context.Context, request model.Request, said func(string)) (model.Response, error) {
+func (h blockedModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	select {
 	case <-h.until:
 	case <-ctx.Done():
 	}
-	return h.Port.Generate(ctx, request, said)
+	return h.Port.Generate(ctx, request, onText)
 }
 
-func (row decided) happens(t testing.TB) {
+func (row decisionRow) check(t testing.TB) {
 	events, restarted := make(chan psych.Supervision, 100), make(chan struct{})
 	plan := faults.New(t, faults.Replay("seed 1\n"+row.plan))
-	told := func(event psych.Supervision) {
+	onEvent := func(event psych.Supervision) {
 		if event.Decision == supervision.GiveUp {
 			plan.Hold()
 		}
@@ -182,14 +180,14 @@ func (row decided) happens(t testing.TB) {
 			close(restarted)
 		}
 	}
-	var thinking model.Port = harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Say("done"))
+	var port model.Port = harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Say("done"))
 	if row.actor == supervision.Runs {
-		thinking = held{thinking, restarted} // a Run that is quicker than the restart has its end
+		port = blockedModel{port, restarted} // otherwise the Run could finish before the restart
 	}
 	_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 	runtime := harness.Start(t, psych.Options{
-		Faults: plan, OnSupervision: told,
-		MCP: &psych.MCP{ConnectTimeout: 15 * time.Second}, Model: psych.UseModel(thinking),
+		Faults: plan, OnSupervision: onEvent,
+		MCP: &psych.MCP{ConnectTimeout: 15 * time.Second}, Model: psych.UseModel(port),
 	})
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.OAuthAgent(t, server, harness.ClientGrant), "go")
 	if err != nil {
@@ -215,16 +213,16 @@ func (row decided) happens(t testing.TB) {
 	for i, want := range row.decisions {
 		select {
 		case event := <-events:
-			rests := want == supervision.Restart || want == supervision.RestartTop
-			if event.Actor != row.actor || event.Decision != want || rests != (event.Wait > 0) ||
-				(event.Failures > 0) == (want == supervision.Restarted) || rests && !strings.Contains(event.Reason, row.plan) {
+			backsOff := want == supervision.Restart || want == supervision.RestartTop
+			if event.Actor != row.actor || event.Decision != want || backsOff != (event.Wait > 0) ||
+				(event.Failures > 0) == (want == supervision.Restarted) || backsOff && !strings.Contains(event.Reason, row.plan) {
 				t.Errorf("decision %d is %+v", i, event)
 			}
 		case <-time.After(time.Minute):
-			t.Fatalf("decision %d is not told", i)
+			t.Fatalf("decision %d was not reported", i)
 		}
 	}
 	if len(events) > 0 {
-		t.Errorf("told was too %+v", <-events)
+		t.Errorf("unexpected decision %+v", <-events)
 	}
 }

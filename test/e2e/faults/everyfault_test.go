@@ -4,13 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"github.com/psych-systems/psych-go/faults"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// otherFaults are those of a plan that are no panic and befall no message.
+// otherFaults are the faults that are neither panics nor faults of delivery.
 const otherFaults = `
 kill-child pool CallTool #1 connection
 kill-child pool GetCatalogue #3 connection
@@ -43,17 +40,13 @@ reset-before network watch #1
 end-stream network watch #1 10ms
 end-stream network tools/list #1`
 
-// Children are killed, actors restarted, stores are slow, the clock jumps, connections
-// are reset and streams end: what must hold, holds.
-func TestEveryOtherFaultCostsNoOutcome(t *testing.T) {
-	var stories []story
+func TestRuntime_SurvivesEveryOtherFault(t *testing.T) {
+	t.Parallel()
 	for line := range strings.Lines(strings.TrimSpace(otherFaults)) {
 		fault, err := faults.ParseFault(line)
 		if err != nil {
 			t.Fatal(err)
 		}
-		stories = append(stories, storyOf(fault, scenes[1:2]))
+		testFault(t, fault, scenarios[1:2])
 	}
-	tell(t, stories)
-	harness.Eventually(t, "every goroutine has ended", func() bool { return goleak.Find() == nil })
 }

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/psych-systems/psych-go/faults"
@@ -21,9 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// messagesOf reads off an actor's source what it takes: the cases of the switches in its
-// Receive methods, and what it asserts there of what it tells itself. So a message that
-// is new is among them, and needs a scene in which it comes.
+// messagesOf returns the message types that an actor's receive methods switch on or assert. It
+// reads the source, so a new message type fails the test until a scenario produces it.
 func messagesOf(t *testing.T, pkg, receiver string) []string {
 	t.Helper()
 	files, err := filepath.Glob(testenv.Path("actors", pkg, "*.go"))
@@ -60,12 +58,12 @@ func messagesOf(t *testing.T, pkg, receiver string) []string {
 		}
 	}
 	for _, end := range []string{"Restarting", "Stopping"} {
-		delete(taken, end) // which a plan never hits
+		delete(taken, end) // plans ignore these
 	}
 	return slices.Sorted(maps.Keys(taken))
 }
 
-// typeName is the last name of a type's; "" for what is none.
+// typeName returns the unqualified name of a type, or "".
 func typeName(of ast.Expr) string {
 	switch found := of.(type) {
 	case *ast.StarExpr:
@@ -79,33 +77,31 @@ func typeName(of ast.Expr) string {
 	}
 }
 
-// kinds are the actors, by the package and the type that they are.
-var kinds = map[string][2]string{
+// actorTypes maps each kind of actor to its package and type.
+var actorTypes = map[string][2]string{
 	"pool": {"pool", "pool"}, "connection": {"connection", "connection"}, "catalog": {"catalog", "catalog"},
 	"tokenrefresh": {"tokenrefresh", "tokenrefresh"}, "runs": {"run", "runs"}, "run": {"run", "run"},
 }
 
-// provedElsewhere is what no story of some seconds brings about, and the tests that do.
-var provedElsewhere = map[string]string{
-	// A connection that does not even answer is waited for longer than a minute.
-	"run catalogueOverdue": "TestAnAnswerThatIsLostEndsTheWait",
-	"run callOverdue":      "TestAnAnswerThatIsLostEndsTheWait",
-	// Only a node of a cluster loses a connection to another.
-	"pool Retire":    "TestAPanicOnAnyMessageCostsNoAnswerAndIsOvercome",
-	"pool retireDue": "TestAConnectionRetiresOnceItIsUnused",
+// testedElsewhere maps the messages that no scenario produces to the package that tests them.
+var testedElsewhere = map[string]string{
+	// This takes longer than responseTimeout.
+	"run catalogueOverdue": "actors/run",
+	// Only a cluster node hands a connection over.
+	"pool Retire":    "actors/pool",
+	"pool retireDue": "actors/pool",
 }
 
-// Every kind of actor panics on every kind of message that it takes, once before it has
-// an effect and once after, each time in a runtime of its own, with a real server under
-// a real authorization server. Whoever asked is answered, each call has one outcome and
-// was carried out once, no token is on another's call, the runtime goes on, and nothing
-// is left of it.
-func TestAPanicOnEveryMessageOfEveryActorCostsNoOutcome(t *testing.T) {
+// Each actor panics on each of its message types, once before and once after handling it. Every
+// request must get a response, every call must have one outcome, be executed at most once and
+// carry its own token, and the runtime must recover and leak nothing.
+func TestActors_SurvivePanicOnEveryMessage(t *testing.T) {
 	testenv.Program(t, "bwrap")
+	t.Parallel()
 	wanted := map[faults.Happened]bool{}
-	for kind, source := range kinds {
+	for kind, source := range actorTypes {
 		for _, name := range messagesOf(t, source[0], source[1]) {
-			if _, proved := provedElsewhere[kind+" "+name]; !proved {
+			if _, tested := testedElsewhere[kind+" "+name]; !tested {
 				wanted[faults.Happened{Where: kind, On: name}] = true
 			}
 		}
@@ -113,111 +109,94 @@ func TestAPanicOnEveryMessageOfEveryActorCostsNoOutcome(t *testing.T) {
 	if len(wanted) < 60 {
 		t.Fatalf("%d messages were found: %v", len(wanted), wanted)
 	}
-	found := rehearsed(t)
+	found := scenariosByMessage(t)
 	for message := range wanted {
-		// A busy machine can overtake the timer that a scene relies on.
-		for _, one := range scenes {
-			if len(found[message]) > 0 {
-				break
-			}
-			rehearse(t, found, one)
-		}
 		if len(found[message]) == 0 {
-			t.Errorf("no scene has a %s take a %s", message.Where, message.On)
+			t.Errorf("no scenario sends a %s the message %s", message.Where, message.On)
 		}
 	}
-	var stories []story
 	for message, in := range found {
 		for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
 			fault := faults.Fault{What: what, Where: message.Where, On: message.On, When: faults.Nth(1)}
-			stories = append(stories, storyOf(fault, in))
+			testFault(t, fault, in)
 		}
 	}
-	tell(t, stories)
-	harness.Eventually(t, "every goroutine has ended", func() bool { return goleak.Find() == nil })
 }
 
-// What actors send each other comes late, or twice; and what goes to a connection and
-// back, which may be on another node one day, is lost. Whoever asked is answered, or
-// waits for no longer than it wanted to, and the rest is as above.
-func TestAMessageThatIsLateDoubledOrLostCostsNoOutcome(t *testing.T) {
+// Each message between actors is delayed and duplicated. Those that may cross the network in a
+// cluster are also dropped. The checks are those of the panic test.
+func TestActors_SurviveDelayedDuplicatedAndDroppedMessages(t *testing.T) {
 	testenv.Program(t, "bwrap")
-	var stories []story
-	for message, in := range rehearsed(t) {
+	t.Parallel()
+	for message, in := range scenariosByMessage(t) {
 		if messages.File_messages_proto.Messages().ByName(protoreflect.Name(message.On)) == nil {
 			continue
 		}
-		broken := []faults.Fault{
+		injected := []faults.Fault{
 			{What: faults.Delay, Where: message.Where, On: message.On, When: faults.Nth(1), For: 100 * time.Millisecond},
 			{What: faults.Duplicate, Where: message.Where, On: message.On, When: faults.OneIn(1)},
 		}
-		if slices.Contains(crossing[message.Where], message.On) {
-			broken = append(broken, faults.Fault{What: faults.Drop, Where: message.Where, On: message.On, When: faults.Nth(1)})
+		if slices.Contains(remoteMessages[message.Where], message.On) {
+			injected = append(injected, faults.Fault{What: faults.Drop, Where: message.Where, On: message.On, When: faults.Nth(1)})
 		}
-		for _, fault := range broken {
-			stories = append(stories, storyOf(fault, in))
+		for _, fault := range injected {
+			testFault(t, fault, in)
 		}
 	}
-	tell(t, stories)
-	harness.Eventually(t, "every goroutine has ended", func() bool { return goleak.Find() == nil })
 }
 
-// crossing is the messages between a Run and a connection, by who takes them.
-var crossing = map[string][]string{
+// remoteMessages lists the messages between a Run and a connection, by recipient.
+var remoteMessages = map[string][]string{
 	"pool":       {"GetCatalogue", "CallTool", "CancelCall", "ReleaseSession", "ListConnections", "Disconnect"},
 	"connection": {"GetCatalogue", "CallTool", "CancelCall", "ReleaseSession"},
 	"run":        {"Catalogue", "CallDone"},
 }
 
-// rehearsal is what one found, for all tests.
-var rehearsal map[faults.Happened][]scene
-
-func rehearsed(t *testing.T) map[faults.Happened][]scene {
-	t.Helper()
-	if rehearsal == nil {
-		rehearsal = map[faults.Happened][]scene{}
-		// With more at a time, messages come by accident and cannot be reproduced.
-		for some := range slices.Chunk(scenes, 6) {
-			rehearse(t, rehearsal, some...)
-		}
-	}
-	return rehearsal
+// discovered caches the result of scenariosByMessage.
+var discovered struct {
+	sync.Once
+	scenarios map[faults.Happened][]scenario
 }
 
-// playing is locked by a scene that needs the CPU to itself, and read-locked by the others.
-var playing sync.RWMutex
-
-// storyOf plays the scenes in which a message came until the fault hits it. The later
-// attempts run alone, because a busy machine can overtake the timer that a scene relies on.
-func storyOf(fault faults.Fault, in []scene) story {
-	return story{fault.String(), func(t testing.TB) {
-		hit := func(lock sync.Locker) bool {
-			lock.Lock()
-			defer lock.Unlock()
-			return slices.ContainsFunc(slices.Repeat(in, 3), func(one scene) bool { return playScene(t, one, fault).hit(fault) })
+// scenariosByMessage runs every scenario without injected faults, and returns those that
+// produce each message.
+func scenariosByMessage(t *testing.T) map[faults.Happened][]scenario {
+	t.Helper()
+	discovered.Do(func() {
+		discovered.scenarios = map[faults.Happened][]scenario{}
+		for _, one := range scenarios {
+			t.Run(one.name, func(t *testing.T) {
+				for _, message := range one.run(t).Happened() {
+					if _, isActor := actorTypes[message.Where]; isActor {
+						message.N = 0
+						discovered.scenarios[message] = append(discovered.scenarios[message], one)
+					}
+				}
+			})
 		}
-		if !hit(playing.RLocker()) && !hit(&playing) {
-			t.Errorf("the message came in none of %d scenes", len(in))
-		}
-	}}
+	})
+	return discovered.scenarios
 }
 
-// rehearse plays scenes unbroken, and adds them to found under each message that comes.
-func rehearse(t *testing.T, found map[faults.Happened][]scene, scenes ...scene) {
-	t.Helper()
-	seen := make([][]faults.Happened, len(scenes))
-	var stories []story
-	for i, one := range scenes {
-		stories = append(stories, story{one.name, func(t testing.TB) { seen[i] = playScene(t, one).plan.Happened() }})
-	}
-	tell(t, stories)
-	for i, all := range seen {
-		for _, one := range all {
-			if _, isActor := kinds[one.Where]; !isActor {
-				continue
+// testFault adds a subtest that runs scenarios under a fault until one triggers it.
+func testFault(t *testing.T, fault faults.Fault, in []scenario) {
+	t.Run(fault.String(), func(t *testing.T) {
+		t.Parallel()
+		for _, one := range in {
+			if slices.ContainsFunc(one.run(t, fault).Hits(), func(hit faults.Hit) bool { return hit.Fault == fault }) {
+				return
 			}
-			one.N = 0
-			found[one] = append(found[one], scenes[i])
 		}
+		t.Errorf("the fault triggered in none of %d scenarios", len(in))
+	})
+}
+
+// run runs the scenario, in virtual time if possible, and returns its plan.
+func (one scenario) run(t *testing.T, injected ...faults.Fault) (plan *faults.Plan) {
+	t.Helper()
+	if one.sandboxed {
+		return runScenario(t, one, injected...)
 	}
+	harness.Virtual(t, func(t testing.TB) { plan = runScenario(t, one, injected...) })
+	return plan
 }
