@@ -15,7 +15,6 @@ import (
 	"github.com/tidwall/gjson"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/internal/base/jsondigest"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/messages"
@@ -240,9 +239,9 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 }
 
 // etagOf identifies a set of tool definitions.
-func etagOf(definitions map[jsondigest.Digest]int) string {
+func etagOf(definitions map[rawjson.Digest]int) string {
 	sum := sha256.New()
-	for _, digest := range slices.SortedFunc(maps.Keys(definitions), func(a, b jsondigest.Digest) int { return bytes.Compare(a[:], b[:]) }) {
+	for _, digest := range slices.SortedFunc(maps.Keys(definitions), func(a, b rawjson.Digest) int { return bytes.Compare(a[:], b[:]) }) {
 		_, _ = sum.Write(digest[:])
 	}
 	return hex.EncodeToString(sum.Sum(nil))
@@ -250,8 +249,8 @@ func etagOf(definitions map[jsondigest.Digest]int) string {
 
 func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 	list := &toolList{bindings: make(map[string][]paramBinding), taskSupport: map[string]string{}}
-	listed := make(map[jsondigest.Digest]int)
-	var hasher jsondigest.Hasher
+	listed := make(map[rawjson.Digest]int)
+	var hasher rawjson.Hasher
 	for number, page := range pages {
 		if !json.Valid(page) {
 			return nil, s.options.malformed("returned a tool list that is not valid JSON", nil)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/jsondigest"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
@@ -326,7 +326,7 @@ func definitionOf(tool offer.Tool) string {
 
 // canonicalDefinitionOf is definitionOf without regard to how the schema is formatted.
 func canonicalDefinitionOf(tool offer.Tool) string {
-	digest := jsondigest.Of(tool.InputSchema)
+	digest := rawjson.DigestOf(tool.InputSchema)
 	tool.InputSchema = hex.AppendEncode(nil, digest[:])
 	return definitionOf(tool)
 }

@@ -1,10 +1,10 @@
 package anthropic
 
-import "github.com/psych-systems/psych-go/internal/base/jsonscan"
+import "github.com/psych-systems/psych-go/internal/base/rawjson"
 
 // scanDelta decodes a content_block_delta event. It returns false for any other input.
 func scanDelta(data []byte) (index string, d delta, ok bool) {
-	s := jsonscan.New(data)
+	s := rawjson.NewScanner(data)
 	for name := range s.Members() {
 		switch string(name) {
 		case "type":
@@ -21,7 +21,7 @@ func scanDelta(data []byte) (index string, d delta, ok bool) {
 	return index, d, ok && s.Done()
 }
 
-func (d *delta) scan(s *jsonscan.Scanner) {
+func (d *delta) scan(s *rawjson.Scanner) {
 	for name := range s.Members() {
 		switch value := string(s.Text()); string(name) {
 		case "type":

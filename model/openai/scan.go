@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/internal/base/jsonscan"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // scanChunk decodes a chat chunk that contains nothing but a delta. It returns false for any
 // other input. It must name every member that the type chunk decodes.
 func scanChunk(data []byte) (d delta, ok bool) {
-	s := jsonscan.New(data)
+	s := rawjson.NewScanner(data)
 	for name := range s.Members() {
 		if s.Null() {
 			continue
@@ -32,7 +32,7 @@ func scanChunk(data []byte) (d delta, ok bool) {
 	return d, s.Done()
 }
 
-func (d *delta) scanChoice(s *jsonscan.Scanner) {
+func (d *delta) scanChoice(s *rawjson.Scanner) {
 	for name := range s.Members() {
 		if s.Null() {
 			continue
@@ -50,7 +50,7 @@ func (d *delta) scanChoice(s *jsonscan.Scanner) {
 	}
 }
 
-func (d *delta) scan(s *jsonscan.Scanner) {
+func (d *delta) scan(s *rawjson.Scanner) {
 	for name := range s.Members() {
 		if s.Null() {
 			continue
@@ -78,7 +78,7 @@ func (d *delta) scan(s *jsonscan.Scanner) {
 	}
 }
 
-func scanCall(s *jsonscan.Scanner) (c callDelta) {
+func scanCall(s *rawjson.Scanner) (c callDelta) {
 	for name := range s.Members() {
 		if s.Null() {
 			continue
@@ -99,7 +99,7 @@ func scanCall(s *jsonscan.Scanner) (c callDelta) {
 	return c
 }
 
-func (c *callDelta) scanFunction(s *jsonscan.Scanner) {
+func (c *callDelta) scanFunction(s *rawjson.Scanner) {
 	for name := range s.Members() {
 		if s.Null() {
 			continue
@@ -123,7 +123,7 @@ type responseDelta struct {
 
 // scanResponseDelta decodes a delta event. It returns false for any other input.
 func scanResponseDelta(data []byte) (d responseDelta, ok bool) {
-	s := jsonscan.New(data)
+	s := rawjson.NewScanner(data)
 	for name := range s.Members() {
 		switch string(name) {
 		case "type":

@@ -1,4 +1,4 @@
-// Package rawjson finds the members and elements of JSON text without decoding or copying them.
+// Package rawjson validates, walks and hashes JSON text without decoding or copying it.
 package rawjson
 
 import (
@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// DepthLimit is how deep an answer may nest. Real ones nest a few dozen levels;
-// everything beneath the limit is safe for every decoder that sees it later.
+// DepthLimit is the maximum nesting depth. Real responses nest a few dozen levels, and every decoder
+// that reads them later can handle this depth.
 const DepthLimit = 1000
 
 var (
@@ -19,14 +19,14 @@ var (
 	ErrTooDeep = errors.New("JSON nested too deep")
 )
 
-// cursor finds where JSON values end without decoding them. It checks structure
-// only: whoever uses a value checks it with json.Valid first.
+// cursor finds where JSON values end without decoding them. Its methods check only
+// structure, except those whose name starts with valid.
 type cursor struct {
 	data []byte
 	at   int
 }
 
-// next is the first byte that is not white space, without passing it; 0 at the end.
+// next skips white space and returns the next byte without consuming it, or 0 at the end.
 func (c *cursor) next() byte {
 	for c.at < len(c.data) {
 		switch b := c.data[c.at]; b {
@@ -39,7 +39,7 @@ func (c *cursor) next() byte {
 	return 0
 }
 
-// pass steps over one byte, which must be the given one.
+// pass consumes b if it is the next byte.
 func (c *cursor) pass(b byte) bool {
 	if c.next() != b {
 		return false
@@ -48,7 +48,7 @@ func (c *cursor) pass(b byte) bool {
 	return true
 }
 
-// text steps over a string and returns what is between its quotes, undecoded.
+// text consumes a string and returns what is between its quotes, undecoded.
 func (c *cursor) text() ([]byte, error) {
 	if !c.pass('"') {
 		return nil, errNotJSON
@@ -92,7 +92,7 @@ func equalBytes(data []byte, b uint64) uint64 {
 	return ^((word&lowBits + lowBits) | word | lowBits)
 }
 
-// value steps over one value and returns it.
+// value consumes one value and returns it.
 func (c *cursor) value() ([]byte, error) {
 	first := c.next()
 	start := c.at
@@ -145,8 +145,8 @@ func isScalar(b byte) bool {
 	return 'a' <= b && b <= 'z' || '0' <= b && b <= '9' || b == '-' || b == '+' || b == '.' || b == 'E'
 }
 
-// EachMember visits the members of a JSON object in order; a name that comes
-// twice is visited twice. Values are parts of the object's bytes.
+// EachMember visits the members of a JSON object in order; a duplicate name is
+// visited each time. Values share memory with object.
 func EachMember(object []byte, visit func(name, value []byte)) error {
 	c := cursor{data: object}
 	if !c.pass('{') {
@@ -175,15 +175,15 @@ func EachMember(object []byte, visit func(name, value []byte)) error {
 			return err
 		}
 		if end := c.next(); end != ',' && end != '}' {
-			return errNotJSON // a number that is cut off is another number
+			return errNotJSON // a truncated number would have another value
 		}
 		visit(name, value)
 	}
 	return c.end()
 }
 
-// EachLastMember visits the last members of an object of which only the end is
-// there, last one first, up to one whose value is an object or an array.
+// EachLastMember visits, in reverse order, the members at the end of an object whose start is
+// missing. It stops at the first value that is an object or an array.
 func EachLastMember(end []byte, visit func(name, value []byte)) {
 	rest := bytes.TrimRight(end, jsonSpace)
 	rest, whole := bytes.CutSuffix(rest, []byte{'}'})
@@ -206,7 +206,7 @@ func EachLastMember(end []byte, visit func(name, value []byte)) {
 
 const jsonSpace = " \t\r\n"
 
-// cutLastScalar cuts off a text's last scalar, with white space around it.
+// cutLastScalar removes the last scalar of text and the white space around it.
 func cutLastScalar(text []byte) (rest, scalar []byte, found bool) {
 	text = bytes.TrimRight(text, jsonSpace)
 	start := len(text)
@@ -223,7 +223,7 @@ func cutLastScalar(text []byte) (rest, scalar []byte, found bool) {
 	return bytes.TrimRight(text[:start], jsonSpace), text[start:], true
 }
 
-// lastQuote is where a text has its last quote that is not escaped; -1 for none.
+// lastQuote returns the index of the last unescaped quote, or -1.
 func lastQuote(text []byte) int {
 	for at := bytes.LastIndexByte(text, '"'); at >= 0; at = bytes.LastIndexByte(text[:at], '"') {
 		slashes := 0
@@ -263,13 +263,13 @@ func (c *cursor) end() error {
 	return nil
 }
 
-// FirstByte is the first byte of a JSON text that is not white space, 0 for none.
+// FirstByte returns the first byte of a JSON text that is not white space, 0 for none.
 func FirstByte(text []byte) byte {
 	c := cursor{data: text}
 	return c.next()
 }
 
-// Absent says that a member is missing or null.
+// Absent reports whether a member is missing or null.
 func Absent(value []byte) bool { return len(value) == 0 || string(value) == "null" }
 
 // String decodes a JSON string; ok is false for anything else.
@@ -280,7 +280,7 @@ func String(value []byte) (text string, ok bool) {
 	inner := value[1 : len(value)-1]
 	switch {
 	case value[len(value)-1] == '"' && IsPlain(inner):
-		switch string(inner) { // words of every result, which need no memory of their own
+		switch string(inner) { // avoids an allocation for the most common values
 		case "text":
 			return "text", true
 		case "complete":
@@ -293,9 +293,8 @@ func String(value []byte) (text string, ok bool) {
 	return text, json.Unmarshal(value, &text) == nil
 }
 
-// IsPlain reports whether a text stands for itself in JSON, as it does in any encoding:
-// printable ASCII but for quotes, slashes that escape, and what encoding/json escapes for
-// the sake of HTML.
+// IsPlain reports whether text needs no escaping in JSON: it is printable ASCII without quotes,
+// backslashes or the characters that encoding/json escapes for HTML.
 func IsPlain[T string | []byte](text T) bool {
 	for i := range len(text) {
 		switch c := text[i]; {
@@ -306,19 +305,19 @@ func IsPlain[T string | []byte](text T) bool {
 	return true
 }
 
-// ValidText is text with each byte that is not UTF-8 replaced, as encoding/json
+// ValidText returns text with each byte that is not UTF-8 replaced, as encoding/json
 // does it.
 func ValidText(text []byte) string {
 	return strings.Map(func(r rune) rune { return r }, string(text))
 }
 
-// IsObject says that a JSON text is one valid object.
+// IsObject reports whether a JSON text is one valid object.
 func IsObject(text []byte) bool { return FirstByte(text) == '{' && Valid(text) }
 
 // IsSet reports whether a field is present and neither null nor false.
 func IsSet(value []byte) bool { return !Absent(value) && string(value) != "false" }
 
-// AppendQuoted writes a text as JSON.
+// AppendQuoted appends text as a JSON string.
 func AppendQuoted(b []byte, text string) []byte {
 	if IsPlain(text) {
 		return append(append(append(b, '"'), text...), '"')
@@ -354,4 +353,17 @@ func Member(object []byte, name string) (found []byte) {
 		}
 	})
 	return found
+}
+
+// TokenEnd returns the end of the string, number or other single byte at start. An unterminated string
+// ends with data.
+func TokenEnd(data []byte, start int) int {
+	c := cursor{data: data, at: start}
+	if first := data[start]; first != '"' && first != '-' && (first < '0' || first > '9') {
+		return start + 1
+	}
+	if _, err := c.value(); err != nil {
+		return len(data)
+	}
+	return c.at
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"math/bits"
+	"slices"
 )
 
 // Valid is a faster [json.Valid].
@@ -28,7 +29,11 @@ func (c *cursor) validValue(depth int) bool {
 	case "true", "false", "null", "0":
 		return true
 	}
-	return err == nil && (scalar[0] != '0' && len(bytes.TrimLeft(scalar, "0123456789")) == 0 || json.Valid(scalar))
+	return err == nil && (scalar[0] != '0' && allDigits(scalar) || json.Valid(scalar))
+}
+
+func allDigits(text []byte) bool {
+	return !slices.ContainsFunc(text, func(c byte) bool { return c < '0' || c > '9' })
 }
 
 func (c *cursor) validItems(closing byte, depth int) bool {

@@ -25,7 +25,7 @@ func JSON(data []byte, selectFilter Selector) []byte {
 		path   []string
 	)
 	for start, end := 0, 0; start < len(data); start = end {
-		end = tokenEnd(data, start)
+		end = rawjson.TokenEnd(data, start)
 		token := data[start:end]
 		var text, clean string
 		switch c := token[0]; {
@@ -73,25 +73,6 @@ func filterValue(filter Filter, path []string, text string) string {
 		}
 	}
 	return clean
-}
-
-// tokenEnd returns the end of the string, number or single other byte at start.
-func tokenEnd(data []byte, start int) int {
-	end := start + 1
-	switch c := data[start]; {
-	case c == '"':
-		for ; end < len(data) && data[end] != '"'; end++ {
-			if data[end] == '\\' {
-				end++
-			}
-		}
-		return min(end+1, len(data))
-	case isNumeric(c):
-		for end < len(data) && (isNumeric(data[end]) || data[end] == '.' || data[end] == '+' || data[end]|0x20 == 'e') {
-			end++
-		}
-	}
-	return end
 }
 
 func isNumeric(c byte) bool { return '0' <= c && c <= '9' || c == '-' }

@@ -1,4 +1,4 @@
-package jsonscan
+package rawjson
 
 import (
 	"bytes"
@@ -15,13 +15,13 @@ func FuzzScanner_AgreesWithEncodingJSON(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s := New(data)
+		s := NewScanner(data)
 		s.Skip()
-		shallow := bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) < maxDepth
+		shallow := bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) < DepthLimit
 		if got := s.Done(); got != json.Valid(data) && (got || shallow) {
 			t.Errorf("Done after Skip = %v for %q", got, data)
 		}
-		s = New(data)
+		s = NewScanner(data)
 		var want string
 		if got := s.Text(); s.Done() && (json.Unmarshal(data, &want) != nil || string(got) != want) {
 			t.Errorf("Text of %q = %q, want %q", data, got, want)
@@ -35,7 +35,7 @@ func TestMembers_DeclinesAmbiguousAndLargeObjects(t *testing.T) {
 		`{}`: true, object("abcdefghijklmnop"): true, object("abcdefghijklmnopq"): false,
 		object("aba"): false, object("A"): false, object("ſ"): false, `{"\u0061":0}`: false, `null`: false,
 	} {
-		s := New([]byte(text))
+		s := NewScanner([]byte(text))
 		for range s.Members() {
 			s.Skip()
 		}

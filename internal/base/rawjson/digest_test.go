@@ -1,8 +1,9 @@
-package jsondigest
+package rawjson
 
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"testing"
 )
 
@@ -16,11 +17,11 @@ var groups = [][]string{
 	{`[]`}, {`{}`}, {`[[]]`}, {`null`}, {`true`}, {`"\\"`}, {``}, {`{"a`},
 }
 
-func TestOf_EqualExactlyForEqualValues(t *testing.T) {
+func TestDigestOf_EqualExactlyForEqualValues(t *testing.T) {
 	for i, group := range groups {
 		for _, text := range group {
 			for j, other := range groups {
-				if equal := Of([]byte(text)) == Of([]byte(other[0])); equal != (i == j) {
+				if equal := DigestOf([]byte(text)) == DigestOf([]byte(other[0])); equal != (i == j) {
 					t.Errorf("%s and %s: equal = %t", text, other[0], equal)
 				}
 			}
@@ -28,14 +29,22 @@ func TestOf_EqualExactlyForEqualValues(t *testing.T) {
 	}
 }
 
-func FuzzOf(f *testing.F) {
+func FuzzDigestOf(f *testing.F) {
 	for _, group := range groups {
 		f.Add([]byte(group[0]))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		var indented bytes.Buffer
-		if want := Of(text); json.Indent(&indented, text, "", "\t") == nil && Of(indented.Bytes()) != want {
+		if want := DigestOf(text); json.Indent(&indented, text, "", "\t") == nil && DigestOf(indented.Bytes()) != want {
 			t.Error("indentation changed the digest")
 		}
 	})
+}
+
+// Digests are stored, so they must not change.
+func TestDigestOf_IsStable(t *testing.T) {
+	const want = "efb418f72ba122c1a3121d977d529cba2bbfc5070283448e4853421073470412"
+	if got := fmt.Sprintf("%x", DigestOf([]byte(`{"required":["b","\u00e9"],"enum":[1.50,true,null],"a":{}}`))); got != want {
+		t.Errorf("digest = %s, want %s", got, want)
+	}
 }

@@ -1,11 +1,9 @@
-// Package jsondigest hashes tool definitions independently of how their JSON is written.
-package jsondigest
+package rawjson
 
 import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,10 +12,10 @@ import (
 // Digest identifies a JSON value. Digests are stored, so the algorithm must not change.
 type Digest [sha256.Size]byte
 
-// Of hashes a JSON value. It ignores white space, key order, string escapes, number notation
+// DigestOf hashes a JSON value. It ignores white space, key order, string escapes, number notation
 // and the order of "required" and "enum" arrays. Invalid JSON is hashed as bytes.
-func Of(text []byte) Digest {
-	if !json.Valid(text) {
+func DigestOf(text []byte) Digest {
+	if !Valid(text) {
 		return sha256.Sum256(append([]byte{'!'}, text...))
 	}
 	return new(Hasher).OfValid(text)
@@ -26,7 +24,7 @@ func Of(text []byte) Digest {
 // Hasher reuses its buffers between values. It works in one pass without building a tree,
 // because every connection hashes its whole catalogue. The zero value is ready to use.
 type Hasher struct {
-	rest    []byte
+	in      cursor
 	out     []byte
 	members []member
 }
@@ -34,19 +32,17 @@ type Hasher struct {
 // member locates an encoded object member or array element in Hasher.out.
 type member struct{ start, keyEnd, end int }
 
-// OfValid is [Of] for text that has passed [json.Valid].
+// OfValid is [DigestOf] for text that has passed [json.Valid].
 func (h *Hasher) OfValid(text []byte) Digest {
-	h.rest, h.out = text, h.out[:0]
+	h.in, h.out = cursor{data: text}, h.out[:0]
 	h.value(false)
 	return sha256.Sum256(h.out)
 }
 
 // peek skips separators and returns the first byte of the next token.
 func (h *Hasher) peek() byte {
-	for h.rest[0] <= ' ' || h.rest[0] == ',' || h.rest[0] == ':' {
-		h.rest = h.rest[1:]
-	}
-	return h.rest[0]
+	_ = h.in.pass(',') || h.in.pass(':')
+	return h.in.next()
 }
 
 func (h *Hasher) emit(kind byte, content []byte) {
@@ -60,33 +56,22 @@ func (h *Hasher) value(isSet bool) {
 	case '"':
 		h.text()
 	default:
-		end := bytes.IndexAny(h.rest, ",]} \t\r\n")
-		if end < 0 {
-			end = len(h.rest)
-		}
-		token := h.rest[:end]
+		token, _ := h.in.value()
 		if kind <= '9' {
 			token = []byte(number(string(token)))
 		}
 		h.emit('#', token)
-		h.rest = h.rest[end:]
 	}
 }
 
 func (h *Hasher) text() []byte {
-	end, escaped := 1, false
-	for ; h.rest[end] != '"'; end++ {
-		if h.rest[end] == '\\' {
-			end, escaped = end+1, true
-		}
-	}
-	content := h.rest[1:end]
-	if escaped {
-		var decoded string
-		_ = json.Unmarshal(h.rest[:end+1], &decoded) // the text is valid
+	h.peek()
+	start := h.in.at
+	content, _ := h.in.text()
+	if bytes.IndexByte(content, '\\') >= 0 {
+		decoded, _ := String(h.in.data[start:h.in.at])
 		content = []byte(decoded)
 	}
-	h.rest = h.rest[end+1:]
 	h.emit('"', content)
 	return content
 }
@@ -94,7 +79,7 @@ func (h *Hasher) text() []byte {
 // container encodes an object or array as its hash, which keeps deep nesting linear.
 func (h *Hasher) container(kind byte, isSet bool) {
 	start, first := len(h.out), len(h.members)
-	for h.rest = h.rest[1:]; h.peek() != '}' && h.peek() != ']'; {
+	for h.in.at++; h.peek() != '}' && h.peek() != ']'; {
 		m := member{start: len(h.out)}
 		if kind == '{' {
 			key := h.text()
@@ -119,7 +104,7 @@ func (h *Hasher) container(kind byte, isSet bool) {
 		}
 	}
 	sum := sha256.Sum256(h.out[from:])
-	h.rest, h.out, h.members = h.rest[1:], h.out[:start], h.members[:first]
+	h.in.at, h.out, h.members = h.in.at+1, h.out[:start], h.members[:first]
 	h.emit(kind, sum[:])
 }
 
