@@ -377,7 +377,7 @@ func (r *run) append(e appendEntries) {
 		records[i] = journal.Record{RunID: r.drive.RunID, Seq: e.expected + int64(i) + 1, At: now, Entry: r.withWebhooks(entry)}
 	}
 	store := r.store
-	if store.buffer(e.expected, records) {
+	if buffer := r.drive.Buffer; buffer != nil && buffer(e.expected, records) {
 		r.journal.Tell(appendDone{records: records})
 		return
 	}

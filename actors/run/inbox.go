@@ -25,6 +25,9 @@ type Drive struct {
 	// Store, if not nil, replaces [Deps.Store] for the records of this execution. It must apply
 	// its own timeout to Append and Read.
 	Store journal.Store
+	// Buffer, if set, is offered records before Store. It reports whether it has accepted them without
+	// I/O, for Store to write with the next append.
+	Buffer func(expected int64, records []journal.Record) bool
 }
 
 // Cancel ends a Run as aborted.

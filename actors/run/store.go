@@ -49,15 +49,6 @@ func newRunJournal(deps Deps, tenant, runID string) *runJournal {
 	}
 }
 
-// buffer reports whether the store has accepted records without I/O, to write them with the next
-// append. Only a [Drive.Store] can.
-func (j *runJournal) buffer(expected int64, records []journal.Record) bool {
-	store, ok := j.store.(interface {
-		Buffer(expected int64, records []journal.Record) bool
-	})
-	return ok && store.Buffer(expected, records)
-}
-
 // append writes records after the sequence number expected, exactly once.
 func (j *runJournal) append(ctx context.Context, expected int64, records []journal.Record) error {
 	attempts := 0
