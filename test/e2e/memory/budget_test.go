@@ -3,7 +3,6 @@ package memory_test
 import (
 	"context"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,30 +71,26 @@ func TestBudget_ResultWaitsBeyondItsTimeoutAndOtherTenantsContinue(t *testing.T)
 	}
 }
 
-// One Run fills its tenant's share and hangs in a call.
+// One Run fills its tenant's share while it waits for the model.
 func TestBudget_RunsLeaveMemoryBetweenTurnsAndAllComplete(t *testing.T) {
 	t.Parallel()
 	const runs = 6
 	server := harness.NewLedger(t)
-	var arrived atomic.Int32
-	together := make(chan struct{})
 	runtime := harness.Start(t, psych.Options{
-		Store: harness.NewStore(t), MemoryBytes: 4 << 20, MCP: &psych.MCP{},
-		Model: psych.UseModel(modelFunc(func(_ context.Context, request model.Request) (model.Response, error) {
-			if len(request.Messages) > 1 {
+		Store: harness.NewStore(t), MemoryBytes: 4 << 20, MCP: &psych.MCP{}, Approvals: harness.NoApprovals,
+		Model: psych.UseModel(modelFunc(func(ctx context.Context, request model.Request) (model.Response, error) {
+			switch {
+			case request.Messages[0].Text != "go":
+				<-ctx.Done()
+				return model.Response{}, ctx.Err()
+			case len(request.Messages) == 1:
+				return harness.Ask(harness.Call("call", "crm__write", "{}")), nil
+			default:
 				return harness.Say("done"), nil
 			}
-			if arrived.Add(1) == runs {
-				close(together)
-			}
-			<-together
-			return model.Response{Text: strings.Repeat("x", 600<<10), ToolCalls: []model.ToolCall{harness.Call("call", "crm__write", "{}")}}, nil
 		})),
-		Approvals: harness.NoApprovals,
 	})
-	blocker := must(runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{
-		Name: "write", InputSchema: `{"type":"object"}`, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result { <-ctx.Done(); return mcptest.Result{} },
-	})))), strings.Repeat("y", 1100<<10)))(t)
+	blocker := must(runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("y", 1100<<10)))(t)
 	harness.Eventually(t, "the share is full", func() bool { return runtime.Memory().Histories > 1<<20 })
 	var started []*psych.Run
 	for range runs - 1 {
