@@ -17,7 +17,7 @@ const loopback = "127.0.0.1"
 func listenAt(tb testing.TB, what, host string) net.Listener {
 	tb.Helper()
 	host = cmp.Or(host, loopback)
-	if nettest.FromContext(tb.Context()) != nil {
+	if nettest.NetworkOf(tb) != nil {
 		return listen(tb, what, net.JoinHostPort(host, "0"))
 	}
 	return listen(tb, what, testenv.ReservePort(tb, host).String())
@@ -28,7 +28,7 @@ func listenAt(tb testing.TB, what, host string) net.Listener {
 func listen(tb testing.TB, what, address string) net.Listener {
 	tb.Helper()
 	open := func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
-	if network := nettest.FromContext(tb.Context()); network != nil {
+	if network := nettest.NetworkOf(tb); network != nil {
 		open = network.Listen
 	}
 	for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {

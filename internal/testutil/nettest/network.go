@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"testing"
 )
 
 // Network is an in-memory TCP network. Unlike a socket, it lets time advance in a
@@ -19,18 +20,19 @@ type Network struct {
 	dialed    []*Conn
 }
 
-type networkKey struct{}
-
-// WithNetwork returns a context that carries n. Package mcptest listens on the network in
-// its test's context, if there is one.
-func WithNetwork(ctx context.Context, n *Network) context.Context {
-	return context.WithValue(ctx, networkKey{}, n)
+type networkTB struct {
+	testing.TB
+	network *Network
 }
 
-// FromContext returns the network that ctx carries, or nil.
-func FromContext(ctx context.Context) *Network {
-	n, _ := ctx.Value(networkKey{}).(*Network)
-	return n
+// WithNetwork returns a TB that carries n. The mcptest servers that are given it listen on n.
+func WithNetwork(tb testing.TB, n *Network) testing.TB { return networkTB{tb, n} }
+
+// NetworkOf returns the network of a TB from [WithNetwork], or nil. It calls no method of tb,
+// because programs may pass mcptest a TB that implements only a few.
+func NetworkOf(tb testing.TB) *Network {
+	carrier, _ := tb.(networkTB)
+	return carrier.network
 }
 
 // Listen listens on an IP address and port. Port 0 selects a port that has not been used.

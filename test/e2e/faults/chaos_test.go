@@ -96,7 +96,7 @@ func runChaos(t testing.TB) {
 	w.legacy.Stop()
 	w.dpop.Stop()
 	w.authority.Stop()
-	harness.Eventually(t, "the runtime has closed its sockets", func() bool { return nettest.FromContext(t.Context()).OpenConnections() == 0 })
+	harness.Eventually(t, "the runtime has closed its sockets", func() bool { return nettest.NetworkOf(t).OpenConnections() == 0 })
 
 	w.checkRequests(w.modern, w.legacy)
 	w.checkDPoP()

@@ -113,7 +113,7 @@ func scenarioModel() psych.Model {
 // runScenario runs a scenario with the injected faults and checks the guarantees.
 func runScenario(t testing.TB, one scenario, injected ...faults.Fault) *faults.Plan {
 	t.Helper()
-	s := &fixture{TB: t, executed: map[string]int{}, consent: &harness.Consent{Network: nettest.FromContext(t.Context())}}
+	s := &fixture{TB: t, executed: map[string]int{}, consent: &harness.Consent{Network: nettest.NetworkOf(t)}}
 	var parts []faults.Option
 	for _, fault := range append(injected, one.faults...) {
 		parts = append(parts, fault)

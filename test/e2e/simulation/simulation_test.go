@@ -95,7 +95,7 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 		Approvals: approval.Rules{Selectors: []string{"@destructive"}},
 		MCP: &psych.MCP{
 			Secrets: keys{}, TokenStore: tokens, CallTimeout: 10 * time.Second,
-			Redirect: consent{&harness.Consent{Network: nettest.FromContext(t.Context())}},
+			Redirect: consent{&harness.Consent{Network: nettest.NetworkOf(t)}},
 		},
 	}
 	s.startPeers()

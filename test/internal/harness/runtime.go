@@ -76,7 +76,7 @@ func (s Secrets) Resolve(_ context.Context, scope messages.Scope, name string) (
 func Start(t testing.TB, options psych.Options) *psych.Runtime {
 	t.Helper()
 	options.Egress = Loopback
-	if network := nettest.FromContext(t.Context()); network != nil {
+	if network := nettest.NetworkOf(t); network != nil {
 		settings := testhook.Get(options)
 		settings.Dial = network.Dial
 		options = testhook.With(options, settings)

@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,13 +18,6 @@ func Virtual(t *testing.T, test func(t testing.TB)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets goroutines in a backoff finish
-		test(virtualT{t, nettest.WithNetwork(t.Context(), new(nettest.Network))})
+		test(nettest.WithNetwork(t, new(nettest.Network)))
 	})
 }
-
-type virtualT struct {
-	*testing.T
-	ctx context.Context
-}
-
-func (t virtualT) Context() context.Context { return t.ctx }
