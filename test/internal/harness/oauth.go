@@ -106,7 +106,7 @@ func (f *consentFlow) visit(ctx context.Context) (url.Values, error) {
 	if err != nil {
 		return nil, err
 	}
-	request.AddCookie(&http.Cookie{Name: "person", Value: url.QueryEscape(f.person.Name)}) //nolint:gosec // a request cookie has no attributes
+	request.AddCookie(&http.Cookie{Name: "person", Value: url.QueryEscape(f.person.Name)})
 	response, err := (&http.Transport{DialContext: f.consent.Network.Dial, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return nil, err
