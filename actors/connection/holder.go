@@ -84,6 +84,8 @@ func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool
 	case errors.Is(err, messages.ErrStaleKey):
 		h.dead.Store(true)
 		return nil, readable(err)
+	case failure.KindOf(err) == failure.KindCancelled: // the session was closed, for example by a restart
+		return nil, failure.New(failure.KindMcpServerUnreachable, err.Error(), errors.Join(err, messages.ErrOwnFault))
 	case failure.KindOf(err) == failure.KindDeadlineExceeded:
 		return nil, failure.New(failure.KindMcpServerUnreachable,
 			fmt.Sprintf("the tools of the server %q could not be listed: the connection timed out", target.GetServer()), err)

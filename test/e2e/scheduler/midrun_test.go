@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -158,4 +160,23 @@ func TestUnreadableRun_ContinuesAfterRepair(t *testing.T) {
 			return err == nil && len(completed) == 1
 		})
 	})
+}
+
+// The restart races with the listing, so the scenario is repeated.
+func TestConnectionRestart_DuringListingDoesNotFailRun(t *testing.T) {
+	t.Parallel()
+	for range 5 {
+		harness.Virtual(t, func(t testing.TB) {
+			server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "write"}))
+			server.On("tools/list", mcptest.Ordinary().Once(), mcptest.Delay(time.Second).Once())
+			server.On("tools/call", mcptest.Delay(10*time.Second))
+			runtime := newRuntime(t, writesOnce, psych.Options{
+				Store: harness.NewStore(t), MCP: &psych.MCP{CatalogueTTL: time.Second},
+				Faults: faults.New(t, faults.Replay("seed 1\npanic-after connection GetCatalogue #2")),
+			})
+			run, err := runtime.Start(t.Context(), acme, agent(t, spec.Server{Name: "crm", URL: server.URL()}), "go")
+			check(t, err)
+			wantState(t, run, journal.StateCompleted)
+		})
+	}
 }
