@@ -15,5 +15,5 @@ func NormalizeOrigin(text string) string {
 		strings.ContainsFunc(text, func(r rune) bool { return r == '*' || r == ',' || r > unicode.MaxASCII }) {
 		return ""
 	}
-	return strings.TrimSuffix(text, defaultPorts[parsed.Scheme])
+	return strings.TrimSuffix(text, ":"+defaultPorts[parsed.Scheme])
 }
