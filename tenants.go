@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -30,20 +31,45 @@ import (
 //
 // In a map of tenants, the entry "*" applies to every tenant without an entry of its own.
 // Entries are not merged. Patterns are exact names, or prefixes followed by "*".
-//
-// Tenant has the fields of [config.Tenant], which documents them, except that DenyHosts []string
-// takes the place of Egress:
-//
-//	psych.Tenant{
-//		Allow:     map[string][]string{"github": {"get_*", "search"}},
-//		DenyHosts: []string{"*.internal.example.com"},
-//	}
-//
-// In Models and ModelCredentials, the endpoint "default" is [Options.Model]. Model keys are never
-// sent to an MCP server or an authorization server. In Servers and Credentials, the URL of one of the
-// [Options.Launchers] is "stdio:NAME". Budget and Webhooks require the SQLite or PostgreSQL store,
-// and [Runtime.Serve] delivers the webhooks. Retention overrides [Options.Retention].
-type Tenant policy.Tenant
+type Tenant struct {
+	// Servers reserves aliases: a Spec may use such an alias only for the given URL.
+	Servers map[string]string
+	// Allow lists patterns of permitted tools, by alias. Nil permits everything. Otherwise
+	// a server without patterns is closed: it offers no tools and receives no request.
+	Allow map[string][]string
+	// DenyHosts narrows the process's egress for this tenant.
+	DenyHosts []string
+	// Describe tells the model what each server is for, by alias.
+	Describe map[string]string
+	// Credentials binds secrets, by name, to the URLs of the MCP servers that they may be
+	// used for. It covers bearer tokens, OAuth client secrets and private keys. The entry
+	// "*" applies to unlisted secrets, which are otherwise unrestricted.
+	Credentials map[string][]string
+	// Specs lists patterns of the Specs that the tenant may see and start. Nil permits all.
+	Specs []string
+	// Models lists patterns of the model endpoints that the tenant may use, where "default"
+	// is [Options.Model]. Nil permits all.
+	Models []string
+	// ModelCredentials names the tenant's own key for a model endpoint, by endpoint name.
+	// These secrets are never sent to an MCP server or an authorization server.
+	ModelCredentials map[string]string
+	// Launchers lists patterns of the [Options.Launchers] that the tenant may use. Nil permits
+	// none. In Servers and Credentials, a launcher's URL is "stdio:NAME".
+	Launchers []string
+	// MaxProcesses limits the tenant's stdio servers on each node. The default is 32.
+	MaxProcesses int
+	// Budget limits the tenant's model usage across all processes. It requires the SQLite or
+	// PostgreSQL store.
+	Budget model.Budget
+	// Webhooks, by name, are notified when a Run suspends or finishes. They require the SQLite
+	// or PostgreSQL store, and [Runtime.Serve] delivers them.
+	Webhooks map[string]journal.Webhook
+	// Retention overrides [Options.Retention], field by field.
+	Retention journal.Retention
+	// DeleteRuns is who may delete a Run through the API: "owner", which is the default and includes
+	// admins, or "admin".
+	DeleteRuns string
+}
 
 func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
 	settings := make(map[string]policy.Tenant, len(tenants))
@@ -53,7 +79,7 @@ func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
 	return policy.New(settings)
 }
 
-// PermitsSpec reports whether a tenant may see and start the named Spec; see Tenant.Specs.
+// PermitsSpec reports whether a tenant may see and start the named Spec; see [Tenant.Specs].
 func (r *Runtime) PermitsSpec(tenant, name string) bool {
 	return r.planes.AdmitSpec(tenant, name) == nil
 }
