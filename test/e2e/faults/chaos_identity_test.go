@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -115,8 +116,9 @@ func (w *chaos) checkDPoP() {
 }
 
 // Stdio servers are real processes, so this part of the chaos test runs on the real clock.
+// It is not parallel, because it counts the process's open files.
 func TestChaos_KeepsStdioProcessesApart(t *testing.T) {
-	t.Parallel()
+	files := openFiles()
 	const scopes, callsPerScope = 6, 12
 	w := &chaos{stats: newStats(), tokens: newTokens()}
 	runtime := harness.Start(t, testhook.With(psych.Options{
@@ -160,7 +162,17 @@ func TestChaos_KeepsStdioProcessesApart(t *testing.T) {
 	if w.counts["stdio processes"] < 10 {
 		w.errorf("too few processes were started")
 	}
+	if err := runtime.Close(t.Context()); err != nil {
+		t.Error(err)
+	}
+	harness.Eventually(t, "every file is closed", func() bool { return openFiles() <= files })
 	w.report(t)
+}
+
+// openFiles counts the process's open files. It returns 0 on systems without /proc.
+func openFiles() int {
+	entries, _ := os.ReadDir("/proc/self/fd")
+	return len(entries)
 }
 
 // checkStdioCalls verifies that a Run used a process and a secret of its own Scope. It returns

@@ -93,6 +93,10 @@ func (h *history) violations() (found []string) {
 	}
 	recorded := map[string]bool{}
 	for _, records := range h.runs {
+		first, last := records[0], records[len(records)-1]
+		if end, ok := last.Entry.(journal.RunFinished); ok && end.Error != nil && h.isCalm(first.At, last.At) {
+			found = append(found, fmt.Sprintf("%s: run %s failed with %s", failsOnlyOwn, first.RunID, jsonOf(end.Error)))
+		}
 		for _, c := range callsOf(records) {
 			recorded[c.ID] = true
 			if broken := h.checkCall(c); broken != "" {
@@ -129,16 +133,16 @@ func (h *history) checkCall(c *call) string {
 		return notRepeated
 	case denied && executions > 0:
 		return needsApproval
-	case h.isCalm(c) && !badResponse && !denied && outcome != journal.OutcomeOK:
+	case h.isCalm(c.requestedAt, c.finishedAt) && !badResponse && !denied && outcome != journal.OutcomeOK:
 		return failsOnlyOwn
 	}
 	return ""
 }
 
-// isCalm reports whether c was requested and finished within one calm period.
-func (h *history) isCalm(c *call) bool {
+// isCalm reports whether an interval lies within one calm period.
+func (h *history) isCalm(start, end time.Time) bool {
 	return slices.ContainsFunc(h.calm, func(period [2]time.Time) bool {
-		return !c.requestedAt.Before(period[0]) && c.finishedAt.Before(period[1])
+		return !start.Before(period[0]) && end.Before(period[1])
 	})
 }
 

@@ -145,6 +145,9 @@ func (s *simulation) runEpisode(faulty, last bool) {
 	if faulty {
 		for _, hit := range options.Faults.Hits() {
 			s.counts["faults in "+hit.Fault.Where]++
+			if hit.Fault.What == faults.Outage {
+				s.counts["outages"]++
+			}
 		}
 	}
 }
@@ -245,7 +248,7 @@ func (s *simulation) check() {
 			for _, finished := range c.outcomes {
 				s.counts["calls "+string(finished.Outcome)]++
 			}
-			if s.history.isCalm(c) {
+			if s.history.isCalm(c.requestedAt, c.finishedAt) {
 				s.counts["calls in calm episodes"]++
 			}
 		}
@@ -260,7 +263,10 @@ func (s *simulation) check() {
 	for _, violation := range violations[:min(len(violations), maxReported)] {
 		s.t.Error(violation)
 	}
-	required := []string{"runs completed", "calls ok", "calls unknown", "calls refused", "calls in calm episodes", "approvals", "token refreshes"}
+	required := []string{
+		"runs completed", "calls ok", "calls unknown", "calls refused", "calls in calm episodes",
+		"approvals", "denials", "outages", "token refreshes",
+	}
 	for _, actor := range faults.Actors {
 		required = append(required, "faults in "+actor)
 	}
