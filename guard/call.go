@@ -44,9 +44,9 @@ func (c Call) failed() bool {
 	return c.Outcome == Error && c.Kind != failure.KindProgramError || c.Outcome == Unknown || c.Outcome == Refused && c.Kind == failure.KindInvalidArguments
 }
 
-// cause is equal for failures that count as repeats of each other: all transport failures, or
+// failureDigest is equal for failures that count as repeats of each other: all transport failures, or
 // calls with the same arguments and the same result.
-func (c Call) cause() digest {
+func (c Call) failureDigest() digest {
 	if c.Outcome == Unknown || c.Kind == failure.KindMcpServerUnreachable || c.Kind == failure.KindDeadlineExceeded {
 		return digestOf("transport")
 	}

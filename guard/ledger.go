@@ -103,7 +103,7 @@ func (l *Ledger) count(call Call) {
 			}
 			l.failing[call.Name] = tool
 		}
-		if cause := call.cause(); l.Rules != CountAll && cause != tool.cause {
+		if cause := call.failureDigest(); l.Rules != CountAll && cause != tool.cause {
 			tool.cause, tool.failures = cause, 0
 		}
 		tool.failures++

@@ -83,10 +83,10 @@ func anthropicImages(body gjson.Result, _ signer) *rejection {
 	return nil
 }
 
-// boundThinking verifies thinking blocks, and records the binding for the response's block.
+// checkThinkingBinding verifies thinking blocks, and records the binding for the response's block.
 // A block is bound to the system prompt, the tools, the earlier messages and the previous
 // block. A client may omit blocks at the start or the end of the history, but leave no gap.
-func (r *ModelRequest) boundThinking(body gjson.Result, state signer) *rejection {
+func (r *ModelRequest) checkThinkingBinding(body gjson.Result, state signer) *rejection {
 	behavior := body.Get("thinking.block_binding.prefix_mismatch_behavior")
 	if behavior.Exists() && !strings.Contains(strings.Join(r.Header.Values("Anthropic-Beta"), ","), bindingBeta) {
 		return badRequest("thinking.block_binding: Extra inputs are not permitted")

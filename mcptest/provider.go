@@ -146,7 +146,7 @@ func (p provider) check(wire api, request *ModelRequest) *rejection {
 	rules := p.chatRules
 	switch wire.(type) {
 	case messages:
-		rules = []rule{anthropicSettings, anthropicSchemas, anthropicImages, request.boundThinking}
+		rules = []rule{anthropicSettings, anthropicSchemas, anthropicImages, request.checkThinkingBinding}
 	case responses:
 		rules = []rule{responsesSettings, responsesItems}
 	}

@@ -1,5 +1,5 @@
 -- Processes that use schema 2 may still be running, so their statements must keep working.
--- Package internal/journalformat explains format, executor, suspended_until and 'newer-version'.
+-- Package internal/storage/journalformat explains format, executor, suspended_until and 'newer-version'.
 ALTER TABLE psych_journal.runs
 	ADD COLUMN format INTEGER NOT NULL DEFAULT 1,
 	ADD COLUMN executor TEXT COLLATE "C" NOT NULL DEFAULT '',

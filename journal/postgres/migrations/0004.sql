@@ -1,1 +1,1 @@
--- The files of internal/sqljournal/schema4 are appended to this migration.
+-- The files of internal/storage/sqljournal/schema4 are appended to this migration.
