@@ -35,8 +35,9 @@ func measureAgent(t testing.TB, e effort) []row {
 	}
 }
 
-// agentSide starts and warms up a worker. The returned function measures one round, and returns
-// the CPU milliseconds and the kilobytes of model requests per Run.
+// agentSide starts and warms up the worker for one side of the comparison. The returned function measures one
+// round and returns two figures per Run: the CPU time in milliseconds and the size of the model requests in
+// kilobytes.
 func agentSide(t testing.TB, program string, runs int, interval time.Duration) func() []float64 {
 	tools := &agentTools{count: 40}
 	model := &agentModel{t: t, tools: tools.count, turns: 4, calls: 3, chunks: 300, interval: interval}

@@ -34,7 +34,7 @@ func serveHTTPS(t testing.TB, handler http.Handler, idleTimeout time.Duration, p
 // agentTools is an MCP server of revision 2026-07-28 that checks and counts calls.
 type agentTools struct {
 	count int
-	// keepAlive is the Keep-Alive header; "" sends none.
+	// keepAlive is the value of the Keep-Alive header. If it is empty, the header is not sent.
 	keepAlive string
 	calls     atomic.Int64
 }
@@ -79,12 +79,12 @@ func (s *agentTools) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%s,"result":{"resultType":"complete",%s}}`, request.ID, result)
 }
 
-// agentModel is a chat completions endpoint. Each response streams text, and all but the last
-// of a Run then request tool calls. It checks the tools and history in every request.
+// agentModel is a chat completions endpoint. Each response streams text. Every response except the last one of
+// a Run then requests tool calls. The endpoint checks the tools and the history in every request.
 type agentModel struct {
 	t                           testing.TB
 	tools, turns, calls, chunks int
-	// pause delays the end of a response that requests calls, and interval each chunk of text.
+	// pause delays the end of a response that requests tool calls. interval delays each chunk of text.
 	pause, interval time.Duration
 	// onRequest, if not nil, is called when a request arrives.
 	onRequest func()

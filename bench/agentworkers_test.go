@@ -37,7 +37,8 @@ var (
 // finalTextVariable holds the text that each Run must return.
 const finalTextVariable = "BENCH_FINAL_TEXT"
 
-// startAgent serves a model and starts a worker, which is a role or the path of a program.
+// startAgent serves the model and starts a worker process. The program argument is either a name from
+// [registerRole] or the path of an executable.
 func startAgent(t testing.TB, program string, model *agentModel, toolsURL string) *process {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -131,8 +132,8 @@ func serveRuntimeAgent(args []string) error {
 	})
 }
 
-// servePlainAgent is the latency baseline. It sends the requests of a Run over keep-alive
-// net/http and does as little else as agentModel accepts.
+// servePlainAgent is the latency baseline. It sends the requests of a Run with net/http over keep-alive
+// connections, and does only the minimum that agentModel's checks require.
 func servePlainAgent(args []string) error {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 256}}
 	post := func(url, body string) ([]byte, error) {

@@ -25,8 +25,8 @@ func newSubscribers(t testing.TB, n int) *subscribers {
 	return a
 }
 
-// change changes the tools once and calls meanwhile until every connection has fetched them. It returns the
-// number of listings.
+// change changes the server's tools once, then calls the meanwhile function repeatedly until every connection
+// has fetched the new tools. It returns the number of tools/list requests.
 func (a *subscribers) change(t testing.TB, meanwhile func()) (listings int) {
 	t.Helper()
 	before := a.peer.received(t, "tools/list")

@@ -67,8 +67,8 @@ func serveEvents(args []string) error {
 	return err
 }
 
-// measureEvents times each delta from the model's write to the client's read. The model and the
-// clients share this process and its monotonic clock; each delta is its own send time.
+// measureEvents times each text delta from the model's write to the client's read. The text of a delta is the
+// time at which it was sent. The model and the clients run in this process, so they share a monotonic clock.
 func measureEvents(t testing.TB, e effort) []row {
 	streams, deltas := sized(4, 200), sized(4, 160)
 	e.rounds = sized(1, 3)
@@ -106,7 +106,8 @@ func deltaLatencies(t testing.TB, streams, deltas int) ([]float64, time.Duration
 	return all, server.cpu(t)
 }
 
-// timestampModel starts its responses once all requests have arrived.
+// timestampModel returns a model endpoint that streams timestamps as text deltas. It starts responding only
+// after the requests for all streams have arrived.
 func timestampModel(epoch time.Time, streams, deltas int) http.HandlerFunc {
 	var arrived atomic.Int64
 	start := make(chan struct{})

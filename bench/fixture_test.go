@@ -33,7 +33,7 @@ type fixture struct {
 	pool   *actor.PID
 	egress *egress.Egress
 	lists  mcpwire.ToolLists
-	// dials and listings are nil for no limit.
+	// dials and listings limit concurrent dials and tool list fetches. A nil limiter means no limit.
 	dials, listings connection.Limiter
 	crowd           limiter.Crowd
 }
@@ -109,7 +109,8 @@ func (h *fixture) catalogue(t testing.TB, to *messages.Target) *messages.Snapsho
 	return listed.GetSnapshot()
 }
 
-// calls makes each sequential calls from each of callers actors, and returns the duration of every call.
+// calls starts the given number of caller actors and returns the duration of every call. Each actor makes its
+// calls in sequence; the last argument is the number of calls per actor.
 func (h *fixture) calls(t testing.TB, to *messages.Target, callers, each int) []time.Duration {
 	t.Helper()
 	var done sync.WaitGroup

@@ -53,7 +53,8 @@ func measureFrameworks(t testing.TB, e effort) (rows []row) {
 	ours := newWorker(t, "the runtime", exec.Command(self, endpoint, server))
 	e.rounds = 5
 	for _, framework := range []struct{ name, script, server string }{
-		// It caches the tool list only in a session, and without one it fails when two Runs list concurrently.
+		// This framework caches the tool list only within a session. Without a session, it fails when two Runs
+		// list tools concurrently.
 		{"`@openai/agents`", "agents.mjs", p.origin + withSessions},
 		{"`@mastra/core`", "mastra.mjs", server},
 	} {

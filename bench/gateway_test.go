@@ -27,7 +27,7 @@ var _ = registerGroup("gateway", measureGateway)
 // gatewayLoad is one round of calls.
 type gatewayLoad struct{ size, callers, calls int }
 
-// gatewayLoads starts with the load of the headline rows.
+// gatewayLoads lists the loads to measure. The table's headline rows report the first one.
 var gatewayLoads = []gatewayLoad{{smallResult, 32, 6400}, {smallResult, 1, 800}, {largeResult, 32, 960}, {largeResult, 1, 400}}
 
 func measureGateway(t testing.TB, e effort) []row {

@@ -60,7 +60,8 @@ func concurrently(t testing.TB, callers, each int, call func(context.Context) er
 	return time.Since(began)
 }
 
-// timed calls call each times from each of callers goroutines, and returns the duration of every call.
+// timed runs the call function from the given number of goroutines and returns the duration of every call. The
+// parameter named each is the number of calls per goroutine.
 func timed(t testing.TB, callers, each int, call func(context.Context) error) []time.Duration {
 	t.Helper()
 	group, ctx := errgroup.WithContext(context.Background())

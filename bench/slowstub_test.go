@@ -21,7 +21,7 @@ type slowStub struct {
 	mu sync.Mutex
 	// inFlight counts the current requests by method, and peak holds their maximum.
 	inFlight, peak map[string]int
-	// change counts the changes of the tools, and changed is closed at the next one.
+	// change counts how often the tools have changed. The changed channel is closed at the next change.
 	change  int
 	changed chan struct{}
 }
@@ -91,7 +91,7 @@ func idOf(body []byte) json.RawMessage {
 	return request.ID
 }
 
-// list lists the tool echo and one that is named after the last change.
+// list responds with two tools: echo, and a tool whose name contains the number of the latest change.
 func (f *slowStub) list(w http.ResponseWriter, body []byte) {
 	f.mu.Lock()
 	tools := fmt.Sprintf(`{"name":"echo","inputSchema":{"type":"object"}},{"name":"change_%d","inputSchema":{"type":"object"}}`, f.change)

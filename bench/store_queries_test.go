@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-// bulkLoad copies one real Run n times. Only the oldest 2,000 copies have the rare values, so a
-// search that lacks an index would have to pass all the others.
+// bulkLoad copies one real Run n times. Only the oldest 2,000 copies have the rare principal, Spec and status,
+// so a search for those values without an index would have to scan all the other copies.
 func (s sqlStore) bulkLoad(t testing.TB, n int) {
 	err := s.store.Append(t.Context(), "template", 0, storetest.Numbered("template", 0,
 		journal.RunStarted{Version: "v", Definition: []byte("{}"), Metadata: map[string]string{"ticket": "1"}}, journal.RunFinished{State: journal.StateCompleted}))

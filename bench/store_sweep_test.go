@@ -15,8 +15,9 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// diskUnderRetention serves 100 calls per second for 30 retention periods. It returns the peak
-// size in the second and last third of that time. In the first, the sweeper finds its pace.
+// diskUnderRetention serves 100 calls per second for 30 retention periods. It returns the peak database size
+// in the second third and in the last third of that time. The first third is ignored, because the sweeper has
+// not yet reached a steady state.
 func (s sqlStore) diskUnderRetention(t testing.TB, runtime *psych.Runtime, call func(context.Context) error) (early, late float64) {
 	const period = 4 // seconds
 	keepCalls(t, runtime, period*time.Second)
@@ -45,8 +46,8 @@ func (s sqlStore) diskUnderRetention(t testing.TB, runtime *psych.Runtime, call 
 	return slices.Max(sizes[third : 2*third]), slices.Max(sizes[2*third:])
 }
 
-// recycleWAL gives a new PostgreSQL server the spare log segments that a server in use has. Creating
-// a segment stalls every caller, about as often as the 99th percentile can detect.
+// recycleWAL gives a new PostgreSQL server the spare WAL segments that a long-running server would have.
+// Creating a segment stalls every caller, and happens just often enough to affect the 99th percentile.
 func (s sqlStore) recycleWAL(t testing.TB) {
 	s.exec(t, `ALTER SYSTEM SET min_wal_size = '2GB'`)
 	s.exec(t, `ALTER SYSTEM SET max_wal_size = '4GB'`)
@@ -111,7 +112,8 @@ func measureRetention(t testing.TB, _ effort, server *postgrestest.Server) []row
 		})
 		return latencies()
 	}
-	// Two slow disk writes decide the p99 of one round, so the rounds are pooled.
+	// Two slow disk writes are enough to determine the p99 of one round, so the samples of all rounds are
+	// combined.
 	var with, without []time.Duration
 	for range sized(1, 12) {
 		without = append(without, latencies()...)

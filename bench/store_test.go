@@ -45,7 +45,7 @@ type sqlStore struct {
 	postgres bool
 }
 
-// newSQLStore uses SQLite if server is nil.
+// newSQLStore creates a store on the PostgreSQL server, or in SQLite if server is nil.
 func newSQLStore(t testing.TB, server *postgrestest.Server) sqlStore {
 	s := sqlStore{postgres: server != nil}
 	var err, dbErr error
@@ -92,7 +92,8 @@ func incompressible(n int) string {
 
 func measureFollowUps(t testing.TB, _ effort, server *postgrestest.Server) []row {
 	endpoint := modelAt(newPeer(t, kindStub).origin, 0, 0)
-	// Several conversations keep page rounding from dominating the smaller size.
+	// Database sizes are rounded up to whole pages. Storing several conversations keeps that rounding from
+	// dominating the smaller measurement.
 	conversations := sized(1, 3)
 	stored := func(length int) float64 {
 		s := newSQLStore(t, server)

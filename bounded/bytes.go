@@ -39,8 +39,8 @@ func Append(b, piece []byte, limit int64) ([]byte, error) {
 	return append(b, piece...), nil
 }
 
-// ReadAll reads r until EOF. It returns a [TooLargeError] if r exceeds limit, or else r's error. hint is the
-// announced size in bytes, or 0 or less if unknown.
+// ReadAll reads r until EOF. It returns a [TooLargeError] if the input exceeds limit, and otherwise any error
+// from r. The hint is the announced size in bytes, or 0 or less if the size is unknown.
 //
 // A small input gets a buffer of its own size, and a large one a single buffer of the full allowed size.
 // ReadAll therefore holds at most the limit plus a few megabytes, and copies only those megabytes.

@@ -14,8 +14,8 @@ const maxChunkedBytes = 3 << 20
 // chunkPool reuses chunks, so that a read allocates only its result.
 var chunkPool = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
-// collect reads r in chunks until EOF or maxChunkedBytes. whole reports whether it reached EOF. It fails as
-// [ReadAll] does.
+// collect reads r in chunks until EOF or until it has read maxChunkedBytes. The whole result is true if it
+// reached EOF. It returns the same errors as [ReadAll].
 func collect(r io.Reader, limit int64) (b []byte, whole bool, err error) {
 	var chunks []*[chunkSize]byte
 	defer func() {

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Delivery returns the outermost middleware for a kind of actor, so a dropped message is
-// never seen to arrive. It is nil if no fault applies.
+// Delivery returns the middleware that delays, drops or duplicates messages for a kind of actor, or nil if no
+// fault applies. It must be the outermost middleware, so that no other middleware sees a dropped message.
 func (p *Plan) Delivery(kind string) []actor.ReceiverMiddleware {
 	if !p.faulty(kind) {
 		return nil

@@ -12,8 +12,8 @@ type What string
 
 // The kinds of faults.
 const (
-	// PanicBefore and PanicAfter make an actor panic before or after it handles a message.
-	// After, its state has changed and its messages have been sent.
+	// PanicBefore and PanicAfter make an actor panic before or after it handles a message. With PanicAfter,
+	// the actor has already changed its state and sent its messages.
 	PanicBefore What = "panic-before"
 	PanicAfter  What = "panic-after"
 	// Delay delivers a message late, Drop loses it, and Duplicate enqueues it again. They do
@@ -21,8 +21,8 @@ const (
 	Delay     What = "delay"
 	Drop      What = "drop"
 	Duplicate What = "duplicate"
-	// Restart restarts an actor that did not fail, after a message; KillChild stops its
-	// children of a kind, after a message.
+	// Restart restarts a healthy actor after it has handled a message. KillChild instead stops the actor's
+	// children of the kind that [Fault.Child] names.
 	Restart   What = "restart"
 	KillChild What = "kill-child"
 	// Slow delays the start of a store operation or request.
@@ -76,7 +76,7 @@ type Fault struct {
 	// For is the duration of a Delay, Outage or Slow, the time until an EndStream, or the size of a Jump. It
 	// is 0 for other faults.
 	For time.Duration
-	// Child is the kind of the children that KillChild stops; "" for the others.
+	// Child is the kind of child actor that KillChild stops. It is empty for other faults.
 	Child string
 }
 
@@ -86,7 +86,8 @@ type When struct{ nth, oneIn uint64 }
 // Nth selects only the nth occurrence, counted from 1.
 func Nth(n uint64) When { return When{nth: n} }
 
-// OneIn selects one in this many occurrences, at random from the seed; 1 selects all.
+// OneIn selects each occurrence with a probability of 1/many, determined by the plan's seed. OneIn(1) selects
+// every occurrence.
 func OneIn(many uint64) When { return When{oneIn: many} }
 
 // String formats the trigger as in a plan: #3 or 1/10.

@@ -25,7 +25,7 @@ type Plan struct {
 	script script
 
 	mu sync.Mutex
-	// held pauses injection and counting.
+	// held is true while [Plan.Hold] has paused injection and counting.
 	held bool
 	// happened counts occurrences.
 	happened map[counterKey]uint64
@@ -177,7 +177,8 @@ func (p *Plan) faulty(where string) bool {
 	return false
 }
 
-// happens counts an occurrence and returns the first fault that it triggers and that applies accepts.
+// happens counts an occurrence. Of the faults that the occurrence triggers, it records and returns the first
+// one for which the applies function returns true.
 func (p *Plan) happens(at layer, where, on string, applies func(What) bool) (Fault, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

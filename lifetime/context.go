@@ -17,11 +17,12 @@ type state struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	deadline time.Time
-	// done is not ctx's channel, so that derived contexts take their error from Err.
+	// done is separate from ctx.Done(), so that derived contexts get their error from [Context.Err] and not
+	// from ctx.
 	done chan struct{}
 
 	mu sync.Mutex
-	// parents are the parent and the other context. Each is zero once it is detached.
+	// parents links to the two contexts that were passed to [NewWithin]. A link is zero once it is detached.
 	parents [2]link
 	err     error
 	timer   *time.Timer
@@ -42,7 +43,8 @@ func (l *link) detach() {
 // New returns a context that is cancelled with its parent.
 func New(parent context.Context) *Context { return NewWithin(parent, nil) }
 
-// NewWithin is like [New], but other also cancels the context, unless it is nil.
+// NewWithin is like [New], but takes a second parent, other, whose cancellation also cancels the new context.
+// The second parent may be nil.
 func NewWithin(parent context.Context, other *Context) *Context {
 	s := &state{done: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancelCause(context.WithoutCancel(parent))
@@ -88,7 +90,7 @@ func (c *Context) Err() error {
 	return c.inner.err
 }
 
-// lock locks the state and applies a parent's cancellation.
+// lock locks and returns the state. If a parent has been cancelled, it first cancels c.
 func (c *Context) lock() *state {
 	s := c.inner
 	s.mu.Lock()
@@ -130,7 +132,7 @@ func (c *Context) End(why error) {
 // Cancel is End(nil).
 func (c *Context) Cancel() { c.End(nil) }
 
-// Outlive detaches the context from its parent, but not from the other context.
+// Outlive detaches the context from its parent. The second parent passed to [NewWithin] can still cancel it.
 func (c *Context) Outlive() {
 	defer c.lock().mu.Unlock()
 	c.inner.parents[0].detach()

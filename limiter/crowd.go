@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// spreadPerMember is how much each additional member adds to the spread.
+	// spreadPerMember is how much each additional member adds to the interval that [Crowd.Spread] returns.
 	spreadPerMember = 2 * time.Millisecond
 	maxSpread       = 10 * time.Second
 )

@@ -3,7 +3,8 @@ package limiter
 // fairQueue is a semaphore that serves waiting tenants round-robin.
 type fairQueue struct {
 	free int
-	// waiting holds each tenant's tickets in arrival order. turns lists those tenants, the next one first.
+	// waiting holds each tenant's tickets in arrival order. turns lists the waiting tenants in the order in
+	// which they will be served.
 	waiting map[string][]*ticket
 	turns   []string
 }

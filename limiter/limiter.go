@@ -18,8 +18,8 @@ const (
 	ListingsPerServer = 128
 )
 
-// Patience is how long work can hold a slot. Slower work is assumed to be waiting for an unresponsive peer,
-// and continues without blocking others.
+// Patience is the longest time that work can hold a slot. Work that takes longer is assumed to be waiting for
+// an unresponsive peer: it continues, but its slot is released for other work.
 const Patience = 3 * time.Second
 
 // Limiter limits concurrent work. It is safe for concurrent use.
@@ -63,8 +63,8 @@ func (l *Limiter) Enter(ctx context.Context, tenant, server string) (leave func(
 	}, nil
 }
 
-// enqueue acquires the server's slot first, so that work waiting for a busy server holds no process slot that
-// other servers need.
+// enqueue requests the ticket's two slots. It acquires the per-server slot first, so that work that waits for
+// a busy server does not hold a process-wide slot that work for other servers needs.
 func (l *Limiter) enqueue(v *ticket) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +79,8 @@ func (l *Limiter) enqueue(v *ticket) {
 	}
 }
 
-// acquireProcessSlot continues with a ticket that has its server slot. v may be nil.
+// acquireProcessSlot requests a process-wide slot for a ticket that already has its per-server slot. It does
+// nothing if v is nil.
 func (l *Limiter) acquireProcessSlot(v *ticket) {
 	if v == nil {
 		return

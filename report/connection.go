@@ -14,7 +14,7 @@ type Connection struct {
 	Transport string         `json:"transport"`
 	// State is idle, connecting, ready, backing-off or closed.
 	State string `json:"state"`
-	// Revision is the negotiated protocol revision; "" before the first.
+	// Revision is the negotiated protocol revision. It is empty until the first negotiation.
 	Revision string `json:"revision"`
 	Tools    int    `json:"tools"`
 	// CatalogueAgeMS is the age of the cached tool list and CatalogueTTLMS its time to live. Both are 0 if no

@@ -9,7 +9,7 @@ import (
 
 // Grant is an OAuth grant.
 type Grant struct {
-	// State is that of [psych.Grant].
+	// State is the grant's state, as defined by [psych.Grant].
 	State string `json:"state"`
 	Why   string `json:"why"`
 	// Issuer is the authorization server; "" before it is known.

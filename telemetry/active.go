@@ -10,7 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// maxActive limits activeRuns, which never learns that another process finished a Run.
+// maxActive limits the size of activeRuns. The limit is needed because this process is not notified when
+// another process finishes a Run.
 const maxActive = 50_000
 
 // activeRuns remembers what a Run's earlier records imply about its later ones, so that

@@ -93,7 +93,8 @@ func setError(span *trace.Span, kind string) {
 	}
 }
 
-// inputTokens includes cached tokens, as the conventions require. It is nil if none were reported.
+// inputTokens returns the number of input tokens, or nil if the provider reported none. It includes cached
+// tokens, as the OpenTelemetry conventions require.
 func inputTokens(usage model.Usage) *int64 {
 	return model.Usage{Input: usage.Input}.Add(model.Usage{Input: usage.CacheRead}).Add(model.Usage{Input: usage.CacheWrite}).Input
 }

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// collectTimeout limits one collection of the gauges, and minCollectInterval is the least time between
-	// two, however often the endpoint is scraped.
+	// collectTimeout limits one collection of the gauges. minCollectInterval is the minimum time between two
+	// collections, however often the endpoint is scraped.
 	collectTimeout     = 2 * time.Second
 	minCollectInterval = 5 * time.Second
 )
@@ -58,8 +58,8 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 	m.collection.at = time.Now()
 }
 
-// setWaits sets the gauges of Runs that wait for a dependency. They come from the store,
-// because a released Run may be continued by any process.
+// setWaits sets the gauges of Runs that wait for a dependency. The data comes from the store, because a
+// waiting Run may have no owner, and any process may continue it.
 func (m *metrics) setWaits(running []journal.Summary, err error) {
 	counts, earliest := zero(dependencies), zero(dependencies)
 	for _, run := range running {
@@ -96,8 +96,8 @@ func (m *metrics) setConnections(held []psych.Connection, err error) {
 	set(err, m.catalogueBytes, map[string]int{"": bytes})
 }
 
-// set sets a gauge for each label value, where "" means that it has no label. After an error, the gauge is
-// omitted instead of being zero.
+// set sets the gauge from counts, whose keys are label values. The key "" is for a gauge without labels. If
+// err is not nil, the gauge is omitted instead of being reported as zero.
 func set(err error, gauge *prometheus.GaugeVec, counts map[string]int) {
 	if err != nil {
 		gauge.Reset()

@@ -84,7 +84,8 @@ type modelCall struct {
 	// url, responseID and responseModel are empty for a custom port.
 	url, responseID, responseModel string
 	chunks                         int
-	// gaps holds the times between chunks, because their labels depend on the outcome.
+	// gaps holds the times between chunks until the request finishes, because their metric labels depend on
+	// its outcome.
 	gaps []time.Duration
 }
 
@@ -102,7 +103,8 @@ func (c *modelCall) Chunk(data []byte) {
 		c.gaps = append(c.gaps, now.Sub(c.lastChunk))
 	}
 	c.lastChunk = now
-	// Azure's first chunk has only content filter results.
+	// Look for the ID and the model in the first two chunks, because Azure's first chunk has only content
+	// filter results.
 	if c.chunks > 2 {
 		return
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// unknownName is the conventions' substitute for a value that must not be reported.
+// unknownName is the placeholder that the OpenTelemetry conventions define for a value that must not be
+// reported.
 const unknownName = "_OTHER"
 
 // definition is the part of a Spec's canonical form that spans describe.
@@ -67,7 +68,7 @@ func newSpanBuilder(run tracecontext.Run, at time.Time, providers providerNames)
 	return b
 }
 
-// read returns the span that ends with a record, or nil.
+// read processes the Run's next record. It returns the span that the record completes, or nil.
 func (b *spanBuilder) read(record journal.Record) *trace.Span {
 	switch entry := record.Entry.(type) {
 	case journal.TurnStarted:
@@ -118,8 +119,8 @@ func (b *spanBuilder) finish(record journal.Record, entry journal.RunFinished) *
 	return b.root
 }
 
-// toolCall returns a call's span. The name of a tool that was neither offered nor called is
-// omitted, because the model may have put anything in it.
+// toolCall returns a tool call's span. It omits the tool's name if the call never started and the name was not
+// in the model's tool list, because the model may have put arbitrary content in that name.
 func (b *spanBuilder) toolCall(record journal.Record, entry journal.ToolCallFinished) *trace.Span {
 	start, sent := b.started[entry.CallID]
 	call, _ := start.Entry.(journal.ToolCallStarted)

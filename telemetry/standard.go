@@ -61,7 +61,8 @@ func (m *standardMetrics) modelCall(call *modelCall) {
 	}
 }
 
-// modelLabel names a model once it has responded, so that invented names add no series.
+// modelLabel returns the metric label for the call's model. It returns unknownName until a request to that
+// model has succeeded, so that invalid model names add no series.
 func (m *standardMetrics) modelLabel(call *modelCall) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -58,9 +58,8 @@ func (t *Telemetry) SetProvider(endpoint, provider string) {
 	(*t.providers)[endpoint] = provider
 }
 
-// Around returns options with instrumented stores and models. The options must have a Store. Close
-// the returned Store instead of the original, which flushes pending spans. Call Around
-// once.
+// Around returns options with instrumented stores and models. The options must have a Store. Close the
+// returned Store instead of the original one, so that pending spans are flushed. Call Around once.
 func (t *Telemetry) Around(options psych.Options) psych.Options {
 	if t.traces != nil {
 		t.traces.start(options.Store)

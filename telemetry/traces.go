@@ -29,7 +29,7 @@ const (
 	maxPending = 4096
 	// maxBatchSpans is the span count at which an export request stops accepting Runs.
 	maxBatchSpans = 2000
-	// exportTimeout limits one request including its retries, and flushTimeout the export at shutdown.
+	// exportTimeout limits one request including its retries. flushTimeout limits the export at shutdown.
 	exportTimeout = 30 * time.Second
 	flushTimeout  = 5 * time.Second
 )
@@ -57,11 +57,12 @@ type traces struct {
 	done    chan struct{}
 }
 
-// segment is the range of records, from first to last, whose append suspended or finished a Run.
+// segment identifies the records of one append that suspended or finished a Run. first and last are their
+// sequence numbers.
 type segment struct {
 	runID       string
 	first, last int64
-	// span, if set, is exported instead: a span that is not derived from records.
+	// span, if not nil, is exported instead of spans derived from records.
 	span *trace.Span
 }
 
@@ -106,7 +107,7 @@ func (t *traces) parent(runID, callID string) string {
 // sampled reports whether a Run's spans are exported.
 func (t *traces) sampled(run tracecontext.Run) bool { return t != nil && run.Sampled(t.Sample) }
 
-// recorded queues the spans of a Run that is suspended or finished by records.
+// recorded queues an export of the Run's spans if the appended records suspend or finish the Run.
 func (t *traces) recorded(runID string, records []journal.Record) {
 	if t != nil && slices.ContainsFunc(records, endsSegment) {
 		t.enqueue(segment{runID: runID, first: records[0].Seq, last: records[len(records)-1].Seq})
@@ -156,7 +157,7 @@ func (t *traces) run(ctx context.Context) {
 	}
 }
 
-// export sends the spans of a segment in one request with those of other pending segments.
+// export sends the spans of the given segment and of other pending segments in one request.
 func (t *traces) export(ctx context.Context, one segment) {
 	ctx, cancel := context.WithTimeout(ctx, exportTimeout)
 	defer cancel()

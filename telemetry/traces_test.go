@@ -143,7 +143,8 @@ func TestTraces_SampleWholeRuns(t *testing.T) {
 			sampled++
 		}
 	}
-	// All 20 Runs get the same decision once in half a million times.
+	// This check fails by chance if all 20 Runs get the same sampling decision, about once in 500,000
+	// executions.
 	if got := len(collector.spans); sampled == 0 || sampled == runs || got != 4*sampled {
 		t.Errorf("%d runs are sampled, and %d spans were exported", sampled, got)
 	}

@@ -141,7 +141,8 @@ func (w worker) version() (spec.Version, error) {
 	return spec.Parse("bench.yaml", []byte("name: bench\nmodel: {model: none}\nmcp_servers: [{name: s, url: '"+w.settings.Server+"'}]\nlimits: {max_turns: 1000}\n"))
 }
 
-// each calls work Times times from Callers goroutines, cycling through the tenants, and reports each duration.
+// each makes req.Times calls of the work function from req.Callers goroutines, cycling through the tenants,
+// and reports the duration of each call.
 func each(req request, work func(tenant int) error) response {
 	var mu sync.Mutex
 	var done response

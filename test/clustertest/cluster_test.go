@@ -36,7 +36,7 @@ const tokenKey = "a-key-that-is-long-enough-for-a-test"
 const (
 	// waitTimeout limits each wait, such as for Runs to finish after the last fault.
 	waitTimeout = 2 * time.Minute
-	// longForm is how long the long form injects faults.
+	// longForm is how long the "long" form of the test injects faults by default.
 	longForm = time.Hour
 )
 
@@ -115,7 +115,8 @@ func newCluster(t *testing.T, binary string) *testCluster {
 	}
 	s.spare = newNode(t, 4, binary, ca, files)
 	s.awaitReady(s.nodes...)
-	// Opening the stores migrates them, after which a previous release may not start.
+	// Open the stores only after the nodes are ready. Opening migrates them, and a previous release may fail
+	// to start on a migrated store.
 	s.load = newLoad(t, s.servers, clientOptions(t, s.databaseURL))
 	s.began = time.Now()
 	return s

@@ -118,8 +118,9 @@ func (s *testCluster) note(what string) {
 
 func (s *testCluster) sleep(wait time.Duration) { time.Sleep(wait) }
 
-// atLeast returns the duration of a fault: the time that fences a node, or in the long form
-// up to three times as much.
+// atLeast returns the duration of a fault. That is minimum, or in the "long" form of the test a random
+// duration of up to three times minimum. Callers pass a minimum after which an isolated node has stopped
+// executing Runs.
 func (s *testCluster) atLeast(minimum time.Duration) time.Duration {
 	if *form != "long" {
 		return minimum

@@ -45,7 +45,7 @@ func (s *testCluster) outages(length time.Duration, runs int) {
 	s.fail(s.report().unsentUnknown)
 }
 
-// admitBatch admits Runs while the model is held back, so that they progress together.
+// admitBatch admits Runs while the model's responses are blocked, so that the Runs progress together.
 func (s *testCluster) admitBatch(runs int) {
 	s.servers.gate.Lock()
 	defer s.servers.gate.Unlock()

@@ -19,19 +19,21 @@ import (
 const (
 	// poisonModel is the model of the Run that crashes its host.
 	poisonModel = "poison"
-	// maxCrashes counts the Run's first owner and three takeovers.
+	// maxCrashes is the number of nodes that the Run may crash: its first owner and three that take it over.
 	maxCrashes = 4
 )
 
 // poison makes each model request of one Run kill the node that sent it.
 type poison struct {
-	// senders receives a request's host. The request gets no response before killed receives.
+	// senders receives the host that sent each request. The response is delayed until a value arrives on the
+	// killed channel.
 	senders chan string
 	killed  chan struct{}
 	over    chan struct{}
 }
 
-// respondPoisoned is the model of that Run. It responds normally while no poison is set.
+// respondPoisoned implements the model of the Run that crashes its hosts. It responds normally while o.poison
+// is nil.
 func (o *servers) respondPoisoned(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	p := o.poison.Load()
 	if p == nil {

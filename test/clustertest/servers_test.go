@@ -24,7 +24,8 @@ type servers struct {
 	authority *mcptest.AuthorizationServer
 	tools     *mcptest.Server
 	model     *mcptest.Model
-	// gate delays the model's responses while it is locked; modelDown makes them 503.
+	// gate delays the model's responses while it is locked. While modelDown is set, the model responds with
+	// status 503.
 	gate      sync.RWMutex
 	modelDown atomic.Bool
 	// poison is set while the poisonous Run crashes its hosts.

@@ -26,9 +26,10 @@ type verdict struct {
 	violations []string
 
 	failed, stranded, doubleWrites, foreignTokens, exits int
-	// unsentUnknown describes the calls that the tool never received and that the process
-	// which started them recorded as unknown. Two cases cannot be known and are only counted:
-	// another process took the Run over, or the server closed the connection under the request.
+	// unsentUnknown describes the calls that never reached the tool, but whose outcome the sending process
+	// recorded as unknown. In two cases the process cannot know whether a call arrived, so these are only
+	// counted: another process took the Run over (takenOver), or the server closed the connection during the
+	// request (interrupted).
 	unsentUnknown          []string
 	takenOver, interrupted int
 }

@@ -54,7 +54,7 @@ func testSearchAndDelete(t *testing.T, r release) {
 			}
 		}
 		searchAndDelete(beforeMigration)
-		// The release still has the digests of the deleted documents in its cache.
+		// The released binary still has the digests of the deleted documents in its cache.
 		searchAndDelete(converse())
 
 		// Another Run still references the Spec and the tools, so only the history is missing this time.

@@ -31,10 +31,11 @@ type release struct {
 	commit string
 	// format is the newest record format that it reads.
 	format int
-	// rejection is the HTTP status with which it rejects a request for a newer Run.
+	// rejection is the HTTP status with which the release rejects a request for a Run in a newer record
+	// format.
 	rejection int
-	// address is that of the peers in its fixtures. It is fixed because stored Specs and encrypted
-	// grants cover it. The port is below the ephemeral range.
+	// address is where the model and the MCP server of the release's fixtures listen. It cannot change,
+	// because the stored Specs and encrypted grants depend on it. The port is below the ephemeral range.
 	address string
 }
 
@@ -106,7 +107,8 @@ type process struct {
 	kill                    func()
 }
 
-// The process has few slots, so that Runs that it cannot execute would soon starve it.
+// The configuration allows few concurrent Runs, so that a process that kept claiming Runs it cannot execute
+// would soon run out of capacity.
 const configuration = `store: %q
 token_store: %q
 model: {api: openai, base_url: %q}

@@ -28,8 +28,8 @@ func runStarted(t *testing.T, definition string) journal.RunStarted {
 	}
 }
 
-// newerRuns returns Runs in each state that allows a claim or a follow-up. Those named tagged_* have content
-// that the release does not know.
+// newerRuns returns the records of Runs in each state in which a process can claim the Run or start a
+// follow-up. The Runs named tagged_* have content that the release does not understand.
 func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry {
 	plain := runStarted(t, peers.spec())
 	tuned := runStarted(t, strings.Replace(peers.spec(), "model: m", "model: m, temperature: 0.5", 1))
@@ -112,7 +112,7 @@ func testRollingUpgrade(t *testing.T, r release) {
 		for id := range newer {
 			current.await(id, "completed")
 		}
-		// The release can still show and approve a newer Run that uses nothing new.
+		// The released binary can still show and approve a Run of this build that uses no new feature.
 		plain := current.start("refund")
 		old.await(plain, "suspended")
 		old.post("runs/"+plain+"/approve", "{}")

@@ -109,7 +109,7 @@ func (s suite) play(t *testing.T, scenario, revision string, to ...string) []che
 	return checks
 }
 
-// succeeded counts the checks of an id, or of any for "", that succeeded.
+// succeeded counts the successful checks with the given ID, or all successful checks if id is empty.
 func succeeded(checks []check, id string) int {
 	count := 0
 	for _, one := range checks {

@@ -128,7 +128,8 @@ func awaitStream(t *testing.T, h *fixture) {
 	eventually(t, "the notification stream", func() bool { return streams(h.seen) > 0 && len(h.seen("tools/list")) > 1 })
 }
 
-// awaitNewStream is like awaitStream, but ignores the first since requests.
+// awaitNewStream is like awaitStream, but skips the oldest requests. The since argument is the number of
+// requests to skip.
 func awaitNewStream(t *testing.T, h *fixture, since int) {
 	t.Helper()
 	lists := 1

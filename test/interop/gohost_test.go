@@ -63,7 +63,7 @@ func (s *hosted) countRun(tool string) {
 	s.ran[tool]++
 }
 
-// Order changes the tools; see server.
+// Order implements [server]. It supports the commands that change the tools.
 func (s *hosted) Order(order string) {
 	if what, name, changes := strings.Cut(order, " "); changes {
 		(*s.current.Load()).change(what, name)

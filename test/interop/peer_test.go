@@ -46,9 +46,11 @@ type peer struct {
 	slow, slowArguments string
 	// customTools is set if the server has this project's test tools; see package typescript.
 	customTools bool
-	// notifies is set if it sends change notifications, and closesStream if it can close their stream cleanly.
+	// notifies is set if the server sends change notifications. closesStream is set if it can close the
+	// notification stream cleanly.
 	notifies, closesStream bool
-	// sessions is set if it issues sessions, and sessionState if a tool can keep state in one.
+	// sessions is set if the server issues sessions. sessionState is set if a tool can keep state in a
+	// session.
 	sessions, sessionState bool
 	// resumes is set if a call's response stream can be resumed.
 	resumes bool

@@ -189,7 +189,8 @@ func (b *oauthFixture) note(why string) {
 	b.failed[why]++
 }
 
-// busy executes Runs for all tenants for the given duration, while meanwhile runs.
+// busy executes Runs for all tenants in the background and calls the meanwhile function. It stops once the
+// duration has passed and that function has returned.
 func (b *oauthFixture) busy(length time.Duration, meanwhile func()) {
 	var working sync.WaitGroup
 	stopped := make(chan struct{})

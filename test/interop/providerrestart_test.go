@@ -169,7 +169,8 @@ func TestOIDCProvider_LostRotationRequiresOneConsent(t *testing.T) {
 		}
 		twice += times - 1
 	}
-	// The provider holds arbitrary requests, so a user's refresh may not be among them.
+	// This is only an upper limit: the provider withholds the responses to arbitrary requests, which may not
+	// include a given user's refresh.
 	if twice > few {
 		t.Errorf("%d refresh tokens were sent once more, want one of each person at most", twice)
 	}

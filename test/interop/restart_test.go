@@ -64,7 +64,8 @@ func testRestart(t *testing.T, h *fixture) {
 		t.Errorf("the call in flight ended %s, %+v", cut.Outcome, cut.Error)
 	}
 	if !h.peer.resumes && h.peer.transport != messages.TransportSSE { // HTTP+SSE has no tool list without a session
-		// A call written to a keep-alive connection may have arrived.
+		// A call that was written to a keep-alive connection may have reached the server, so its outcome may
+		// be unknown.
 		offered := c.offers("echo")
 		down := c.call("echo", arguments)
 		expected := down.Outcome == journal.OutcomeUnknown || down.Outcome == journal.OutcomeError && down.Error.Kind == failure.KindMcpServerUnreachable

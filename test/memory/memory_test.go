@@ -165,8 +165,9 @@ func testParallelResults(t *testing.T, binary string) {
 	p.peak("30 parallel results of 8 MB")
 }
 
-// testRecovery has the writer record a Run whose results would not fit under the cap, and
-// kills it. The binary must recover that Run and, after another kill, cancel it.
+// testRecovery records a Run whose results would not fit under the memory cap, using the executable at the
+// path writer, and kills that process. The executable under test must recover the Run and, after another kill,
+// cancel it.
 func testRecovery(t *testing.T, binary, writer string, writerCap int) {
 	d := newDeployment(t)
 	p := d.serve(writer, writerCap)

@@ -20,14 +20,15 @@ import (
 
 // task is a Run's input, which scripts the model.
 type task struct {
-	// The model requests Results results of Bytes bytes each: one per turn, or all together.
+	// Results is the number of tool results that the model requests, and Bytes is the size of each. The model
+	// requests one per turn, or all in one turn if Parallel is set.
 	Results, Bytes int
 	Parallel       bool
 	// HoldResults withholds the end of each result until peers.release is closed.
 	HoldResults bool
 	// HoldResponse withholds the model's final response in the same way.
 	HoldResponse bool
-	// Endless is a delta that the model repeats forever. It has a verb for the filler.
+	// Endless is a delta that the model repeats forever. It is a format string that receives the filler text.
 	Endless string
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// group is one concept: the packages under internal/NAME, and some public ones. A public entry
+// group is a set of related packages: those under internal/NAME, and the listed public ones. A public entry
 // includes its subpackages unless another entry names them.
 type group struct {
 	name   string

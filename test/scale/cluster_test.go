@@ -16,10 +16,10 @@ import (
 type outcome struct {
 	plan plan
 	load *load
-	// held and after count each node's keys at the start and at the end.
+	// held counts each node's keys at the start of the simulation. The after field counts them at the end.
 	held, after []int
-	// moved counts the keys moved by the loss of the node and of the zone. strays counts keys that moved
-	// without cause, out of the number sampled.
+	// moved counts the keys moved by the loss of one node and by the loss of a zone. strays counts the sampled
+	// keys that moved although their node survived, and sampled is the size of that sample.
 	moved           [2]int
 	strays, sampled int
 }
@@ -112,7 +112,7 @@ func among(p plan, there func(node int) bool) places {
 
 func (p places) of(identity string) uint16 { return p.numbers[p.Of(identity)] }
 
-// identity returns a digest that stands in for a pool key's.
+// identity returns a digest that substitutes for the digest of a real pool key.
 func (p plan) identity(id int) string {
 	text := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, p.seed), uint64(id))
 	sum := sha256.Sum256(text)

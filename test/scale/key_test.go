@@ -71,7 +71,7 @@ func (k *key) requestTools() {
 	})
 }
 
-// authorized calls then once the key has a valid token.
+// authorized calls the given function once the key has a valid token.
 func (k *key) authorized(then func()) {
 	if k.version != 0 && k.now < k.expires() {
 		k.used = k.version

@@ -12,7 +12,7 @@ type kind int
 
 const (
 	connects kind = iota
-	// firstTokens are requests for a grant's first token, and refreshes those for later ones.
+	// firstTokens is a request for a grant's first token, and refreshes is a request for a later token.
 	firstTokens
 	refreshes
 	listings

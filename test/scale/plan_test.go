@@ -12,7 +12,7 @@ type plan struct {
 	length, rampUp time.Duration
 	// useInterval is the mean time between two uses of a key.
 	useInterval time.Duration
-	// tokenTTL is the lifetime of access tokens, and ttl that of tool lists.
+	// tokenTTL is the lifetime of access tokens, and ttl is the lifetime of tool lists.
 	tokenTTL, ttl time.Duration
 	// latency is the duration of one request to a server.
 	latency time.Duration
@@ -27,7 +27,7 @@ type plan struct {
 	lostNode, lostZone time.Duration
 }
 
-// full is ten million keys on a thousand nodes.
+// full returns the plan for ten million keys on a thousand nodes.
 func full(seed uint64) plan {
 	return plan{
 		seed: seed, keys: 10_000_000, nodes: 1000, zones: 10, length: 66 * time.Minute, rampUp: time.Minute,
@@ -36,15 +36,15 @@ func full(seed uint64) plan {
 	}
 }
 
-// short is the same with a few thousand keys.
+// short returns a plan like [full], but with a few thousand keys.
 func short(seed uint64) plan {
 	small := full(seed)
 	small.keys, small.nodes, small.shared = 6000, 40, 600
 	return small
 }
 
-// lostAt returns when a node is lost, or the end of the simulation if it survives. Node 0 is lost alone, and
-// later the last zone is.
+// lostAt returns when a node is lost, or the end of the simulation if it survives. Node 0 is lost first, and
+// all nodes of the last zone are lost later.
 func (p plan) lostAt(node int) time.Duration {
 	switch {
 	case node == 0:

@@ -18,7 +18,7 @@ import (
 // Paths describes the two paths of a decoder.
 type Paths[D client.Decoder] struct {
 	New func() D
-	// General is Take without the fast path.
+	// General decodes an event as the decoder's Take method does, but never uses the fast path.
 	General func(D, []byte, func(string)) (bool, *endpoint.Fault)
 	// Fast reports whether the fast path accepts an event.
 	Fast func([]byte) bool

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// reserve binds a socket that never listens. With SO_REUSEADDR, which servers also set,
-// it does not prevent an explicit bind to its port.
+// reserve reserves a port by binding a socket that never listens. A server can still bind that port
+// explicitly, because both sockets set SO_REUSEADDR.
 func reserve(tb testing.TB, ip netip.Addr) (uint16, error) {
 	v6 := &syscall.SockaddrInet6{}
 	if ip.Zone() == "" { // the wildcard address covers every zone
@@ -22,7 +22,7 @@ func reserve(tb testing.TB, ip netip.Addr) (uint16, error) {
 		return 0, err
 	}
 	tb.Cleanup(func() { _ = syscall.Close(socket) })
-	// Setting the option after the bind guarantees that no other socket has the port.
+	// Setting SO_REUSEADDR only after the bind guarantees that no other socket has the port.
 	if err := syscall.Bind(socket, address); err != nil {
 		return 0, err
 	}

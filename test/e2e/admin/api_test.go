@@ -213,7 +213,7 @@ func TestTenantSpec_ReceivesOperatorSecretOnlyIfBound(t *testing.T) {
 	}
 }
 
-func TestDeleteTenant_DeniesItAndVoidsItsResources(t *testing.T) {
+func TestDeleteTenant_DeniesAccessAndInvalidatesTokensAndSpecs(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.want(201, "root", "PUT /v1/tenants/acme", `{"egress":{"deny_hosts":["127.0.0.1"]}}`)

@@ -26,7 +26,7 @@ var (
 	secretKeys  = []secret.Text{secret.NewText("the current key of this test")}
 )
 
-func TestTenantAdmin_CannotRespellReservedURL(t *testing.T) {
+func TestTenantAdmin_CannotUseVariantOfReservedURL(t *testing.T) {
 	t.Parallel()
 	const reserved = "servers:\n  erp: https://erp.example/mcp\n"
 	store := watch(harness.NewStore(t))
@@ -45,7 +45,7 @@ func TestTenantAdmin_CannotRespellReservedURL(t *testing.T) {
 	write("https://erp.example/other", "")
 }
 
-func TestTenantAdmin_CannotSelectSurchargesUnderMaxCost(t *testing.T) {
+func TestTenantAdmin_CannotSetServiceTierWhenCostIsLimited(t *testing.T) {
 	t.Parallel()
 	root := harness.Start(t, psych.Options{AdminStore: harness.NewStore(t)}).Admin()
 	version := harness.Agent(t, func(s *spec.Spec) { s.Model.ExtraBody = `{"service_tier":"priority"}` })
@@ -83,7 +83,7 @@ func TestTenantAdmin_HasSizeQuotas(t *testing.T) {
 	write(root.As(tenantAdmin), admin.AnyETag, "short", nil) // nothing grows
 }
 
-func TestTenantAdmin_CannotRespellReservedHost(t *testing.T) {
+func TestTenantAdmin_CannotUseVariantOfReservedHost(t *testing.T) {
 	t.Parallel()
 	const reserved = "servers:\n  a: http://127.0.0.1:8/mcp\n  b: http://192.0.2.1:8/mcp\n  c: http://[2001:db8::1]:8/mcp\n  d: http://bücher.example:8/mcp\n"
 	root := harness.Start(t, psych.Options{AdminStore: harness.NewStore(t), MCP: &psych.MCP{}}).Admin()
@@ -122,7 +122,7 @@ func TestTenantAdmin_CannotCreateAfterManyDeletions(t *testing.T) {
 	check(t, root.As(tenantAdmin).RevokeToken(t.Context(), "acme", "leaked", ""))
 }
 
-// churnedStore adds extra resources to the first changes that it returns.
+// churnedStore prepends the resources in extra to the first page of ResourceChanges.
 type churnedStore struct {
 	*watchedStore
 	extra []journal.Resource

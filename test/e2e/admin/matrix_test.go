@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// statuses has the response for an anonymous request, and then for each of callers. The requested
-// resources belong to acme/owner.
+// statuses holds the expected HTTP status for an anonymous request, followed by one for each entry of
+// [callers]. The requested resources belong to acme/owner.
 type statuses [10]int
 
 // yes stands for the status of a permitted request.
@@ -39,12 +39,14 @@ var (
 	platformWrite   = statuses{401, 403, 403, 403, 403, 403, 403, 403, yes, 403}
 )
 
-// matrix runs in order. The Run has finished, so a permitted decision, cancellation or retry is
-// rejected after authorization. So is a request for consent, which the server does not use.
+// matrix lists the requests, which are sent in order. The Run has finished, so a decision, cancellation or
+// retry fails even if it passes authorization. A request for consent also fails, because the MCP server does
+// not use consent.
 var matrix = []struct {
 	pattern string
 	want    statuses
-	// permitted defaults to 200, request to the pattern, and body to an empty object.
+	// permitted is the status of a permitted request, by default 200. The request field defaults to the
+	// pattern, and body defaults to an empty object.
 	permitted     int
 	request, body string
 }{
@@ -192,7 +194,8 @@ func (f fixture) restore() {
 
 var placeholder = regexp.MustCompile(`\{[a-z]+\}`)
 
-// expand fills in placeholders. It connects again each time, because requests close connections.
+// expand fills in the placeholders in text. For {connection} and {grant} it reconnects to the MCP server each
+// time, because some requests in the matrix close connections.
 func (f fixture) expand(text string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(name string) (id string) {
 		if name != "{connection}" && name != "{grant}" {

@@ -108,7 +108,7 @@ func TestCustomStore_ReportsMissingAdministration(t *testing.T) {
 	check(t, err)
 }
 
-func TestToken_EndsByExpiryOrErasure(t *testing.T) {
+func TestToken_IsRejectedAfterExpiryOrErasure(t *testing.T) {
 	t.Parallel()
 	store := watch(harness.NewStore(t))
 	a, expired := storedToken("acme", "old", time.Now())
@@ -124,7 +124,7 @@ func TestToken_EndsByExpiryOrErasure(t *testing.T) {
 	}
 }
 
-func TestSecret_NeedsItsKeyAndScope(t *testing.T) {
+func TestSecret_ResolvesOnlyWithItsEncryptionKeyAndScope(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()))
 	start := func(keys ...secret.Text) *psych.Runtime {

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-func TestScopes_MetadataIsLastResort(t *testing.T) {
+func TestScopes_ComeFromMetadataOnlyIfSpecAndChallengeHaveNone(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ spec, challenge, want string }{{"a", "", "a"}, {"", "b", "b"}, {"a", "b", "a b"}, {"", "", "a b c"}} {
 		for _, kind := range []string{spec.GrantClientCredentials, spec.GrantAuthorizationCode} {
@@ -27,7 +27,7 @@ func TestScopes_MetadataIsLastResort(t *testing.T) {
 	}
 }
 
-func TestScopes_CommaSeparatedGrant(t *testing.T) {
+func TestScopes_AcceptsCommaSeparatedGrantedScopes(t *testing.T) {
 	t.Parallel()
 	_, server := harness.Protected(t, mcptest.Authority{Grant: func([]string) []string { return []string{"a,b", "x,y"} }}, mcptest.Protection{})
 	report, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, &spec.OAuth{Scopes: []string{"a", "b", "x,y"}})
@@ -40,7 +40,7 @@ func openListing() mcptest.Protection {
 	return mcptest.Protection{Open: []string{"server/discover", "initialize", "notifications/initialized", "tools/list", "subscriptions/listen"}}
 }
 
-func TestChallenge_Dialects(t *testing.T) {
+func TestChallenge_AcceptsNonstandardForms(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		protection mcptest.Protection
@@ -65,7 +65,7 @@ func TestChallenge_Dialects(t *testing.T) {
 	}
 }
 
-func TestProbe_AuthorizesWhenListingIsOpen(t *testing.T) {
+func TestProbe_AuthorizesEvenIfListingNeedsNoToken(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		grant    *spec.OAuth

@@ -105,7 +105,7 @@ type chaos struct {
 	// busy holds the clients that have a token request in flight.
 	busy    sync.Map
 	overlap atomic.Int64
-	// served counts the token requests that were handled normally, and refused those among them that got no
+	// served counts the token requests that were handled normally. refused counts how many of them got no
 	// token.
 	served, refused atomic.Int64
 }

@@ -19,7 +19,8 @@ func TestDiscovery_TrailingSlashDistinguishesIssuers(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		path string
-		// listed changes the issuer in the resource metadata, and advertised the one in the server's own.
+		// listed changes the issuer in the resource metadata. told changes the issuer in the authorization
+		// server's metadata.
 		listed, told func(string) string
 		// accepted derives the Spec's issuer from the real one.
 		accepted func(string) string
@@ -120,7 +121,8 @@ func TestDiscovery_RejectsBadResourceMetadataWithoutFallback(t *testing.T) {
 		resource string
 		// unnamed omits the metadata URL from the challenge.
 		unnamed bool
-		// own and root script the two well-known locations.
+		// own and root script the responses at the two well-known metadata URLs: the one for the server's path
+		// and the one for its origin.
 		own, root []mcptest.Behaviour
 		kind      failure.Kind
 		says      []string

@@ -69,8 +69,9 @@ func TestDPoP_RejectsUnboundToken(t *testing.T) {
 	}
 }
 
-// An older node drops the fields that it does not know.
-func TestTarget_DoesNotFitWithoutExtensionFields(t *testing.T) {
+// An older node drops the grant fields that it does not know. The grant must then no longer match the target's
+// key, so that the message is rejected.
+func TestTarget_KeyMismatchesIfGrantFieldsAreDropped(t *testing.T) {
 	t.Parallel()
 	for _, grant := range []*messages.Grant{
 		{Dpop: true}, {AssertionCredential: "x"}, {IdpIssuer: "x"}, {IdpClientId: "x"}, {IdpClientSecretCredential: "x"}, {IdTokenCredential: "x"},

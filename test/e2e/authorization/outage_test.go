@@ -23,8 +23,8 @@ func TestTokenStore_RunWaitsDuringOutage(t *testing.T) {
 	checkCall(t, "the consent", harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}, TokenStore: store}, Model: harness.ByInput()}), version, "crm__find")
 	for _, test := range []struct {
 		name string
-		// warm connects the runtime before the outage, and revoked makes the server reject the token during
-		// it.
+		// If warm is set, the runtime connects before the outage. If revoked is set, the server rejects the
+		// token during the outage.
 		warm, revoked bool
 		server        func(*spec.Server)
 	}{

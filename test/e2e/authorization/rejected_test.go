@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-func TestInvalidToken_403CostsAsManyTokensAs401(t *testing.T) {
+func TestInvalidToken_403CausesAsManyTokenRequestsAs401(t *testing.T) {
 	t.Parallel()
 	tokens := func(status int) int {
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})

@@ -34,7 +34,7 @@ import (
 // These variables tell TestSecretsSubprocess where to write its results and whether to plant secrets.
 const envDir, envPlant = "PSYCH_SECRETS_DIR", "PSYCH_SECRETS_PLANT"
 
-// secretsFile holds the secrets as JSON, and outputFile everything that the subprocess emitted other than by
+// secretsFile holds the secrets as JSON. outputFile holds everything that the subprocess emitted other than by
 // printing.
 const secretsFile, outputFile = "secrets", "told"
 
@@ -277,7 +277,7 @@ func TestSecretsSubprocess(t *testing.T) {
 	}
 }
 
-// plant leaks a marker through each of places.
+// plant deliberately leaks a marker through each output and encoding in [places].
 func (s *recorder) plant(logs *logBuffer, asked chan<- string) {
 	fmt.Fprintln(os.Stderr, "told is", plantedIn("print"))
 	logs.logger.Debug("told", zap.Any("request", map[string]any{"token": plantedIn("log")}))

@@ -202,7 +202,7 @@ func TestBudget_RetriesDuringStoreOutage(t *testing.T) {
 	}
 }
 
-func TestStart_RejectsStoreWithoutTheFeature(t *testing.T) {
+func TestStart_RejectsStoreWithoutBudgetOrWebhookSupport(t *testing.T) {
 	t.Parallel()
 	for feature, tenants := range map[string]map[string]psych.Tenant{
 		"budgets":  monthly(model.Allowance{MaxCost: new(1.0)}),

@@ -79,7 +79,8 @@ func respond(_ context.Context, request model.Request, _ func(string)) (model.Re
 	return response, nil
 }
 
-// newRuntime prices model m at 0.1 per 1,000 tokens. Tool pay needs approval, and look does not.
+// newRuntime returns a runtime that prices the model "m" at 0.1 per 1,000 tokens. The tool "pay" needs
+// approval, and the tool "look" does not.
 func newRuntime(t *testing.T, p port, options psych.Options) *psych.Runtime {
 	tool := func(ctx context.Context, _ messages.Scope, _ struct{}) (string, error) {
 		_, id := psych.CallIDs(ctx)
@@ -102,7 +103,7 @@ func start(t *testing.T, runtime *psych.Runtime, scope messages.Scope, fields st
 	return must(runtime.Start(t.Context(), scope, agent(fields), "confidential", options...))
 }
 
-// wait returns a Run's result, and requires an error of the given kind; "" is no error.
+// wait returns a Run's result and requires an error of the given kind. An empty kind requires success.
 func wait(t *testing.T, run *psych.Run, kind failure.Kind) psych.Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// january31 is the last second of that day in UTC.
+// january31 is the last second of January 31 in UTC, expressed in a time zone where it is already February.
 var january31 = time.Date(2026, 2, 1, 0, 59, 59, 0, time.FixedZone("", 3600))
 
 func started(scope messages.Scope) journal.RunStarted {
@@ -18,7 +18,7 @@ func started(scope messages.Scope) journal.RunStarted {
 	return journal.RunStarted{Spec: "a", Version: version.Hash(), Definition: version.Canonical(), Scope: scope}
 }
 
-// write appends entries and then repeats the append, as a process does that missed the response.
+// write appends entries twice, as a process does when it misses the response to its first append.
 func write(t *testing.T, store journal.Store, id string, after int64, at time.Time, entries ...journal.Entry) {
 	t.Helper()
 	var records []journal.Record

@@ -152,7 +152,7 @@ func testSharedDelivery(t *testing.T, open opener) {
 	}
 }
 
-func TestWebhooks_ReportSuspensionAndEveryEnd(t *testing.T) {
+func TestWebhooks_ReportSuspensionAndEveryFinalState(t *testing.T) {
 	t.Parallel()
 	all, failures, calls, store := newReceiver(t, nil), newReceiver(t, nil), newReceiver(t, nil), harness.NewStore(t)
 	gateway := calls.webhook("run.completed")

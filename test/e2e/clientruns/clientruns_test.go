@@ -125,7 +125,7 @@ func (f *fixture) eventually(what string, holds func() bool) {
 	}
 }
 
-func TestOffer_IsSharedOnlyWithinAScope(t *testing.T) {
+func TestOffer_ToolListIsSharedOnlyWithinAScope(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	first, _ := f.call(ann, "find")
@@ -136,7 +136,7 @@ func TestOffer_IsSharedOnlyWithinAScope(t *testing.T) {
 	}
 }
 
-func TestOffer_FollowsPolicy(t *testing.T) {
+func TestOffer_ToolListReflectsPolicyChanges(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	for _, allowed := range []string{"find", "other", "find"} {
@@ -148,7 +148,7 @@ func TestOffer_FollowsPolicy(t *testing.T) {
 	}
 }
 
-func TestOfferAndSchema_FollowCatalogue(t *testing.T) {
+func TestOfferAndSchema_UpdateWhenServerChangesTools(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	if _, kind := f.call(ann, "find"); kind != "" {

@@ -19,8 +19,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// threeCalls returns a model that requests one call of each class and then finishes. The call that needs no
-// approval is not the first.
+// threeCalls returns a model that calls the tools write, read and drop in one turn and then finishes. The read
+// call, which needs no approval, is deliberately not the first.
 func threeCalls() *harness.Model {
 	return harness.Play(harness.Ask(harness.Call("w", "crm__write", `{"q":"1"}`), harness.Call("r", "crm__read", `{}`), harness.Call("d", "crm__drop", `{}`)), harness.Say("done"))
 }
@@ -183,8 +183,8 @@ func TestApproval_OneConcurrentDecisionWins(t *testing.T) {
 	}
 }
 
-// An approval covers the tool's definition at the time of the request.
-func TestApproval_VoidAfterToolChanges(t *testing.T) {
+// An approval is valid only for the definition that the tool had when the approval was requested.
+func TestApproval_IsRequestedAgainAfterToolChanges(t *testing.T) {
 	t.Parallel()
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))

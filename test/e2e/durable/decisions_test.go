@@ -48,7 +48,7 @@ func TestApproval_AcceptsDecisionsWhileRunExecutes(t *testing.T) {
 
 // A server requests input while another call of the turn is approved, or while the process shuts down. The
 // request must still be pending afterward.
-func TestElicitation_SurvivesApprovalAndHandover(t *testing.T) {
+func TestElicitation_StaysPendingAfterApprovalAndShutdown(t *testing.T) {
 	t.Parallel()
 	for name, meanwhile := range map[string]func(t *testing.T, runtime *psych.Runtime, id string){
 		"a decision": func(t *testing.T, runtime *psych.Runtime, id string) {

@@ -157,8 +157,8 @@ func TestProgram_DivergentReplayFails(t *testing.T) {
 	}
 }
 
-// A program can write anything to its descriptor. The arguments sent must be byte for byte those that were
-// approved.
+// A program can write arbitrary bytes to the file descriptor on which it requests calls. The arguments sent to
+// the server must be byte for byte those that were approved.
 func TestProgram_SendsExactlyTheApprovedArguments(t *testing.T) {
 	t.Parallel()
 	store, made := harness.NewStore(t), make(chan string, 2)

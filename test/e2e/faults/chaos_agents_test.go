@@ -25,7 +25,7 @@ type tokens struct {
 	mu       sync.Mutex
 	versions map[messages.Scope]int
 	minted   int
-	// rotatedAt is the value of minted when each version was replaced.
+	// rotatedAt records the value of the minted counter at the time each version was replaced.
 	rotatedAt map[owner]int
 }
 

@@ -37,7 +37,8 @@ type chaos struct {
 
 	modern, legacy *mcptest.Server
 	runtime        *psych.Runtime
-	// dpop requires DPoP tokens from authority.
+	// dpop is an MCP server that requires DPoP tokens, which the authorization server in the next field
+	// issues.
 	dpop      *mcptest.Server
 	authority *mcptest.AuthorizationServer
 	// owners maps DPoP keys, tokens and stdio processes to their Scope.

@@ -85,9 +85,9 @@ var actorTypes = map[string][2]string{
 
 // testedElsewhere maps the messages that no scenario produces to the package that tests them.
 var testedElsewhere = map[string]string{
-	// This takes longer than responseTimeout.
+	// Producing this message takes longer than responseTimeout.
 	"run catalogueOverdue": "actors/run",
-	// Only a cluster node hands a connection over.
+	// These messages occur only in a cluster, when a connection moves to another node.
 	"pool Retire":    "actors/pool",
 	"pool retireDue": "actors/pool",
 }

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// runDeadline limits each Run, and responseTimeout each request.
+	// runDeadline limits each Run. responseTimeout limits each request.
 	runDeadline, responseTimeout = 10 * time.Second, time.Minute
 	// eventTimeout limits the wait for an event that a fault may prevent.
 	eventTimeout = 4 * time.Second
@@ -83,7 +83,8 @@ var programs = map[string]func(toolArgs) string{
 	},
 }
 
-// inProgram returns the arguments of run_code for code, which is a format for Who and N.
+// inProgram returns the arguments of a run_code call. The code argument is a format string that receives c.Who
+// and c.N.
 func (c toolArgs) inProgram(code string) string {
 	text, _ := json.Marshal(map[string]any{"who": c.Who, "n": c.N, "code": fmt.Sprintf(code, c.Who, c.N)})
 	return string(text)

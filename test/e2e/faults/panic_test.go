@@ -18,8 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// panicOn returns a held plan. After Release, it makes an actor panic on the next message of a
-// type.
+// panicOn returns a paused plan. After [faults.Plan.Release], the plan makes an actor panic on the next
+// message of the given type.
 func panicOn(t testing.TB, where, on string) *faults.Plan {
 	t.Helper()
 	plan := faults.New(t, faults.Fault{What: faults.PanicBefore, Where: where, On: on, When: faults.Nth(1)})

@@ -64,7 +64,8 @@ var scenarios = []scenario{
 	{name: "a run exceeds its deadline", play: func(s *fixture) {
 		s.start(ann, func(agent *spec.Spec) { agent.Limits.Deadline = 500 * time.Millisecond }, "crm__slow")
 	}},
-	// Above, the call's timeout and the Run's deadline coincide, so either may come first.
+	// In the previous scenario, the call's timeout and the Run's deadline coincide, so either may come first.
+	// This scenario forces the deadline to come first.
 	{name: "an outcome arrives after the deadline",
 		faults: []faults.Fault{{What: faults.Delay, Where: "run", On: "CallDone", When: faults.Nth(1), For: 2 * time.Second}},
 		play: func(s *fixture) {

@@ -90,7 +90,8 @@ func serve(t *testing.T, server spec.Server, runtimes ...*psych.Runtime) string 
 type client struct {
 	t                             *testing.T
 	url, token, revision, session string
-	// modes is the elicitation capability, and answer the response to each question.
+	// modes is the elicitation capability that the client declares. answer is its response to every
+	// elicitation request.
 	modes, answer string
 	handshake     gjson.Result
 
@@ -195,7 +196,8 @@ func (c *client) text(tool string) string {
 
 func array(values []string) string { return "[" + strings.Join(values, ",") + "]" }
 
-// equalJSON compares values, with the digits of numbers. It ignores the resultType of a result.
+// equalJSON compares two JSON values, and requires numbers to have identical digits. It ignores the resultType
+// member of a result.
 func equalJSON(t *testing.T, what, got, want string) {
 	t.Helper()
 	a, b := rawjson.Decode([]byte(got)), rawjson.Decode([]byte(want))

@@ -72,7 +72,7 @@ func checkSessions(t *testing.T, runtimes ...*psych.Runtime) {
 	})
 }
 
-func TestSession_InMemory(t *testing.T) {
+func TestSession_IsPerClientWithMemoryStore(t *testing.T) {
 	t.Parallel()
 	checkSessions(t, newRuntime(t, psych.Options{}))
 }
@@ -104,7 +104,7 @@ func TestSession_ExpiresWhenIdle(t *testing.T) {
 	}
 }
 
-func TestSession_PostgreSQL(t *testing.T) {
+func TestSession_IsPerClientWithPostgreSQL(t *testing.T) {
 	t.Parallel()
 	store, err := postgres.Open(t.Context(), postgrestest.Start(t).Database())
 	check(t, err)

@@ -18,7 +18,7 @@ import (
 
 const deskSpec = "name: a\nmodel: m\nmcp_servers: [{name: desk, url: 'https://example.com/', credential: token, allow: [find, 'list_*']}]\n"
 
-func TestCheck_SeveralFiles(t *testing.T) {
+func TestCheck_ValidatesSeveralFilesTogether(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, map[string]string{"specs/a.yaml": deskSpec, "specs/b.yml": "name: b\nmodel: m", "runtime.yaml": "specs: specs\nmodel: {}"})
 	line := strings.TrimSpace(p.run(0, "check", "specs/a.yaml")) + "  specs/a.yaml\n"

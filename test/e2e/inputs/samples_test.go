@@ -23,7 +23,7 @@ func samples(t *testing.T) *project {
 	return p
 }
 
-func TestSamples_Configurations(t *testing.T) {
+func TestSamples_ConfigurationFilesAreParsed(t *testing.T) {
 	p := samples(t)
 	contains(t, p.run(2, "check", "config-env.yaml"), "DATABASE_URL is not set")
 	t.Setenv("DATABASE_URL", "postgres://h/d")
@@ -44,7 +44,7 @@ func TestSamples_Configurations(t *testing.T) {
 	contains(t, p.run(0, "run", "spec-model-string.yaml", "--config", "key.yaml", "--input", "hi"), "done")
 }
 
-func TestSamples_Secrets(t *testing.T) {
+func TestSamples_SecretsFilesResolve(t *testing.T) {
 	p := samples(t)
 	t.Setenv("TOKEN", "abc")
 	for _, name := range []string{"secrets-var.yaml", "secrets-newline.yaml"} {
@@ -55,7 +55,7 @@ func TestSamples_Secrets(t *testing.T) {
 	}
 }
 
-func TestSamples_Specs(t *testing.T) {
+func TestSamples_SpecsAreAcceptedOrExplained(t *testing.T) {
 	t.Parallel()
 	p := samples(t)
 	for name, model := range map[string]string{"spec-utf16.yaml": "m", "spec-model-string.yaml": "gpt-5"} {

@@ -29,7 +29,7 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 	}
 }
 
-func TestChart_DocumentedValuesWithOwnCertificates(t *testing.T) {
+func TestChart_RendersDocumentedValuesWithUserCertificates(t *testing.T) {
 	t.Parallel()
 	values := harness.Fenced(harness.ReadFile(t, "docs/kubernetes.md"), "yaml values")[0]
 	objects := render(t, values+"\ncluster: {enabled: true, tlsSecret: psych-nodes}\ndrainSeconds: 100")
@@ -64,7 +64,7 @@ func TestChart_KeepsOwnMemorySettings(t *testing.T) {
 	}
 }
 
-func TestChart_DocumentedSandboxValues(t *testing.T) {
+func TestChart_RendersDocumentedSandboxValues(t *testing.T) {
 	t.Parallel()
 	values := harness.Fenced(harness.ReadFile(t, "docs/kubernetes.md"), "yaml sandbox")[0]
 	pod := render(t, values+"\nimage: psych")["StatefulSet/psych"].Get("spec.template.spec")

@@ -18,7 +18,7 @@ func documented(t *testing.T, language string) []string {
 	return harness.Fenced(harness.ReadFile(t, "docs/data.md"), language)
 }
 
-func TestBackup_DocumentedCommands(t *testing.T) {
+func TestBackup_DocumentedCommandsRestoreData(t *testing.T) {
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) {
 		s := newSite(t)

@@ -46,7 +46,7 @@ func TestFullDisk_Returns503AndAllowsDeletion(t *testing.T) {
 		runs = append(runs, id)
 	}
 
-	// Writes succeed while the log and the reserve have space for them.
+	// Writes succeed until SQLite's write-ahead log and the reserved disk space are also full.
 	untilFull := func(request func(i int) (int, string)) {
 		t.Helper()
 		for i := 0; ; i++ {

@@ -34,7 +34,7 @@ func writeFile(t testing.TB, path, content string) {
 	check(t, os.WriteFile(path, []byte(content), 0o600))
 }
 
-// inDump also finds text in binary columns.
+// inDump reports whether a database dump contains text, either literally or hex-encoded as in a binary column.
 func inDump(dump, text string) bool {
 	return strings.Contains(dump, text) || strings.Contains(strings.ToLower(dump), hex.EncodeToString([]byte(text)))
 }
@@ -63,7 +63,8 @@ func newSite(t *testing.T) *site {
 
 func (s *site) write(name, content string) { writeFile(s.t, filepath.Join(s.dir, name), content) }
 
-// configure writes the configuration. Indented lines at the start of more belong to http.
+// configure writes the configuration and appends the YAML in the last argument. If that YAML starts with
+// indented lines, they extend the http section.
 func (s *site) configure(store, tokenStore, more string) {
 	s.write("runtime.yaml", fmt.Sprintf(`
 store: %q
@@ -119,7 +120,7 @@ func (n *node) ready() *node {
 
 func (n *node) kill() { _, _ = n.process.Process.Kill(), n.process.Wait() }
 
-// send returns status 0 if the node does not respond.
+// send sends a request and returns the status and the body. The status is 0 if the node does not respond.
 func (n *node) send(token, route, body string, etag ...string) (int, string) {
 	method, path, _ := strings.Cut(route, " ")
 	request, _ := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.host+":8080"+path, strings.NewReader(body))

@@ -77,7 +77,8 @@ func TestSessionKey_IsSealedOnceOlderProcessesHaveLeft(t *testing.T) {
 			for _, keys := range [][]string{{"first"}, {"second", "first"}, {"second"}} {
 				gatewaySession(t, keyedGateway(t, store, keys...), id)
 			}
-			// A lost token key costs the sessions, but not the gateway.
+			// If the token key is lost, the existing sessions are lost too, but the gateway can still open new
+			// ones.
 			lost := keyedGateway(t, store, "third")
 			gatewaySession(t, lost, gatewaySession(t, lost, ""))
 			if key := unsealedKey(t, store); key != nil {

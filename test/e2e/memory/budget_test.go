@@ -21,14 +21,15 @@ import (
 
 var globex = messages.Scope{Tenant: "globex", Principal: "gus"}
 
-func TestBudget_ResultWaitsBeyondItsTimeoutAndOtherTenantsContinue(t *testing.T) {
+func TestBudget_WaitForMemoryDoesNotTimeOutCallOrBlockOtherTenants(t *testing.T) {
 	t.Parallel()
 	const callTimeout, size = 5 * time.Second, 1 << 20
 	transports := map[string][]mcptest.Option{
 		"JSON": {mcptest.Modern()}, "event stream": {mcptest.Modern(), mcptest.EventStream(), mcptest.TLS()},
 		"held open": {mcptest.Legacy("2025-11-25"), mcptest.EventStream()}, "HTTP+SSE": {mcptest.HTTPSSE()}, "stdio": nil,
 	}
-	// The cases wait together, because each outlasts the call timeout and the Run's grace period.
+	// The cases wait concurrently to save time, because each must wait longer than the call timeout and the
+	// Run's grace period.
 	var finish []func()
 	for name, options := range transports {
 		granted := psych.Tenant{Launchers: []string{"local"}}
@@ -163,7 +164,8 @@ func TestBudget_FullTenantCanStillCancel(t *testing.T) {
 	check(t, runtime.Runs().Cancel(ctx, id, "ann"))
 }
 
-// A gateway request waits for the Run that it resumes, so it must not keep the loaded log charged.
+// A gateway request waits for the Run that it resumes. The log that the request loaded must therefore stop
+// counting against the memory budget, or the Run could not get memory.
 func TestBudget_ResumedRunDoesNotWaitForItsCaller(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 1 << 20, Model: psych.UseModel(harness.Play(harness.Say("done")))})

@@ -22,7 +22,8 @@ func numbered(id string, age time.Duration, entries ...journal.Entry) (records [
 	return records
 }
 
-// loadWatcher reports the type of a Run's last record whenever more than its outline is read.
+// loadWatcher is a store that reports the type of a Run's last record whenever the Run's log is loaded in more
+// detail than [journal.DetailOutline].
 type loadWatcher struct {
 	journal.Store
 	onLoad func(id string, last journal.Type)
@@ -87,7 +88,7 @@ func TestRecovery_IsCountedBeforeLoadingAndBounded(t *testing.T) {
 	wait(t, must(runtime.Retry(t.Context(), "fourth", spec.Version{}))(t), journal.StateCompleted)
 }
 
-func TestRecovery_HandoversAreNotCountedAsCrashes(t *testing.T) {
+func TestRecovery_GracefulShutdownsAreNotCountedAsCrashes(t *testing.T) {
 	t.Parallel()
 	store, agent := harness.NewStore(t), harness.Agent(t, nil)
 	check(t, store.Append(t.Context(), "run", 0, numbered("run", 0, lostStart(agent))))

@@ -26,7 +26,7 @@ type dialect struct {
 	name     string
 	provider mcptest.Provider
 	api      string
-	// reasons is set if responses with tool calls carry reasoning state.
+	// reasons is true if the provider's responses with tool calls carry reasoning state.
 	reasons, textOnly bool
 }
 

@@ -52,7 +52,7 @@ func TestTokenSources_RefreshKeepsTheConnection(t *testing.T) {
 	}
 }
 
-func TestTokenSources_ContainFailures(t *testing.T) {
+func TestTokenSources_ReportFailuresWithoutLeakingDetails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for want, source := range map[string]sourceFunc{

@@ -36,7 +36,8 @@ type expectation struct {
 	calls []string
 	// textLength is the length of the result if the recording ends the Run.
 	textLength int
-	// output is the number of output tokens, if it needs more than reading one field.
+	// output is the expected number of output tokens. It is set only where computing that number takes more
+	// than reading one field.
 	output  int64
 	retried bool
 	failure string
@@ -58,7 +59,8 @@ const (
 	items   = `$#(type=="response.output_item.done")#.item|`
 )
 
-// chatCalls expects the recorded call IDs in the calls and results, and more pairs.
+// chatCalls returns a value for [expectation.next] that requires the recorded call IDs in the next request's
+// tool calls and results. The arguments add further expectations, as alternating paths and values.
 func chatCalls(pairs ...string) map[string]string {
 	const ids = "$" + deltas + "tool_calls.0.id"
 	next := map[string]string{reply + "tool_calls.#.id": ids, results: ids}
@@ -185,8 +187,8 @@ var finalText = map[string]string{
 	"/responses":        `{"status":"completed","output":[{"type":"message","content":[{"type":"output_text","text":"done"}]}]}`,
 }
 
-// newPlayer serves the file at path. A failing one is repeated, and its Run is not durable,
-// because a durable Run would wait for a rate limit to end.
+// newPlayer serves the recording at path. If failing is true, the recording is served for every request and
+// the Run is not durable, because a durable Run would wait for a rate limit to end.
 func newPlayer(t *testing.T, path string, failing bool) *player {
 	data, err := os.ReadFile(path)
 	must(t, err)
@@ -256,7 +258,8 @@ func (p *player) run(t *testing.T, start ...psych.StartOption) (string, psych.Re
 	runtime, err := psych.New(options)
 	must(t, err)
 	defer runtime.Close(ctx)
-	// With this ID, thinking is sent back only if its prefix is reproduced exactly.
+	// With this model ID, a thinking block is sent back only if the conversation before it is reproduced
+	// exactly.
 	id := "claude-opus-5-5"
 	if p.api != "messages" {
 		id = "recorded"

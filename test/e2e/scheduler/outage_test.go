@@ -89,7 +89,7 @@ func TestOutage_DelaysRun(t *testing.T) {
 	}
 }
 
-func TestPostgres_OutageKeepsResultInHand(t *testing.T) {
+func TestPostgres_OutageDoesNotLoseReceivedToolResult(t *testing.T) {
 	t.Parallel()
 	const lease = 4 * time.Second
 	database := postgrestest.Start(t)

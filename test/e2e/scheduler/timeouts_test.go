@@ -34,7 +34,7 @@ func slowServer(t testing.TB, method string, delay time.Duration) spec.Server {
 	return spec.Server{Name: "crm", URL: server.URL()}
 }
 
-func TestTimeouts_ConnectBelowDefault(t *testing.T) {
+func TestTimeouts_ShortConnectTimeoutFailsRun(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		for _, method := range []string{"initialize", "tools/list"} {
@@ -44,7 +44,7 @@ func TestTimeouts_ConnectBelowDefault(t *testing.T) {
 	})
 }
 
-func TestTimeouts_ConnectAboveDefault(t *testing.T) {
+func TestTimeouts_LongConnectTimeoutAllowsSlowServer(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		_, run := startWithTimeouts(t, "connect: 3m", slowServer(t, "initialize", 66*time.Second))
@@ -54,7 +54,7 @@ func TestTimeouts_ConnectAboveDefault(t *testing.T) {
 	})
 }
 
-func TestTimeouts_Call(t *testing.T) {
+func TestTimeouts_CallTimeoutEndsSlowCall(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		_, run := startWithTimeouts(t, "call: 2s", slowServer(t, "tools/call", 20*time.Second))
@@ -64,7 +64,7 @@ func TestTimeouts_Call(t *testing.T) {
 	})
 }
 
-func TestTimeouts_SpecOverridesCall(t *testing.T) {
+func TestTimeouts_SpecOverridesCallTimeout(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		server := slowServer(t, "tools/call", 500*time.Millisecond)
@@ -74,7 +74,7 @@ func TestTimeouts_SpecOverridesCall(t *testing.T) {
 	})
 }
 
-func TestTimeouts_Idle(t *testing.T) {
+func TestTimeouts_IdleTimeoutClosesConnection(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		runtime, run := startWithTimeouts(t, "idle: 1s", newServer(t, func() {}))

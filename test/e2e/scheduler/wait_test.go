@@ -76,7 +76,7 @@ func TestWait_FollowsAnotherProcess(t *testing.T) {
 	})
 }
 
-func TestWait_Cancel(t *testing.T) {
+func TestWait_CancelAbortsWaitingRun(t *testing.T) {
 	t.Parallel()
 	for _, through := range []string{"handle", "context", "store"} {
 		t.Run(through, func(t *testing.T) {

@@ -44,7 +44,8 @@ var scopes = []messages.Scope{
 type simulation struct {
 	t    testing.TB
 	seed uint64
-	// random draws the schedule. The number of draws must not depend on the runtime's behaviour.
+	// random generates the schedule. The number of values taken from it must not depend on the runtime's
+	// behaviour.
 	random   *rand.Rand
 	schedule []string
 	counts   map[string]int

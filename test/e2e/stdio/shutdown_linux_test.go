@@ -70,7 +70,8 @@ func TestPID1_ReapsOrphansAndKeepsExitStatuses(t *testing.T) {
 	unshare := testenv.Program(t, "unshare")
 	t.Parallel()
 	dir := t.TempDir()
-	// Each server leaves orphans. The Run then waits for the last one, which keeps the runtime alive.
+	// The first two servers leave orphan processes. The Run then waits for the third server, which keeps the
+	// runtime alive.
 	writeFile(t, filepath.Join(dir, "runtime.yaml"), `
 launchers:
   sandboxed: {command: [sh, -c, "sleep 200 & exit 7"]}
@@ -111,7 +112,8 @@ mcp_servers:
 			}
 		}
 	}
-	// unshare shares the mount namespace, and so the /proc, of its child.
+	// The unshare process is in the same mount namespace as its child, so the child's /proc is visible through
+	// its root.
 	harness.Eventually(t, "no zombie is left", func() bool {
 		files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/root/proc/[0-9]*/stat", cmd.Process.Pid))
 		for _, file := range files {

@@ -111,7 +111,8 @@ func TestSessions_OverrideAsynchronousCommitAndRecoverFromReadOnly(t *testing.T)
 				}
 			}
 
-			// A session keeps the default that it started with.
+			// A database session keeps the default setting that it started with, so terminate the existing
+			// sessions.
 			server.Do("postgres", "ALTER DATABASE "+database+" SET default_transaction_read_only = on")
 			server.Do("postgres", "SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE datname = '"+database+"'")
 			for name, write := range writes {
@@ -195,7 +196,7 @@ func TestJournal_SurvivesTableLock(t *testing.T) {
 			}
 			background.Go(func() { result <- store.Append(t.Context(), "run", 1, next) })
 
-			// The blocked append has the only ordinary connection.
+			// The blocked append occupies the only general-purpose connection. Lease renewal must still work.
 			lease, cancel := context.WithTimeout(t.Context(), 9*time.Second)
 			defer cancel()
 			if _, err := store.Renew(lease, "p", time.Hour); err != nil {

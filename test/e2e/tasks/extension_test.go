@@ -23,8 +23,8 @@ const (
 		`"params":{"requestedSchema":{"type":"object","properties":{"name":{"type":"string"}}}}}}}`
 )
 
-// extensionServer implements the 2026-07-28 tasks extension for one task. It responds to
-// tasks/get with polls, repeating the last; "" is HTTP 503.
+// extensionServer implements the 2026-07-28 tasks extension for one task. It responds to tasks/get with the
+// entries of the polls field in order, and then repeats the last one. An empty entry causes HTTP 503.
 type extensionServer struct {
 	mu       sync.Mutex
 	polls    []string
@@ -74,7 +74,7 @@ func (s *extensionServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%d,%s}`, gjson.GetBytes(body, "id").Int(), response)
 }
 
-func TestExtension_Outcomes(t *testing.T) {
+func TestExtension_MapsTaskStatusToCallOutcome(t *testing.T) {
 	t.Parallel()
 	for text, c := range map[string]struct {
 		polls []string

@@ -122,7 +122,7 @@ func TestElicitation_RejectsRequestWithAmbiguousRun(t *testing.T) {
 	}
 }
 
-func TestElicitation_ClosedStreamIsUnknown(t *testing.T) {
+func TestElicitation_OutcomeIsUnknownIfStreamClosedBeforeAnswer(t *testing.T) {
 	t.Parallel()
 	_, definition := sdkServer(t)
 	o := options(harness.NewStore(t))

@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-func TestStructuredResult_ShownUnlessTextIsThatValue(t *testing.T) {
+func TestStructuredResult_ShownUnlessTextDuplicatesIt(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "find"}))
 	runtime := newRuntime(t, calling("s__find"), psych.Options{})

@@ -149,7 +149,7 @@ func (s *slowToken) Resolve(ctx context.Context, _ messages.Scope, _ string) (se
 	return secret.Credential{Identity: "v1"}, ctx.Err()
 }
 
-func TestCallWaitingForToken(t *testing.T) {
+func TestCallWaitingForToken_IsNotSentIfRunIsLostOrCancelled(t *testing.T) {
 	t.Parallel()
 	for event, wantCalls := range map[string]int{"run claimed": 0, "lease lapses": 1, "run cancelled": 0} {
 		t.Run(event, func(t *testing.T) {

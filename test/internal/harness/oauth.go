@@ -133,7 +133,7 @@ func (c *Consent) Told() (requests []psych.Authorization, pages []string, outcom
 	return slices.Clone(c.requests), slices.Clone(c.pages), slices.Clone(c.outcomes)
 }
 
-// OrElse returns text, or other if text is empty.
+// OrElse returns its first argument, or the second if the first is empty.
 func OrElse(text, other string) string {
 	if text == "" {
 		return other
@@ -200,7 +200,8 @@ type FlakyTokenStore struct {
 	tokenstore.Store
 	// Away makes every operation fail.
 	Away atomic.Bool
-	// Fails, if positive, makes the nth next operation fail. Refused counts the failures.
+	// Fails, if set to n > 0, makes the nth operation from now fail. Refused counts the operations that
+	// failed.
 	Fails   atomic.Int64
 	Refused atomic.Int64
 }
@@ -239,7 +240,7 @@ func (f *FlakyTokenStore) Swap(ctx context.Context, key tokenstore.Key, have uin
 	return f.Store.Swap(ctx, key, have, value, guards...)
 }
 
-// Take appends the pages and results that another Consent recorded.
+// Take appends the pages and results that another Consent recorded to those of c.
 func (c *Consent) Take(other *Consent) {
 	_, pages, outcomes := other.Told()
 	c.mu.Lock()
