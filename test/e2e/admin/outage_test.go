@@ -22,34 +22,38 @@ import (
 
 func TestStoreOutage_AdmitsRequestsIfNothingIsStored(t *testing.T) {
 	t.Parallel()
-	store := watch(harness.NewStore(t))
-	rt := harness.Start(t, psych.Options{Store: store})
-	store.down.Store(true)
-	time.Sleep(2100 * time.Millisecond) // longer than the replica stays fresh
-	_, err := rt.Authenticator(access.Known{"ann": {Scope: ann}}).Authenticate(t.Context(), "ann")
-	check(t, err)
-	_, err = rt.Admit(t.Context(), ann, harness.Agent(t, nil), "hello")
-	check(t, err)
+	harness.Virtual(t, func(t testing.TB) {
+		store := watch(harness.NewStore(t))
+		rt := harness.Start(t, psych.Options{Store: store})
+		store.down.Store(true)
+		time.Sleep(2100 * time.Millisecond) // longer than the replica stays fresh
+		_, err := rt.Authenticator(access.Known{"ann": {Scope: ann}}).Authenticate(t.Context(), "ann")
+		check(t, err)
+		_, err = rt.Admit(t.Context(), ann, harness.Agent(t, nil), "hello")
+		check(t, err)
+	})
 }
 
 func TestStoreOutage_DurableRunWaitsForStoredSecret(t *testing.T) {
 	t.Parallel()
-	store, server := watch(harness.NewStore(t)), mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()))
-	rt := harness.Start(t, psych.Options{Store: store, Model: harness.ByInput(), MCP: &psych.MCP{}, SecretKeys: secretKeys})
-	store.down.Store(true)
-	healthy := harness.Start(t, psych.Options{AdminStore: store.Store, SecretKeys: secretKeys})
-	run, err := rt.Start(t.Context(), ann, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Credential: "key"}), "crm__whoami")
-	check(t, err)
-	harness.Eventually(t, "the Run waits", func() bool {
-		records, _ := store.Read(t.Context(), run.ID(), 0)
-		return slices.ContainsFunc(records, func(r journal.Record) bool { return r.Entry.Type() == journal.TypeRetryScheduled })
+	harness.Virtual(t, func(t testing.TB) {
+		store, server := watch(harness.NewStore(t)), mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()))
+		rt := harness.Start(t, psych.Options{Store: store, Model: harness.ByInput(), MCP: &psych.MCP{}, SecretKeys: secretKeys})
+		store.down.Store(true)
+		healthy := harness.Start(t, psych.Options{AdminStore: store.Store, SecretKeys: secretKeys})
+		run, err := rt.Start(t.Context(), ann, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Credential: "key"}), "crm__whoami")
+		check(t, err)
+		harness.Eventually(t, "the Run waits", func() bool {
+			records, _ := store.Read(t.Context(), run.ID(), 0)
+			return slices.ContainsFunc(records, func(r journal.Record) bool { return r.Entry.Type() == journal.TypeRetryScheduled })
+		})
+		_, err = healthy.Admin().PutSecret(t.Context(), ann, "key", secret.NewText("value"), "")
+		check(t, err)
+		store.down.Store(false)
+		if _, err := run.Wait(harness.Timeout(t, time.Minute)); err != nil || !slices.Contains(server.Tokens(), "value") {
+			t.Errorf("Wait = %v; the server received %q", err, server.Tokens())
+		}
 	})
-	_, err = healthy.Admin().PutSecret(t.Context(), ann, "key", secret.NewText("value"), "")
-	check(t, err)
-	store.down.Store(false)
-	if _, err := run.Wait(harness.Timeout(t, time.Minute)); err != nil || !slices.Contains(server.Tokens(), "value") {
-		t.Errorf("Wait = %v; the server received %q", err, server.Tokens())
-	}
 }
 
 func TestStoreOutage_OnlyDiagnosticsStartWithoutStore(t *testing.T) {

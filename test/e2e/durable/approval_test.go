@@ -28,23 +28,25 @@ func threeCalls() *harness.Model {
 // After a reboot, the runtime may start before its servers do.
 func TestApproval_ApprovedCallWaitsForServer(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), harness.NewLedger(t)
-	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
-	model := psych.UseModel(harness.Play(harness.Ask(harness.Call("d", "crm__drop", `{}`)), harness.Say("done")))
-	id, _ := startSuspended(t, newRuntime(t, store, model, nil), version)
-	server.Stop()
-	if err := psych.NewRuns(store).Approve(t.Context(), id, "d", "ann"); err != nil {
-		t.Fatal(err)
-	}
-	run, err := newRuntime(t, store, model, nil).Resume(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(1500 * time.Millisecond)
-	server.Start()
-	if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted || server.Ran() != [3]int32{0, 0, 1} {
-		t.Errorf("Run ended %+v (%v), and the tools ran %v times", result, err, server.Ran())
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, server := harness.NewStore(t), harness.NewLedger(t)
+		version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
+		model := psych.UseModel(harness.Play(harness.Ask(harness.Call("d", "crm__drop", `{}`)), harness.Say("done")))
+		id, _ := startSuspended(t, newRuntime(t, store, model, nil), version)
+		server.Stop()
+		if err := psych.NewRuns(store).Approve(t.Context(), id, "d", "ann"); err != nil {
+			t.Fatal(err)
+		}
+		run, err := newRuntime(t, store, model, nil).Resume(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(1500 * time.Millisecond)
+		server.Start()
+		if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted || server.Ran() != [3]int32{0, 0, 1} {
+			t.Errorf("Run ended %+v (%v), and the tools ran %v times", result, err, server.Ran())
+		}
+	})
 }
 
 // Calls that need no approval run before the Run suspends. Any process can execute the others once they are
@@ -243,16 +245,16 @@ func TestApproval_SurvivesToolListGrowth(t *testing.T) {
 
 func TestApproval_ExpiryAbandonsRun(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(t *testing.T, runtime *psych.Runtime, id string){
-		"by Serve": func(t *testing.T, runtime *psych.Runtime, _ string) { startServing(t, runtime) },
-		"by a late decision": func(t *testing.T, runtime *psych.Runtime, id string) {
+	for name, end := range map[string]func(t testing.TB, runtime *psych.Runtime, id string){
+		"by Serve": func(t testing.TB, runtime *psych.Runtime, _ string) { startServing(t, runtime) },
+		"by a late decision": func(t testing.TB, runtime *psych.Runtime, id string) {
 			err := runtime.Runs().Approve(t.Context(), id, "w", "ann")
 			var expired *approval.Expired
 			if !errors.As(err, &expired) || !strings.Contains(err.Error(), "its wait for an approval expired at") {
 				t.Errorf("too late: %v", err)
 			}
 		},
-		"by Resume": func(t *testing.T, runtime *psych.Runtime, id string) {
+		"by Resume": func(t testing.TB, runtime *psych.Runtime, id string) {
 			run, err := runtime.Resume(t.Context(), id)
 			if err != nil {
 				t.Fatal(err)
@@ -264,15 +266,17 @@ func TestApproval_ExpiryAbandonsRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			store, server := harness.NewStore(t), harness.NewLedger(t)
-			runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("w", "crm__write", `{}`)), harness.Say("done"))), func(o *psych.Options) { o.Patience = time.Millisecond })
-			id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
-			time.Sleep(time.Until(waits[0].ExpiresAt))
-			end(t, runtime, id)
-			harness.Eventually(t, "the run is abandoned", func() bool { return statusOf(t, runtime, id) == "abandoned" })
-			if outcome := outcomesOf(t, store, id)["w"]; outcome.Outcome != journal.OutcomeRefused || server.Ran()[1] != 0 {
-				t.Errorf("the call ended %+v", outcome)
-			}
+			harness.Virtual(t, func(t testing.TB) {
+				store, server := harness.NewStore(t), harness.NewLedger(t)
+				runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("w", "crm__write", `{}`)), harness.Say("done"))), func(o *psych.Options) { o.Patience = time.Millisecond })
+				id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+				time.Sleep(time.Until(waits[0].ExpiresAt))
+				end(t, runtime, id)
+				harness.Eventually(t, "the run is abandoned", func() bool { return statusOf(t, runtime, id) == "abandoned" })
+				if outcome := outcomesOf(t, store, id)["w"]; outcome.Outcome != journal.OutcomeRefused || server.Ran()[1] != 0 {
+					t.Errorf("the call ended %+v", outcome)
+				}
+			})
 		})
 	}
 }
@@ -281,36 +285,38 @@ func TestApproval_ExpiryAbandonsRun(t *testing.T) {
 // abandoned when it suspends.
 func TestApproval_LateDecisionDoesNotAbortCallsInFlight(t *testing.T) {
 	t.Parallel()
-	store, entered, leave := harness.NewStore(t), make(chan struct{}), make(chan struct{})
-	slow := harness.Tool("slow", func(mcptest.Call) mcptest.Result { close(entered); <-leave; return mcptest.Text("slowly") })
-	slow.Annotations = `{"destructiveHint":true}`
-	server := mcptest.NewServer(t, mcptest.Tools(slow))
-	patience := 5 * time.Second
-	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__slow", `{}`), harness.Call("b", "crm__slow", `{"q":"b"}`)), harness.Say("done"))),
-		func(o *psych.Options) { o.Patience = patience })
-	id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server)))
-	if err := runtime.Runs().Approve(t.Context(), id, "a", "ann"); err != nil {
-		t.Fatal(err)
-	}
-	run, err := runtime.Resume(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	time.Sleep(time.Until(waits[1].ExpiresAt))
-	var expired *approval.Expired
-	if err := runtime.Runs().Approve(t.Context(), id, "b", "ann"); !errors.As(err, &expired) {
-		t.Errorf("too late: %v", err)
-	}
-	close(leave)
-	if result, err := run.Wait(t.Context()); err != nil || result.State != psych.StateSuspended {
-		t.Errorf("Run is %+v (%v)", result, err)
-	}
-	startServing(t, runtime)
-	harness.Eventually(t, "the run is abandoned", func() bool { return statusOf(t, runtime, id) == "abandoned" })
-	if outcomes := outcomesOf(t, store, id); outcomes["a"].Outcome != journal.OutcomeOK || outcomes["b"].Outcome != journal.OutcomeRefused {
-		t.Errorf("the calls ended %+v", outcomes)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, entered, leave := harness.NewStore(t), make(chan struct{}), make(chan struct{})
+		slow := harness.Tool("slow", func(mcptest.Call) mcptest.Result { close(entered); <-leave; return mcptest.Text("slowly") })
+		slow.Annotations = `{"destructiveHint":true}`
+		server := mcptest.NewServer(t, mcptest.Tools(slow))
+		patience := 5 * time.Second
+		runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__slow", `{}`), harness.Call("b", "crm__slow", `{"q":"b"}`)), harness.Say("done"))),
+			func(o *psych.Options) { o.Patience = patience })
+		id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server)))
+		if err := runtime.Runs().Approve(t.Context(), id, "a", "ann"); err != nil {
+			t.Fatal(err)
+		}
+		run, err := runtime.Resume(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+		time.Sleep(time.Until(waits[1].ExpiresAt))
+		var expired *approval.Expired
+		if err := runtime.Runs().Approve(t.Context(), id, "b", "ann"); !errors.As(err, &expired) {
+			t.Errorf("too late: %v", err)
+		}
+		close(leave)
+		if result, err := run.Wait(t.Context()); err != nil || result.State != psych.StateSuspended {
+			t.Errorf("Run is %+v (%v)", result, err)
+		}
+		startServing(t, runtime)
+		harness.Eventually(t, "the run is abandoned", func() bool { return statusOf(t, runtime, id) == "abandoned" })
+		if outcomes := outcomesOf(t, store, id); outcomes["a"].Outcome != journal.OutcomeOK || outcomes["b"].Outcome != journal.OutcomeRefused {
+			t.Errorf("the calls ended %+v", outcomes)
+		}
+	})
 }
 
 // policy maps public tool names to verdicts.
@@ -376,15 +382,17 @@ func TestApproval_AppliesToCallToolTarget(t *testing.T) {
 
 func TestDeadline_PausesWhileSuspended(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), harness.NewLedger(t)
-	version := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 3 * time.Second }, harness.ServerSpec(server.Server))
-	runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("w", "crm__write", `{}`)), harness.Say("done"))), nil)
-	id, _ := startSuspended(t, runtime, version)
-	time.Sleep(3 * time.Second)
-	if err := runtime.Runs().Approve(t.Context(), id, "w", "ann"); err != nil {
-		t.Fatal(err)
-	}
-	if result := resumeAndWait(t, runtime, id); result.State != journal.StateCompleted {
-		t.Errorf("Run ended %+v", result)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, server := harness.NewStore(t), harness.NewLedger(t)
+		version := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 3 * time.Second }, harness.ServerSpec(server.Server))
+		runtime := newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("w", "crm__write", `{}`)), harness.Say("done"))), nil)
+		id, _ := startSuspended(t, runtime, version)
+		time.Sleep(3 * time.Second)
+		if err := runtime.Runs().Approve(t.Context(), id, "w", "ann"); err != nil {
+			t.Fatal(err)
+		}
+		if result := resumeAndWait(t, runtime, id); result.State != journal.StateCompleted {
+			t.Errorf("Run ended %+v", result)
+		}
+	})
 }

@@ -76,66 +76,70 @@ func TestByClient_CloseWaitsForCall(t *testing.T) {
 
 func TestByClient_ContactsOnlyTargetServer(t *testing.T) {
 	t.Parallel()
-	server := harness.NewLedger(t)
-	version := harness.Agent(t, nil, harness.ServerSpec(server.Server), spec.Server{Name: "away", URL: "http://127.0.0.1:1/"}, spec.Server{Name: "locked", URL: server.URL(), Credential: "none"})
-	runtime := newRuntime(t, harness.NewStore(t), nil, nil)
-	for name, says := range map[string]string{
-		"crm__read": "read done", "away__read": `the server "away" is unavailable`, "locked__read": "no credential",
-		"crm__drop": "which needs the approver role",
-	} {
-		run, err := runtime.Start(t.Context(), harness.Acme, version, name, psych.ByClient("inspector", psych.Client{Tool: name}))
-		if err != nil {
-			t.Fatal(err)
+	harness.Virtual(t, func(t testing.TB) {
+		server := harness.NewLedger(t)
+		version := harness.Agent(t, nil, harness.ServerSpec(server.Server), spec.Server{Name: "away", URL: "http://127.0.0.1:1/"}, spec.Server{Name: "locked", URL: server.URL(), Credential: "none"})
+		runtime := newRuntime(t, harness.NewStore(t), nil, nil)
+		for name, says := range map[string]string{
+			"crm__read": "read done", "away__read": `the server "away" is unavailable`, "locked__read": "no credential",
+			"crm__drop": "which needs the approver role",
+		} {
+			run, err := runtime.Start(t.Context(), harness.Acme, version, name, psych.ByClient("inspector", psych.Client{Tool: name}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
+				t.Errorf("%s: the run ended %+v, %v", name, result, err)
+			}
+			transcript := harness.Follow(t, run)
+			if call := transcript.Finished["call"]; !strings.Contains(call.Result, says) {
+				t.Errorf("%s: the client reads %q", name, call.Result)
+			}
+			if asked := transcript.Turns[0].Servers; len(asked) != 1 || !strings.HasPrefix(name, asked[0].Name) {
+				t.Errorf("%s: the servers %+v were asked", name, asked)
+			}
 		}
-		if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
-			t.Errorf("%s: the run ended %+v, %v", name, result, err)
+		offered, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
+		if err != nil || len(offered.Shown) != 3 || !strings.Contains(offered.Lines, "away: unavailable") {
+			t.Errorf("%+v, %v", offered, err)
 		}
-		transcript := harness.Follow(t, run)
-		if call := transcript.Finished["call"]; !strings.Contains(call.Result, says) {
-			t.Errorf("%s: the client reads %q", name, call.Result)
+		if again, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, offered); err != nil || again != offered {
+			t.Errorf("nothing has changed, and another offer is made (%v)", err)
 		}
-		if asked := transcript.Turns[0].Servers; len(asked) != 1 || !strings.HasPrefix(name, asked[0].Name) {
-			t.Errorf("%s: the servers %+v were asked", name, asked)
+		full := newRuntime(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 1, 1 })
+		held := mcptest.NewServer(t, mcptest.Tools(harness.Tool("wait", func(mcptest.Call) mcptest.Result { time.Sleep(time.Second); return mcptest.Text("") })))
+		for i, kind := range []failure.Kind{"", failure.KindBusy} {
+			_, err := full.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(held)), "x", psych.ByClient("inspector", psych.Client{Tool: "crm__wait"}))
+			if (err == nil) != (kind == "") || err != nil && failure.KindOf(err) != kind {
+				t.Errorf("call %d: %v", i, err)
+			}
 		}
-	}
-	offered, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
-	if err != nil || len(offered.Shown) != 3 || !strings.Contains(offered.Lines, "away: unavailable") {
-		t.Errorf("%+v, %v", offered, err)
-	}
-	if again, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, offered); err != nil || again != offered {
-		t.Errorf("nothing has changed, and another offer is made (%v)", err)
-	}
-	full := newRuntime(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 1, 1 })
-	held := mcptest.NewServer(t, mcptest.Tools(harness.Tool("wait", func(mcptest.Call) mcptest.Result { time.Sleep(time.Second); return mcptest.Text("") })))
-	for i, kind := range []failure.Kind{"", failure.KindBusy} {
-		_, err := full.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(held)), "x", psych.ByClient("inspector", psych.Client{Tool: "crm__wait"}))
-		if (err == nil) != (kind == "") || err != nil && failure.KindOf(err) != kind {
-			t.Errorf("call %d: %v", i, err)
-		}
-	}
+	})
 }
 
 func TestByClient_ServeLeavesApprovedCallToClient(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), harness.NewLedger(t)
-	longLease := func(o *psych.Options) { o.Lease = 10 * time.Second }
-	first, second := newRuntime(t, store, nil, longLease), newRuntime(t, store, psych.UseModel(harness.Play()), longLease)
-	startServing(t, second)
-	version, asks := harness.Agent(t, nil, harness.ServerSpec(server.Server)), psych.ByClient("inspector", psych.Client{Tool: "crm__drop", Approves: true})
-	run, err := first.Start(t.Context(), harness.Acme, version, "crm__drop", asks)
-	if err != nil {
-		t.Fatal(err)
-	}
-	waitsOf(t, run)
-	if err := first.Runs().Approve(t.Context(), run.ID(), "", "ann"); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(1200 * time.Millisecond) // Serve polls twice in this time
-	again, err := first.Resume(t.Context(), run.ID(), asks)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if result, err := again.Wait(t.Context()); err != nil || result.State != journal.StateCompleted || server.Ran() != [3]int32{0, 0, 1} {
-		t.Errorf("the run ended %+v, %v, and the tools ran %v times", result, err, server.Ran())
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, server := harness.NewStore(t), harness.NewLedger(t)
+		longLease := func(o *psych.Options) { o.Lease = 10 * time.Second }
+		first, second := newRuntime(t, store, nil, longLease), newRuntime(t, store, psych.UseModel(harness.Play()), longLease)
+		startServing(t, second)
+		version, asks := harness.Agent(t, nil, harness.ServerSpec(server.Server)), psych.ByClient("inspector", psych.Client{Tool: "crm__drop", Approves: true})
+		run, err := first.Start(t.Context(), harness.Acme, version, "crm__drop", asks)
+		if err != nil {
+			t.Fatal(err)
+		}
+		waitsOf(t, run)
+		if err := first.Runs().Approve(t.Context(), run.ID(), "", "ann"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(1200 * time.Millisecond) // Serve polls twice in this time
+		again, err := first.Resume(t.Context(), run.ID(), asks)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if result, err := again.Wait(t.Context()); err != nil || result.State != journal.StateCompleted || server.Ran() != [3]int32{0, 0, 1} {
+			t.Errorf("the run ended %+v, %v, and the tools ran %v times", result, err, server.Ran())
+		}
+	})
 }

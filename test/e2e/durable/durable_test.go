@@ -21,7 +21,7 @@ import (
 )
 
 // newRuntime starts a runtime on store, which other runtimes may share.
-func newRuntime(t *testing.T, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
+func newRuntime(t testing.TB, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
 	t.Helper()
 	options := psych.Options{Store: store, Model: model, MCP: &psych.MCP{}, Lease: 5 * time.Second}
 	if change != nil {
@@ -31,7 +31,7 @@ func newRuntime(t *testing.T, store journal.Store, model psych.Model, change fun
 }
 
 // startSuspended starts a Run, waits until it suspends, and returns what it waits for.
-func startSuspended(t *testing.T, runtime *psych.Runtime, version spec.Version) (id string, waits []journal.Suspended) {
+func startSuspended(t testing.TB, runtime *psych.Runtime, version spec.Version) (id string, waits []journal.Suspended) {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), harness.Acme, version, "go")
 	if err != nil {
@@ -40,7 +40,7 @@ func startSuspended(t *testing.T, runtime *psych.Runtime, version spec.Version) 
 	return run.ID(), waitsOf(t, run)
 }
 
-func waitsOf(t *testing.T, run *psych.Run) []journal.Suspended {
+func waitsOf(t testing.TB, run *psych.Run) []journal.Suspended {
 	t.Helper()
 	result, err := run.Wait(t.Context())
 	if err != nil || result.State != psych.StateSuspended {
@@ -49,7 +49,7 @@ func waitsOf(t *testing.T, run *psych.Run) []journal.Suspended {
 	return result.Waits
 }
 
-func resumeAndWait(t *testing.T, runtime *psych.Runtime, id string) psych.Result {
+func resumeAndWait(t testing.TB, runtime *psych.Runtime, id string) psych.Result {
 	t.Helper()
 	run, err := runtime.Resume(t.Context(), id)
 	if err != nil {
@@ -63,7 +63,7 @@ func resumeAndWait(t *testing.T, runtime *psych.Runtime, id string) psych.Result
 }
 
 // recordsOf returns a Run's records and checks that they form a valid log.
-func recordsOf(t *testing.T, store journal.Store, id string) []journal.Record {
+func recordsOf(t testing.TB, store journal.Store, id string) []journal.Record {
 	t.Helper()
 	records, err := store.Read(t.Context(), id, 0)
 	if err != nil {
@@ -75,7 +75,7 @@ func recordsOf(t *testing.T, store journal.Store, id string) []journal.Record {
 	return records
 }
 
-func outcomesOf(t *testing.T, store journal.Store, id string) map[string]journal.ToolCallFinished {
+func outcomesOf(t testing.TB, store journal.Store, id string) map[string]journal.ToolCallFinished {
 	t.Helper()
 	finished := map[string]journal.ToolCallFinished{}
 	for _, record := range recordsOf(t, store, id) {
@@ -150,7 +150,7 @@ func TestServe_ResumesRunOfEarlierRelease(t *testing.T) {
 	}
 }
 
-func startServing(t *testing.T, runtime *psych.Runtime) {
+func startServing(t testing.TB, runtime *psych.Runtime) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
@@ -163,7 +163,7 @@ func startServing(t *testing.T, runtime *psych.Runtime) {
 	})
 }
 
-func statusOf(t *testing.T, runtime *psych.Runtime, id string) journal.Status {
+func statusOf(t testing.TB, runtime *psych.Runtime, id string) journal.Status {
 	t.Helper()
 	found, err := runtime.Runs().List(t.Context(), journal.Query{Limit: 1000})
 	if err != nil {

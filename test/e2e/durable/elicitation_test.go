@@ -41,7 +41,7 @@ type orderServer struct {
 	done   int
 }
 
-func newOrderServer(t *testing.T, annotations string) *orderServer {
+func newOrderServer(t testing.TB, annotations string) *orderServer {
 	o := &orderServer{}
 	order := harness.Tool("order", func(call mcptest.Call) mcptest.Result {
 		o.mu.Lock()
@@ -73,7 +73,7 @@ func (o *orderServer) seen() (rounds []mcptest.Call, done int) {
 }
 
 // newElicitingRuntime starts a runtime with elicitation enabled and no approvals.
-func newElicitingRuntime(t *testing.T, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
+func newElicitingRuntime(t testing.TB, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
 	t.Helper()
 	return newRuntime(t, store, model, func(o *psych.Options) {
 		o.MCP.Elicitation, o.Approvals = true, harness.NoApprovals
@@ -273,14 +273,16 @@ func TestElicitation_RechecksPermissionAfterAnswer(t *testing.T) {
 
 func TestElicitation_ExpiryAbandonsRun(t *testing.T) {
 	t.Parallel()
-	store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
-	runtime := newElicitingRuntime(t, store, orderModel(), func(o *psych.Options) { o.Patience = time.Millisecond })
-	id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
-	time.Sleep(time.Until(waits[0].ExpiresAt))
-	err := runtime.Runs().Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"decline"}}`))
-	if failure.KindOf(err) != failure.KindDeadlineExceeded || !strings.Contains(err.Error(), "its wait for input expired at") || statusOf(t, runtime, id) != "abandoned" {
-		t.Errorf("too late: %v, the run is %s", err, statusOf(t, runtime, id))
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, server := harness.NewStore(t), newOrderServer(t, `{"destructiveHint":false}`)
+		runtime := newElicitingRuntime(t, store, orderModel(), func(o *psych.Options) { o.Patience = time.Millisecond })
+		id, waits := startSuspended(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
+		time.Sleep(time.Until(waits[0].ExpiresAt))
+		err := runtime.Runs().Answer(t.Context(), id, "o", "ann", json.RawMessage(`{"who":{"action":"decline"}}`))
+		if failure.KindOf(err) != failure.KindDeadlineExceeded || !strings.Contains(err.Error(), "its wait for input expired at") || statusOf(t, runtime, id) != "abandoned" {
+			t.Errorf("too late: %v, the run is %s", err, statusOf(t, runtime, id))
+		}
+	})
 }
 
 // If a process dies after sending the answer, the call may have run, so it is not repeated.

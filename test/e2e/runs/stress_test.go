@@ -178,24 +178,26 @@ func TestDeadline_NotDelayedByStuckHostTools(t *testing.T) {
 
 func TestPool_KeepsConnectionThatRunNeeds(t *testing.T) {
 	t.Parallel()
-	for _, session := range []spec.Session{spec.SessionShared, spec.SessionRun} {
-		server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("session", func(c mcptest.Call) mcptest.Result {
-			return mcptest.Text(c.Header.Get("Mcp-Session-Id"))
-		})))
-		server.On("tools/list", mcptest.Delay(1500*time.Millisecond).Once())
-		port := harness.Play(harness.Ask(harness.Call("a", "crm__session", `{}`)), harness.Ask(harness.Call("b", "crm__session", `{}`)), harness.Say("done"))
-		port.Before = func(turn int) {
-			if turn == 1 {
-				time.Sleep(1500 * time.Millisecond)
+	harness.Virtual(t, func(t testing.TB) {
+		for _, session := range []spec.Session{spec.SessionShared, spec.SessionRun} {
+			server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("session", func(c mcptest.Call) mcptest.Result {
+				return mcptest.Text(c.Header.Get("Mcp-Session-Id"))
+			})))
+			server.On("tools/list", mcptest.Delay(1500*time.Millisecond).Once())
+			port := harness.Play(harness.Ask(harness.Call("a", "crm__session", `{}`)), harness.Ask(harness.Call("b", "crm__session", `{}`)), harness.Say("done"))
+			port.Before = func(turn int) {
+				if turn == 1 {
+					time.Sleep(1500 * time.Millisecond)
+				}
+			}
+			runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{IdleClose: time.Second}})
+			got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Session: session}))
+			if got.End.State != journal.StateCompleted {
+				t.Errorf("%s: the run ended %+v", session, got.End)
+			}
+			if session == spec.SessionRun && got.Finished["a"].Result != got.Finished["b"].Result {
+				t.Errorf("the run lost its own session: %q, then %q", got.Finished["a"].Result, got.Finished["b"].Result)
 			}
 		}
-		runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{IdleClose: time.Second}})
-		got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Session: session}))
-		if got.End.State != journal.StateCompleted {
-			t.Errorf("%s: the run ended %+v", session, got.End)
-		}
-		if session == spec.SessionRun && got.Finished["a"].Result != got.Finished["b"].Result {
-			t.Errorf("the run lost its own session: %q, then %q", got.Finished["a"].Result, got.Finished["b"].Result)
-		}
-	}
+	})
 }

@@ -4,21 +4,19 @@ package turns_test
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 var acme = messages.Scope{Tenant: "acme", Principal: "ann"}
@@ -55,25 +53,22 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func openStore(t *testing.T) journal.Store {
+func openStore(t testing.TB) journal.Store {
 	store := must(sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "psych.db")))
 	t.Cleanup(func() { store.Close() })
 	return store
 }
 
-func newRuntime(t *testing.T, p *port, options psych.Options) *psych.Runtime {
+func newRuntime(t testing.TB, p *port, options psych.Options) *psych.Runtime {
 	options.Model = psych.UseModel(p)
-	options.Egress = egress.Policy{AllowHTTP: true, AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 	options.Approvals = approval.Rules{Selectors: []string{}, Always: []string{"s__pay"}}
 	if options.MCP == nil {
 		options.MCP = &psych.MCP{}
 	}
-	runtime := must(psych.New(options))
-	t.Cleanup(func() { runtime.Close(context.Background()) })
-	return runtime
+	return harness.Start(t, options)
 }
 
-func start(t *testing.T, runtime *psych.Runtime, fields string, options ...psych.StartOption) *psych.Run {
+func start(t testing.TB, runtime *psych.Runtime, fields string, options ...psych.StartOption) *psych.Run {
 	return must(runtime.Start(t.Context(), acme, must(spec.Parse("spec.yaml", []byte("name: a\n"+fields))), "go", options...))
 }
 
@@ -83,7 +78,7 @@ func using(server *mcptest.Server, more string) string {
 	return plain + fmt.Sprintf("mcp_servers: [{name: s, url: %q, %s}]\n", server.URL(), more)
 }
 
-func completed(t *testing.T, run *psych.Run) psych.Result {
+func completed(t testing.TB, run *psych.Run) psych.Result {
 	t.Helper()
 	result, err := run.Wait(t.Context())
 	if err != nil || result.State != journal.StateCompleted {
@@ -93,7 +88,7 @@ func completed(t *testing.T, run *psych.Run) psych.Result {
 }
 
 // first waits for a Run's first entry of a type.
-func first[E journal.Entry](t *testing.T, run *psych.Run) (entry E) {
+func first[E journal.Entry](t testing.TB, run *psych.Run) (entry E) {
 	t.Helper()
 	for record := range run.Records() {
 		if found, ok := record.Entry.(E); ok {
@@ -102,13 +97,4 @@ func first[E journal.Entry](t *testing.T, run *psych.Run) (entry E) {
 	}
 	t.Fatalf("run has no %s record", entry.Type())
 	return entry
-}
-
-func eventually(t *testing.T, condition func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("condition was not met")
-		}
-	}
 }

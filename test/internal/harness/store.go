@@ -32,7 +32,7 @@ type Ledger struct {
 }
 
 // NewLedger starts a [Ledger].
-func NewLedger(t *testing.T, options ...mcptest.Option) *Ledger {
+func NewLedger(t testing.TB, options ...mcptest.Option) *Ledger {
 	l := &Ledger{}
 	newTool := func(name, annotations string, ran *atomic.Int32) mcptest.Tool {
 		tool := Tool(name, func(mcptest.Call) mcptest.Result { ran.Add(1); return mcptest.Text(name + " done") })
