@@ -26,20 +26,20 @@ type Event struct {
 type Limits struct {
 	// Event is the maximum size of an event's data, in bytes.
 	Event int64
-	// Changing, if not nil, is called when each event's data starts, and its result replaces Event. It lets
-	// the limit of a long-lived stream change.
+	// Changing, if not nil, is called at the start of each event's data, and its result is used as the limit
+	// instead of the Event field. It lets the limit change while a long-lived stream is open.
 	Changing func() int64
 	// Total is the maximum size of the stream, in bytes.
 	Total int64
-	// SkipOversize skips an event larger than Event and reports its first and last bytes, instead of failing.
-	// On a stream that carries many responses, only one request then fails. An event that exceeds Event by
-	// more than eight times Event still ends the stream.
+	// SkipOversize makes the reader skip an event above the Event limit and report its first and last bytes,
+	// instead of failing. On a stream that carries many responses, only one request then fails. An event that
+	// exceeds the limit by more than eight times the limit still ends the stream.
 	SkipOversize bool
 }
 
 const (
-	// maxFieldName limits the stored bytes of a field name. It fits a byte order mark and the longest known
-	// name, and distinguishes longer names.
+	// maxFieldName limits how many bytes of a field name are stored. It is large enough for a byte order mark
+	// plus the longest known name, so that a longer name is not mistaken for a known one.
 	maxFieldName = 12
 	// maxFieldValue limits the value of fields other than data. A longer id is ignored, like an id with a NUL.
 	maxFieldValue = 4096

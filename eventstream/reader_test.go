@@ -157,7 +157,7 @@ func TestReader_SkipOversize(t *testing.T) {
 	}
 }
 
-func TestReader_TotalLimit(t *testing.T) {
+func TestReader_FailsAboveTotalLimit(t *testing.T) {
 	r := eventstream.NewReader(strings.NewReader(strings.Repeat(": hi\n", 100)), 64, eventstream.Limits{Total: 100})
 	_, err := r.Next()
 	if large, ok := errors.AsType[*bounded.TooLargeError](err); !ok || large.Limit != 100 {

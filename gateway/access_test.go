@@ -40,7 +40,7 @@ func (s *fixture) post(url, message string, header map[string]string) (*http.Res
 
 const listing = `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`
 
-// An unauthenticated request gets only a pointer to the resource metadata.
+// The response to an unauthenticated request reveals only the URL of the resource metadata.
 func TestChallenge_PointsToResourceMetadata(t *testing.T) {
 	s := newFixture(t, shopTools())
 	for name, test := range map[string]struct {

@@ -25,8 +25,8 @@ func respondWith(action string, asked *[]string) *mcp.ClientOptions {
 	}}
 }
 
-// An approver's client is prompted for a held call, and the decision is recorded in the caller's name. Other
-// callers are rejected immediately, and no Run is left waiting.
+// When a call needs approval, an approver's client is prompted, and the decision is recorded in the caller's
+// name. Other callers are rejected immediately, and no Run is left waiting.
 func TestApproval_PromptsOnlyApprovers(t *testing.T) {
 	s := newFixture(t, shopTools())
 	for name, test := range map[string]struct {
@@ -80,7 +80,8 @@ func TestApproval_PromptsOnlyApprovers(t *testing.T) {
 	}
 }
 
-// manualInput makes a client return input requests to its caller. yes accepts one.
+// manualInput makes a client return input requests to its caller instead of answering them. The variable yes
+// is an answer that accepts such a request.
 var (
 	manualInput = &mcp.ClientOptions{
 		MultiRoundTrip: &mcp.MultiRoundTripOptions{Disabled: true},
@@ -142,7 +143,7 @@ func TestApproval_RepeatedAnswerMakesOneCall(t *testing.T) {
 	}
 }
 
-// A requestState that was forged or issued to another caller decides nothing.
+// A requestState that was forged or issued to another caller cannot approve or deny a call.
 func TestApproval_RejectsAnotherCallersRequestState(t *testing.T) {
 	s := newFixture(t, shopTools())
 	cho := connect(t, s.url+"/mcp/support", "token-of-cho", "2026-07-28", manualInput)

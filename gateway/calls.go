@@ -21,7 +21,8 @@ import (
 
 const (
 	maxToolName = 128
-	// progressQueue is the number of notifications that wait for a slow client. Further ones are dropped.
+	// progressQueue is the maximum number of progress notifications queued for a slow client. Further ones are
+	// dropped.
 	progressQueue = 1024
 )
 
@@ -33,7 +34,7 @@ type toolCall struct {
 
 	message *mcpserver.Message
 	client  mcpserver.Client
-	// options start or resume the call's Run.
+	// options are passed to the runtime when the call's Run is started or resumed.
 	options []psych.StartOption
 }
 
@@ -90,7 +91,8 @@ func (c *toolCall) execute(ctx context.Context) (_ []byte, err error) {
 		case !pending.supportedBy(c.client):
 			err = c.decline(ctx, pending)
 		case round == 0 && c.message.RequestState == nil && result.Waits[0].Input != nil && pending.answeredBy(c.message.InputResponses):
-			// A client may answer a server in advance. It cannot approve in advance.
+			// A client's first request may already contain the answers to a server's input requests. Approvals
+			// cannot be given in advance like this.
 			err = c.decide(ctx, pending, c.message.InputResponses)
 		case c.stateless:
 			return pending.inputRequired(), nil

@@ -16,9 +16,9 @@ import (
 
 // Door authenticates requests and writes error responses. The HTTP API implements it.
 type Door interface {
-	// Admit identifies the caller, or fails with [*access.Unknown]. It is called again while the
-	// request lasts, possibly from another goroutine, and must not read the body. The request
-	// ends if Admit then rejects the caller or returns fewer roles.
+	// Admit identifies the caller, or fails with [*access.Unknown]. It is called repeatedly while the request
+	// is in progress, possibly from another goroutine, and must not read the body. The request is cancelled if
+	// a later call rejects the caller or returns fewer roles.
 	Admit(r *http.Request) (access.Caller, error)
 	// Refuse writes an error response, keeping any challenge that is already set.
 	Refuse(w http.ResponseWriter, r *http.Request, err error)
@@ -36,8 +36,8 @@ type Options struct {
 	Scopes []string
 	// PublicURL is the external URL, without a trailing slash; "" uses the request's host.
 	PublicURL string
-	// Secure indicates that the gateway serves HTTPS. Proxied indicates that a proxy does, and
-	// preserves the Host header.
+	// Secure indicates that the gateway itself serves HTTPS. Proxied indicates that a proxy in front of it
+	// serves HTTPS and preserves the Host header.
 	Secure, Proxied bool
 }
 

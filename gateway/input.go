@@ -26,8 +26,8 @@ const (
 
 var errForeignState = mcpserver.Errorf(mcpserver.CodeInvalidParams, "requestState was not issued to this caller")
 
-// continueRun records the answers of a repeated call and resumes its Run. If an answer is
-// missing, the Run stays suspended and the client is prompted again.
+// continueRun handles a call that the client has repeated with the user's answers: it records the answers and
+// resumes the call's Run. If an answer is missing, the Run stays suspended and the client is prompted again.
 func (c *toolCall) continueRun(ctx context.Context) (*psych.Run, error) {
 	token, _ := rawjson.String(c.message.RequestState)
 	id, last, _ := strings.Cut(token, "/")
@@ -55,7 +55,8 @@ func (c *toolCall) continueRun(ctx context.Context) (*psych.Run, error) {
 	return c.Runtime.Resume(ctx, id, c.options...)
 }
 
-// decide records the user's responses as the caller's decisions.
+// decide records each of the user's responses in the Run as an answer, an approval or a denial, in the
+// caller's name.
 func (c *toolCall) decide(ctx context.Context, p *prompt, responses []byte) (err error) {
 	runs, by, seen := c.Runtime.Runs(), c.caller.Scope.Principal, psych.Seen(p.seen)
 	for _, wait := range p.waits {
@@ -67,7 +68,8 @@ func (c *toolCall) decide(ctx context.Context, p *prompt, responses []byte) (err
 		default:
 			err = runs.Deny(ctx, p.runID, wait.CallID, by, "", seen)
 		}
-		// After an earlier decision, the Run reports the outcome or its next question.
+		// A call that was already decided is not an error: once resumed, the Run reports the call's outcome or
+		// its next input request.
 		if _, decided := errors.AsType[*approval.NotWaiting](err); err != nil && !decided {
 			return err
 		}
@@ -75,7 +77,7 @@ func (c *toolCall) decide(ctx context.Context, p *prompt, responses []byte) (err
 	return nil
 }
 
-// decline answers for a client that cannot show a prompt.
+// decline declines every question of the prompt on behalf of a client that cannot show it.
 func (c *toolCall) decline(ctx context.Context, p *prompt) error {
 	responses := mcpserver.Object{}
 	for _, q := range p.questions {

@@ -64,7 +64,8 @@ func serverError(raw []byte) error {
 	return relayed
 }
 
-// composedResult returns the result of a host tool, a built-in tool or a failed call.
+// composedResult builds an MCP tool result when there is no server result to relay: for a host tool, a
+// built-in tool or a failed call.
 func composedResult(finished journal.ToolCallFinished) []byte {
 	content := []mcp.Content{&mcp.TextContent{Text: finished.Result}}
 	if len(finished.Parts) > 0 {
@@ -109,7 +110,7 @@ func isUnknownTool(why *journal.Error) bool {
 	return why != nil && (why.Kind == failure.KindUnknownTool || why.Kind == failure.KindAccessDenied)
 }
 
-// unreachable names the servers whose tools are missing for now.
+// unreachable returns an error message suffix that names the unreachable servers, or "" if there are none.
 func unreachable(servers []journal.OfferedServer) string {
 	var names []string
 	for _, server := range servers {

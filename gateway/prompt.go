@@ -15,7 +15,7 @@ import (
 // prompt is what a suspended Run needs from the client's user: approvals, or a server's input.
 type prompt struct {
 	runID string
-	// seen is the Run's last record at the time of the prompt.
+	// seen is the sequence number of the Run's last journal record at the time of the prompt.
 	seen      int64
 	waits     []journal.Suspended
 	questions []question

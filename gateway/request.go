@@ -21,7 +21,7 @@ type clientRequest struct {
 	*Gateway
 
 	caller access.Caller
-	// name is the name under which version is published.
+	// name is the name under which the Spec in the version field is published.
 	name     string
 	version  spec.Version
 	request  *http.Request
@@ -32,7 +32,7 @@ type clientRequest struct {
 	session   mcpserver.Session
 }
 
-// findSpec loads the current Version, and reports whether the caller may use it.
+// findSpec loads the currently published Version of the Spec, and reports whether the caller may use it.
 func (v *clientRequest) findSpec() bool {
 	version, ok := v.Runtime.PublishedSpec(v.caller.Scope.Tenant, v.name, v.Specs())
 	if ok {
@@ -41,7 +41,8 @@ func (v *clientRequest) findSpec() bool {
 	return ok
 }
 
-// serveHTTP responds, unless it returns an error about the request as a whole.
+// serveHTTP handles the request and writes the response. If the request fails as a whole, it returns the error
+// for its caller to write.
 func (v *clientRequest) serveHTTP(ctx context.Context) error {
 	switch v.request.Method {
 	case http.MethodPost:
@@ -79,7 +80,8 @@ func (v *clientRequest) methodNotAllowed() error {
 	return &mcpserver.Error{Code: mcpserver.CodeInvalidRequest, Message: "use POST, or DELETE with a session ID", Status: http.StatusMethodNotAllowed}
 }
 
-// handleBatch counts each message as one request against the tenant's rate limit.
+// handleBatch handles the messages of a batch. Each message counts as one request against the tenant's rate
+// limit.
 func (v *clientRequest) handleBatch(ctx context.Context, batch []mcpserver.Message) {
 	var workers errgroup.Group
 	workers.SetLimit(batchWorkers)

@@ -13,7 +13,8 @@ func (v *clientRequest) owner() mcpserver.Owner {
 	return mcpserver.Owner{Scope: v.caller.Scope, Spec: v.name}
 }
 
-// upstreamSession returns the Client.Session of the request. A caller's sessionless clients share one.
+// upstreamSession returns the value of psych.Client.Session, which selects the sessions that the request uses
+// on upstream servers. All of a caller's clients that have no gateway session share one value.
 func (v *clientRequest) upstreamSession() string { return cmp.Or(v.session.Nonce, "sessionless") }
 
 func (v *clientRequest) verifySession(ctx context.Context) (err error) {

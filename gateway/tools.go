@@ -25,8 +25,8 @@ func (v *clientRequest) serverInfo() mcpserver.Object {
 	return mcpserver.Object{"name": "psych", "version": v.version.Hash()[:12]}
 }
 
-// newResult returns the members that the revision requires of a cacheable result. No cache may
-// keep it, because it depends on the caller and on the current policy.
+// newResult returns a result object with the caching members that the client's revision requires. They forbid
+// caching, because the result depends on the caller and on the current policy.
 func (v *clientRequest) newResult() mcpserver.Object {
 	if !v.stateless {
 		return mcpserver.Object{}

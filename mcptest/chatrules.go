@@ -149,8 +149,8 @@ func geminiSignatures(body gjson.Result, state signer) *rejection {
 	return nil
 }
 
-// deepSeekMessages follows the strictest reports: in a request with tools, every assistant
-// message needs reasoning_content, which may be empty.
+// deepSeekMessages applies the strictest rules that users have reported for DeepSeek: in a request with tools,
+// every assistant message needs reasoning_content, which may be empty.
 func deepSeekMessages(body gjson.Result, _ signer) *rejection {
 	all := body.Get("messages").Array()
 	if i := slices.IndexFunc(all, hasImage); i >= 0 {
@@ -167,7 +167,8 @@ func deepSeekMessages(body gjson.Result, _ signer) *rejection {
 	return nil
 }
 
-// openRouterDetails requires Gemini's signature as a detail that names a step's first call.
+// openRouterDetails requires each assistant message with tool calls in the current turn to carry Gemini's
+// signature, in a reasoning_details entry with the ID of the message's first call.
 func openRouterDetails(body gjson.Result, state signer) *rejection {
 	const reason = "Gemini models require OpenRouter reasoning details to be preserved in each request. Upstream error: %s"
 	for _, m := range currentTurn(body) {

@@ -91,8 +91,8 @@ func (x *Exchange) Send(message string) {
 	x.Ordinary()
 }
 
-// Event writes an event with that data to the response, or to the stream of an
-// HTTPSSE session, and flushes it.
+// Event writes an event with the given data to the response, or to the stream of an HTTPSSE session, and
+// flushes it.
 func (x *Exchange) Event(data string) { x.Events("event: message\ndata: " + data + "\n\n") }
 
 // Events writes raw event-stream bytes where [Exchange.Event] would.

@@ -16,9 +16,9 @@ import (
 // lastStream is the highest stream ID. A GOAWAY with it marks every request as processed.
 const lastStream = 1<<31 - 1
 
-// GoAway sends an HTTP/2 GOAWAY. If processed is true, the frame covers this request and a
-// later step responds. Otherwise it marks this and later requests as unprocessed, and
-// closes the connection. Without HTTP/2 it is [Close].
+// GoAway sends an HTTP/2 GOAWAY. If processed is true, the frame marks this request as processed, and a later
+// step sends the response. Otherwise it marks this and later requests as unprocessed, and closes the
+// connection. Without HTTP/2, GoAway behaves like [Close].
 func GoAway(processed bool) Behaviour {
 	name := map[bool]string{true: "GOAWAY that answers still", false: "GOAWAY without this request"}[processed]
 	return Do(name, func(x *Exchange) {

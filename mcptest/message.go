@@ -12,7 +12,7 @@ func Message(message string) Behaviour {
 	return Do("a message", func(x *Exchange) { x.Send(x.fill(message)) })
 }
 
-// Answer replies with that raw result. The tool does not run.
+// Answer replies with the given raw JSON result. The tool does not run.
 func Answer(result string) Behaviour {
 	return Message(`{"jsonrpc":"2.0","id":$ID,"result":` + result + `}`).Named("a raw result")
 }

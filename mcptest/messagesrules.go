@@ -83,9 +83,10 @@ func anthropicImages(body gjson.Result, _ signer) *rejection {
 	return nil
 }
 
-// checkThinkingBinding verifies thinking blocks, and records the binding for the response's block.
-// A block is bound to the system prompt, the tools, the earlier messages and the previous
-// block. A client may omit blocks at the start or the end of the history, but leave no gap.
+// checkThinkingBinding verifies the signatures of a request's thinking blocks, and records in r.binding what the
+// response's thinking block will be signed over. A signature covers the system prompt, the tools, the earlier
+// messages and the previous thinking block. A client may omit blocks at the start or the end of the history,
+// but not in the middle.
 func (r *ModelRequest) checkThinkingBinding(body gjson.Result, state signer) *rejection {
 	behavior := body.Get("thinking.block_binding.prefix_mismatch_behavior")
 	if behavior.Exists() && !strings.Contains(strings.Join(r.Header.Values("Anthropic-Beta"), ","), bindingBeta) {

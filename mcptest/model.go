@@ -146,11 +146,13 @@ func (m *Model) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 type api interface {
 	// parse fills in request, and returns why a real endpoint would reject it, or "".
 	parse(request *ModelRequest, body []byte) (invalid string)
-	// chunks returns the encoded chunks of a streamed response, and its end, which a broken stream omits.
+	// chunks returns the encoded chunks of a streamed response, and separately the stream's terminator, which
+	// a broken stream omits.
 	chunks(a ModelAnswer, request ModelRequest) (chunks []string, end string)
 	// completion returns the body of a response that is not streamed.
 	completion(a ModelAnswer, request ModelRequest) object
-	// failure returns an error body, and event an error within a stream.
+	// failure returns the body of an error response. The event method encodes an error that is sent within a
+	// stream.
 	failure(status int, message string) object
 	event(raw string) string
 }

@@ -19,8 +19,8 @@ type ModelUsage struct {
 	// Prompt counts all prompt tokens, including cached ones. The Messages API reports cache
 	// reads and writes separately.
 	Prompt, Completion int
-	// Cached counts cache reads, Stored cache writes and Reasoning reasoning tokens; nil is
-	// not reported.
+	// Cached counts tokens read from the cache, Stored counts tokens written to it, and Reasoning counts
+	// reasoning tokens. A nil count is omitted from the response.
 	Cached, Stored, Reasoning *int
 }
 
@@ -114,7 +114,7 @@ func (a ModelAnswer) Finishes(reason string) ModelAnswer {
 	return a
 }
 
-// Held waits until a channel is closed before it responds.
+// Held delays the response until the released channel is closed.
 func (a ModelAnswer) Held(released <-chan struct{}) ModelAnswer {
 	a.released = released
 	return a
@@ -131,7 +131,7 @@ func (a ModelAnswer) EndsAfter(chunks int) ModelAnswer { return a.breaks(breaksE
 // halfway.
 func (a ModelAnswer) IdlesAfter(chunks int) ModelAnswer { return a.breaks(breaksIdle, chunks) }
 
-// FailsAfter sends an error event with that raw JSON after some chunks, and ends the
+// FailsAfter sends an error event with the given raw JSON after the given number of chunks, and ends the
 // stream.
 func (a ModelAnswer) FailsAfter(chunks int, event string) ModelAnswer {
 	a.extra = event

@@ -23,14 +23,14 @@ const (
 	OpenAIResponses Provider = "openai-responses"
 	// Azure is an Azure OpenAI deployment. It requires api-version and the Api-Key header.
 	Azure Provider = "azure"
-	// Anthropic is a Claude model that binds thinking blocks to everything before them.
+	// Anthropic is a Claude model whose thinking block signatures cover everything that precedes the block.
 	Anthropic Provider = "anthropic"
-	// Gemini is a Gemini 3 model on Google's compatible endpoint. It requires its thought
+	// Gemini is a Gemini 3 model on Google's OpenAI-compatible endpoint. Clients must send its thought
 	// signatures back.
 	Gemini Provider = "gemini"
-	// DeepSeek is a text-only model that requires reasoning_content back.
+	// DeepSeek is a text-only model. Clients must send its reasoning_content back.
 	DeepSeek Provider = "deepseek"
-	// OpenRouter routes to a Gemini model and requires reasoning_details back.
+	// OpenRouter routes to a Gemini model. Clients must send its reasoning_details back.
 	OpenRouter Provider = "openrouter"
 	// Mistral restricts fields, call IDs and the order of roles.
 	Mistral Provider = "mistral"
@@ -76,7 +76,8 @@ type provider struct {
 	chatRules []rule
 	// errorBody renders a rejection; nil is the API's usual format.
 	errorBody func(rejection) any
-	// overflow formats the overflow error from the window, total, input and output tokens.
+	// overflow is the format string of the context overflow error. Its arguments are the window size and the
+	// total, input and output token counts.
 	overflow string
 	// reservesOutput counts the output limit against the window.
 	reservesOutput bool

@@ -87,7 +87,7 @@ func (c *rawClient) step(history ...string) string {
 	}
 }
 
-// Each case makes one change to a second-turn request that the provider accepts.
+// Each case starts from a valid second-turn request and makes one change that breaks a rule of the provider.
 func TestEnforce_RejectsBrokenRule(t *testing.T) {
 	for _, c := range []struct {
 		provider               mcptest.Provider
@@ -174,7 +174,7 @@ func TestEnforce_AzureRequiresKeyHeaderAndVersion(t *testing.T) {
 	c.expect(c.body(userHi), "Unknown request URL")
 }
 
-func TestEnforce_ThinkingBlocksFormAChain(t *testing.T) {
+func TestEnforce_RejectsGapInThinkingBlocks(t *testing.T) {
 	c := newRawClient(t, mcptest.Anthropic, messagesPath)
 	one := c.step(userHi)
 	two := c.step(userHi, one)

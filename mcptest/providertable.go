@@ -85,7 +85,8 @@ func deepSeekError(r rejection) any {
 	return object{"error": members}
 }
 
-// openRouterError nests the upstream provider's errors, but not OpenRouter's own.
+// openRouterError returns an error body in OpenRouter's format. Errors of the upstream provider are nested in
+// metadata; OpenRouter's own errors are not.
 func openRouterError(r rejection) any {
 	if r.code == overflowCode || r.status == http.StatusUnauthorized {
 		return object{"error": object{"code": r.status, "message": r.message}}

@@ -42,7 +42,7 @@ func (st *stream) end(broken bool) {
 }
 
 // watch serves a stream until it is ended or the client disconnects. If last is set, it writes only the
-// greeting.
+// stream's initial bytes (its greeting) and returns.
 func (s *Server) watch(x *Exchange, st *stream, last bool) {
 	beginEvents(x.writer)
 	if last {
@@ -73,8 +73,8 @@ func (s *Server) watch(x *Exchange, st *stream, last bool) {
 	}
 }
 
-// begin registers a stream and then writes its greeting. A client that has read the greeting can rely on
-// notifications, and none precedes the greeting.
+// begin registers a stream and then writes its greeting (the initial bytes). A client that has read the
+// greeting therefore receives all later notifications, and no notification precedes the greeting.
 func (s *Server) begin(st *stream) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

@@ -30,7 +30,7 @@ type Owner struct {
 // family is the set of tokens that derive from one grant.
 type family struct {
 	owner Owner
-	// dead reports that its refresh tokens are revoked.
+	// dead is set when the family's refresh tokens are revoked.
 	dead bool
 }
 
@@ -207,7 +207,7 @@ func (a *AuthorizationServer) refreshGrant(client Client, form url.Values, key s
 	return a.issue(token.family, scopes, token.used)
 }
 
-// listOf returns a list with value, or nil if it is empty.
+// listOf returns a one-element list, or nil if value is empty.
 func listOf(value string) []string {
 	if value == "" {
 		return nil

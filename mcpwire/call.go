@@ -74,8 +74,8 @@ func (s *Session) call(ctx context.Context, call *messages.CallTool) (*messages.
 	})
 }
 
-// expiresBy reports whether ctx has a deadline no later than at. It allows for the rounding of deadlines to
-// milliseconds in messages.
+// expiresBy reports whether ctx has a deadline no later than the given time. It tolerates 1 ms, because actor
+// messages carry deadlines rounded to milliseconds.
 func expiresBy(ctx context.Context, at time.Time) bool {
 	until, bounded := ctx.Deadline()
 	return bounded && !until.After(at.Add(time.Millisecond))

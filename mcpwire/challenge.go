@@ -6,8 +6,8 @@ import (
 	"github.com/psych-systems/psych-go/oauth"
 )
 
-// standardStatus returns the status that RFC 6750 prescribes for a 401 or 403 response,
-// which servers and gateways often confuse. It returns 0 if no token would help.
+// standardStatus returns the status, 401 or 403, that RFC 6750 prescribes for a response's challenge. Servers
+// and gateways often confuse the two. It returns 0 if a new token would not help.
 func (x *httpExchange) standardStatus(status int, fields []string) int {
 	challenge := oauth.TokenChallenge(fields)
 	switch code := challenge.Error(); {

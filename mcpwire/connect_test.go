@@ -113,9 +113,9 @@ func TestConnect_RetriesLostProbe(t *testing.T) {
 	}
 }
 
-// A 401 for the probe does not mean an older server. With a grant, initialize is not sent without a token.
-// Without a grant, Connect reports the 401.
-func TestConnect_ProbeUnauthorized(t *testing.T) {
+// A 401 response to the probe does not indicate an older server. With an OAuth grant, Connect does not fall
+// back to initialize until it has a token. Without a grant, Connect reports the 401.
+func TestConnect_DoesNotTreat401AsOlderServer(t *testing.T) {
 	initializes := map[string]behaviour{
 		"allowed without a token": nil,
 		"also rejected":           challenge,
@@ -164,7 +164,8 @@ func TestConnect_ProbeUnauthorized(t *testing.T) {
 	}
 }
 
-// The error parameter counts in any valid spelling, but not where its text merely occurs.
+// The challenge's error=insufficient_scope parameter is recognized in any valid syntax, but not when the same
+// text appears in another parameter or scheme.
 func TestCallTool_DetectsInsufficientScope(t *testing.T) {
 	for challenge, asks := range map[string]bool{
 		`Bearer error="insufficient_scope", scope="write"`:                     true,
@@ -457,7 +458,7 @@ func TestRedirect_SameOriginOnly(t *testing.T) {
 	}
 }
 
-func TestConnect_InvalidOptions(t *testing.T) {
+func TestConnect_RejectsInvalidOptions(t *testing.T) {
 	for _, o := range []mcpwire.Options{
 		{URL: "ftp://example.com"}, {URL: "/mcp"}, {URL: "http://"}, {URL: "http://%zz"},
 		{URL: "http://example.com", Transport: "stdio"},

@@ -6,7 +6,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// readResult reads the result of a call (MCP tools, "Tool Result"). A verbatim result keeps raw.
+// readResult parses the result of a call (MCP tools, "Tool Result"). If verbatim is set, the returned result
+// retains the raw bytes.
 func (s *Session) readResult(raw []byte, verbatim bool) (*messages.ToolResult, error) {
 	fields, err := mcpresult.Split(raw)
 	if err != nil || !rawjson.IsObject(raw) {

@@ -154,7 +154,7 @@ func TestCallTool_MirrorsArgumentsInHeaders(t *testing.T) {
 		t.Fatal("no header at all")
 	}
 	check(do(s), "Mcp-Param-Region")
-	// A new session builds the table even if the list is unchanged.
+	// A new session learns which arguments to mirror even if the list is reported as unchanged.
 	renewed := connect(t, p)
 	if !list(t, renewed, etag).Unchanged {
 		t.Fatal("changed")

@@ -30,8 +30,8 @@ func cancellableFor(parent context.Context, timeout time.Duration) cancellable {
 // Cancel cancels the context without a cause.
 func (c cancellable) Cancel() { c.End(nil) }
 
-// exchangeContext is the context of one HTTP exchange. It is a child of the wire's context that has the
-// caller's values and deadline, and is also cancelled by the caller and by a timer.
+// exchangeContext is the context of one HTTP exchange. It is a child of the wire's context, but exposes the
+// caller's values and deadline. It is also cancelled when the caller's context ends or its own timer fires.
 type exchangeContext struct {
 	context.Context
 	cancel context.CancelCauseFunc
@@ -43,8 +43,8 @@ type exchangeContext struct {
 	timer *time.Timer
 	// timeout is the cause with which timer cancels the context.
 	timeout error
-	// waits measures the time spent waiting for memory, and extended is how much of it was added to
-	// the caller's deadline.
+	// waits measures the time spent waiting for the memory budget, and extended is how much of that time has
+	// been added to the caller's deadline.
 	waits    waitClock
 	extended time.Duration
 }
@@ -59,11 +59,13 @@ func newExchangeContext(caller, wire context.Context, waits waitClock) *exchange
 	return c
 }
 
-// minExtension keeps an exchange that waits for memory from polling too often.
+// minExtension is the smallest extension of a deadline, so that onCallerDone does not run too often while an
+// exchange waits for the memory budget.
 const minExtension = 100 * time.Millisecond
 
-// onCallerDone cancels the context because the caller's has ended. Time spent waiting for memory does not
-// count toward the caller's deadline, so that a result which has arrived is not lost.
+// onCallerDone cancels the context because the caller's context has ended. If the caller's deadline expired,
+// it first extends the deadline by the time spent waiting for the memory budget, so that a result that has
+// already arrived is not lost.
 func (c *exchangeContext) onCallerDone() {
 	owed := c.waits.elapsed() - c.extended
 	if owed <= 0 || c.Err() != nil || !errors.Is(c.caller.Err(), context.DeadlineExceeded) {

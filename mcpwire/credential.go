@@ -33,7 +33,7 @@ type Headers struct {
 type Header struct {
 	Name  string
 	Value secret.Text
-	// Literal marks a value that is no secret, so errors may quote it.
+	// Literal marks a value that is not a secret, so errors may quote it.
 	Literal bool
 }
 
@@ -71,8 +71,8 @@ func (x *httpExchange) hasCredential() bool {
 	return x.token != "" || x.headers != nil && slices.ContainsFunc(x.headers.Extra, func(h Header) bool { return !h.Literal })
 }
 
-// minSecretCookie is the length from which a cookie is redacted. Shorter values, such as
-// "1" or "en", also occur in ordinary text.
+// minSecretCookie is the minimum length of a cookie value that is redacted. Shorter values, such as "1" or
+// "en", also occur in ordinary text.
 const minSecretCookie = 12
 
 // sentCredentials are the token and headers of one request.
@@ -86,7 +86,8 @@ func (c sentCredentials) appendValues(values []string) []string {
 	headers := cmp.Or(c.headers, bearer)
 	if c.token != "" {
 		values = append(values, c.token)
-		// The scheme identifies a short token, and Basic implies an encoding.
+		// Add the token with its scheme too: a short token is recognizable only after its scheme, and "Basic"
+		// tells the redactor to decode the value.
 		if headers.TokenScheme != "" && (len(c.token) < redact.MinLength || strings.EqualFold(headers.TokenScheme, "Basic")) {
 			values = append(values, headers.TokenScheme+" "+c.token)
 		}

@@ -81,9 +81,9 @@ func (f *Fault) As(target any) bool {
 // server itself rejected the request with a 4xx status or a JSON-RPC error.
 func (f *Fault) Sent() bool { return f.sent }
 
-// Refusal reports whether the request may be retried with a new token: the server returned 401, or 403 with
-// insufficient_scope (RFC 6750 section 3.1), or the token had expired, in which case status is 0. have is the
-// version of the request's token, or 0 if it had none.
+// Refusal reports whether the request may be retried with a new token. That is the case if the server returned
+// 401, or 403 with insufficient_scope (RFC 6750 section 3.1), or if the token had expired, in which case
+// status is 0. The first result is the version of the request's token, or 0 if it had none.
 func (f *Fault) Refusal() (have uint64, status int, challenge []string, refused bool) {
 	if spent, ok := errors.AsType[*messages.TokenSpentError](f.failure); ok {
 		return spent.Version, 0, nil, true

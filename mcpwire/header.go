@@ -33,7 +33,8 @@ type agreement struct {
 	modern bool
 	// session is the Mcp-Session-Id, or "".
 	session string
-	// jar replaces the wire's for a session that another connection opened; nil otherwise.
+	// jar holds the cookies of a session that another connection opened, and is used instead of the wire's
+	// jar. It is nil for other sessions.
 	jar http.CookieJar
 }
 
@@ -85,8 +86,8 @@ func (a *agreement) streamHeader(lastEventID string) header {
 	return header{own: own}
 }
 
-// sessionFields returns the version and session fields. version is used if a is nil, that is, during
-// negotiation.
+// sessionFields returns the protocol version and session ID header fields. The version argument is used only
+// if the receiver is nil, that is, during negotiation.
 func (a *agreement) sessionFields(version string) []http1.Field {
 	var fields []http1.Field
 	if a != nil {

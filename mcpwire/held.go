@@ -14,24 +14,25 @@ import (
 )
 
 const (
-	// maxHeld limits the held calls of a session, and holdTimeout the lifetime of each.
+	// maxHeld limits the number of heldCall values in a session, and holdTimeout limits the lifetime of each.
 	maxHeld     = 1024
 	holdTimeout = 25 * time.Hour
-	// watchWait is how long the first calls wait for the notification stream. Servers drop
-	// a question that they would send there if it is not open yet.
+	// watchWait is how long a session's first calls wait for the notification stream to open. Servers drop an
+	// elicitation request meant for that stream if it is not open yet.
 	watchWait = 2 * time.Second
-	// resultWait is how long a poll waits for a held tasks/result request.
+	// resultWait is how long a task poll waits for the response to an open tasks/result request.
 	resultWait = 2 * time.Second
 )
 
-// heldCall is a request that can outlive its caller, because a server older than 2026-07-28
-// keeps it open while it waits for the user's answer.
+// heldCall is a request that is held open in the background, so that it can outlive its caller. A server older
+// than 2026-07-28 does not respond to a request while it waits for the user to answer an elicitation request
+// (a question).
 type heldCall struct {
 	key, taskID string
 	ctx         cancellable
-	// account holds the memory of the reply until a caller takes it.
+	// account is charged for the reply's memory until a caller takes the reply.
 	account *memory.Account
-	// questions is guarded by inbox.mu. asked signals a new one.
+	// questions is guarded by inbox.mu. The asked channel is signalled when a question is added.
 	questions []*question
 	asked     chan struct{}
 	// reply and fault are set before done is closed.
@@ -43,7 +44,8 @@ type heldCall struct {
 // elicitsOnStream reports whether the server may send elicitation requests.
 func (s *Session) elicitsOnStream() bool { return s.options.Elicits && !s.modern && s.wire != nil }
 
-// request sends m for a call. It returns a task instead of a reply if the request is held open.
+// request sends m for a call. If the request is still open because the server awaits user input or a task is
+// unfinished, it returns a task instead of a reply.
 func (s *Session) request(ctx context.Context, call *messages.CallTool, m *Message) (Reply, *messages.Task, *Fault) {
 	if !s.elicitsOnStream() || call.GetRunId() == "" {
 		reply, fault := s.exchanger.Exchange(ctx, m)
@@ -114,8 +116,8 @@ func (h *heldCall) finished() bool {
 	}
 }
 
-// answerHeld sends the answer to the open question, if answers has one. After a fault the
-// question is still open.
+// answerHeld sends the answer to the call's oldest unanswered question, if answers contains one. If it returns
+// a fault, the question remains unanswered.
 func (s *Session) answerHeld(ctx context.Context, held *heldCall, answers []byte) *Fault {
 	inbox := &s.wire.inbox
 	asked := inbox.nextQuestion(held)
@@ -151,7 +153,7 @@ func (q *question) response(result string) []byte {
 	return fmt.Appendf(nil, `{"jsonrpc":"2.0","id":%s,"result":%s}`, q.id, result)
 }
 
-// findHeld returns the held request of a call, or nil.
+// findHeld returns the request that is held open for a call, or nil.
 func (s *Session) findHeld(call *messages.CallTool) *heldCall {
 	if s.wire == nil {
 		return nil

@@ -24,14 +24,15 @@ import (
 type httpExchange struct {
 	wire *wire
 	ctx  *exchangeContext
-	// until is the deadline for a caller that has none, and otherwise zero.
+	// until is the deadline set by RequestTimeout if the caller's context has no deadline. Otherwise it is
+	// zero.
 	until time.Time
 	// sent is set once the transport starts to read the request body.
 	sent      atomic.Bool
 	transport http.RoundTripper
-	// jar is the wire's, unless the request is for a restored session.
+	// jar is the wire's cookie jar, unless the request is for a restored session, which has its own.
 	jar http.CookieJar
-	// token is the credential's value, kept for redaction. version is that of an OAuth token.
+	// token is the credential's value, kept for redaction. version is the token's [Token.Version].
 	token   string
 	version uint64
 	// headers and cookies are the other credentials of the latest request.
@@ -39,7 +40,8 @@ type httpExchange struct {
 	// cookieMu guards cookies: an SSE POST may follow a redirect while its response is read.
 	cookieMu sync.Mutex
 	cookies  []*http.Cookie
-	// sendBy is the time, in Unix milliseconds, after which the first request is not sent; 0 is never.
+	// sendBy is the time, in Unix milliseconds, after which the first request must not be sent; 0 means no
+	// limit.
 	sendBy int64
 }
 
@@ -97,8 +99,8 @@ func (a *idleReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// charged returns a reader that waits for memory. The idle timeout runs only while it waits for the
-// server.
+// charged returns a reader that charges what it reads to the memory budget, and blocks while the budget is
+// exhausted. The idle timeout runs only while the reader waits for the server.
 func (a *idleReader) charged() io.Reader {
 	if memory.From(a.exchange.ctx) == nil {
 		return a
@@ -235,7 +237,8 @@ func (x *httpExchange) resolve(credential string) (token Token, err error) {
 	return x.wire.Authorize(x.ctx, credential)
 }
 
-// checkLease returns a fault if the time by which a call had to be sent has passed.
+// checkLease returns a fault if sendBy has passed. From that time on, the caller's lease on its Run may have
+// expired, so the call must not be sent.
 func (w *wire) checkLease(sendBy int64) *Fault {
 	if sendBy != 0 && time.Now().UnixMilli() >= sendBy {
 		fault := w.fault(ClassUnsent, failure.KindMcpServerUnreachable, "was not called: the lease on the run had expired", false, messages.ErrOwnFault)

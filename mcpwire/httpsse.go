@@ -167,7 +167,7 @@ func (h *httpSSE) await(ctx context.Context, post *httpExchange, waiting <-chan 
 			case f.fault == nil:
 				return h.adopt(ctx, f.reply), nil
 			case f.fault.Server != nil && post.sent.Load():
-				// The request's token may be a newer one than the stream's.
+				// Redact with the POST's token too, which may be newer than the token that opened the stream.
 				return Reply{}, post.rpcFault(f.fault.Server)
 			default:
 				return Reply{}, f.fault
@@ -192,9 +192,9 @@ func (h *httpSSE) await(ctx context.Context, post *httpExchange, waiting <-chan 
 	}
 }
 
-// abortPost reports whether another goroutine's POST was sent. If it has not been sent yet, abortPost cancels
-// it and waits, because it could be sent until that goroutine returns. posted is nil if the goroutine has
-// already returned.
+// abortPost reports whether the POST that another goroutine is making was sent. If it has not been sent yet,
+// abortPost cancels it and waits for the goroutine, which could still send it until it returns. posted is nil
+// if the goroutine has already returned.
 func (x *httpExchange) abortPost(posted <-chan *Fault) bool {
 	if posted != nil && !x.sent.Load() {
 		x.ctx.Cancel()

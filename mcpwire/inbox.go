@@ -20,9 +20,10 @@ import (
 
 const (
 	methodProgress = "notifications/progress"
-	// progressRate, per second, and progressBurst limit the notifications passed on for one call.
+	// progressRate (per second) and progressBurst limit the progress notifications forwarded for one call.
 	progressRate, progressBurst = 10, 50
-	// A verbatim call has higher limits, and keeps messages of up to maxProgressMessage bytes intact.
+	// A call whose result is relayed verbatim has higher limits, and its progress messages are not truncated
+	// up to maxProgressMessage bytes.
 	verbatimRate, verbatimBurst, maxProgressMessage = 100, 1000, 4096
 	// maxQuestions limits the unanswered elicitation requests of one call.
 	maxQuestions = 8
@@ -37,7 +38,8 @@ type inbox struct {
 	mu       sync.Mutex
 	progress map[string]*subscriber
 	held     map[string]*heldCall
-	// runID is the first Run or client session that called a tool, and shared is set once any other caller has.
+	// runID identifies the Run or gateway client session that has called tools in this session. shared is set
+	// once a second caller, or one without an ID, has called a tool.
 	runID  string
 	shared bool
 }
@@ -52,7 +54,7 @@ type subscriber struct {
 type question struct {
 	// key is random, so that an answer can match no other question.
 	key string
-	// id is the JSON-RPC ID, and requests the question in the form of inputRequests.
+	// id is the request's JSON-RPC ID. requests holds the question encoded as an inputRequests object.
 	id, requests []byte
 	respond      responder
 }
@@ -81,8 +83,8 @@ func (b *inbox) subscribe(token string, report toolcall.Reporter, verbatim bool)
 	}
 }
 
-// deliver reports whether it consumed m. origin is the call on whose response stream m
-// arrived, or nil.
+// deliver routes a progress notification or elicitation request to its call, and reports whether it consumed
+// m. origin is the call on whose response stream m arrived, or nil.
 func (b *inbox) deliver(m *inbound, origin *heldCall, respond responder, redaction func() redactor) bool {
 	switch {
 	case m.method == methodProgress && !m.isRequest():
@@ -139,9 +141,9 @@ func (b *inbox) onQuestion(m *inbound, call *heldCall, respond responder) bool {
 	return true
 }
 
-// addressee returns the only call that a question can concern, or nil. Without a task ID, even
-// a single open call proves nothing in a shared session: the question may be a late one for
-// another Run's call.
+// addressee returns the call that an elicitation request belongs to, or nil if that is ambiguous. In a session
+// with several callers, a request without a task ID is ambiguous even if only one call is open: it may be a
+// late request for another Run's call.
 func (b *inbox) addressee(taskID string) (only *heldCall) {
 	if taskID == "" && b.shared {
 		return nil

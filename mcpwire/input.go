@@ -89,7 +89,8 @@ func describeRequests(raw []byte) string {
 	return "an answer to " + excerpt(strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
 }
 
-// callWithRetries calls once, and repeats it while the server requests only a retry.
+// callWithRetries runs the function once, and runs it again for as long as the server requests a retry that
+// needs no user input, up to maxRounds times.
 func (s *Session) callWithRetries(ctx context.Context, answer *messages.InputResponse, once func(*messages.InputResponse) (*messages.ToolResult, error)) (*messages.ToolResult, error) {
 	for round := 1; ; round++ {
 		result, err := once(answer)

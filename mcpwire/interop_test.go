@@ -28,7 +28,7 @@ var serverKinds = map[string]struct {
 	"HTTP+SSE":              {[]mcptest.Option{mcptest.HTTPSSE()}, messages.TransportSSE, "2024-11-05"},
 }
 
-func TestSession_AllRevisions(t *testing.T) {
+func TestSession_ListsCallsAndWatchesInAllRevisions(t *testing.T) {
 	for name, era := range serverKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

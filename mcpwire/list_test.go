@@ -96,7 +96,7 @@ func TestListTools_RefetchesListChangedDuringPagination(t *testing.T) {
 	}
 }
 
-func TestListTools_EndlessPagination(t *testing.T) {
+func TestListTools_FailsOnEndlessPagination(t *testing.T) {
 	for name, next := range map[string]func(n int) string{
 		"a cycle":             func(n int) string { return fmt.Sprint(n % 3) },
 		"always a new cursor": func(n int) string { return fmt.Sprint(n) },
@@ -194,7 +194,7 @@ func TestListTools_SkipsInvalidTool(t *testing.T) {
 	}
 }
 
-func TestListTools_MalformedOrEmptyResult(t *testing.T) {
+func TestListTools_RejectsMalformedResultButAcceptsEmptyOne(t *testing.T) {
 	for name, result := range map[string]string{
 		"not a list": `{"tools":{}}`, "not JSON": `{"tools":[tru]}`, "cut": `{"tools":[{"name":"a"]`, "a text": `"x"`,
 		"misnamed": `{"Tools":[]}`, "an odd cursor": `{"tools":[],"nextCursor":{}}`,
@@ -214,7 +214,7 @@ func TestListTools_MalformedOrEmptyResult(t *testing.T) {
 	}
 }
 
-func TestListTools_ServerWithoutTools(t *testing.T) {
+func TestListTools_IsEmptyWithoutToolsCapability(t *testing.T) {
 	p := newPeer(t, modern)
 	p.handle("server/discover", func(w http.ResponseWriter, r *request) {
 		respond(w, r, `{"supportedVersions":["2026-07-28"],"capabilities":{}}`)

@@ -64,7 +64,7 @@ func TestRenewal_KeepsCallsInFlight(t *testing.T) {
 
 // Each loss opens one new session and fails no call. If the server loses every session immediately, each call
 // opens at most one.
-func TestRenewal_RepeatedLoss(t *testing.T) {
+func TestRenewal_OpensOneSessionPerLoss(t *testing.T) {
 	server, s := legacyServer(t)
 	for n := range 5 {
 		server.DropSessions()
@@ -146,7 +146,7 @@ func TestClose_ReturnsIfDELETEFailsOrHangs(t *testing.T) {
 }
 
 // Close returns during a renewal, and the waiting call fails.
-func TestClose_DuringRenewal(t *testing.T) {
+func TestClose_ReturnsDuringRenewal(t *testing.T) {
 	for _, before := range []mcptest.Behaviour{mcptest.Ordinary(), mcptest.Hang()} {
 		server, s := legacyServer(t)
 		server.On("initialize", mcptest.Delay(50*time.Millisecond).Then(before))

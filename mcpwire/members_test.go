@@ -151,7 +151,7 @@ func FuzzTools(f *testing.F) {
 	})
 }
 
-func TestEachLastMember_TruncatedObject(t *testing.T) {
+func TestEachLastMember_ReadsTrailingMembersOfTruncatedObject(t *testing.T) {
 	for end, want := range map[string]string{
 		`xx"},"jsonrpc":"2.0","id":5}`:            `id=5 jsonrpc="2.0"`,
 		`xx" } , "jsonrpc" : "2.0" , "id" : 5 } `: `id=5 jsonrpc="2.0"`,

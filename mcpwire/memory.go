@@ -9,21 +9,24 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
-// sharedStream charges a stream that carries all of a session's responses to the tenant's memory.
-// Each message has its own account, because its request is known only once it is complete.
+// sharedStream reads a stream that carries all of a session's responses, and charges the bytes to the tenant's
+// memory budget. Each message has its own account, because the request that it belongs to is known only once
+// the message is complete.
 type sharedStream struct {
-	// ctx ends a wait for memory. The rest of the stream is then read without a charge.
+	// ctx cancels a wait for the memory budget. The rest of the stream is then read without being charged.
 	ctx    context.Context
 	source io.Reader
 
-	// mu guards the fields below against waited. Only the stream's goroutine changes them.
+	// mu guards the fields below, which the waited method reads from other goroutines. Only the stream's
+	// goroutine changes them.
 	mu      sync.Mutex
 	message *memory.Account
-	// earlier is how long the previous messages waited.
+	// earlier is the total time that the previous messages waited for the memory budget.
 	earlier time.Duration
 }
 
-// share returns the reader of the wire's only stream. It must be called before the first request.
+// share wraps source, the wire's only stream, in a sharedStream and returns it. It must be called before the
+// first request.
 func (w *wire) share(ctx context.Context, source io.Reader) io.Reader {
 	w.shared = &sharedStream{ctx: ctx, source: source, message: w.tenant.Sibling("")}
 	return w.shared
@@ -35,7 +38,8 @@ func (s *sharedStream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// next starts the account of the next message. The current one follows reply, unless that is nil.
+// next opens a memory account for the next message. The current account is handed to the receiver of reply, or
+// closed if reply is nil.
 func (s *sharedStream) next(reply *Reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +71,8 @@ func (w *wire) adopt(ctx context.Context, reply *Reply) Reply {
 	return *reply
 }
 
-// waitClock measures how long one request's response has waited for memory. The zero value reads 0.
+// waitClock measures how long one request's response has waited for the memory budget. The zero value reports
+// 0.
 type waitClock struct {
 	account *memory.Account
 	stream  *sharedStream

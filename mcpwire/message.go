@@ -54,7 +54,7 @@ func (m *Message) append(b []byte, id int64) []byte {
 // callParams are the params of a tool call, except the tool's name. They are encoded directly into the
 // message; a separate buffer cost 4% of a call's allocations.
 type callParams struct {
-	// meta is the session's _meta object, to which call adds members. Both may be nil.
+	// meta is the session's _meta object, and the call field supplies further members of it. Both may be nil.
 	meta []byte
 	call *messages.CallTool
 	// arguments is a JSON object, or nil if the message is not a tool call.
@@ -65,7 +65,8 @@ type callParams struct {
 	sendBy int64
 	// asTask requests a 2025-11-25 task.
 	asTask bool
-	// held receives the questions on the response stream; nil rejects them.
+	// held receives the elicitation requests that arrive on the response stream. If it is nil, they are
+	// rejected.
 	held *heldCall
 	// session is tried before the current session; nil for none.
 	session *agreement

@@ -71,8 +71,8 @@ type Options struct {
 	// session termination. The default is 3 s.
 	CourtesyTimeout time.Duration
 
-	// tenant is the memory account of the context that opened the session; nil if it had none. It is
-	// used only to open others.
+	// tenant is the memory account of the context that opened the session; nil if it had none. It is used only
+	// to create other accounts of the same tenant.
 	tenant *memory.Account
 }
 

@@ -171,7 +171,7 @@ func (b *binder) walk(schema []byte, at *pathNode, level int, reachable bool) {
 func (b *binder) keyword(keyword string, inner []byte, at *pathNode, level int, reachable bool) {
 	switch keyword {
 	case "properties", "patternProperties", "$defs", "definitions", "dependentSchemas":
-		// These map names, not keywords, to schemas.
+		// The members of these keywords have arbitrary names, and each value is a schema.
 		if rawjson.FirstByte(inner) != '{' {
 			return
 		}
@@ -179,7 +179,7 @@ func (b *binder) keyword(keyword string, inner []byte, at *pathNode, level int, 
 			b.walk(schema, &pathNode{parent: at, name: string(name)}, level+1, reachable && keyword == "properties")
 		})
 	case "const", "enum", "default", "examples", string(annotationName):
-		// values, not schemas
+		// These keywords hold data, not schemas.
 	default:
 		b.walk(inner, at, level, false)
 	}

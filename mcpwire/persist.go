@@ -34,7 +34,8 @@ type persistence struct {
 	store SessionStore
 
 	mu sync.Mutex
-	// id is the session of a single Run, and label its public name. dirty means unsaved.
+	// id is the MCP session ID, if the session belongs to a single Run. label is a random name for the session
+	// that is not secret. dirty means that they have not been saved yet.
 	id, label string
 	dirty     bool
 	savedAt   time.Time
@@ -69,9 +70,9 @@ func (s *Session) load(ctx context.Context, name string) (saved *agreement, labe
 	return &agreement{version: s.version, session: stored.ID, jar: jar}, stored.Label, nil
 }
 
-// Persist makes the server's session outlive s for as long as an unfinished Run needs it. If
-// runID is not empty, s belongs to that Run and switches to the session saved for it, provided
-// that the server still has it. Call Persist before any other method, and close s if it fails.
+// Persist keeps the session on the server alive after s is closed, for as long as an unfinished Run needs it.
+// If runID is not empty, s belongs to that Run and switches to the session saved for the Run, provided that
+// the server still has that session. Call Persist before any other method, and close s if it fails.
 func (s *Session) Persist(ctx context.Context, store SessionStore, runID string) error {
 	err := s.restore(ctx, store, runID)
 	if err == nil && toolcall.IsClientSession(runID) { // the client's next request may reach another process
@@ -171,8 +172,8 @@ func (s *Session) saveTaskSession(ctx context.Context, call *messages.CallTool) 
 	}
 }
 
-// track notes until when a task's session is needed. For a new task it also forgets and
-// returns the obsolete names.
+// track records when the saved session of a call's task becomes obsolete; obsoleteAt is zero for a new task.
+// For a new task, it also removes the entries that are already obsolete and returns their names.
 func (p *persistence) track(call *messages.CallTool, obsoleteAt time.Time) (obsolete []string) {
 	if p.store == nil || !call.GetDetach() {
 		return nil
@@ -203,7 +204,8 @@ func (s *Session) taskSession(ctx context.Context, call *messages.CallTool) (pre
 	return previous, err
 }
 
-// release deletes what finished Runs saved, and reports whether a Run still needs the session.
+// release deletes the saved sessions that are obsolete or whose Runs have finished, and reports whether a Run
+// still needs the session.
 func (p *persistence) release(timeout time.Duration) (needed bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

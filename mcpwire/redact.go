@@ -12,8 +12,8 @@ import (
 // redactor removes a connection's credentials from what its server sends.
 type redactor struct {
 	credentials *redact.Set
-	// withCookies also has the cookies. It does not apply to a tool's output, because a cookie
-	// may hold ordinary data such as a user's name.
+	// withCookies holds the credentials and also the cookies. It is not applied to a tool's output, because a
+	// cookie may hold ordinary data such as a user's name.
 	withCookies *redact.Set
 }
 
@@ -33,7 +33,8 @@ func (r redactor) question(params []byte) []byte {
 	return redact.JSON(params, r.questionFilter)
 }
 
-// questionFilter keeps the names of a form's fields, which the answer must repeat.
+// questionFilter selects what to redact in an elicitation request. It leaves the names of a form's fields
+// intact, because the answer must repeat them.
 func (r redactor) questionFilter(path []string, isName bool) redact.Filter {
 	if isName || slices.Contains(path, "required") || len(path) > 0 && (path[len(path)-1] == "method" || path[len(path)-1] == "taskId") {
 		return nil
@@ -41,7 +42,7 @@ func (r redactor) questionFilter(path []string, isName bool) redact.Filter {
 	return r.credentials.Text
 }
 
-// result redacts the result of a request. It returns a result without credentials as it is.
+// result redacts the result of a request. A result that contains no credentials is returned unchanged.
 func (r redactor) result(method string, result []byte) []byte {
 	if !r.withCookies.MayOccur(result) {
 		return result
@@ -79,8 +80,8 @@ func (r redactor) result(method string, result []byte) []byte {
 	})
 }
 
-// isProtocolSyntax reports whether the call depends on this part of a tool result or task. It
-// stays intact even if a secret happens to be a word such as "resource".
+// isProtocolSyntax reports whether path is a part of a tool result or task that the client needs in order to
+// interpret it. Such a part is never redacted, even if a secret happens to be a word such as "resource".
 func isProtocolSyntax(path []string, isName bool) bool {
 	switch {
 	case len(path) == 0:
@@ -94,8 +95,8 @@ func isProtocolSyntax(path []string, isName bool) bool {
 	}
 }
 
-// descriptionFilter selects the prose in a tool list or handshake. Changing a tool's name or
-// the rules of its schema would make it unusable.
+// descriptionFilter redacts only the descriptive text in a tool list or handshake. Changing a tool's name or
+// the rules of its schema would make the tool unusable.
 func (r redactor) descriptionFilter(path []string, isName bool) redact.Filter {
 	if isName || len(path) == 0 {
 		return nil
@@ -115,7 +116,7 @@ const maxFormerCredentials = 4
 // redactorCache holds the redactor of an HTTP connection. The zero value is ready.
 type redactorCache struct {
 	mu sync.Mutex
-	// credentials has the most recently added first.
+	// credentials is ordered from the most recently added to the oldest.
 	credentials, cookies []string
 	redactor             redactor
 }

@@ -62,7 +62,7 @@ func TestRedactor_KeepsWhatTheProtocolNeeds(t *testing.T) {
 	}
 }
 
-func TestInbox_RedactsQuestion(t *testing.T) {
+func TestInbox_RedactsElicitationRequest(t *testing.T) {
 	var b inbox
 	call, secrets := &heldCall{}, redact.New("secret-token")
 	m := &inbound{id: []byte("1"), method: "elicitation/create",

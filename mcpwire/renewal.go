@@ -42,8 +42,8 @@ var errReplaced = errors.New("the session was lost and reopened")
 type renewal struct {
 	old     *agreement
 	trigger *Fault
-	// stuck means that only suspicious faults have occurred for stuckAfter. force replaces the session
-	// regardless of the probe's result.
+	// stuck means that, for longer than stuckAfter, every request has failed in a way that suggests a lost
+	// session. force means that the session is replaced regardless of the probe's result.
 	stuck, force bool
 
 	done chan struct{}
@@ -54,14 +54,15 @@ type renewal struct {
 }
 
 const (
-	// minProbeInterval is the minimum time between probes that only weak evidence triggers.
+	// minProbeInterval is the minimum time between probes for faults that only weakly suggest a lost session.
 	minProbeInterval = 5 * time.Second
-	// stuckAfter is how long only suspicious faults may occur before the session is replaced although its
-	// probe succeeds: some servers and gateways list tools in any session. A 404 replaces it immediately, as
-	// the protocol requires. stuckAfter is also the minimum time between forced replacements, because a
-	// session may hold valuable state.
+	// stuckAfter is how long requests may keep failing as if the session were lost before it is replaced even
+	// though its probe succeeds. Some servers and gateways answer tools/list in any session. A 404 replaces
+	// the session immediately, as the protocol requires. stuckAfter is also the minimum time between forced
+	// replacements, because a session may hold valuable state.
 	stuckAfter = time.Minute
-	// minStuckFaults is how many such faults are also required, since two may be an idle hour apart.
+	// minStuckFaults is the minimum number of such failures. Time alone is not enough, because two failures
+	// may be separated by an idle hour.
 	minStuckFaults = 5
 )
 
@@ -71,8 +72,9 @@ func (r *renewals) noteSuccess() {
 	r.mu.Unlock()
 }
 
-// renew probes the session after a fault and replaces it if it is lost. It returns the new session only if the
-// request is safe to repeat, because the probe was rejected with the same error.
+// renew probes the session after a fault, and replaces the session if it is lost. It returns the new session
+// only if the failed request is safe to repeat, which requires that the probe was rejected with the same error
+// as the request.
 func (s *streamable) renew(ctx context.Context, old *agreement, fault *Fault, credential string) *agreement {
 	if old == nil || old.modern { // an older server without a session may have started to require one
 		return nil
@@ -99,8 +101,9 @@ func (s *streamable) renew(ctx context.Context, old *agreement, fault *Fault, cr
 	return flight.agreed
 }
 
-// joinRenewal starts or joins the renewal for a fault. It returns nil if the fault does not justify one. Weak
-// evidence does only when it repeats, and at most once per minProbeInterval.
+// joinRenewal starts or joins the renewal for a fault. It returns nil if the fault does not justify a renewal.
+// A fault that only weakly suggests a lost session justifies one only if it is not the first in a row, and at
+// most once per minProbeInterval.
 func (s *streamable) joinRenewal(old *agreement, fault *Fault, credential string) *renewal {
 	suspect, strong := fault.suggestsLostSession()
 	r := &s.renewals

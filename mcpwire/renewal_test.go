@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
-// lostSession responds to requests in session s1 with gone.
+// lostSession returns a behaviour that passes requests in session s1 to the given behaviour.
 func lostSession(gone behaviour) func(*peer) behaviour {
 	return func(p *peer) behaviour {
 		return func(w http.ResponseWriter, r *request) {
@@ -25,7 +25,7 @@ func lostSession(gone behaviour) func(*peer) behaviour {
 	}
 }
 
-// loseSession makes the peer reject session s1 with gone.
+// loseSession makes the peer reject requests in session s1 with the given behaviour.
 func (p *peer) loseSession(gone behaviour) {
 	p.handle("echo", lostSession(gone)(p))
 	p.handle("tools/list", lostSession(gone)(p))
@@ -118,7 +118,7 @@ func TestRenewal_SharedByConcurrentCalls(t *testing.T) {
 }
 
 // Two consecutive losses do not make the client ignore 404: later losses fail no call.
-func TestRenewal_TwoConsecutiveLosses(t *testing.T) {
+func TestRenewal_StillWorksAfterTwoConsecutiveLosses(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	lost := map[string]bool{"s1": true, "s2": true}
@@ -154,8 +154,8 @@ func TestRenewal_TwoConsecutiveLosses(t *testing.T) {
 	}
 }
 
-// A status that persists in a new session is not about the session. The call fails, and later ones do not
-// replace the session again.
+// An error status that recurs in a new session was not caused by a lost session. The call fails, and later
+// calls do not replace the session again.
 func TestRenewal_IgnoresToolSpecificStatus(t *testing.T) {
 	for status, sessions := range map[int]int{400: 1, 404: 2, 409: 1, 410: 1, 422: 1} {
 		p := newPeer(t, legacy)
@@ -200,8 +200,8 @@ func TestRenewal_IgnoresToolSpecificStatus(t *testing.T) {
 	}
 }
 
-// Only a call that was rejected for its session is repeated. A tool's own rejection is not, nor is a gateway's
-// error for a backend that died during the call.
+// A call is repeated only if it was rejected because its session was lost. It is not repeated after a tool's
+// own rejection, or after a gateway's error for a backend that died during the call.
 func TestRenewal_DoesNotRepeatExecutedCall(t *testing.T) {
 	const (
 		toldByTheGateway = `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"upstream connection lost"}}`
@@ -272,7 +272,8 @@ func TestRenewal_KeepsSessionIfProbeIsInconclusive(t *testing.T) {
 	}
 }
 
-// A renewal for another call does not make a call that ran in the old session safe to repeat.
+// A call that was executed in the old session is not repeated, even if a concurrent call has renewed the
+// session.
 func TestRenewal_DoesNotRepeatConcurrentCall(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)

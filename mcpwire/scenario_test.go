@@ -27,8 +27,9 @@ import (
 type scenario struct {
 	version                              string
 	tool, arguments, schema, traceParent string
-	// status, media and answer are the server's response, split cuts times. $ID is replaced by the request's
-	// ID. With HTTP+SSE, answer is sent as an event.
+	// status, media and answer are the status, content type and body of the server's response. The body is
+	// sent in about cuts+1 chunks, with $ID replaced by the request's ID. With HTTP+SSE, it is sent as an
+	// event.
 	status        int
 	media, answer string
 	cuts          int

@@ -19,8 +19,9 @@ import (
 	"github.com/psych-systems/psych-go/oauth"
 )
 
-// JSON-RPC error codes with a defined meaning (MCP 2026-07-28, "Error Codes"). Other servers use the draft
-// codes for other errors, so those count only if the message or data matches too.
+// JSON-RPC error codes with a defined meaning (MCP 2026-07-28, "Error Codes"). Some servers use the codes of
+// that revision's draft for unrelated errors, so a draft code is recognized only if the error's message or
+// data matches too.
 const (
 	codeParse                   = -32700
 	codeInvalidRequest          = -32600
@@ -76,8 +77,8 @@ func (e *ServerError) hasData(member string) bool {
 	return err == nil && found
 }
 
-// isStandard reports whether JSON-RPC or MCP defines the code as a request that was not executed. Any other
-// code may come from a gateway.
+// isStandard reports whether the code is one by which JSON-RPC or MCP indicates that the request was not
+// executed. Any other code may come from a gateway.
 func (e *ServerError) isStandard() bool {
 	switch e.Code {
 	case codeParse, codeInvalidRequest, codeMethodNotFound, codeInvalidParams:

@@ -54,7 +54,7 @@ type Session struct {
 	watched      atomic.Bool   // a notification stream has opened at least once
 	listing      chan struct{} // semaphore: one refresh of params at a time
 
-	// wire is the exchanger's, or nil if it has none.
+	// wire is the exchanger's underlying wire, or nil if it has none.
 	wire *wire
 	// tasks means that the server supports tasks, and taskSupport has each tool's
 	// execution.taskSupport once the tools have been listed.
@@ -64,7 +64,7 @@ type Session struct {
 	runMeta []byte
 	// noInputMeta is runMeta for a gateway client that does not support elicitation.
 	noInputMeta []byte
-	// watchTried ends when the notification stream has opened or failed to.
+	// watchTried is cancelled once the notification stream has opened or failed to open.
 	watchTried  cancellable
 	persistence persistence
 }

@@ -2,8 +2,8 @@ package mcpwire
 
 import "net/http"
 
-// suggestsLostSession reports whether the fault may mean a lost session. strong means that it is how most
-// servers report one.
+// suggestsLostSession reports whether the fault may mean a lost session. strong is true if the fault is one
+// with which servers commonly report a lost session.
 func (f *Fault) suggestsLostSession() (suspect, strong bool) {
 	switch f.Status {
 	case http.StatusTooManyRequests:

@@ -68,8 +68,8 @@ func TestRenewal_KeepsSessionDuringOutage(t *testing.T) {
 	}
 }
 
-// A gateway returns the same error for calls during which its backend died as for the probe. Those calls may
-// have run.
+// A gateway whose backend died returns the same error for the calls in flight as for the probe. Those calls
+// may have run, so they are not repeated.
 func TestRenewal_DoesNotRepeatCallsAfterBackendCrash(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
@@ -93,7 +93,7 @@ func TestRenewal_DoesNotRepeatCallsAfterBackendCrash(t *testing.T) {
 }
 
 // The body of a 404 may differ each time, for example by a timestamp.
-func TestRenewal_404WithVaryingBody(t *testing.T) {
+func TestRenewal_Handles404WithVaryingBody(t *testing.T) {
 	p := newPeer(t, legacy)
 	s := connect(t, p)
 	var pages atomic.Int32

@@ -28,7 +28,7 @@ type stdio struct {
 	// running ends when the process should stop; its cause is the reason.
 	running context.Context
 	stop    context.CancelCauseFunc
-	// drained is closed when the output has ended, and stopped when status is set too.
+	// drained is closed when the process's output has ended. stopped is closed after that, once status is set.
 	drained, stopped chan struct{}
 	status           string
 
@@ -72,8 +72,8 @@ func (s *stdio) supervise() {
 	close(s.stopped)
 }
 
-// track adjusts inFlight and records a reason to retire, if any. It stops a retiring
-// process that has nothing in flight.
+// track adds delta to inFlight. A non-nil retire error marks the process as retiring, for that reason. A
+// retiring process is stopped as soon as it has no request in flight.
 func (s *stdio) track(delta int, retire error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +106,8 @@ func (s *stdio) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 	return reply, fault
 }
 
-// ping retires a process that hangs. Any response, even an error, shows that it does not.
+// ping retires the process if it does not respond to a ping in time. Any response, even an error, shows that
+// the process is not hung.
 func (s *stdio) ping(ctx context.Context) {
 	defer s.pinging.Store(false)
 	ctx, cancel := context.WithTimeout(ctx, s.ConnectTimeout)
@@ -169,8 +170,9 @@ func (s *stdio) exited(ctx context.Context, sent bool) *Fault {
 	return s.interrupted(ctx, sent)
 }
 
-// interrupted returns the fault of a request whose process or context has ended. The exit
-// takes precedence, because the session's owner reacts to it by closing the session.
+// interrupted returns the fault for a request whose process has exited or whose context has ended. If both
+// happened, it reports the exit, because the session's owner reacts to an exit by closing the session, which
+// cancels the context.
 func (s *stdio) interrupted(ctx context.Context, sent bool) *Fault {
 	select {
 	case <-s.stopped:

@@ -56,7 +56,8 @@ func (s *stdio) writeLoop() {
 	}
 }
 
-// write checks the lease at the last moment: the line may have waited behind a full pipe.
+// write writes one line to the process. It checks the sendBy deadline immediately before writing, because the
+// line may have waited behind a full pipe.
 func (s *stdio) write(out *outgoing) {
 	defer close(out.done)
 	if out.expired = s.checkLease(out.sendBy); out.expired != nil || s.running.Err() != nil {

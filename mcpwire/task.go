@@ -39,8 +39,9 @@ func supportsTasks(handshake []byte, modern bool) bool {
 	return gjson.GetBytes(handshake, "capabilities.tasks.requests.tools.call").IsObject()
 }
 
-// requestsTask reports whether a call must ask for a task. Since 2026-07-28 the server decides.
-// An optional task helps only a caller that can wait durably.
+// requestsTask reports whether a call must ask the server to run it as a task. Since 2026-07-28 the server
+// decides that itself. If the tool makes tasks optional, one is requested only for a detached call, whose
+// caller polls the task itself.
 func (s *Session) requestsTask(ctx context.Context, call *messages.CallTool) (bool, *Fault) {
 	if !s.tasks || s.modern || call.GetRunId() == "" {
 		return false, nil
@@ -176,7 +177,8 @@ func (p *taskPoll) get(ctx context.Context) (*messages.ToolResult, error) {
 	}
 }
 
-// fetchResult sends tasks/result (2025-11-25), on whose stream a task also asks its questions.
+// fetchResult sends tasks/result (2025-11-25). The server also sends the task's elicitation requests on that
+// response stream.
 func (p *taskPoll) fetchResult(ctx context.Context, status, message string) (*messages.ToolResult, error) {
 	reply, task, fault := p.request(ctx, p.call, p.message(methodTaskResult, nil))
 	switch {
@@ -196,7 +198,7 @@ func (p *taskPoll) fetchResult(ctx context.Context, status, message string) (*me
 	}
 }
 
-// resume continues a held request.
+// resume sends the user's answer, if any, for a request that is held open, and waits again for its reply.
 func (p *taskPoll) resume(ctx context.Context, held *heldCall) (*messages.ToolResult, error) {
 	if fault := p.answerHeld(ctx, held, p.call.GetInputResponse().GetResponses()); fault != nil {
 		return nil, fault
@@ -215,8 +217,8 @@ func (p *taskPoll) resume(ctx context.Context, held *heldCall) (*messages.ToolRe
 	}
 }
 
-// provideInput sends the answers that the task still lacks, or else returns its questions.
-// Keys are unique within a task, so an answer can safely be offered at every poll.
+// provideInput sends the answers that the task still lacks, or else returns its input requests. Their keys are
+// unique within a task, so the caller can safely pass the same answer at every poll.
 func (p *taskPoll) provideInput(ctx context.Context, state gjson.Result) (*messages.ToolResult, error) {
 	requests, result := state.Get("inputRequests"), workingResult(ctx, p.id, state)
 	open := requests.Map()
@@ -241,7 +243,8 @@ func (p *taskPoll) provideInput(ctx context.Context, state gjson.Result) (*messa
 	return result, nil
 }
 
-// failed separates a server that has lost the task from one that is unavailable.
+// failed handles a fault of a poll. It reports the task as lost if the server rejected the request or the
+// response was too large. Otherwise it returns the fault, so that the poll can be retried.
 func (p *taskPoll) failed(fault *Fault) (*messages.ToolResult, error) {
 	rejected := fault.Server != nil && fault.Server.Code != codeInternal && !fault.sent && (fault.Status == http.StatusOK || isRejection(fault))
 	if rejected || fault.Class == ClassTooLarge {

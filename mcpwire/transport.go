@@ -29,8 +29,8 @@ type transport struct {
 	exchanger  handshaker
 	options    *Options
 	credential string
-	// ctx limits the negotiation. go-sdk's own contexts are never cancelled, so that it starts no background
-	// work for a cancelled request.
+	// ctx limits the negotiation. The contexts passed to go-sdk are never cancelled, so that go-sdk starts no
+	// background work for a cancelled request.
 	ctx      context.Context
 	incoming chan jsonrpc.Message
 	done     chan struct{}
@@ -108,7 +108,7 @@ func (t *transport) Write(_ context.Context, message jsonrpc.Message) error {
 	return nil
 }
 
-// discover probes for revision 2026-07-28 or later. Unless t is patient, it uses at most a quarter of the
+// discover probes for revision 2026-07-28 or later. Unless t.patient is set, it uses at most a quarter of the
 // remaining time.
 func (t *transport) discover(m *Message) (Reply, *Fault) {
 	ctx, cancel := t.ctx, context.CancelFunc(func() {})

@@ -26,7 +26,7 @@ func stream(version string) string {
 	return http.MethodGet
 }
 
-func TestWatch_Responses(t *testing.T) {
+func TestWatch_ReportsChangesAndWhetherToRetry(t *testing.T) {
 	cases := []struct {
 		name            string
 		version         string
@@ -190,7 +190,7 @@ func TestWatch_IdleStreamStaysOpen(t *testing.T) {
 }
 
 // Older servers may report a change on a call's response stream.
-func TestWatch_ChangeOnResponseStream(t *testing.T) {
+func TestWatch_ReportsChangeSentOnResponseStream(t *testing.T) {
 	p := newPeer(t, legacy)
 	p.handle("bootstrap", events(changedOnce+"data: $REPLY\n\n"))
 	s := connect(t, p)

@@ -14,12 +14,13 @@ type Explained struct {
 	Class    string `json:"class"`
 	Deferred bool   `json:"deferred"`
 	Callable bool   `json:"callable"`
-	// ExcludedBy is the plane that removed the tool; empty if it is callable.
+	// ExcludedBy is the access layer that removed the tool; empty if it is callable.
 	ExcludedBy narrow.Plane `json:"excluded_by"`
 }
 
-// Explain lists the callable tools in the order that the model sees, then the excluded ones with the plane
-// that removed each. For an unreachable server, it lists only the tools that the Spec names exactly.
+// Explain lists the callable tools in the order that the model sees them, then the excluded tools, each with
+// the access layer that removed it. For an unreachable server, it lists only the tools that the Spec names
+// without a wildcard.
 func (o *Offer) Explain() []Explained {
 	var callable, excluded []Explained
 	for _, tool := range o.table.All() {

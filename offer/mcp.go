@@ -9,10 +9,10 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// AppendDefinitions appends the MCP definitions of the shown tools as a JSON array. A server's
-// tools are unchanged except for their names and mistyped optional members, which are omitted. If
-// objectsOnly is set, it also omits output schemas of other types than object, which make a client
-// older than 2026-07-28 reject the whole list.
+// AppendDefinitions appends the MCP definitions of the shown tools as a JSON array. A server's tools get their
+// public names and lose any optional member of the wrong type; otherwise they are unchanged. If objectsOnly is
+// set, output schemas whose type is not "object" are omitted too, because they make a client older than
+// 2026-07-28 reject the whole list.
 func (o *Offer) AppendDefinitions(out []byte, objectsOnly bool) []byte {
 	others := map[[2]string][]byte{}
 	for _, server := range o.servers {

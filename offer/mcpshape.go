@@ -9,7 +9,7 @@ import (
 // shape is the type that MCP specifies for an optional member of a tool definition. Strict clients
 // reject a whole tool list for one null or mistyped member, including the other servers' tools.
 type shape struct {
-	// starts has the bytes with which a valid value starts.
+	// starts lists the possible first bytes of a valid value.
 	starts  string
 	members map[string]shape
 	element *shape
@@ -40,7 +40,8 @@ func (s shape) accepts(value []byte) bool {
 	return s.starts == "" || strings.IndexByte(s.starts, value[0]) >= 0
 }
 
-// appendValid appends an accepted, valid JSON value without its mistyped members and elements.
+// appendValid appends value without its members and elements of the wrong type. value must be valid JSON that
+// s accepts.
 func (s shape) appendValid(out, value []byte) []byte {
 	switch {
 	case s.members != nil:

@@ -23,7 +23,8 @@ type Server struct {
 	Unreachable error
 	// Tenant and Spec are the tools that the tenant's policy and the Spec permit.
 	Tenant, Spec narrow.Grant
-	// Preload is the Spec's preload setting; nil decides by size.
+	// Preload is the Spec's preload setting. If it is nil, the size of the tool definitions decides whether
+	// they are preloaded or deferred.
 	Preload *bool
 	// Description is the configured description for this scope and server. If it is empty, the server's own
 	// instructions are used.
@@ -79,9 +80,9 @@ type Offer struct {
 	servers []Server
 	hosts   []HostTool
 	budget  int
-	// code configures run_code; nil if it is not offered. run_code is not in the table.
+	// code configures run_code; nil if that tool is not offered. The table field does not include run_code.
 	code *spec.CodeExecution
-	// outputs reports that read_tool_output is offered. It is not in the table.
+	// outputs reports that read_tool_output is offered. The table field does not include it.
 	outputs bool
 	// table holds every callable tool, the deferred ones too; public names are
 	// unique in it.
@@ -166,7 +167,8 @@ func (o *Offer) same(servers []Server, budget int) bool {
 
 func samePreload(a, b *bool) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// resolveServer narrows one server's tools and decides how they are disclosed.
+// resolveServer returns a server's status and its callable tools, and decides whether they are shown or
+// deferred.
 func resolveServer(server Server, budget int) (journal.OfferedServer, []Tool) {
 	offered := journal.OfferedServer{Name: server.Alias, Reachable: server.Snapshot != nil, Reason: reason(server)}
 	callable := make([]Tool, 0, len(server.Snapshot.GetTools()))
@@ -184,8 +186,8 @@ func resolveServer(server Server, budget int) (journal.OfferedServer, []Tool) {
 }
 
 const (
-	// maxShown is the most tools that OpenAI's API accepts in one request. Only servers that a Spec preloads
-	// can exceed it.
+	// maxShown is the most tools that OpenAI's API accepts in one request. An offer exceeds it only if the
+	// Spec explicitly preloads servers with too many tools.
 	maxShown = 128
 	// reservedSlots leaves capacity for run_code and read_tool_output, which may be added later.
 	reservedSlots = 2

@@ -35,7 +35,8 @@ func (o *Offer) WithOutputs() *Offer {
 	return &with
 }
 
-// routeReadToolOutput only parses the request. The caller responds, because the full result is in the journal.
+// routeReadToolOutput only parses the arguments of read_tool_output. The caller produces the result, because
+// the full output is in the journal.
 func routeReadToolOutput(arguments string) (Route, error) {
 	parsed, err := parseArguments(readToolOutput.Public, arguments)
 	if err != nil {

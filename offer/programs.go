@@ -18,8 +18,7 @@ type Program struct {
 	Code string
 	// Bindings lists the public names that the program may currently call, sorted.
 	Bindings []string
-	// Unavailable are the names that the Spec binds and that cannot be called now,
-	// sorted.
+	// Unavailable lists the tools that the Spec's bindings name but that cannot be called now, sorted.
 	Unavailable []string
 }
 

@@ -47,7 +47,7 @@ func TestWithPrograms_OffersRunCodeIfEnabled(t *testing.T) {
 	}
 }
 
-func TestBind_NarrowsProgramTools(t *testing.T) {
+func TestBind_KeepsOnlyToolsThatSpecAndTenantAllow(t *testing.T) {
 	tenant := func(alias string) narrow.Grant {
 		if alias == "b" {
 			return narrow.Of("x")

@@ -38,9 +38,9 @@ type Route struct {
 }
 
 // Route resolves the target of a call and checks it against the tenant's current policy. Names are looked up,
-// never parsed. If call_tool fails for a known server, the Route still has the target's public name. Route
-// fails with [failure.UnknownTool], which suggests similar names, [failure.AccessDenied], which names the
-// plane, or [failure.InvalidArguments].
+// never parsed. If call_tool fails for a known server, the returned Route still has the target's public name.
+// The error is [failure.UnknownTool], which suggests similar names; [failure.AccessDenied], which names the
+// access layer that removed the tool; or [failure.InvalidArguments].
 func (o *Offer) Route(name, arguments string, tenant TenantPlane) (Route, error) {
 	switch {
 	case o.outputs && name == narrow.ReadToolOutput:
@@ -122,7 +122,7 @@ func (o *Offer) serverTool(alias, name string, tenant TenantPlane) (Tool, error)
 	return tool, nil
 }
 
-// removedBy returns the plane that currently removes a server's tool, or "" if it is callable.
+// removedBy returns the access layer that currently removes a server's tool, or "" if the tool is callable.
 func (o *Offer) removedBy(tool Tool, tenant TenantPlane) narrow.Plane {
 	server := *o.server(tool.Server)
 	server.Tenant = tenant(tool.Server)
@@ -141,8 +141,8 @@ func (o *Offer) server(alias string) *Server {
 	return nil
 }
 
-// unknownTool returns the error for a name that is not in the table. It distinguishes removed tools from
-// nonexistent ones.
+// unknownTool returns the error for a name that is not among the offer's callable tools. It distinguishes
+// removed tools from nonexistent ones.
 func (o *Offer) unknownTool(name string, tenant TenantPlane) error {
 	for _, server := range o.servers {
 		for _, tool := range server.Snapshot.GetTools() {
@@ -157,7 +157,7 @@ func (o *Offer) unknownTool(name string, tenant TenantPlane) error {
 	return failure.New(failure.KindUnknownTool, o.noTool(name), nil)
 }
 
-// missing returns the error for a server's tool that is not in the table.
+// missing returns the error for a server's tool that is not among the offer's callable tools.
 func (o *Offer) missing(server Server, name, public string, tenant TenantPlane) error {
 	for _, tool := range server.Snapshot.GetTools() {
 		if tool.GetName() != name {

@@ -70,8 +70,8 @@ func (b *Browser) Open(tb testing.TB, look Look) *Page {
 	return p
 }
 
-// Do runs JavaScript with the variables page, context and given, and decodes its result into into, unless that
-// is nil. An exception fails the test.
+// Do runs a JavaScript script, which can use Playwright's page and context and the argument as the variable
+// "given". If into is not nil, the script's result is decoded into it. An exception fails the test.
 func (p *Page) Do(script string, given, into any) {
 	p.tb.Helper()
 	p.send(map[string]any{"of": p.number, "script": script, "given": given}, into)

@@ -32,7 +32,7 @@ const (
 	donePrefix      = "did "
 )
 
-// preload runs before the script; see there.
+// preload is a module that Node.js runs before the server's script. See preload.mjs for what it does.
 //
 //go:embed preload.mjs
 var preload []byte
@@ -110,8 +110,8 @@ func (s *Server) Printed(line string) int {
 	return count
 }
 
-// Lines returns the lines of stdout that start with word, without that prefix, across restarts and oldest
-// first.
+// Lines returns the lines of stdout that start with the given prefix, with the prefix removed, across restarts
+// and oldest first.
 func (s *Server) Lines(word string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

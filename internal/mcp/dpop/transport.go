@@ -76,7 +76,8 @@ func (t Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		// A redirect is built from this request, and needs a proof of its own.
+		// http.Client builds a redirect from response.Request. Give it the unsigned request, because a
+		// redirect needs a new proof.
 		response.Request = request
 		nonce = t.Nonce.update(response.Header)
 		if nonce == "" || !demandsNonce(response) || retries == maxNonceRetries || body != nil && request.GetBody == nil {

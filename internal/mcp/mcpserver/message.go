@@ -65,7 +65,7 @@ func (m *Message) IsRequest() bool { return m.ID != nil && m.Method != "" }
 // maxBatch limits the messages of one HTTP request.
 const maxBatch = 1000
 
-// Parse reads one message or a batch. The messages refer to body.
+// Parse reads one message or a batch. The byte slices of the returned messages alias body.
 func Parse(body []byte) (parsed []Message, batch bool, err error) {
 	if !utf8.Valid(body) || !rawjson.IsObject(body) && !json.Valid(body) {
 		return nil, false, Errorf(CodeParse, "the request body is not valid JSON")
@@ -165,7 +165,7 @@ func nonNull(value []byte) []byte {
 	return value
 }
 
-// Object is a JSON object that this process composes.
+// Object is a JSON object that the gateway builds itself, as opposed to raw JSON that it relays.
 type Object map[string]any
 
 // Encode returns the object's JSON. Its values must be encodable.

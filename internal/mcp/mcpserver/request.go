@@ -94,7 +94,8 @@ func hasMediaType(values []string, wanted ...string) bool {
 // Validate checks a request's arguments and revision, and the metadata and headers that the
 // revision requires.
 func (m *Message) Validate(header http.Header) error {
-	// Arguments are forwarded unchanged, so the server must read the values that were checked and approved.
+	// Arguments are forwarded unchanged. With a duplicate name, the upstream server could read a different
+	// value than the one that was checked and approved.
 	if name, found := rawjson.DuplicateName(m.Arguments); found {
 		return Errorf(CodeInvalidParams, "the arguments have the duplicate key %.128q; send each key once", name)
 	}

@@ -75,8 +75,8 @@ func appendWithType(out, result []byte) []byte {
 	}
 }
 
-// withObjectContent moves structured content that is not an object into a text block, unless the
-// content already has it. Clients older than 2026-07-28 would reject the result.
+// withObjectContent moves structuredContent that is not a JSON object into a text block, because clients older
+// than 2026-07-28 would reject the result. It adds no block if the result's text already contains that value.
 func withObjectContent(result []byte) []byte {
 	fields, _ := mcpresult.Split(result)
 	if fields.Structured == nil || fields.Structured[0] == '{' {

@@ -23,7 +23,8 @@ import (
 const (
 	// endedFor is how long an ended session's ID is rejected.
 	endedFor = 24 * time.Hour
-	// recheckAfter is how long a process may miss that another one has ended a session.
+	// recheckAfter is how long a verified session ID is cached, and so how long a process may still accept a
+	// session that another process has ended.
 	recheckAfter = time.Second
 	maxVerified  = 4096
 	noteTimeout  = 15 * time.Second
@@ -50,7 +51,8 @@ type Owner struct {
 // Sessions issues and verifies signed session IDs, and delivers a session's messages to the
 // process that waits for them. Opening a session stores nothing. It is safe for concurrent use.
 type Sessions struct {
-	// notes is nil if processes share a store that cannot hold notes.
+	// notes stores the small values that processes exchange. It is nil if the shared store does not implement
+	// journal.NoteStore, in which case no sessions are opened.
 	notes journal.NoteStore
 	key   *sessionkey.Key
 
@@ -65,7 +67,7 @@ type verifiedSession struct {
 	at    time.Time
 }
 
-// NewSessions returns the sessions of all processes that use store.
+// NewSessions returns a Sessions whose sessions are valid in every process that uses the same store.
 func NewSessions(store journal.Store, key *sessionkey.Key) *Sessions {
 	notes := storeext.Find[journal.NoteStore](store)
 	if notes == nil && !store.Durable() {
@@ -85,7 +87,8 @@ func (s *Sessions) Open(ctx context.Context, owner Owner, client Client) (Sessio
 	return session, id, err
 }
 
-// Verify returns the session of an ID. It fails if the ID is not the owner's or was ended.
+// Verify returns the session that an ID encodes. It fails if the ID was not issued to owner or if the session
+// has ended.
 func (s *Sessions) Verify(ctx context.Context, owner Owner, id string) (session Session, err error) {
 	if id == "" || s.notes == nil {
 		return Session{}, nil

@@ -1,8 +1,9 @@
 // Package sessionkey stores the key that signs the gateway's session IDs.
 //
-// The key is a note in the journal store. With a token key, the note is sealed and its name
-// identifies that token key. Release 193c643 reads only the unsealed note, so that one is kept
-// until no such process has a lease.
+// The key is stored as a note (a small write-once value) in the journal store. If a token encryption key is
+// configured, the note is sealed (encrypted) with it, and the note's name identifies that token key. Release
+// 193c643 reads only the unsealed note, so the unsealed note is kept until no process of that release holds a
+// lease.
 package sessionkey
 
 import (
@@ -20,7 +21,8 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// OwnerSuffix ends the owner name of each process that can read the sealed key.
+// OwnerSuffix is appended to the lease owner name of each process that can read the sealed key. Processes of
+// older releases lack it.
 const OwnerSuffix = "_s"
 
 const (
@@ -32,15 +34,16 @@ const (
 type Key struct {
 	notes journal.NoteStore
 	store storeext.KeyMigrator
-	// tokenKeys is empty if the key is not to be sealed. The first one seals, and all of them open.
+	// tokenKeys is empty if the session key is stored unencrypted. Otherwise the first token key encrypts it,
+	// and any of them may decrypt it.
 	tokenKeys []seal.Key
 	cached    atomic.Pointer[[]byte]
 	// deleted means that Seal has deleted the unsealed note.
 	deleted atomic.Bool
 }
 
-// New returns the key of all processes that share a store. It performs no I/O. If the store cannot hold
-// notes, the key is private to this process.
+// New returns the Key that is common to all processes that share a store. It performs no I/O. If the store
+// cannot hold notes, the key is private to this process.
 func New(features storeext.Features, tokenKeys []secret.Text) (*Key, error) {
 	k := &Key{notes: features.Notes, store: features.KeyMigrator}
 	if k.notes == nil {
@@ -77,8 +80,8 @@ func (k *Key) Get(ctx context.Context) (key []byte, err error) {
 	return key, nil
 }
 
-// Seal seals a stored key with the current token key, deletes its unsealed form, and then calls
-// scrub. It reports false while an older process needs that form.
+// Seal encrypts a stored session key with the current token key, deletes the unencrypted copy, and then calls
+// scrub. It does nothing and reports false while a process of an older release still needs that copy.
 func (k *Key) Seal(ctx context.Context, scrub func(context.Context) error) (done bool, err error) {
 	if len(k.tokenKeys) == 0 {
 		return true, nil
@@ -127,7 +130,8 @@ func (k *Key) find(ctx context.Context) ([]byte, error) {
 	return unsealed, nil
 }
 
-// create returns a new key, and stores it unsealed if any process needs that.
+// create returns a new key. It also stores the key unsealed if there is no token key or if a process of an
+// older release is running.
 func (k *Key) create(ctx context.Context) ([]byte, error) {
 	key := []byte(rand.Text())
 	if len(k.tokenKeys) > 0 {
@@ -138,7 +142,8 @@ func (k *Key) create(ctx context.Context) ([]byte, error) {
 	return k.put(ctx, unsealedNote, key)
 }
 
-// putSealed stores key unless the current token key already seals one, and returns the stored key.
+// putSealed stores key sealed with the current token key, unless such a note already exists. It returns the
+// key that is stored.
 func (k *Key) putSealed(ctx context.Context, key []byte) ([]byte, error) {
 	current := k.tokenKeys[0]
 	sealed, err := k.put(ctx, sealedNote(current), current.Seal(key))
@@ -148,7 +153,8 @@ func (k *Key) putSealed(ctx context.Context, key []byte) ([]byte, error) {
 	return open(current, sealed)
 }
 
-// put returns the value of the first process that stores the note.
+// put stores a note unless it already exists, and returns the stored value. If processes race, the first write
+// wins.
 func (k *Key) put(ctx context.Context, name string, value []byte) ([]byte, error) {
 	putErr := k.notes.PutNote(ctx, messages.Scope{}, name, value, 0)
 	stored, err := k.notes.Note(ctx, messages.Scope{}, name)

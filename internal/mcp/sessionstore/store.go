@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// Store is the saved sessions of one pool key. It implements mcpwire.SessionStore.
+// Store holds the saved sessions of the connection that Key identifies. It implements mcpwire.SessionStore.
 type Store struct {
 	Key     messages.PoolKey
 	Tokens  tokenstore.Store
@@ -56,8 +56,8 @@ func (s Store) Delete(ctx context.Context, name string) error {
 	return s.Tokens.Delete(ctx, s.key(name), 0)
 }
 
-// RunEnded reports whether a Run is known to be finished or not to exist. For the name of a
-// client session, it reports whether the session was ended or is idle in every process.
+// RunEnded reports whether a Run is known to have finished or not to exist. If runID instead names a gateway
+// client's session, it reports whether that session was ended or has not been used by any process for s.Idle.
 func (s Store) RunEnded(ctx context.Context, runID string) bool {
 	if toolcall.IsClientSession(runID) {
 		saved, err := s.Load(ctx, runID)

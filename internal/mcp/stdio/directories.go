@@ -22,8 +22,8 @@ type Directory struct {
 	Path  string
 }
 
-// Directories returns a Scope's directories, each once. One that serves as both a home directory
-// and a mount counts as a home directory. An empty principal selects the whole tenant.
+// Directories returns a Scope's directories without duplicates. A directory that serves as both a home
+// directory and a mount is reported as a home directory. An empty principal selects the whole tenant.
 func Directories(launchers map[string]launcher.Config, scope messages.Scope) (found []Directory) {
 	relative := dirName(scope.Tenant)
 	if scope.Principal != "" {

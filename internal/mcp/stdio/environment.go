@@ -46,10 +46,11 @@ func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, 
 	return env, nil
 }
 
-// Identity returns the credential identity of the pool key, or "" if there are no secrets.
+// Identity returns the value that identifies the environment's secrets in a [messages.PoolKey], or "" if there
+// are no secrets.
 func (e Environment) Identity() string { return e.identity }
 
-// reveal returns the variables, added to defaults.
+// reveal adds the variables to defaults, with their secrets in plain text, and returns that map.
 func (e Environment) reveal(defaults map[string]string) map[string]string {
 	for name, value := range e.values {
 		defaults[name] = value.Reveal()

@@ -50,8 +50,9 @@ func (m *Manager) Launcher(address string) (launcher.Config, error) {
 	return config, nil
 }
 
-// Start starts a process for a pool key, unless the tenant already has limit processes. The
-// caller must stop it. Start fails with [messages.ErrStaleKey] if env is not the key's.
+// Start starts a process for a pool key, unless the tenant's process count has reached limit. The caller must
+// stop the process. Start fails with [messages.ErrStaleKey] if the identity of env differs from the key's
+// credential identity.
 func (m *Manager) Start(key messages.PoolKey, env Environment, limit int) (*Process, error) {
 	config, err := m.Launcher(key.URL())
 	if err != nil {
@@ -71,7 +72,8 @@ func (m *Manager) Start(key messages.PoolKey, env Environment, limit int) (*Proc
 	return p, nil
 }
 
-// reserve counts a new process and retires those that hold older values of its secrets.
+// reserve counts p against its tenant's process limit. It first retires the processes of the same Scope and
+// launcher that were started with older secret values.
 func (m *Manager) reserve(p *Process, limit int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

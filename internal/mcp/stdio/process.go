@@ -28,7 +28,8 @@ type Process struct {
 	group         *group
 	stdin, stdout *os.File
 	stderr        *tail
-	// sandboxInfo is bwrap's description of the sandbox; nil without one.
+	// sandboxInfo is the pipe on which bwrap reports the sandbox's process ID. It is nil if there is no
+	// sandbox.
 	sandboxInfo *os.File
 	// tempHome, if set, is removed when the process stops.
 	tempHome        *tempHome

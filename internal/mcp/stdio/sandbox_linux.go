@@ -27,8 +27,8 @@ var networkPaths = []string{
 	"/etc/pki/tls/certs", "/etc/pki/tls/cert.pem", "/etc/pki/ca-trust", "/etc/ca-certificates",
 }
 
-// sandboxCommand returns the bwrap command of a launcher, and the input of terminateSandbox. The
-// caller closes that file and the command's ExtraFiles.
+// sandboxCommand returns the bwrap command of a launcher, and the info pipe to pass to terminateSandbox. The
+// caller must close that pipe and the command's ExtraFiles.
 //
 // Options are passed in a file: secrets must stay out of the command line, and variables
 // such as LD_PRELOAD out of the environment in which bwrap itself starts.
@@ -73,9 +73,9 @@ func sandboxCommand(config launcher.Config, env Environment, scope messages.Scop
 	return cmd, info, nil
 }
 
-// terminateSandbox sends SIGTERM to the process group inside a sandbox. Its leader is the sandbox's
-// PID 1, which ignores the signal. bwrap itself must not get it: it would exit without forwarding
-// it, and that kills the sandbox.
+// terminateSandbox sends SIGTERM to the process group inside a sandbox. The group's leader is the sandbox's
+// PID 1, which ignores the signal. The outer bwrap process must not receive the signal: it would exit without
+// forwarding it, and its exit kills the sandbox.
 func terminateSandbox(info *os.File) {
 	var leader struct {
 		PID int `json:"child-pid"`

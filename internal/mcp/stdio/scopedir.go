@@ -10,8 +10,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// scopeDir creates and returns a Scope's directory under root. Its name is a stored format.
-// A server cannot change the mode of the tenant's level, which keeps other host users out.
+// scopeDir creates and returns a Scope's directory, root/TENANT/PRINCIPAL. The naming scheme must not change,
+// because the directories persist. Other users of the host are kept out by the mode of the tenant directory,
+// which a server cannot change.
 func scopeDir(root string, scope messages.Scope) (string, error) {
 	dir := filepath.Join(root, dirName(scope.Tenant), dirName(scope.Principal))
 	return dir, os.MkdirAll(dir, 0o700)

@@ -15,7 +15,7 @@ import (
 const (
 	// tailBytes is how much of a process's standard error is reported.
 	tailBytes = 2 << 10
-	// minFragment is the length from which a part of a secret is redacted.
+	// minFragment is the minimum length at which an incomplete secret is redacted.
 	minFragment = 8
 )
 

@@ -30,7 +30,8 @@ func newTempHome() (*tempHome, error) {
 		if err != nil {
 			return nil, err
 		}
-		// A file system without locks is usable, because removeAbandonedHomes skips it.
+		// Failing to lock is harmless on a file system without locks, because removeAbandonedHomes skips the
+		// directories there.
 		h, err := lockTempHome(dir)
 		switch {
 		case errors.Is(err, errLocked), errors.Is(err, fs.ErrNotExist):

@@ -52,7 +52,8 @@ func Normalize(launchers map[string]launcher.Config, base string) map[string]lau
 	return launchers
 }
 
-// Validate reports the problems of normalized launchers. It quotes no argument or value.
+// Validate reports the problems of normalized launchers. Its messages never include a command argument or an
+// environment value.
 func Validate(launchers map[string]launcher.Config, found *document.Problems) {
 	for _, name := range slices.Sorted(maps.Keys(launchers)) {
 		c, at := launchers[name], document.Join("$.launchers", name)
@@ -122,8 +123,8 @@ func writableRoots(c launcher.Config) (roots []string) {
 	return roots
 }
 
-// SharedPath returns a path that sandboxes of all Scopes can read and that contains the
-// absolute path name, or "".
+// SharedPath checks whether the file at name, an absolute path, is readable from the sandboxes of all Scopes.
+// It returns the shared path that contains the file, or "" if there is none.
 func SharedPath(name string, launchers map[string]launcher.Config) string {
 	var shared []string
 	for _, c := range launchers {
