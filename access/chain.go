@@ -9,8 +9,8 @@ import (
 // every token.
 type Chain []Authenticator
 
-// Authenticate implements [Authenticator]. If none accepts the token and one was unavailable,
-// it returns that one's error.
+// Authenticate implements [Authenticator]. If no authenticator accepts the token and one of them was
+// unavailable, Authenticate returns the error of the unavailable one.
 func (c Chain) Authenticate(ctx context.Context, token string) (Caller, error) {
 	var last error = &Unknown{Why: "no authenticator is configured"}
 	for _, one := range c {

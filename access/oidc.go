@@ -225,7 +225,8 @@ var algorithms = []string{
 // difference only in its error text.
 type keySet struct{ oidc.KeySet }
 
-// keyFetch receives the error of fetching the keys. Its zero value is its context key.
+// keyFetch is a context value in which keySet stores the error from fetching the keys. keyFetch{} is the
+// context key.
 type keyFetch struct{ err error }
 
 func (k *keySet) VerifySignature(ctx context.Context, token string) ([]byte, error) {

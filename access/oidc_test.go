@@ -58,7 +58,7 @@ func (p *provider) rotate(t *testing.T, id string) {
 	p.keyID.Store(&id)
 }
 
-// sign returns a token with valid default claims, which claims overrides.
+// sign returns a signed token with valid default claims. Entries in the claims argument override the defaults.
 func (p *provider) sign(t *testing.T, with jose.SigningKey, claims map[string]any) string {
 	t.Helper()
 	all := map[string]any{

@@ -115,7 +115,8 @@ type listedToken struct {
 	caller Caller
 }
 
-// parseEntry parses one entry and, if it is valid, adds it to next.
+// parseEntry parses one entry and, if it is valid, adds it to the next map, which caches entries for the
+// following version of the file.
 func (p *tokenParser) parseEntry(path, text string, next map[[sha256.Size]byte][]listedToken) ([]listedToken, error) {
 	key := sha256.Sum256([]byte(text))
 	tokens, known := p.previous[key]

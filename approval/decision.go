@@ -12,12 +12,13 @@ import (
 
 // Decision is a user's response to a suspended Run.
 type Decision struct {
-	// Reason is the kind of wait that the decision applies to.
+	// Reason is why the call is suspended, such as for approval or for input. The decision applies only to a
+	// call that is suspended for this reason.
 	Reason journal.Reason
 	// CallID identifies the call. It may be empty if exactly one call is waiting.
 	CallID string
-	// Seen is the last record that the user has read. The decision does not apply to later
-	// requests; 0 disables this check.
+	// Seen is the sequence number of the last journal record that the user has read. The decision does not
+	// apply to requests recorded after it; 0 disables this check.
 	Seen int64
 	// By names the user.
 	By string
@@ -29,8 +30,8 @@ type Decision struct {
 	Answer json.RawMessage
 }
 
-// Decide returns the record for a decision. It fails with [*NotWaiting], or with
-// [*Expired], after which the caller must abandon the Run.
+// Decide returns the journal record for a decision. It fails with [*NotWaiting] or [*Expired]. After
+// [*Expired], the caller must finish the Run with [Abandon].
 func Decide(state *journal.State, decision Decision, now time.Time) (journal.Resumed, error) {
 	id := state.RunID
 	if state.Finished != nil {
@@ -137,7 +138,7 @@ func (n *NotWaiting) Kind() failure.Kind { return failure.KindInvalidArguments }
 // Unwrap returns nil.
 func (n *NotWaiting) Unwrap() error { return nil }
 
-// Expired means that a decision arrived after its wait had expired.
+// Expired means that a decision arrived after the suspended Run's deadline for it.
 type Expired struct {
 	RunID string
 	Wait  journal.Suspended
@@ -154,7 +155,7 @@ func (e *Expired) Kind() failure.Kind { return failure.KindDeadlineExceeded }
 // Unwrap returns nil.
 func (e *Expired) Unwrap() error { return nil }
 
-// Abandon returns the entries that finish a Run whose wait has expired.
+// Abandon returns the journal entries that finish a suspended Run whose deadline for a decision has passed.
 func Abandon(state *journal.State, expired journal.Suspended) []journal.Entry {
 	message := (&Expired{RunID: state.RunID, Wait: expired}).Error()
 	return journal.Settle(state, journal.RunFinished{State: journal.StateAbandoned, Error: &journal.Error{

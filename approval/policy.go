@@ -16,12 +16,13 @@ type Policy interface {
 	Decide(ctx context.Context, call Call) (Verdict, error)
 }
 
-// Call is the input of a [Policy]. For call_tool, it describes the target tool.
+// Call is the input of a [Policy]. If the model calls a tool indirectly, through the built-in call_tool, Call
+// describes the target tool.
 type Call struct {
 	Scope         messages.Scope
 	RunID, CallID string
-	// Name is the public name. Server and Tool are the alias and the server's own name
-	// of the tool; both are empty for a host tool.
+	// Name is the tool name that the model sees. Server is the MCP server's alias, and Tool is the tool's name
+	// on that server; both are empty for a tool that the host application provides.
 	Name, Server, Tool string
 	Class              narrow.Class
 	// Arguments is a JSON object that fits the tool's input schema.
@@ -47,7 +48,7 @@ func (a Action) String() string { return [...]string{"by rules", "allow", "ask",
 // Verdict is the result of a [Policy].
 type Verdict struct {
 	Action Action
-	// Reason is shown to the model for a denied call, and to the approver for a held one.
+	// Reason is shown to the model for a denied call, and to the approver for a call that needs approval.
 	Reason string
 }
 
@@ -72,8 +73,8 @@ func Judge(ctx context.Context, policy Policy, call Call) (verdict Verdict) {
 	return verdict
 }
 
-// Gate combines a verdict with the rules. It returns [Allow], [Ask] or [Deny], and the
-// reason for holding or denying the call.
+// Gate combines a verdict with the rules. It returns [Allow], [Ask] or [Deny], and the reason why the call
+// needs approval or is denied.
 func (r Rules) Gate(public string, class narrow.Class, verdict Verdict) (action Action, because string) {
 	held, by := r.Hold(public, class)
 	switch {

@@ -34,7 +34,7 @@ func TestJudge_DeniesWhenPolicyFails(t *testing.T) {
 	}
 }
 
-func TestGate(t *testing.T) {
+func TestGate_CombinesVerdictWithRules(t *testing.T) {
 	always, never := approval.Rules{Always: []string{"a__*"}}, approval.Rules{Always: []string{"a__*"}, Never: []string{"a__x"}}
 	verdict := func(action approval.Action) approval.Verdict { return approval.Verdict{Action: action, Reason: "so"} }
 	for _, test := range []struct {

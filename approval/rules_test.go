@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-func TestHold(t *testing.T) {
+func TestHold_SelectsToolsThatNeedApproval(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		rules   approval.Rules
@@ -47,7 +47,7 @@ func TestRules_CheckRejectsInvalidRules(t *testing.T) {
 	}
 }
 
-func TestRules_ZeroValueHoldsAllButReadOnlyTools(t *testing.T) {
+func TestRules_ZeroValueRequiresApprovalUnlessReadOnly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		public, class := rapid.String().Draw(t, "name"), narrow.Class(rapid.String().Draw(t, "class"))
 		if held, _ := (approval.Rules{}).Hold(public, class); held != (class != narrow.ReadOnly) {

@@ -59,7 +59,8 @@ func (m Model) validatePrices(path string, found *document.Problems) {
 	}
 }
 
-// addProblems reports the problems of a tenant's setting, which are keyed by field path.
+// addProblems adds the validation errors of one tenant setting to found. The problems map is keyed by field
+// path.
 func addProblems(path, setting string, problems map[string]string, found *document.Problems) {
 	for field, problem := range problems {
 		found.Add(path+"."+setting+"."+field, "%s.%s %s", setting, field, problem)

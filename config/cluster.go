@@ -108,7 +108,8 @@ func isUnspecified(address string) bool {
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// Advertised returns listen, with the node's name as its host if the host is unspecified.
+// Advertised returns the address that other nodes connect to: the listen address, with the node's name as its
+// host if the host is unspecified.
 func Advertised(listen, node string) string {
 	if !isUnspecified(listen) {
 		return listen

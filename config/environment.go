@@ -15,7 +15,8 @@ var secretNamePath = regexp.MustCompile(`[._]credential$|\.client_(key|certifica
 // homeRelative matches a path or a SQLite store that starts with the shell's "~".
 var homeRelative = regexp.MustCompile(`^(?i:sqlite3?:/*)?~[/\\]`)
 
-// passedThroughPath matches the fields that a server or a model interprets.
+// passedThroughPath matches the fields whose values are passed on to a server or a model. A leading "~" is
+// allowed in them.
 var passedThroughPath = regexp.MustCompile(`\.command\[[1-9]|\.(env|describe|headers|extra_body)[.\[]`)
 
 // expandEnvironment expands the environment references in the value at a document path.

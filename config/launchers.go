@@ -9,7 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/launcher"
 )
 
-// readLaunchers validates the launchers and their grants, and resolves their paths.
+// readLaunchers validates the launchers and the tenants' permissions to use them, and resolves the launchers'
+// paths.
 func (w written) readLaunchers(file string, found *document.Problems) map[string]launcher.Config {
 	launchers := stdio.Normalize(w.Launchers, filepath.Dir(file))
 	stdio.Validate(launchers, found)
@@ -33,7 +34,8 @@ func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]laun
 	}
 }
 
-// validateHidden rejects mounts that expose files with the data of all tenants.
+// validateHidden rejects launcher mounts that would let a stdio server read a file that holds all tenants'
+// data, such as the secrets file or a SQLite store.
 func (w written) validateHidden(file string, launchers map[string]launcher.Config, found *document.Problems) {
 	private := []string{w.Secrets.File, w.TokenStore.Path}
 	if w.Store != nil {

@@ -40,8 +40,8 @@ func newAddressRules(setting string, allowed []netip.Prefix) (*addressRules, err
 	)}, nil
 }
 
-// blockReason returns "" for an allowed address. Otherwise it returns a phrase, to follow "is", that describes
-// the address and the setting that would allow it.
+// blockReason returns "" for an allowed address. Otherwise it returns a phrase that completes the sentence
+// "ADDRESS is ...". The phrase describes the address and the setting that would allow it.
 func (r *addressRules) blockReason(address netip.Addr) string {
 	address = plain(address)
 	if r.guardian.SafeAddr(address) != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // modelStreamFactor multiplies the size limit for a model's event stream, in which an event of about 100 bytes
-// carries a token of about 4.
+// carries only about 4 bytes of text.
 const modelStreamFactor = 8
 
 // unlimited marks a response whose size the caller limits.
@@ -64,7 +64,7 @@ const eventStream = "text/event-stream"
 type countedBody struct {
 	body io.ReadCloser
 	from *url.URL
-	// allowed is the limit and left the remainder, in bytes.
+	// allowed is the size limit in bytes, and left is the number of bytes that may still be read.
 	allowed, left int64
 	// err, once set, is returned by every Read. The body is then closed.
 	err error

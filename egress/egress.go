@@ -61,12 +61,12 @@ type Egress struct {
 	responseLimit atomic.Int64
 	// identities is the set of open *Identity values.
 	identities sync.Map
-	// origins caches the parsed URLs of Judge, but not its results.
+	// origins caches the origins that Judge parses from URLs. The policy decisions are not cached.
 	origins *cache.Cache[string, origin]
 	// routes is nil once the egress is closed.
 	routes atomic.Pointer[routes]
 
-	// mu is held to replace process and routes, and to use models.
+	// mu must be held to replace the process and routes fields, and to access models.
 	mu      sync.Mutex
 	process *rules
 	models  map[origin]*route
@@ -76,7 +76,8 @@ type Egress struct {
 type routes struct {
 	process *route
 	tenants map[string]*route
-	// byKey has one route per effective policy. Tenants can change only host rules, so those are the key.
+	// byKey has one route per effective policy. It is keyed by host rules, because tenants can change nothing
+	// else.
 	byKey map[string]*route
 }
 
@@ -107,8 +108,8 @@ func New(options Options) (*Egress, error) {
 	return e, nil
 }
 
-// buildRoutes builds the routes of all tenants. It reuses the unchanged routes in kept, with their
-// connections.
+// buildRoutes builds the routes of all tenants. The kept map holds the previous routes; those whose policy is
+// unchanged are reused with their connections.
 func (e *Egress) buildRoutes(process *rules, tenants map[string]Policy, kept map[string]*route) (*routes, error) {
 	planned := &routes{tenants: make(map[string]*route, len(tenants)), byKey: map[string]*route{}}
 	add := func(policy *rules) *route {

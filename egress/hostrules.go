@@ -17,7 +17,7 @@ type hostRules struct {
 	denied hostSet
 }
 
-// narrow returns the rules that allow only what both allow.
+// narrow returns the intersection of two sets of rules: it allows a host only if both sets do.
 func (r hostRules) narrow(with hostRules) hostRules {
 	narrowed := hostRules{allowed: r.allowed, denied: r.denied.union(with.denied)}
 	switch {
@@ -29,8 +29,8 @@ func (r hostRules) narrow(with hostRules) hostRules {
 	return narrowed
 }
 
-// key is equal for exactly those rules that allow the same hosts. It needs no escaping, because a host
-// contains no space or exclamation mark.
+// key returns a string that is equal for two sets of rules exactly if they allow the same hosts. It needs no
+// escaping, because a host contains no space or exclamation mark.
 func (r hostRules) key() string {
 	allowed := "*"
 	if r.allowed != nil {
@@ -53,7 +53,8 @@ func setOf(patterns []host) hostSet {
 	return set
 }
 
-// matches reports whether the set includes a host, or every host of a wildcard.
+// matches reports whether the set includes h. If h is a wildcard, the set must include every host that h
+// matches.
 func (s hostSet) matches(h host) bool {
 	_, exact := s[h]
 	return exact || s.wildcardCovers(h)

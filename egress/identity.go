@@ -17,7 +17,8 @@ type Identity struct {
 	cancel context.CancelFunc
 
 	mu sync.Mutex
-	// private has the policy of shared, and its own connections.
+	// shared is the most recently used route of the Egress. private is a route with the same policy and a
+	// separate connection pool.
 	shared, private *route
 }
 
@@ -39,7 +40,7 @@ func (id *Identity) Client(base *http.Client) *http.Client {
 	return &http.Client{Transport: &transport}
 }
 
-// Close closes the Identity's connections. Requests in flight may fail, and later ones do.
+// Close closes the Identity's connections. Requests in flight may fail, and all later requests fail.
 func (id *Identity) Close() {
 	id.cancel()
 	id.egress.identities.Delete(id)
@@ -50,7 +51,8 @@ func (id *Identity) Close() {
 	}
 }
 
-// routeFor returns the private counterpart of a route, or nil after Close.
+// routeFor returns a route with the same policy as the given one and with this Identity's own connections. It
+// returns nil after Close.
 func (id *Identity) routeFor(shared *route) *route {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -69,7 +71,8 @@ func (id *Identity) routeFor(shared *route) *route {
 func (id *Identity) configure(t *http.Transport) {
 	present := func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) { return id.load(request.Context()) }
 	t.TLSClientConfig.GetClientCertificate = present
-	// CloseIdleConnections misses an HTTP/2 connection whose last stream is still being reset.
+	// Close each connection when the Identity is closed. CloseIdleConnections is not enough, because it misses
+	// an HTTP/2 connection whose last stream is still being reset.
 	dial := t.DialContext
 	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)

@@ -113,8 +113,8 @@ func read(response *http.Response, err error) (string, error) {
 	return string(body), errors.Join(err, response.Body.Close())
 }
 
-// expectDenied checks that err is an EgressDenied whose message contains want, and not "hidden", which tests
-// use for secrets.
+// expectDenied checks that err is an EgressDenied whose message contains want. The message must not contain
+// "hidden", the word that tests use as a secret.
 func expectDenied(t *testing.T, err error, want string) {
 	t.Helper()
 	refusal, ok := errors.AsType[*failure.EgressDenied](err)

@@ -65,7 +65,8 @@ func TestPost_AppliesPolicyAndSizeLimit(t *testing.T) {
 	}
 }
 
-// Redirects are compared with Response.Request, so it must not have the rewritten host.
+// A redirect's target is compared with Response.Request, so that must be the caller's request and not the copy
+// whose host was converted to ASCII.
 func TestResponse_KeepsOriginalRequest(t *testing.T) {
 	server := serve(t, func(http.ResponseWriter, *http.Request) {})
 	client := open(t, egress.Options{Policy: egress.Policy{AllowHTTP: true, AllowCIDRs: prefixes("127.0.0.1/32")}}).Client("acme")

@@ -19,7 +19,8 @@ func TestProxy_ConnectsToCheckedAddress(t *testing.T) {
 	server := secureServer(t, new(counter).ServeHTTP)
 	address := server.Listener.Addr().String()
 	for _, proxy := range []*nettest.Proxy{nettest.NewProxy(t), nettest.NewTLSProxy(t)} {
-		// Only the first lookup has the allowed address, after a blocked one.
+		// The first lookup returns a blocked address and then the allowed one. Later lookups return only the
+		// blocked address.
 		names := nameServerOf(t, func(_ string, count int) []netip.Addr {
 			return addresses("127.0.0.9", "127.0.0.1")[:2-min(count, 1)]
 		})
@@ -34,7 +35,7 @@ func TestProxy_ConnectsToCheckedAddress(t *testing.T) {
 	}
 }
 
-func TestProxy_KeepsPolicy(t *testing.T) {
+func TestProxy_StillBlocksDeniedDestinations(t *testing.T) {
 	server, proxy := serve(t, new(counter).ServeHTTP), nettest.NewProxy(t)
 	names := nameServerOf(t, always(addresses("127.0.0.1")...))
 	for host, settings := range map[string]egress.Proxy{
@@ -55,7 +56,7 @@ func TestProxy_KeepsPolicy(t *testing.T) {
 	}
 }
 
-func TestProxy_ResolvesNamesOnRequest(t *testing.T) {
+func TestProxy_ReceivesHostNameIfResolvesNamesIsSet(t *testing.T) {
 	server, proxy, names := serve(t, new(counter).ServeHTTP), nettest.NewProxy(t), nameServerOf(t, always())
 	out := open(t, egress.Options{
 		Policy: egress.Policy{AllowHTTP: true}, Proxy: &egress.Proxy{URL: proxy.URL, ResolvesNames: true}, Resolver: names.resolver(),

@@ -13,7 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 )
 
-// redirecting redirects /from as its query specifies, and /again n times. Other paths echo the request.
+// redirecting is a handler that redirects /from with the status and target in its query, and redirects
+// /again?n=N to itself N times. Other paths echo the request.
 func redirecting(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/from":

@@ -30,12 +30,13 @@ const (
 type checker interface {
 	// checkOrigin returns failure.EgressDenied if the origin is blocked. It does no DNS lookup.
 	checkOrigin(origin) error
-	// blockReason returns why an address is blocked, as a phrase to follow "is", or "" if it is allowed.
+	// blockReason returns "" for an allowed address. Otherwise it returns a phrase that completes the sentence
+	// "ADDRESS is ...".
 	blockReason(netip.Addr) string
 }
 
-// route is a checker and the pool of connections that it allowed. A connection never serves a request under
-// another checker.
+// route pairs a destination policy (a checker) with a pool of connections that were dialed under that policy.
+// A connection never serves a request under another policy.
 type route struct {
 	checker   checker
 	transport *httppool.Transport

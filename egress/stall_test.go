@@ -10,7 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 )
 
-// One tenant's unread responses fill their flow-control windows, and then the connection's streams.
+// One tenant leaves responses unread, which fills their flow-control windows and eventually uses all of the
+// connection's streams. Another tenant's requests must still succeed.
 func TestClient_StalledHTTP2StreamsDoNotBlockOthers(t *testing.T) {
 	const maxStreams, streamWindow = 2, 4 << 20
 	filled := make(chan struct{}, maxStreams)

@@ -114,7 +114,8 @@ func (d *proxyDialer) resolve(ctx context.Context, name string) ([]netip.Addr, e
 	return allowed, nil
 }
 
-// minAttemptTime keeps a host with many addresses from timing out on all of them.
+// minAttemptTime is the minimum timeout for dialing one address. Without it, dividing the dial timeout among
+// many addresses could leave too little time for any of them.
 const minAttemptTime = 3 * time.Second
 
 // dialFirst tries the addresses in order. If all fail, it returns the first error.

@@ -208,7 +208,7 @@ func (f Field) validateChoices(raw json.RawMessage) string {
 	return f.checkRange(float64(len(values)), " choices")
 }
 
-// checkRange returns which limit size violates, or "".
+// checkRange returns a message if size is outside the field's limits, and "" otherwise.
 func (f Field) checkRange(size float64, unit string) string {
 	switch {
 	case f.AtLeast != nil && size < *f.AtLeast:

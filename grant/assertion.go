@@ -47,7 +47,8 @@ func (k *Keeper) assertion(ctx context.Context, r *record) (secret.Text, error) 
 	if err != nil {
 		return secret.Text{}, err
 	}
-	// The operator's issuer and endpoints describe the authorization server, not the provider.
+	// The operator's issuer and endpoint overrides apply to the authorization server, so they are not passed
+	// to this client for the identity provider.
 	issuer := k.Config.GetIdpIssuer()
 	oauthClient := oauth.Client{HTTP: k.HTTP, Resource: issuer, Timeout: k.Timeout, Logger: k.Logger, Override: oauth.Override{Resource: k.Override.Resource}}
 	provider, err := oauthClient.DiscoverServer(ctx, issuer, "")

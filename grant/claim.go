@@ -20,8 +20,8 @@ import (
 
 const (
 	defaultTimeout = 15 * time.Second
-	// retryWindow is how long an owner keeps its claim after a refresh got no response. Only that owner may
-	// resend the refresh token.
+	// retryWindow is how long a Keeper keeps its claim after a refresh request got no response. Only that
+	// Keeper may resend the refresh token.
 	retryWindow = 5 * time.Second
 	// minPoll and maxPoll limit the delay between polls of another owner's claim.
 	minPoll = 25 * time.Millisecond
@@ -32,8 +32,8 @@ const (
 // refreshed it or it was deleted.
 var errVersionChanged = errors.New("the grant was refreshed concurrently")
 
-// abandonedClaimError reports another owner's claim that expired without an outcome. Its refresh token may
-// have been used.
+// abandonedClaimError reports that another Keeper claimed the right to refresh a grant, and the claim expired
+// before a result was stored. The grant's refresh token may have been used.
 type abandonedClaimError struct{ node string }
 
 func (d *abandonedClaimError) Error() string {
@@ -43,9 +43,9 @@ func (d *abandonedClaimError) Error() string {
 	return fmt.Sprintf("the process on %q that was refreshing it", d.node)
 }
 
-// claim acquires the exclusive right to exchange version have of a grant's record. If another owner holds a
-// claim, it waits for the outcome. It returns errVersionChanged, [*abandonedClaimError],
-// messages.SupersededError or a transient error. The caller must hold k.exchanging.
+// claim acquires the exclusive right to replace the grant's record, whose version must equal the have
+// argument. If another owner holds a claim, it waits for the outcome. It returns errVersionChanged,
+// [*abandonedClaimError], messages.SupersededError or a transient error. The caller must hold k.exchanging.
 func (k *Keeper) claim(ctx context.Context, key tokenstore.Key, have uint64) error {
 	wanted := &claim{Name: key.Name, Version: have, Lasts: k.Timeout + storeTimeout}
 	for polls := 0; ; {
@@ -88,7 +88,8 @@ func (k *Keeper) claim(ctx context.Context, key tokenstore.Key, have uint64) err
 	}
 }
 
-// hasOpenClaim reports whether an ownership has a claim whose exchange has no outcome yet.
+// hasOpenClaim reports whether an ownership record holds a claim for a token request whose result has not been
+// stored yet.
 func (k *Keeper) hasOpenClaim(ctx context.Context, of ownership) (bool, error) {
 	if of.Claim == nil {
 		return false, nil

@@ -84,7 +84,7 @@ func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	return http.DefaultTransport.RoundTrip(r)
 }
 
-// owner returns a restored Keeper and the token that it loaded.
+// owner returns a new Keeper on which Restore has been called, and the token that Restore loaded.
 func (f *fixture) owner(node string) (*Keeper, Token) {
 	f.Helper()
 	keeper := NewKeeper(Options{
@@ -141,8 +141,8 @@ func TestRenew_WritesOnlyClaimAndToken(t *testing.T) {
 	f.expectSent("refresh-0", "refresh-1", "refresh-2")
 }
 
-// A superseded owner gets an error, and sends and stores nothing. If the new owner has a newer token, it
-// adopts that.
+// A Keeper that has lost ownership gets an error, and sends and stores nothing. If the new owner has stored a
+// newer token, the old owner uses that token instead.
 func TestRenew_FailsForSupersededOwner(t *testing.T) {
 	f := newFixture(t)
 	first, held := f.owner("one")
@@ -154,7 +154,7 @@ func TestRenew_FailsForSupersededOwner(t *testing.T) {
 		t.Errorf("the superseded owner got %v, with %d writes", err, f.store.swaps.Load()-before)
 	}
 	f.expectSent()
-	// It reloads the grant, and regains ownership with its next exchange.
+	// The superseded Keeper reloads the grant, and regains ownership with its next token request.
 	if again, err := first.Restore(t.Context()); err != nil || again.Version != held.Version || f.ownership().Epoch != 2 {
 		t.Errorf("Restore = %+v, %v; the owner is %+v", again, err, f.ownership())
 	}

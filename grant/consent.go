@@ -11,15 +11,15 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// consentCacheTTL is how long a cached consent ID is used although another process may have replaced it. A
-// replacement in this process takes effect immediately.
+// consentCacheTTL is how long a consent ID is cached. A replacement by another process can go unnoticed for
+// that long. A replacement in this process takes effect immediately.
 const consentCacheTTL = 2 * time.Second
 
 // maxCachedConsents limits the cache, which is cleared when it is full.
 const maxCachedConsents = 10_000
 
-// Consents tracks the latest consent of each grant. The consent ID is part of the pool
-// key, so a session is never reused after another login. It is safe for concurrent use.
+// Consents tracks the ID of the user's latest consent for each grant. The ID is part of the connection's pool
+// key, so an MCP session is never reused after the user logs in again. Consents is safe for concurrent use.
 type Consents struct {
 	store tokenstore.Store
 

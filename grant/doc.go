@@ -1,5 +1,6 @@
-// Package grant obtains, stores and refreshes OAuth grants. A token is stored before it is
-// used, and is used only under the pool key that it was obtained for.
+// Package grant obtains, stores and refreshes OAuth grants. A token is stored before it is used, and is used
+// only under the pool key that it was obtained for. A pool key ([messages.PoolKey]) identifies a connection by
+// tenant, principal, server and credential.
 //
 // A [Keeper] manages the grant of one pool key. The actor in actors/tokenrefresh decides
 // when to call it. [Registrations] stores dynamically registered clients, and [Consents]
@@ -8,10 +9,10 @@
 //
 // # Ownership
 //
-// Processes coordinate through the token store. A Keeper takes an epoch by
-// compare-and-swap. Before a token request it claims the grant's current version, and it
-// stores the result only if that claim is unchanged. Other owners wait for the next
-// version.
+// Processes coordinate through the token store. A Keeper becomes a grant's owner by incrementing the epoch in
+// the ownership record with compare-and-swap. Before a token request it writes a claim: the exclusive right to
+// replace the grant's current version. It stores the result only if that claim is unchanged. Other Keepers
+// wait for the next version.
 //
 //	request outcome               claim
 //	token stored                  settled by the new version

@@ -8,10 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/oauth"
 )
 
-// proofState is the DPoP state of one pool key.
+// proofState holds the DPoP key and nonces of one [Keeper].
 type proofState struct {
-	// key is the key of the latest grant. It is kept for requests in flight when the
-	// grant is dropped.
+	// key is the DPoP key of the latest grant. It is not cleared when the grant is dropped, because requests
+	// in flight still need it.
 	key                        atomic.Pointer[dpop.Key]
 	issuerNonce, resourceNonce dpop.Nonce
 }
@@ -27,7 +27,8 @@ func (k *Keeper) Client(base *http.Client) *http.Client {
 	return &client
 }
 
-// proofKey returns the DPoP key for a grant that replaces before, which may be nil.
+// proofKey returns the DPoP key for a new grant, or nil if DPoP is disabled. It reuses the key of the previous
+// grant, before, if there is one.
 func (k *Keeper) proofKey(before *record) (*dpop.Key, error) {
 	switch {
 	case !k.Config.GetDpop():

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// exchangeGrace is how long an exchange continues after its caller's context is done.
+// exchangeGrace is how long a token exchange continues after its caller's context is done.
 const exchangeGrace = 3 * time.Second
 
 type callerKey struct{}
@@ -18,10 +18,10 @@ func callerContext(ctx context.Context) context.Context {
 	return ctx
 }
 
-// exchange runs work, which makes a request that cannot be repeated, such as rotating a refresh token, and
-// stores the result. Exchanges run one at a time, and ctx limits the wait for the previous one. Once started,
-// work continues for exchangeGrace after ctx is cancelled, as happens when the caller restarts or the process
-// shuts down.
+// exchange calls the work function, which makes a request that cannot be repeated, such as rotating a refresh
+// token, and stores the result. Exchanges run one at a time, and ctx limits the wait for the previous one.
+// Once started, the function may continue for exchangeGrace after ctx is cancelled, as happens when the caller
+// restarts or the process shuts down.
 func (k *Keeper) exchange(ctx context.Context, work func(ctx context.Context) (Token, error)) (Token, error) {
 	select {
 	case k.exchanging <- struct{}{}:

@@ -47,7 +47,8 @@ type Options struct {
 	Logger  *zap.Logger
 }
 
-// Keeper manages the grant of one pool key in one process. It is safe for concurrent use.
+// Keeper obtains, stores and refreshes the OAuth grant of one connection, identified by [Options.Key], in one
+// process. It is safe for concurrent use.
 type Keeper struct {
 	Options
 	oauthClient *oauth.Client
@@ -65,17 +66,18 @@ type Keeper struct {
 	// wasSuperseded reports that another owner has taken over from this Keeper.
 	owned         ownership
 	wasSuperseded bool
-	// exchanged is the last claim whose refresh token may have been used. That claim is never released,
-	// whatever the outcome of later requests.
+	// exchanged is the last claim under which a refresh token was sent and may have been consumed. That claim
+	// is never released, whatever the outcome of later requests.
 	exchanged claim
 	// unsaved is an exchange result that could not be stored, or nil. The previous refresh token has been
 	// used, so the next renewal stores this result first.
 	unsaved *unsaved
-	// sighted records when this Keeper first saw the other owner's claim that it last waited for.
+	// sighted records when this Keeper first saw the claim of another owner, so that it can tell when the
+	// claim expires. Only the most recent such claim is recorded.
 	sighted sighting
 
-	// used is the version of the last token that Value returned, and accepted that of the last token that the
-	// server accepted.
+	// used is the version of the last token that Value returned. accepted is the version of the last token
+	// that the MCP server accepted.
 	used, accepted atomic.Uint64
 }
 
@@ -84,7 +86,7 @@ type Token struct {
 	Version uint64
 	Issuer  string
 	Scopes  []string
-	// Tried lists the scopes already requested in a step-up.
+	// Tried lists the scopes already requested in step-up authorization, after a 403 response.
 	Tried             []string
 	Obtained, Expires time.Time
 	Renewable         bool
@@ -162,8 +164,8 @@ func (k *Keeper) Used(version uint64) bool { return k.used.Load() == version }
 // Accepted reports whether the server accepted this version.
 func (k *Keeper) Accepted(version uint64) bool { return k.accepted.Load() == version }
 
-// Restore takes ownership of the grant and loads its stored token, if any. The previous
-// owner finds out on its next write.
+// Restore takes ownership of the grant and loads its stored token, if any. The previous owner detects the
+// change when its next write fails.
 func (k *Keeper) Restore(ctx context.Context) (Token, error) {
 	defer k.once.Do(func() { close(k.restored) })
 	k.takeOwnership(ctx)
@@ -221,8 +223,9 @@ func (k *Keeper) clearCurrent() { k.current.Store(nil) }
 // unsaved is a grant that has not been stored yet, and the grant that it replaces.
 type unsaved struct{ next, before *record }
 
-// save stores next in place of before, which may be nil, and makes it the current grant. If another owner has
-// written in the meantime, see resolveConflict. The caller must hold the claim.
+// save stores the new grant (next) in place of the previous one (before, which may be nil), and makes it the
+// current grant. If another owner has written in the meantime, save calls resolveConflict. The caller must
+// hold the claim.
 func (k *Keeper) save(ctx context.Context, next, before *record) (Token, error) {
 	value, err := next.encode()
 	if err != nil {
@@ -273,8 +276,9 @@ func (k *Keeper) persist(ctx context.Context, store tokenstore.Store, key tokens
 	}
 }
 
-// resolveConflict handles a conflicting write of ours. It adopts a newer grant that another owner has stored.
-// If there is none, it revokes ours and fails.
+// resolveConflict handles a version conflict in storing this Keeper's new grant. If another owner has stored a
+// newer grant, that one becomes current. Otherwise resolveConflict revokes the grant that could not be stored
+// and returns an error.
 func (k *Keeper) resolveConflict(ctx context.Context, key tokenstore.Key, have uint64, ours *record, conflict error) (Token, error) {
 	theirs, err := k.load(ctx, key)
 	switch {
@@ -308,8 +312,8 @@ func (k *Keeper) deletedFailure(ctx context.Context) error {
 		fmt.Sprintf("the grant for server %q was deleted; authorize again", k.Server), nil)
 }
 
-// consentChanged reports whether the latest consent differs from the pool key's. If so, it drops the current
-// grant and returns [messages.ErrStaleKey].
+// consentChanged reports whether the user has consented again since this Keeper's pool key was created. If so,
+// it drops the current grant and returns [messages.ErrStaleKey].
 func (k *Keeper) consentChanged(ctx context.Context) (bool, error) {
 	key := consentKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), k.Config)
 	stored, err := k.Store.Load(ctx, key)

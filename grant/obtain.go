@@ -18,9 +18,9 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// Obtain runs discovery, identifies the client and obtains a token. It requests wanted
-// plus the scopes of the Spec and the challenge. Only if all are empty does it request
-// those in the resource metadata.
+// Obtain runs discovery, identifies the client and obtains a token. It requests the union of the scopes in
+// wanted, in the Spec and in the server's challenge. If that union is empty, it requests the scopes in the
+// resource metadata.
 //
 // If allowConsent is true it may request consent. After a consent it returns
 // [messages.ErrStaleKey], because the grant has a new pool key.
@@ -129,8 +129,8 @@ func (k *Keeper) newRecord(server oauth.Server, client oauth.Identity, registere
 	}
 }
 
-// tried returns the scopes requested in step-ups so far. The new grant records them so that its owner does not
-// request them again in a loop.
+// tried returns the scopes requested in step-up authorizations so far. The new grant records them so that its
+// owner does not request them again in a loop.
 func (k *Keeper) tried(scopes []string, refusal Refusal) []string {
 	before := k.current.Load()
 	switch {
@@ -211,7 +211,8 @@ const (
 	maxStrayCallbacks = 16
 )
 
-// requestConsent runs one authorization code flow with PKCE. On success it returns [messages.ErrStaleKey].
+// requestConsent runs one authorization code flow with PKCE. On success it returns [messages.ErrStaleKey],
+// because the new grant is stored under a new pool key.
 func (k *Keeper) requestConsent(ctx context.Context, server oauth.Server, resource oauth.ProtectedResource, scopes []string, refusal Refusal) (outcome error) {
 	if slices.Contains(server.ScopesSupported, offlineAccess) {
 		scopes = union(scopes, []string{offlineAccess})
@@ -282,7 +283,7 @@ type flow struct {
 	proofKey                     *dpop.Key
 }
 
-// consent shows the page and waits for the code.
+// consent shows the authorization URL to the user and waits for the authorization code.
 func (k *Keeper) consent(ctx context.Context, redirection Redirection, server oauth.Server, client oauth.Identity, f flow, resource string, scopes []string) (string, error) {
 	page, err := k.boundTo(f.proofKey).AuthorizationURL(server, oauth.AuthorizationRequest{
 		ClientID: client.ID, RedirectURI: f.redirectURI, State: f.state, Verifier: f.verifier, Resource: resource, Scopes: scopes,
@@ -321,8 +322,9 @@ func (k *Keeper) consentFailure(err error) error {
 		fmt.Sprintf("authorization for server %q %s", k.Server, reason), err)
 }
 
-// saveConsent stores the grant of a new consent under that consent's pool key, and makes the consent the
-// latest. On success it returns [messages.ErrStaleKey].
+// saveConsent stores the grant of a new consent under a new pool key that includes the consent's ID, and
+// records that ID as the latest. On success it returns [messages.ErrStaleKey], because this Keeper's pool key
+// is then obsolete.
 func (k *Keeper) saveConsent(ctx context.Context, next *record) error {
 	moved := proto.CloneOf(k.Config)
 	moved.Consent = newConsent()

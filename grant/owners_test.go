@@ -82,8 +82,8 @@ type simulation struct {
 	// parked holds the processes that wait for their next step.
 	parked []*process
 	alive  int
-	// issued counts the tokens issued. child maps a refresh token to its successor, and sent to the requests
-	// that carried it. ended reports that the grant was revoked.
+	// issued counts the tokens issued. child maps a refresh token to its successor. sent maps a refresh token
+	// to the requests that carried it. ended reports that the grant was revoked.
 	issued   int
 	child    map[string]string
 	sent     map[string][]*tokenRequest
@@ -371,8 +371,8 @@ func (s *simulation) run() {
 	}
 }
 
-// Whichever owner crashes, loses a response or is delayed, at whichever step: only one owner sends a given
-// refresh token, at most one request is in flight, and a stored token is replaced only by its successor.
+// Owners crash, lose responses and are delayed at random steps. In every schedule, only one owner sends a
+// given refresh token, at most one request is in flight, and a stored token is replaced only by its successor.
 func TestOwnership_InvariantsHoldUnderRandomFaults(t *testing.T) {
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme", Principal: "ann"}, "https://mcp.example.com/", "http", "a grant")
 	if err != nil {

@@ -29,8 +29,8 @@ type ownership struct {
 	Claim *claim `json:"claim,omitempty"`
 }
 
-// claim indicates that one version of a grant's record is being exchanged for the next. It is settled as soon
-// as the record has another version.
+// claim records that the owner is requesting a token to replace one version of a grant's record. The claim
+// ends as soon as the record's version changes.
 type claim struct {
 	Name    string `json:"name"`
 	Version uint64 `json:"version"`
@@ -65,8 +65,8 @@ func (k *Keeper) loadOwnership(ctx context.Context) (ownership, error) {
 	return found, nil
 }
 
-// writeOwnership replaces before with this Keeper's ownership, and increments the epoch if before had another
-// owner. The caller must hold k.exchanging.
+// writeOwnership replaces the stored ownership record (before) with one that names this Keeper, and increments
+// the epoch if the owner changes. The caller must hold k.exchanging.
 func (k *Keeper) writeOwnership(ctx context.Context, before ownership, claimed *claim, guards ...tokenstore.Guard) error {
 	if before.version == 0 && callerContext(ctx).Err() != nil { // the record may have been erased
 		return errDisconnected
@@ -86,9 +86,9 @@ func (k *Keeper) writeOwnership(ctx context.Context, before ownership, claimed *
 	return nil
 }
 
-// takeOwnership makes this Keeper the owner, which stops the previous one. It does not displace an owner with
-// an open claim, whose token response would be lost. A superseded Keeper regains ownership only through a
-// claim, so that two Keepers do not keep displacing each other.
+// takeOwnership makes this Keeper the owner, so that the previous owner can no longer write. It does not
+// displace an owner that has a token request in flight, because the response would be lost. A superseded
+// Keeper regains ownership only by calling claim, so that two Keepers do not keep displacing each other.
 func (k *Keeper) takeOwnership(ctx context.Context) {
 	select {
 	case k.exchanging <- struct{}{}:
@@ -130,7 +130,7 @@ func (k *Keeper) superseded(ctx context.Context) error {
 	return &messages.SupersededError{Epoch: newest.Epoch, Node: newest.Node}
 }
 
-// guard returns the condition that this Keeper still owns the grant.
+// guard returns a write precondition that holds only while this Keeper owns the grant.
 func (k *Keeper) guard() tokenstore.Guard {
 	return tokenstore.Guard{Key: ownershipKey(k.Key), Version: k.owned.version}
 }

@@ -31,8 +31,8 @@ type record struct {
 	secretName, keyName string
 	// resource is the resource parameter of the first token request, which later requests repeat.
 	resource string
-	// scopes are the granted scopes and requested the requested ones. tried accumulates the scopes requested
-	// in step-ups, across consents.
+	// scopes lists the granted scopes, and requested lists the scopes in the request. tried accumulates the
+	// scopes requested in step-up authorizations, across consents.
 	scopes, requested, tried []string
 	access, refresh          secret.Text
 	obtained, expires        time.Time

@@ -98,7 +98,8 @@ func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oa
 	if err != nil {
 		return oauth.Identity{}, err
 	}
-	// Other callers may be waiting for this flight, and can use a client that was not stored.
+	// errDisconnected is ignored, because other callers may be waiting for this registration and can use the
+	// client even if it was not stored.
 	if _, err := store.Swap(ctx, key, 0, value); err != nil && !errors.Is(err, errDisconnected) {
 		if _, lost := errors.AsType[*tokenstore.Conflict](err); !lost {
 			return oauth.Identity{}, err
@@ -111,8 +112,8 @@ func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oa
 	return made, nil
 }
 
-// forget deletes the client id, which the authorization server no longer knows, so that it is registered
-// again. It does nothing if the client has already been replaced.
+// forget deletes the stored client with the given ID, which the authorization server no longer knows, so that
+// a new client is registered. It does nothing if the client has already been replaced.
 func (r *Registrations) forget(ctx context.Context, tenant string, server oauth.Server, requested oauth.Registration, id string) error {
 	key := registrationKey(tenant, server.Issuer, requested)
 	stored, err := r.store.Load(ctx, key)

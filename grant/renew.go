@@ -17,8 +17,8 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// Renew replaces the token of version have without user interaction. It prefers a token
-// that another owner has stored.
+// Renew replaces a token without user interaction. The have argument is the version of the token to replace.
+// If another owner has already stored a newer token, Renew returns that one.
 //
 // It returns failure.AuthorizationRequired if the grant has ended, messages.ErrStaleKey if
 // it has a new pool key, messages.SupersededError if another owner took over and has no
@@ -27,8 +27,8 @@ func (k *Keeper) Renew(ctx context.Context, have uint64, refusal Refusal) (Token
 	return k.exchange(ctx, func(ctx context.Context) (Token, error) { return k.renew(ctx, have, refusal) })
 }
 
-// renew retries after a concurrent change. If this Keeper was superseded, it returns the new owner's token, if
-// there is one, instead of the error.
+// renew calls renewOnce, and retries if the grant changed concurrently. If this Keeper was superseded, it
+// returns the new owner's token, if there is one, instead of the error.
 func (k *Keeper) renew(ctx context.Context, have uint64, refusal Refusal) (Token, error) {
 	for {
 		token, err := k.renewOnce(ctx, have, refusal)
@@ -199,8 +199,8 @@ func (r *record) applyToken(token oauth.Token, now time.Time) {
 	}
 }
 
-// splitCommas splits the comma-separated scopes that GitHub and Slack return. A comma is
-// legal in a scope, so one that was requested is kept whole.
+// splitCommas splits the comma-separated scopes that GitHub and Slack return. A comma is legal in a scope, so
+// a scope that matches a requested one is not split.
 func splitCommas(granted, requested []string) []string {
 	scopes := make([]string, 0, len(granted))
 	for _, scope := range granted {

@@ -7,12 +7,14 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// errDisconnected rejects a write by work that has outlived both its caller and its grant.
+// errDisconnected is the error for a write by background work whose caller has been cancelled and whose grant
+// has been deleted or has a new owner.
 var errDisconnected = errors.New("the grant was disconnected")
 
-// whileOwned is a store for work that continues after its caller has gone, such as a code exchange.
-// From then on, a write requires that the keeper still owns the grant. A disconnection or an erasure
-// stops the connection and deletes the ownership record, so work in flight cannot restore anything.
+// whileOwned wraps a store for work that continues after its caller is cancelled, such as a code exchange.
+// After the cancellation, a write succeeds only if the Keeper still owns the grant. Disconnecting a grant or
+// erasing a user's data stops the connection and deletes the ownership record, so work in flight cannot
+// recreate the deleted records.
 type whileOwned struct {
 	tokenstore.Store
 	keeper *Keeper
@@ -20,7 +22,8 @@ type whileOwned struct {
 	callerErr func() error
 }
 
-// whileOwned returns the store for work that ctx has requested.
+// whileOwned wraps store for work started with ctx. Once the caller's context is done, writes require that k
+// still owns the grant.
 func (k *Keeper) whileOwned(ctx context.Context, store tokenstore.Store) tokenstore.Store {
 	return whileOwned{store, k, callerContext(ctx).Err}
 }

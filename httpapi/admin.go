@@ -113,7 +113,8 @@ func adminPage[T any](r request, field string, list func(admin.Page) ([]T, strin
 	return response{body: body}, err
 }
 
-// stored responds to a write. One that succeeded without If-Match has created its resource.
+// stored returns the response to a successful write. The status is 201 if the request had no If-Match header,
+// because such a write creates its resource.
 func (r request) stored(body any, meta admin.Meta) response {
 	if r.etag() == "" {
 		return response{status: http.StatusCreated, body: body, etag: meta.ETag}

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/httpapi"
 )
 
-func TestAdminRoutes_MatchDocument(t *testing.T) {
+func TestAdminRoutes_MatchOpenAPIDocument(t *testing.T) {
 	s := newFixture(t, func(o *httpapi.Options) {
 		o.Access = access.Known{"root": {Scope: callers["root"].Scope, Roles: []access.Role{access.Operator, access.Admin}}}
 	})

@@ -29,8 +29,8 @@ func putSpec(c admin.Client, r request) (response, error) {
 	return r.stored(written, written.Meta), err
 }
 
-// parseSpec prefers the error of [spec.New], which names the field. The line number of [spec.Parse]
-// is useless for one line of JSON.
+// parseSpec parses and validates a Spec. It prefers the error of [spec.New], which names the field, because
+// the line number from [spec.Parse] is useless for single-line JSON.
 func parseSpec(body []byte) (spec.Version, error) {
 	var written spec.Spec
 	if _, err := document.Decode("spec", body, &written); err != nil {

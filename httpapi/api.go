@@ -53,7 +53,8 @@ type API struct {
 	limits *limits
 	// authority admits requests, and ends them when their caller loses access.
 	authority accesswatch.Authority
-	// The two readiness checks are cached separately, so a slow model delays only one.
+	// Readiness is cached separately with and without the model check, so that a slow model does not delay
+	// requests that exclude it.
 	health, healthWithoutModel health
 	streamsDone                chan struct{}
 	endStreamsOnce             sync.Once

@@ -66,7 +66,8 @@ func (a *API) authorize(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	// A challenge names the narrowest scopes, so the listing and suspended Runs go first.
+	// First try listing tools and resuming suspended Runs, because the challenges that they get name the
+	// narrowest scopes. A full probe is the last resort.
 	target := targetOf(server)
 	target.ListOnly = true
 	page, err := a.probeForPage(ctx, r.caller.Scope, target, serverURL, proof)
@@ -111,9 +112,9 @@ func (a *API) probeForPage(ctx context.Context, scope messages.Scope, target psy
 	return page, err
 }
 
-// stepUpPage resumes the Runs that wait for consent although the server accepts connections. Either the
-// consent has been given since, or they need more scopes and request them by repeating their call. It returns
-// the resulting authorization URL, or "".
+// stepUpPage resumes the Runs that wait for consent although the server accepts connections. Either the user
+// has consented since they were suspended, or they need more scopes. In the second case, repeating their tool
+// call starts a step-up authorization. stepUpPage returns the resulting authorization URL, or "".
 func (a *API) stepUpPage(ctx context.Context, scope messages.Scope, serverURL, proof string) (page string, err error) {
 	resumed, err := a.resume(ctx, scope)
 	if err == nil && len(resumed) > 0 {
@@ -185,8 +186,8 @@ func (a *API) authorized(r request) (response, error) {
 	}{resumed}}, err
 }
 
-// resume resumes a user's Runs that wait for consent, because nothing else notifies them. It skips any number
-// of Runs that wait for something else.
+// resume resumes a user's Runs that wait for consent, because nothing else notifies them. It pages through all
+// suspended Runs, so those that wait for something else cannot hide them.
 func (a *API) resume(ctx context.Context, scope messages.Scope) ([]string, error) {
 	resumed := []string{}
 	query := journal.Query{Tenant: scope.Tenant, Principal: scope.Principal, Status: journal.StatusSuspended}

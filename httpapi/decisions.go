@@ -10,7 +10,8 @@ import (
 // decision holds the fields common to all decisions about a suspended call.
 type decision struct {
 	CallID string `json:"call_id"`
-	// Seen is the Run's seq when the client last read it. 0 applies the decision to the current wait.
+	// Seen is the Run's last sequence number when the client read it. If it is 0, the decision applies to
+	// whatever the Run is waiting for now.
 	Seen int64 `json:"seen"`
 }
 
@@ -57,7 +58,8 @@ func (a *API) cancel(r request) (response, error) {
 	})
 }
 
-// decide decodes the request into body, calls do on the caller's behalf, and responds with the updated Run.
+// decide decodes the request into body, calls the do function on the caller's behalf, and responds with the
+// updated Run. If approves is true, the caller needs the approver role.
 func (a *API) decide(r request, body any, approves bool, do func(ctx context.Context, runs psych.Runs, id, by string) error) (response, error) {
 	found, err := a.find(r, r.PathValue("run"))
 	if err != nil {

@@ -35,7 +35,7 @@ func (s *fixture) send(method, path, body string, headers ...string) *http.Respo
 	return response
 }
 
-// chatClient applies an event stream.
+// chatClient reads an event stream and tracks the last event ID and the text so far, as a chat UI would.
 type chatClient struct {
 	t            *testing.T
 	lines        *bufio.Scanner

@@ -50,7 +50,7 @@ type fixture struct {
 	model    *mcptest.Model
 	runtime  *psych.Runtime
 	store    journal.Store
-	// crm is a server that users authorize at authority.
+	// crm is an MCP server that requires user authorization. Its authorization server is the authority field.
 	crm       *mcptest.Server
 	authority *mcptest.AuthorizationServer
 	logs      *observer.ObservedLogs
@@ -147,7 +147,8 @@ type apiResponse struct {
 	header http.Header
 }
 
-// do sends a request with the token who, and validates the exchange against the OpenAPI document.
+// do sends a request with who as its bearer token, and validates the request and response against the OpenAPI
+// document.
 func (s *fixture) do(who, method, path string, body any, change ...func(*http.Request)) apiResponse {
 	s.t.Helper()
 	var sent []byte

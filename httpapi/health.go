@@ -13,7 +13,8 @@ import (
 
 const (
 	checkTimeout = 5 * time.Second
-	// checkInterval is the minimum time between rounds, because the route needs no authentication.
+	// checkInterval is the minimum time between runs of the readiness checks. It limits their cost, because
+	// /readyz needs no authentication.
 	checkInterval = 2 * time.Second
 )
 

@@ -31,7 +31,7 @@ type userInput struct {
 
 type labels map[string]string
 
-// UnmarshalJSON names the key of a value that is not a string.
+// UnmarshalJSON decodes an object of strings. If a value is not a string, the error names its key.
 func (l *labels) UnmarshalJSON(data []byte) error {
 	if len(data) > maxBody {
 		return errors.New("metadata is too large")

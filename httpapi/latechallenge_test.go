@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-func TestAuthorize_ReturnsPageWhenListingIsOpen(t *testing.T) {
+func TestAuthorize_ReturnsURLWhenToolListNeedsNoToken(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	for method, result := range map[string]string{

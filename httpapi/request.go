@@ -105,8 +105,9 @@ func (r request) readUpTo(into any, limit int64) error {
 	return nil
 }
 
-// readBody charges the body to the tenant's memory. Waiting for that does not count toward the
-// connection's timeouts. Not every writer supports deadlines.
+// readBody reads the body and counts it against the tenant's memory budget. If it has to wait for memory, it
+// extends the connection's deadlines. Errors from setting a deadline are ignored, because not every
+// ResponseWriter supports deadlines.
 func (r request) readBody(limit int64) ([]byte, error) {
 	if account := memory.From(r.Context()); account != nil {
 		account.OnWait = func() {

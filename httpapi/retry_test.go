@@ -87,7 +87,7 @@ func TestRetry_EnforcesRolesAndTenantPolicy(t *testing.T) {
 	expect("root", http.StatusAccepted)
 }
 
-func TestRun_ShowsDependencyWait(t *testing.T) {
+func TestRun_ReportsScheduledRetryWhileModelIsBusy(t *testing.T) {
 	s := newFixture(t)
 	s.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.ModelBusy(120) })
 	id := s.start("ann", "hello")

@@ -18,7 +18,7 @@ const maxPageSize = 1000
 type run struct {
 	journal.Summary
 
-	// Seq is the last record's sequence number. A client sends it back as seen in a decision.
+	// Seq is the last record's sequence number. A client sends it back in the "seen" field of a decision.
 	Seq   int64  `json:"seq"`
 	Input string `json:"input"`
 	// Follows is the Run whose conversation this one continues, if any.
@@ -106,7 +106,7 @@ func (a *API) retry(r request) (response, error) {
 	return a.launch(r, mode, func(ctx context.Context) (string, error) { return a.Runtime.AdmitRetry(ctx, before.RunID, version) })
 }
 
-// accepting fails while the runtime accepts no new Runs.
+// accepting returns an error if the runtime is not accepting new Runs.
 func (a *API) accepting() error {
 	if why := a.Runtime.Ready().Why; why != "" {
 		return &httpError{status: http.StatusServiceUnavailable, kind: failure.KindBusy, message: why, retryAfter: 1}
@@ -144,7 +144,8 @@ func (a *API) loadRun(r request, id string) (run, error) {
 	return a.describeRun(r.Context(), summary)
 }
 
-// describeRun completes a summary from the outline of the Run's records.
+// describeRun returns the API's representation of a Run. It adds to the summary the details from the Run's
+// records, such as input, output and usage.
 func (a *API) describeRun(ctx context.Context, summary journal.Summary) (run, error) {
 	state, err := runstore.Summarize(ctx, a.Runtime.Runs().Store(), summary.RunID)
 	if err != nil {

@@ -149,7 +149,8 @@ func TestServer_CloseEndsStreams(t *testing.T) {
 	}
 }
 
-// A held call is made only after an approver approves it, and the decision records who did.
+// A call that needs approval is made only after an approver approves it, and the decision records the
+// approver.
 func TestApprove_RequiresApprover(t *testing.T) {
 	s := newFixture(t)
 	id := s.start("ann", "drop")

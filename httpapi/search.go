@@ -52,8 +52,8 @@ type runList struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// listRuns warns about the parameters that earlier releases accepted, where the other routes with
-// filters reject them.
+// listRuns lists the Runs that match the query. Other routes with filters reject invalid parameters. This one
+// only warns about those that earlier releases accepted.
 func (a *API) listRuns(r request) (response, error) {
 	query, warnings := lenientQuery(r.URL.RawQuery)
 	if status := query.Get("status"); status != "" && !slices.Contains(runstore.Statuses, status) {

@@ -59,7 +59,7 @@ func TestRuns_FiltersConversationsAndParts(t *testing.T) {
 	}
 }
 
-func TestRuns_AcceptsReleasedQueriesWithAWarning(t *testing.T) {
+func TestRuns_WarnsAboutInvalidQueryParameters(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	s.start("ann", "hello")

@@ -24,7 +24,7 @@ type sseWriter struct {
 	cancel context.CancelFunc
 }
 
-// untilShutdown returns a context that also ends with [API.EndStreams].
+// untilShutdown returns a child of ctx that is cancelled when [API.EndStreams] is called.
 func (a *API) untilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
@@ -37,7 +37,7 @@ func (a *API) untilShutdown(ctx context.Context) (context.Context, context.Cance
 	return ctx, cancel
 }
 
-// serveSSE responds with the events that produce writes.
+// serveSSE responds with a stream of server-sent events, which the produce function writes.
 func (a *API) serveSSE(ctx context.Context, w http.ResponseWriter, produce func(context.Context, *sseWriter)) {
 	const comment = ": here\n\n"
 	var beating sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// maxWait is how long a request with wait stays open.
+// maxWait is how long a request with wait=true stays open.
 const maxWait = 10 * time.Minute
 
 // responseMode selects the response to a request that starts a Run.
@@ -23,7 +23,7 @@ type responseMode struct {
 	Stream bool `json:"stream"`
 }
 
-// resolve applies the query parameters of the same names, and validates the result.
+// resolve overrides the fields of m with the "wait" and "stream" query parameters, and validates the result.
 func (m *responseMode) resolve(r request) (err error) {
 	query := r.URL.Query()
 	for name, field := range map[string]*bool{"wait": &m.Wait, "stream": &m.Stream} {
@@ -40,7 +40,8 @@ func (m *responseMode) resolve(r request) (err error) {
 	return nil
 }
 
-// launch queues a Run with admit, in the caller's trace, and responds as mode selects.
+// launch calls the admit function to queue a Run as part of the caller's trace. Depending on mode, it then
+// responds immediately, waits for the Run or streams its events.
 func (a *API) launch(r request, mode responseMode, admit func(context.Context) (id string, err error)) (response, error) {
 	if err := mode.resolve(r); err != nil {
 		return response{}, err
@@ -57,7 +58,7 @@ func (a *API) launch(r request, mode responseMode, admit func(context.Context) (
 
 func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMode, admit func(context.Context) (string, error)) error {
 	if mode.Wait || mode.Stream {
-		// The slot comes first, so that a rejected request starts no Run.
+		// Reserve the stream slot first, so that a request that exceeds the limit starts no Run.
 		done, err := a.limits.open(r.caller.Scope.Tenant)
 		if err != nil {
 			return err
@@ -103,7 +104,8 @@ func (a *API) await(r request, id string) {
 		if event.Type != journal.TypeSuspended {
 			continue
 		}
-		// A repeated request also sees suspensions that are already decided.
+		// A retried request also sees earlier suspensions that have been resolved since, so check the current
+		// status.
 		if found, err := a.find(r, id); err != nil || found.Status.Rests() {
 			return
 		}

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// readStats totals Runs by start time. It takes the filters of listRuns, and step.
+// readStats returns totals of Runs, grouped by start time. It accepts the filters of listRuns, and a "step"
+// parameter for the length of each interval.
 func (a *API) readStats(r request) (response, error) {
 	step, err := time.ParseDuration(cmp.Or(r.URL.Query().Get("step"), "1h"))
 	if err != nil || step < time.Second {

@@ -13,7 +13,8 @@ import (
 
 const defaultUsageDays, maxUsageRows = 31, 50_000
 
-// readUsage reports totals. They cover all principals, so they need a role that sees the tenant.
+// readUsage reports usage totals. They cover all principals of a tenant, so the caller needs the admin,
+// approver or operator role.
 func (a *API) readUsage(r request) (response, error) {
 	operator, own := r.caller.Is(access.Operator), r.caller.Scope.Tenant
 	if !operator && !r.caller.Is(access.Admin) && !r.caller.Is(access.Approver) {

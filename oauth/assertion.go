@@ -24,8 +24,9 @@ import (
 // skew.
 const assertionLifetime = 2 * time.Minute
 
-// assertion returns a signed client assertion (RFC 7523 section 3). Its only audience is the issuer: a
-// malicious server could obtain an assertion for a token endpoint's URL by claiming that URL as its own.
+// assertion returns a signed client assertion (RFC 7523 section 3). Its only audience is the issuer. The token
+// endpoint's URL would be an unsafe audience, because a malicious server could list another server's endpoint
+// as its own and obtain an assertion that is valid there.
 func (i Identity) assertion(server Server) (secret.Text, error) {
 	key, err := privateKeyOf(i.Key)
 	if err != nil {

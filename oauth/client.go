@@ -47,7 +47,8 @@ func (c *Client) timeout() time.Duration {
 	return c.Timeout
 }
 
-// resource returns the resource parameter: the operator's override, or else advertised. "" omits it.
+// resource returns the value of the resource parameter: the operator's override if there is one, and otherwise
+// the advertised value. An empty result means that the parameter is omitted.
 func (c *Client) resource(advertised string) string {
 	if c.Override.Resource != nil {
 		return *c.Override.Resource

@@ -36,9 +36,9 @@ func (c *Client) Discover(ctx context.Context, challenge Challenge, accept strin
 	return server, resource, err
 }
 
-// confirmIssuer replaces server, which the MCP server described, with the issuer's own
-// metadata if it claims the Spec's issuer from another origin. Any document can make that
-// claim, and its token endpoint would receive the client's secret.
+// confirmIssuer verifies authorization server metadata that came from the MCP server. If the metadata names
+// the Spec's issuer and that issuer is on another origin, confirmIssuer returns the issuer's own metadata
+// instead. Any document can name any issuer, and its token endpoint would receive the client's secret.
 func (c *Client) confirmIssuer(ctx context.Context, server Server, accept string) (Server, error) {
 	if server.Issuer != accept || sameOriginURL(c.Resource, accept) || c.Override.TokenEndpoint != "" {
 		return server, nil

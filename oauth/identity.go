@@ -80,8 +80,8 @@ func AuthMethod(requested string, hasSecret, hasKey bool, server Server) (string
 		"set token_endpoint_auth_method in the Spec", identifier(server.Issuer))
 }
 
-// authenticate configures exactly one client authentication method (RFC 6749 section 2.3).
-// The style is always explicit: auto-detection would send a single-use code twice.
+// authenticate configures exactly one client authentication method (RFC 6749 section 2.3). It always sets
+// AuthStyle, because the auto-detection of x/oauth2 would send a single-use code twice.
 func (i Identity) authenticate(server Server, config *clientcredentials.Config) error {
 	if i.ID == "" {
 		return unauthorized("no client is configured for the authorization server %s", identifier(server.Issuer))

@@ -29,7 +29,8 @@ type Override struct {
 	AuthorizationParameters *map[string]string
 }
 
-// reservedParameters secure the flow or have settings of their own.
+// reservedParameters lists the authorization parameters that an operator cannot override, because they secure
+// the flow or have settings of their own.
 var reservedParameters = []string{
 	"client_id", "client_secret", "code_challenge", "code_challenge_method", "code_verifier", "dpop_jkt", "redirect_uri",
 	"request", "request_uri", "resource", "response_mode", "response_type", "scope", "state",
@@ -64,7 +65,8 @@ func (o Override) apply(server Server) Server {
 	server.AuthorizationEndpoint = cmp.Or(o.AuthorizationEndpoint, server.AuthorizationEndpoint)
 	if o.TokenEndpoint != "" {
 		server.TokenEndpoint = o.TokenEndpoint
-		// Metadata must not direct this endpoint's tokens to another origin.
+		// Drop a discovered revocation endpoint on another origin, because it would receive the tokens that
+		// the operator's token endpoint issued.
 		if !sameOriginURL(server.RevocationEndpoint, o.TokenEndpoint) {
 			server.RevocationEndpoint = ""
 		}

@@ -179,8 +179,9 @@ func identifier(raw string) string {
 	return `"` + before + `"`
 }
 
-// PickServer selects an authorization server. If accept is set, it must be listed,
-// ignoring a trailing slash. Otherwise the first valid URL among the first four is used.
+// PickServer selects one of the resource's authorization servers. If accept is not empty, it is the required
+// issuer and must be in the list, ignoring a trailing slash. Otherwise PickServer returns the first valid URL
+// among the first four entries.
 func PickServer(resource ProtectedResource, accept string) (issuer string, err error) {
 	if len(resource.Servers) == 0 {
 		return "", unusable("the MCP server's resource metadata names no authorization server")

@@ -47,8 +47,8 @@ type Server struct {
 // DiscoverServer fetches an issuer's metadata from the well-known locations, in the order
 // that MCP specifies. If all fail, it returns the most informative error.
 //
-// The document's issuer must equal issuer (RFC 8414 section 3.3) or accept, the Spec's
-// optional issuer.
+// The issuer in the document must equal the issuer argument (RFC 8414 section 3.3) or the accept argument,
+// which is the issuer that the Spec requires, if any.
 func (c *Client) DiscoverServer(ctx context.Context, issuer, accept string) (Server, error) {
 	return c.discoverServer(ctx, issuer, accept, nil)
 }

@@ -40,7 +40,8 @@ func (c *Client) token(ctx context.Context, server Server, client Identity, scop
 	if resource = c.resource(resource); resource != "" {
 		form.Set("resource", resource)
 	}
-	// Both attempts share the timeout, on which the caller's claim on the grant relies.
+	// Both attempts share one timeout, because the caller's lock on the grant expires after a time that is
+	// derived from it.
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	token, err := c.requestToken(ctx, server, client, scopes, form)
@@ -94,8 +95,8 @@ func (c *Client) requestToken(ctx context.Context, server Server, client Identit
 	return token, nil
 }
 
-// tokenProblem describes why a token is unusable, or returns "". Vendors use token_type
-// for labels such as "user", so every type is a bearer token unless it is known not to be.
+// tokenProblem describes why a token is unusable, or returns "". Vendors use token_type for labels such as
+// "user", so an unrecognized type is treated as a bearer token.
 func (c *Client) tokenProblem(token *oauth2.Token, requestedType string) string {
 	switch kind := strings.ToLower(token.TokenType); {
 	case !isVisible(token.AccessToken) || strings.Contains(token.AccessToken, " "):

@@ -75,7 +75,7 @@ type conversation struct {
 	lines  *bufio.Reader
 	// answers queues the results to write. It has capacity for all open calls.
 	answers chan []byte
-	// received counts the bytes read, and count the calls.
+	// received is the number of bytes read, and count is the number of calls.
 	received int64
 	count    int
 
@@ -87,7 +87,8 @@ type conversation struct {
 	done   bool
 	// results counts the bytes of all results.
 	results int64
-	// unwritten counts the bytes of queued answers. written is signalled when it falls or over is set.
+	// unwritten counts the bytes of queued answers. written is signalled when unwritten decreases or done is
+	// set.
 	unwritten int
 	written   sync.Cond
 }

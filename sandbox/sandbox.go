@@ -11,9 +11,9 @@ import (
 type Sandbox interface {
 	// Usable returns nil if programs can run, or an error that names what is missing.
 	Usable(ctx context.Context) error
-	// Run runs a program until it finishes, exceeds a limit or ctx is done, and leaves no process
-	// behind. It passes each tool call to ask, in order; ask must not block. An error means that
-	// the sandbox failed. The program's own failures are in the Result.
+	// Run runs a program until it finishes, exceeds a limit or ctx is done, and leaves no process behind. It
+	// passes each tool call, in order, to the ask function, which must not block. An error means that the
+	// sandbox failed. The program's own failures are in the Result.
 	Run(ctx context.Context, program Program, ask func(Call)) (Result, error)
 }
 
@@ -34,8 +34,8 @@ type Call struct {
 	Arguments json.RawMessage
 	// Answer delivers the call's result. It never blocks, and ignores late or repeated results.
 	Answer func(Answer)
-	// AwaitRoom, if not nil, blocks while many bytes of earlier results are still unread and the
-	// program is running. Calling it before Answer limits the memory that they use.
+	// AwaitRoom, if not nil, blocks while the program is running and has too many bytes of earlier results
+	// left to read. Call it before Answer to limit the memory that queued results use.
 	AwaitRoom func()
 }
 
@@ -51,8 +51,8 @@ type Answer struct {
 // Limit names a resource limit.
 type Limit string
 
-// A limit is reported only if it terminated the program. A program can survive some, for
-// example by catching MemoryError.
+// The resource limits. A limit is reported only if it terminated the program. A program can survive reaching
+// some limits, for example by catching MemoryError.
 const (
 	LimitWall      Limit = "wall time"
 	LimitCPU       Limit = "processor time"

@@ -66,7 +66,8 @@ func (f *File) Check() error {
 	return err
 }
 
-// Warnings describes the literal secrets that look like references, by line only.
+// Warnings returns a warning for each literal secret that looks like a variable reference. A warning gives the
+// line number and never the value.
 func (f *File) Warnings() []string {
 	file, _, _ := f.source.Read() // Check reports the error
 	return slices.Clone(file.warnings)

@@ -29,7 +29,7 @@ func NewIdentities(key Text) Identities {
 	return Identities{key: []byte(key.Reveal()), macs: &sync.Pool{}}
 }
 
-// Of returns a value's credential.
+// Of returns a Credential that holds value and its identity.
 func (i Identities) Of(value string) Credential {
 	return Credential{Value: NewText(value), Identity: i.identity(value)}
 }
@@ -48,8 +48,8 @@ func (i Identities) identity(value string) string {
 	return hex.EncodeToString(mac.Sum(nil)[:16])
 }
 
-// ofLine is like Of, but removes the line break after a one-line value. The identity is that
-// of the value as written, because stored grants depend on it.
+// ofLine is like Of, but removes the line break after a one-line value. The identity is computed from the
+// untrimmed value, because stored OAuth grants depend on that identity.
 func (i Identities) ofLine(value string) Credential {
 	return Credential{Value: NewText(trimLine(value)), Identity: i.identity(value)}
 }

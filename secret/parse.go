@@ -28,8 +28,8 @@ const (
 
 var levelNames = [fileLevels]string{"the file", "a tenant", "a principal"}
 
-// entry is the file, a tenant, a principal or a secret. The file is parsed here, and not by
-// a general decoder, because no error may quote its content.
+// entry is a node in the tree of a secrets file: the root, a tenant, a principal or a secret. The file is
+// parsed here, and not by a general decoder, because no error may quote its content.
 type entry struct {
 	children map[string]entry
 	value    string

@@ -20,7 +20,8 @@ import (
 // reference loads a secret that is stored outside the secrets file.
 type reference func() (string, error)
 
-// shellVariable matches the references of sh and cmd.exe, which are not expanded.
+// shellVariable matches $VAR and %VAR%, the variable syntax of sh and cmd.exe. These forms are not expanded
+// and cause a warning.
 var shellVariable = regexp.MustCompile(`^(\$[A-Z_][A-Z0-9_]*|%[A-Z_][A-Z0-9_]*%)$`)
 
 // readSecret converts the value of one secret.
@@ -85,8 +86,8 @@ func fromTemplate(template string) reference {
 	}
 }
 
-// readReferencedFile keeps the path out of its errors, which tenants can see. A file may be
-// missing or incomplete while it is rotated, so those errors wrap [ErrUnavailable].
+// readReferencedFile reads the file of a {file: PATH} reference. Its errors omit the path, because tenants can
+// see them. A file may be missing or incomplete while it is rotated, so those errors wrap [ErrUnavailable].
 func readReferencedFile(dir, path string) (string, error) {
 	path, err := envref.Expand(path, lookupNonEmpty)
 	if err != nil {

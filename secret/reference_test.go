@@ -97,7 +97,7 @@ func TestFile_UnreadableReferenceIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestFile_TokenAsVariableNameIsHidden(t *testing.T) {
+func TestFile_ErrorOmitsVariableNameThatLooksLikeSecret(t *testing.T) {
 	for name, shown := range map[string]bool{
 		"ghp_" + strings.Repeat("aB", 18): false, "AKIAIOSFODNN7EXAMPLE": false, "hunter2": false,
 		"UNSET_DATABASE2_URL": true, "unset_s3_key": true,

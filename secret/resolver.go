@@ -23,8 +23,8 @@ type Resolver interface {
 // Credential is a resolved secret.
 type Credential struct {
 	Value Text
-	// Identity distinguishes this value from others without revealing it: a keyed digest, or the
-	// resolver's version ID. It is part of the pool key, so a rotated secret gets a new
-	// connection. It is never empty.
+	// Identity distinguishes this value from others without revealing it: a keyed digest, or the resolver's
+	// version ID. Connections are pooled by identity, so a rotated secret gets a new connection. Identity is
+	// never empty.
 	Identity string
 }

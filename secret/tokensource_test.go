@@ -31,7 +31,7 @@ type failingSource struct{ err error }
 
 func (s failingSource) Token() (*oauth2.Token, error) { return nil, s.err }
 
-func TestTokenSources_SeparatesExpiryFromOutage(t *testing.T) {
+func TestTokenSources_DistinguishesExpiredTokenFromOutage(t *testing.T) {
 	expired := &oauth2.Token{AccessToken: "old", Expiry: time.Now().Add(-time.Minute)}
 	refreshing := func(status int, code string) oauth2.TokenSource {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -35,7 +35,8 @@ func (c Client) Record(ctx context.Context, record journal.AuditRecord) error {
 	return runstore.AuditTo(store)(ctx, record)
 }
 
-// recordUnlessErased is [Client.Record] for an operation during which its tenant may be erased.
+// recordUnlessErased is like [Client.Record], but fails if the record's tenant has been erased. It is for
+// operations that can overlap with an erasure.
 func (c Client) recordUnlessErased(ctx context.Context, record journal.AuditRecord) error {
 	if err := c.checkNotErased(record.Tenant); err != nil {
 		return err

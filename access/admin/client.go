@@ -78,7 +78,7 @@ func New(host *registry.Host, data *lifecycle.Manager) Client {
 	}}
 }
 
-// As returns a client that has only a caller's permissions, and names it in audit records.
+// As returns a client that has only the given caller's permissions and names that caller in audit records.
 func (c Client) As(caller access.Caller) Client {
 	c.caller = caller
 	return c
@@ -96,7 +96,7 @@ func (c Client) manages(tenant string) bool {
 	return c.isOperator() || tenant == c.caller.Scope.Tenant && tenant != Platform
 }
 
-// beginRead authorizes a read and brings the replica up to date.
+// beginRead authorizes a read and updates this process's in-memory copy of the stored resources.
 func (c Client) beginRead(ctx context.Context, tenant string) (journal.AdminStore, error) {
 	if !c.caller.Is(access.Admin) && !c.isOperator() {
 		return nil, denied("this request needs the admin or operator role")
@@ -108,7 +108,7 @@ func (c Client) beginRead(ctx context.Context, tenant string) (journal.AdminStor
 	return store, cmp.Or(err, checkName("tenant", tenant), c.host.Sync(ctx))
 }
 
-// CheckWrite returns the error for a caller that may not change a tenant, or nil.
+// CheckWrite returns an error if the caller may not change the tenant's resources.
 func (c Client) CheckWrite(tenant string) error {
 	switch {
 	case !c.caller.Is(access.Admin):
@@ -120,8 +120,8 @@ func (c Client) CheckWrite(tenant string) error {
 	return cmp.Or(err, checkName("tenant", tenant))
 }
 
-// write commits a change of a tenant that has not been erased. plan may set the audit record's
-// detail. The caller has called CheckWrite.
+// write commits a change to a tenant's resources, unless the tenant has been erased. The plan function returns
+// the resources to write and may set the audit record's detail. CheckWrite must have been called first.
 func (c Client) write(ctx context.Context, verb string, key journal.ResourceKey, plan func(detail *string) ([]journal.Resource, error)) (*registry.Entry, error) {
 	if err := c.checkRate(verb); err != nil {
 		return nil, err
@@ -139,8 +139,8 @@ func (c Client) write(ctx context.Context, verb string, key journal.ResourceKey,
 	})
 }
 
-// checkRate limits how fast a tenant's admins grow the audit log, which is never pruned. It never
-// blocks a deletion or revocation, each of which follows a creation.
+// checkRate limits how fast a tenant's admins grow the audit log, which is never pruned. Deletions and
+// revocations are exempt, because their number is limited by the earlier creations.
 func (c Client) checkRate(verb string) error {
 	if verb == "delete" || verb == "revoke" || c.isOperator() || c.host.AllowAction(c.caller.Scope.Tenant) {
 		return nil
@@ -149,13 +149,14 @@ func (c Client) checkRate(verb string) error {
 		"the tenant has reached its limit of %d administrative changes and exports a day; try again later", registry.DailyActions), nil)
 }
 
-// quotas limits what a tenant's admin may create, because every process holds it in memory.
+// quotas limits how many resources of each kind a tenant's admin may create, because every process holds all
+// resources in memory.
 var quotas = map[string]int{
 	registry.KindSpec: 200, registry.KindSecret: 10_000, registry.KindSecretUse: 10_000, registry.KindToken: 100_000, registry.KindPurge: 100_000,
 }
 
-// maxRecentDeletions limits the rows that deleted resources of one kind leave in the store. It
-// blocks creation, never a deletion.
+// maxRecentDeletions limits the rows that deleted resources of one kind leave in the store. Reaching the limit
+// prevents creating resources, but never deleting them.
 const maxRecentDeletions = 100_000
 
 func (c Client) checkQuota(key journal.ResourceKey) error {

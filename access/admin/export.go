@@ -43,7 +43,7 @@ func (c Client) export(ctx context.Context, scope messages.Scope, out io.Writer)
 	return c.data.Export(ctx, scope, w)
 }
 
-// exportTenant writes what belongs to no principal.
+// exportTenant writes the tenant's policy and Specs. It writes nothing in the export of a single principal.
 func (c Client) exportTenant(ctx context.Context, scope messages.Scope, w *lifecycle.Writer) error {
 	if scope.Principal != "" {
 		return nil
@@ -61,7 +61,8 @@ func (c Client) exportTenant(ctx context.Context, scope messages.Scope, w *lifec
 	return err
 }
 
-// allSpecNames includes deleted Specs, whose history is kept. Only the store knows their names.
+// allSpecNames returns the names of a tenant's Specs, including deleted ones, whose history is kept. It reads
+// the store, because the names of deleted Specs are not held in memory.
 func (c Client) allSpecNames(ctx context.Context, tenant string) (names []string, err error) {
 	store, err := c.host.Store()
 	for after, more := int64(0), true; more && err == nil; {
@@ -88,7 +89,8 @@ func (c Client) exportAccess(ctx context.Context, scope messages.Scope, w *lifec
 		exportPages(ctx, scope, w, "audit", c.Audit, func(r journal.AuditRecord) bool { return r.Actor == scope }))
 }
 
-// exportPages writes a listing. For a principal, it writes only the items that own selects.
+// exportPages writes all pages of a listing. If scope has a principal, it writes only the items for which the
+// own function returns true.
 func exportPages[T any](
 	ctx context.Context, scope messages.Scope, w *lifecycle.Writer, kind string,
 	list func(context.Context, string, Page) ([]T, string, error), own func(T) bool,

@@ -12,7 +12,8 @@ const (
 	maxLimit     = 1000
 )
 
-// Page selects part of a listing. Each listing returns the After of its next page, or "" at the end.
+// Page selects part of a listing. Each listing method returns a cursor to pass as After for the next page, or
+// "" after the last page.
 type Page struct {
 	After string
 	// Limit is at most 1,000. The default is 100.

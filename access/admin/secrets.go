@@ -111,7 +111,8 @@ func (c Client) checkSecretWrite(key journal.ResourceKey) error {
 	return checkName("principal", key.Principal)
 }
 
-// checkNotConfigured fails if the operator's resolver has the secret, or may have it.
+// checkNotConfigured fails if the operator's resolver defines the secret, or if the resolver cannot be
+// checked.
 func (c Client) checkNotConfigured(ctx context.Context, key journal.ResourceKey) error {
 	switch _, err := c.host.Secrets.Configured.Resolve(ctx, messages.Scope{Tenant: key.Tenant, Principal: key.Principal}, key.Name); {
 	case err == nil:

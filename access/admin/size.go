@@ -5,8 +5,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// sizeQuotas limits the stored bytes of a tenant's resources, by kind. Every process holds them in
-// memory, and other writes wait while two policies are compared.
+// sizeQuotas limits the stored bytes of a tenant's resources, by kind. The limits exist because every process
+// holds the resources in memory, and because comparing a new policy with the old one blocks other writes.
 var sizeQuotas = map[string]int{registry.KindTenant: 64 << 10, registry.KindSpec: 8 << 20, registry.KindSecret: 8 << 20}
 
 // checkSize rejects a tenant admin's write that grows a resource beyond its kind's quota.

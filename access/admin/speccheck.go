@@ -12,8 +12,9 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// checkSpec checks that the caller may publish a Spec, and returns the markers to write with it.
-// The tenant's policy comes first, so that errors reveal nothing that it hides.
+// checkSpec checks that the caller may publish a Spec. It returns marker resources to write with the Spec,
+// which record the URLs that each secret is used for. The tenant's policy is checked first, so that errors
+// reveal nothing that the policy hides from the tenant.
 func (c Client) checkSpec(tenant string, version spec.Version) (markers []journal.Resource, err error) {
 	definition := version.Spec()
 	if tenant != Platform {
@@ -54,7 +55,8 @@ func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {
 	return nil
 }
 
-// checkTenantAuthor applies the limits that a policy leaves to the author of a Spec.
+// checkTenantAuthor applies the additional restrictions for a Spec whose publisher is not an operator. It
+// returns a marker resource for each new pair of secret and server URL.
 func (c Client) checkTenantAuthor(tenant string, definition spec.Spec) (markers []journal.Resource, err error) {
 	if len(definition.Tools) > 0 {
 		return nil, denied("tools: publishing a Spec with host tools also needs the operator role")

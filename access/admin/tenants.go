@@ -85,7 +85,8 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 		if old := c.host.Get(key); old != nil {
 			before = old.Data
 		} else if !c.isOperator() {
-			// Even a narrower policy would exempt the tenant from later changes of "*".
+			// With a policy of its own, even a stricter one, the tenant would no longer be subject to later
+			// changes of the default policy "*".
 			return nil, denied("creating a tenant's policy also needs the operator role")
 		}
 		if err := cmp.Or(c.checkPut(key, etag), c.checkSize(key, data)); err != nil {

@@ -35,7 +35,8 @@ type Post struct {
 // Deprecated: Use [http.RoundTripper].
 type Poster interface {
 	http.RoundTripper
-	// Post returns either the body of a JSON response with status 200, or the response.
+	// Post sends p. For a JSON response with status 200, it may return only the body, as text. Otherwise it
+	// returns the response.
 	Post(ctx context.Context, p *Post) (text []byte, answer *http.Response, err error)
 }
 

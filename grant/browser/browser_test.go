@@ -27,8 +27,8 @@ var (
 	about = grant.Authorization{Scope: ann, Server: "crm", URL: server}
 )
 
-// newRedirects returns the Redirects of two processes that share a store: near serves the browser, and far
-// owns the grant.
+// newRedirects returns the Redirects of two processes that share a store. The process of near serves the
+// browser, and the process of far owns the grant.
 func newRedirects(store tokenstore.Store) (near, far *browser.Redirect) {
 	const back = "https://agents.example.com/console/"
 	return &browser.Redirect{Store: store, Back: back}, &browser.Redirect{Store: store, Back: back}

@@ -71,8 +71,9 @@ func (r *Redirect) load(ctx context.Context, key tokenstore.Key) (record, uint64
 	return record{}, stored.Version, nil
 }
 
-// update applies modify to the flow whose proof digest is proof, or to any flow if proof is "". It returns
-// errFlowGone if the digest does not match, and passes on the error of modify.
+// update applies modify to the stored flow and writes the result. The proof argument is the expected digest of
+// the flow's proof; "" matches any flow. update returns errFlowGone if the digest does not match, and returns
+// any error from modify.
 func (r *Redirect) update(ctx context.Context, key tokenstore.Key, proof string, modify func(*record) error) error {
 	for {
 		found, version, err := r.load(ctx, key)
@@ -96,8 +97,8 @@ func (r *Redirect) update(ctx context.Context, key tokenstore.Key, proof string,
 	}
 }
 
-// await polls a flow until it satisfies wanted or finishes. It returns errFlowGone if the flow expires or is
-// replaced first.
+// await polls a flow until the wanted function returns true for it or the flow finishes. It returns
+// errFlowGone if the flow expires or is replaced first.
 func (r *Redirect) await(ctx context.Context, key tokenstore.Key, proof string, wanted func(record) bool) (record, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

@@ -13,9 +13,9 @@ import (
 
 const flowLifetime = 10 * time.Minute
 
-// Open starts a flow for a user and a canonical server URL, replacing any earlier one. It
-// returns the proof, which must be given only to the user's browser. The next request that
-// needs this consent creates the page.
+// Open starts a flow for a user and a canonical server URL, replacing any earlier one. It returns the proof, a
+// random secret that must be given only to the user's browser. The authorization URL is created later, by the
+// next request that needs this consent; see [Redirect.Page].
 func (r *Redirect) Open(ctx context.Context, scope messages.Scope, server string) (proof string, err error) {
 	proof = rand.Text()
 	return proof, r.update(ctx, keyOf(scope, server), "", func(found *record) error {
@@ -33,7 +33,7 @@ func (r *Redirect) Page(ctx context.Context, scope messages.Scope, server, proof
 	return found.Page, userError(err)
 }
 
-// Drop cancels a flow that has produced no page.
+// Drop cancels a flow that has produced no authorization URL.
 func (r *Redirect) Drop(ctx context.Context, scope messages.Scope, server, proof string) error {
 	err := r.update(ctx, keyOf(scope, server), digest(proof), func(found *record) error {
 		*found = record{}

@@ -58,8 +58,8 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 	return f, nil
 }
 
-// addressOf returns the URL that a flow listens on: the Spec's first plain http loopback URI or, if the Spec
-// has no URIs, one without a port.
+// addressOf returns the URL that a flow listens on: the first of the Spec's redirect URIs that uses plain http
+// and a loopback address. If the Spec has no redirect URIs, it returns a default URL without a port.
 func addressOf(about grant.Authorization) (*url.URL, error) {
 	if len(about.RedirectURIs) == 0 {
 		return &url.URL{Scheme: "http", Host: "127.0.0.1", Path: callbackPath}, nil

@@ -33,8 +33,8 @@ type Sandbox struct {
 	options Options
 	// slots limits concurrent programs.
 	slots *fair.Semaphore
-	// usable is set once a test program has run. Until then, checking lets one caller at a time repeat the
-	// check.
+	// usable is set once a test program has run successfully. Until then, the checking semaphore lets one
+	// caller at a time repeat the check.
 	usable   atomic.Bool
 	checking chan struct{}
 }

@@ -45,8 +45,9 @@ func TestRun_EnforcesWallTime(t *testing.T) {
 			"whose children are":       "for i in range(9):\n    if os.fork() == 0: os.kill(os.getpid(), signal.SIGSTOP)\ntime.sleep(60)",
 			"that the kernel holds up": "ctypes.CDLL(None).syscall(56, ctypes.c_long(0x4000 | 17), 0, 0, 0, 0) or time.sleep(60)",
 			"that never reads":         "for i in range(60): os.write(3, b'{\"call\":%d,\"name\":\"large\",\"arguments\":{}}\\n' % (i + 1))\ntime.sleep(60)",
-			// Sockets that are in transit over each other are collected only when some socket is closed. Until
-			// then they keep the descriptors sent with them open, including the program's stdout.
+			// Each socket is sent over the other, which forms a cycle that the kernel collects only when some
+			// socket is closed. Until then the descriptors sent with them stay open, including the program's
+			// stdout.
 			"whose output stays open": `os.closerange(3, 256)
 a, b = socket.socketpair()
 for one in (a, b): socket.send_fds(one, [b"x"], [a.fileno(), b.fileno(), 1, 2])

@@ -143,7 +143,7 @@ func killInit(first int) {
 			break
 		}
 	}
-	// If this process is PID 1, it has inherited the sandbox's first process from bwrap.
+	// If this process is PID 1, it has inherited the sandbox's init process from bwrap and must reap it.
 	_ = unix.Waitid(unix.P_PIDFD, first, nil, unix.WEXITED|unix.WNOHANG, nil)
 	_ = unix.Close(first)
 }

@@ -45,7 +45,8 @@ func (s *Sandbox) run(ctx context.Context, program sandbox.Program, ask func(san
 // exitGrace is how long to wait for the exit status and output of an interpreter that disconnected.
 const exitGrace = time.Second
 
-// completeResult adds the limit or exit status, which the protocol does not report.
+// completeResult adds to result the exceeded limit or the exit status, which the sandbox protocol does not
+// report.
 func completeResult(result sandbox.Result, limit sandbox.Limit, exit string, limits sandbox.Limits) sandbox.Result {
 	outputBytes := int64(len(result.Stdout) + len(result.Stderr) + len(result.Value) + len(result.Traceback))
 	switch {

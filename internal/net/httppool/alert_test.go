@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 )
 
-func TestAttempt_CloseAlertIsNotPartOfTheRequest(t *testing.T) {
+func TestAttempt_TLSCloseAlertDoesNotCountAsSentRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
 		c := &conn{Conn: client, pool: New(&http.Transport{}), drained: make(chan struct{}, 1)}

@@ -49,7 +49,7 @@ func (t *Transport) send(ctx context.Context, request *http.Request) (*http.Resp
 	}
 }
 
-// attempt follows one call of net/http's RoundTrip.
+// attempt tracks the state of one call of net/http's RoundTrip.
 type attempt struct {
 	// repeatable specifies that the body is available for another attempt.
 	repeatable bool
@@ -59,7 +59,7 @@ type attempt struct {
 	// conn is nil until the request has a connection.
 	conn   *conn
 	reused bool
-	// written is the connection's byte count when the request got it.
+	// written is the number of bytes written to the connection before this request got it.
 	written      int64
 	wroteHeaders atomic.Bool
 }
@@ -101,9 +101,9 @@ func (a *attempt) unprocessed(err error) bool {
 	}
 }
 
-// isRefusal recognizes the two guarantees of RFC 9113 section 8.7: REFUSED_STREAM, and a GOAWAY
-// with a lower stream ID. net/http reports them only as text. If that changes, a refused
-// request fails instead of being retried, and so do the tests.
+// isRefusal reports whether err is one of the two errors that guarantee an unprocessed request (RFC 9113
+// section 8.7): REFUSED_STREAM, or a GOAWAY with a lower stream ID. net/http reports them only as text. If
+// that text changes, refused requests fail instead of being retried, which the tests detect.
 func isRefusal(err error) bool {
 	cause, ok := strings.CutPrefix(err.Error(), "http2: Transport: cannot retry err [")
 	return ok && (strings.Contains(cause, "REFUSED_STREAM") || strings.Contains(cause, "graceful shutdown GOAWAY"))

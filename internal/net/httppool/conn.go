@@ -11,19 +11,20 @@ import (
 
 var errRejected = errors.New("the idle connection is closed or about to close")
 
-// conn is a pooled connection, below TLS.
+// conn is a pooled network connection. For https, it is the connection that TLS runs over.
 type conn struct {
 	net.Conn
 	pool   *Transport
 	origin string
 	dialed time.Time
 	setup  time.Duration
-	// http2 connections need no idle limit: the server's GOAWAY names the unprocessed requests.
+	// http2 reports whether the connection uses HTTP/2. Such connections need no idle limit, because the
+	// server's GOAWAY identifies the unprocessed requests.
 	http2 bool
 
 	used    atomic.Bool
 	written atomic.Int64
-	// lastRead is the time of the latest read, since dialed.
+	// lastRead is the time of the latest read, as nanoseconds since the connection was dialed.
 	lastRead atomic.Int64
 	// hint is the idle timeout that the server announced, or 0.
 	hint atomic.Int64
@@ -36,7 +37,7 @@ type conn struct {
 	// has closed the connection.
 	drained chan struct{}
 
-	// probeTimer is set for a probe. pool.mu guards it.
+	// probeTimer is set while the connection is kept open as a probe; see Transport.probes. pool.mu guards it.
 	probeTimer *time.Timer
 }
 
@@ -50,8 +51,8 @@ func (c *conn) setHint(header []string) {
 	}
 }
 
-// acquire starts a request. If check is set, it rejects a connection that the server has closed
-// or may close before the request arrives.
+// acquire prepares the connection for a new request. If check is true, it marks the connection as rejected if
+// the server has closed it or may close it before the request arrives.
 func (c *conn) acquire(check bool) {
 	used := c.used.Swap(true)
 	if used {
@@ -113,8 +114,9 @@ func (c *conn) observeSurvival() {
 	}
 }
 
-// startProbe keeps a rejected connection open if its origin has no probe. net/http's reader
-// stays blocked in Read until the probe ends. The caller holds pool.mu.
+// startProbe keeps a rejected connection open as a probe, to measure the server's idle timeout, unless its
+// origin already has one. net/http's reader stays blocked in Read until the probe ends. The caller holds
+// pool.mu.
 func (c *conn) startProbe() {
 	if c.idle.Load() && c.pool.probes[c.origin] == nil {
 		c.pool.probes[c.origin] = c
@@ -170,8 +172,9 @@ func (c *conn) Write(p []byte) (int, error) {
 		return 0, errRejected
 	}
 	if c.idle.Swap(false) {
-		// This is a TLS close_notify or KeyUpdate. A close that follows is no timeout, and Read
-		// no longer signals the next request, which must not count these bytes as its own.
+		// A write on an idle connection is a TLS close_notify or KeyUpdate. The idle flag is cleared so that a
+		// subsequent close is not recorded as an idle timeout. Read then no longer signals drained, so Write
+		// does, but only after writing: the next request must not count these bytes as its own.
 		c.rejected.Store(true)
 		defer c.signalDrained()
 	}
@@ -189,7 +192,8 @@ func (c *conn) ReadFrom(r io.Reader) (int64, error) {
 	return io.CopyBuffer(struct{ io.Writer }{c}, r, buffer[:])
 }
 
-// Close implements [net.Conn]. It leaves a probe open.
+// Close implements [net.Conn]. It does nothing while the connection is a probe that measures the server's idle
+// timeout.
 func (c *conn) Close() error {
 	c.pool.mu.Lock()
 	if c.probeTimer != nil {

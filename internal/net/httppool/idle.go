@@ -7,19 +7,21 @@ import (
 )
 
 const (
-	// defaultReuse applies while a server's idle timeout is unknown. Node.js and uvicorn close
-	// idle connections after five seconds.
+	// defaultReuse is how long an idle connection may be reused while the server's idle timeout is unknown.
+	// Node.js and uvicorn close idle connections after five seconds.
 	defaultReuse = 3 * time.Second
-	// minMargin covers a retransmission and scheduling delays.
+	// minMargin is the minimum safety margin between reusing a connection and the server's idle timeout. It
+	// allows for a retransmission and scheduling delays.
 	minMargin = 500 * time.Millisecond
 	// minTimeout is the shortest idle time after which a close counts as a timeout.
 	minTimeout = 500 * time.Millisecond
-	// closeMemory is how long an observed close overrides signs of a longer timeout. The servers
-	// behind one address may differ, but the close may also have been a restart.
+	// closeMemory is how long an observed idle close takes precedence over evidence of a longer timeout. It is
+	// needed because the servers behind one address may have different timeouts. It is finite because the
+	// close may have been caused by a restart.
 	closeMemory = 10 * time.Minute
 )
 
-// idleTimeout is what has been observed of a server's idle timeout.
+// idleTimeout is an estimate of a server's idle timeout, based on observed connections.
 type idleTimeout struct {
 	// length is the shortest idle time after which the server closed a connection. If closedAt
 	// is zero, it is the longest idle time that a connection survived.

@@ -20,7 +20,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// post sends a call. For a Transport, it adds a header that would let net/http resend it.
+// post sends a POST request. If transport is this package's Transport, post adds an Idempotency-Key header,
+// which would let net/http resend the request.
 func post(transport http.RoundTripper, url string) error {
 	request, err := http.NewRequest(http.MethodPost, url, strings.NewReader("call"))
 	if err != nil {
@@ -101,7 +102,7 @@ func TestTransport_ReusesIdleConnections(t *testing.T) {
 	}
 }
 
-func TestTransport_NeverRacesIdleClose(t *testing.T) {
+func TestTransport_AvoidsConnectionsNearIdleTimeout(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		seconds := rapid.IntRange(1, 100).Draw(rt, "timeout")
 		server := idleServer{timeout: time.Duration(seconds) * time.Second}

@@ -23,7 +23,7 @@ const server = require("node:http").createServer({ keepAliveTimeout: 5000 }, (re
 
 // Node.js closes an idle connection after five or six seconds, depending on its version. The
 // pauses cover that period in steps of half a round trip.
-func TestTransport_SurvivesIdleCloseOfNode(t *testing.T) {
+func TestTransport_LosesNoRequestWhenNodeJSClosesIdleConnection(t *testing.T) {
 	node := exec.CommandContext(t.Context(), testenv.Program(t, "node"), "-e", nodeServer)
 	stdout, err := node.StdoutPipe()
 	if err != nil {

@@ -4,5 +4,6 @@ package httppool
 
 import "net"
 
-// isSilent relies on net/http's reader to notice a closed connection.
+// isSilent always reports true on this platform, which leaves it to net/http's reader to notice a closed
+// connection.
 func isSilent(net.Conn) bool { return true }

@@ -26,8 +26,8 @@ type Transport struct {
 	// mu guards the maps and the idle state of all connections.
 	mu       sync.Mutex
 	timeouts map[string]idleTimeout
-	// probes holds at most one connection per origin. A probe was idle too long for reuse, and
-	// stays open to show when the server closes it.
+	// probes holds at most one probe per origin. A probe is a connection that was idle too long for reuse, and
+	// is kept open to measure when the server closes it.
 	probes map[string]*conn
 }
 
@@ -88,13 +88,14 @@ type HandshakeError struct{ error }
 // Unwrap returns the error of package tls.
 func (e *HandshakeError) Unwrap() error { return e.error }
 
-// Timeout reports whether the handshake timed out. A url.Error does not unwrap to find out.
+// Timeout reports whether the handshake timed out. The method is needed because url.Error.Timeout does not
+// unwrap errors.
 func (e *HandshakeError) Timeout() bool { return os.IsTimeout(e.error) }
 
 type sessionsKey struct{}
 
-// WithSessions returns a view of the pool whose new connections resume TLS sessions from a
-// cache. The pool has no cache of its own, because a server can link the users of a session.
+// WithSessions returns a view of the pool whose new connections resume TLS sessions from cache. The pool has
+// no shared cache, because a server could then tell that clients that resume the same session are related.
 func (t *Transport) WithSessions(cache tls.ClientSessionCache) http.RoundTripper {
 	return resuming{t, cache}
 }
