@@ -36,10 +36,10 @@ type Cluster struct {
 	Lease time.Duration
 }
 
-// Lost is closed when a cluster node has lost its membership and cannot rejoin: another
-// process has taken its name, or Cluster.Leases was closed. The program should then close
-// the runtime, which hands its Runs over. An outage, pause or partition does not close Lost:
-// the node is unready (see [Runtime.Ready]) until it has rejoined. Lost is nil without a cluster.
+// Lost returns a channel that is closed when a cluster node has lost its membership and cannot rejoin: another
+// process has taken its name, or Cluster.Leases was closed. The program should then close the runtime, so that
+// other nodes can continue its Runs. An outage, pause or partition does not close the channel: the node is
+// unready (see [Runtime.Ready]) until it has rejoined. Lost returns nil without a cluster.
 func (r *Runtime) Lost() <-chan struct{} {
 	if r.cluster == nil {
 		return nil
@@ -47,7 +47,8 @@ func (r *Runtime) Lost() <-chan struct{} {
 	return r.cluster.Lost()
 }
 
-// errLost rejects work on a fenced node. Nothing was sent, so the caller may retry.
+// errLost rejects work on a node whose cluster membership is not currently valid. Nothing was sent, so the
+// caller may retry.
 var errLost = failure.New(failure.KindMcpServerUnreachable,
 	"this node is not a member of its cluster at the moment; retry, or use another node", messages.ErrOwnFault)
 
@@ -87,8 +88,8 @@ func (r *Runtime) fenced() error {
 
 var _ control.Node = (*Runtime)(nil)
 
-// Cluster lists the cluster's nodes. Only this node's entry includes what it owns. The
-// list is empty without a cluster.
+// Cluster lists the cluster's nodes. Only this node's entry includes the connections and Runs that it owns.
+// The list is empty without a cluster.
 func (r *Runtime) Cluster(context.Context) (control.Cluster, error) {
 	if r.cluster == nil {
 		return control.Cluster{}, nil

@@ -38,14 +38,14 @@ type Connection struct {
 	LastError                   string
 	CallsInFlight, CallsWaiting int
 	Restarts                    int
-	// Grant is the OAuth grant that it uses; nil for a server without OAuth.
+	// Grant is the OAuth grant that the connection uses; nil for a server without OAuth.
 	Grant *Grant
 	// Node is the cluster node that holds the connection. It is empty without a cluster, and
 	// in the result of [Runtime.Held].
 	Node string
 }
 
-// Connections lists a tenant's connections, or all of them for "".
+// Connections lists a tenant's connections. If tenant is empty, it lists those of all tenants.
 func (r *Runtime) Connections(ctx context.Context, tenant string) ([]Connection, error) {
 	return connectionsOf(ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant}))
 }
@@ -91,7 +91,8 @@ func (r *Runtime) Reconnect(ctx context.Context, scope messages.Scope, serverURL
 	return r.disconnect(ctx, request)
 }
 
-// disconnectRequest selects a scope's connections to a server, or to all servers for "".
+// disconnectRequest returns a request that selects a scope's connections to a server. An empty serverURL
+// selects all servers.
 func disconnectRequest(scope messages.Scope, serverURL string) (*messages.Disconnect, error) {
 	request := &messages.Disconnect{RequestId: newRequestID(), Tenant: scope.Tenant, Principal: scope.Principal}
 	if serverURL == "" {
@@ -131,7 +132,7 @@ func (r *Runtime) Held(ctx context.Context) ([]Connection, error) {
 const defaultRequestTimeout = time.Minute
 
 // ask sends a request to the connection pool and waits for the response. On a cluster node, the router
-// forwards it to the nodes that it concerns.
+// forwards the request to the nodes that own the affected connections.
 func ask[Response any](ctx context.Context, r *Runtime, request any) (Response, error) {
 	return askAt[Response](ctx, r, r.front, request)
 }

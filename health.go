@@ -36,8 +36,8 @@ func (r *Runtime) ChecksWithoutModel(ctx context.Context) []Check {
 	return []Check{{"runtime", r.Ready().Why}, {"store", errorText(r.checkStore(ctx))}}
 }
 
-// checkStore checks the writes first: a store with a full disk or a locked records table
-// can still list Runs.
+// checkStore checks that recent writes succeeded, and then that the store can be read. A read alone is not
+// enough: a store with a full disk or a locked records table can still list Runs.
 func (r *Runtime) checkStore(ctx context.Context) error {
 	if r.lease != nil {
 		if err := cmp.Or(r.lease.Err(), r.appends.Err()); err != nil {
@@ -92,8 +92,8 @@ func (r *Runtime) Load(ctx context.Context) (Load, error) {
 
 // MemoryUsage is the state of the budget that [Options.MemoryBytes] sets.
 type MemoryUsage struct {
-	// Limit is the budget, InFlight the part that responses, requests and reads use, and Histories the
-	// part that executing Runs use. All are estimates in bytes.
+	// Limit is the size of the budget. InFlight is the part used by responses, requests and journal reads, and
+	// Histories is the part used by executing Runs. All are estimates in bytes.
 	Limit, InFlight, Histories int64
 	// Waiting counts the responses, requests and reads that wait for memory.
 	Waiting int

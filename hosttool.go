@@ -74,9 +74,9 @@ func NewTool[In, Out any](name, description string, fn func(ctx context.Context,
 	return tool
 }
 
-// CallIDs returns the IDs of the Run and of the call from the context of a host tool, and
-// empty strings from any other. Together they are unique, and they are the same in every
-// attempt at a call, so a tool can use them as an idempotency key.
+// CallIDs returns the Run ID and the call ID from the context that was passed to a host tool. For any other
+// context it returns empty strings. The pair is unique and is the same in every attempt at a call, so a tool
+// can use it as an idempotency key.
 func CallIDs(ctx context.Context) (runID, callID string) {
 	info, _ := toolcall.InfoFrom(ctx)
 	return info.RunID, info.CallID

@@ -23,7 +23,8 @@ import (
 
 const defaultFirstByteTimeout = 10 * time.Minute
 
-// Model connects a runtime to a language model, through the runtime's egress.
+// Model connects a runtime to a language model. Its HTTP requests go through out, which enforces the runtime's
+// outbound network policy.
 type Model func(out *egress.Egress, logger *zap.Logger) (model.Port, error)
 
 // OpenAI returns a model for an endpoint that is compatible with OpenAI's Chat Completions
@@ -52,21 +53,22 @@ func KeyFromEnv(name string) func(context.Context) (secret.Text, error) {
 	}
 }
 
-// UseModel returns a model that is served by the program's own port. A port that sends its
-// own HTTP requests also chooses its own keys; each request names the Run's tenant.
+// UseModel returns a model that is backed by the program's own [model.Port] implementation. If that
+// implementation sends HTTP requests, it must also choose the API keys; each model request names the Run's
+// tenant.
 func UseModel(port model.Port) Model {
 	return func(*egress.Egress, *zap.Logger) (model.Port, error) { return port, nil }
 }
 
 // Endpoint describes a model provider's HTTP endpoint. Its methods select the API.
 type Endpoint struct {
-	// BaseURL precedes the API's path, and its query is kept. Egress allows its address for
-	// model requests only.
+	// BaseURL is the URL to which the API's path is appended; its query string is preserved. The egress policy
+	// allows its address for model requests only.
 	BaseURL string
 	// Key returns the API key for each request; nil sends none. It is not called for a
 	// tenant that has its own key in Tenant.ModelCredentials.
 	Key func(ctx context.Context) (secret.Text, error)
-	// CredentialHeader is the header that carries the key; "" is the API's usual one.
+	// CredentialHeader is the header that carries the key. If it is empty, the API's standard header is used.
 	CredentialHeader string
 	// Headers are added to the requests of all tenants.
 	Headers map[string]string
@@ -114,7 +116,7 @@ func httpModel[P model.Port](e Endpoint, newPort func(endpoint.Options) (P, erro
 // price is invalid, SetPrices fails and changes nothing.
 func (r *Runtime) SetPrices(prices map[string]model.Prices) error { return r.budgets.SetPrices(prices) }
 
-// connectModels returns the port of each model endpoint by name, where "" is the default one.
+// connectModels returns the port of each model endpoint by name. The default endpoint has the empty name.
 func (r *Runtime) connectModels() (map[string]model.Port, error) {
 	ports := map[string]model.Port{}
 	var err error

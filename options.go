@@ -35,8 +35,8 @@ type Options struct {
 	// Models are further endpoints, by the name that a Spec gives as model.endpoint. The
 	// name "default" is reserved for Model.
 	Models map[string]Model
-	// Prices holds the prices of models, by endpoint name. Model's name is "default".
-	// [Runtime.SetPrices] replaces them.
+	// Prices holds the prices of models, by endpoint name. The key "default" refers to the endpoint in the
+	// Model field. [Runtime.SetPrices] replaces the prices.
 	Prices map[string]model.Prices
 	// MCP configures connections to MCP servers. If it is nil, Specs that name servers are
 	// rejected.
@@ -49,7 +49,8 @@ type Options struct {
 	// Tenants holds each tenant's policy. An unlisted tenant uses the entry "*", or is
 	// unrestricted if there is none. [Runtime.SetTenants] replaces the policies.
 	Tenants map[string]Tenant
-	// Launchers defines the stdio servers, by name. Tenant.Launchers grants them.
+	// Launchers defines the stdio servers, by name. A tenant may use only those that its Tenant.Launchers
+	// allows.
 	Launchers map[string]launcher.Config
 	// Egress limits outbound connections. The zero value allows HTTPS to public addresses.
 	Egress egress.Policy
@@ -75,18 +76,19 @@ type Options struct {
 	// Retention is how long [Runtime.Serve] and [Runtime.Sweep] keep finished Runs, unless a tenant
 	// overrides it. The default is forever. Store must be a [journal.Deleter].
 	Retention journal.Retention
-	// AdminStore holds what [Runtime.Admin] manages; nil uses Store. With it, a runtime whose Runs
-	// stay in memory obeys a deployment's stored policies.
+	// AdminStore holds the data that [Runtime.Admin] manages; nil uses Store. Setting it lets a runtime keep
+	// its Runs in memory and still apply a deployment's stored policies.
 	AdminStore journal.Store
-	// SecretKeys protect the secrets that [Runtime.Admin] stores. The first key encrypts, and all
-	// decrypt. Each has at least 16 bytes.
+	// SecretKeys protect the secrets that [Runtime.Admin] stores. The first key is used to encrypt, and any
+	// key can decrypt. Each must have at least 16 bytes.
 	SecretKeys []secret.Text
 	// MaxRuns and MaxRunsPerTenant limit the Runs that [Runtime.Serve] executes concurrently.
 	// They default to 4,000 and half of MaxRuns. Further Runs wait in the store.
 	MaxRuns, MaxRunsPerTenant int
-	// MemoryBytes limits the results, model requests and histories that the process holds for all
-	// tenants; each may use half. Work beyond it waits. 0 means a quarter of GOMEMLIMIT, or else of the
-	// cgroup's limit, or else 1 GiB. Histories are limited only if Store is a [journal.Pager].
+	// MemoryBytes limits the memory that the process uses for the results, model requests and histories of all
+	// tenants. One tenant may use half of it. Work that would exceed the limit waits. 0 means a quarter of
+	// GOMEMLIMIT, or else of the cgroup's limit, or else 1 GiB. Histories are limited only if Store is a
+	// [journal.Pager].
 	MemoryBytes int64
 	// Lease is how long this process may be unresponsive before another one claims its durable
 	// Runs. The minimum is one second; 0 means 10 seconds.
@@ -126,9 +128,9 @@ type MCP struct {
 	// CatalogueTTL is how long a tool list is cached if the server specifies no TTL; 0 means 5
 	// minutes.
 	CatalogueTTL time.Duration
-	// BudgetChars is the largest tool list that is shown to the model in full, in characters
-	// of names, descriptions and input schemas. Larger lists are available on demand. 0 means
-	// 20,000, and a negative value is a budget of zero.
+	// BudgetChars is the size of the largest tool list that is shown to the model in full, in characters of
+	// names, descriptions and input schemas. The model looks up the tools of a larger list on demand. 0 means
+	// 20,000, and a negative value means a budget of zero.
 	BudgetChars int
 	// MaxResponseBytes limits the size of a server response; 0 means 16 MiB.
 	// [Runtime.SetMaxResponseBytes] changes it.
@@ -150,9 +152,9 @@ type MCP struct {
 	// Redirect prompts users to authorize a server (grant: authorization_code). If it is nil,
 	// a request that needs consent fails with [failure.AuthorizationRequired].
 	Redirect AuthorizationRedirect
-	// Elicitation lets servers request user input, a form or a visit to a URL, during a call.
-	// It requires a durable store. Servers older than 2026-07-28 wait on an open connection.
-	// The Run is suspended until [Runs.Answer]. If it is false, such a call fails with
+	// Elicitation lets servers request user input (a form or a visit to a URL) during a call. It requires a
+	// durable store. The Run is suspended until [Runs.Answer] is called; meanwhile, a server with a protocol
+	// revision before 2026-07-28 waits on an open connection. If Elicitation is false, such a call fails with
 	// McpInputRequiredError.
 	Elicitation bool
 	// AuthorizationOverrides is keyed by server URL. Each use is logged.

@@ -22,21 +22,22 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Run is the handle of a Run that was started or resumed in this process. It stays live
-// while the Run waits out an outage, even if another process continues the Run.
+// Run is the handle of a Run that was started or resumed in this process. The handle keeps receiving records
+// while the Run waits for an outage to end, even if another process continues the Run.
 type Run struct {
 	id     string
 	cancel func()
 	onText func(delta string)
-	// store has the content that abridged records omit.
+	// store is used to read the large results and binary data that the in-memory records omit.
 	store journal.Store
 
 	mu sync.Mutex
-	// reading is the caller's context if it has a memory account, and otherwise nil.
+	// reading is the caller's context if that context has a memory account, and nil otherwise.
 	reading context.Context
 	// records holds the records so far, abridged; record n is at index n-1.
 	records []journal.Record
-	// ended means that no more records follow. err is the reason, or nil if the last record has it.
+	// ended means that no more records follow. err is the reason, or nil if the last record contains the
+	// reason.
 	ended bool
 	err   error
 	// changed is closed at the next change; nil while no caller waits for one.
@@ -194,7 +195,7 @@ func (r *Run) usage() (total model.Usage, cost float64) {
 }
 
 // awaitSuspension reports whether the handle has ended. If the Run has just recorded a suspension, it first
-// waits for the handle to end, so that Resume does not return a handle that is about to.
+// waits for the handle to end, so that Resume does not return a handle that is about to end.
 func (r *Run) awaitSuspension(ctx context.Context) bool {
 	for {
 		r.mu.Lock()
@@ -286,7 +287,8 @@ func Output[T any](result Result) (T, error) {
 	return value, nil
 }
 
-// follower is the scheduler's side of a [Run].
+// follower wraps a [Run] to implement [scheduler.Handle], through which the scheduler reports the Run's
+// progress.
 type follower struct {
 	*Run
 	events     *live.Publisher
@@ -311,8 +313,8 @@ func (f *follower) Progressed(progress Progress) {
 	}
 }
 
-// bind returns the Run of the handle that the scheduler chose. If that is f, the end of ctx
-// cancels the Run.
+// bind returns the Run of chosen, the handle that the scheduler returned. If chosen is f itself and not an
+// existing handle, bind also arranges for the Run to be cancelled when ctx is done.
 func (f *follower) bind(ctx context.Context, chosen scheduler.Handle) *Run {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -345,7 +347,8 @@ func (f *follower) TextReset() {
 	f.deliverReset()
 }
 
-// deliverReset behaves as [OnTextReset] documents.
+// deliverReset calls the [OnTextReset] function if part of a response was delivered. Without such a function,
+// it delivers a line break.
 func (f *follower) deliverReset() {
 	switch {
 	case !f.partial.Swap(false):

@@ -64,9 +64,9 @@ func (r Runs) Stats(ctx context.Context, filter journal.Filter, step time.Durati
 	return found, runstore.Failure(err)
 }
 
-// Records returns a Run's records after a sequence number; 0 is all. It fails with
-// [failure.InvalidArguments] for a Run that is not in the store. It loads every result whole, whereas
-// [Runs.Follow] holds one page at a time.
+// Records returns a Run's records after a sequence number; pass 0 for all records. It fails with
+// [failure.InvalidArguments] for a Run that is not in the store. It loads all records with their full results
+// into memory, whereas [Runs.Follow] holds one page at a time.
 func (r Runs) Records(ctx context.Context, id string, after int64) ([]journal.Record, error) {
 	return runstore.Records(ctx, r.store, id, after)
 }
@@ -90,22 +90,21 @@ func (r Runs) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.Us
 // DecisionOption modifies a decision.
 type DecisionOption func(*approval.Decision)
 
-// Seen restricts a decision to waits that existed at the given sequence number, the last
-// one that the user has read; see [Result]. Without it, the decision applies to the
-// current wait, which may be a later request from the same call.
+// Seen restricts a decision to the requests for approval or input that existed at sequence number seq, which
+// should be the last record that the user has read; see [Result]. Without this option, the decision applies to
+// the currently pending request, which may be a later one from the same call.
 func Seen(seq int64) DecisionOption {
 	return func(decision *approval.Decision) { decision.Seen = seq }
 }
 
-// Approve approves a held call. The call ID may be empty if only one call is waiting.
-// Approve fails with [*approval.NotWaiting] if the call is not waiting, and with
-// [*approval.Expired] if the wait has expired. The process that resumes the Run makes the
-// call; see [Runtime.Serve] and [Runtime.Resume].
+// Approve approves a call that is waiting for approval. The call ID may be empty if only one call is waiting.
+// Approve fails with [*approval.NotWaiting] if the call is not waiting, and with [*approval.Expired] if the
+// wait has expired. The process that resumes the Run makes the call; see [Runtime.Serve] and [Runtime.Resume].
 func (r Runs) Approve(ctx context.Context, id, callID, by string, options ...DecisionOption) error {
 	return r.decide(ctx, id, approval.Decision{Reason: journal.ReasonApproval, CallID: callID, By: by, Approved: true}, options)
 }
 
-// Deny rejects a held call. The model is told who denied it and why.
+// Deny rejects a call that is waiting for approval. The model is told who denied it and why.
 func (r Runs) Deny(ctx context.Context, id, callID, by, why string, options ...DecisionOption) error {
 	return r.decide(ctx, id, approval.Decision{Reason: journal.ReasonApproval, CallID: callID, By: by, Why: why}, options)
 }
@@ -142,9 +141,10 @@ func (r Runs) Cancel(ctx context.Context, id, by string) error {
 	return runstore.Cancel(ctx, r.store, id, by)
 }
 
-// Delete deletes a finished Run and the content that no other Run uses. Follow-ups keep their
-// history. If the store has an audit log, it records by as the actor. The error for an unfinished Run
-// matches [journal.ErrUnfinished]. The store must be a [journal.Deleter], as the built-in stores are.
+// Delete deletes a finished Run and the content that no other Run uses. Runs that continued its conversation
+// keep their history. If the store has an audit log, the by argument is recorded there as the actor. The error
+// for an unfinished Run matches [journal.ErrUnfinished]. The store must be a [journal.Deleter], as the
+// built-in stores are.
 func (r Runs) Delete(ctx context.Context, id, by string) error {
 	return runstore.Delete(ctx, r.store, r.features.Deleter, r.features.Admin, Scope{Tenant: admin.Platform, Principal: by}, id)
 }
@@ -199,10 +199,10 @@ type Event struct {
 // when the Run finishes, when ctx is done, or after yielding an error. To continue later, pass
 // the sequence number of the last record received.
 //
-// At each [journal.ModelCallFinished], the deltas since the previous response or reset add
-// up to exactly its Text. A slow caller receives larger deltas and may miss progress reports; it
-// never delays the Run. If the Run executes neither in this process nor in its cluster, each
-// response arrives as one delta and there is no progress.
+// At each [journal.ModelCallFinished] record, the deltas since the previous response or reset add up to
+// exactly that record's Text. A slow caller receives larger deltas and may miss progress reports; it never
+// delays the Run. If the Run executes neither in this process nor in its cluster, each response arrives as one
+// delta and there are no progress reports.
 func (r *Runtime) Events(ctx context.Context, id string, after int64) iter.Seq2[Event, error] {
 	return r.Watch(ctx, id, after, journal.DetailWhole)
 }

@@ -66,16 +66,16 @@ type Runtime struct {
 	egressPolicy egress.Policy
 	// approvals holds the current approval rules.
 	approvals atomic.Pointer[approval.Rules]
-	// pool is the actor that owns this process's connections; nil without MCP. Requests for a connection go to
-	// front, which is the pool or, on a cluster node, the router.
+	// pool is the actor that owns this process's connections; nil without MCP. front is the actor that
+	// receives requests for a connection: the router on a cluster node, and otherwise the pool.
 	pool, front *actor.PID
 	runs        *actor.PID
 	// cluster is nil in a standalone process.
 	cluster *clusternode.Node
 	// owner names this runtime in the journal.
 	owner string
-	// lease keeps the owner alive in a durable store, and appends is that store with stall
-	// detection. Both are nil for other stores.
+	// lease marks this process as alive in a durable store. appends wraps that store to detect stalled
+	// appends. Both are nil if the store is not durable.
 	lease     *scheduler.Lease
 	appends   *scheduler.Monitor
 	scheduler *scheduler.Scheduler
@@ -243,9 +243,9 @@ func (r *Runtime) Register(version spec.Version) error {
 	return nil
 }
 
-// Meter returns a context under which reading Runs counts against a tenant's share of
-// [Options.MemoryBytes], and waits while that is used up. What a read returns stays counted until done is called,
-// except that iterators refund each page. Use it for one request of a client at a time.
+// Meter returns a context that counts reads of Runs against a tenant's share of [Options.MemoryBytes]. Reads
+// wait while that share is used up. The data that a read returns stays counted until done is called, except
+// that iterators release each page after yielding it. Use the context for one client request at a time.
 func (r *Runtime) Meter(ctx context.Context, tenant string) (metered context.Context, done func()) {
 	return r.memory.Ensure(ctx, tenant)
 }
@@ -285,11 +285,11 @@ func (r *Runtime) Close(ctx context.Context) error {
 	return err
 }
 
-// Drain stops accepting Runs and waits until no work is in flight, or returns the
-// context's error. In-memory Runs are cancelled. Durable Runs finish their calls in flight
-// and are handed over to another process. A cluster node also hands over its connections.
-// Runs that are waiting out an outage stay in the store, and their handles finish with
-// [failure.Cancelled]. Call [Runtime.Close] afterwards.
+// Drain stops accepting Runs and waits until no work is in flight, or returns the context's error. In-memory
+// Runs are cancelled. Durable Runs finish their calls in flight and are then released for another process to
+// continue. A cluster node also transfers its connections to other nodes. Runs that are waiting for an outage
+// to end stay in the store, and their handles finish with [failure.Cancelled]. Call [Runtime.Close]
+// afterwards.
 func (r *Runtime) Drain(ctx context.Context) error {
 	r.draining.Store(true)
 	var err error
@@ -307,12 +307,14 @@ func (r *Runtime) Drain(ctx context.Context) error {
 	return errors.Join(err, r.cluster.WaitIdle(ctx))
 }
 
-// Serve claims and executes the store's unowned Runs until ctx ends: those that were
-// admitted or decided, whose wait is over, or whose process is dead. It requires a model
-// and a durable store. Runs that are executing when ctx ends continue until
-// [Runtime.Close] hands them over. Tenants take turns, each with at most MaxRunsPerTenant
-// slots. Serve also delivers Tenant.Webhooks, applies [Options.Retention] and finishes erasures.
-// On a cluster node, Serve returns an error when [Runtime.Lost] is closed.
+// Serve claims and executes the store's unowned Runs until ctx is done. These are Runs that were queued by
+// [Runtime.Admit], have received a decision, have finished waiting, or belonged to a process that died. Serve
+// requires a model and a durable store. Runs that are executing when ctx is done continue until
+// [Runtime.Close] releases them to other processes. Tenants take turns, each with at most MaxRunsPerTenant
+// slots.
+//
+// Serve also delivers Tenant.Webhooks, applies [Options.Retention] and completes pending data erasures. On a
+// cluster node, it returns an error when [Runtime.Lost] is closed.
 func (r *Runtime) Serve(ctx context.Context) error {
 	if err := r.admitter.CheckHasModel(); err != nil {
 		return err

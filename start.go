@@ -46,9 +46,9 @@ func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
 	return offered.bind(ctx, handle), nil
 }
 
-// Admit queues a Run and returns its ID. A process that calls [Runtime.Serve] claims the
-// Run, and its deadline starts then. With [Key], a repeated call returns the same ID.
-// Admit fails as [Runtime.Start] does, but needs no model.
+// Admit queues a Run and returns its ID. A process that calls [Runtime.Serve] claims the Run, and the Run's
+// deadline is measured from that time. With [Key], a repeated call returns the same ID. Admit fails as
+// [Runtime.Start] does, but needs no model.
 func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (string, error) {
 	return r.enqueue(ctx, &newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options).Request)
 }
@@ -67,13 +67,13 @@ func (r *Runtime) enqueue(ctx context.Context, request *admission.Request) (stri
 	return request.ID, nil
 }
 
-// Resume continues a Run from its journal: one that was decided, that waits for consent, or
-// whose process died. If the Run is active in this process, Resume returns the existing
-// handle. A finished Run is returned with its result, and one that awaits a decision as
-// suspended. A Run that waits out an outage continues at its retry time.
+// Resume continues a Run from its journal. Use it for a Run that has received a decision, is waiting for OAuth
+// consent, or belonged to a process that died. If the Run is active in this process, Resume returns the
+// existing handle. A finished Run is returned with its result, and a Run that still awaits a decision is
+// returned as suspended. A Run that is waiting for an outage to end continues at its retry time.
 //
-// If another process owns the Run, Resume waits for one lease and then fails with
-// [failure.Busy]. It also fails as [Runtime.Register] does for the Run's Spec.
+// If another process owns the Run, Resume waits about [Options.Lease] for that process's lease to expire, and
+// fails with [failure.Busy] if it does not. It also fails as [Runtime.Register] does for the Run's Spec.
 func (r *Runtime) Resume(ctx context.Context, id string, options ...StartOption) (*Run, error) {
 	return r.resume(ctx, id, newStartOptions(admission.Request{}, options))
 }
@@ -94,8 +94,8 @@ func (r *Runtime) resume(ctx context.Context, id string, o *startOptions) (*Run,
 	return offered.bind(ctx, handle), nil
 }
 
-// refundLoads returns a function that refunds what was charged to the caller's account in between. A
-// caller that waits for a Run must not hold memory that the Run needs.
+// refundLoads returns a function that refunds everything charged to the caller's memory account since
+// refundLoads was called. A caller that waits for a Run must not hold memory that the Run needs.
 func refundLoads(ctx context.Context) func() {
 	account := memory.From(ctx)
 	used := account.Used()
@@ -166,10 +166,10 @@ func OnText(receive func(delta string)) StartOption {
 	return func(o *startOptions) { o.onText = receive }
 }
 
-// OnTextReset registers a function that is called when a model request fails in the middle
-// of its response. The text that [OnText] delivered for that response is void, and a retry
-// delivers it from the start. Without this option, [OnText] receives a line break instead.
-// The function must not block.
+// OnTextReset registers a function that is called when a model request fails in the middle of its response.
+// The caller should discard the text that [OnText] delivered for that response, because a retry delivers the
+// response from the start. Without this option, [OnText] receives a line break instead. The function must not
+// block.
 func OnTextReset(reset func()) StartOption {
 	return func(o *startOptions) { o.onReset = reset }
 }
@@ -204,8 +204,9 @@ func Following(runID string) StartOption {
 	return func(o *startOptions) { o.Follows = runID }
 }
 
-// Metadata labels the Run, so that [Runs.Search] can find it. A Run has at most 16 labels, with
-// keys of up to 64 bytes and values of up to 512. A retry inherits them; a follow-up does not.
+// Metadata labels the Run, so that [Runs.Search] can find it. A Run has at most 16 labels, with keys of up to
+// 64 bytes and values of up to 512 bytes. A retry inherits the labels; a Run started with [Following] does
+// not.
 func Metadata(labels map[string]string) StartOption {
 	return func(o *startOptions) {
 		if o.Metadata == nil && len(labels) > 0 {
@@ -225,11 +226,11 @@ func TracedBy(traceparent, tracestate string) StartOption {
 // Client describes a tool call that a program makes directly; see [ByClient].
 type Client = run.Client
 
-// ByClient starts a Run that makes one tool call without a model. The call is subject to
-// the same policy, approvals and recording as a model's, and name is recorded as the
-// client. If the call needs a decision that the client cannot supply, it fails instead of
-// waiting. After a decision, pass the same option to [Runtime.Resume] within one lease; a
-// process that claims the Run without its client aborts it.
+// ByClient starts a Run that makes one tool call without a model. The call is subject to the same policy,
+// approvals and recording as a model's call, and name is recorded as the client's name. If the call needs a
+// decision that the client cannot supply, it fails instead of waiting. After a decision, pass the same option
+// to [Runtime.Resume] within [Options.Lease]. A process that claims the Run without this option aborts the
+// Run.
 func ByClient(name string, call Client) StartOption {
 	return func(o *startOptions) { o.Client, o.Call = name, &call }
 }

@@ -84,8 +84,9 @@ func (r *Runtime) PermitsSpec(tenant, name string) bool {
 	return r.planes.AdmitSpec(tenant, name) == nil
 }
 
-// PublishedSpec returns the Spec that a name refers to for a tenant, if its policy permits it. It
-// looks in files, which may be nil, then in the platform's stored Specs, then in the tenant's own.
+// PublishedSpec returns the Spec that a name refers to for a tenant, if the tenant's policy permits it. It
+// looks in the files map, which may be nil, then in the platform's stored Specs, then in the tenant's stored
+// Specs.
 func (r *Runtime) PublishedSpec(tenant, name string, files map[string]spec.Version) (spec.Version, bool) {
 	version, found := files[name]
 	if !found {
@@ -101,8 +102,9 @@ func (r *Runtime) PublishedSpec(tenant, name string, files map[string]spec.Versi
 // tokens, and for export and erasure. It needs the SQLite or PostgreSQL store.
 func (r *Runtime) Admin() admin.Client { return admin.New(&r.admin, r.data) }
 
-// Authenticator returns an authenticator for the stored API tokens and the tokens of others, which
-// may be nil. It denies the callers of deleted and erased tenants. Package httpapi always uses it.
+// Authenticator returns an authenticator that accepts the stored API tokens and any token that the others
+// argument accepts; others may be nil. It denies callers from deleted and erased tenants. Package httpapi
+// always uses it.
 func (r *Runtime) Authenticator(others access.Authenticator) access.Authenticator {
 	if others == nil {
 		others = access.Chain{}
@@ -110,7 +112,8 @@ func (r *Runtime) Authenticator(others access.Authenticator) access.Authenticato
 	return registry.Authenticator{Registry: r.admin.Registry, Planes: r.planes, Others: others, SessionKey: r.data.SessionKey}
 }
 
-// loadAdmin loads the stored policies, before anything can act on the configured ones alone.
+// loadAdmin loads the stored policies. It must run early, so that nothing acts on the configured policies
+// without the stored ones.
 func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	r.admin = registry.Host{
 		Planes: r.planes, Register: r.Register, Config: config.Config{Models: map[string]config.Model{}, Launchers: r.options.Launchers},
@@ -158,7 +161,7 @@ func (r *Runtime) SetRetention(retention journal.Retention) error {
 // number. [Runtime.Serve] sweeps periodically, so only programs that do not serve need to call it.
 func (r *Runtime) Sweep(ctx context.Context) (int, error) { return r.data.Sweep(ctx) }
 
-// applyStored is a [registry.ApplyTenants].
+// applyStored updates the policy after stored tenants have changed. It implements [registry.ApplyTenants].
 func (r *Runtime) applyStored(changed []journal.Resource, reset bool) error {
 	r.reloading.Lock()
 	defer r.reloading.Unlock()

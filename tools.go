@@ -19,11 +19,11 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Tools is what a Run of a Spec would be offered now.
+// Tools describes the tools that would currently be available to a Run of a Spec.
 type Tools struct {
 	Servers []journal.OfferedServer `json:"servers"`
-	// Tools lists all known tools, callable ones first. Each other tool names the plane that
-	// excludes it.
+	// Tools lists all known tools, callable ones first. Each tool that is not callable names the policy layer
+	// (plane) that excludes it.
 	Tools []offer.Explained `json:"tools"`
 	// Definitions holds the description and input schema of each callable tool, by name.
 	Definitions map[string]model.Tool `json:"-"`
@@ -57,9 +57,9 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 	}, nil
 }
 
-// Offer resolves the tools for a [ByClient] call, or all callable tools for the zero call.
-// A failing server loses only its own tools. If nothing has changed, Offer returns
-// previous, which may be nil on the first call.
+// Offer resolves the tools that a [ByClient] call needs, or all callable tools if call is the zero value. If a
+// server fails, only its tools are missing from the result. If nothing has changed, Offer returns the previous
+// argument, which may be nil on the first call.
 func (r *Runtime) Offer(ctx context.Context, scope messages.Scope, version spec.Version, call Client, previous *offer.Offer) (*offer.Offer, error) {
 	if err := r.Register(version); err != nil {
 		return nil, err
@@ -224,7 +224,8 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 	}
 	snapshot, err := r.catalogueAt(ctx, false, find)
 	if err == nil && target.OAuth != nil && !target.ListOnly {
-		// Listing first lets a challenge, if there is one, select the metadata and scopes.
+		// The tools were first listed without requesting a token, so that the server's authentication
+		// challenge, if any, selects the OAuth metadata and scopes.
 		if authorized, err := r.catalogueAt(ctx, true, find); err == nil {
 			snapshot = authorized
 		} else if ctx.Err() != nil {
@@ -278,8 +279,8 @@ func (r *Runtime) grantAt(ctx context.Context, target *messages.Target) *Grant {
 	return nil
 }
 
-// hostOf labels a server that no Spec names. The label omits the query, which may be
-// confidential, and always has a port, so that the policy cannot take it for an alias.
+// hostOf returns a display name, host:port, for a server that no Spec names. The name omits the URL's query,
+// which may be confidential. It always has a port, so that the policy cannot mistake it for a server alias.
 func hostOf(raw string) string {
 	parsed, err := url.Parse(raw)
 	if err != nil {

@@ -8,8 +8,8 @@
 // # Ownership
 //
 // Two nodes may briefly own the same item, because they learn of membership changes at different times. Safety
-// therefore never depends on ownership: Runs are fenced in the journal, grants in the token store, and a call
-// is sent to one node only (package actors/router).
+// therefore never depends on ownership: the journal rejects writes from a Run's previous owner, the token
+// store does the same for OAuth grants, and a call is sent to one node only (package actors/router).
 //
 // # States
 //

@@ -71,7 +71,7 @@ type Node interface {
 	Locate(kind, identity string) string
 	// IsOwn reports whether this node owns an item.
 	IsOwn(kind, identity string) bool
-	// Own adds an ownership marker, and Disown removes it. Neither blocks.
+	// Own marks an item as owned by this node, and Disown removes the mark. Neither blocks.
 	Own(kind, identity, about string)
 	Disown(kind, identity string)
 	// Owned lists what the node owns.
@@ -90,7 +90,7 @@ type Node interface {
 
 // Seat marks a connection or Run as owned by a node.
 type Seat struct {
-	// Kind is one of the kinds of this package, and Identity a digest.
+	// Kind is one of this package's Kind constants. Identity is the digest that identifies the item.
 	Kind, Identity string
 	// About is a readable description without secrets.
 	About string

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// maxResponseBytes limits a response. A node that owns 20,000 actors needs a third of it.
+	// maxResponseBytes limits the size of a response. The status of a node that owns 20,000 actors is about a
+	// third of this size.
 	maxResponseBytes = 16 << 20
 	// requestTimeout limits every request except a drain.
 	requestTimeout = 15 * time.Second

@@ -12,8 +12,8 @@ type Node interface {
 	// Cluster returns the node's view of the cluster. Errors of package failure reach the
 	// client unchanged.
 	Cluster(ctx context.Context) (Cluster, error)
-	// Drain stops accepting work, hands over existing work and waits for that. It is called
-	// again only after an error.
+	// Drain stops accepting work, transfers existing work to other nodes and waits until the transfer is
+	// complete. It is called again only after an error.
 	Drain(ctx context.Context) error
 }
 
@@ -21,7 +21,7 @@ type Node interface {
 type Readiness struct {
 	// Ready is true if the node accepts work.
 	Ready bool `json:"ready"`
-	// Node is its name.
+	// Node is the node's name.
 	Node string `json:"node"`
 	// Member is true if the node is a cluster member.
 	Member bool `json:"member"`

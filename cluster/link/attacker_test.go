@@ -27,7 +27,7 @@ type attacker struct {
 	t         *testing.T
 	authority *linktest.CA
 	identity  tls.Certificate
-	// address is the attacker's listener, to which no node may be made to connect.
+	// address is where the attacker listens. No attack may succeed in making a node connect to it.
 	address string
 	visits  atomic.Int64
 }
@@ -56,7 +56,7 @@ func newAttacker(t *testing.T, authority *linktest.CA) *attacker {
 	return a
 }
 
-// connect opens a connection to a node with options besides TLS.
+// connect opens a TLS connection to a node, with any additional dial options.
 func (a *attacker) connect(to string, options ...grpc.DialOption) *grpc.ClientConn {
 	a.t.Helper()
 	host, _, err := net.SplitHostPort(to)

@@ -49,7 +49,7 @@ type command struct {
 type response struct {
 	Text, Error string
 	Refused     map[link.Reason]uint64
-	// Lost counts broken peer streams, and Ended counts activations that terminated on peers.
+	// Lost counts broken peer streams, and Ended counts virtual actors that terminated on peers.
 	Lost, Ended int64
 	// Watched counts terminated actors that this node watched, by reason.
 	Watched map[string]int64

@@ -27,8 +27,8 @@
 // peer reports as having left. Only leases decide membership.
 //
 // Outgoing messages are checked too, so that a local mistake drops and logs one message instead of closing a
-// stream. Only futures and addressable actors may send to peers, and only the latter may watch remote actors.
-// While [Options.Valid] is false, a node neither sends nor receives.
+// stream. Only futures and addressable actors may send to peers, and only addressable actors may watch remote
+// actors. While [Options.Valid] is false, a node neither sends nor receives.
 //
 // This package does not limit the number of requests from a peer; the receiving actors do.
 package link

@@ -16,12 +16,14 @@ import (
 const (
 	// maxEntries limits the messages in a batch, and each of its lookup tables.
 	maxEntries = 1024
-	// maxHeader limits a message's header in bytes, and maxHeaders its entries.
+	// maxHeader limits the size of a message's header in bytes, and maxHeaders limits the number of its
+	// entries.
 	maxHeader  = 4 << 10
 	maxHeaders = 32
 	// maxTypeName limits a type name, in bytes.
 	maxTypeName = 256
-	// maxStreams limits a peer's concurrent streams. It needs one, and a second while it reconnects.
+	// maxStreams limits a peer's concurrent streams. A peer needs one stream, and a second while it
+	// reconnects.
 	maxStreams = 8
 )
 
@@ -66,7 +68,7 @@ func (d *interceptor) leave(from *peer) {
 	}
 }
 
-// rejected counts and logs a refusal, and returns the status to send to the peer.
+// rejected counts and logs a rejection, and returns the status to send to the peer.
 func (d *interceptor) rejected(r *refusal, from string) error {
 	d.options.Refusals.count(r.reason)
 	d.logger.Warn("rejected a message from a peer: "+string(r.reason), zap.String("peer", from), zap.String("why", r.message))
@@ -161,7 +163,8 @@ func (d *interceptor) checkEnvelope(from *peer, batch *remote.MessageBatch, enve
 	return d.checkContent(from, kind, envelope)
 }
 
-// checkContent decodes and validates a payload, and replaces it if its kind requires that.
+// checkContent decodes and validates a payload. For kinds whose content must not reach Proto.Actor, such as
+// gossip, it replaces the payload with an empty message.
 func (d *interceptor) checkContent(from *peer, kind kind, envelope *remote.MessageEnvelope) *refusal {
 	name := kind.message.Descriptor().FullName()
 	message := kind.message.New().Interface()

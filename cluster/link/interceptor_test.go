@@ -225,7 +225,7 @@ func TestInterceptor_RejectsInvalidContent(t *testing.T) {
 }
 
 // Only leases decide membership, but Proto.Actor would evict a member that gossip reports as having left.
-func TestInterceptor_EmptiesGossip(t *testing.T) {
+func TestInterceptor_RemovesGossipContent(t *testing.T) {
 	left, err := anypb.New(&cluster.ClusterTopology{Blocked: []string{"node-c"}})
 	if err != nil {
 		t.Fatal(err)

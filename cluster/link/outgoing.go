@@ -128,5 +128,5 @@ func (d *interceptor) dropReason(batch *remote.MessageBatch, envelope *remote.Me
 	return ""
 }
 
-// watchType is the message that makes a peer send to a local actor later.
+// watchType is the type of actor.Watch, which makes a peer send a message to the local watcher later.
 var watchType = typeOf(&actor.Watch{})

@@ -97,7 +97,7 @@ func TestLink_AcceptsGracefulDisconnect(t *testing.T) {
 }
 
 // A local mistake drops one message and leaves the stream open.
-func TestLink_LocalMistakeKeepsStreamOpen(t *testing.T) {
+func TestLink_InvalidOutgoingMessageKeepsStreamOpen(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t, linktest.NewCA(t))
 	identity, id := b.find("i", a)
@@ -122,7 +122,7 @@ func TestLink_LocalMistakeKeepsStreamOpen(t *testing.T) {
 }
 
 // A node neither sends nor receives while Options.Valid is false, and recovers afterwards.
-func TestLink_DropsTrafficWhileInvalid(t *testing.T) {
+func TestLink_DropsTrafficWhileMembershipIsInvalid(t *testing.T) {
 	t.Parallel()
 	a, b := pair(t, linktest.NewCA(t))
 	identity, id := b.find("i", a)

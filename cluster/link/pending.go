@@ -2,13 +2,14 @@ package link
 
 import "sync"
 
-// maxPending is the size of each of the table's two generations, and exceeds the number of requests in flight.
-// A request without a response is forgotten after at least that many more.
+// maxPending is the capacity of each of the two maps (young and old) in pendingRequests. It exceeds the number
+// of requests in flight. A request that gets no response is forgotten only after at least maxPending later
+// requests.
 const maxPending = 1 << 17
 
 // pendingRequests records which peer each request was sent to. Proto.Actor numbers futures sequentially, so
-// without it one peer could respond for another. The zero value is ready to use, and it is safe for concurrent
-// use.
+// without this table a peer could guess an ID and respond to a request that was sent to another peer. The zero
+// value is ready to use, and it is safe for concurrent use.
 type pendingRequests struct {
 	mu         sync.Mutex
 	young, old map[string]string // future ID to peer address

@@ -34,7 +34,8 @@ type kind struct {
 	to      targetClass
 	// check, if not nil, validates the decoded message.
 	check func(d *interceptor, from *peer, message proto.Message) *refusal
-	// emptied, if not nil, returns the message that Proto.Actor receives instead.
+	// emptied, if not nil, returns a message without content, which Proto.Actor receives instead of the peer's
+	// message.
 	emptied func(d *interceptor) proto.Message
 }
 
@@ -112,7 +113,8 @@ func isIdentity(text string) bool {
 	return len(text) >= 1 && len(text) <= 128 && only(text, "_.=-")
 }
 
-// only reports whether text consists of ASCII letters, digits and characters in others.
+// only reports whether every character of text is an ASCII letter, a digit or one of the characters in the
+// others argument.
 func only(text, others string) bool {
 	for i := range len(text) {
 		c := text[i]

@@ -67,7 +67,7 @@ func TestLink_RejectsUntrustedClients(t *testing.T) {
 	}
 }
 
-// Garbage and silence only occupy a connection until the node closes it.
+// A client that sends garbage or nothing at all only occupies a connection until the node closes it.
 func TestLink_ClosesConnectionsWithoutHandshake(t *testing.T) {
 	t.Parallel()
 	authority := linktest.NewCA(t)

@@ -11,7 +11,7 @@ type (
 		sent    moment
 		timeout time.Duration
 	}
-	// extend postpones the fence.
+	// extend postpones the time at which the member stops being valid.
 	extend struct{ fence moment }
 	// publish reports a new member list.
 	publish struct{ members []Member }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Valid must never return true after it returned false, even while the fence is being extended.
+// Valid must never return true after it returned false, even while a renewal is extending the validity
+// deadline.
 func TestValid_StaysFalseDuringExtension(t *testing.T) {
 	for range 200 {
 		m := &Membership{began: time.Now()}

@@ -29,18 +29,18 @@ type storedLease struct {
 type node struct {
 	id      string
 	machine *machine
-	// born is the world's time at the node's moment 0.
+	// born is the simulated time at which the node's own clock reads 0.
 	born time.Duration
 	// pausedUntil is when the process resumes. Its clock keeps running.
 	pausedUntil time.Duration
-	// fence is the latest one from the machine's effects.
+	// fence is when the node stops being valid, according to the machine's latest effects.
 	fence time.Duration
 	why   error
 	// seen is set once the node was observed to be invalid.
 	seen bool
-	// cut holds the peers that it cannot reach.
+	// cut holds the peers that the node cannot reach.
 	cut map[string]bool
-	// storeDown is set if it cannot reach the store.
+	// storeDown is set if the node cannot reach the store.
 	storeDown bool
 }
 
@@ -199,8 +199,8 @@ func TestMachine_NeverValidAfterLeaseExpires(t *testing.T) {
 	})
 }
 
-// run simulates normal operation for span. Each node is called when it is due, and each request takes delay in
-// each direction.
+// run simulates normal operation for the duration span. Each node's timers fire when they are due, and the
+// delay argument is the one-way latency to the store.
 func (w *world) run(t *rapid.T, span, delay time.Duration) {
 	const step = 20 * time.Millisecond
 	for end := w.now + span; w.now < end; w.tick(t, step) {
@@ -293,8 +293,8 @@ func TestMachine_LosesOnlyFailedNodes(t *testing.T) {
 	})
 }
 
-// If two sides reach the store but not each other, the larger survives. On a tie, the side with the oldest
-// member does.
+// If both sides of a partition reach the store but not each other, the larger side survives. On a tie, the
+// side with the oldest member survives.
 func TestMachine_OneSideSurvivesPartition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := drawWorld(t)

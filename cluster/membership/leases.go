@@ -54,9 +54,9 @@ type Leases interface {
 	Close() error
 }
 
-// Rejoinable is an optional interface of [Leases]. A node whose lease has ended joins again
-// with the same ID. With a Rejoinable store it retries until that succeeds. With any other, it
-// gives up after one and a half leases in which Members succeeded and Join failed.
+// Rejoinable is an optional interface of [Leases]. A node whose lease has ended joins again with the same ID.
+// With a Rejoinable store, the node retries until it succeeds. With any other store, it stops retrying once
+// Join has kept failing for one and a half lease durations while Members succeeded.
 type Rejoinable interface {
 	// AcceptsExpiredIDs declares that Join gives an expired ID a new lease and a new Epoch.
 	// It is never called.

@@ -26,15 +26,15 @@ type machine struct {
 	state state
 	// fence is when the member stops being valid.
 	fence moment
-	// sent is when the last renewal was sent, and due is when the next should be. renewing is set while one is
-	// in flight.
+	// sent is when the last renewal was sent, and due is when the next one should be sent. renewing is set
+	// while a renewal is in flight.
 	sent, due moment
 	renewing  bool
 	// cause is the error of the last renewal, or nil.
 	cause error
 	// members is the latest list, or nil before the first.
 	members []Member
-	// failing records since when each unreachable member has been unreachable.
+	// failing maps the ID of each unreachable member to the time when it became unreachable.
 	failing map[string]moment
 }
 
@@ -53,7 +53,7 @@ func (m *machine) next() moment {
 	return min(m.due, m.fence)
 }
 
-// onTime fences the member or starts a renewal, if either is due.
+// onTime ends the membership if its validity has expired, or else starts a renewal if one is due.
 func (m *machine) onTime(now moment) []effect {
 	switch {
 	case m.over():
@@ -67,8 +67,8 @@ func (m *machine) onTime(now moment) []effect {
 	return []effect{renew{sent: now, timeout: min(m.rules.timeout(), m.fence-now)}}
 }
 
-// onRenewed handles a successful renewal. After the fence it is too late, because a caller may already have
-// seen that the member is not valid.
+// onRenewed handles a successful renewal. A response that arrives after the validity deadline (m.fence) still
+// ends the membership, because a caller may already have seen that the member is not valid.
 func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
 	m.renewing = false
 	if m.over() {
@@ -120,8 +120,8 @@ func (m *machine) onRenewalFailed(now moment, err error) []effect {
 	return m.onTime(now)
 }
 
-// onChange moves the next renewal forward, because the list may have changed. A burst of changes causes one
-// renewal.
+// onChange schedules the next renewal earlier, because the member list may have changed. A burst of changes
+// causes one renewal.
 func (m *machine) onChange() { m.due = min(m.due, m.sent+m.rules.gap()) }
 
 // onReached records whether a peer is reachable. It ignores non-members.
@@ -166,7 +166,8 @@ func (m *machine) hasQuorum(reached []Member) bool {
 	}
 }
 
-// onExtendTooLate fences a member for which Valid returned false before the extension was stored.
+// onExtendTooLate ends the membership when a renewal succeeded, but Valid returned false before the new
+// deadline was stored.
 func (m *machine) onExtendTooLate() []effect {
 	if m.over() {
 		return nil

@@ -202,7 +202,7 @@ func TestMachine_Quorum(t *testing.T) {
 	}
 }
 
-func TestRules_ConsistentForAnyLease(t *testing.T) {
+func TestRules_AllowRenewalRetriesForAnyLeaseDuration(t *testing.T) {
 	for _, lease := range []time.Duration{s, 2 * s, 3 * s, 9 * s, 30 * s, time.Hour} {
 		r := rules{lease: lease}
 		tries := (r.validity() - r.period()) / (r.timeout() + r.gap())

@@ -23,7 +23,8 @@ type Options struct {
 	// must be the same on all nodes.
 	Lease time.Duration
 	// Changed, if not nil, receives a copy of each new list of live members, including the first. Calls are
-	// serial and in order, and none follows Lost. A slow call delays later lists and Lost, but not renewals.
+	// serial and in order, and Changed is never called after Lost. A slow call delays later lists and Lost,
+	// but not renewals.
 	Changed func(members []Member)
 	// Lost, if not nil, is called once if the node loses its membership, with a [*Fenced], [*Lost] or
 	// [*Isolated]. Valid is already false then.
@@ -38,9 +39,9 @@ type Membership struct {
 	rules   rules
 	self    Member
 	log     *zap.Logger
-	// began is the origin of all moments.
+	// began is the time from which values of type moment are measured.
 	began time.Time
-	// fence is the moment when the member stops being valid, or 0 once it has.
+	// fence is the moment when the member stops being valid. It is 0 once the member is invalid.
 	fence atomic.Int64
 
 	// alive is canceled when the membership ends.
@@ -51,7 +52,7 @@ type Membership struct {
 	results  chan result
 	hints    chan struct{}
 	notifier *notifier
-	// first is closed when the first list arrives, and over when renewals stop.
+	// first is closed when the first member list arrives. over is closed when renewals stop.
 	first, over chan struct{}
 
 	mu      sync.Mutex
@@ -111,7 +112,8 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	return nil, ctx.Err()
 }
 
-// join acquires the lease. It times out after half a lease, since little validity would remain.
+// join acquires the lease. It times out after half the lease duration, because a lease granted later than that
+// would be valid only briefly.
 func (m *Membership) join(ctx context.Context) error {
 	joining, cancel := context.WithTimeout(ctx, m.rules.lease/2)
 	defer cancel()
@@ -167,7 +169,8 @@ func (m *Membership) Valid() bool {
 	}
 }
 
-// extend postpones the fence. It fails if Valid has already returned false.
+// extend postpones the time at which the member stops being valid. It fails if Valid has already returned
+// false.
 func (m *Membership) extend(to moment) bool {
 	fence := m.fence.Load()
 	return fence != 0 && m.fence.CompareAndSwap(fence, int64(to))
@@ -181,8 +184,8 @@ func (m *Membership) Reached(id string, ok bool) {
 }
 
 // Drain announces that the node is about to leave; it remains a member. If there are other members, Drain
-// waits until ctx is done or they have had time to see that at their next renewal. Otherwise they would send
-// requests to a node that has left.
+// waits until they have had time to see the announcement at their next renewal, or until ctx is done. Without
+// this wait, they would send requests to a node that has left.
 func (m *Membership) Drain(ctx context.Context) error {
 	if err := m.options.Leases.Drain(ctx, m.rules.id); err != nil {
 		return err

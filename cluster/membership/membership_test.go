@@ -199,7 +199,7 @@ func TestMembership_JoinDrainLeave(t *testing.T) {
 
 // After Drain returns, all peers know of it, even if the store sends no notifications. Drain returns early if
 // its context is done or the node is alone.
-func TestDrain_WaitsUntilPeersKnow(t *testing.T) {
+func TestDrain_WaitsUntilPeersSeeDrainingState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := memory.New()
 		var nodes []*testNode
@@ -320,7 +320,8 @@ func TestMembership_IsolatedNodeReleasesLease(t *testing.T) {
 		for a.Valid() {
 			time.Sleep(lease / 100)
 		}
-		// The lease would not have expired yet.
+		// This wait is too short for the lease to expire, so peers drop the node only if it released the
+		// lease.
 		time.Sleep(lease / 9)
 		expect(t, a, "a", "a b", "a b c", "lost by *membership.Isolated")
 		expect(t, b, "a b", "a b c", "b c")

@@ -14,7 +14,7 @@ type notifier struct {
 	mu sync.Mutex
 	// pending holds the member lists not yet delivered, oldest first.
 	pending [][]Member
-	// why is an undelivered loss. It takes priority over pending.
+	// why is the reason for a lost membership, until it is delivered to Lost. It takes priority over pending.
 	why error
 	// running is set while the goroutine runs. After ended is set, nothing is delivered.
 	running, ended bool

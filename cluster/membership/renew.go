@@ -66,7 +66,7 @@ func (m *Membership) apply(one effect) {
 	}
 }
 
-// renew sends a renewal. The send on results never blocks, because only one is in flight.
+// renew sends a renewal. The send on m.results never blocks, because only one renewal is in flight.
 func (m *Membership) renew(wanted renew) {
 	ctx, cancel := context.WithTimeout(m.alive, wanted.timeout)
 	defer cancel()
@@ -87,7 +87,7 @@ func (m *Membership) publish(members []Member) {
 	}
 }
 
-// lose fences the member before it notifies the store or the caller.
+// lose ends the membership. It makes Valid return false before it notifies the store or the caller.
 func (m *Membership) lose(wanted lose) {
 	m.fence.Store(0)
 	m.mu.Lock()

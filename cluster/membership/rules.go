@@ -27,7 +27,8 @@ func (r rules) validity() time.Duration { return r.lease * 2 / 3 }
 // period is the normal interval between renewals.
 func (r rules) period() time.Duration { return min(r.lease/9, maxPeriod) }
 
-// gap is the minimum interval, which applies after a failure or a change hint.
+// gap is the minimum interval between renewals. It applies after a failed renewal or a change notification
+// from the store.
 func (r rules) gap() time.Duration { return r.period() / 4 }
 
 // propagation is how long all members need to see a change if the store responds promptly.

@@ -21,9 +21,9 @@ type Keeper struct {
 	reported [3]stamp
 }
 
-// Open loads the files. If one is invalid, it returns a [failure.SpecInvalid] that names the
-// file and the problem. If a later reload fails, the previous certificate stays in use and
-// complain, if not nil, is called once per change to the files.
+// Open loads the files. If one is invalid, it returns a [failure.SpecInvalid] that names the file and the
+// problem. If a later reload fails, the previous certificate stays in use, and the callback complain, if not
+// nil, is called once per change to the files.
 func Open(files Files, complain func(error)) (*Keeper, error) {
 	read, err := files.read(time.Now())
 	if err != nil {

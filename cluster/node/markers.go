@@ -72,8 +72,8 @@ func (s *markers) started(at itemKey, pid *actor.PID) bool {
 	return true
 }
 
-// stopping removes a marker whose actor is stopping. It reports whether Proto.Actor stopped the actor, as
-// opposed to this node.
+// stopping removes a marker whose actor is stopping. It returns true if Proto.Actor stopped the actor because
+// the item moved, and false if this node stopped it.
 func (s *markers) stopping(at itemKey, pid *actor.PID) (moved bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -57,7 +57,7 @@ func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Option
 	n.placing.Store(placement.Among(nil))
 	n.markers.node = n
 	n.member = rejoin.New(rejoin.Options{Leases: options.Leases, Lease: options.Lease, Changed: n.onMembers, Logger: options.Logger})
-	// The link stays open while the node is fenced, so that results still arrive.
+	// The link stays open while the node's membership is invalid, so that results still arrive.
 	configured, err := link.Configure(link.Options{
 		Listen: options.Listen, Advertise: options.Advertise, TLS: options.TLS, Targets: options.Targets, Types: options.Types,
 		Kinds: []string{cluster.KindConnection, cluster.KindRun}, Valid: n.member.Running, Logger: options.Logger,
@@ -84,8 +84,8 @@ func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Option
 	return n, nil
 }
 
-// checkListen verifies that the address is free. Proto.Actor reports that with an untyped error, and only
-// after it has started to join.
+// checkListen verifies that the address is free. Proto.Actor reports an address in use with an untyped error,
+// and only after it has started to join.
 func checkListen(ctx context.Context, address string) error {
 	var listening net.ListenConfig
 	listener, err := listening.Listen(ctx, "tcp", address)
@@ -102,7 +102,8 @@ func checkListen(ctx context.Context, address string) error {
 	return failure.New(failure.KindSpecInvalid, fmt.Sprintf("the node cannot listen at %q: %v; choose another address or free this one", address, why), err)
 }
 
-// never disables Proto.Actor's heartbeats and gossip, so that only leases decide membership.
+// never is an interval long enough to disable Proto.Actor's heartbeats and gossip, so that only leases decide
+// membership.
 const never = 10 * 365 * 24 * time.Hour
 
 // start joins the cluster, and cleans up if that fails.
@@ -153,7 +154,7 @@ func (n *Node) Valid() bool { return n.member.Valid() }
 // Reached implements [cluster.Node].
 func (n *Node) Reached(id string, ok bool) { n.member.Reached(id, ok) }
 
-// Locate implements [cluster.Node]. All kinds are placed alike.
+// Locate implements [cluster.Node]. The owner depends only on the identity, not on the kind.
 func (n *Node) Locate(_, identity string) string { return n.placing.Load().Of(identity) }
 
 // IsOwn implements [cluster.Node].
@@ -202,8 +203,8 @@ var _ protoactor.ClusterProvider = provider{}
 // StartMember implements [protoactor.ClusterProvider].
 func (p provider) StartMember(_ *protoactor.Cluster) error {
 	n := p.node
-	// The member ID must differ from the actor system's ID. Proto.Actor blocks the ID of a
-	// member that has left for ever, and rejects links from a system with that ID.
+	// The member ID must differ from the actor system's ID. Once a member has left, Proto.Actor blocks its ID
+	// permanently and rejects links from a system with that ID.
 	return n.member.Join(n.joining, membership.Member{
 		ID: peerprotocol.MemberID("m" + n.system.ID), Node: n.options.Node, Address: n.system.Address(), Control: n.options.Control,
 	})

@@ -122,7 +122,7 @@ func (p *process) until(what string, is func(response) bool) response {
 	return got
 }
 
-// owned returns a tenant whose connection p places on the node by.
+// owned returns a tenant whose connection, according to p, belongs to the given node.
 func (p *process) owned(by *process) int {
 	p.t.Helper()
 	for tenant := range tenants {

@@ -45,8 +45,8 @@ const (
 	laterType = "psych.messages.v1.Forecast"
 	// laterField is a field number that only the later release uses.
 	laterField = 1000
-	// laterTool simulates a request type that only the later release has. The earlier one sees an unknown
-	// field.
+	// laterTool simulates a request type that only the later release has. The earlier release sees it as an
+	// unknown field.
 	laterTool = "forecast"
 	// forecaster is the actor that receives laterType.
 	forecaster = "almanac"
@@ -91,7 +91,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, gossipThrottle)
 }
 
-// peer is one process of a cluster, with a real router and carrier and simulated connections.
+// peer is one process of a cluster. Its router and carrier actors are real, and its connections are simulated.
 type peer struct {
 	settings
 	system          *actor.ActorSystem
@@ -103,8 +103,8 @@ type peer struct {
 	later func(text string) proto.Message
 
 	mu sync.Mutex
-	// done counts executions per call, waiting holds the calls in flight, and ended counts the load's
-	// outcomes.
+	// done counts executions per call, waiting holds the calls in flight, and ended counts the outcomes of the
+	// calls that load makes.
 	done     map[string]int
 	waiting  map[string]chan proto.Message
 	ended    map[string]int

@@ -16,8 +16,8 @@ import (
 // topology fingerprints the member list that was last published to Proto.Actor.
 type topology struct{ published string }
 
-// onMembers passes a new member list to Proto.Actor and to the node's callbacks. A draining member has no
-// kinds, so that nothing is placed on it.
+// onMembers passes a new member list to Proto.Actor and to the node's callbacks. A draining member is
+// published without actor kinds, so that no virtual actor is placed on it.
 func (n *Node) onMembers(members []membership.Member) {
 	all := make(protoactor.Members, 0, len(members))
 	var owners []placement.Node
@@ -28,7 +28,8 @@ func (n *Node) onMembers(members []membership.Member) {
 			n.options.Logger.Error("a member has an invalid address", zap.String("node", one.Node), zap.Error(err))
 			continue
 		}
-		// Proto.Actor never readmits an ID, so each lease is a new member to it.
+		// Proto.Actor never readmits an ID, so the epoch is appended to make each lease look like a new
+		// member.
 		member := &protoactor.Member{Id: one.ID + "@" + strconv.FormatInt(one.Epoch, 10), Host: host, Port: port}
 		if !one.Draining {
 			member.Kinds = []string{cluster.KindConnection, cluster.KindRun}

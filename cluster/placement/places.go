@@ -44,7 +44,7 @@ const (
 	prime = 16777619
 )
 
-// hash continues from a previous state, so that an identity is hashed once for all nodes.
+// hash adds text to an existing FNV-1a state, so that an identity is hashed only once for all nodes.
 func hash(before uint32, text string) uint32 {
 	for i := range len(text) {
 		before = (before ^ uint32(text[i])) * prime

@@ -15,7 +15,7 @@ import (
 // entry is a decoded member key.
 type entry struct {
 	member membership.Member
-	// lease is the key's lease ID, and revision its last modification.
+	// lease is the key's lease ID, and revision is the etcd revision of its last modification.
 	lease, revision int64
 }
 

@@ -29,7 +29,8 @@ func (s *Store) Join(ctx context.Context, m membership.Member, lease time.Durati
 // seconds rounds a lease up to whole seconds, as etcd requires.
 func seconds(lease time.Duration) int64 { return int64((lease + time.Second - 1) / time.Second) }
 
-// register creates a member's keys under a lease, or renews those of its earlier join.
+// register creates a member's keys and attaches them to an etcd lease. If the member has already joined,
+// register renews the existing lease instead.
 func (s *Store) register(ctx context.Context, m membership.Member, under clientv3.LeaseID, lease time.Duration) (membership.Member, error) {
 	value, err := encode(m)
 	if err != nil {

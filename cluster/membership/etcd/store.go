@@ -74,7 +74,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	})
 	if err == nil {
 		s.leases = clientv3.RetryLeaseClient(s.client)
-		// The client's own methods wait for a server, and hide why none is reachable.
+		// Use the gRPC stub directly: the etcd client's own methods wait for a server, and hide why none is
+		// reachable.
 		kv := etcdserverpb.NewKVClient(s.client.ActiveConnection())
 		if _, err = kv.Range(opening, &etcdserverpb.RangeRequest{Key: []byte(s.memberKeys()), CountOnly: true}); err == nil {
 			return s, nil

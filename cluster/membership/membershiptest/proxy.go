@@ -14,7 +14,7 @@ type proxy struct {
 	forwarding sync.WaitGroup
 
 	mu sync.Mutex
-	// open is a closed channel while traffic is forwarded.
+	// open is closed while traffic is being forwarded; receiving from it blocks while the proxy is paused.
 	open chan struct{}
 	// severed makes new connections close immediately.
 	severed     bool

@@ -17,8 +17,8 @@ const (
 	// long is a lease that outlives a test, and short is one that a test lets expire.
 	long  = 2 * time.Hour
 	short = time.Second
-	// clockSkew is how far the store's clock may drift from the holder's during a short lease, since either
-	// may be adjusted. The fence allows a third of a lease.
+	// clockSkew is how far the store's clock may drift from the lease holder's clock during a short lease,
+	// since either clock may be adjusted. Package membership tolerates a drift of a third of a lease.
 	clockSkew    = short / 100
 	pollInterval = 20 * time.Millisecond
 )

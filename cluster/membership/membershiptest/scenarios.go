@@ -52,7 +52,7 @@ func Stories(t *testing.T, s Store) {
 type localNode struct {
 	*membership.Membership
 	mu sync.Mutex
-	// list is the last one passed to Changed.
+	// list is the last member list that was passed to Changed.
 	list []membership.Member
 	why  error
 }
@@ -77,7 +77,8 @@ func nodes(members []membership.Member) string {
 	return text
 }
 
-// mustStart starts a node. If see is not nil, it receives each list before the list is recorded.
+// mustStart starts a node. The callback see, if not nil, receives each member list before the list is
+// recorded.
 func (s Store) mustStart(t *testing.T, address, node string, lease time.Duration, see func([]membership.Member)) *localNode {
 	t.Helper()
 	one, err := s.start(t, address, node, lease, see)

@@ -12,7 +12,7 @@ import (
 // Cluster holds the leases that all stores of one cluster share.
 type Cluster struct {
 	mu sync.Mutex
-	// epoch is the last one assigned.
+	// epoch is the most recently assigned epoch.
 	epoch int64
 	// leases is in epoch order.
 	leases   []lease

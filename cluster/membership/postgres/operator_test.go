@@ -124,13 +124,13 @@ func TestWatch_FailsWhenConnectionBreaks(t *testing.T) {
 	}
 }
 
-// The loss reports the connection error, without the password.
+// The error passed to Lost includes the connection error, but not the password.
 func TestStore_ServerCrashFencesNode(t *testing.T) {
 	server := start(t)
 	node, lost, _ := startNode(t, server, time.Second)
 	server.Crash()
 	why := awaitLoss(t, lost)
-	// The fence may cancel the last renewal before the connection is refused.
+	// The member's validity may expire, which cancels the last renewal, before the connection is refused.
 	because := strings.HasSuffix(why.Error(), "connection refused") || errors.Is(why, context.DeadlineExceeded)
 	if _, is := errors.AsType[*membership.Fenced](why); !is || !because || node.Valid() || strings.Contains(why.Error(), postgrestest.Password) {
 		t.Errorf("loss reason = %v", why)

@@ -48,7 +48,8 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 // pollInterval is how often Watch lists the members behind a pooler.
 const pollInterval = 500 * time.Millisecond
 
-// poll replaces LISTEN behind a pooler, which would deliver notifications to other clients.
+// poll is used instead of LISTEN behind a connection pooler, because the pooler would deliver the
+// notifications to other clients.
 func (s *Store) poll(ctx context.Context, changed func()) error {
 	var previous []membership.Member
 	for first := true; ; first = false {

@@ -55,7 +55,7 @@ func (m *Member) rejoin() <-chan struct{} {
 		}
 		switch {
 		case err == nil && m.draining.Load():
-			// Drain may have seen the previous membership.
+			// A concurrent Drain may have applied only to the previous membership, so release the new one.
 			m.release()
 		case err == nil:
 			m.awaitPeers(previous)
@@ -99,8 +99,8 @@ func (m *Member) storeContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(m.lifetime, m.options.Lease/3)
 }
 
-// reachesMajority applies package membership's isolation rule to the list that a join would
-// produce: more than half of it must be reachable, or half including the oldest member.
+// reachesMajority applies package membership's isolation rule to the member list that a join would produce.
+// More than half of the members must be reachable, or exactly half including the oldest member.
 func (m *Member) reachesMajority(members []membership.Member) bool {
 	if self := m.Self(); !contains(members, self.ID) {
 		members = append(slices.Clip(members), self)
@@ -116,8 +116,8 @@ func (m *Member) reachable(members []membership.Member) []membership.Member {
 	return slices.DeleteFunc(slices.Clone(members), func(one membership.Member) bool { return m.unreachable[one.ID] })
 }
 
-// awaitPeers gives the previous members a moment to rejoin too. Otherwise the first node
-// back after a store outage would take over every connection, grant and Run.
+// awaitPeers waits briefly for the previous members to rejoin too. Otherwise the first node to rejoin after a
+// store outage would take over every connection, grant and Run.
 func (m *Member) awaitPeers(previous []membership.Member) {
 	ctx, cancel := context.WithTimeout(m.lifetime, min(m.options.Lease/3, maxPeerWait))
 	defer cancel()

@@ -26,12 +26,12 @@ type Options struct {
 // Members and Drain require a successful Join.
 type Member struct {
 	options Options
-	// current is the latest membership. active is the latest under which work was allowed;
-	// it lags behind current while a rejoin waits for peers.
+	// current is the latest membership. active is the latest membership under which work was allowed; it lags
+	// behind current while a rejoin waits for peers.
 	current, active atomic.Pointer[membership.Membership]
 	draining        atomic.Bool
 
-	// lifetime ends with Stop, which waits for the goroutine in maintaining.
+	// lifetime is cancelled by Stop, which then waits on maintaining for the maintain goroutine to exit.
 	lifetime    context.Context
 	stop        context.CancelFunc
 	maintaining sync.WaitGroup
@@ -78,7 +78,7 @@ func (m *Member) Valid() bool {
 	return active != nil && active.Valid()
 }
 
-// Running reports whether the member has joined and has not been stopped. It may be fenced.
+// Running reports whether the member has joined and has not been stopped. It can be true while Valid is false.
 func (m *Member) Running() bool { return m.current.Load() != nil && m.lifetime.Err() == nil }
 
 // Lost is closed when the member cannot rejoin.
@@ -94,8 +94,8 @@ func (m *Member) Err() error {
 	}
 }
 
-// Reached records whether a peer responds. Callers must keep reporting while the member is
-// fenced, because that is how it learns that a partition has healed.
+// Reached records whether a peer responds. Callers must keep reporting while Valid is false, because these
+// reports are how the member learns that a partition has healed.
 func (m *Member) Reached(id string, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,7 +109,8 @@ func (m *Member) Reached(id string, ok bool) {
 	}
 }
 
-// Drain marks the member as draining. It succeeds for a fenced member, which owns nothing.
+// Drain marks the member as draining. It also succeeds while the member has no valid lease, because such a
+// member owns nothing.
 func (m *Member) Drain(ctx context.Context) error {
 	m.draining.Store(true)
 	if current := m.current.Load(); current.Valid() {

@@ -126,7 +126,7 @@ func TestMember_FirstToRejoinWaitsForPeers(t *testing.T) {
 	})
 }
 
-func TestMember_StaysOutUntilPartitionHeals(t *testing.T) {
+func TestMember_DoesNotRejoinUntilPartitionHeals(t *testing.T) {
 	withCluster(t, func(t *testing.T, nodes []node) {
 		a := nodes[0]
 		epoch := a.Self().Epoch

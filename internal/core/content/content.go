@@ -50,8 +50,8 @@ func Normalize(parts []model.Part) ([]model.Part, error) {
 	return parts, nil
 }
 
-// WithDigests returns parts whose binary data is identified within a tenant. The same data
-// has a different digest in every tenant, so tenants share no stored content.
+// WithDigests returns a copy of parts with Digest set on each part that has binary data. The same data has a
+// different digest in every tenant, so tenants share no stored content.
 func WithDigests(tenant string, parts []model.Part) []model.Part {
 	parts = slices.Clone(parts)
 	for i, part := range parts {
@@ -61,8 +61,8 @@ func WithDigests(tenant string, parts []model.Part) []model.Part {
 		hash := sha256.New()
 		fmt.Fprintf(hash, "%q", tenant)
 		hash.Write(part.Data)
-		// The prefix keeps it apart from the store's other documents, which are named by
-		// the plain hash of text that a tenant can choose.
+		// The prefix prevents collisions with the store's other documents, which are named by the plain hash
+		// of text that a tenant can choose.
 		parts[i].Digest = "part-" + hex.EncodeToString(hash.Sum(nil))
 	}
 	return parts

@@ -5,10 +5,11 @@ import (
 	"unicode/utf8"
 )
 
-// lineSlack is the fraction of a piece, as a divisor, that may be dropped to cut it at a line break.
+// lineSlack limits how much a chunk may be shortened so that it ends at a line break: by at most 1/lineSlack
+// of its size limit.
 const lineSlack = 4
 
-// Valid returns text in its recorded form. As in JSON, each byte that is not UTF-8 becomes one
+// Valid returns text as the journal stores it. As in JSON, each byte that is not valid UTF-8 becomes one
 // U+FFFD, so offsets are the same before and after a result is recorded.
 func Valid(text string) string {
 	if utf8.ValidString(text) {
@@ -30,8 +31,8 @@ func RuneStart(text string, at int) int {
 	return at
 }
 
-// PieceEnd returns the end of the piece of at most limit bytes from start. It prefers a nearby line
-// break to a character boundary.
+// PieceEnd returns the end offset of a chunk that begins at start and has at most limit bytes. The chunk ends
+// at a line break if there is one near the limit, and otherwise at a character boundary.
 func PieceEnd(text string, start, limit int) int {
 	if limit >= len(text)-start {
 		return len(text)
@@ -43,7 +44,7 @@ func PieceEnd(text string, start, limit int) int {
 	return end
 }
 
-// tailStart returns the start of the last piece of at most limit bytes.
+// tailStart returns the start offset of the final chunk of text, which has at most limit bytes.
 func tailStart(text string, limit int) int {
 	start := len(text) - min(limit, len(text))
 	for start < len(text) && !utf8.RuneStart(text[start]) {

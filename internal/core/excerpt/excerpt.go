@@ -13,11 +13,11 @@ import (
 // MaxWhole is the size of the largest result that is shown whole by default.
 const MaxWhole = 32 << 10
 
-// Limits is documented as output.Limits, which has the same fields.
+// Limits has the same fields as output.Limits, which documents them.
 type Limits struct{ Above, Head, Tail int }
 
-// Of returns the excerpt of text and its description, without a digest. If text is short enough, it
-// returns text and nil.
+// Of returns an excerpt of text, and a description of the full text whose Digest is not set. If text is short
+// enough, it returns text and nil.
 func Of(text, handle string, limits Limits) (string, *model.FullText) {
 	above, headLimit, tailLimit := cmp.Or(limits.Above, MaxWhole), cmp.Or(limits.Head, 8<<10), cmp.Or(limits.Tail, 4<<10)
 	text = Valid(text)
@@ -36,8 +36,8 @@ func Of(text, handle string, limits Limits) (string, *model.FullText) {
 	return text, nil
 }
 
-// Shorten cuts an excerpt further. Its notice still describes the whole text, but may count one
-// line too many.
+// Shorten cuts an excerpt further. The omission notice still describes the original text, but its count of
+// omitted lines may be one too high.
 func Shorten(shown string, full model.FullText, handle string, limits Limits) string {
 	if full.Head < 0 || full.Tail < 0 || full.Head+full.Tail > len(shown) {
 		return shown

@@ -1,4 +1,4 @@
-// Package extrabody decides which members a Spec may add to a model request.
+// Package extrabody decides which JSON fields a Spec may add to a model request.
 package extrabody
 
 import (
@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// reserved lists, by what they control, the request fields of all supported providers that
-// belong to the runtime. Names are in the form that fold returns.
+// reserved lists the request fields, across all supported providers, that only the runtime may set. Each key
+// describes what the fields control, and its value holds their names as normalized by fold.
 var reserved = map[string]string{
 	"the model; use model.model and model.fallback": "model models fallbacks contextwindowfallbacks contentpolicyfallbacks preset route",
 	"the endpoint":                     "apibase baseurl apikey extraheaders headers",

@@ -14,7 +14,8 @@ import (
 // silentError is the text of an error result that has none of its own.
 const silentError = "The tool reported an error without saying what went wrong."
 
-// markMistyped turns a result into an error, keeping its content.
+// markMistyped turns a result into an error because one of its fields has an invalid value. It keeps the
+// content and appends a warning.
 func markMistyped(result *messages.ToolResult, field string, value []byte) {
 	warning := fmt.Sprintf("[the server sent an invalid %s value: %s; the call may have taken effect]", field, excerpt(string(value)))
 	result.IsError, result.Text = true, strings.TrimPrefix(result.Text+"\n"+warning, "\n")

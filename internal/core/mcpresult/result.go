@@ -18,7 +18,7 @@ type Fields struct {
 	Content, Structured               []byte
 
 	raw, isError []byte
-	// unknown means that the result has nonstandard members, and hasError that one is "error".
+	// unknown is set if the result has nonstandard members. hasError is set if one of them is named "error".
 	unknown, hasError bool
 }
 
@@ -69,7 +69,8 @@ func (f *Fields) Render() *messages.ToolResult {
 	return result
 }
 
-// Verbatim returns the result's own bytes. Only an error has a Text, which is an excerpt.
+// Verbatim returns the result as the raw JSON that the server sent. Text is set only for an error result, to
+// an excerpt of the error.
 func (f *Fields) Verbatim() *messages.ToolResult {
 	result := &messages.ToolResult{Raw: f.raw}
 	if !utf8.Valid(f.raw) {

@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Parts returns the content parts of a record, without those of a history.
+// Parts returns a record's own content parts. It excludes the parts of any conversation history in the record.
 func Parts(record journal.Record) []model.Part {
 	switch entry := record.Entry.(type) {
 	case journal.RunStarted:
@@ -23,7 +23,8 @@ func Parts(record journal.Record) []model.Part {
 	}
 }
 
-// Data returns the binary data of a part of an abridged record, which stays charged.
+// Data returns a part's binary data, reading it from the store if the record was abridged. Data that is read
+// stays charged to the context's memory account.
 func Data(ctx context.Context, store journal.Store, part model.Part) ([]byte, error) {
 	if part.StoredBytes == 0 {
 		return part.Data, nil
@@ -31,7 +32,8 @@ func Data(ctx context.Context, store journal.Store, part model.Part) ([]byte, er
 	return chargedDocument(ctx, store, part.Digest, part.StoredBytes)
 }
 
-// Text returns the whole text of a message of an abridged history, which stays charged.
+// Text returns a message's full text, reading it from the store if the message holds only an excerpt. Text
+// that is read stays charged to the context's memory account.
 func Text(ctx context.Context, store journal.Store, message model.Message) (string, error) {
 	if message.Full == nil {
 		return message.Text, nil

@@ -21,8 +21,9 @@ type pageReader interface {
 	ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error)
 }
 
-// Abridges reports whether a Run may hold abridged records of store. A wrapper may change records in
-// Append and Read, so pages are used only if every wrapper has its own ReadPage method.
+// Abridges reports whether store supports paged reads, so that a Run can keep abridged records (without their
+// large content) in memory. A wrapper may change records in Append and Read, so pages are used only if every
+// wrapper has its own ReadPage method.
 func Abridges(store journal.Store) bool {
 	for {
 		if _, isPager := store.(journal.Pager); isPager {
@@ -65,8 +66,8 @@ func Page(ctx context.Context, store journal.Store, id string, after int64, deta
 	return records, false, err
 }
 
-// Each yields the records after a sequence number, or an error. It refunds each page once the
-// caller has consumed it.
+// Each yields the records after a sequence number, or an error. It refunds each page to the context's memory
+// account once the caller has consumed the page.
 func Each(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail) iter.Seq2[journal.Record, error] {
 	return func(yield func(journal.Record, error) bool) {
 		account := memory.From(ctx)
@@ -124,8 +125,8 @@ func TooLarge(limit int64) error {
 		"start a new conversation, or raise serve.memory_bytes", limit>>20), ErrTooLarge)
 }
 
-// Load returns the records after a sequence number, which stay charged. If the store abridges, Load
-// fails with [TooLarge] once their [Size] exceeds limit.
+// Load returns the records after a sequence number. They stay charged to the context's memory account. If
+// [Abridges] is true for the store, Load fails with [TooLarge] once their [Size] exceeds limit.
 func Load(ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail, limit int64) (log []journal.Record, err error) {
 	account := memory.From(ctx)
 	used, size := account.Used(), int64(0)
@@ -147,7 +148,8 @@ func Load(ctx context.Context, store journal.Store, id string, after int64, deta
 	}
 }
 
-// One returns the record with a sequence number, which stays charged. Seq is 0 if there is none.
+// One returns the record with a sequence number, or a record with Seq 0 if there is none. The record stays
+// charged to the context's memory account.
 func One(ctx context.Context, store journal.Store, id string, seq int64, detail journal.Detail) (journal.Record, error) {
 	records, _, err := Page(ctx, store, id, seq-1, detail)
 	if len(records) == 0 {
@@ -156,7 +158,8 @@ func One(ctx context.Context, store journal.Store, id string, seq int64, detail 
 	return records[0], nil
 }
 
-// Document returns content that an abridged record refers to. The caller charges its size first.
+// Document returns content that an abridged record refers to. The caller must first charge the content's size
+// to its memory account.
 func Document(ctx context.Context, store journal.Store, digest string) ([]byte, error) {
 	pager := storeext.Find[journal.Pager](store)
 	if pager == nil {

@@ -7,10 +7,10 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// overhead approximates the structs of a record, message, call or part.
+// overhead is the approximate size in bytes of the structs of one record, message, call or part.
 const overhead = 256
 
-// Size estimates the memory that a record uses. It omits what Runs share, such as offered tools.
+// Size estimates the memory that a record uses. It omits data that Runs share, such as tool definitions.
 func Size(record journal.Record) int64 {
 	size := overhead
 	switch entry := record.Entry.(type) {
@@ -60,7 +60,7 @@ func partsSize(parts []model.Part) (size int) {
 	return size
 }
 
-// Lacks reports whether an abridged record omits content that detail includes.
+// Lacks reports whether an abridged record omits content that the given detail level requires.
 func Lacks(record journal.Record, detail journal.Detail) bool {
 	if detail != journal.DetailWhole && detail != journal.DetailJSON {
 		return false
@@ -81,7 +81,8 @@ func Lacks(record journal.Record, detail journal.Detail) bool {
 	}
 }
 
-// Abridge returns the records as a Run holds them if it uses store.
+// Abridge returns the records in the form that a Run keeps in memory: abridged if [Abridges] is true for
+// store, and otherwise unchanged.
 func Abridge(store journal.Store, records []journal.Record) []journal.Record {
 	if !Abridges(store) {
 		return records

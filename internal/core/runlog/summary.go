@@ -10,15 +10,15 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Summary is a Run's state whose conversation has only the IDs of its calls. It is enough to report
-// the Run's status, to decide on its waits and to finish it.
+// Summary is a Run's state with the conversation reduced to the IDs of its tool calls. It is enough to report
+// the Run's status, to record decisions on its pending approval and input requests, and to finish the Run.
 type Summary struct {
 	journal.State
 	Standing journal.Standing
 	// ChangedAt is the time of the last record.
 	ChangedAt time.Time
 
-	// waits holds the latest consecutive Suspended records, which affect Standing together.
+	// waits holds the latest consecutive Suspended records. Standing is computed from all of them together.
 	waits []journal.Record
 }
 
@@ -42,7 +42,7 @@ func Summarize(ctx context.Context, store journal.Store, id string) (*Summary, e
 	return summary, nil
 }
 
-// Add applies the next record, which may have any detail.
+// Add applies the next record, which may have been read at any detail level.
 func (s *Summary) Add(record journal.Record) error {
 	if compacted, ok := record.Entry.(journal.ContextCompacted); ok { // it refers to the conversation
 		compacted.Compaction = journal.Compaction{}

@@ -48,7 +48,8 @@ func Derive(from secret.Text, purpose string) (Key, error) {
 // ID identifies the key without revealing it.
 func (k Key) ID() string { return k.id }
 
-// Seal encrypts a value and binds it to its location, so that it cannot be moved.
+// Seal encrypts a value and binds it to its storage location, so that it cannot be decrypted if it is copied
+// to another location.
 func (k Key) Seal(plain []byte, location ...string) []byte {
 	out := make([]byte, headerBytes, headerBytes+len(plain)+chacha20poly1305.Overhead)
 	out[0] = format

@@ -36,13 +36,14 @@ type Scrubber interface {
 	ClearLog(ctx context.Context) error
 }
 
-// NoteDeleter deletes a Scope's notes. In other stores, notes only expire.
+// NoteDeleter deletes a Scope's notes. In a store without this interface, notes are removed only when they
+// expire.
 type NoteDeleter interface {
 	DeleteNotes(ctx context.Context, scope messages.Scope, limit int) (int64, error)
 }
 
-// KeyMigrator has the methods that sealing the gateway's session key needs. In other stores, the
-// key stays unsealed.
+// KeyMigrator has the methods that are needed to encrypt the gateway's stored session key. In a store without
+// this interface, the key stays unencrypted.
 type KeyMigrator interface {
 	LiveOwners(ctx context.Context) ([]string, error)
 	DeleteNote(ctx context.Context, scope messages.Scope, name string) error

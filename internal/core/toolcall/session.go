@@ -7,11 +7,11 @@ import (
 
 const prefix = "client/"
 
-// SessionSaveInterval is how often a session's time of use is saved, so that other processes see it.
+// SessionSaveInterval is how often a session's last-used time is saved, so that other processes see it.
 const SessionSaveInterval = 10 * time.Second
 
-// ClientSession returns the name of a client's session for a Spec, or "" if id is empty. The pool key
-// supplies the Scope.
+// ClientSession returns the name of a client's session for a Spec, or "" if id is empty. The name omits the
+// Scope, because the pool key already includes it.
 func ClientSession(spec, id string) string {
 	if id == "" {
 		return ""

@@ -43,8 +43,8 @@ func PollDelay(task *messages.Task, age time.Duration) time.Duration {
 	return max(time.Duration(interval)*time.Millisecond, min(age/4, maxBackoff))
 }
 
-// Unrecoverable returns the error of a call whose result cannot be retrieved, given the
-// response to a poll. It returns nil if polling should continue.
+// Unrecoverable examines the response to a task poll. It returns an error for the call if the result can no
+// longer be retrieved, and nil if polling should continue.
 func Unrecoverable(task *messages.Task, err error) error {
 	reason := task.GetLost()
 	switch failure.KindOf(err) {

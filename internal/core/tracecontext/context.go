@@ -12,8 +12,8 @@ import (
 // maxState is the length of tracestate that W3C Trace Context requires a service to propagate.
 const maxState = 512
 
-// Parse returns the span context in a traceparent and tracestate. The result is invalid if
-// traceparent is. An invalid or oversized tracestate is dropped.
+// Parse returns the span context in a traceparent and tracestate. If traceparent is invalid, so is the result.
+// An invalid or oversized tracestate is dropped.
 func Parse(traceparent, tracestate string) trace.SpanContext {
 	if traceparent == "" {
 		return trace.SpanContext{}

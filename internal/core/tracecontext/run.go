@@ -25,7 +25,7 @@ func (r Run) Caller() trace.SpanContext {
 	return Parse(r.Started.TraceParent, r.Started.TraceState)
 }
 
-// TraceID returns the caller's trace ID, or else the start of the Run ID's SHA-256.
+// TraceID returns the caller's trace ID, or else the first bytes of the SHA-256 hash of the Run ID.
 func (r Run) TraceID() trace.TraceID {
 	if caller := r.Caller(); caller.IsValid() {
 		return caller.TraceID()
@@ -60,8 +60,8 @@ func (r Run) Call(callID string, ratio float64) trace.SpanContext {
 	return caller.WithTraceID(r.TraceID()).WithSpanID(r.CallSpanID(callID)).WithTraceFlags(caller.TraceFlags().WithSampled(r.Sampled(ratio)))
 }
 
-// Join moves a traceparent that was derived from the Run ID alone into the caller's trace.
-// Any other traceparent is an embedder's own and is returned unchanged.
+// Join rewrites a traceparent that was derived from the Run ID alone, so that it belongs to the trace of the
+// Run's caller. Any other traceparent was chosen by the embedding application and is returned unchanged.
 func (r Run) Join(own string) (traceparent, tracestate string) {
 	caller, span := r.Caller(), Parse(own, "")
 	if !caller.IsValid() || span.TraceID() != (Run{ID: r.ID}).TraceID() {

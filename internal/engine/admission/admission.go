@@ -38,11 +38,12 @@ type Admitter struct {
 	Planes   *policy.Planes
 	// Register checks that the runtime is open and can execute a Spec.
 	Register func(spec.Version) error
-	// Models holds the runtime's model endpoints by name, where "" is the default one.
+	// Models holds the runtime's model endpoints by name. The default endpoint has the empty name.
 	Models map[string]model.Port
 	// HistoryLimit is the maximum size, in bytes, of a conversation that a Run continues.
 	HistoryLimit int64
-	// HasApprovalPolicy means that application code sees each call, and with it the Run's ID.
+	// HasApprovalPolicy is set if an application's approval policy inspects each call, and so learns the Run's
+	// ID.
 	HasApprovalPolicy bool
 }
 
@@ -180,8 +181,8 @@ func (a *Admitter) Write(ctx context.Context, r *Request, records []journal.Reco
 	}
 }
 
-// PlanRetry completes r so that it continues the Run id from its last good turn. A zero r.Version
-// selects the original one.
+// PlanRetry fills in r so that it continues the Run with the given ID from its last good turn. A zero
+// r.Version selects the original Run's Version.
 func (a *Admitter) PlanRetry(ctx context.Context, r *Request, id string) error {
 	state, err := runstore.State(ctx, a.Store, id, a.HistoryLimit)
 	if err != nil {
@@ -190,8 +191,8 @@ func (a *Admitter) PlanRetry(ctx context.Context, r *Request, id string) error {
 	if state.Conversation, err = runstore.RetryHistory(state); err != nil {
 		return err
 	}
-	// The idempotency key allows one retry per Run. A second one would start from the same
-	// turn and repeat the calls of the first.
+	// The idempotency key allows one retry per Run. A second retry would start from the same turn and repeat
+	// the calls of the first retry.
 	r.Key, r.Scope, r.Input, r.retries, r.history = "psych.retry:"+id, state.Started.Scope, state.Started.Input, id, state
 	earlier, err := runstore.Start(ctx, a.Store, keyedRunID(r.Scope, r.Key))
 	if err != nil {

@@ -82,8 +82,8 @@ func keyedRunID(scope messages.Scope, key string) string {
 	return "run_" + hex.EncodeToString(sum[:16])
 }
 
-// NewRunID returns an ID with 115 random bits. Its first three characters come from the clock,
-// so that the Runs of one commit share a page of the store's index instead of writing one each.
+// NewRunID returns an ID with 115 random bits. Its first three characters come from the clock, so that Runs
+// that are committed together update the same page of the store's index instead of one page each.
 func NewRunID() string {
 	const digits = "234567abcdefghijklmnopqrstuvwxyz"
 	tick := time.Now().UnixMilli() >> 5

@@ -8,8 +8,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/live"
 )
 
-// SpawnRelay connects a hub to those of the other nodes. It calls poll when a peer starts to
-// watch a Run that hashes to this node: the Run is probably new, and a user is waiting for it.
+// SpawnRelay starts the actor that connects hub to the hubs of the other nodes. The actor calls poll when a
+// peer starts to watch a Run that hashes to this node, because the Run is probably new and a user is waiting
+// for it.
 func (c *Node) SpawnRelay(hub *live.Hub, poll func(), observe func(supervision.Event)) {
 	relay, err := c.system.Root.SpawnNamed(live.RelayProps(live.RelayDeps{
 		Hub: hub, Peers: c.relayPeers, Watch: supervision.Watch{Logger: c.logger, Observe: observe},

@@ -29,8 +29,8 @@ import (
 type Node struct {
 	system *actor.ActorSystem
 	logger *zap.Logger
-	// budget limits a request's wait for a node: one lease for a partitioned owner to expire,
-	// and one for its successor to take over.
+	// budget limits how long a request waits for a connection's owner. It allows one lease duration for a
+	// partitioned owner's lease to expire, and another for its successor to take over.
 	budget time.Duration
 	node   cluster.Node
 	// router, carrier and relay are nil until they are spawned. Membership callbacks can run before that.

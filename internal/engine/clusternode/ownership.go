@@ -24,7 +24,8 @@ func runIdentity(id string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// OwnsRun reports whether the Run's ID hashes to this node. It is false while the node is fenced.
+// OwnsRun reports whether the Run's ID hashes to this node. It is false while the node's membership is
+// invalid.
 func (c *Node) OwnsRun(id string) bool { return c.node.IsOwn(cluster.KindRun, runIdentity(id)) }
 
 // MarkRun adds a Run to what this node reports as owned.

@@ -16,7 +16,7 @@ const (
 	ToolProgress journal.Type = "tool_progress"
 )
 
-// Event is documented as psych.Event, which has the same fields.
+// Event has the same fields as psych.Event, which documents them.
 type Event struct {
 	Type     journal.Type
 	Record   journal.Record
@@ -33,7 +33,7 @@ type cursor struct {
 	seq                             int64
 	turn                            int
 	responding, suspended, finished bool
-	// text is the delivered part of the current response, and report the last report seen.
+	// text is the part of the current response that was delivered. report is the last progress report seen.
 	text   string
 	report *messages.RunProgress
 	// calls holds the IDs of the calls in flight.
@@ -67,10 +67,12 @@ func (c *cursor) emit(event Event) {
 }
 
 func (c *cursor) apply(record journal.Record) {
-	// The usage of earlier attempts is recorded between a response's text and its record.
+	// A ModelCallDiscarded record only holds the usage of earlier attempts. It is written after a response's
+	// text is streamed and before the response is recorded, so it must not reset the text.
 	usageOnly := record.Entry.Type() == journal.TypeModelCallDiscarded
 	if !usageOnly {
-		// Any other record means that the response was abandoned, so its text becomes empty.
+		// Any record other than ModelCallFinished means that the response was abandoned, so its text becomes
+		// empty.
 		response, _ := record.Entry.(journal.ModelCallFinished)
 		c.setText(response.Text)
 		c.text = ""
@@ -95,7 +97,7 @@ func (c *cursor) apply(record journal.Record) {
 	}
 }
 
-// setText emits the events that change the delivered text to text.
+// setText emits the events that make the text delivered so far equal to its argument.
 func (c *cursor) setText(text string) {
 	delta, extends := strings.CutPrefix(text, c.text)
 	if !extends {

@@ -16,8 +16,8 @@ import (
 const (
 	minPoll = 200 * time.Millisecond
 	maxPoll = time.Second
-	// backupPoll applies while the Run's owner publishes to this process. It only has to notice
-	// that the owner has died.
+	// backupPoll is the polling interval while the Run's owner publishes updates to this process. Polling is
+	// then needed only to notice that the owner has died.
 	backupPoll = 3 * time.Second
 )
 
@@ -44,13 +44,14 @@ type watcher struct {
 	*cursor
 	read   Reader
 	detail journal.Detail
-	// used is what account had used before the stream.
+	// used is the memory account's usage before the stream started.
 	account *memory.Account
 	used    int64
 	yield   func(Event, error) bool
 }
 
-// page reads the next records. Those that the watcher has already received need only their outline.
+// page reads the next records. Records that the watcher has already received are read with
+// [journal.DetailOutline] only.
 func (w *watcher) page(ctx context.Context) ([]journal.Record, bool, error) {
 	if w.seq >= w.after {
 		return w.read(ctx, w.seq, w.detail)
@@ -60,8 +61,8 @@ func (w *watcher) page(ctx context.Context) ([]journal.Record, bool, error) {
 	return records[:received], more || received < int64(len(records)), err
 }
 
-// fromMemory returns the next records of an executing Run's log, up to one that must be read from the
-// store because it is abridged.
+// fromMemory returns the next records from an executing Run's in-memory log. It stops before the first record
+// that lacks requested content and must be read from the store.
 func (w *watcher) fromMemory(log []journal.Record) []journal.Record {
 	records := log[min(w.seq, int64(len(log))):]
 	if end := slices.IndexFunc(records, func(record journal.Record) bool { return record.Seq > w.after && runlog.Lacks(record, w.detail) }); end >= 0 {
@@ -105,7 +106,8 @@ func (h *Hub) watch(ctx context.Context, id string, w *watcher) error {
 	}
 	current := run.snapshot
 	if now.seq > w.seq+int64(len(records)) {
-		// The state is that of a deleted Run, whose ID an idempotency key has reused.
+		// The shared state belongs to a deleted Run whose ID was reused through an idempotency key, so ignore
+		// it.
 		now, current = snapshot{}, func() snapshot { return snapshot{} }
 	}
 	if announce := h.onWatch.Load(); run.watchers.Add(1) == 1 && announce != nil {

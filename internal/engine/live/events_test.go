@@ -87,7 +87,7 @@ func TestEvents_StalledWatcherCatchesUpWithoutPolling(t *testing.T) {
 	})
 }
 
-func TestEvents_SharedStoreGivesWholeResponsesAndErrors(t *testing.T) {
+func TestEvents_WithoutPublisherYieldsWholeResponsesAndStoreErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newLocalRun()
 		expect := r.watch(t, new(Hub))

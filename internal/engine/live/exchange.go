@@ -29,9 +29,9 @@ type watchKey struct{ peer, run string }
 // peerWatch is a peer's interest in a Run.
 type peerWatch struct {
 	run *subscription
-	// request is nil once it has a response.
+	// request is the peer's pending request, or nil once the response was sent.
 	request *messages.WatchRun
-	// armed means that the next change must wake the exchange.
+	// armed is set if the next state change must call exchange.wake.
 	armed atomic.Bool
 	age   int
 }

@@ -23,8 +23,8 @@ type topic struct {
 
 	mu    sync.Mutex
 	state state
-	// local means that this process has published to the state. Other states are copies,
-	// which are not relayed again.
+	// local is set if a publisher in this process has updated the state. Otherwise the state is a copy from a
+	// peer, and is not relayed again.
 	local     bool
 	listeners map[*subscription]struct{}
 }

@@ -17,7 +17,7 @@ type Publisher struct {
 	id  string
 
 	mu sync.Mutex
-	// topic is nil until there is something to keep for late watchers.
+	// topic is nil until there is text or progress to keep for watchers that subscribe later.
 	topic              *topic
 	seq                int64
 	attempt, reports   int64
@@ -95,7 +95,8 @@ func (p *Publisher) publish(change func(*state)) {
 	p.topic.update(true, change)
 }
 
-// precedesResponse reports whether the model may be responding while record is the last one.
+// precedesResponse reports whether the model may be streaming a response while record is the last record in
+// the journal.
 func precedesResponse(record journal.Record) bool {
 	switch record.Entry.(type) {
 	case journal.TurnStarted, journal.RunContinued, journal.ContextCompacted, journal.OutputRejected, journal.RetryScheduled:

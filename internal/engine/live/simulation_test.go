@@ -24,7 +24,7 @@ type simulation struct {
 	// pending holds the messages in flight.
 	pending []func()
 	log     []journal.Record
-	// owners holds every execution; the last is current.
+	// owners holds the publisher of every execution of the Run; the last one is current.
 	owners []*Publisher
 	// sent and unsent are the two parts of the current response.
 	sent, unsent string
@@ -145,7 +145,7 @@ func (s *simulation) renew(*rapid.T) {
 	}
 }
 
-// heal delivers everything, after which each client must have the unfinished response too.
+// heal delivers all pending messages. Each client must then also have the text of the unfinished response.
 func (s *simulation) heal(t *rapid.T) {
 	for s.renew(t); len(s.pending) > 0; s.pending = s.pending[1:] {
 		s.pending[0]()

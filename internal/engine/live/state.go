@@ -11,21 +11,21 @@ import (
 const (
 	// maxReports is the number of recent progress reports that are kept per Run.
 	maxReports = 64
-	// maxReportField limits each string of a report, and maxUpdateText the text of an update,
+	// maxReportField limits each string of a progress report, and maxUpdateText limits the text of an update,
 	// in bytes. Together they keep an update below the cluster's message size limit.
 	maxReportField = 1 << 10
 	maxUpdateText  = 32 << 10
 )
 
-// state is what a process knows about a Run beyond the store. It only advances: by seq,
-// then by attempt, then by the length of text. A new owner first writes a record, so its
-// state supersedes the previous owner's.
+// state is a process's in-memory view of a Run, including text and progress that the store does not have. It
+// only moves forward, ordered by seq, then by attempt, then by the length of text. A new owner first writes a
+// record, so its state supersedes the previous owner's.
 type state struct {
 	// seq is the last record that is known to be in the journal.
 	seq int64
 	// log is a prefix of the journal; empty unless the Run executed in this process.
 	log []journal.Record
-	// attempt counts the discarded responses since record seq, and text is the current one.
+	// attempt counts the responses that were discarded since record seq. text is the current response so far.
 	attempt int64
 	text    strings.Builder
 	reports []*messages.RunProgress
@@ -68,7 +68,7 @@ func (s *state) addReport(report *messages.RunProgress) {
 	}
 }
 
-// isNewer reports whether a follows b, which may be nil.
+// isNewer reports whether progress report a is later than report b, which may be nil.
 func isNewer(a, b *messages.RunProgress) bool {
 	return cmp.Or(cmp.Compare(a.GetSeq(), b.GetSeq()), cmp.Compare(a.GetIndex(), b.GetIndex())) > 0
 }
@@ -81,7 +81,7 @@ func (s *state) request(id string) *messages.WatchRun {
 	}
 }
 
-// since returns what the sender of a request lacks, or nil.
+// since returns an update with the state that the request's sender does not have yet, or nil if there is none.
 func (s *state) since(request *messages.WatchRun) *messages.RunUpdate {
 	order, text := s.compare(request.GetSeq(), request.GetAttempt()), s.text.String()
 	if order < 0 {

@@ -20,8 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// maxInspections limits concurrent inspections, so that they leave database connections
-// for lease renewals.
+// maxInspections limits how many Runs' journals are read concurrently, so that database connections remain
+// free for lease renewals.
 const maxInspections = 4
 
 func (s *Scheduler) props() *actor.Props {
@@ -34,7 +34,7 @@ func (s *Scheduler) props() *actor.Props {
 
 func (s *Scheduler) post(event any) { s.deps.Root.Send(s.pid, event) }
 
-// retain saves each event before anything can panic on it. Proto.Actor drops the message
+// retain is middleware that saves each event before any handler can panic on it. Proto.Actor drops the message
 // that an actor fails on.
 func (s *Scheduler) retain(next actor.ReceiverFunc) actor.ReceiverFunc {
 	return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
@@ -49,8 +49,8 @@ func (s *Scheduler) retain(next actor.ReceiverFunc) actor.ReceiverFunc {
 	}
 }
 
-// receive processes the retained events, including those of a failed incarnation. Each
-// event and effect is consumed first, so one that panics cannot cause a crash loop.
+// receive processes the saved events, including those left over from before an actor restart. Each event and
+// effect is removed from its queue before it is handled, so one that panics cannot cause a crash loop.
 func (s *Scheduler) receive(actor.Context) {
 	s.flush()
 	for len(s.events) > 0 {
@@ -148,7 +148,7 @@ func (s *Scheduler) tick() {
 	}
 }
 
-// work runs a store operation with a timeout, turns its panic into an error and logs it.
+// work runs a store operation with a timeout. It converts a panic to an error, and logs errors.
 func (s *Scheduler) work(failed string, do func(context.Context) error, fields ...zap.Field) (err error) {
 	ctx, stop := context.WithTimeout(s.lifetime, runstore.Timeout)
 	defer stop()
@@ -177,14 +177,14 @@ func (s *Scheduler) execute(e execute) {
 	}
 }
 
-// execution follows one Run actor. It passes everything to the handle except the end,
-// which may be only the start of a wait.
+// execution receives the callbacks of one Run actor. It forwards all of them to the handle except Ended,
+// because the actor also stops when the Run only starts to wait.
 type execution struct {
 	Handle
 	scheduler *Scheduler
 	id        string
 	claimed   bool
-	// suspectAfter is the record after which progress ends the Run's probation.
+	// suspectAfter is a sequence number. A later record that shows progress ends the Run's [probation].
 	suspectAfter int64
 }
 

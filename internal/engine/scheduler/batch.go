@@ -29,7 +29,7 @@ func (s *Scheduler) startBatched(drive run.Drive, handle Handle, write func([]jo
 }
 
 type (
-	// launch executes a Run that is not stored yet. If it succeeds, launched follows.
+	// launch executes a Run that is not stored yet. If it succeeds, a launched event follows.
 	launch struct {
 		request
 		drive  run.Drive
@@ -59,12 +59,13 @@ func (m *machine) onLaunched(e launched) {
 	}
 }
 
-// batch is the store of one Run whose first append is delayed. Its Buffer method accepts records that
-// only prepare a call without writing them. That is safe because no caller knows the Run's ID
-// yet, so there is no other reader or writer, and a crash loses nothing that had an effect.
+// batch wraps the store for one Run and delays the Run's first append. Its Buffer method collects, without
+// writing them, the records that only prepare a call. That is safe because no caller knows the Run's ID yet,
+// so there is no other reader or writer, and a crash loses nothing that had a side effect.
 type batch struct {
 	journal.Store
-	// sealed is done when records is complete, and resolved is closed when failed is set.
+	// sealed is done once no more records can be added. resolved is closed once failed holds the result of the
+	// first append.
 	sealed   sync.WaitGroup
 	resolved chan struct{}
 	failed   bool
@@ -104,7 +105,8 @@ func (b *batch) resolve(err error) {
 	close(b.resolved)
 }
 
-// Buffer adds records to the first append, unless one has an effect or that append has started.
+// Buffer adds records to the delayed first append. It returns false if one of them has a side effect, or if
+// that append has already started.
 func (b *batch) Buffer(expected int64, records []journal.Record) bool {
 	return !slices.ContainsFunc(records, hasEffect) && b.add(expected, records)
 }

@@ -16,7 +16,7 @@ const (
 	maxBackoff = 5 * time.Minute
 	// maxFailures is the number of failed executions after which the caller gets the error.
 	maxFailures = 3
-	// checkSpacing limits the reads for all waiting Runs together to about 200 a second.
+	// checkSpacing limits the store reads for all waiting Runs to a total of about 200 per second.
 	checkSpacing = 5 * time.Millisecond
 )
 
@@ -46,8 +46,8 @@ func (m *machine) execute(r *entry, drive run.Drive) {
 	}
 }
 
-// inspect reads a Run. A fenced process also releases it: the process still renews its
-// lease, so no other could claim the Run.
+// inspect reads a Run from the store. If this process may not execute Runs, it also gives up ownership of the
+// Run. Otherwise no other process could claim the Run, because this one still renews its lease.
 func (m *machine) inspect(r *entry) { m.inspectAndTake(r, takeover{}) }
 
 func (m *machine) inspectAndTake(r *entry, t takeover) {
@@ -150,7 +150,7 @@ func (m *machine) wants(r *entry, s snapshot) bool {
 	}
 }
 
-// claim executes a Run, or parks it until that may be possible.
+// claim executes a Run if it can execute now, and otherwise makes it wait until the next attempt.
 func (m *machine) claim(r *entry, s snapshot) {
 	r.suspect = false
 	switch {

@@ -15,7 +15,7 @@
 //
 // # Crashes
 //
-// The machine, the unprocessed events and the pending effects outlive the actor's
-// incarnations, so a restart delays requests and loses none. The [Lease] is renewed by its
-// own goroutine, because a restart backoff can be longer than the lease.
+// The machine, the unprocessed events and the pending effects are stored outside the actor, so an actor
+// restart delays requests but loses none. The [Lease] is renewed by its own goroutine, because a restart
+// backoff can be longer than the lease.
 package scheduler

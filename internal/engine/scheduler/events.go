@@ -7,20 +7,21 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Handle is a caller's view of a Run. It spans all executions of the Run in this process.
-// Its Ended is called once, by the scheduler's actor, and must not block.
+// Handle is a caller's view of a Run. It spans all executions of the Run in this process. Its Ended method is
+// called once, by the scheduler's actor, and must not block.
 type Handle interface {
 	run.Follower
-	// TextReset voids the text of the current model response.
+	// TextReset discards the text streamed so far for the current model response.
 	TextReset()
-	// Observed delivers a record that was read from the store, whose text was not streamed.
+	// Observed delivers a record that was read from the store. The record's text was not streamed to the
+	// handle.
 	Observed(record journal.Record)
 	// Log returns the records delivered so far, abridged if the store is a [journal.Pager].
 	// The caller must not modify them.
 	Log() []journal.Record
 }
 
-// request is embedded in the events that expect a response. It has a buffer of one.
+// request is the response channel that is embedded in events that expect a response. It has a buffer of one.
 type request chan response
 
 func (r request) respond(with response) {
@@ -33,15 +34,16 @@ func (r request) respond(with response) {
 type response struct {
 	handle Handle
 	ids    []string
-	// takeOver tells the caller of resume to record a takeover first.
+	// takeOver tells the sender of a resume event that it must first record a takeover from the Run's expired
+	// owner.
 	takeOver bool
 	err      error
 }
 
-// Events. Fault plans refer to them by name.
+// Events that the machine handles. Fault injection plans refer to them by type name.
 type (
-	// reserve takes a slot before a Run's first record is written. It is followed by
-	// started or startFailed.
+	// reserve takes a slot before a Run's first record is written. It is followed by a started or startFailed
+	// event.
 	reserve struct {
 		request
 		id, tenant string
@@ -55,7 +57,7 @@ type (
 	}
 	startFailed struct {
 		id, tenant string
-		// withdraw means that the Run must not execute if the store has it after all.
+		// withdraw means that the Run must not execute if it was stored despite the error.
 		withdraw bool
 	}
 	resume struct {
@@ -63,7 +65,8 @@ type (
 		snapshot snapshot
 		handle   Handle
 	}
-	// lookup requests a Run's handle. With hold, the handle stays live across waits.
+	// lookup requests a Run's handle. If hold is set, the handle stays open while the Run waits between
+	// executions.
 	lookup struct {
 		request
 		id   string
@@ -103,19 +106,19 @@ type (
 	listWithdrawn struct{ request }
 )
 
-// Effects.
+// Effects that the machine asks the actor to perform.
 type (
 	reply struct {
 		to request
 		response
 	}
-	// execute starts a Run actor and yields stopped. claimed means that no caller
-	// requested it.
+	// execute starts a Run actor; a stopped event follows when the actor stops. claimed is set if the
+	// scheduler claimed the Run itself, without a request from a caller.
 	execute struct {
 		drive   run.Drive
 		handle  Handle
 		claimed bool
-		// suspect requests a progressed event.
+		// suspect is set for a Run on [probation]. Its first progress is reported with a progressed event.
 		suspect bool
 	}
 	// forward sends a message to the supervisor of the Run actors.
@@ -124,7 +127,7 @@ type (
 		handle Handle
 		err    error
 	}
-	// inspect reads a Run, updates its handle if it has one, and yields inspected.
+	// inspect reads a Run from the store and updates its handle, if it has one. An inspected event follows.
 	inspect struct {
 		id      string
 		tenant  string
@@ -132,7 +135,7 @@ type (
 		handle  Handle
 		// cancel records a cancellation. release drops this process's ownership.
 		cancel, release bool
-		// takeover, if set, is recorded. fail, if set, finishes the Run.
+		// takeover, if set, is recorded in the journal. fail, if set, finishes the Run with that error.
 		takeover takeover
 		fail     error
 		// forCaller loads the log even if the Run has finished or its tenant's memory budget is full.
@@ -164,10 +167,12 @@ type snapshot struct {
 	ownership ownership
 	// cancelled means that the journal has a cancellation request.
 	cancelled bool
-	// clientUntil is how long a decided gateway call is left to its client.
+	// clientUntil applies to a gateway client's call that has received a decision. Until this time, only that
+	// client may resume the Run.
 	clientUntil time.Time
-	// takeovers counts the consecutive takeovers without progress. If the owner has expired, takeover
-	// describes the next one, and ends means that it would finish the Run instead of executing it.
+	// takeovers counts the consecutive takeovers without progress. If the owner's lease has expired, takeover
+	// describes the next takeover, and ends is set if that takeover would finish the Run instead of executing
+	// it.
 	takeovers int
 	takeover  takeover
 	ends      bool

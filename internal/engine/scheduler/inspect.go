@@ -36,8 +36,9 @@ type unsupportedError struct{ error }
 
 func (u *unsupportedError) Unwrap() error { return u.error }
 
-// fill updates a Run and describes it. It loads the log only if the Run could execute now, so
-// nothing that depends on the size of its results precedes a takeover, a cancellation or a failure.
+// fill appends the records that e requires and stores a snapshot of the Run in found. It loads the log only if
+// the Run could execute now, so that a Run with very large results can still be taken over, cancelled or
+// failed.
 func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error {
 	summary, log, err := s.update(ctx, e)
 	if err != nil {
@@ -93,8 +94,8 @@ func isPermanent(err error) bool {
 	return corrupt || incomplete || newer || errors.Is(err, journal.ErrClosed) || failure.KindOf(err) == failure.KindInvalidArguments
 }
 
-// update appends what the inspection requires, and returns the Run's summary. It also returns the log if it
-// had to load it.
+// update appends the records that the inspection requires, and returns the Run's summary. It also returns the
+// log if computing the summary required loading the log.
 func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []journal.Record, error) {
 	if e.takeover.from != "" { // the inspection may have waited
 		if current, err := s.ownership(ctx, e.takeover.from); err != nil {
@@ -123,7 +124,8 @@ func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []j
 	}
 }
 
-// summarize reads a Run's outline. If the Run has a handle, it extends the handle's log instead.
+// summarize returns a Run's summary. If the Run has a handle, summarize reads only the records that the handle
+// lacks, and delivers them to the handle.
 func (s *Scheduler) summarize(ctx context.Context, e inspect) (summary *runlog.Summary, log []journal.Record, err error) {
 	if e.handle == nil && runlog.Abridges(s.deps.Store) {
 		summary, err = runlog.Summarize(ctx, s.deps.Store, e.id)
@@ -159,7 +161,8 @@ func failed(kind failure.Kind, message string) journal.RunFinished {
 	return journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: kind, Message: message}}
 }
 
-// entries returns what owner, which is not executing the Run, has to append to it.
+// entries returns the journal entries that this inspection must append to the Run. owner identifies this
+// process, which is not executing the Run.
 func (e inspect) entries(state *journal.State, owner string, now time.Time) (entries []journal.Entry) {
 	release, available := e.release && state.Owner == owner, state.Owner == "" || state.Owner == owner
 	switch {
@@ -196,12 +199,12 @@ const maxTakeovers = 3
 // takeover describes the claim of a Run from an owner whose lease has expired.
 type takeover struct {
 	from string
-	// deadline is the Spec's limit.
+	// deadline is the Run's time limit from its Spec.
 	deadline time.Duration
 }
 
-// end returns how the Run finishes instead of being taken over, or nil. A Run with tasks has to
-// execute once more to cancel them.
+// end returns the final entry for a Run that must be finished instead of taken over, or nil if the Run should
+// execute. A Run with pending MCP tasks has to execute once more to cancel them.
 func (t takeover) end(state *journal.State, now time.Time) *journal.RunFinished {
 	exhausted := state.Takeovers >= maxTakeovers
 	switch {

@@ -17,7 +17,8 @@ const leaveTimeout = 2 * time.Second
 // acquireTimeout is the least time allowed for the first renewal, which may have to connect.
 const acquireTimeout = 10 * time.Second
 
-// Lease keeps a process alive in a durable store. Its goroutine ends with [Lease.Release].
+// Lease marks a process as alive in a durable store. Its renewal goroutine runs until [Lease.Release] is
+// called.
 type Lease struct {
 	store  journal.Store
 	owner  string
@@ -96,7 +97,7 @@ func (l *Lease) current() term {
 	return l.term
 }
 
-// takeCancelled returns the cancellation requests that the last renewal found, once.
+// takeCancelled returns and clears the cancellation requests that the last renewal found.
 func (l *Lease) takeCancelled() (ids []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

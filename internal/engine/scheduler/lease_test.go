@@ -27,7 +27,7 @@ func (s coldStore) Renew(ctx context.Context, _ string, _ time.Duration) ([]stri
 	}
 }
 
-func TestAcquire_WaitsLongerThanAShortLease(t *testing.T) {
+func TestAcquire_SucceedsWhenFirstRenewalTakesLongerThanLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		acquire := func(delay time.Duration) (*Lease, error) {
 			return Acquire(coldStore{memory.New(0), time.Now().Add(delay)}, "owner", time.Second, zap.NewNop())

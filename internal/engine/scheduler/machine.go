@@ -47,17 +47,18 @@ type entry struct {
 
 	handle Handle
 	client *run.Client
-	// held means that a caller has the handle, and waited that the handle has outlived an execution.
+	// held is set if a caller has the handle. waited is set if that handle has stayed open while the Run
+	// waited between executions.
 	held, waited bool
-	// tracked means that the machine wakes the Run at claimAt. For any other waiting Run,
-	// claimAt only suppresses the store's listings.
+	// tracked means that the machine wakes the Run at claimAt. An untracked Run is claimed only when the store
+	// lists it, and such listings are ignored until claimAt.
 	tracked bool
 	// cancel means that a cancellation has yet to be recorded.
 	cancel bool
-	// suspect means that the Run waits for its probation.
+	// suspect is set while the Run waits for its turn to be recovered; see [probation].
 	suspect bool
-	// claimAt is the earliest time for a claim. checkAt is when a tracked Run is next
-	// read even if it cannot be claimed.
+	// claimAt is the earliest time at which the Run may be claimed. checkAt is when a tracked Run is next read
+	// from the store, even if it cannot be claimed.
 	claimAt, checkAt time.Time
 	failures         int
 }
@@ -179,7 +180,8 @@ func (m *machine) onStarted(e started) Handle {
 	return e.handle
 }
 
-// onStartFailed leaves the Run to reconciliation: the append may have been committed.
+// onStartFailed releases the reserved slot. The append may have been committed despite the error; if so, the
+// next reconciliation with the store finds the Run.
 func (m *machine) onStartFailed(e startFailed) {
 	m.unreserve(e.id, e.tenant)
 	if e.withdraw && m.durable {
@@ -264,7 +266,7 @@ func (m *machine) stopAll() {
 	}
 }
 
-// entry returns the entry of a Run. A new one is waiting.
+// entry returns the entry of a Run, creating it in the waiting phase if there is none.
 func (m *machine) entry(of journal.Orphan) *entry {
 	r := m.runs[of.RunID]
 	if r == nil {
@@ -274,7 +276,7 @@ func (m *machine) entry(of journal.Orphan) *entry {
 	return r
 }
 
-// attach gives a Run a caller's handle.
+// attach associates a caller's handle with a Run.
 func (m *machine) attach(drive run.Drive, handle Handle) *entry {
 	r := m.entry(journal.Orphan{RunID: drive.RunID, Tenant: drive.Scope.Tenant})
 	r.handle, r.client, r.held, r.tracked, r.failures = handle, drive.Client, true, true, 0

@@ -11,7 +11,7 @@ import (
 
 // Once faults stop, every Run finishes or is suspended within a bounded time, every handle
 // ends once, and nothing leaks. The simulation checks the safety properties throughout.
-func TestMachine_SettlesAfterFaults(t *testing.T) {
+func TestMachine_FinishesOrSuspendsAllRunsAfterFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSimulation(t.Fatalf, rapid.Uint64().Draw(t, "seed"), 3, rapid.IntRange(1, 6).Draw(t, "slots"))
 		// Without Serve, each process must finish the Runs that it started.
@@ -81,7 +81,7 @@ func TestMachine_FreeNodeTakesRunsOfFullNode(t *testing.T) {
 	}
 }
 
-func TestMachine_WaitsForOwnersAfterOutage(t *testing.T) {
+func TestMachine_DelaysTakeoverAfterStoreOutage(t *testing.T) {
 	s := newSimulation(t.Fatalf, 1, 3, 4)
 	slow, dead := s.nodes[1], s.nodes[2]
 	s.send(s.nodes[0], serve{1})

@@ -14,8 +14,8 @@ import (
 const (
 	// stallAfter is how long appends must hang or fail before they count as stalled.
 	stallAfter = 3 * time.Second
-	// failureMemory is how long a failed append counts if no other follows. An unready
-	// process gets no traffic, so it has to recover without a successful append.
+	// failureMemory is how long a failed append keeps counting as a stall if no other append follows. An
+	// unready process gets no traffic, so it has to become ready again without a successful append.
 	failureMemory = 10 * time.Second
 )
 
@@ -26,8 +26,8 @@ type Monitor struct {
 
 	mu       sync.Mutex
 	inFlight int
-	// since is the start of the current period without a successful append, and failedAt
-	// is the last failure in it.
+	// since is the start of the current period without a successful append, and failedAt is the time of the
+	// last failure in that period.
 	since, failedAt time.Time
 }
 

@@ -16,16 +16,16 @@ const (
 	pollInterval = 500 * time.Millisecond
 	// batchDelay lets a burst of admissions or freed slots share one listing.
 	batchDelay = 10 * time.Millisecond
-	// headStart is how long a Run is left to the node that its ID hashes to. A node with a
-	// free slot polls within that time.
+	// headStart is how long other nodes wait before they claim a Run, so that the node that its ID hashes to
+	// can claim it first. A node with a free slot polls within that time.
 	headStart = pollInterval + 2*tickInterval
-	// lookahead is how many Runs are listed beyond the free slots, so that the head starts
-	// of queued Runs elapse concurrently.
+	// lookahead is how many more Runs are listed than there are free slots, so that the headStart delays of
+	// queued Runs elapse concurrently.
 	lookahead = 256
 	// reconcileInterval is the longest time between two reconciliations.
 	reconcileInterval = 5 * time.Second
-	// withdrawnRounds is for how many successful reconciliations a failed start is
-	// remembered, in case its append is committed late.
+	// withdrawnRounds is the number of successful reconciliations for which a failed start is remembered, in
+	// case its append is committed late.
 	withdrawnRounds = 600
 )
 
@@ -153,7 +153,8 @@ func (m *machine) onOrphans(e orphansListed) {
 	}
 }
 
-// onOwned reconciles the store's view of this process with the executions in it.
+// onOwned compares the Runs that the store attributes to this process with those that are executing here, and
+// resolves the differences.
 func (m *machine) onOwned(e ownedListed) {
 	m.reconciling = false
 	if e.err != nil || m.draining {

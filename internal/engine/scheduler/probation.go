@@ -5,20 +5,25 @@ import (
 	"time"
 )
 
-// maxProbation is how long a suspect that neither makes progress nor stops delays the next one.
+// maxProbation is how long one suspect Run can delay the next if it neither makes progress nor stops. See
+// [probation].
 const maxProbation = time.Minute
 
-// probation recovers suspects one at a time. A suspect is a Run that has lost a second owner without progress
-// in between. If one of them crashes the process, the crash does not count against the others.
+// probation recovers suspect Runs one at a time. A Run is a suspect if two of its owners died without the Run
+// making progress in between. If a suspect crashes the process, the crash therefore does not count against the
+// other suspects.
 type probation struct {
-	// onProbation is the suspect that is being recovered until probationUntil, or nil.
+	// onProbation is the suspect Run that is being recovered, or nil. It blocks the other suspects until
+	// probationUntil.
 	onProbation    *entry
 	probationUntil time.Time
-	// suspectTurns has, for each tenant, the attempt number at its latest turn.
+	// suspectTurns holds, for each tenant, the value of machine.attempts when one of its suspects last started
+	// recovery. The tenant with the lowest value goes next.
 	suspectTurns map[string]uint64
 }
 
-// startProbation reports whether it is r's turn.
+// startProbation makes r the suspect that is being recovered. It returns false if another suspect is being
+// recovered.
 func (m *machine) startProbation(r *entry) bool {
 	if m.onProbation != r && m.probationTaken() {
 		return false

@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Only one node serves at a time, so every Run shares each host with the one that kills it.
-func TestMachine_PoisonRunFailsAndItsNeighboursComplete(t *testing.T) {
+// Only one node serves at a time, so all Runs execute on the same node as the poison Run that crashes it.
+func TestMachine_RunThatCrashesNodesFailsWhileOthersComplete(t *testing.T) {
 	const nodes, neighbours = 8, 20
 	for seed := range uint64(20) {
 		s := newSimulation(t.Fatalf, seed, nodes, 100)

@@ -96,7 +96,8 @@ func New(deps Deps) *Scheduler {
 	return s
 }
 
-// call posts an event that carries the request to, and waits for the response.
+// call posts an event and waits for the response on the channel that is embedded in the event, which the
+// caller also passes separately.
 func (s *Scheduler) call(ctx context.Context, to request, event any) response {
 	s.post(event)
 	select {
@@ -116,12 +117,12 @@ const (
 	// WriteFirst stores the record before the Run executes. If the write reports an error but stored
 	// the Run, the Run is aborted.
 	WriteFirst StartMode = iota
-	// WriteFirstKeyed is WriteFirst for an ID that other callers may start too. Start may return their
-	// handle, and a Run that is stored despite an error continues.
+	// WriteFirstKeyed is like WriteFirst, but for an ID that other callers may start too. Start may return
+	// another caller's handle, and a Run that was stored despite an error continues.
 	WriteFirstKeyed
-	// WriteBatched executes the Run first, and stores its records up to the first one with an effect in
-	// one append. A client's call then needs one commit instead of three before it is sent. Nothing else
-	// may know the Run's ID or be due to cancel it.
+	// WriteBatched starts executing the Run before it is stored. One append then stores all records up to the
+	// first that has a side effect, so a client's call needs one commit instead of three before it is sent.
+	// Use it only if no other code knows the Run's ID and no cancellation is pending.
 	WriteBatched
 )
 
@@ -185,8 +186,8 @@ func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client
 	}
 }
 
-// Lookup returns the live handle of a Run, or nil. With hold, the handle stays live across
-// waits even if no caller started the Run.
+// Lookup returns the open handle of a Run, or nil. If hold is set, the handle stays open while the Run waits
+// between executions, even if no caller started the Run.
 func (s *Scheduler) Lookup(ctx context.Context, id string, hold bool) Handle {
 	to := make(request, 1)
 	return s.call(ctx, to, lookup{to, id, hold}).handle
@@ -207,9 +208,9 @@ func (s *Scheduler) Serve() (stop func()) {
 // Executing returns the number of Runs that have an actor.
 func (s *Scheduler) Executing() int { return int(s.executing.Load()) }
 
-// Drain hands over the executing Runs, or cancels them if the store is not durable, and
-// waits until they have stopped. It ends the handles of waiting Runs immediately.
-// Deps.Refusal must return an error from before this call on.
+// Drain releases the executing Runs to other processes, or cancels them if the store is not durable, and waits
+// until they have stopped. It ends the handles of waiting Runs immediately. Deps.Refusal must already return
+// an error when Drain is called, and must keep doing so.
 func (s *Scheduler) Drain(ctx context.Context) error {
 	to := make(request, 1)
 	if err := s.call(ctx, to, drain{to}).err; !errors.Is(err, runstore.ErrClosed) {

@@ -32,7 +32,7 @@ type simulation struct {
 	runs    []*storedRun
 	leases  map[string]time.Time
 	handles []*countingHandle
-	// down is an outage of the store. flaky makes executions wait, crash and suspend.
+	// down is set during an outage of the store. flaky makes executions wait, crash and suspend.
 	down, flaky bool
 	// workTime is how long an execution takes, in addition to its appends.
 	workTime time.Duration
@@ -54,7 +54,7 @@ type storedRun struct {
 	journal.Standing
 	seq       int
 	cancelled bool
-	// takeovers counts those since the Run last made progress.
+	// takeovers counts the takeovers since the Run last made progress.
 	takeovers int
 	// poison kills each node that executes the Run.
 	poison bool
@@ -327,7 +327,7 @@ func (s *simulation) newRun() *storedRun {
 
 func (s *simulation) admit() { s.newRun().write(journal.Standing{Status: journal.StatusRunning}) }
 
-// start starts a Run. If the append fails, it is committed after the failure was reported.
+// start starts a Run. If fails is set, the append reports an error but is committed later.
 func (s *simulation) start(n *node, fails, keyed bool) {
 	r := s.newRun()
 	if s.send(n, reserve{id: r.RunID, tenant: r.Tenant}).err != nil {
@@ -354,7 +354,7 @@ func (s *simulation) resume(n *node, r *storedRun) {
 	}
 }
 
-// settled reports what is left over in the store and in the live nodes.
+// settled returns an error that describes any unfinished work in the store or in the live nodes.
 func (s *simulation) settled() (err error) {
 	if active := s.active(); len(active) > 0 || s.unanswered != 0 {
 		err = fmt.Errorf("active runs %v, %d unanswered requests", active, s.unanswered)

@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// pageSize is the size of a query that substitutes for Owned.
+// pageSize is the page size of the queries that are used when the store has no Owned method.
 const pageSize = 1000
 
 // owned lists the unfinished Runs of this process. Without a working Owned method, it pages through

@@ -4,14 +4,14 @@ import "time"
 
 // term holds the deadlines that follow from the renewals of this process's lease.
 type term struct {
-	// until is the start of the last successful renewal plus the lease.
+	// until is when the lease expires: the start of the last successful renewal plus the lease duration.
 	until time.Time
-	// freshUntil is when the lack of a further renewal indicates an outage that is long
-	// enough to expire the leases of live processes.
+	// freshUntil is the deadline for the next successful renewal. Missing it indicates a store outage that is
+	// long enough to expire the leases of live processes.
 	freshUntil time.Time
-	// recoveredAt is when every live process has had time to renew after such an outage.
+	// recoveredAt is when every live process has had time to renew its lease after a store outage.
 	recoveredAt time.Time
-	// warmAt is the same for an outage that ended just before this process started.
+	// warmAt is like recoveredAt, but covers a possible outage that ended just before this process started.
 	warmAt time.Time
 }
 
@@ -32,8 +32,8 @@ func (t term) renewed(start, end time.Time, lease time.Duration) term {
 	return t
 }
 
-// trustsExpiry reports whether an expired lease, seen by a read that started at readAt,
-// means that its owner is dead and not that the store was down.
+// trustsExpiry reports whether an expired lease proves that its owner is dead, rather than that the store was
+// down. readAt is the start of the read that saw the expired lease.
 func (t term) trustsExpiry(readAt, now time.Time) bool {
 	return !readAt.Before(t.recoveredAt) && now.Before(t.freshUntil)
 }

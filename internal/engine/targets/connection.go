@@ -19,7 +19,7 @@ import (
 // ConnectionOptions configures the actors of a connection.
 type ConnectionOptions struct {
 	CatalogueTTL, ConnectTimeout, IdleClose time.Duration
-	// Journal shows which Runs still need their sessions.
+	// Journal is read to find out which Runs still need their sessions.
 	Journal journal.Store
 
 	OnSupervision func(supervision.Event)

@@ -21,8 +21,8 @@ type serverAccess struct {
 	use     policy.Use
 }
 
-// Resolve implements [secret.Resolver]. It reports an outage of the resolver as
-// [messages.ErrOwnFault], on which a durable Run waits.
+// Resolve implements [secret.Resolver]. It reports an outage of the resolver as [messages.ErrOwnFault], which
+// makes a durable Run wait and retry.
 func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name string) (secret.Credential, error) {
 	use := a.use
 	use.Credential = name
@@ -38,8 +38,9 @@ func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name st
 	return credential, err
 }
 
-// checkRestricted resolves the restricted secrets early. OAuth resolves its secrets on the node
-// that owns the connection, which may not know of a new restriction yet.
+// checkRestricted resolves, on this node, each secret whose use is restricted, so that a forbidden use fails
+// immediately. OAuth otherwise resolves its secrets on the node that owns the connection, which may not know
+// of a new restriction yet.
 func (a serverAccess) checkRestricted(ctx context.Context, scope messages.Scope) error {
 	for _, name := range append([]string{a.use.Credential}, a.use.Secrets...) {
 		if a.targets.secrets.Restricted(scope.Tenant, name, a.use.URL) {
@@ -62,8 +63,9 @@ func (a serverAccess) RoundTrip(request *http.Request) (*http.Response, error) {
 	return a.targets.egress.Client(a.use.Tenant).Transport.RoundTrip(request)
 }
 
-// authorize returns a function that resolves a connection's credential for each request. It returns the value
-// only while its identity matches the pool key, so a token is never sent under another key.
+// authorize returns a function that resolves a connection's credential for each request. The function returns
+// the credential only while the credential's identity matches the pool key, so a token is never sent on a
+// connection with another key.
 func (t *Targets) authorize(key messages.PoolKey, use policy.Use) func(context.Context, string) (mcpwire.Token, error) {
 	return func(ctx context.Context, credential string) (mcpwire.Token, error) {
 		if credential == "" {

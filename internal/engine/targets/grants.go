@@ -85,8 +85,8 @@ func nodeName() string {
 	return fmt.Sprintf("%s/%d", host, os.Getpid())
 }
 
-// keyDialer opens the sessions of one pool key. It shares that key's tokens, and no others, with the actor
-// that refreshes its grant.
+// keyDialer opens the sessions of one pool key. It shares only that key's tokens with the actor that refreshes
+// the key's OAuth grant.
 type keyDialer struct {
 	*Targets
 	key messages.PoolKey

@@ -69,8 +69,8 @@ func (s httpSecrets) headers() *mcpwire.Headers {
 	return headers
 }
 
-// baseKey returns the pool key without the suffix of the HTTP settings. Grants are stored
-// under it, so rotating a header's secret or a certificate needs no new consent.
+// baseKey returns the pool key without the suffix that the HTTP settings add. Grants are stored under this
+// key, so rotating a header's secret or a certificate needs no new consent.
 func (k *keyDialer) baseKey(settings *messages.HTTPSettings) messages.PoolKey {
 	if settings == nil {
 		return k.key

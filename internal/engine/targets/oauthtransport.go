@@ -16,9 +16,9 @@ import (
 	"github.com/psych-systems/psych-go/oauth"
 )
 
-// oauthTransport applies a server's HTTP settings to discovery and token requests. The
-// server chooses those URLs, so headers go only to its own origin. The certificate is also
-// presented to an authorization server that the Spec or the operator names.
+// oauthTransport applies a server's HTTP settings to discovery and token requests. The MCP server chooses
+// those URLs, so the configured headers are sent only to the MCP server's own origin. The client certificate
+// is also presented to an authorization server that the Spec or the operator names.
 type oauthTransport struct {
 	access   serverAccess
 	scope    messages.Scope

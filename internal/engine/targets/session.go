@@ -46,13 +46,14 @@ type countedSession struct {
 	fenced func() error
 }
 
-// CallTool implements [connection.Session]. A fenced node sends no call, because another node may already own
-// the connection.
+// CallTool implements [connection.Session]. A node whose cluster membership is invalid sends no call, because
+// another node may already own the connection.
 func (s *countedSession) CallTool(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	if err := s.fenced(); err != nil {
 		return nil, err
 	}
-	// The call may have waited through a reload, and its alias need not be the session's.
+	// Check the policy again: it may have been reloaded while the call waited, and the call may use a
+	// different server alias than the one that opened the session.
 	if err := s.planes.AdmitTarget(s.key, call.GetTarget()); err != nil {
 		return nil, err
 	}

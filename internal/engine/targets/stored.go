@@ -44,8 +44,8 @@ func (t *Targets) Revoke(ctx context.Context, request *messages.Disconnect, exac
 	if exact {
 		store = exactPrincipal{store}
 	}
-	// Delete before disconnecting, so that no new connection loads the grants, and again afterwards, for what
-	// the connections stored while they closed.
+	// Delete the grants before disconnecting, so that no new connection loads them. Delete again afterwards,
+	// to remove any that the connections stored while they closed.
 	before, err := t.forget(ctx, store, request)
 	if err != nil {
 		return 0, err
@@ -108,7 +108,7 @@ func (s loggedTokens) Load(ctx context.Context, key tokenstore.Key) (tokenstore.
 	return record, err
 }
 
-// logUnreadable returns store with at most one warning a minute about unreadable records.
+// logUnreadable wraps store so that it logs a warning about unreadable records, at most once a minute.
 func logUnreadable(store tokenstore.Store, logger *zap.Logger) tokenstore.Store {
 	return loggedTokens{store, logger, &rate.Sometimes{Interval: time.Minute}}
 }

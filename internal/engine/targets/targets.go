@@ -70,7 +70,7 @@ type Options struct {
 	Logger  *zap.Logger
 	// Memory is charged for responses. It may be nil.
 	Memory *memory.Budget
-	// Elicitation declares to servers that their input requests are answered.
+	// Elicitation declares the elicitation capability to servers, which lets them request user input.
 	Elicitation bool
 	// Fenced returns an error while this process must not call tools.
 	Fenced func() error

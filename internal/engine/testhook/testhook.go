@@ -59,7 +59,8 @@ func Combine(hooks Hooks, plan *faults.Plan) Settings {
 	} {
 		*own = append(slices.Clip(*own), plan.Receive(kind)...)
 	}
-	// The Run actor has no pending-request table, so its delivery faults are plain middleware.
+	// The Run actor has no pending-request table, so its message delivery faults are injected as ordinary
+	// receiver middleware.
 	m.Run = append(plan.Delivery("run"), m.Run...)
 	return m
 }
