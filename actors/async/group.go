@@ -24,7 +24,7 @@ type Group struct {
 	limit   int
 	running int
 	queue   []func()
-	// pending is the head of the list of what Close cancels.
+	// pending is the head of the linked list of jobs and timers that Close cancels.
 	pending *pending
 
 	// closed is read by workers, which send no results once it is set.
@@ -35,7 +35,7 @@ type Group struct {
 type Done struct {
 	group   *Group
 	message any
-	// source is nil for a message from Tell.
+	// source is the job or timer that sent the message, or nil for a message from Tell.
 	source *pending
 }
 
@@ -48,10 +48,11 @@ func NewGroup(ctx actor.Context, limit int) *Group {
 	return &Group{root: ctx.ActorSystem().Root, self: ctx.Self(), lanes: LanesOf(ctx.ActorSystem()), limit: limit}
 }
 
-// Go starts work, or queues it if the group is at its limit. The timeout (0 for none) counts from when work
-// starts. done converts the result into a message, on the worker's goroutine, and the actor receives it in a
-// [Done]. A panic in work becomes a [failure.Internal], and a full queue a [failure.Busy]. The returned
-// function cancels work, but its message is still delivered. A closed group starts nothing.
+// Go runs the work function in the background, or queues it if the group is at its limit. The timeout (0 for
+// none) counts from when the function starts. The done function converts the result into a message, on the
+// worker's goroutine, and the actor receives that message in a [Done]. A panic in work becomes a
+// [failure.Internal], and a full queue becomes a [failure.Busy]. The returned function cancels the job, but
+// the job's message is still delivered. A closed group starts nothing.
 func Go[R any](g *Group, timeout time.Duration, work func(ctx context.Context) (R, error), done func(result R, err error) any) (cancel func()) {
 	if g.closed.Load() {
 		return func() {}
@@ -70,8 +71,9 @@ func Go[R any](g *Group, timeout time.Duration, work func(ctx context.Context) (
 	ctx, cancel := newContext(initial)
 	p.cancel = cancel
 	g.start(func() {
-		// A woken goroutine runs next on the same processor, so a chain of calls can starve others. With 256
-		// callers, yielding once per call cut p99 latency by an eighth and slowed no call.
+		// The Go runtime schedules a newly woken goroutine next on the same processor, so one chain of calls
+		// can starve the others. With 256 callers, yielding once per call reduced p99 latency by an eighth and
+		// made no call slower.
 		if contended {
 			runtime.Gosched()
 		}

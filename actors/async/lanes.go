@@ -133,7 +133,7 @@ func (l *Lanes) reap() {
 	}
 }
 
-// stopIdle stops the count workers that have been idle longest. mu must be held.
+// stopIdle stops count idle workers, starting with the one that has been idle longest. l.mu must be held.
 func (l *Lanes) stopIdle(count int) {
 	for _, worker := range l.free[:count] {
 		worker <- nil

@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// pending is work or a timer whose message the actor has not taken. A group links these in a list,
-// which allocates much less than a map of timers and a parent context.
+// pending is a job or timer whose message the actor has not yet passed to [Group.Take]. A group keeps these in
+// a linked list, which allocates much less than a map of timers and a parent context would.
 type pending struct {
 	done Done
-	// Work has cancel, and a timer has timer.
+	// cancel is set for a job, and timer is set for a timer.
 	cancel context.CancelFunc
 	timer  *time.Timer
 
 	next *pending
-	// link is the pointer to this element; nil once it is removed.
+	// link is the address of the pointer that refers to this element in the list. It is nil once the element
+	// is removed.
 	link **pending
 }
 
@@ -28,7 +29,7 @@ func (g *Group) add() *pending {
 	return p
 }
 
-// remove reports whether p was in its group's list.
+// remove unlinks p from its group's list, and reports whether p was in the list.
 func (p *pending) remove() bool {
 	if p.link == nil {
 		return false

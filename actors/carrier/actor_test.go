@@ -159,7 +159,7 @@ func TestCarrier_ConvertsDeadlineToLocalClock(t *testing.T) {
 	})
 }
 
-func TestCarrier_FencedRejectsNewCallsAndDeliversResults(t *testing.T) {
+func TestCarrier_RejectsNewCallsButDeliversResultsWithoutLease(t *testing.T) {
 	withCarrier(t, nil, func(t *testing.T, s *harness) {
 		s.send(callOf(t, "1", false))
 		s.router.expect(t, "Taken 1")

@@ -40,8 +40,8 @@ type Deps struct {
 	Memory *memory.Budget
 }
 
-// MembersChanged lists the member IDs. The carrier ignores it: a node that has lost its
-// lease may still fetch its results.
+// MembersChanged lists the IDs of the cluster's members. The carrier ignores this message, because a node that
+// has lost its lease may still fetch its results.
 type MembersChanged struct{ IDs []string }
 
 // Disowned reports that this node no longer owns the connection with the given key digest.

@@ -25,11 +25,11 @@
 //
 // # At most once
 //
-// A duplicate request gets the same reply as the first. An inquiry or cancellation for a request that has not
-// arrived rejects its ID, even if it arrives later, so the router can safely retry under a new ID. A request
-// is also rejected if it is for another instance of the node or for a connection that the node does not own,
-// or if this release does not support it. A fenced node rejects new requests for connections, and still
-// responds to inquiries and delivers the results of calls in flight.
+// A duplicate request gets the same reply as the first. If an inquiry or cancellation names a request that has
+// not arrived, the carrier permanently rejects that ID, so the router can safely retry under a new ID. A
+// request is also rejected if it is for another instance of the node or for a connection that the node does
+// not own, or if this release does not support it. A node that has lost its lease (a fenced node) rejects new
+// requests for connections, but still responds to inquiries and delivers the results of calls in flight.
 //
 // # Limits
 //

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// retention is how long responses and tombstones are stored. It is longer than any router retries.
+	// retention is how long responses and tombstones are stored. It exceeds the time for which a router
+	// retries a request.
 	retention = 5 * time.Minute
 	// maxAnswered limits the stored responses. The oldest are dropped first.
 	maxAnswered = 16_384
@@ -35,7 +36,7 @@ type machine struct {
 // routerAddress identifies a router actor.
 type routerAddress struct{ address, id string }
 
-// request is an accepted Carry.
+// request is the state of a request (a messages.Carry) that the carrier has accepted.
 type request struct {
 	sender routerAddress
 	from   string
@@ -135,9 +136,9 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 	}
 }
 
-// holdsLease reports whether the node holds the lease that a request was addressed to; epoch
-// 0 matches any. A request that a pause or partition delayed across a rejoin must not run,
-// because its sender may have abandoned it.
+// holdsLease reports whether the node holds its lease with the given epoch. Epoch 0 matches any lease. A
+// request for an earlier epoch was delayed, by a pause or a partition, until after the node rejoined the
+// cluster. It must not run, because its sender may have abandoned it.
 func (m *machine) holdsLease(epoch int64) bool {
 	return m.valid() && (epoch == 0 || m.epoch == nil || epoch == m.epoch())
 }
@@ -149,8 +150,8 @@ func localizeSendBy(carry *messages.Carry, now time.Time) {
 	}
 }
 
-// onCancel cancels a call. An unknown call is rejected in advance, because a cancellation can overtake the
-// call's chunks.
+// onCancel cancels a call. If the call is unknown, its ID is rejected so that it never runs, because a
+// cancellation can arrive before the last chunk of a large call.
 func (m *machine) onCancel(sender routerAddress, cancel *messages.CancelCall, now time.Time) []effect {
 	if known, ok := m.requests[cancel.GetCallId()]; ok && known.response == nil {
 		return []effect{sendToPool{cancel, 0}}
@@ -282,8 +283,8 @@ func (m *machine) onSettled(ids []string, now time.Time) {
 	}
 }
 
-// onRestart reports the responses of all open requests as lost, because the message that caused the restart
-// may have been one of them.
+// onRestart reports the responses of all open requests as lost, because the actor may have panicked while it
+// was handling one of those responses.
 func (m *machine) onRestart(now time.Time) []effect {
 	var effects []effect
 	for id, one := range m.requests {

@@ -18,7 +18,7 @@ func TestApplyView_StripsExcludedTools(t *testing.T) {
 	before := proto.CloneOf(whole)
 	for name, row := range map[string]struct {
 		view *messages.View
-		// left names the tools that keep their definitions.
+		// left lists the tools whose definitions must remain.
 		left string
 	}{
 		"no view":                {nil, "find_one drop"},

@@ -15,8 +15,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// workers allows one fetch and one change stream, plus one of each that is still finishing on a previous
-// session.
+// workers is the limit on concurrent background jobs: one fetch and one change stream, plus one of each that
+// is still finishing on a previous session.
 const workers = 4
 
 // Props returns the props of a catalog actor. They must be used for only one actor.
@@ -108,7 +108,8 @@ func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 	}
 }
 
-// errOverdue treats a server that does not list its tools in time as unreachable.
+// errOverdue is the error for a server that does not list its tools in time. Such a server counts as
+// unreachable.
 var errOverdue error = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
 
 func (c *catalog) start(ctx actor.Context) {

@@ -215,7 +215,7 @@ func TestCatalog_NeverServesStaleListAfterNotification(t *testing.T) {
 	})
 }
 
-func TestCatalog_TTL(t *testing.T) {
+func TestCatalog_CachesListForClampedServerTTL(t *testing.T) {
 	for name, test := range map[string]struct {
 		server *int64
 		lives  time.Duration
@@ -237,7 +237,7 @@ func TestCatalog_TTL(t *testing.T) {
 				if s.fetched() != before {
 					t.Error("a fresh list was fetched again")
 				}
-				// Without further requests, the list is swept at most once.
+				// Without further requests, the list is refreshed in the background at most once.
 				time.Sleep(10 * test.lives)
 				if more := s.fetched() - before; more > 1 {
 					t.Errorf("an unused list was fetched %d times", more)

@@ -15,13 +15,14 @@ type Source interface {
 	// Epoch returns the session's number, and whether a session is open.
 	Epoch() (epoch uint64, open bool)
 	// ListTools fetches all pages of the tool list, with its own timeout. If the list matches previousEtag,
-	// the result is marked unchanged and has no tools. wanted indicates that a caller is waiting, so the user
-	// may be prompted for consent.
+	// the result is marked unchanged and has no tools. If wanted is true, a caller is waiting for the list, so
+	// the user may be prompted for consent.
 	ListTools(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error)
 	// Watch receives change notifications until the stream ends. It calls opened when the stream opens and
 	// changed for each notification, from any goroutine. again is false if the server offers no such stream.
 	Watch(ctx context.Context, opened, changed func()) (again bool, err error)
-	// Awaits returns the reason why requests wait for the user's consent, or nil.
+	// Awaits returns an error that explains why requests are waiting for the user's consent, or nil if they
+	// are not.
 	Awaits() error
 	// ProtocolVersion and Instructions return values from the server's handshake.
 	ProtocolVersion() string

@@ -35,8 +35,8 @@
 // immediately. The minimum delay doubles, up to five minutes, each time an announced change leaves the list as
 // it was.
 //
-// Many lists may be fetched together, after a start or a notification. Their first sweeps are spread over most
-// of the TTL.
+// Many lists may be fetched at the same time, after a start or a notification. To spread the load, the first
+// sweep of each happens at a random time within most of the TTL.
 //
 // A request with Fresh set gets a list whose fetch started after the request. Any other request gets a list
 // that no notification had made stale when the request arrived.

@@ -31,7 +31,8 @@ type (
 	fetchAfter   struct{ wait time.Duration }
 	publish      struct{ snapshot *messages.Snapshot }
 	reportFailed struct{ why error }
-	// sweepAfter schedules onSweep up to spread before the list expires.
+	// sweepAfter schedules onSweep for a random time before the list expires. The spread field is the maximum
+	// time before expiry.
 	sweepAfter struct {
 		number            uint64
 		remaining, spread time.Duration
@@ -55,7 +56,7 @@ func (sweepAfter) isEffect()      {}
 func (openWatch) isEffect()       {}
 func (closeWatch) isEffect()      {}
 
-// delay returns the jittered time until the sweep. random returns a number in [0, below).
+// delay returns the jittered time until the sweep. random(n) must return a number in [0, n).
 func (s sweepAfter) delay(random func(below int64) int64) time.Duration {
 	return s.remaining - time.Duration(random(int64(s.spread)+1))
 }

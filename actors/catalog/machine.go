@@ -65,12 +65,13 @@ type machine struct {
 	// used is true if a request arrived since the last sweep, and usedSinceFetch if one arrived since
 	// startedAt.
 	used, usedSinceFetch bool
-	// wanted is true if a caller was waiting when the latest fetch started, and swept if a sweep started it.
+	// wanted is true if a caller was waiting when the latest fetch started. swept is true if onSweep started
+	// that fetch.
 	wanted, swept bool
-	// early is true if the scheduled sweep may come long before the list expires.
+	// early is true if the scheduled background refresh (sweep) may run long before the list expires.
 	early bool
-	// announced is set from a change notification until the next fetch starts, and verifying while that fetch
-	// runs. falseAlarms counts such fetches since the list last changed.
+	// announced is true from a change notification until the next fetch starts, and verifying is true while
+	// that fetch runs. falseAlarms counts such fetches since the list last changed.
 	announced, verifying bool
 	falseAlarms          int
 	watcher

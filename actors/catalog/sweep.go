@@ -2,8 +2,8 @@ package catalog
 
 import "time"
 
-// onSweep refreshes a list before it expires, if it is in use. If an early sweep finds it unused, another is
-// scheduled shortly before expiry.
+// onSweep refreshes the list before it expires, if the list is in use. If the list is unused and still far
+// from expiry, onSweep schedules another check shortly before expiry.
 func (m *machine) onSweep(number uint64, now time.Time) []effect {
 	switch {
 	case m.state != Fresh || number != m.fetches:
@@ -21,8 +21,8 @@ func (m *machine) onSweep(number uint64, now time.Time) []effect {
 	}
 }
 
-// scheduleSweep schedules the next sweep. A list that was not fetched by a sweep may have arrived together
-// with many others, so its sweep is spread over the last 80% of its TTL.
+// scheduleSweep schedules the next background refresh (sweep). A list that was not fetched by a sweep may have
+// arrived together with many others, so its sweep runs at a random time in the last 80% of its TTL.
 func (m *machine) scheduleSweep(lifetime time.Duration) effect {
 	m.early = !m.swept
 	if m.early {

@@ -18,7 +18,7 @@ type World interface {
 	// ListTools and Watch are asynchronous versions of the [Source] methods.
 	ListTools(previousEtag string, listed func(*messages.Listing, error))
 	Watch(opened func())
-	// Spread corresponds to the field of [Deps].
+	// Spread returns the maximum random delay of a background fetch, like [Deps.Spread].
 	Spread() time.Duration
 }
 

@@ -22,8 +22,8 @@ func Props(key messages.PoolKey, deps Deps) *actor.Props {
 	}, actor.WithReceiverMiddleware(counting(received)), actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
-// counting counts the messages that the pool routed here, even if handling them fails. The pool compares the
-// count with its own before it closes an idle connection.
+// counting returns middleware that counts the messages that the pool routed to this connection, even if
+// handling them fails. The pool compares the count with its own before it closes an idle connection.
 func counting(received *atomic.Uint64) actor.ReceiverMiddleware {
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {

@@ -19,7 +19,8 @@ type tokenObtained struct {
 	err     error
 }
 
-// authorizeFirst obtains a token without waiting for a challenge, and then lists the tools.
+// authorizeFirst obtains a token without waiting for the server to send an authentication challenge, and then
+// lists the tools.
 func (c *connection) authorizeFirst(asked supervision.Asked, request *messages.GetCatalogue) {
 	tokens, holder := c.authorizer, &c.slot(request.GetTarget().GetSession()).holder
 	async.Go(c.work, 0, func(ctx context.Context) (struct{}, error) {

@@ -110,8 +110,9 @@ func (b *breaker) openError(why error) error {
 
 func (b *breaker) state() string { return b.gate.State().String() }
 
-// transportFailed reports whether err means that the server did not respond. An "unreachable" failure that has
-// no cause and whose request was not executed, such as a rejected credential, is a response.
+// transportFailed reports whether err means that the server did not respond. It returns false for a
+// McpServerUnreachable failure that wraps no cause and whose request was not executed. Such a failure, for
+// example a rejected credential, comes from a server's response.
 func transportFailed(err error) bool {
 	unreachable, ok := errors.AsType[failure.Failure](err)
 	return ok && !errors.Is(err, messages.ErrOwnFault) && unreachable.Kind() == failure.KindMcpServerUnreachable && (unreachable.Unwrap() != nil || wasSent(err))

@@ -151,7 +151,7 @@ func (m *machine) onCallFinished(asked supervision.Asked, attempt int, result *m
 	return append(effects, m.admit(now)...)
 }
 
-// noteTransport updates lastError and dead from the result of a call.
+// noteTransport updates m.lastError and m.dead from the result of a call.
 func (m *machine) noteTransport(err error) {
 	_, responded := errors.AsType[*messages.NeedsInput](err)
 	switch {
@@ -259,9 +259,9 @@ type serverError interface {
 	RawError() []byte
 }
 
-// leavesOutcomeUnknown reports whether a sent call that failed with err may or may not have run. That includes
-// an invalid response, such as a proxy's error page, but not an oversized one: the tool ran, and the error
-// states the limit.
+// leavesOutcomeUnknown reports whether the outcome of a sent call that failed with err is unknown. An invalid
+// response, such as a proxy's error page, leaves the outcome unknown. An oversized response does not, because
+// the tool ran and the error states the size limit.
 func leavesOutcomeUnknown(err error) bool {
 	switch failure.KindOf(err) {
 	case failure.KindMcpServerUnreachable, failure.KindMcpProtocolError, failure.KindDeadlineExceeded, failure.KindCancelled, failure.KindInternal:

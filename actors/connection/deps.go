@@ -39,7 +39,7 @@ type Session interface {
 // Refused is a dial or session error that another token could fix.
 type Refused interface {
 	error
-	// Refusal returns the version of the token that was sent, the HTTP status (0 if nothing was sent), the
+	// Refusal returns the version of the token that was sent, the HTTP status (0 if no request was sent), the
 	// authentication challenge, and whether another token could help.
 	Refusal() (have uint64, status int, challenge []string, refused bool)
 }

@@ -60,8 +60,8 @@ type authorizer struct {
 	root    *actor.RootContext
 	self    *actor.PID
 	granted bool
-	// consentErr holds the reason why the grant needs consent. Otherwise the pointer or the error is nil. Only
-	// the actor writes it.
+	// consentErr points to the error that explains why the grant needs consent. If no consent is needed,
+	// either the pointer or the error is nil. Only the actor writes it.
 	consentErr *atomic.Pointer[error]
 }
 
@@ -82,8 +82,9 @@ type operation struct {
 	background bool
 }
 
-// authorized runs work, and retries it with another token if the server rejects the current one. limit is the
-// timeout of each attempt, or 0 for none. It excludes the wait for a token.
+// authorized calls work, and retries it with another token if the server rejects the current one. The limit
+// parameter is the timeout of each attempt, or 0 for none. Time spent waiting for a token does not count
+// toward it.
 func authorized[R any](ctx context.Context, a *authorizer, what operation, limit time.Duration, work func(ctx context.Context) (R, error)) (R, error) {
 	for refusals := 0; ; refusals++ {
 		result, err := withTimeout(ctx, limit, work)

@@ -14,8 +14,8 @@ import (
 // holder shares a slot's current session with its catalog and calls. Only the actor replaces the session.
 type holder struct {
 	breaker *breaker
-	// tokens and limiter serve the catalog's requests. listLimit is the timeout of a listing, excluding the
-	// wait for either.
+	// tokens and limiter authorize and limit the catalog's requests. listLimit is the timeout of a listing,
+	// excluding the time spent waiting for a token or for the limiter.
 	tokens    *authorizer
 	limiter   boundLimiter
 	listLimit time.Duration

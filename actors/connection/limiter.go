@@ -27,8 +27,8 @@ func (c *connection) bindLimiter(by Limiter) boundLimiter {
 	return own
 }
 
-// withLimiter runs work once the limiter admits it. The timeout limit (0 for none) starts only then, because
-// queueing is not the server's fault.
+// withLimiter calls work once the limiter admits it. The limit parameter is a timeout (0 for none) that starts
+// only then, so that time spent in the queue does not count against the server.
 func withLimiter[R any](ctx context.Context, t boundLimiter, limit time.Duration, work func(ctx context.Context) (R, error)) (R, error) {
 	if t.limiter == nil {
 		return withTimeout(ctx, limit, work)

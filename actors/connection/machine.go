@@ -64,12 +64,12 @@ type slot struct {
 	epoch  uint64
 	target *messages.Target
 	used   time.Time
-	// failures counts consecutive dials that failed or whose session was lost immediately, and why is the
-	// latest reason. A successful call resets the count.
+	// failures counts consecutive dials that failed or whose session was lost immediately. A successful call
+	// resets the count. The why field holds the latest such error.
 	failures int
 	why      error
 	opened   time.Time
-	// catalogues and calls wait for the session.
+	// catalogues and calls hold the tool list requests and tool calls that wait for the session to open.
 	catalogues, calls []supervision.Asked
 }
 
@@ -141,8 +141,8 @@ func (m *machine) becomeReady(s *slot, now time.Time) []effect {
 	return append(effects, m.admit(now)...)
 }
 
-// becomeBackingOff fails the waiting requests, and new ones until the backoff ends. A local error needs no
-// backoff, because the server was not contacted.
+// becomeBackingOff fails the waiting requests, and makes new requests fail until the backoff ends. There is no
+// backoff after a local error, because the server was not contacted.
 func (m *machine) becomeBackingOff(s *slot, why error) []effect {
 	s.state, s.why = BackingOff, why
 	s.failures++
@@ -187,9 +187,9 @@ func (m *machine) onRetry(name string, epoch uint64) {
 	}
 }
 
-// minStableSession is how long a session without a successful call must last to count as a successful dial. A
-// server that closes every session immediately causes backoff. One that closes it only on calls to one tool
-// can still serve the other tools.
+// minStableSession is how long a session must stay open for its dial to count as successful, unless a call on
+// it has succeeded. A server that closes every session immediately therefore causes a backoff. A server that
+// closes the session only on calls to one tool can still serve its other tools.
 const minStableSession = time.Second
 
 // onSessionLost closes a lost session. The next request dials again, with backoff if the previous attempt also
@@ -236,8 +236,8 @@ func (m *machine) becomeClosed(s *slot) []effect {
 	return append(effects, closeSlot{slot: s.name, epoch: s.epoch, why: why}, dropSlot{s.name})
 }
 
-// onUnused closes the private sessions that were last used before since. Their Runs ended without releasing
-// them.
+// onUnused closes the private sessions that have not been used since the given time. Their Runs ended without
+// releasing them.
 func (m *machine) onUnused(since time.Time) []effect {
 	var effects []effect
 	for _, s := range m.slots {
@@ -264,7 +264,7 @@ func (m *machine) onOverdue(asked supervision.Asked) []effect {
 	return nil
 }
 
-// timeoutCause returns the consent error if the grant needs consent, and otherwise why.
+// timeoutCause returns the consent error if the grant needs consent. Otherwise it returns its argument.
 func (m *machine) timeoutCause(why error) error {
 	if m.consentErr != nil {
 		return m.consentErr
@@ -274,7 +274,8 @@ func (m *machine) timeoutCause(why error) error {
 
 var (
 	errOverdueCall = failure.New(failure.KindDeadlineExceeded, "the call timed out before it was sent", nil)
-	// errOverdueCatalogue treats a server that does not respond in time as unreachable.
+	// errOverdueCatalogue is the error for a tool list request that times out. The server counts as
+	// unreachable.
 	errOverdueCatalogue = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
 )
 

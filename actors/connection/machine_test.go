@@ -44,7 +44,7 @@ func responses(effects []effect) map[string]*messages.CallDone {
 	return found
 }
 
-func TestMachine_FailedCallOutcomes(t *testing.T) {
+func TestMachine_MapsCallErrorsToOutcomes(t *testing.T) {
 	for name, test := range map[string]struct {
 		err        error
 		sent       bool
@@ -86,8 +86,8 @@ func TestMachine_FailedCallOutcomes(t *testing.T) {
 	}
 }
 
-// A retry that fails unsent must not hide that the first attempt was sent, even if the session was lost in
-// between.
+// If a retry fails before it is sent, the response must still report that the first attempt was sent, even if
+// the session was lost in between.
 func TestMachine_FailedRetryKeepsSentFlag(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		m, now := ready(t), begin.Add(2*time.Second)

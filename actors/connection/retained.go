@@ -16,7 +16,8 @@ import (
 // such as one that was cancelled while suspended.
 const sweepInterval = 15 * time.Second
 
-// retained is what a connection keeps for Runs that may have no actor.
+// retained is the state that a connection keeps on behalf of unfinished Runs, which may be suspended and have
+// no actor.
 type retained struct {
 	// tasks holds the request that cancels each unfinished task, by idempotency key.
 	tasks map[string]*messages.CallTool
@@ -29,8 +30,9 @@ type (
 	swept    struct{ ended map[string]bool }
 )
 
-// trackTask keeps the connection open while a call is unfinished: closing it would end a held
-// response stream, or the session or process that has the task.
+// trackTask records that a call has become an MCP task, or forgets the task once the call has a result. The
+// connection stays open while it has tasks, because closing it would end a response stream that is still open,
+// or the session or server process that runs the task.
 func (c *connection) trackTask(call *messages.CallTool, result *messages.ToolResult) {
 	switch task := result.GetTask(); {
 	case task != nil && task.GetLost() == "" && c.deps.RunEnded != nil:
@@ -106,8 +108,9 @@ func (c *connection) onSwept(ctx actor.Context, ended map[string]bool) {
 // maxClientSessions is the number of idle client sessions that a sweep leaves open.
 const maxClientSessions = 128
 
-// expireClientSessions closes the client sessions that were last used before a time, and the
-// least recently used ones beyond the limit. It skips those that are held or have calls.
+// expireClientSessions closes the client sessions that were last used before the given time, and the least
+// recently used ones in excess of maxClientSessions. It skips sessions that have calls, and those in the held
+// set, which have unfinished tasks.
 func (m *machine) expireClientSessions(before time.Time, held map[string]bool) (effects []effect) {
 	var idle []*slot
 	for name, s := range m.slots {

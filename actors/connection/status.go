@@ -11,7 +11,7 @@ import (
 // statusDelay batches the changes from a burst of calls into one status message.
 const statusDelay = 20 * time.Millisecond
 
-// status holds what the pool is sent in addition to the machine's state.
+// status holds the data that the connection reports to the pool in addition to the machine's state.
 type status struct {
 	// due is true while a report is scheduled. reported is the previous report, kept to suppress duplicates:
 	// most calls finish within statusDelay, and each would otherwise cost the pool a message.

@@ -17,8 +17,8 @@ type caller struct {
 	tokens  *authorizer
 }
 
-// send makes one request. A token refresh repeats only that request, so a poll never calls
-// the tool again.
+// send makes one request. After a token refresh it retries only that request, so retrying a task poll never
+// calls the tool again.
 func (c caller) send(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	what := operation{name: "tools/call", tool: call.GetTool(), background: call.GetCancelTask()}
 	return authorized(ctx, c.tokens, what, 0, func(ctx context.Context) (*messages.ToolResult, error) {
@@ -26,7 +26,8 @@ func (c caller) send(ctx context.Context, call *messages.CallTool) (*messages.To
 	})
 }
 
-// call makes a call. If it becomes a task that the Run does not poll itself, call polls it.
+// call calls a tool. If the call becomes an MCP task, this method polls the task until it finishes, unless the
+// Run polls the task itself.
 func (c caller) call(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	result, err := c.send(ctx, call)
 	task := result.GetTask()

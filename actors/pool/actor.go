@@ -144,7 +144,8 @@ func (p *pool) routeRequest(ctx actor.Context, message messages.Question, target
 		err = p.deps.Admit(key, target)
 	}
 	if request, listing := message.(*messages.GetCatalogue); listing && errors.Is(err, policy.ErrServerClosed) {
-		// The sender's policy is out of date. Its Run continues without the server's tools.
+		// The policy now forbids this server, but the sender does not know that yet. Respond with an empty
+		// list, so that its Run continues without the server's tools.
 		p.ledger.Answer(ctx, asked, &messages.Catalogue{RequestId: request.GetRequestId(), Snapshot: &messages.Snapshot{Etag: "closed"}})
 		return
 	}
@@ -186,7 +187,8 @@ func (p *pool) apply(ctx actor.Context, effects []effect) {
 func (p *pool) spawn(ctx actor.Context, made *entry) {
 	child, err := ctx.SpawnNamed(p.deps.Connection(made.key), "connection/"+made.id)
 	if err != nil {
-		// The name cannot be taken: a key gets a new connection only after its previous one has terminated.
+		// A name collision is impossible, because a key gets a new connection only after its previous one has
+		// terminated.
 		panic(fmt.Errorf("cannot create connection %s: %w", made.id, err))
 	}
 	made.child, p.children[child] = child, made

@@ -66,8 +66,8 @@ type entry struct {
 	lastUsed time.Time
 	// retiring is true if the key has moved to another node. A new request clears it.
 	retiring bool
-	// targets are the distinct targets that the connection has served, and forbidden
-	// reports that the policy now rejects one of them.
+	// targets holds the distinct targets that the connection has served. forbidden is true if the policy now
+	// rejects one of them.
 	targets   []*messages.Target
 	forbidden bool
 	// queued holds the messages for the connection that will replace this stopping one.
@@ -109,7 +109,8 @@ func (m *machine) onRouted(key messages.PoolKey, one envelope, now time.Time) []
 	found, known := m.entries[key]
 	switch {
 	case known && found.state == Running && found.forbidden && one.isRequest:
-		// The session may belong to a forbidden alias, so a permitted one needs a new one.
+		// The session may have been opened for an alias that is now forbidden, so a request for a permitted
+		// alias needs a new connection.
 		found.queued = append(found.queued, one)
 		return m.becomeStopping(found)
 	case known && found.state == Running:

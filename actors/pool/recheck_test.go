@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// closeCRM closes the alias "crm" for the tenant "a".
+// closeCRM is a policy that forbids the server alias "crm" for the tenant "a".
 func closeCRM(key messages.PoolKey, target *messages.Target) error {
 	if key.Scope().Tenant == "a" && target.GetServer() == "crm" {
 		return failure.New(failure.KindAccessDenied, "closed", policy.ErrServerClosed)

@@ -284,8 +284,9 @@ func (r *router) forwardProgress(ctx actor.Context, progress *messages.CallProgr
 	}
 }
 
-// onAnswered delivers a response. A large result is acknowledged only once its Run has recorded it.
-// Until then it counts against its sender's memory, which slows a sender that is faster than the journal.
+// onAnswered delivers a response. A large result is acknowledged only once its Run has recorded it. Until then
+// the result counts against the sending node's memory budget, which slows down a node that produces results
+// faster than the journal can store them.
 func (r *router) onAnswered(ctx actor.Context, answered *messages.Answered) {
 	const large = 64 << 10
 	result := answered.GetCallDone().GetResult()

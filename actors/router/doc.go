@@ -25,14 +25,15 @@
 //
 // # At most once
 //
-// A request is with one node at a time, and each attempt has a new ID. It is sent again only if the node
-// rejected the previous ID, which is permanent, or if repeating it is harmless: a tool listing, or a call
-// marked repeatable. Any other call whose node is lost fails with failure.OutcomeUnknown.
+// A request is assigned to one node at a time, and each attempt has a new ID. A request is sent again only if
+// the node rejected the previous ID, which means that the ID will never run, or if repeating the request is
+// harmless: a tool listing, or a call marked repeatable. Any other call whose node is lost fails with
+// failure.OutcomeUnknown.
 //
-// Losing its lease does not by itself make a node lost, because a fenced node still reports
-// results. The router waits for them until the node has been silent for the budget, its link
-// stays closed, or another process has joined at its address. While the router's own node
-// is fenced, new requests fail immediately as unsent.
+// A node that has lost its lease (a fenced node) still reports results, so it does not count as lost for that
+// reason alone. The router waits for its results until the node has been silent for [Deps.Budget], its link
+// stays closed, or another process has joined at its address. While the router's own node has no lease, new
+// requests fail immediately and are reported as not sent.
 //
 // A node that runs an earlier release rejects requests that it does not support, and the caller gets that
 // error immediately.

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func TestRouter_FencedNodeReportsCallsAsUnsent(t *testing.T) {
+func TestRouter_NodeWithoutLeaseReportsCallsAsUnsent(t *testing.T) {
 	fenced := func(r *router.Deps, _ *carrier.Deps) { r.Valid = func() bool { return false } }
 	withCluster(t, fenced, func(t *testing.T, w *world) {
 		caller := w.nodes[0]
@@ -35,9 +35,10 @@ func (w *world) expectExecutions(want int) {
 	})
 }
 
-func TestRouter_CallWhoseOwnerLosesItsLease(t *testing.T) {
+func TestRouter_RunsCallOnceWhenOwnerLosesLease(t *testing.T) {
 	for name, test := range map[string]struct {
-		// delivered means that the call reaches the owner before a partition of this length.
+		// delivered means that the call reaches the owner before the network partition starts. partition is
+		// how long the partition lasts.
 		delivered bool
 		partition time.Duration
 		want      string

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func TestRouter_CallFieldsCrossNodesWithSkewedClocks(t *testing.T) {
+func TestRouter_PreservesCallFieldsAndAdjustsSendByForClockSkew(t *testing.T) {
 	for skew, want := range map[time.Duration]*messages.CallDone{
 		time.Hour:  {Result: &messages.ToolResult{Parts: []*messages.ContentPart{{Data: make([]byte, 1<<20), MediaType: "image/png"}}}},
 		-time.Hour: {Failure: &messages.Failure{Rejected: true, RetryAfterMs: 7, LeaseExpired: true}},

@@ -103,7 +103,8 @@ func (m *machine) gatherRefused(refused *messages.Refused) ([]effect, bool) {
 	return m.finishGather(id), true
 }
 
-// gatherGone stops waiting for a departed node, which has no connections.
+// gatherGone makes all gathers stop waiting for a node that has left the cluster. Such a node has no
+// connections to report.
 func (m *machine) gatherGone(peerID string) []effect {
 	var effects []effect
 	for id, one := range m.gathers {
@@ -113,7 +114,8 @@ func (m *machine) gatherGone(peerID string) []effect {
 	return effects
 }
 
-// gatherOverdue fails the gathers that exceeded the budget, naming a node that did not respond.
+// gatherOverdue fails the gathers that have taken longer than Deps.Budget. The error names a node that did not
+// respond.
 func (m *machine) gatherOverdue(now time.Time) []effect {
 	var effects []effect
 	for id, one := range m.gathers {

@@ -29,8 +29,8 @@ func (s State) String() string { return [...]string{"seeking", "carried", "taken
 const (
 	// tickInterval is how often the machine checks its timeouts.
 	tickInterval = 250 * time.Millisecond
-	// inquireAfter is the interval between inquiries to a peer, and how long a request goes without news
-	// before an inquiry includes it.
+	// inquireAfter is the interval between inquiries to a peer. An inquiry includes each request on which the
+	// peer has not reported for this long.
 	inquireAfter = time.Second
 	// silenceTimeout is the time without a response after which a peer gets no new requests.
 	silenceTimeout = 1500 * time.Millisecond
@@ -212,8 +212,8 @@ func (m *machine) advance(to *route, now time.Time) []effect {
 var errFenced = failure.New(failure.KindMcpServerUnreachable,
 	"the request was not sent: this node has lost its cluster membership", messages.ErrOwnFault)
 
-// rejectWaiting fails the requests queued for a route because this node is fenced.
-// Notices have no caller to fail and stay queued.
+// rejectWaiting fails the requests queued for a route, because this node has lost its lease. One-way messages
+// stay queued, because no caller waits for a response to them.
 func (m *machine) rejectWaiting(to *route) []effect {
 	var effects []effect
 	for _, one := range to.waiting {
@@ -306,7 +306,8 @@ func (m *machine) carryOf(one *request, now time.Time) *messages.Carry {
 	return made
 }
 
-// fail fails a request. A call is reported as sent only if an earlier attempt was lost.
+// fail responds to a request with an error. A call is reported as sent only if an earlier attempt went to a
+// node that was then lost.
 func (m *machine) fail(one *request, why error) []effect {
 	m.forget(one)
 	if call, isCall := one.message.(*messages.CallTool); isCall && one.lost {
@@ -404,7 +405,7 @@ func (m *machine) onLost(one *request, now time.Time) []effect {
 	return m.retry(one, now)
 }
 
-// retry routes a request again under a new ID, unless the budget is spent.
+// retry routes a request again under a new ID, unless it has already waited longer than Deps.Budget.
 func (m *machine) retry(one *request, now time.Time) []effect {
 	if now.Sub(one.since) > m.deps.Budget {
 		return m.fail(one, noOwnerError(one))
@@ -463,8 +464,8 @@ func (m *machine) isOpen(id string) bool {
 	return open
 }
 
-// onEnd returns the response to a request that is pending when the router stops, or nil if it can have had no
-// effect.
+// onEnd returns the response to a request that is pending when the router stops. It returns nil if the request
+// cannot have had any effect.
 func (m *machine) onEnd(asked supervision.Asked) proto.Message {
 	one, open := m.open[m.asked[asked]]
 	if !open || (one.state == Seeking && !one.lost) {

@@ -194,8 +194,8 @@ func (m *model) checkTime(id string, one *sentRequest, at time.Time) {
 	if deadline := deadlineOf(one.request); deadline > 0 && at.Sub(time.UnixMilli(deadline)) > 1300*time.Millisecond {
 		m.fault("%s was answered %s after its deadline", id, at.Sub(time.UnixMilli(deadline)))
 	}
-	// Finding a node may take one budget, and the node may be silent for another. A repeatable request may do
-	// both twice.
+	// Finding a node may take up to Deps.Budget, and the node may then be silent for as long again. A
+	// repeatable request may go through both waits twice.
 	if limit := 2*(budget+time.Second) + m.maxWork; took > 2*limit || (took > limit && !repeatable(one.request)) {
 		m.fault("%s was answered after %s", id, took)
 	}

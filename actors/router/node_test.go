@@ -160,7 +160,7 @@ func (l *testNode) stall() {
 	time.AfterFunc(lease, func() { w.removeMember(l, l.lapsed) })
 }
 
-// removeMember ends a node's membership if really is true.
+// removeMember removes a node from the member list. It does nothing if the really argument is false.
 func (w *world) removeMember(l *testNode, really bool) {
 	w.mu.Lock()
 	out := really && l.member

@@ -21,11 +21,12 @@ type peer struct {
 	// departed means that the peer has no lease. It is tracked until its calls are resolved.
 	departed        bool
 	heard, inquired time.Time
-	// open and bytes count the requests that it holds.
+	// open and bytes are the number and total size of the requests in flight to the peer.
 	open, bytes int
 }
 
-// at returns the peer at an address: of two processes, the one that responded last.
+// at returns the peer with the given address, or nil. If several peers have that address, it returns the one
+// that responded most recently.
 func (m *machine) at(address string) *peer {
 	var found *peer
 	for _, one := range m.peers {
@@ -54,7 +55,7 @@ func (m *machine) onMembers(members []Peer, now time.Time) []effect {
 		present[member.ID] = true
 		known := m.peers[member.ID]
 		if known == nil || known.departed {
-			// A new lease is a sign of life.
+			// A peer that has just acquired a lease is alive, so treat it as responsive.
 			known = cmp.Or(known, &peer{})
 			known.heard, known.silent, known.disconnected = now, false, false
 		}
@@ -75,9 +76,9 @@ func (m *machine) onMembers(members []Peer, now time.Time) []effect {
 	return effects
 }
 
-// resolveDeparted reroutes the repeatable requests of a peer without a lease. Its other
-// calls stay open unless its process has exited: a fenced node still reports their results,
-// or that it never sent them. overdue limits that wait.
+// resolveDeparted reroutes the repeatable requests of a peer that has lost its lease. The peer's other calls
+// stay pending unless its process has exited, because a node without a lease still reports their results, or
+// that it never sent them. [machine.overdue] limits that wait.
 func (m *machine) resolveDeparted(from *peer, now time.Time) []effect {
 	exited := m.hasMemberAt(from.Address) || from.disconnected && now.Sub(from.heard) > m.deps.Budget/reconnectShare
 	var effects []effect
@@ -92,11 +93,12 @@ func (m *machine) resolveDeparted(from *peer, now time.Time) []effect {
 	return append(effects, m.gatherGone(from.ID)...)
 }
 
-// reconnectShare divides the budget into the time that a live peer has to restore a closed
-// link. The result is shorter than a lease, so a crash is known when the lease expires.
+// reconnectShare sets how long a live peer has to restore a closed link: Deps.Budget / reconnectShare. That
+// time is shorter than a lease, so the router has detected a crash by the time the peer's lease expires.
 const reconnectShare = 3
 
-// onResumed discounts a pause of this process, during which no peer could be heard.
+// onResumed restarts the silence timeout of each responsive peer after this process was paused, because it
+// could not receive responses during the pause.
 func (m *machine) onResumed(now time.Time) {
 	for _, one := range m.peers {
 		if !one.silent {
@@ -119,7 +121,8 @@ func (m *machine) onHeard(id string, now time.Time) []effect {
 		return nil
 	}
 	by.heard, by.disconnected = now, false
-	// Every response is reported: the failure may have been reported before a router restart.
+	// Report every response, not only the first after a silence, because the peer may have been reported as
+	// unresponsive before the router restarted.
 	effects := []effect{reached{id, true}}
 	if !by.silent {
 		return effects
@@ -147,7 +150,7 @@ func (m *machine) onUnreachable(address string, now time.Time) []effect {
 	return append(effects, m.inquire(found, now)...)
 }
 
-// inquire sends a peer a heartbeat, with the IDs of its requests that have no recent news.
+// inquire sends a peer a heartbeat, with the IDs of the requests on which the peer has not reported recently.
 func (m *machine) inquire(of *peer, now time.Time) []effect {
 	of.inquired = now
 	inquiry := &messages.Inquire{To: of.ID, From: m.deps.Self.ID}
@@ -214,7 +217,7 @@ func serverOf(one *request) string {
 	return ""
 }
 
-// sweep removes unused routes, and notices that found no owner within the budget.
+// sweep removes unused routes, and drops the one-way messages for which no owner was found within Deps.Budget.
 func (m *machine) sweep(now time.Time) {
 	if now.Sub(m.swept) < time.Second {
 		return

@@ -9,7 +9,8 @@ import (
 )
 
 // toolCache caches the tool lists of other nodes' connections, so that they are not transferred on every turn.
-// Keys share a list that the server marks as public, but never a private one.
+// If the server marks a list as public, all cache entries with that list share one copy. Private lists are
+// never shared.
 type toolCache struct {
 	max, size int
 	lists     map[string]*cacheEntry
@@ -55,8 +56,9 @@ func (k *toolCache) etag(name string) string {
 	return ""
 }
 
-// update caches a node's response, or fills in the tools if it omitted them as unchanged. complete is false if
-// the response is empty or those tools are no longer cached.
+// update caches the tool list in a node's response. If the node omitted the tools because they are unchanged,
+// update fills them in from the cache. complete is false if the response is empty or the omitted tools are no
+// longer cached.
 func (k *toolCache) update(name string, from *messages.Answered, now time.Time) (catalogue *messages.Catalogue, complete bool) {
 	catalogue = from.GetCatalogue()
 	snapshot := catalogue.GetSnapshot()

@@ -25,7 +25,8 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	// A stalled node considers its lease expired after fence, and the others do after lease.
+	// fence is the time after which a stalled node considers its own lease expired. lease is the time after
+	// which the other nodes consider it expired.
 	fence = 6 * time.Second
 	lease = 9 * time.Second
 	// budget is every router's Deps.Budget.

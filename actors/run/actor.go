@@ -37,26 +37,30 @@ const (
 type run struct {
 	deps  *Deps
 	drive *Drive
-	// sessions is shared with the supervisor, which releases them.
+	// sessions tracks the Run's private MCP sessions. It is shared with the supervisor, which releases the
+	// sessions when the Run finishes.
 	sessions *sessions
 	store    *runJournal
 	machine  *machine
 	work     *async.Group
-	// journal and programs are separate from work, so that a hung tool cannot block an append and a program
-	// cannot block its own calls.
+	// journal runs journal reads and appends, and programs runs sandboxed programs. These groups are separate
+	// from the work group, so that a hung tool cannot block an append and a program cannot block its own
+	// calls.
 	journal, programs *async.Group
-	// runningProgram holds the running programs by call ID.
+	// running holds the running programs by call ID.
 	running map[string]*runningProgram
 	caches  caches
-	// cancels cancel the model request, host tools and call preparations when the machine emits stopWork.
+	// cancels holds the cancel functions of the model request, host tools and call preparations. They are
+	// called when the machine emits stopWork.
 	cancels  []func()
 	deadline time.Time
-	// timeouts stops the timer of each pending catalogueOverdue and callOverdue message.
+	// timeouts maps each scheduled catalogueOverdue and callOverdue message to the function that stops its
+	// timer.
 	timeouts map[any]func()
 	optional slowServers
 	// cancelling counts the task cancellations in flight.
 	cancelling int
-	// answers delivers results to programs, in order; nil without programs.
+	// answers delivers tool results to programs, in order. It is nil if the Run has no programs.
 	answers *async.Group
 	charges charges
 }
@@ -192,7 +196,8 @@ func (r *run) storeRetryTimeout() time.Duration {
 	return max(r.deadline.Sub(r.deps.Clock()), 0) + storeTimeout
 }
 
-// end cancels all work and releases the Run's memory. A group is nil if start did not create it.
+// end cancels all work and releases the Run's memory. It skips any async.Group that is nil because start did
+// not create it.
 func (r *run) end() {
 	for _, group := range []*async.Group{r.work, r.journal, r.programs, r.answers} {
 		if group != nil {
@@ -350,8 +355,8 @@ func (r *run) callDeadline(limit time.Duration) time.Time {
 var errHandedOver = failure.New(failure.KindCancelled,
 	"the runtime stopped before the run finished; the run continues when a process resumes it", nil)
 
-// stopWithError stops the actor without recording an end, because another process owns the Run or the journal
-// is unusable. Only the latter is logged.
+// stopWithError stops the actor without recording the Run's end, because another process owns the Run or the
+// journal is unusable. It logs err only if the journal is unusable.
 func (r *run) stopWithError(ctx actor.Context, err error) {
 	if taken, ok := errors.AsType[*journal.Conflict](err); ok {
 		err = failure.New(failure.KindBusy, fmt.Sprintf("run %s is owned by another process", r.drive.RunID), taken)

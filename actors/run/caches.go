@@ -9,16 +9,16 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// The limits are estimates in bytes. An offer counts with its tool lists, although it shares
-// them with the connections for as long as those are open.
+// The cache limits are estimated sizes in bytes. The size of an offer (the set of tools presented to the
+// model) includes its tool lists, although open connections share that memory.
 const (
 	offerCacheLimit  = 512 << 20
 	schemaCacheLimit = 128 << 20
 	entryOverhead    = 1 << 10
 )
 
-// caches holds work that the Runs of one Scope and Version share. Nothing invalidates an
-// entry: each use compares it with the current inputs.
+// caches holds the resolved tool sets (offers) and compiled schemas that the Runs of one Scope and Version
+// share. Entries are never invalidated. Instead, each use checks the entry against the current inputs.
 type caches struct {
 	offers  *cache.Cache[cacheKey, *offer.Offer]
 	schemas *cache.Cache[cacheKey, compiledSchema]
@@ -27,7 +27,7 @@ type caches struct {
 type cacheKey struct {
 	scope   messages.Scope
 	version string
-	// name is a tool's public name, or the aliases of an offer's servers.
+	// name is the tool's public name in the schema cache, and the joined server aliases in the offer cache.
 	name string
 }
 
@@ -39,7 +39,8 @@ func (r *run) cacheKey(name string) cacheKey {
 	return cacheKey{r.drive.Scope, r.drive.Version.Hash(), name}
 }
 
-// aliases distinguishes the subsets of a Spec's servers that clients' calls need.
+// aliases joins the names of servers for use in a cache key. The key needs them because a Run for a [Client]
+// uses only a subset of the Spec's servers.
 func aliases(servers []spec.Server) string {
 	var joined []byte
 	for i := range servers {
@@ -48,12 +49,13 @@ func aliases(servers []spec.Server) string {
 	return string(joined)
 }
 
-// loadOffer gives the machine an earlier Run's offer, which [offer.Resolve] reuses if it is current.
+// loadOffer gives the machine the tool set that an earlier Run cached. [offer.Resolve] reuses it if it is
+// still current.
 func (r *run) loadOffer() {
 	r.machine.turn.offer, _ = r.caches.offers.Get(r.cacheKey(aliases(r.machine.spec.MCPServers)))
 }
 
-// storeOffer caches the machine's new offer, if it has one.
+// storeOffer caches the machine's newly resolved tool set, if there is one.
 func (r *run) storeOffer() {
 	m := r.machine
 	if m.turn.newOffer == nil {

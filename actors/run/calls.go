@@ -17,8 +17,9 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-// leaseRetryDelay delays a call that was rejected for an expired lease. The node that sends it
-// may have a faster clock, and would otherwise reject it again in a tight loop.
+// leaseRetryDelay is the delay before retrying a call that was rejected because the lease had expired. The
+// node that owns the connection may have a faster clock, and would otherwise reject the call again in a tight
+// loop.
 const leaseRetryDelay = 100 * time.Millisecond
 
 // callRunner is the component that takes each tool call from its request to its outcome.
@@ -52,7 +53,8 @@ func (c *callRunner) becomeActing() []effect {
 	return effects
 }
 
-// dispatch routes a call that has not started, and then refuses, answers or prepares it.
+// dispatch looks up the tool of a call that has not started. It then rejects the call, completes it
+// immediately if the tool is built in, or prepares it for sending.
 func (c *callRunner) dispatch(logged journal.Call) []effect {
 	if wait := logged.Wait; wait != nil && logged.Decision == nil && wait.Reason == journal.ReasonApproval {
 		c.waits.hold(*wait)
@@ -60,7 +62,8 @@ func (c *callRunner) dispatch(logged journal.Call) []effect {
 	}
 	call := c.table.get(logged.CallID)
 	if c.log.Cut != "" {
-		// The arguments may be truncated, and a tool may do more than intended without some of them.
+		// The model's response was cut short, so the arguments may be incomplete. A tool that is called with
+		// missing arguments may do more than intended.
 		return c.refuse(call, logged.Name, failure.New(failure.KindInvalidArguments,
 			c.log.Cut+", so none of its calls was made; request them again, a few at a time", nil))
 	}
@@ -122,7 +125,8 @@ func retryPhase(call *toolCall) phase {
 	return phaseResending
 }
 
-// answerBuiltIn records the start and outcome of a call whose result the route already holds.
+// answerBuiltIn records both the start and the outcome of a built-in tool's call, whose result is already in
+// call.route.
 func (c *callRunner) answerBuiltIn(call *toolCall) []effect {
 	c.table.move(call, phaseFinishing)
 	return c.journal.write(c.startEntry(call), journal.ToolCallFinished{
@@ -310,8 +314,8 @@ func (c *callRunner) onHostToolDone(callID string, result HostResult, err error,
 	})
 }
 
-// postpone keeps a call that could not be sent for a later attempt. It reports false if
-// the error is the call's outcome instead.
+// postpone schedules a later attempt at a call that could not be sent. It returns false if the call is not
+// retried, in which case err is the call's outcome.
 func (c *callRunner) postpone(call *toolCall, err error, now time.Time) ([]effect, bool) {
 	server := c.server(call.route.Tool.Server)
 	cause := serverOutage(server, err)
@@ -358,7 +362,7 @@ func (c *callRunner) cancelAll() (effects []effect) {
 	for _, call := range c.table.list(phasesActive) {
 		switch {
 		case c.ending.State == journal.StateAborted && call.in(phasesStarted) && call.route.Tool.Uninterruptible:
-			// A cancelled Run waits for the result.
+			// A cancelled Run still waits for the result of an uninterruptible tool.
 		case call.in(phasesSent) && call.target != nil:
 			// Only the connection knows whether the call was sent, so its reply is awaited briefly.
 			effects = append(effects, cancelCall{callID: call.id, target: call.target})

@@ -53,7 +53,8 @@ func (j *journalWriter) claim(now time.Time) []effect {
 	return j.flush()
 }
 
-// onClaimed continues or ends a Run whose claim has been recorded.
+// onClaimed continues or ends the Run after the journal has recorded this process as its owner. expired is the
+// wait that has timed out, or nil.
 func (j *journalWriter) onClaimed(at time.Time, expired *journal.Suspended) []effect {
 	j.claimedAt = at
 	j.waits.clearHeld()

@@ -24,8 +24,8 @@ type Client struct {
 	Elicits bool
 	// Verbatim records a server's response in [journal.ToolCallFinished.Raw] or RawError.
 	Verbatim bool
-	// Session, if not empty, makes the calls with the same Scope, Spec name and Session share one
-	// session on each server that has "session: run". It expires when idle.
+	// Session optionally names an MCP session to reuse. Calls with the same Scope, Spec name and Session share
+	// one session on each server that has "session: run". The session expires when it is idle.
 	Session string
 	// Check, if not nil, can refuse the call once its tool is known. It must not block.
 	Check interface {
@@ -33,7 +33,8 @@ type Client struct {
 	}
 }
 
-// check applies c.Check to the client's own call, unless it goes through call_tool. c may be nil.
+// check applies c.Check to the tool that the client called directly. It skips a tool that is called
+// indirectly, such as through call_tool. c may be nil.
 func (c *Client) check(route offer.Route) error {
 	if c == nil || c.Check == nil || route.Tool.Public != c.Tool {
 		return nil

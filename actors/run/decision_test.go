@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// replayingProgram returns a Run whose program has three held calls, of which the first is approved. The
-// program is being replayed and has repeated the first call.
+// replayingProgram returns a Run whose program made three calls that need approval. Only the first is
+// approved. The program is being replayed and has repeated that first call.
 func replayingProgram(t *rapid.T) *world {
 	w := newWorld(t)
 	w.definition.CodeExecution.Approvals, w.durable = "suspend", true
@@ -52,8 +52,8 @@ func TestMachine_AppliesDecisionMadeDuringReplay(t *testing.T) {
 	})
 }
 
-// The next owner must make an approved call that a handover kept from starting, even if another call is
-// waiting.
+// If a Run is handed over to another process before an approved call starts, the new owner must make that
+// call, even if another call is still waiting.
 func TestMachine_KeepsApprovalAcrossHandover(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -84,8 +84,9 @@ func TestMachine_KeepsApprovalAcrossHandover(t *testing.T) {
 	})
 }
 
-// A held call of an interrupted program was never sent, so it is refused rather than unknown.
-func TestInterruptedProgram_RefusesHeldCalls(t *testing.T) {
+// A call that was awaiting approval when its program was interrupted was never sent, so its outcome is
+// "refused" rather than "unknown".
+func TestInterruptedProgram_RefusesCallsAwaitingApproval(t *testing.T) {
 	started := &journal.ToolCallStarted{CallID: "p/1", ParentCallID: "p", Name: "a__drop"}
 	entries := interruptedProgram(journal.Call{CallID: "p", Started: &journal.ToolCallStarted{Name: "run_code"}, Nested: []journal.Call{
 		{CallID: "p/1", ParentCallID: "p", Started: started}, {CallID: "p/2", ParentCallID: "p", Wait: &journal.Suspended{}},

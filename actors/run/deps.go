@@ -51,7 +51,7 @@ type Deps struct {
 	// not block. Policy may be nil.
 	Approvals func() approval.Rules
 	Policy    approval.Policy
-	// Patience is how long a Run waits for a decision before it is abandoned.
+	// Patience is how long a Run waits for an approval, input or authorization before the Run is abandoned.
 	Patience time.Duration
 	// BudgetChars is the size, in characters, up to which a server's tool definitions are sent to the model in
 	// full.
@@ -61,8 +61,8 @@ type Deps struct {
 	TrustAnnotations bool
 	// CallTimeout limits one call of a server's tool. If it is zero, only the Run's deadline applies.
 	CallTimeout time.Duration
-	// ConnectTimeout is the connections' setting of that name. A Run waits for a tool list
-	// twice as long, and at least a minute.
+	// ConnectTimeout is the timeout that connections apply to one dial or tool listing. A Run waits twice this
+	// long for a tool list, and at least a minute.
 	ConnectTimeout time.Duration
 	// TraceParent returns the trace context to send with a call. It may be nil.
 	TraceParent func(runID, callID string) string
@@ -123,8 +123,8 @@ type rules struct {
 	hosts            []offer.HostTool
 	budget           int
 	trustAnnotations bool
-	// hasRoom reports whether the Run, which holds that many bytes, may stay in memory. maxBytes is
-	// the most that it may hold. A nil hasRoom disables both.
+	// hasRoom reports whether a Run of the given size in bytes may stay in memory. maxBytes is the maximum
+	// size of a Run. If hasRoom is nil, neither limit applies.
 	hasRoom  func(bytes int64) bool
 	maxBytes int64
 	// jitter returns a random number from 0 to 1.

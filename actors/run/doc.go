@@ -61,14 +61,15 @@
 //
 // # Outages
 //
-// When a dependency is unavailable, a durable Run lets its calls in flight finish and records
-// a retry time and the calls that were not sent. It stops its actor unless the wait is short.
-// Either way it continues from its journal.
+// When a dependency is unavailable, a durable Run lets its calls in flight finish. It then records the time of
+// the next retry and the calls that were not sent. For a short wait the actor keeps running, and for a long
+// wait it stops. In both cases the Run later continues from its journal.
 //
 // # Tasks
 //
-// A call that becomes an MCP task has its handle recorded, and is then polled after waits of
-// the same kind. It survives a restart. A finishing Run cancels its tasks before it records its end.
+// When a call becomes an MCP task, the task's ID is recorded, so the task survives a restart. The Run polls
+// the task, and waits between polls in the same way as during an outage. A finishing Run cancels its tasks
+// before it records its end.
 //
 // # Programs
 //

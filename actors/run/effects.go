@@ -30,7 +30,7 @@ type (
 	published struct{ record *journal.Record }
 	// armDeadline sets the timer of the Run's deadline.
 	armDeadline struct{ at time.Time }
-	// armRetry sets the timer of a wait in memory.
+	// armRetry sets the retry timer for a short wait, during which the actor keeps running.
 	armRetry struct{ at time.Time }
 	// findTarget resolves a server's credential and pool key.
 	findTarget struct {
@@ -49,7 +49,7 @@ type (
 		requestID string
 		target    *messages.Target
 		view      *messages.View
-		// optional means that the turn waits only briefly.
+		// optional means that the server is optional, so the turn waits only briefly for its tools.
 		optional bool
 	}
 	// askModel sends the turn's request.
@@ -72,11 +72,12 @@ type (
 		tool       string
 		arguments  json.RawMessage
 		repeatable bool
-		// timeout is the server's own limit; 0 for none.
+		// timeout is the call timeout that the Spec sets for this server, or 0 for none.
 		timeout time.Duration
 		// input answers a server that asked for input; nil for a first call.
 		input *messages.InputResponse
-		// detach means that the Run polls a task itself. If task is set, this is such a poll.
+		// detach means that if the call becomes an MCP task, the Run polls it instead of the connection. If
+		// task is not nil, this request is a poll of that task.
 		detach bool
 		task   *journal.Task
 	}
@@ -92,7 +93,8 @@ type (
 	// readOutput reads a part of a large result.
 	readOutput struct {
 		callID string
-		// text is the result, or its excerpt if full is set.
+		// text is the whole result if full is nil. Otherwise it is an excerpt, and full refers to the whole
+		// result.
 		text    string
 		full    *model.FullText
 		request output.Request
@@ -127,8 +129,8 @@ type (
 	stopWork struct{}
 	// stopWithError stops the actor without recording an end, after a journal error or conflict.
 	stopWithError struct{ err error }
-	// suspended stops the actor of a waiting Run, and handedOver that of a Run that another process will
-	// continue.
+	// suspended stops the actor of a waiting Run. handedOver stops the actor of a Run that another process
+	// will continue.
 	suspended  struct{}
 	handedOver struct{}
 	// stop stops the actor of a finished Run.

@@ -143,8 +143,8 @@ func (w *world) sandboxError() error {
 	return failure.New(failure.KindAccessDenied, "no program can be run here", nil)
 }
 
-// markNotExecuted allows a call to be sent again. A nested call need not be, because its program receives the
-// error.
+// markNotExecuted records that a call was not executed, which allows it to be sent again. A program's call
+// does not have to be sent again, because the program receives the error.
 func (w *world) markNotExecuted(id string) {
 	w.sent[id] = 0
 	if _, n := splitNestedID(id); n == 0 {

@@ -86,7 +86,8 @@ func unwrap(follower Follower) Follower {
 	return follower
 }
 
-// catchUp delivers the records of a Run whose actor died before it could.
+// catchUp delivers a Run's records to the follower after the Run's actor has died, because the actor may not
+// have delivered all of them.
 func (l *safeFollower) catchUp(records []journal.Record) {
 	for _, record := range records {
 		l.protect(func() { l.Follower.Recorded(record) })

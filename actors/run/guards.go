@@ -16,7 +16,7 @@ import (
 // the journal, so a resumed Run is guarded in the same way.
 type guards struct {
 	ledger guard.Ledger
-	// notes holds the warnings that are appfinished to results, by call ID.
+	// notes holds the warnings that are appended to results, by call ID.
 	notes map[string]string
 	// turn is the last turn that was evaluated.
 	turn int
@@ -77,7 +77,7 @@ func (g *guards) check(tool offer.Tool) error {
 	return failure.New(failure.KindAccessDenied, why, nil)
 }
 
-// findResult returns the result with the given handle, which may be an excerpt.
+// findResult returns the tool result whose call ID is handle. The returned text may be only an excerpt.
 func findResult(log *journal.State, handle string) (model.Message, error) {
 	for _, message := range log.Conversation {
 		if message.Role == model.RoleTool && message.CallID == handle {

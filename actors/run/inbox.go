@@ -14,8 +14,8 @@ type Drive struct {
 	RunID   string
 	Version spec.Version
 	Scope   messages.Scope
-	// Log is the Run's records, abridged if the store is a [journal.Pager]. The owner that they
-	// name is this process or is known to be dead.
+	// Log holds the Run's records, abridged if the store is a [journal.Pager]. The owner named in the records
+	// must be this process or a process that is known to be dead.
 	Log []journal.Record
 	// Begun means that this process has just written Log. Otherwise the actor claims the Run first.
 	Begun bool
@@ -25,8 +25,8 @@ type Drive struct {
 	// Store, if not nil, replaces [Deps.Store] for the records of this execution. It must apply
 	// its own timeout to Append and Read.
 	Store journal.Store
-	// Buffer, if set, is offered records before Store. It reports whether it has accepted them without
-	// I/O, for Store to write with the next append.
+	// Buffer, if not nil, is called with new records before they are passed to Store. It returns true if it
+	// has buffered them, without I/O. Store then writes them with the next append.
 	Buffer func(expected int64, records []journal.Record) bool
 }
 
@@ -67,7 +67,7 @@ type (
 		request int
 		entries []journal.Entry
 		err     error
-		// account holds the memory of the response until it is recorded.
+		// account is the memory budget charged for the response until the response is recorded.
 		account *memory.Account
 	}
 	hostToolDone struct {

@@ -55,8 +55,8 @@ func (w *world) checkAppend(entries []journal.Entry) {
 	}
 }
 
-// checkSuspension checks that a Run is not suspended with a decided call, unless it needs consent or a random
-// program did not repeat the call.
+// checkSuspension checks that no call of a suspended Run already has a decision. The exceptions are a Run that
+// waits for consent, and a nondeterministic program that did not repeat the call.
 func (w *world) checkSuspension() {
 	state := w.state()
 	if !state.Resting || state.Wait != nil {
@@ -71,12 +71,13 @@ func (w *world) checkSuspension() {
 	}
 }
 
-// containsDecision reports whether the same append repeats a decision.
+// containsDecision reports whether entries includes the given decision.
 func containsDecision(entries []journal.Entry, decision journal.Resumed) bool {
 	return slices.ContainsFunc(entries, func(entry journal.Entry) bool { return reflect.DeepEqual(entry, decision) })
 }
 
-// forgetUnrecorded models the loss of an owner: a call is known to be unexecuted only if the journal shows it.
+// forgetUnrecorded simulates the loss of the owner's in-memory state. Afterwards, a call is known to be
+// unexecuted only if the journal shows it.
 func (w *world) forgetUnrecorded() {
 	for _, call := range w.state().Calls {
 		if call.Wait == nil && !call.Unsent {

@@ -148,8 +148,8 @@ func (j *journalWriter) flush() []effect {
 	return []effect{appendEntries{expected: j.log.Seq, entries: j.writing}}
 }
 
-// keepOnlyOutcomes reduces the queue to what a finishing Run still records: model usage, outcomes
-// with their starts, task handles and the cancellation request.
+// keepOnlyOutcomes removes the queued entries that a finishing Run no longer records. It keeps model usage,
+// call outcomes and the matching call starts, task IDs and the cancellation request.
 func (j *journalWriter) keepOnlyOutcomes() {
 	usage, hasOutcome := j.turn.usage.Interrupt(j.queued), map[string]bool{}
 	for _, entry := range j.queued {
@@ -222,8 +222,8 @@ func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Tim
 	return append(effects, j.retryAppend(now)...)
 }
 
-// retryAppend repeats an append that failed on a conflict. Claims and waits are computed again,
-// because a new decision or cancellation may have changed them.
+// retryAppend repeats an append that failed on a conflict. If the append claimed or suspended the Run, its
+// entries are computed again, because a new decision or cancellation may have changed them.
 func (j *journalWriter) retryAppend(now time.Time) []effect {
 	rejected := j.writing
 	j.writing = nil

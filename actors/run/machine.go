@@ -50,7 +50,8 @@ type machine struct {
 	table callTable
 	// ending is the Run's final record. It is set when the state becomes Finishing.
 	ending *journal.RunFinished
-	// handingOver means that no new work starts, and the actor stops once nothing is in flight.
+	// handingOver means that the Run is being released to another process. No new work starts, and the actor
+	// stops once nothing is in flight.
 	handingOver bool
 	// chargedBytes is how much of the memory budget the actor has taken for the Run's footprint.
 	chargedBytes int64
@@ -68,8 +69,8 @@ func newMachine(runID string, definition spec.Spec, r rules) *machine {
 	return m
 }
 
-// proceed starts the step that follows from the journal. No other method chooses it, so a resumed
-// Run behaves like one that never stopped. It does nothing while that step is in progress.
+// proceed determines the Run's next step from the journal and starts it, unless that step is already in
+// progress. No other method chooses the next step, so a resumed Run behaves like one that never stopped.
 func (m *machine) proceed() []effect {
 	if m.state == Finishing || m.state == Resting {
 		return nil
@@ -193,8 +194,8 @@ func (m *machine) server(alias string) *spec.Server {
 	return nil
 }
 
-// parentOf returns the ID of the call whose program made a call, or "" for a call of the model.
-// The journal takes precedence, because older releases let the model choose IDs that look nested.
+// parentOf returns the ID of the run_code call whose program made the given call, or "" if the model made it.
+// It prefers the journal to parsing callID, because older releases let the model choose IDs that look nested.
 func (m *machine) parentOf(callID string) string {
 	if call := m.log.Call(callID); call != nil {
 		return call.ParentCallID

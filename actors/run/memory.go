@@ -12,7 +12,8 @@ import (
 
 // charges is the part of the memory budget that a Run's actor holds.
 type charges struct {
-	// queued and writing release the memory of responses whose records are queued or being appended.
+	// queued and writing hold the functions that release the memory of responses whose records are queued or
+	// being appended, respectively.
 	queued, writing []func()
 }
 
@@ -22,7 +23,8 @@ func (c *charges) add(release func()) {
 	}
 }
 
-// onAppend relies on each append taking all queued entries.
+// onAppend moves all queued charges to the append that is starting. This is correct because each append takes
+// all queued entries.
 func (c *charges) onAppend() { c.writing, c.queued = append(c.writing, c.queued...), nil }
 
 func (c *charges) onAppended() {
@@ -44,7 +46,8 @@ func (r *run) countHistory(bytes int64) {
 	}
 }
 
-// readOutput answers read_tool_output, from the store if the Run has only an excerpt.
+// readOutput executes a call of read_tool_output. If the Run has only an excerpt in memory, it loads the whole
+// result from the store.
 func (r *run) readOutput(e readOutput) {
 	store, account := r.store, r.deps.Memory.Open(r.drive.Scope.Tenant, r.drive.RunID)
 	r.onStopWork(async.Go(r.work, 0,

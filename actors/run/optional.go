@@ -36,7 +36,8 @@ type slowServers struct {
 	slow     map[string]bool
 }
 
-// wait returns how long to wait for a request. lastTurn covers the time before this actor.
+// wait registers a tool list request and returns how long to wait for its response. On the first call, it
+// learns from lastTurn which servers timed out before this actor started.
 func (s *slowServers) wait(requestID, alias string, lastTurn []journal.OfferedServer) time.Duration {
 	if s.requests == nil {
 		s.requests, s.slow = map[string]string{}, map[string]bool{}
@@ -57,7 +58,8 @@ func (s *slowServers) onTimeout(requestID string) {
 	}
 }
 
-// onResponse handles a response, which may be late.
+// onResponse forgets a request once its response arrives, even after the timeout. If listed is true, the
+// server returned its tools and no longer counts as slow.
 func (s *slowServers) onResponse(requestID string, listed bool) {
 	if listed {
 		delete(s.slow, s.requests[requestID])

@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-func TestSlowServers_WaitsLongOnlyOnce(t *testing.T) {
+func TestSlowServers_ShortensWaitAfterTimeoutUntilServerResponds(t *testing.T) {
 	var servers slowServers
 	expect := func(requestID, alias string, want time.Duration) {
 		t.Helper()

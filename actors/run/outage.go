@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// longWait is the delay from which a waiting Run releases its actor and its slot.
+// longWait is the shortest delay for which a waiting Run stops its actor and frees its concurrency slot.
 const longWait = 2 * time.Second
 
 // outage is a transient failure of a dependency.
@@ -41,8 +41,8 @@ func serverOutage(server *spec.Server, err error) *outage {
 	return found
 }
 
-// retryEntries returns the record of the next retry. Without one, it returns a retry that is already
-// due if the next owner must learn of unsent calls.
+// retryEntries returns the journal entry for the scheduled retry. If no retry is scheduled but some calls are
+// unsent, it returns a retry that is due immediately, so that the next owner learns of those calls.
 func (w *waiter) retryEntries() []journal.Entry {
 	retry := journal.RetryScheduled{Dependency: journal.DependencyLease, Because: "the run was released with unsent calls", Attempt: 1, RetryAt: w.journal.claimedAt}
 	switch {
@@ -57,7 +57,8 @@ func (w *waiter) retryEntries() []journal.Entry {
 	return []journal.Entry{retry}
 }
 
-// survivesOutages reports whether the Run waits for a dependency until its deadline.
+// survivesOutages reports whether the Run waits for an unavailable dependency, up to the Run's deadline,
+// instead of failing.
 func (w *waiter) survivesOutages() bool { return w.rules.durable && w.client == nil }
 
 // scheduleRetry plans the wait after an outage.
@@ -66,7 +67,8 @@ func (w *waiter) scheduleRetry(cause outage, now time.Time) {
 	w.scheduleWait(journal.RetryScheduled{Dependency: cause.dependency, Name: cause.name, Because: journalError(cause.err).Message}, delay, now)
 }
 
-// scheduleWait plans a wait, which suspend records. The longest of several waits applies.
+// scheduleWait schedules a retry after delay. [waiter.suspend] records it later. If several retries are
+// scheduled, the latest retry time applies.
 func (w *waiter) scheduleWait(wait journal.RetryScheduled, delay time.Duration, now time.Time) {
 	delay = min(delay, w.deadline().Sub(now))
 	wait.Attempt, wait.RetryAt = w.lastRetry.Attempt+1, now.Add(delay).UTC()
@@ -78,8 +80,8 @@ func (w *waiter) scheduleWait(wait journal.RetryScheduled, delay time.Duration, 
 	}
 }
 
-// mustYield reports whether the Run leaves memory because other Runs fill its tenant's share. It does
-// so only after it has completed the step in the given state, so that yielding cannot stop all progress.
+// mustYield reports whether the Run must be unloaded because other Runs use up its tenant's share of memory. A
+// Run yields only after it has completed a step in the given state, so that it always makes some progress.
 func (w *waiter) mustYield(after State) bool {
 	return w.state == after && w.survivesOutages() && w.rules.hasRoom != nil && !w.rules.hasRoom(w.chargedBytes)
 }
@@ -109,7 +111,8 @@ func (w *waiter) onRetryRecorded() []effect {
 	}
 }
 
-// onRetryDue ends a wait in memory, in the same way as a new owner would.
+// onRetryDue ends a short wait, during which the actor kept running. It claims the Run again, as a new owner
+// would.
 func (w *waiter) onRetryDue(now time.Time) []effect {
 	if w.state != Loading || len(w.journal.writing) > 0 {
 		return nil

@@ -31,7 +31,8 @@ const (
 	phaseRecovering
 	// phaseHeld waits for an approval, input or authorization. It lasts until Suspended is recorded.
 	phaseHeld
-	// phaseReleasing is a held call whose wait is over. It lasts until the claim is recorded.
+	// phaseReleasing is a call in phaseHeld whose wait has ended. It lasts until the Run's claim
+	// (RunContinued) is recorded.
 	phaseReleasing
 	// phaseResumable is a started call whose wait is over and that has not been sent again.
 	phaseResumable
@@ -85,8 +86,8 @@ type toolCall struct {
 	id string
 	// phase is changed only by [callTable.move].
 	phase phase
-	// interrupted means that an earlier attempt may have been executed. It outlasts
-	// phaseInterrupted, because a failed retry leaves the outcome unknown.
+	// interrupted means that an earlier attempt may have been executed. It stays true after the call leaves
+	// phaseInterrupted, because the outcome is still unknown if the retry fails.
 	interrupted bool
 	// wait is what the call waits for in phasesHeld.
 	wait *journal.Suspended
@@ -102,7 +103,8 @@ type attempt struct {
 	target *messages.Target
 	// startedAt is the time from which the call's duration is measured.
 	startedAt time.Time
-	// rekeys counts the retries after a stale pool key, up to messages.MaxRekeys.
+	// rekeys counts the retries caused by a stale pool key, for example after a credential was rotated. The
+	// limit is messages.MaxRekeys.
 	rekeys int
 	// retries counts the attempts at a program's call that did not reach the server.
 	retries int
@@ -121,7 +123,7 @@ type attempt struct {
 
 func (c *toolCall) in(phases phase) bool { return c.phase&phases != 0 }
 
-// callTable holds the tool calls about which the actor knows more than the journal.
+// callTable holds the tool calls that have in-memory state which the journal does not record.
 type callTable struct {
 	byID map[string]*toolCall
 	// illegal reports a change of phase that transitions does not allow, which is a bug. The
@@ -176,7 +178,8 @@ func (t *callTable) move(call *toolCall, to phase) {
 	}
 }
 
-// drop stops waiting for an active call, but remembers if it is unsent.
+// drop stops waiting for an active call. A call in phaseResending becomes postponed rather than idle, because
+// it is known to be unsent.
 func (t *callTable) drop(call *toolCall) {
 	if call.in(phaseResending) {
 		t.move(call, phasePostponed)
@@ -185,7 +188,7 @@ func (t *callTable) drop(call *toolCall) {
 	}
 }
 
-// observe makes the calls idle whose state a recorded entry now describes.
+// observe moves a call to phaseIdle once a recorded entry fully describes its state.
 func (t *callTable) observe(entry journal.Entry) {
 	switch entry := entry.(type) {
 	case journal.Suspended:

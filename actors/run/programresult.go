@@ -36,8 +36,8 @@ func (r *programRunner) callsWithEffects(callID string) (calls []string) {
 	return calls
 }
 
-// outcome returns the result of a program that has exited. The model may rewrite a failed program, so that
-// result lists the calls that already took effect.
+// outcome returns the result of a program that has exited. The result of a failed program lists the calls that
+// already took effect, because the model may rewrite the program and run it again.
 func (p *program) outcome(tookEffect []string) journal.ToolCallFinished {
 	if p.done.err != nil {
 		return failed(p.done.err)

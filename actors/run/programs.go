@@ -20,8 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// nestedSeparator separates the ID of a program's call from the number of a call that the program
-// makes. The IDs of the model's calls never contain it.
+// nestedSeparator separates the two parts of a nested call's ID: the ID of the run_code call, and the number
+// of the call within the program. The IDs of the model's calls never contain it.
 const nestedSeparator = "/"
 
 // orphanTimeout is how long the Run waits for calls that are in flight when their program exits.
@@ -43,7 +43,7 @@ type program struct {
 	undelivered []int
 	// unavailable lists the Spec's bindings that cannot be called.
 	unavailable []string
-	// suspended means that the program is being stopped because one of its calls is held.
+	// suspended means that the program is being stopped because one of its calls waits for approval.
 	suspended bool
 	// diverged describes how the replay differs from the earlier execution, or is "".
 	diverged string
@@ -115,8 +115,8 @@ func (r *programRunner) replay(call *toolCall, logged journal.Call, routeErr err
 	return []effect{r.calls.send(call)}
 }
 
-// onCall handles the nth call of a program. It passes the same checks as a call of the model,
-// unless an earlier execution has recorded its outcome.
+// onCall handles the nth call of a program. If an earlier execution recorded the call's outcome, that outcome
+// is replayed. Otherwise the call goes through the same checks as a call made by the model.
 func (r *programRunner) onCall(callID string, n int, name string, arguments json.RawMessage) []effect {
 	call, ok := r.find(callID)
 	if !ok || call.program.done != nil || call.program.suspended || call.program.diverged != "" {
@@ -140,8 +140,8 @@ func (r *programRunner) onCall(callID string, n int, name string, arguments json
 	return effects
 }
 
-// deliverRecorded replays outcomes in journal order. Each one waits until the program has repeated
-// the calls that preceded it, so that a program that depends on this order takes the same path.
+// deliverRecorded replays outcomes in journal order. Each outcome is delivered only after the program has
+// repeated all calls that preceded it, so that a program that depends on this order takes the same path.
 func (p *program) deliverRecorded(callID string) (effects []effect) {
 	for len(p.undelivered) > 0 {
 		next := p.recorded[p.undelivered[0]]
@@ -156,7 +156,8 @@ func (p *program) deliverRecorded(callID string) (effects []effect) {
 	return effects
 }
 
-// suspend stops a program that has a held call, unless it has yet to repeat a decided call.
+// suspend stops a program because one of its calls waits for approval. It does nothing if the replay has not
+// yet reached an unfinished call that already has a decision.
 func (p *program) suspend(callID string) []effect {
 	if p.suspended {
 		return nil
@@ -196,7 +197,8 @@ func (r *programRunner) dispatch(id, name string, arguments json.RawMessage, bef
 	return r.calls.prepare(call, phasePreparing)
 }
 
-// requireApproval holds or refuses a nested call that needs approval, depending on the Spec.
+// requireApproval handles a nested call that needs approval. Depending on the Spec, the call either waits for
+// a decision or is rejected.
 func (r *programRunner) requireApproval(call *toolCall, because string, now time.Time) []effect {
 	tool := call.route.Tool
 	if r.spec.CodeExecution.Approvals == spec.ApprovalsSuspend && r.waits.canWait(journal.ReasonApproval) {
@@ -268,7 +270,8 @@ func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 	if p.diverged == "" && len(held) > 0 {
 		r.table.drop(call)
 		for n, before := range p.recorded {
-			// A waiting call that the replay did not reach is held too, so that a decision on it is noticed.
+			// Also keep waiting for an undecided call that the replay did not reach, so that a decision on it
+			// is noticed.
 			if n > p.calls && before.Finished == nil && before.Decision == nil {
 				r.waits.hold(*before.Wait)
 			}

@@ -10,14 +10,16 @@ import (
 
 // sessionHistory detects from the journal that a server has replaced a Run's own session.
 type sessionHistory struct {
-	// labels has the session of each server's latest result.
+	// labels maps each server's alias to the label of the session that returned its latest result.
 	labels map[string]string
-	// unreported lists the servers that lost a session under a program. The program's own
-	// result reports it, because the program may parse the results of its calls.
+	// unreported lists the servers that lost a session during a program's calls. The loss is reported in the
+	// result of the program rather than of the nested call, because the program may parse the results of its
+	// calls.
 	unreported []string
 }
 
-// replaced returns the server of a call that ran in another session than the call before it.
+// replaced returns the alias of the call's server if the call ran in a different session than the previous
+// call to that server. It returns nil otherwise, or if the server is already in h.unreported.
 func (h *sessionHistory) replaced(finished journal.ToolCallFinished, log *journal.State) []string {
 	if finished.Session == "" {
 		return nil
@@ -46,7 +48,7 @@ func (h *sessionHistory) observe(entry journal.Entry, log *journal.State) {
 	}
 }
 
-// annotate starts a result with a notice for each lost session.
+// annotate prepends a notice to a call's result for each lost session.
 func (h *sessionHistory) annotate(finished *journal.ToolCallFinished, log *journal.State) {
 	if finished.ParentCallID != "" {
 		return

@@ -11,9 +11,9 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// sessions tracks the MCP sessions that belong to one Run. A server may have several, because a rotated
-// credential leads to a new connection. The value survives restarts of the Run's actor, so that the supervisor
-// can release all of them.
+// sessions tracks the MCP sessions that belong to one Run. A Run may have several sessions with one server,
+// because a rotated credential leads to a new connection. The list survives restarts of the Run's actor, so
+// that the supervisor can release all sessions.
 type sessions struct {
 	// restarted is set when the actor first starts, so that a later start reloads the journal.
 	restarted atomic.Bool

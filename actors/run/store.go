@@ -35,11 +35,12 @@ type runJournal struct {
 	// timesOut means that store applies its own timeout to each attempt.
 	timesOut bool
 
-	// last is the last record that this process wrote. It is guarded by lock.
+	// last is the sequence number of the last record that this process wrote. It is guarded by lock.
 	last int64
-	// ownedUntil is the time, in Unix milliseconds, before which no other process can claim
-	// the Run; 0 if there is no lease. It is a lease that was read before the journal showed
-	// that the Run is ours: a later renewal proves nothing, because it may follow a gap.
+	// ownedUntil is the time, in Unix milliseconds, before which no other process can claim the Run, or 0 if
+	// there is no lease. It is the lease expiry as read before the journal last confirmed that this process
+	// owns the Run. A later renewal does not extend it, because the lease may have lapsed in between and
+	// another process may have claimed the Run.
 	ownedUntil atomic.Int64
 }
 
@@ -49,7 +50,8 @@ func newRunJournal(deps Deps, tenant, runID string) *runJournal {
 	}
 }
 
-// append writes records after the sequence number expected, exactly once.
+// append writes records exactly once, even if it has to retry. expected is the sequence number of the record
+// that they must follow.
 func (j *runJournal) append(ctx context.Context, expected int64, records []journal.Record) error {
 	attempts := 0
 	return j.do(ctx, func(ctx context.Context) error {
@@ -72,7 +74,8 @@ func (j *runJournal) append(ctx context.Context, expected int64, records []journ
 	})
 }
 
-// findWritten returns nil if an attempt that reported an error did write the records.
+// findWritten checks whether an earlier attempt wrote the records although it reported an error. It returns
+// nil if so, and conflict if not.
 func (j *runJournal) findWritten(ctx context.Context, expected int64, records []journal.Record, conflict error) error {
 	stored, err := runlog.Load(ctx, j.store, j.runID, expected, journal.DetailOutline, math.MaxInt64)
 	if err != nil {
@@ -88,8 +91,8 @@ func (j *runJournal) findWritten(ctx context.Context, expected int64, records []
 	return nil
 }
 
-// read returns the abridged records after a sequence number. It does not wait for memory: the Run's
-// own results may hold it until the next append.
+// read returns the abridged records after a sequence number. It does not wait for the memory budget, because
+// the Run's own results may occupy that budget until the next append.
 func (j *runJournal) read(ctx context.Context, after int64) (records []journal.Record, err error) {
 	err = j.do(ctx, func(ctx context.Context) error {
 		records, err = runlog.Load(ctx, j.store, j.runID, after, journal.DetailAbridged, math.MaxInt64)
@@ -141,7 +144,8 @@ func (j *runJournal) currentLease() int64 {
 	return max(j.leaseUntil().UnixMilli(), 1)
 }
 
-// checkOwner fails with [*journal.Conflict] if another owner has written since this one.
+// checkOwner fails with [*journal.Conflict] if another owner has written to the journal since this process's
+// last append.
 func (j *runJournal) checkOwner(ctx context.Context) error {
 	until := j.currentLease()
 	later, err := runlog.Load(ctx, j.store, j.runID, j.last, journal.DetailOutline, math.MaxInt64)

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/offer"
 )
 
-// cleanup is the progress of a finishing Run in cancelling its tasks.
+// cleanup is the state of the cancellation of a finishing Run's MCP tasks.
 type cleanup int
 
 const (
@@ -21,9 +21,9 @@ const (
 	cleanupDone
 )
 
-// pollTask starts a poll of a call's task. The tool is already running, so the call is not routed
-// or approved again. Every poll carries the latest answer, which the session sends only while the
-// server's input request is open.
+// pollTask starts a poll of a call's MCP task. The tool is already running, so the call is not routed or
+// approved again. Every poll carries the user's latest input, which the session sends only while the server is
+// requesting input.
 func (c *callRunner) pollTask(logged journal.Call) effect {
 	call, started := c.table.get(logged.CallID), logged.Started
 	tool := offer.Tool{Public: started.Name, Server: started.Server, Name: started.Tool}
@@ -76,8 +76,8 @@ func openTasks(log *journal.State) []journal.Call {
 	return slices.DeleteFunc(slices.Clone(log.Calls), func(call journal.Call) bool { return call.Task == nil || call.Finished != nil })
 }
 
-// cancelTasks starts the cancellation, once. The Run's end is recorded afterwards, so that a
-// crash in between leaves the work to the next owner.
+// cancelTasks starts cancelling the tasks of the given calls, unless that is already in progress. The Run's
+// end is recorded afterwards, so that after a crash in between, the next owner cancels the tasks.
 func (c *callRunner) cancelTasks(open []journal.Call) []effect {
 	if c.cleanup == cleanupRunning {
 		return nil

@@ -19,7 +19,7 @@ import (
 const (
 	// maxUndispatchableTurns is the number of consecutive turns without a valid call at which the Run fails.
 	maxUndispatchableTurns = 5
-	// A Run that cannot record an outage retries a failed tool listing every listingRetryDelay,
+	// A Run that cannot be suspended during an outage retries a failed tool listing every listingRetryDelay,
 	// until listingRetryTimeout after the first failure.
 	listingRetryTimeout = time.Minute
 	listingRetryDelay   = time.Second
@@ -31,10 +31,11 @@ type turnRunner struct {
 	// listings has one entry for each server of the Spec.
 	listings []listing
 	offer    *offer.Offer
-	// newOffer is an offer that other Runs can reuse, until the actor has cached it.
+	// newOffer is a newly resolved tool set that other Runs can reuse. The actor caches it and resets the
+	// field to nil.
 	newOffer *offer.Offer
-	// offerTurn is the turn that offer belongs to. It differs from log.Turn after a restart, and
-	// until a new turn is recorded.
+	// offerTurn is the turn for which the offer field was resolved. It differs from log.Turn after a restart,
+	// and until a new turn is recorded.
 	offerTurn int
 	// request numbers the model requests. A response to an older request is ignored.
 	request int
@@ -50,8 +51,8 @@ type listing struct {
 	snapshot  *messages.Snapshot
 	err       error
 	done      bool
-	// retries counts all retries. rekeys counts those after a stale pool key, which a rotated
-	// credential or a new grant causes, up to messages.MaxRekeys.
+	// retries counts all retries. rekeys counts only the retries caused by a stale pool key, and is limited to
+	// messages.MaxRekeys. A key becomes stale when a credential is rotated or a new OAuth grant is issued.
 	retries, rekeys int
 	// failingSince is the time of the first retryable failure, or zero.
 	failingSince time.Time
@@ -140,8 +141,9 @@ func (t *turnRunner) onCatalogue(requestID string, snapshot *messages.Snapshot, 
 	return nil
 }
 
-// shouldRetryListing reports whether the Run retries a failed tool listing. It always retries a
-// failure of the runtime itself. Once the first turn has started, it also retries a server that it needs.
+// shouldRetryListing reports whether the Run retries a failed tool listing. A failure of the runtime itself is
+// always retried. Once the first turn has started, a transient failure of a server that the Run needs is also
+// retried.
 func (t *turnRunner) shouldRetryListing(server spec.Server, err error) bool {
 	durable := t.waits.survivesOutages()
 	transient := failure.KindOf(err) == failure.KindMcpServerUnreachable || durable && serverOutage(&server, err) != nil
@@ -182,7 +184,7 @@ func (t *turnRunner) onListingRetryDue(turn, index int) []effect {
 	return []effect{t.findTarget(index)}
 }
 
-// finishResolving builds the turn's offer once every listing is done.
+// finishResolving builds the set of tools to offer the model in this turn, once every listing is done.
 func (t *turnRunner) finishResolving() []effect {
 	for i := range t.listings {
 		if !t.listings[i].done {
@@ -276,7 +278,8 @@ func (t *turnRunner) onModelDone(done modelDone, now time.Time) []effect {
 	return t.journal.write(t.usage.Settle(done.entries)...)
 }
 
-// onCompacted makes proceed repeat the model request, with the tool that reads shortened results.
+// onCompacted handles the compaction of the conversation. It makes [machine.proceed] repeat the model request,
+// and adds read_tool_output so that the model can read the shortened results.
 func (t *turnRunner) onCompacted() {
 	if t.state == Thinking {
 		t.state, t.offer = Loading, t.offer.WithOutputs()

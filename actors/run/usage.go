@@ -6,7 +6,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// meteredModel returns the port for the next model step, and gives the machine access to its usage.
+// meteredModel returns the model client for the next model step. If budgets are enabled, the client records
+// its usage where the machine can read it.
 func (r *run) meteredModel() model.Port {
 	if r.deps.Budgets == nil {
 		return r.deps.Model
@@ -15,7 +16,8 @@ func (r *run) meteredModel() model.Port {
 	return r.machine.turn.usage
 }
 
-// withWebhooks names the tenant's current webhooks in an entry that suspends or finishes the Run.
+// withWebhooks adds the tenant's current webhooks to an entry that suspends or finishes the Run. It returns
+// other entries unchanged.
 func (r *run) withWebhooks(entry journal.Entry) journal.Entry {
 	if kind := entry.Type(); r.deps.Webhooks == nil || kind != journal.TypeSuspended && kind != journal.TypeRunFinished {
 		return entry

@@ -6,13 +6,13 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// view returns the tools of a server that the Run may use now. It lets another node omit the
-// rest from its response.
+// view returns a filter for the server's tools that the Run may use now. A remote node uses it to omit the
+// definitions of the other tools from its response.
 func (t *turnRunner) view(server spec.Server) *messages.View {
 	return &messages.View{Tenant: namesOf(t.rules.tenant(server.Name)), Spec: namesOf(server.Grant())}
 }
 
-// allNames is shared, because messages are never modified.
+// allNames matches every tool name. It can be shared because messages are never modified.
 var allNames = &messages.Names{All: true}
 
 func namesOf(grant narrow.Grant) *messages.Names {

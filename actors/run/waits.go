@@ -18,10 +18,12 @@ import (
 // clientWaitTimeout limits how long a call waits for its client's decision or input.
 const clientWaitTimeout = 10 * time.Minute
 
-// waiter is the component that pauses the Run: for a decision, for an outage or for a handover.
+// waiter is the component that pauses the Run while it waits for a user's decision, during an outage, or so
+// that another process can take it over.
 type waiter struct {
 	*machine
-	// listing is the unrecorded wait for consent to list a server's tools, or nil.
+	// listing is set if listing a server's tools needs the user's consent and that wait is not yet recorded.
+	// Otherwise it is nil.
 	listing *journal.Suspended
 	// nextRetry is the retry to record once nothing is in flight, or nil.
 	nextRetry *journal.RetryScheduled
@@ -29,8 +31,8 @@ type waiter struct {
 	lastRetry journal.RetryScheduled
 }
 
-// resumption is a wait that is over. decision is nil for an authorization wait, because consent
-// is not recorded in the journal.
+// resumption holds a wait that has ended and the decision that ended it. decision is nil for an authorization
+// wait, because consent is not recorded in the journal.
 type resumption struct {
 	wait     journal.Suspended
 	decision *journal.Resumed
@@ -114,7 +116,8 @@ func (w *waiter) requestedBy(done *messages.CallDone, call *toolCall, now time.T
 	return nil
 }
 
-// hold makes a call wait. Other calls continue, and the Run is suspended once none is active.
+// hold marks a call as waiting for approval, input or authorization. Other calls continue, and the Run is
+// suspended once none is active.
 func (w *waiter) hold(wait journal.Suspended) {
 	call := w.table.get(wait.CallID)
 	call.wait = &wait
@@ -130,7 +133,8 @@ func (w *waiter) holdListing(alias string, err error, now time.Time) {
 
 func (w *waiter) anyHeld() bool { return w.listing != nil || w.table.has(phasesHeld) }
 
-// clearHeld forgets the waits in memory. A Run that continues finds them again.
+// clearHeld discards the in-memory waits of calls and listings. When the Run continues, it rediscovers those
+// that still apply.
 func (w *waiter) clearHeld() {
 	w.listing = nil
 	for _, call := range w.table.list(phasesHeld) {
@@ -193,8 +197,9 @@ func (w *waiter) suspend() []effect {
 	return w.journal.write(entries...)
 }
 
-// decided reports whether a call has a decision to act on: the call is held, or a handover kept it
-// from starting. A decision on an earlier definition of the tool does not count.
+// decided reports whether a call has a decision that the Run has yet to act on. That is the case if the call
+// is still waiting in memory, or if it did not start because the Run is being released to another process. A
+// decision on an earlier definition of the tool does not count.
 func (w *waiter) decided(logged journal.Call) bool {
 	if logged.Wait == nil || logged.Decision == nil {
 		return false
@@ -205,8 +210,8 @@ func (w *waiter) decided(logged journal.Call) bool {
 	return w.handingOver
 }
 
-// onConflict reconsiders the waits whose append conflicted with another writer. Recording them
-// unchanged could erase a new decision.
+// onConflict handles a conflict on an append that would have suspended the Run. It computes the entries again,
+// because recording them unchanged could erase a decision that another writer has just added.
 func (w *waiter) onConflict() []effect {
 	switch {
 	case w.log.Cancelled != nil:
@@ -221,12 +226,14 @@ func (w *waiter) onConflict() []effect {
 	}
 }
 
-// heldNested returns the held calls of a program.
+// heldNested returns the calls of a program that are in phasesHeld. parent is the ID of the program's run_code
+// call.
 func (w *waiter) heldNested(parent string) []*toolCall {
 	return slices.DeleteFunc(w.table.list(phasesHeld), func(call *toolCall) bool { return call.wait.ParentCallID != parent })
 }
 
-// unrecordedNested returns the waits of an unfinished program's calls that are not in the journal.
+// unrecordedNested returns the Suspended entries that still have to be recorded for the waiting calls of an
+// unfinished program.
 func (w *waiter) unrecordedNested(parent journal.Call) (entries []journal.Entry) {
 	for _, call := range w.heldNested(parent.CallID) {
 		if logged := w.log.Call(call.id); parent.Finished == nil && (logged == nil || logged.Wait == nil) {
@@ -236,8 +243,9 @@ func (w *waiter) unrecordedNested(parent journal.Call) (entries []journal.Entry)
 	return entries
 }
 
-// resumableEntries repeats the waits and decisions of resumable calls, which the claim cleared, so
-// that no user has to decide twice. The decisions come last, so that the Run is not left suspended.
+// resumableEntries returns entries that record the wait and decision of each resumable call again. Claiming
+// the Run cleared them from the journal's state, and without them a user would have to decide twice. The
+// decisions come last, so that the Run is not left suspended.
 func (w *waiter) resumableEntries() (entries []journal.Entry) {
 	var decided []journal.Entry
 	for _, logged := range w.log.Calls {
@@ -252,8 +260,9 @@ func (w *waiter) resumableEntries() (entries []journal.Entry) {
 	return append(entries, decided...)
 }
 
-// handoverEntries returns the waits without which the next owner would treat a started call or a
-// program as interrupted. If there are any, it includes the other waits and their decisions.
+// handoverEntries returns the entries to record before the Run is released. They are the waits of started
+// calls and programs, which the next owner would otherwise treat as interrupted. If there are any such waits,
+// the entries also include the other waits and their decisions.
 func (w *waiter) handoverEntries() (entries []journal.Entry) {
 	var decided []journal.Entry
 	needed := false
@@ -283,7 +292,7 @@ func (w *waiter) becomeResting() []effect {
 	return []effect{stopWork{}, suspended{}}
 }
 
-// onHandOver starts to release the Run to another process. A client's Run stays, because the
+// onHandOver starts to release the Run to another process. A Run for a [Client] is not released, because the
 // client waits for the result in this process.
 func (w *waiter) onHandOver() []effect {
 	if w.client != nil {
@@ -293,7 +302,8 @@ func (w *waiter) onHandOver() []effect {
 	return w.handOver()
 }
 
-// handOver stops the actor once no outcome can be lost.
+// handOver stops the actor so that another process can continue the Run. It first waits until the calls in
+// flight have finished and their outcomes are recorded.
 func (w *waiter) handOver() []effect {
 	if w.ending != nil || !w.journal.loaded || w.journal.busy() || w.state == Resting || w.state == Finished || w.table.has(phasesStarted) {
 		return nil

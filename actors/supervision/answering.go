@@ -51,8 +51,8 @@ type requestTracker struct {
 	lanes atomic.Pointer[async.Lanes]
 	// ended is true once the current instance receives no more messages.
 	ended bool
-	// delivered is receive wrapped in the delivery middleware. received is the actor's Receive wrapped in its
-	// own middleware.
+	// delivered is [requestTracker.receive] wrapped in the delivery middleware. received is the actor's
+	// Receive method wrapped in the actor's own middleware.
 	delivered, received actor.ReceiverFunc
 
 	latch stopLatch
@@ -130,7 +130,7 @@ func (d *requestTracker) middleware(delivery []actor.ReceiverMiddleware) actor.R
 	}
 }
 
-// take removes a request from waiting and delivers the message.
+// take removes a request from d.waiting and delivers the message.
 func (d *requestTracker) take(receiver actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 	if requestIn(envelope) != nil {
 		d.mu.Lock()

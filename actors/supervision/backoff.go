@@ -17,7 +17,7 @@ type Backoff struct {
 // and 100% of Base doubled n-1 times, limited to Cap.
 func (b Backoff) Wait(n int) time.Duration { return b.Draw(n, rand.Int64N) }
 
-// Draw is like Wait, but uses draw to get a random number in [0, below).
+// Draw is like Wait, but takes its randomness from the draw function. draw(n) must return a number in [0, n).
 func (b Backoff) Draw(n int, draw func(below int64) int64) time.Duration {
 	bound := backoff.Exponential(b.Base, b.Cap, n)
 	least := bound / 10

@@ -57,8 +57,8 @@ func (l *Ledger) Fail(ctx actor.Context, asked Asked, why error) {
 	}
 }
 
-// Settle responds to every pending request with the result of settled, or fails it with why if that result is
-// nil.
+// Settle responds to every pending request. It calls the settled function to get each response. If that
+// function returns nil, the request fails with the error why.
 func (l *Ledger) Settle(ctx actor.Context, why error, settled func(Asked) any) {
 	for asked := range l.pending {
 		if answer := settled(asked); answer != nil {

@@ -10,8 +10,8 @@ import (
 
 const (
 	failureWindow = time.Minute
-	// maxFailures is the number of failures within failureWindow that are followed by a restart. One more
-	// stops the child.
+	// maxFailures is how often a child may fail within failureWindow and still be restarted. One more failure
+	// stops it permanently.
 	maxFailures = 8
 )
 
@@ -24,7 +24,7 @@ type Restarts struct {
 	// gaveUp is called in the actor's context for a child that is being stopped permanently. Its Terminated
 	// message follows.
 	gaveUp func(child *actor.PID, reason any)
-	// after sends the actor a message after a delay, unless the actor has stopped.
+	// after schedules a message to the actor after a delay. The message is dropped if the actor has stopped.
 	after func(wait time.Duration, message any) (stop func())
 	// stopping holds the children that are stopping. Proto.Actor would revive one if it were restarted now.
 	stopping map[*actor.PID]struct{}
@@ -35,8 +35,8 @@ var _ actor.SupervisorStrategy = (*Restarts)(nil)
 // RestartDue is the message that a supervisor sends itself when a child's backoff ends.
 type RestartDue struct{ Child *actor.PID }
 
-// Supervise initializes r. The actor calls it after each start and restart. after schedules a message to the
-// actor, and gaveUp is called for a child that is stopped for failing too often.
+// Supervise initializes r. The actor calls it after each start and restart. The after function must schedule a
+// message to the actor. The gaveUp function is called for a child that is stopped for failing too often.
 func (r *Restarts) Supervise(watch Watch, after func(time.Duration, any) func(), gaveUp func(child *actor.PID, reason any)) {
 	r.watch, r.after, r.gaveUp = watch, after, gaveUp
 	r.stopping = map[*actor.PID]struct{}{}
@@ -104,9 +104,9 @@ func Guardian(kind string, watch Watch) actor.SupervisorStrategy {
 	return &guardian{kind, watch} // a pointer, because Proto.Actor compares strategies
 }
 
-// StopsForGood returns middleware that keeps a stopping actor from being revived, which Proto.Actor does if
-// the guardian restarts it while it waits for its children. It must be used for only one actor. [Answering]
-// includes it.
+// StopsForGood returns middleware that keeps a stopping actor from being revived. Without it, Proto.Actor
+// revives an actor that its guardian restarts while the actor is waiting for its children to stop. The
+// middleware must be used for only one actor. [Answering] includes it.
 func StopsForGood() actor.ReceiverMiddleware {
 	var latch stopLatch
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {

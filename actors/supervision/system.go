@@ -26,8 +26,9 @@ func NewSystem(logger *zap.Logger) *actor.ActorSystem {
 	return system
 }
 
-// registryShards is the number of shards in the process registry. Proto.Actor's default of 1024, each with 32
-// locked maps, takes 3 MB before the first actor starts. 32 times 32 locks suffice for any number of cores.
+// registryShards is the number of shards in the process registry. Proto.Actor's default is 1024 shards, each
+// with 32 locked maps, which takes 3 MB before the first actor starts. 32 shards provide 1024 locks, which is
+// enough for any number of cores.
 const registryShards = 32
 
 // shrinkRegistry reduces a new system's registry to registryShards, and moves its few entries.
@@ -45,8 +46,9 @@ func Shutdown(system *actor.ActorSystem) {
 	system.Shutdown()
 }
 
-// redactingHandler logs Proto.Actor's warnings and errors as warnings, because the affected component reports
-// the error itself. It drops all attributes except a peer's address, because they may contain messages.
+// redactingHandler logs both warnings and errors from Proto.Actor at warning level, because the affected
+// component reports the error itself. It drops all attributes except a peer's address, because attributes may
+// contain message contents.
 type redactingHandler struct{ logger *zap.Logger }
 
 func (redactingHandler) Enabled(_ context.Context, level slog.Level) bool {

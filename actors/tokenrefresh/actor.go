@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// workers allows one token request and one consent flow at the same time.
+// workers is the limit on concurrent background jobs: one token request and one consent flow.
 const workers = 2
 
 var backoff = supervision.Backoff{Base: 200 * time.Millisecond, Cap: time.Minute}
@@ -37,7 +37,7 @@ type tokenrefresh struct {
 	stopRefreshTimer func()
 }
 
-// Messages that the actor sends to itself. Fault plans match their type names.
+// Messages that the actor sends to itself. Fault injection plans refer to them by type name.
 type (
 	landed struct { // a flight's attempt finished
 		number uint64

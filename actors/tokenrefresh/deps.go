@@ -11,27 +11,28 @@ import (
 // Keeper performs the actor's I/O and is the only holder of token values. Its methods run
 // outside the actor and store a token before they return.
 //
-// failure.McpServerUnreachable is transient. failure.AuthorizationRequired ends the grant
-// until the user consents. messages.ErrStaleKey means that the grant has a new pool key,
-// and messages.SupersededError that it must be reloaded.
+// The methods' errors have these meanings. failure.McpServerUnreachable is transient.
+// failure.AuthorizationRequired means that the grant is unusable until the user consents. messages.ErrStaleKey
+// means that the grant has a new pool key. messages.SupersededError means that the grant must be reloaded.
 type Keeper interface {
-	// Restore takes ownership and returns the stored token, or the zero Token.
+	// Restore makes the caller the owner of the stored grant and returns its token, or the zero Token if there
+	// is none.
 	Restore(ctx context.Context) (Token, error)
-	// Renew replaces version have without user interaction.
+	// Renew replaces the token with the given version, without user interaction.
 	Renew(ctx context.Context, have uint64, refusal Refusal) (Token, error)
-	// Obtain gets a first token or one with more scopes. If person is true it may request
-	// consent, after which it returns messages.ErrStaleKey.
+	// Obtain gets a first token or one with more scopes. If the person argument is true, Obtain may ask the
+	// user for consent. After a consent it returns messages.ErrStaleKey.
 	Obtain(ctx context.Context, wanted []string, refusal Refusal, person bool) (Token, error)
 	// Used reports whether a token was sent, and Accepted whether the server accepted it.
 	Used(version uint64) bool
 	Accepted(version uint64) bool
 }
 
-// Refusal is a response that demands a token.
+// Refusal describes a server's response that requires a new token.
 type Refusal struct {
-	// Status is 401 or 403, 0 when nothing was sent.
+	// Status is the HTTP status, 401 or 403. It is 0 if no request was sent.
 	Status int
-	// Challenge is the WWW-Authenticate fields.
+	// Challenge holds the values of the WWW-Authenticate headers.
 	Challenge []string
 }
 
@@ -55,7 +56,8 @@ type Deps struct {
 	Keeper Keeper
 	// Scopes reads the scopes that a challenge names.
 	Scopes func(challenge []string) []string
-	// Interactive means that the grant needs consent, and Reachable that it can be requested.
+	// Interactive means that the grant needs a user's consent. Reachable means that the user can be asked for
+	// it.
 	Interactive, Reachable bool
 	// Server is the server's name in error messages.
 	Server string

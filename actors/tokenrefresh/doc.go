@@ -24,19 +24,19 @@
 // Each caller waits until its own deadline. A caller with an outdated token immediately gets the current
 // version. Transient failures are retried a few times while callers wait.
 //
-// A token that has been used is refreshed before it expires, with jitter. An owner's first
-// refresh, and the first after a failure, is spread over the token's lifetime, because
-// many owners may start together. A rejected token is refreshed once; if its replacement
-// is never accepted, the user must authorize again. Additional scopes are requested at
-// most once per operation and scope set, and the stored grant remembers them.
+// A token that has been used is refreshed before it expires, with jitter. The first refresh after the actor
+// starts, and the first after a failure, happens at a random time in the token's lifetime, because many actors
+// may start together. A rejected token is refreshed once; if its replacement is never accepted, the user must
+// authorize again. Additional scopes are requested at most once per operation and scope set, and the stored
+// grant remembers them.
 //
 // Consent is never requested for background work. A new consent changes the pool key,
 // which callers then derive again.
 //
 // # Other owners
 //
-// Processes coordinate through the token store; see package grant. A superseded owner
-// discards its state and reloads the grant while its callers keep waiting.
+// Processes coordinate through the token store; see package grant. If another process has taken over the
+// grant, this actor discards its state and reloads the grant while its callers keep waiting.
 //
 // # What is lost on restart
 //

@@ -44,7 +44,7 @@ func (refreshAt) isEffect()      {}
 func (respondReady) isEffect()   {}
 func (respondFailure) isEffect() {}
 
-// wait returns the jittered time from now until the refresh. random returns a number in [0, below).
+// wait returns the jittered time from now until the refresh. random(n) must return a number in [0, n).
 func (r refreshAt) wait(now time.Time, random func(below int64) int64) time.Duration {
 	return max(r.at.Sub(now), 0) + time.Duration(random(max(int64(r.spread), 1)))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// maxAttempts limits the attempts of a flight while callers wait for it.
+// maxAttempts limits the attempts of one token operation (a flight) while callers wait for it.
 const maxAttempts = 4
 
 // flight is one token operation, shared by all callers that wait for it.
@@ -38,7 +38,8 @@ func (w flightKind) String() string {
 	return [...]string{"restore", "renew", "obtain", "request consent"}[w]
 }
 
-// beginFlight starts a flight. one is its first waiter, or nil for a background flight.
+// beginFlight starts the token operation next. The first parameter is the request that waits for it, or nil
+// for a background operation.
 func (m *machine) beginFlight(one *waiter, next flight) []effect {
 	m.flights++
 	next.number, next.attempt = m.flights, 1
@@ -131,7 +132,8 @@ func (m *machine) becomeValid(finished flight, token Token, now time.Time) []eff
 	return append(m.scheduleRefresh(staggered, now), m.resumeWaiters(finished.number, now)...)
 }
 
-// resumeWaiters handles the requests that waited for a flight again, in the new state.
+// resumeWaiters processes the requests that waited for the given flight again, now that the flight has
+// finished and the state has changed.
 func (m *machine) resumeWaiters(number uint64, now time.Time) []effect {
 	var effects []effect
 	for _, one := range m.takeWaiters(number) {
@@ -218,7 +220,7 @@ func (m *machine) becomeFailed(finished flight, err error, now time.Time) []effe
 	return effects
 }
 
-// becomeBackingOff makes requests fail immediately with why until a backoff ends.
+// becomeBackingOff makes requests fail immediately with the given error until a backoff ends.
 func (m *machine) becomeBackingOff(why error) []effect {
 	m.state, m.why = BackingOff, why
 	m.failures++

@@ -49,8 +49,8 @@ type machine struct {
 	token Token
 	// renewed is the version that replaced a rejected token.
 	renewed uint64
-	// flight is the active flight that needs no user, and consent the one that waits for the user. Either may
-	// be nil. They are separate so that refreshes continue during a slow consent.
+	// flight is the active token operation that needs no user interaction, and consent is the one that waits
+	// for the user. Either may be nil. They are separate so that refreshes continue during a slow consent.
 	flight, consent *flight
 	// flights numbers the flights. The result of one that is no longer active is discarded.
 	flights uint64
@@ -160,7 +160,8 @@ func (m *machine) obtainNew(one waiter, scopes []string) []effect {
 	return m.beginFlight(&one, wanted)
 }
 
-// needConsent starts or joins the consent flow. If the user cannot be prompted, it fails the request with why.
+// needConsent starts or joins the consent flow. If the user cannot be prompted, it fails the request with the
+// given error.
 func (m *machine) needConsent(one waiter, wanted flight, why error) []effect {
 	switch {
 	case !m.rules.reachable || one.need.background:
@@ -226,8 +227,8 @@ func (m *machine) stepUp(one waiter) []effect {
 	return m.beginFlight(&one, wanted)
 }
 
-// tried reports whether a step-up has already requested scopes. Unlike stepUps, this record survives a
-// consent, which starts a new actor.
+// tried reports whether an earlier step-up has already requested all the given scopes. Unlike m.stepUps, this
+// record is stored with the token, so it survives a consent, which starts a new actor.
 func (m *machine) tried(scopes []string) bool { return covers(m.token.Tried, scopes) }
 
 func scopeSuffix(scopes []string) string {
@@ -237,7 +238,7 @@ func scopeSuffix(scopes []string) string {
 	return ": " + strings.Join(scopes, " ")
 }
 
-// covers reports whether some is a subset of all.
+// covers reports whether the first slice contains every element of the second.
 func covers(all, some []string) bool {
 	return !slices.ContainsFunc(some, func(one string) bool { return !slices.Contains(all, one) })
 }

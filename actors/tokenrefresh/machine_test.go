@@ -305,7 +305,7 @@ func TestMachine_TriesStepUpOnce(t *testing.T) {
 
 // Tokens that may have been issued together are refreshed at any time in their lifetime. The others are
 // refreshed shortly before they expire.
-func TestMachine_RefreshWindow(t *testing.T) {
+func TestMachine_SpreadsFirstRefreshOverTokenLifetime(t *testing.T) {
 	begun := time.Unix(1_000_000, 0)
 	m := newMachine(rules{server: "crm", accepted: func(uint64) bool { return true }, used: func(uint64) bool { return true }})
 	token := func(version uint64, at time.Time) Token {

@@ -40,7 +40,8 @@ func NewVirtual(world World) *Virtual {
 	return v
 }
 
-// Need requests a token to replace version have (0 for none), and calls answer exactly once.
+// Need requests a token to replace the one with the given version (0 for none). It calls the answer callback
+// exactly once.
 func (v *Virtual) Need(have uint64, answer func(version uint64, why error)) {
 	v.requests++
 	asked := supervision.Asked{ID: strconv.Itoa(v.requests)}
