@@ -7,7 +7,8 @@ import (
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
-// The demo, whose pages another test checks, has neither of these cards.
+// Another test checks the accessibility of the demo's pages, but the demo shows neither an input request nor
+// an authorization request.
 func TestApprovals_InputAndAuthorizationAreAccessible(t *testing.T) {
 	s := newFixture(t)
 	s.start("ann", "support", "shop__order {}")

@@ -21,7 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-func TestChat_StreamsApprovesAndIsFoundAmong10000Runs(t *testing.T) {
+func TestChat_StreamsTextApprovesCallAndSearches10000Runs(t *testing.T) {
 	browser := drive.Start(t)
 	// SQLite is too slow for this many Runs under the race detector.
 	store, err := postgres.Open(t.Context(), postgrestest.Start(t).Database())
@@ -73,7 +73,8 @@ var untrusted string
 
 const onePixelPNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg=="
 
-// The tool returns the content and the model repeats it. A policy violation fails the test too.
+// A tool returns untrusted content and the model repeats it. A violation of the Content Security Policy also
+// fails the test.
 func TestOutput_RunsNoScriptAndLoadsNoRemoteImage(t *testing.T) {
 	s := newFixture(t)
 	remote := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

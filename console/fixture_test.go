@@ -55,7 +55,7 @@ type fixture struct {
 	browser     *drive.Browser
 	// answers receives the users' responses to the shop's input requests.
 	answers chan string
-	// paint is the result of the tool of that name.
+	// paint is the result that the tool named "paint" returns.
 	paint atomic.Pointer[mcptest.Result]
 	// resumeModel is closed to let a paused response finish.
 	resumeModel chan struct{}
@@ -185,7 +185,7 @@ func (s *fixture) Generate(ctx context.Context, request model.Request, onText fu
 	return model.Response{Text: "I read: " + last.Text}, nil
 }
 
-// signIn opens the console with the token who.
+// signIn opens the console and signs in with a user's name, which is also the user's token.
 func (s *fixture) signIn(who string, look drive.Look) *drive.Page {
 	s.t.Helper()
 	page := s.browser.Open(s.t, look)

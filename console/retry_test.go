@@ -29,7 +29,7 @@ func (s *fixture) record(id string, entries ...journal.Entry) {
 	}
 }
 
-func TestConsole_ShowsWaitsAndOutputAndRetries(t *testing.T) {
+func TestConsole_ShowsOutageAndOutputAndRetriesCancelledRun(t *testing.T) {
 	s := newFixture(t)
 	s.record("run_waiting", journal.RetryScheduled{Dependency: journal.DependencyModel, Because: "<b>503</b>", Attempt: 1, RetryAt: time.Now().Add(150 * time.Minute)})
 	s.record("run_done",

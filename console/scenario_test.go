@@ -15,7 +15,8 @@ func scenario(t *testing.T, page *drive.Page, module, function string, given obj
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The test cache tracks only the files that this process opens.
+	// Go's test cache tracks only the files that this process opens. Listing testdata makes a change to a
+	// module invalidate the cached result.
 	if _, err := filepath.Glob(filepath.Join("testdata", "*")); err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +24,7 @@ func scenario(t *testing.T, page *drive.Page, module, function string, given obj
 		object{"path": path, "name": function, "values": given}, result)
 }
 
-// signIn opens the list of Runs.
+// signIn signs in with a token and waits for the list of Runs to appear.
 func signIn(t *testing.T, page *drive.Page, url, token string) {
 	t.Helper()
 	page.Do(`

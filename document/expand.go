@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
-// expanded applies the caller's expansion to a string. The result is one scalar, which is
-// treated as unquoted if the target is a number or a boolean.
+// expanded passes a string node through the caller's expand function. The result is always a single scalar. It
+// is treated as unquoted if the target is a number or a boolean.
 func (s *Source) expanded(node ast.Node, into reflect.Value, path string) (ast.Node, error) {
 	written, ok := textOf(node)
 	if !ok || s.expand == nil || into.Kind() == reflect.Interface { // fillAny calls fill again

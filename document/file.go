@@ -36,8 +36,8 @@ type snapshot[T any] struct {
 	number int64
 }
 
-// NewFile returns the file at path, which need not exist yet. Errors refer to it by what, such
-// as "the secrets file". It may have up to 1 MiB.
+// NewFile returns the file at path, which need not exist yet and may have up to 1 MiB. The second argument
+// describes the file in error messages, for example "the secrets file".
 func NewFile[T any](path, what string, parse func(path string, data []byte) (T, error)) *File[T] {
 	return &File[T]{path: path, what: what, parse: parse, limit: maxBytes}
 }
@@ -74,7 +74,8 @@ func (f *File[T]) Read() (T, error) {
 	return now.value, now.err
 }
 
-// load reads the file, up to the size limit. It sets *before to the file's stamp before the read.
+// load reads the file, up to the size limit. It stores the file's stamp, taken before reading, in the given
+// pointer.
 func (f *File[T]) load(before *stamp) ([]byte, error) {
 	opened, err := os.Open(f.path)
 	if at, ok := errors.AsType[*fs.PathError](err); ok {

@@ -70,8 +70,8 @@ func (s *Source) aliasBudget(data []byte) int {
 	return max(yamlinput.MaxExpansion, min(len(data), s.limits.bytes/32)*perByte)
 }
 
-// checkText describes the first invalid UTF-8 sequence or control character in data, and returns its line.
-// what is "" if there is none.
+// checkText finds the first invalid UTF-8 sequence or control character in data, and returns its line and an
+// error message. The message is "" if there is none.
 func checkText(data []byte) (line int, what string) {
 	line = 1
 	for i := 0; i < len(data); {

@@ -3,11 +3,12 @@ package document
 import "time"
 
 const (
-	// timestampResolution is the coarsest among file systems. A file that changed more recently
-	// could change again and keep its stamp.
+	// timestampResolution is the coarsest timestamp resolution of any supported file system. A file that
+	// changed less than this long ago could change again without getting a new stamp.
 	timestampResolution = 2 * time.Second
-	// stampLifetime limits how long a write through a memory mapping, which may set no timestamp, is missed.
-	// It applies per stampBytes of the file, so that rereading takes a constant share of the time.
+	// stampLifetime is how long a stamp is trusted. It limits how long a write through a memory mapping, which
+	// may set no timestamp, goes unnoticed. The lifetime is extended for every stampBytes of the file, so that
+	// rereading takes a constant share of the time.
 	stampLifetime = time.Second
 	stampBytes    = 256 << 10
 )
@@ -20,7 +21,8 @@ type stamp struct {
 	changed int64
 }
 
-// matches reports whether path still has the content that was read at a time, with this stamp.
+// matches reports whether the file at path is known to be unchanged since readAt, when it was read and had
+// stamp s.
 func (s stamp) matches(path string, readAt time.Time) bool {
 	return s.size > 0 && readAt.Sub(time.Unix(0, s.changed)) > timestampResolution &&
 		time.Since(readAt) < stampLifetime*time.Duration(1+s.size/stampBytes) && stampAt(path) == s

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestStamp_DistrustsOtherFileSystems(t *testing.T) {
+func TestStamp_IsZeroOnUnsupportedFileSystem(t *testing.T) {
 	t.Parallel()
 	file, err := os.Open("/proc/self/stat") // its content changes, but its timestamps do not
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestFile_SeesEachChangeOfAnOldFile(t *testing.T) {
+func TestFile_DetectsChangeWithSameSizeAndModTime(t *testing.T) {
 	t.Parallel()
 	modified := time.Unix(1e9, 0)
 	write := func(path, text string) error {

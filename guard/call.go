@@ -26,7 +26,8 @@ const (
 
 // Call is a finished call as the journal records it.
 type Call struct {
-	// Name is the tool's public name. For call_tool, it is the name of the target.
+	// Name is the tool's public name. For a call of the built-in call_tool, it is the name of the tool that
+	// call_tool invokes.
 	Name string
 	// Arguments is verbatim from the model and may be invalid JSON. Empty means {}.
 	Arguments string
@@ -38,15 +39,15 @@ type Call struct {
 	Result string
 }
 
-// failed reports whether the call counts as a failure of its tool. A failed program is not a failure of
-// run_code.
+// failed reports whether the call counts as a failure of its tool. An error in a program that the model wrote
+// does not count against run_code, the tool that ran it.
 func (c Call) failed() bool {
 	return c.Outcome == Error && c.Kind != failure.KindProgramError || c.Outcome == Unknown || c.Outcome == Refused && c.Kind == failure.KindInvalidArguments
 }
 
-// failureDigest is equal for failures that count as repeats of each other: all transport failures, or
-// calls with the same arguments and the same result.
-func (c Call) failureDigest() digest {
+// cause returns a digest that is equal for failures that count as repeats of each other. All transport
+// failures have one digest. Other failures need the same arguments and the same result.
+func (c Call) cause() digest {
 	if c.Outcome == Unknown || c.Kind == failure.KindMcpServerUnreachable || c.Kind == failure.KindDeadlineExceeded {
 		return digestOf("transport")
 	}

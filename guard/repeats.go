@@ -12,8 +12,8 @@ const (
 // repeats holds the most recent distinct calls, oldest first.
 type repeats []repeat
 
-// repeat is a call and its latest result. count is how often the pair has occurred since the last new call or
-// result.
+// repeat is a call and its latest result. count is how often this call has returned this result since the Run
+// last made a new call or got a new result.
 type repeat struct {
 	call, result digest
 	count        int

@@ -114,7 +114,7 @@ func TestGenerate_FailsEndlessKeepAlives(t *testing.T) {
 	wantTooLarge(t, err, "512 MiB")
 }
 
-func TestGenerate_DoesNotCountFraming(t *testing.T) {
+func TestGenerate_SizeLimitExcludesEventFraming(t *testing.T) {
 	const events = 640
 	for api, c := range map[string]struct{ repeated, last string }{
 		"chat":      {`{"id":"DATA","choices":[{"delta":{"content":"a"}}]}`, `{"choices":[{"finish_reason":"stop"}]}`},

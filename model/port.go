@@ -94,10 +94,10 @@ type FullText struct {
 	// Digest names the text in the journal's store.
 	Digest string `json:"digest"`
 	Bytes  int    `json:"bytes"`
-	// Head and Tail are how many bytes at each end of the excerpt are from the text.
+	// Head and Tail are how many bytes of the text's start and end the excerpt contains.
 	Head int `json:"head"`
 	Tail int `json:"tail"`
-	// Lines is the number of lines between them.
+	// Lines is the number of lines omitted between the head and the tail.
 	Lines int `json:"lines"`
 }
 

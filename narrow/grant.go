@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Grant is the set of tool names that one plane permits. The zero value permits none.
+// Grant is the set of tool names that one access layer (a [Plane]) permits. The zero value permits none.
 type Grant struct {
 	all bool
 	// patterns is sorted and without duplicates.

@@ -35,7 +35,7 @@ func TestClassOf(t *testing.T) {
 	}
 }
 
-func TestCallable_ReportsWidestRemovingPlane(t *testing.T) {
+func TestCallable_ReportsFirstPlaneThatDeniesTool(t *testing.T) {
 	open := narrow.Planes{Tenant: narrow.All(), Spec: narrow.Of("find", "list_*"), Reachable: true}
 	closed, unreachable, withheld := open, open, open
 	closed.Tenant = narrow.None()

@@ -23,8 +23,8 @@ type Planes struct {
 	Withheld Grant
 }
 
-// Callable reports whether the tool with this server-side name may be called. If not, it returns the widest
-// plane that removes the tool.
+// Callable reports whether the tool with this server-side name may be called. If not, it also returns the
+// first plane that denies the tool, in the order tenant, Spec, unreachable, withheld.
 func Callable(tool string, planes Planes) (bool, Plane) {
 	switch {
 	case !planes.Tenant.Permits(tool):

@@ -42,7 +42,7 @@ func commandGroup(name, short string, commands ...*cobra.Command) *cobra.Command
 func (p *program) adminAction(use, short string, do func(context.Context, admin.Client, []string) error) *cobra.Command {
 	var common commonFlags
 	cmd := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
-		// An extra argument is not quoted, because it may be a secret.
+		// The error does not repeat an extra argument, because it may be a secret.
 		if want := len(strings.Fields(use)) - 1; len(args) != want {
 			return usageError(fmt.Sprintf("got %d arguments instead of %d; usage: %s", len(args), want, cmd.UseLine()), nil)
 		}
@@ -65,7 +65,8 @@ func (p *program) adminAction(use, short string, do func(context.Context, admin.
 	return cmd
 }
 
-// adminWrite is adminAction with an ETag. It prints the result unless that is nil.
+// adminWrite is like adminAction, but adds the --if-match flag and passes its ETag to the callback. It prints
+// the callback's result unless the result is nil.
 func (p *program) adminWrite(use, short string, do func(ctx context.Context, c admin.Client, args []string, etag string) (any, error)) *cobra.Command {
 	var etag string
 	cmd := p.adminAction(use, short, func(ctx context.Context, c admin.Client, args []string) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// A node whose name is taken waits for that lease to expire, which may take an hour. It reports this in its
-// log and at its control endpoint, and exits on SIGTERM.
+// A node whose name is in use waits for the other node's lease to expire, which may take an hour. It reports
+// the wait in its log and at its control endpoint, and exits on SIGTERM.
 func TestServe_StopsWhileWaitingToJoinCluster(t *testing.T) {
 	t.Parallel()
 	store, dir := inCluster(t), t.TempDir()

@@ -6,7 +6,8 @@ import (
 
 const localTenant = "local"
 
-// commonFlags holds --scope and --config, which select whom a command acts for and in which deployment.
+// commonFlags holds --scope, which selects the tenant and principal that a command acts for, and --config,
+// which selects the deployment.
 type commonFlags struct {
 	// scope is TENANT or TENANT/PRINCIPAL.
 	scope string

@@ -18,7 +18,8 @@ func (p *program) consentFlag(cmd *cobra.Command) {
 	_ = cmd.RegisterFlagCompletionFunc("consent-timeout", cobra.NoFileCompletions)
 }
 
-// redirect returns a redirect that prints the authorization URL to standard error.
+// redirect returns an OAuth redirect handler that prints the authorization URL to standard error and receives
+// the callback on loopback.
 func (p *program) redirect() psych.AuthorizationRedirect {
 	return &loopback.Redirect{
 		Patience: p.consentTimeout,

@@ -33,7 +33,8 @@ func (d *decision) byFlag(cmd *cobra.Command) {
 	d.common.configFlag(cmd)
 }
 
-// decide requires --by, runs decide, and prints confirmation if it succeeds.
+// decide checks that --by is set and calls the given function. If the function succeeds, it prints the
+// confirmation message.
 func (p *program) decide(ctx context.Context, d decision, confirmation string, decide func(psych.Runs) error) error {
 	if d.by == "" {
 		return usageError("--by is missing: give your name, which is recorded with the decision", nil)

@@ -38,7 +38,8 @@ func (p *commonFlags) selectSpec(args []string) string {
 	return scaffold.SpecFile
 }
 
-// configOrDefault falls back to the configuration of "runtime init", if it exists.
+// configOrDefault returns config or, if config is "", the configuration file that "runtime init" creates,
+// provided that the file exists.
 func configOrDefault(config string) string {
 	if _, err := os.Stat(scaffold.ConfigFile); err != nil {
 		return config

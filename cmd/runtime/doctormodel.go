@@ -80,7 +80,8 @@ func (p *program) doctorModel(ctx context.Context, common commonFlags, selected 
 	return p.reportDiagnosis(diagnosis{Model: diagnoseRun(slices.Collect(run.Records()), result.Text, code, err)}, "failed", asJSON)
 }
 
-// relaxStoredPolicy does for a tenant's stored policy what doctorOptions does for the file's.
+// relaxStoredPolicy removes the Spec restrictions, budget and webhooks from a tenant's stored policy, for this
+// runtime only. doctorOptions does the same for the policies in the configuration file.
 func relaxStoredPolicy(ctx context.Context, rt *psych.Runtime, tenant string) error {
 	stored, err := rt.Admin().Tenant(ctx, tenant)
 	if errors.Is(err, admin.ErrNotFound) {

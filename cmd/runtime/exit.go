@@ -15,8 +15,8 @@ const (
 	exitInterrupted = 130
 )
 
-// workError marks an error, of any kind, that occurred although the command line, the Spec and the
-// configuration were valid.
+// workError marks an error that occurred while a command was doing its work. Whatever its kind, it does not
+// mean that the command line, the Spec or the configuration is invalid.
 type workError struct{ cause error }
 
 func (f *workError) Error() string { return f.cause.Error() }

@@ -77,7 +77,8 @@ func newKillFixture(t *testing.T) *killFixture {
 	return h
 }
 
-// writes returns how often the tool wrote what, and whether the server received such a call.
+// writes returns how often the write tool ran with the given argument, and whether the server received a call
+// with that argument.
 func (h *killFixture) writes(what string) (times int, asked bool) {
 	for _, request := range h.server.Requests(mcptest.CallOf("write")) {
 		asked = asked || strings.Contains(string(request.Params), `"`+what+`"`)

@@ -122,7 +122,8 @@ func (p *program) listRuns(found []journal.RunInfo, asJSON bool) error {
 		return nil
 	}
 	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	// A pipe gets no input column, because a script's grep would match the users' text.
+	// The input column is shown only on a terminal. In a pipe, a script's grep could match text that users
+	// wrote.
 	showInput := terminal.IsTerminal(p.out)
 	row := func(cells ...string) {
 		if !showInput {

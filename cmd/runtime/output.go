@@ -31,7 +31,8 @@ func (o *output) Write(text []byte) (int, error) {
 // Unwrap returns the underlying writer, for terminal detection.
 func (o *output) Unwrap() io.Writer { return o.Writer }
 
-// check returns a command's error. It reports a write error instead if that is the only error or its cause.
+// check returns the error that a command should fail with. That is the command's own error, unless writing the
+// output failed and err is nil or wraps the write error.
 func (o *output) check(err error) error {
 	if o.writeErr != nil && (err == nil || errors.Is(err, o.writeErr)) {
 		return &workError{fmt.Errorf("cannot write to standard output")}

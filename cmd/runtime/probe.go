@@ -80,7 +80,8 @@ with that URL. On a terminal, the command prompts for authorization if necessary
 	return cmd
 }
 
-// targetFromSpec returns the probe target for the Spec's only server with a given URL.
+// targetFromSpec returns the probe target for the server in a Spec file that has the given URL. It fails
+// unless exactly one server has that URL.
 func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 	version, err := deployment.ReadSpec(file)
 	if err != nil {

@@ -116,7 +116,7 @@ func knownCommand(cmd *cobra.Command, args []string) error {
 	return usageError(message, nil)
 }
 
-// exactlyOne requires one argument, which errors refer to as what.
+// exactlyOne requires exactly one argument. The parameter is the argument's name in error messages.
 func exactlyOne(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch len(args) {

@@ -174,8 +174,8 @@ func (p *program) printRecord(transcript *terminal.Transcript, record journal.Re
 	}
 }
 
-// printResponse writes a Run's final response. It removes control characters only on a terminal, so that the
-// model cannot control it.
+// printResponse writes a Run's final response. On a terminal it removes control characters, so that the model
+// cannot send escape sequences. Other output receives the text unchanged.
 func (p *program) printResponse(text string) error {
 	if terminal.IsTerminal(p.out) {
 		text = terminal.PrintableLines(text)

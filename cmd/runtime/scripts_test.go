@@ -81,7 +81,8 @@ func inCluster(t *testing.T) string {
 	return url
 }
 
-// runScript runs a script with the given variables and those of its peers.
+// runScript runs a script with the given environment variables, plus those that name the script's mock servers
+// and model.
 func runScript(t *testing.T, file, name string, variables ...string) {
 	variables = append(variables, startPeers(t, name)...)
 	testscript.Run(t, testscript.Params{

@@ -58,7 +58,8 @@ Without SPEC, agent.yaml and runtime.yaml in the current directory are used.`,
 	return cmd
 }
 
-// tools resolves a Spec as a turn would; its lists are never nil.
+// tools lists the servers and tools that a Run of the Spec would have in a turn. The slices in the result are
+// never nil.
 func (p *program) tools(ctx context.Context, common commonFlags, file string) (psych.Tools, error) {
 	scope, err := messages.ParseScope(common.scope)
 	if err != nil {

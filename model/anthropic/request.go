@@ -21,7 +21,7 @@ const cacheMark = `"cache_control":{"type":"ephemeral"}`
 // blocks is a list of encoded JSON objects.
 type blocks []json.RawMessage
 
-// turn is a message whose role differs from that of the previous one.
+// turn is one message of the API. It combines the content of consecutive messages that have the same role.
 type turn struct {
 	role    model.Role
 	content blocks
@@ -45,7 +45,8 @@ func (p *prefix) add(list blocks, object client.Object) blocks {
 	return append(list, data)
 }
 
-// addTool hashes the same bytes as add, because stored thinking blocks contain the hash.
+// addTool appends an encoded tool to list. It must hash the same bytes as add would, because stored thinking
+// blocks contain the hash.
 func (p *prefix) addTool(list blocks, tool client.EncodedTool) blocks {
 	p.hash.Write(tool.Compact)
 	p.hash.Write([]byte("\n"))

@@ -20,8 +20,12 @@ var messagesSeeds = []string{
 {"type":"content_block_delta","index":1,"delta":{"type":"thinking_delta","thinking":"a","signature":"b"}}`,
 }
 
-func TestScanDelta_AgreesOnRecordings(t *testing.T) { messagesPaths.Recordings(t, "messages") }
+func TestScanDelta_MatchesFullDecoderOnRecordedStreams(t *testing.T) {
+	messagesPaths.Recordings(t, "messages")
+}
 
-func TestScanDelta_AgreesOnMutations(t *testing.T) { messagesPaths.Mutations(t, messagesSeeds) }
+func TestScanDelta_MatchesFullDecoderOnMutatedEvents(t *testing.T) {
+	messagesPaths.Mutations(t, messagesSeeds)
+}
 
 func FuzzScanDelta(f *testing.F) { messagesPaths.Fuzz(f, messagesSeeds) }

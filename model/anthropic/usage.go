@@ -6,7 +6,6 @@ import "github.com/psych-systems/psych-go/model"
 // absent or null count was not reported.
 //
 // As in [model.Usage], Input excludes tokens read from or written to the cache.
-// apart from it.
 type usage struct {
 	Input      *int64 `json:"input_tokens"`
 	Output     *int64 `json:"output_tokens"`

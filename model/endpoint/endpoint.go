@@ -37,9 +37,9 @@ type Options struct {
 	CredentialHeader string
 	// Headers are added to every request.
 	Headers map[string]string
-	// Images specifies whether the endpoint's models accept images and files. If it is nil
-	// they are sent, and replaced by placeholders if a model rejects them. False always sends
-	// placeholders. True never concludes from a rejection that a model accepts none.
+	// Images specifies whether the endpoint's models accept images and files. If it is nil, they are sent, and
+	// replaced by placeholders if a model rejects them. If it is false, placeholders are always sent. If it is
+	// true, a rejection never stops later requests from including other images.
 	Images *bool
 	// FirstByte is the timeout for the first byte of the response body. 0 means Idle if
 	// that is set, and otherwise 10 minutes.
@@ -85,8 +85,8 @@ type Dialect struct {
 // Answer decodes one response incrementally. If it also has a method ContentBytes() int, the
 // response fails once that exceeds 32 MiB.
 type Answer interface {
-	// Take decodes one event, or a complete JSON response, and passes its text to show. It
-	// reports whether the event is the last.
+	// Take decodes one event, or a complete JSON response, and passes its text to onText. It reports whether
+	// the event is the last.
 	Take(data []byte, onText func(piece string)) (over bool, failed *Fault)
 	// Finished reports whether the endpoint has marked the response as finished.
 	Finished() bool

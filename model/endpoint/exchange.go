@@ -32,7 +32,8 @@ const (
 	maxDrainBytes = 4 << 10
 )
 
-// timeoutError cancels an attempt that received nothing for that long.
+// timeoutError is the cause with which an attempt is cancelled after it has received no data for this
+// duration.
 type timeoutError time.Duration
 
 func (t timeoutError) Error() string { return "sent nothing for " + time.Duration(t).String() }

@@ -45,8 +45,8 @@ type Fault struct {
 	known failure.Failure
 }
 
-// Failure returns the fault as an error whose message contains host, Predicate, ending and
-// Said, in that order.
+// Failure returns the fault as an error. Its message consists of the host, f.Predicate, the suffix given as
+// ending, and f.Said, in that order.
 func (f *Fault) Failure(host, ending string) error {
 	if f.known != nil {
 		return f.known

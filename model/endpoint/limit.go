@@ -23,8 +23,8 @@ func tooLarge(what string, limit int) *Fault {
 	return &Fault{Predicate: fmt.Sprintf("sent %s that is too large (over %d MiB)", what, limit>>20)}
 }
 
-// limitedAnswer fails once its content exceeds maxResponseBytes. After each event it refunds the
-// memory of the stream's framing, so that only the content stays charged.
+// limitedAnswer fails once its content exceeds maxResponseBytes. After each event it refunds the memory that
+// was charged for the event's framing, so that only the decoded content stays charged to the account.
 type limitedAnswer struct {
 	Answer
 	account *memory.Account

@@ -45,9 +45,10 @@ func compatibleSchema(schema []byte) ([]byte, error) {
 	return body.Bytes(), err
 }
 
-// objectSchema returns a schema with type "object", properties and no top-level combinator. Any other schema,
-// including MCP's own {"type":"object"}, is rewritten by merging its subschemas' properties into the top
-// level. The result is more permissive, but calls are still validated against the original.
+// objectSchema returns a schema that has type "object", has properties and has no top-level combinator. If the
+// input is not of that form, as MCP's own {"type":"object"} is not, the properties of its subschemas are
+// merged into the top level. The result is more permissive, but calls are still validated against the
+// original.
 func objectSchema(schema []byte) ([]byte, error) {
 	var top map[string]json.RawMessage
 	if err := json.Unmarshal(schema, &top); err != nil || top == nil {

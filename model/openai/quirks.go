@@ -25,7 +25,8 @@ const (
 )
 
 var (
-	// An unsupported value is the user's to correct, so only an unsupported field is omitted.
+	// The user must correct an unsupported value, so this rule matches only if the field itself is
+	// unsupported.
 	effortRule = client.NewRule(client.NoEffort, "omit reasoning_effort", `reasoning.?effort|support thinking`,
 		`(unsupported|unknown|support) (param|name|field|thinking)|unrecognized|not permitted|effort.? is (not supported|unsupported|not enabled)`)
 	idRule = client.NewRule(shortIDs, "rewrite tool call IDs", `call.?id|tool_calls.{0,8}id\b|tool_use\.id`, `length|too long|pattern|alphanumeric`)

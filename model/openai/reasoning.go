@@ -34,7 +34,7 @@ type reasoning struct {
 // detail is an entry of OpenRouter's reasoning_details.
 type detail struct {
 	members map[string]json.RawMessage
-	// field names the member that streams into text; "" if the entry arrives whole.
+	// field is the name of the member whose deltas are collected in text, or "" if the entry arrives whole.
 	field string
 	text  strings.Builder
 }
@@ -130,8 +130,8 @@ func toJSON(value any) json.RawMessage {
 	return data
 }
 
-// updateExtra replaces the extra_content of a message or call. Gemini also marks unsigned
-// deltas with extra_content, which must not replace a signature.
+// updateExtra replaces the extra_content of a message or call with a later value. Gemini also sends
+// extra_content without a signature, which must not replace a value that has one.
 func updateExtra(extra *json.RawMessage, later json.RawMessage, meter *client.Meter) {
 	signed := func(raw json.RawMessage) bool { return bytes.Contains(raw, []byte("signature")) }
 	if present(later) && (signed(later) || !signed(*extra)) {

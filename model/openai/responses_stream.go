@@ -182,8 +182,8 @@ func (d *responseDecoder) finish(response gjson.Result, status string, onText fu
 	}
 }
 
-// replayable reports whether a reasoning item has content. One without is only a reference
-// to a stored item, and nothing is stored.
+// replayable reports whether a reasoning item has content and can be sent back. An item without content only
+// refers to one that the provider has stored, and requests turn that storage off.
 func (i *outputItem) replayable() bool {
 	return i.done && (i.value.Get("encrypted_content").Str != "" || i.value.Get("content.0").Exists())
 }

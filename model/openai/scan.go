@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// scanChunk decodes a chat chunk that contains nothing but a delta. It returns false for any
-// other input. It must name every member that the type chunk decodes.
+// scanChunk decodes a chat chunk that contains nothing but a delta. It returns false for any other input. It
+// must handle every JSON member that the [chunk] struct has a field for.
 func scanChunk(data []byte) (d delta, ok bool) {
 	s := rawjson.NewScanner(data)
 	for name := range s.Members() {

@@ -21,9 +21,9 @@ var chatSeeds = []string{
 {"choices":[{"delta":{"tool_calls":[{"index":1,"function":{"arguments":"\":1}"}}]}}]}`,
 }
 
-func TestScanChunk_AgreesOnRecordings(t *testing.T) { chatPaths.Recordings(t, "chat") }
+func TestScanChunk_MatchesFullDecoderOnRecordedStreams(t *testing.T) { chatPaths.Recordings(t, "chat") }
 
-func TestScanChunk_AgreesOnMutations(t *testing.T) { chatPaths.Mutations(t, chatSeeds) }
+func TestScanChunk_MatchesFullDecoderOnMutatedEvents(t *testing.T) { chatPaths.Mutations(t, chatSeeds) }
 
 func FuzzScanChunk(f *testing.F) { chatPaths.Fuzz(f, chatSeeds) }
 
@@ -39,11 +39,11 @@ var responsesSeeds = []string{
 	`{"delta":"{}","type":"response.function_call_arguments.delta","output_index":0}`,
 }
 
-func TestScanResponseDelta_AgreesOnRecordings(t *testing.T) {
+func TestScanResponseDelta_MatchesFullDecoderOnRecordedStreams(t *testing.T) {
 	responsesPaths.Recordings(t, "responses")
 }
 
-func TestScanResponseDelta_AgreesOnMutations(t *testing.T) {
+func TestScanResponseDelta_MatchesFullDecoderOnMutatedEvents(t *testing.T) {
 	responsesPaths.Mutations(t, responsesSeeds)
 }
 

@@ -16,7 +16,7 @@ func usageOf(raw json.RawMessage) (model.Usage, bool) {
 	}
 	count := func(paths ...string) *int64 {
 		for _, path := range paths {
-			// The bit size leaves room for sums.
+			// Counts are limited to 56 bits, so that their sums cannot overflow.
 			if n, err := strconv.ParseInt(gjson.GetBytes(raw, path).Raw, 10, 56); err == nil && n >= 0 {
 				return &n
 			}

@@ -45,8 +45,8 @@ type Session struct {
 	attached []string
 }
 
-// Run converses until the input ends or ctx is done. An interrupt during a response cancels only
-// that Run. A failed Run ends the session unless a user is typing.
+// Run holds the conversation until the input ends or ctx is done. An interrupt during a response cancels only
+// the Run that produces the response. A failed Run ends the session unless the input is interactive.
 func (s *Session) Run(ctx context.Context) error {
 	for {
 		exchange, stop := signal.NotifyContext(ctx, os.Interrupt)
@@ -100,8 +100,8 @@ func (s *Session) attach(path string) error {
 	return nil
 }
 
-// send executes the Run of one message. It leaves no Run unfinished, since the next message
-// could not follow it.
+// send starts a Run for one message and waits for it to finish. If the wait fails, it cancels the Run, because
+// the next message can only follow a finished Run.
 func (s *Session) send(ctx context.Context, input string) error {
 	if !utf8.ValidString(input) {
 		return errors.New("the message is not UTF-8 text")

@@ -18,7 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// decideAll prompts for each wait and resumes the Run, once seq is its last record.
+// decideAll prompts the user for a decision on each waiting call, and then resumes the Run. It does nothing if
+// the Run has records after seq.
 func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 	state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
 	if err != nil || state.Seq > seq {

@@ -90,7 +90,8 @@ func (t traffic) seed(ctx context.Context) (err error) {
 	return err
 }
 
-// backdate waits for a Run to finish and stores an older copy, labelled as one.
+// backdate waits for a Run to finish and stores a copy whose timestamps are earlier by age. The copy's
+// metadata marks it as backdated.
 func (t traffic) backdate(ctx context.Context, run *psych.Run, age time.Duration) error {
 	id := "run_" + strings.ToLower(rand.Text())
 	records := slices.Collect(run.Records())

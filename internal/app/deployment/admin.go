@@ -41,7 +41,8 @@ func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger) (*Runtime, a
 // in memory. A diagnostic command continues with a warning if the store cannot be opened. Call
 // release after closing the runtime.
 func (d *Deployment) UseStored(ctx context.Context, options *psych.Options, diagnostic bool) (release func(), err error) {
-	// Opening a durable token store reports unusable keys. Otherwise only stored secrets need them.
+	// Only warn about unusable keys. A durable token store reports them when it is opened, and without one
+	// only stored secrets need the keys.
 	if options.SecretKeys, err = d.tokenKeys(); err != nil {
 		options.Logger.Warn("stored secrets are unavailable", zap.Error(err))
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
-// partialSuffix marks a copy until the whole backup is complete.
+// partialSuffix is appended to each copy's file name until the whole backup is complete.
 const partialSuffix = ".partial"
 
 // BackupFile is the copy of one SQLite database.

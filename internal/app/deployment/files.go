@@ -23,7 +23,8 @@ func ReadSpec(file string) (spec.Version, error) {
 	return spec.Parse(file, data)
 }
 
-// ReadFile reads a user-supplied file of limited size. Errors describe it as what.
+// ReadFile reads a user-supplied file of limited size. The second argument describes the file in error
+// messages.
 func ReadFile(file, what string) ([]byte, error) {
 	unusable := func(why string, cause error) ([]byte, error) {
 		return nil, invalid(fmt.Sprintf("%s %s %s", what, file, why), cause)

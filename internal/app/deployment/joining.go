@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// Joining serves a node's control endpoint while the node joins, which may take until its
-// predecessor's lease expires. The zero value has not joined.
+// Joining serves a node's control endpoint while the node joins its cluster. Joining may have to wait until
+// the lease of the node's previous instance expires. The zero value has not joined.
 type Joining struct {
 	name    string
 	runtime atomic.Pointer[psych.Runtime]

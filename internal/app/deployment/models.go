@@ -77,7 +77,8 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 	}
 }
 
-// KeepEndpoint removes all other endpoints, whose keys a check of this one does not need.
+// KeepEndpoint removes all model endpoints except the named one from the configuration, so that checking it
+// does not require the keys of the others.
 func (d *Deployment) KeepEndpoint(name string) error {
 	c := &d.Config
 	names := slices.Sorted(maps.Keys(c.Models))

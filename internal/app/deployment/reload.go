@@ -32,11 +32,12 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 		return err
 	}
 	if changed.Config.Model == nil && len(changed.Config.Models) == 0 {
-		// The process could not start with this file, so it is probably truncated.
+		// A process cannot start without a model, so the file is probably truncated.
 		return d.Errorf("the model is missing; the file may be incomplete")
 	}
 	options := changed.Options()
-	// The old default must never apply to a tenant whose override the new file removes.
+	// Turn off retention during the reload. Otherwise the old default could briefly apply to a tenant whose
+	// override the new file removes.
 	retention := runtime.Retention()
 	if err := runtime.SetRetention(journal.Retention{}); err != nil {
 		return err

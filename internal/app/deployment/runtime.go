@@ -116,8 +116,8 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (*Runtime, er
 }
 
 // newRuntime creates a runtime, which joins a cluster if leases is not nil. Joining may block until the lease
-// of the node's previous instance expires, so cancelling ctx closes leases to interrupt the wait. If the node
-// has just joined, its lease expires on its own.
+// of the node's previous instance expires, so cancelling ctx closes the lease store to interrupt the wait. If
+// the node joined just before the store was closed, its lease is left to expire.
 func newRuntime(ctx context.Context, options psych.Options, leases membership.Leases) (*psych.Runtime, error) {
 	if leases == nil {
 		return psych.New(options)

@@ -32,7 +32,8 @@ var providerDomains = map[string]string{
 	"groq.com": "groq", "mistral.ai": "mistral_ai", "perplexity.ai": "perplexity", "x.ai": "x_ai",
 }
 
-// providerName returns an endpoint's gen_ai.provider.name: that of its domain, or else of its API.
+// providerName returns an endpoint's gen_ai.provider.name. It derives the name from the endpoint's domain if
+// the domain is known, and otherwise from the endpoint's API.
 func providerName(endpoint config.Model) string {
 	if address, err := url.Parse(endpoint.BaseURL); err == nil {
 		for domain, name := range providerDomains {

@@ -85,7 +85,8 @@ func (g generator) value(t reflect.Type, key string) Keywords {
 	}
 }
 
-// scalar returns a type that may also be written as a string that matches a pattern.
+// scalar returns the schema of a value that has the named JSON type, or is a string that matches one of the
+// patterns.
 func (g generator) scalar(name string, patterns ...string) Keywords {
 	if g.Expands {
 		patterns = append(patterns, `\$\{`)
@@ -97,7 +98,8 @@ func (g generator) scalar(name string, patterns ...string) Keywords {
 }
 
 func (g generator) object(t reflect.Type) Keywords {
-	// Package config decodes into unexported twins of its documented types.
+	// Package config decodes into unexported types named writtenX. The doc comments are on the exported type
+	// X.
 	documented := cmp.Or(strings.TrimPrefix(t.Name(), "written"), "Config")
 	properties := Keywords{}
 	for field := range t.Fields() {

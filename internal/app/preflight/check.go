@@ -122,8 +122,8 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	return d, nil
 }
 
-// checkPublished checks the Specs that "runtime serve" would load. For a single Spec, they
-// only contribute to what rules may match.
+// checkPublished checks the Specs that "runtime serve" would load. If the user asked to check a single Spec,
+// it only loads them, so that a rule that matches one of them is not reported as unused.
 func (c *checker) checkPublished(d *deployment.Deployment) {
 	_, err := deployment.LoadSpecs(d.Config.Specs, func(version spec.Version) error {
 		c.specs = append(c.specs, version)

@@ -87,7 +87,7 @@ func classify(data []byte) kind {
 	}
 }
 
-// countKeys returns how many of the fields a schema defines.
+// countKeys returns how many keys of the map are top-level properties of a JSON Schema.
 func countKeys(fields map[string]any, schema string) (count int) {
 	for key := range gjson.Get(schema, "properties").Map() {
 		if _, ok := fields[key]; ok {

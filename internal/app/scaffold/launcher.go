@@ -100,8 +100,8 @@ func (s *server) environment(from clientServer) (env mapping) {
 
 var assignment = regexp.MustCompile(`^(?:export +)?(\w+) *=(?: *"([^"\\]*)"| *'([^']*)'| *([^"'# ].*?)?)(?:\s+#.*)?$`)
 
-// parseEnvFile returns the templates of one-line assignments. It rejects escapes and
-// multi-line values, on which dotenv dialects disagree.
+// parseEnvFile parses a dotenv file and returns each variable's value in the syntax of package envref. It
+// rejects escapes and multi-line values, on which dotenv dialects disagree.
 func parseEnvFile(path string, data []byte) (map[string]string, error) {
 	values := map[string]string{}
 	for i, line := range strings.Split(string(yamlinput.Text(data)), "\n") {

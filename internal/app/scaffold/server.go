@@ -130,7 +130,8 @@ func (s *server) convertRemote(from clientServer) {
 	}
 }
 
-// permit opens egress for plain HTTP and for one loopback or private address.
+// permit records the egress exceptions that a server's URL needs: plain HTTP, and its address if that is a
+// loopback or private one.
 func (s *server) permit(address *url.URL) {
 	host, _ := hostname.Parse(address.Hostname()) // an invalid host opens nothing
 	if ip := host.Addr; ip.IsLoopback() || ip.IsPrivate() {

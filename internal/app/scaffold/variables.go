@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/envref"
 )
 
-// workspaceOf returns the project directory of a project's file, and the current directory
-// for any other file.
+// workspaceOf returns the project directory if path is a project-level client file, such as .vscode/mcp.json.
+// For any other file it returns the current directory.
 func workspaceOf(path, current string) string {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(current, path)
@@ -52,7 +52,8 @@ func (s *server) template(value string) string {
 	})
 }
 
-// resolved replaces the variables in a value that cannot be expanded later.
+// resolved expands the variables in value now. It is for fields that do not support variables in the generated
+// files.
 func (s *server) resolved(field, value string) string {
 	value, err := envref.Expand(s.template(value), os.LookupEnv)
 	if err != nil {
@@ -77,8 +78,9 @@ func (s *server) predefined(name string) string {
 	}
 }
 
-// inputVariable returns the variable that replaces a prompt, followed by any default. The
-// prefix keeps an input such as "token" from picking up an unrelated secret.
+// inputVariable returns the name of the environment variable that replaces a VS Code input prompt, followed by
+// ":-" and the default if there is one. The prefix MCP_ keeps an input such as "token" from picking up an
+// unrelated secret.
 func (s *server) inputVariable(id string) string {
 	name := "MCP_" + strings.ToUpper(strings.ReplaceAll(aliasOf(id), "-", "_"))
 	s.note("input %q is read from the environment variable %s", id, name)

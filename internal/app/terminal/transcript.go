@@ -90,7 +90,8 @@ func (s *Transcript) Lines(record journal.Record) []string {
 // Answer formats a Run's final response, wrapped to the transcript's width.
 func (s *Transcript) Answer(text string) []string { return s.labelled(s.paint.Head, "answer", text) }
 
-// DecisionHint returns the line that follows record seq, the last of a suspended Run.
+// DecisionHint returns a line that advises the user to pass --seen with a decision. seq is the sequence number
+// of the suspended Run's last record.
 func (s *Transcript) DecisionHint(seq int64) string {
 	return s.label(s.paint.dim, "decide") + fmt.Sprintf("with --seen %d to exclude requests that arrive later", seq)
 }

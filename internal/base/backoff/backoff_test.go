@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestDelay_Range(t *testing.T) {
+func TestDelay_StaysWithinJitterRange(t *testing.T) {
 	const s = time.Second
 	for _, c := range []struct {
 		attempt              int

@@ -11,11 +11,11 @@ import (
 // ErrTokenStore is tokenstore.ErrAway, for packages that cannot import tokenstore.
 var ErrTokenStore = errors.New("the token store is unavailable")
 
-// Hint is retry advice in the chain of an MCP request's error.
+// Hint is an error that carries retry advice. It is wrapped in the error of an MCP request.
 type Hint struct {
 	// Rejected means that the server is up and rejected the request, so waiting does not help.
 	Rejected bool
-	// LeaseExpired means that the request was held back because the caller's lease had expired.
+	// LeaseExpired means that the request was not sent because the caller's lease had expired.
 	LeaseExpired bool
 	// SecretsUnavailable means that the request lacked a secret whose source is down.
 	SecretsUnavailable bool

@@ -11,10 +11,10 @@ import (
 type Limits struct {
 	// Total limits all tenants together, and PerTenant each one. A PerTenant of 0 means Total.
 	Total, PerTenant int64
-	// Overdraft lets one hold per tenant exceed PerTenant, and one hold each of two tenants exceed
-	// Total. Holds that grow in steps then cannot deadlock, because one of them can always finish, and
-	// one tenant's stalled holds cannot block another tenant. Without it, a request that exceeds a
-	// limit waits until its context ends.
+	// Overdraft lets a few [Hold] values exceed the limits. One hold per tenant may exceed PerTenant, and up
+	// to two holds, of different tenants, may exceed Total. Holds that grow in steps then cannot deadlock,
+	// because one of them can always finish, and one tenant's stalled holds cannot block another tenant.
+	// Without Overdraft, a request that is larger than a limit waits until its context ends.
 	Overdraft bool
 }
 
@@ -25,9 +25,11 @@ type Semaphore struct {
 
 	mu   sync.Mutex
 	used int64
-	// overdrawn has the holds that may exceed Total. Others may use Total in addition to them.
+	// overdrawn lists the holds that may exceed Total. Their amounts do not count toward Total for other
+	// holds.
 	overdrawn []*Hold
-	// accounts has the tenants that hold or wait for something, and queue those that wait.
+	// accounts has an entry for each tenant that holds or waits for capacity. queue lists the accounts that
+	// are waiting.
 	accounts map[string]*account
 	queue    []*account
 	// turns counts the requests that were granted.
@@ -58,7 +60,7 @@ func New(limits Limits) *Semaphore {
 	return &Semaphore{limits: limits, accounts: map[string]*account{}}
 }
 
-// Acquire waits until the context's [Tenant] gets amount, or fails with the context's error.
+// Acquire waits until it can acquire amount for the context's [Tenant], or fails with the context's error.
 // Calling release more than once has no effect.
 func (s *Semaphore) Acquire(ctx context.Context, amount int64) (release func(), err error) {
 	hold := s.NewHold(Tenant(ctx))
@@ -78,8 +80,8 @@ func (s *Semaphore) Usage() (used int64, waiting int) {
 	return s.used, waiting
 }
 
-// Hold is the amount that one piece of work uses. It is safe for concurrent use. Work must not wait
-// for one hold while it has another of the same semaphore.
+// Hold is the capacity that one task has acquired from a semaphore. It can grow and shrink, and is safe for
+// concurrent use. A task must not wait to grow one hold while it has another hold on the same semaphore.
 type Hold struct {
 	semaphore *Semaphore
 	tenant    string
@@ -121,7 +123,8 @@ func (h *Hold) Amount() int64 {
 	return h.amount
 }
 
-// Overdrawn reports whether other holds may be waiting for this one to finish.
+// Overdrawn reports whether the hold is using the overdraft (see [Limits]). Other holds may then be waiting
+// for it to be released.
 func (h *Hold) Overdrawn() bool {
 	s := h.semaphore
 	s.mu.Lock()
@@ -130,14 +133,14 @@ func (h *Hold) Overdrawn() bool {
 	return slices.Contains(s.overdrawn, h) || a != nil && a.overdrawn == h
 }
 
-// ShrinkTo returns everything beyond amount.
+// ShrinkTo reduces the hold to amount and releases the excess.
 func (h *Hold) ShrinkTo(amount int64) {
 	h.semaphore.mu.Lock()
 	defer h.semaphore.mu.Unlock()
 	h.semaphore.shrink(h, amount)
 }
 
-// Release returns everything and ends the hold.
+// Release releases the hold's whole amount. The hold cannot grow afterwards.
 func (h *Hold) Release() {
 	h.semaphore.mu.Lock()
 	defer h.semaphore.mu.Unlock()
@@ -145,7 +148,8 @@ func (h *Hold) Release() {
 	h.semaphore.shrink(h, 0)
 }
 
-// enqueue returns nil if the request needs no waiting.
+// enqueue queues a request to grow the hold and returns its waiter. It returns nil if the request needs no
+// waiting.
 func (h *Hold) enqueue(amount int64) *waiter {
 	s := h.semaphore
 	s.mu.Lock()
@@ -220,10 +224,10 @@ func (s *Semaphore) dispatch() {
 // grantNext grants one request, starting with the tenant that has gone longest without a turn.
 func (s *Semaphore) grantNext() bool {
 	slices.SortStableFunc(s.queue, func(a, b *account) int { return cmp.Compare(a.lastTurn, b.lastTurn) })
-	// Once a request waits for Total, later ones must not overtake it, or it could starve.
+	// Once a request is blocked by the Total limit, later requests must not overtake it, or it could starve.
 	full := false
 	for _, a := range s.queue {
-		// The others wait for an overdrawn hold, so it goes first.
+		// An overdrawn hold goes first, because the other holds are waiting for it to finish.
 		first := slices.IndexFunc(a.waiters, func(w *waiter) bool { return slices.Contains(s.overdrawn, w.hold) })
 		if first < 0 && full {
 			continue
@@ -240,7 +244,7 @@ func (s *Semaphore) grantNext() bool {
 			close(w.granted)
 			return true
 		}
-		// With an overdraft nothing starves, because that is passed on in turn.
+		// With Overdraft, overtaking starves no request, because tenants get the overdraft in turn.
 		full = !s.limits.Overdraft && a.used+w.amount <= s.limits.PerTenant
 	}
 	return false

@@ -55,7 +55,8 @@ func New[T any](path, name string, parse Parser[T]) *File[T] {
 	})}
 }
 
-// SetLogger logs the file's current problems, and those of each later version once.
+// SetLogger sets the logger and logs the file's current problems. The problems of each later version of the
+// file are logged once.
 func (f *File[T]) SetLogger(logger *zap.Logger) {
 	f.logger.Store(logger)
 	f.last.Store(nil)

@@ -62,7 +62,7 @@ func TestFile_WaitsForRewrite(t *testing.T) {
 	})
 }
 
-func TestLoadStable_SkipsPrefixes(t *testing.T) {
+func TestLoadStable_SkipsPartlyWrittenFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path, write := newPath(t)
 		for i := range 5 {

@@ -17,8 +17,8 @@ const (
 	minStep = 128 << 10
 )
 
-// Account is the memory in flight of one piece of work, such as a call or an HTTP request. Nested
-// work must use the same account, because waiting for a second one could deadlock. All methods accept
+// Account tracks the memory that one task, such as a tool call or an HTTP request, uses for data in flight.
+// Nested tasks must use the same account, because waiting for a second one could deadlock. All methods accept
 // a nil Account, which has no limits.
 type Account struct {
 	// OnWait, if set, is called before a charge waits. It must not be changed during a charge.
@@ -29,11 +29,12 @@ type Account struct {
 	tenant, runID string
 
 	mu sync.Mutex
-	// used is what was charged, and held the part of the budget that covers it.
+	// used is the number of bytes charged. held is the number of bytes taken from the budget to cover them.
 	used, held int64
 	// allowance is how much may be used outside the budget.
 	allowance int64
-	// share and ofRun are nil until used exceeds free.
+	// share is the account's hold on its tenant's share of the budget, and ofRun is its hold on its Run's
+	// limit. Both are nil until a charge exceeds the allowance.
 	share, ofRun *fair.Hold
 	adopted      []func()
 	// waited is the length of the past waits, and waitingSince the start of the current one.
@@ -58,8 +59,8 @@ func (a *Account) Sibling(runID string) *Account {
 	return a.budget.Open(a.tenant, runID)
 }
 
-// ForOutline returns a new account of the same tenant, with a small budget of its own. Reading a Run's
-// status, or cancelling it, must not wait for the memory that Runs use.
+// ForOutline returns a new account of the same tenant that draws on a small, separate budget. It is for
+// reading a Run's status or cancelling a Run, which must not wait for the memory that Runs use.
 func (a *Account) ForOutline() *Account {
 	outline := a.Sibling("")
 	if outline != nil {
@@ -84,7 +85,8 @@ func From(ctx context.Context) *Account {
 	return a
 }
 
-// Ensure returns a context with an account: its own, or a new one that done closes.
+// Ensure returns ctx unchanged if it has an account. Otherwise it returns a context with a new account, which
+// the returned function closes.
 func (b *Budget) Ensure(ctx context.Context, tenant string) (_ context.Context, done func()) {
 	if From(ctx) != nil {
 		return ctx, func() {}
@@ -105,7 +107,8 @@ func (a *Account) Charge(ctx context.Context, bytes int64) error {
 	if need == 0 {
 		return nil
 	}
-	// Other accounts wait for an overdrawn one, so it must not wait for them in turn.
+	// An overdrawn account skips the per-Run limit. Other accounts are waiting for it to finish, so waiting
+	// for them could deadlock.
 	if a.ofRun != nil && !a.share.Overdrawn() {
 		if err := a.grow(ctx, a.ofRun, need); err != nil {
 			return a.undo(bytes, need, err)
@@ -174,8 +177,8 @@ func (a *Account) undo(bytes, need int64, err error) error {
 	return err
 }
 
-// AllowResponse gives the response to a charged request its own allowance, until Reset. An ordinary
-// response then never waits behind the requests that are queued.
+// AllowResponse raises, until Reset, the amount that the account may use outside the budget. Call it after
+// charging a request, so that a response of ordinary size never waits behind queued requests.
 func (a *Account) AllowResponse() {
 	if a == nil {
 		return
@@ -195,7 +198,8 @@ func (a *Account) Used() int64 {
 	return a.used
 }
 
-// RefundTo refunds the charges since Used returned used.
+// RefundTo refunds charges until the account's usage is at most the given value, which is an earlier result of
+// [Account.Used].
 func (a *Account) RefundTo(used int64) {
 	if a == nil {
 		return
@@ -205,7 +209,7 @@ func (a *Account) RefundTo(used int64) {
 	a.shrink(used)
 }
 
-// Reset refunds all charges, including adopted ones.
+// Reset refunds all charges, including those taken over with [Account.Adopt].
 func (a *Account) Reset() {
 	if a == nil {
 		return

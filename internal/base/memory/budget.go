@@ -1,10 +1,10 @@
 // Package memory limits the bytes that tenants' work holds in one process.
 //
-// Half of a [Budget] is for data in flight: responses, requests, uploads and records that are being
-// read. Work charges it to an [Account] before it allocates, and waits if there is no room. The other
-// half is for the histories of executing Runs. They cannot wait, because a history shrinks only when
-// its Run stops. A tenant whose share is full therefore starts no further Run, and its Runs leave
-// memory between steps. Each tenant may use half of each half.
+// Half of a [Budget] is for data in flight: responses, requests, uploads and records that are being read. A
+// task charges such data to an [Account] before it allocates, and waits if the budget is used up. The other
+// half is for the histories of executing Runs. A history cannot wait for memory, because it shrinks only when
+// its Run stops. A tenant whose share is full therefore starts no further Run, and its Runs are unloaded from
+// memory between steps. One tenant may use at most half of either part.
 package memory
 
 import (
@@ -31,7 +31,8 @@ type Budget struct {
 	handoffs                   handoffs
 }
 
-// New returns a budget of the given number of bytes. Two items in flight may exceed it.
+// New returns a budget of the given number of bytes. To avoid deadlock, up to two accounts at a time may
+// exceed it.
 func New(total int64) *Budget {
 	return &Budget{
 		total:    total,

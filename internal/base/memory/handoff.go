@@ -5,17 +5,20 @@ import (
 	"time"
 )
 
-// handoffTimeout is how long a handoff waits for a receiver, which may have stopped.
+// handoffTimeout is how long a message's memory stays charged if no receiver claims it. The receiving actor
+// may have stopped.
 const handoffTimeout = 10 * time.Second
 
-// handoffs lets a charge follow a message between actors. Messages are protobufs and cannot carry it.
+// handoffs transfers a memory charge from the actor that sends a message to the actor that receives it.
+// Messages are protobufs and cannot carry the charge themselves.
 type handoffs struct {
 	mu      sync.Mutex
 	pending map[any]func()
 }
 
-// HandOff keeps release for the receiver of message, which must be a pointer. If no receiver calls
-// [Budget.Receive] in time, it calls release itself. b must not be nil.
+// HandOff stores the function that releases a message's memory, for the receiver to claim with
+// [Budget.Receive]. If no receiver claims it in time, the budget calls the function itself. message must be a
+// pointer, and b must not be nil.
 func (b *Budget) HandOff(message any, release func()) {
 	h := &b.handoffs
 	h.mu.Lock()
@@ -47,7 +50,8 @@ func (b *Budget) Receive(message any) (release func()) {
 	return release
 }
 
-// HandOff passes the account to the receiver of message, or closes it if it holds nothing.
+// HandOff makes the receiver of message responsible for closing the account. If the account has taken nothing
+// from the budget, HandOff closes it immediately.
 func (a *Account) HandOff(message any) {
 	if a == nil {
 		return
@@ -62,8 +66,8 @@ func (a *Account) HandOff(message any) {
 	}
 }
 
-// Adopt receives what was handed off with message, and keeps it until Reset or Close. Until then, the
-// account's work must not wait for memory.
+// Adopt takes over the memory charge that the sender passed to HandOff with message, and keeps it until Reset
+// or Close. Until then, the account's task must not wait for memory.
 func (a *Account) Adopt(message any) {
 	if a == nil {
 		return

@@ -8,8 +8,8 @@ import (
 // histories counts the bytes that executing Runs hold.
 type histories struct {
 	mu sync.Mutex
-	// total counts all bytes, and shared only those within each tenant's share. A tenant that exceeds its
-	// share must not use up the room of the others.
+	// total counts all bytes. shared counts each tenant's bytes only up to the tenant's share, so that a
+	// tenant that exceeds its share does not use up the capacity of the others.
 	total, shared int64
 	byTenant      map[string]int64
 }
@@ -32,8 +32,9 @@ func (b *Budget) AddHistory(tenant string, bytes int64) {
 	}
 }
 
-// HasRoom reports whether a tenant may execute a Run, of which own bytes are already counted. The
-// last Run in a process always has room.
+// HasRoom reports whether a tenant has enough history memory to execute a Run. The second argument is the
+// number of bytes already counted for that Run, which are ignored. The result is always true for the only Run
+// in a process.
 func (b *Budget) HasRoom(tenant string, own int64) bool {
 	if b == nil {
 		return true

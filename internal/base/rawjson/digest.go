@@ -76,7 +76,7 @@ func (h *Hasher) text() []byte {
 	return content
 }
 
-// container encodes an object or array as its hash, which keeps deep nesting linear.
+// container encodes an object or array as its hash, so that the time stays linear however deep the nesting is.
 func (h *Hasher) container(kind byte, isSet bool) {
 	start, first := len(h.out), len(h.members)
 	for h.in.at++; h.peek() != '}' && h.peek() != ']'; {

@@ -85,7 +85,8 @@ func (c *cursor) skipEscapedQuotes() {
 	c.at = at
 }
 
-// equalBytes returns the high bit of each of the first eight bytes that equals b.
+// equalBytes compares the first eight bytes of data with b. In the result, the high bit of each matching byte
+// is set.
 func equalBytes(data []byte, b uint64) uint64 {
 	const lowBits = 0x7f7f7f7f7f7f7f7f
 	word := binary.LittleEndian.Uint64(data) ^ b*0x0101010101010101
@@ -355,8 +356,8 @@ func Member(object []byte, name string) (found []byte) {
 	return found
 }
 
-// TokenEnd returns the end of the string, number or other single byte at start. An unterminated string
-// ends with data.
+// TokenEnd returns the offset after the string or number that begins at start, or start+1 for any other byte.
+// It returns len(data) for an unterminated string.
 func TokenEnd(data []byte, start int) int {
 	c := cursor{data: data, at: start}
 	if first := data[start]; first != '"' && first != '-' && (first < '0' || first > '9') {

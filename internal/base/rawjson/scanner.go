@@ -49,8 +49,9 @@ func (s *Scanner) Members() iter.Seq[[]byte] {
 	}
 }
 
-// name reads a name and its colon. It declines a name that encoding/json could match to the
-// same struct field as another, because that package ignores case.
+// name reads a member's name and its colon. It declines duplicate names. It also declines any name with
+// upper-case or unusual characters, because encoding/json ignores case and could match two such names to one
+// struct field.
 func (s *Scanner) name(seen [][]byte) []byte {
 	name, err := s.text()
 	s.Require(err == nil && len(seen) < maxMembers && s.pass(':'))

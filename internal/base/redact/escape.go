@@ -106,7 +106,9 @@ func decodeHex(out, text []byte) bool {
 	return err == nil
 }
 
-// markEscaped marks in hidden the bytes of raw that found marks in unescape(raw).
+// markEscaped maps matches in unescaped text back to the original bytes. found[i] reports whether byte i of
+// unescape(raw) is part of a secret. markEscaped sets hidden[j] for each byte j of raw that encodes such a
+// byte.
 func markEscaped(hidden []bool, raw []byte, found []bool) []bool {
 	if hidden == nil {
 		hidden = make([]bool, len(raw))

@@ -18,15 +18,15 @@ import (
 const Placeholder = "[redacted]"
 
 const (
-	// MinLength is the length from which a secret is redacted wherever it occurs. A shorter
-	// one also occurs in unrelated text.
+	// MinLength is the minimum length of a secret that is redacted wherever it occurs. A shorter secret is
+	// likely to occur in unrelated text by chance.
 	MinLength = 8
-	// minWord is the length from which a shorter secret is redacted from error messages,
-	// where it is a whole word.
+	// minWord is the minimum length of a secret that is redacted from error messages when it occurs as a whole
+	// word.
 	minWord = 4
 )
 
-// publicSchemes are the first words that are not part of a secret.
+// publicSchemes lists the authentication schemes that may precede a secret and are not secret themselves.
 var publicSchemes = []string{"basic", "bearer", "dpop", "token"}
 
 // Set is an immutable set of secrets. The nil Set is empty.
@@ -42,9 +42,9 @@ type pattern struct {
 	messagesOnly bool
 }
 
-// New returns the set of secrets, or nil if there is nothing to redact. For a secret of the form "Scheme
-// value", the value alone is redacted too. Pass a short value in that form, so that it is recognized after its
-// scheme.
+// New returns the set of secrets, or nil if there is nothing to redact. For a secret such as "Bearer abc", the
+// value after the scheme is also redacted on its own. Pass a short value together with its scheme, so that it
+// is at least redacted where it follows the scheme.
 func New(secrets ...string) *Set {
 	s := &Set{}
 	for _, secret := range secrets {

@@ -45,7 +45,7 @@ func TestSet_FindsEncodings(t *testing.T) {
 	}
 }
 
-func TestSet_TextAndMessage(t *testing.T) {
+func TestSet_MessageRedactsMoreThanText(t *testing.T) {
 	for _, c := range []struct{ secret, input, text, message string }{
 		{"", "a b", "a b", "a b"},
 		{"e", "e, the end", "e, the end", "e, the end"},

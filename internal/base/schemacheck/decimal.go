@@ -82,7 +82,7 @@ func appendNumbers(numbers []float64, value any) []float64 {
 
 var fraction = regexp.MustCompile(`(multipleOf: |imum: )(-?\d+/[1-9]\d*) `)
 
-// withDecimals rewrites the fractions in which the validator reports numbers.
+// withDecimals rewrites the numbers in a validation error as decimals. The validator prints them as fractions.
 func withDecimals(reason string) string {
 	return fraction.ReplaceAllStringFunc(reason, func(match string) string {
 		parts := fraction.FindStringSubmatch(match)

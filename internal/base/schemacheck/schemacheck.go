@@ -62,8 +62,9 @@ func Compile(source []byte) (*Schema, error) {
 	return &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: maxSteps, divisors: divisors}, nil
 }
 
-// CompileStrict compiles a schema for callers that must validate every value. It allows a
-// higher cost, and rejects schemas that no value could be validated against.
+// CompileStrict compiles a schema for callers that must validate every value. It allows a higher validation
+// cost than [Compile]. It rejects schemas that the validator cannot evaluate, such as those whose references
+// form a loop.
 func CompileStrict(source []byte) (*Schema, error) {
 	if dialect := gjson.GetBytes(source, "$schema").Str; dialect != "" && !strings.Contains(dialect, "/draft-07/") && !strings.Contains(dialect, "/2020-12/") {
 		return nil, errors.New("$schema must be draft-07 or draft 2020-12, or be left out")

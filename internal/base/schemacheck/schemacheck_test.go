@@ -39,7 +39,7 @@ func TestValidate_FollowsDialect(t *testing.T) {
 	}
 }
 
-func TestValidate_AcceptsEveryPrice(t *testing.T) {
+func TestValidate_MultipleOfIsExactForDecimals(t *testing.T) {
 	schema, _ := CompileStrict([]byte(`{"multipleOf":0.01}`))
 	for cents := range 2500 {
 		price := fmt.Sprintf("%d.%02d", cents/100, cents%100)

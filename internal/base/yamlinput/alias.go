@@ -97,7 +97,8 @@ func String(value string, at ast.Node) ast.Node {
 	return ast.String(token.DoubleQuote(value, value, at.GetToken().Position))
 }
 
-// charge adds a resolved node to the expansion and reports whether the limits still hold.
+// charge adds the size of a resolved node to the total that aliases have expanded to. It reports whether the
+// size and depth are still within their limits.
 func (r *resolver) charge(node ast.Node, depth int) bool {
 	r.expanded += nodeSize + len(node.GetToken().Value)
 	if r.expanded > r.limit || depth > maxDepth {
@@ -122,7 +123,8 @@ func (r *resolver) charge(node ast.Node, depth int) bool {
 	return true
 }
 
-// merge applies a mapping's merge key. Its own entries take precedence, then earlier sources.
+// merge applies a mapping's merge key. The mapping's own entries take precedence over merged ones, and an
+// earlier merged mapping takes precedence over a later one.
 func (r *resolver) merge(mapping *ast.MappingNode) {
 	var entries []*ast.MappingValueNode
 	var merge *ast.MappingValueNode

@@ -63,8 +63,8 @@ func (r *Rejection) Matches(pattern *regexp.Regexp) bool {
 }
 
 var (
-	// Gemini words a per-minute limit exactly as OpenAI words an empty account, so
-	// "exceeded your current quota" decides nothing.
+	// unpaid does not match "exceeded your current quota". OpenAI sends that text for an account without
+	// credit, but Gemini sends it for a per-minute limit.
 	unpaid = regexp.MustCompile(`insufficient[_ ](quota|balance|credits|funds)|billing_(error|not_active|hard_limit)|` +
 		`exceeded_current_quota|credit balance is too low|credit_balance|spend(ing)?[_ ](limit|cap)|budget_exceeded|` +
 		`arrearage|credits are depleted|specified api usage limits`)

@@ -18,7 +18,8 @@ import (
 
 const (
 	storeTimeout = 30 * time.Second
-	// reservedPause and outagePause separate a tenant's attempts to reserve.
+	// reservedPause is the delay before a reservation is retried while the rest of the budget is reserved.
+	// outagePause is the delay while the store is unavailable.
 	reservedPause, outagePause = 100 * time.Millisecond, 500 * time.Millisecond
 )
 
@@ -41,7 +42,8 @@ type Enforcer struct {
 
 // queue keeps one tenant's Runs from flooding the store. Each channel is a lock.
 type queue struct {
-	// store is held during a transaction, and poll by the one waiting Run that retries.
+	// store is locked during a transaction. poll is locked by the one waiting Run that retries its
+	// reservation, so that the other Runs do not poll.
 	store, poll chan struct{}
 }
 
@@ -57,8 +59,9 @@ func acquire(ctx context.Context, lock chan<- struct{}) error {
 // errReserved means that requests in flight may use the rest of the budget.
 var errReserved = errors.New("the rest of the budget is reserved")
 
-// reserve returns nil once a request may be sent. It waits while the rest of the budget is reserved
-// or the store is unavailable. The Run has already used unrecorded, which the store does not have.
+// reserve returns nil once a request may be sent. It waits while the rest of the budget is reserved or the
+// store is unavailable. The last argument is the usage that the Run has incurred but not yet recorded in the
+// store.
 func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorded journal.Spend) error {
 	if e.Ledger == nil {
 		return storeext.Unsupported("tenant budgets")
@@ -84,7 +87,8 @@ func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorde
 			}
 		}
 	}
-	// The first attempt drops the Run's earlier reservation, which the polling Run may be waiting for.
+	// Make one attempt before queueing to poll. It drops this Run's earlier reservation, which the Run that is
+	// polling may be waiting for.
 	if err := attempt(); !errors.Is(err, errReserved) {
 		return err
 	}
@@ -102,7 +106,8 @@ func (e *Enforcer) reserve(ctx context.Context, r journal.Reservation, unrecorde
 	}
 }
 
-// transact tries to reserve once. The verdict is valid if the store's error is nil.
+// transact makes one attempt to reserve. err is the store's error. If err is nil, verdict is nil when the
+// request may be sent, and otherwise the reason why it may not.
 func (e *Enforcer) transact(ctx context.Context, r journal.Reservation, unrecorded journal.Spend) (verdict, err error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -111,8 +116,8 @@ func (e *Enforcer) transact(ctx context.Context, r journal.Reservation, unrecord
 	err = e.Ledger.ReserveUsage(ctx, r, func(balance journal.Balance) bool {
 		verdict = checkTenant(budget, balance, unrecorded, r.At)
 		if unrecorded != (journal.Spend{}) {
-			// Only the reservation accounts for this usage, so the Run keeps it. It must not wait
-			// meanwhile, because two such Runs would deadlock.
+			// The store knows about the unrecorded usage only through the reservation, so the Run always keeps
+			// its reservation. The Run must not wait while it does, because two such Runs would deadlock.
 			return true
 		}
 		if verdict == nil && checkTenant(budget, balance, balance.Reserved, r.At) != nil {

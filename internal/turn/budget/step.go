@@ -13,8 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Step is the [model.Port] of one model step of a Run. It checks each of the step's requests, and
-// holds their usage until the Run records it. Settle and Interrupt do not block, and accept a nil Step.
+// Step wraps a [model.Port] for one model step of a Run. It checks each request against the limits and the
+// budget, and keeps the usage until the Run records it. Settle and Interrupt do not block, and accept a nil
+// Step.
 type Step struct {
 	enforcer *Enforcer
 	port     model.Port
@@ -43,7 +44,7 @@ type flight struct {
 	delivered int
 }
 
-// NewStep returns the Step that follows a Run's current state.
+// NewStep returns a Step for the next model step of the Run with the given state.
 func (e *Enforcer) NewStep(port model.Port, limits spec.Limits, state *journal.State) *Step {
 	return &Step{enforcer: e, port: port, limits: limits, runID: state.RunID, seq: state.Seq, recorded: Spent(state)}
 }
@@ -130,8 +131,8 @@ func (s *Step) unrecorded() (total journal.Spend) {
 	return total
 }
 
-// Settle adds usage and cost to the entries of a finished step, of which a failed step has none.
-// It prepends an entry for each request that they do not account for.
+// Settle fills in the usage and cost of a finished step's journal entries. A failed step has no entries. For
+// each request that no entry accounts for, Settle prepends a [journal.ModelCallDiscarded].
 func (s *Step) Settle(entries []journal.Entry) []journal.Entry {
 	if s == nil {
 		return entries
@@ -174,8 +175,9 @@ func (s *Step) discard() (entries []journal.Entry) {
 	return entries
 }
 
-// Interrupt ends the step and returns the entries for its unrecorded usage: that of its requests,
-// including one in flight, and that in the entries which the Run drops instead of writing them.
+// Interrupt ends the step and returns journal entries for its unrecorded usage. They cover the step's
+// requests, including one in flight. They also cover the usage in the given entries, which the Run is
+// discarding instead of writing.
 func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
 	if s == nil {
 		return nil

@@ -15,10 +15,10 @@ import (
 // limit bytes.
 type Summarizer func(previous, transcript string, limit int) (string, error)
 
-// Compact returns a compaction under which the history takes about two thirds of room, so
-// that several turns pass before the next one. It shortens old tool results, then recent
-// ones, then summarizes old turns. It returns the current compaction if nothing is left to
-// shorten. Any other result is smaller or summarizes more, so repeated compaction ends.
+// Compact returns a compaction that reduces the history to about two thirds of room bytes, so that several
+// turns pass before the next compaction. It shortens old tool results, then recent ones, then summarizes old
+// turns. It returns the current compaction if nothing is left to shorten. Any other result is smaller or
+// summarizes more messages, so repeated compaction terminates.
 func (h History) Compact(room int, summarize Summarizer) (journal.Compaction, error) {
 	size := h.Size()
 	room = min(room, size)
@@ -30,7 +30,7 @@ func (h History) Compact(room int, summarize Summarizer) (journal.Compaction, er
 		return next.Compaction, nil
 	}
 
-	// The model has not read the recent results yet, so they keep a useful share.
+	// The model has not read the recent results yet, so enough of them is kept to be useful.
 	next.Compaction.Recent = journal.Truncation{Messages: len(h.Messages)}
 	if smallest := next.Size(); smallest > target*3/4 {
 		if upTo := next.summaryBoundary(target/2, smallest >= room); upTo > h.Compaction.Summarized {
@@ -48,11 +48,11 @@ func (h History) Compact(room int, summarize Summarizer) (journal.Compaction, er
 	return next.Compaction, nil
 }
 
-// shrink sets one of h's truncations to the largest limit with which h fits target, or to
-// 0, and returns the resulting size.
+// shrink sets the byte limit of truncation, which points into h, to the largest value at which h fits in
+// target bytes, or to 0 if h never fits. It returns the resulting size.
 func (h *History) shrink(truncation *journal.Truncation, target int) int {
-	// Rendering scans each result whole, so the search runs on the excerpts that a model
-	// sees. Their sizes differ only by the digits in the truncation notice.
+	// Rendering scans all of each result, which is slow. The search therefore runs on the excerpts that a
+	// model sees, whose rendered sizes differ only by the digits in the truncation notice.
 	whole := h.Messages
 	h.Messages = slices.Clone(whole)
 	for i := h.Compaction.Summarized; i < len(whole); i++ {
@@ -102,8 +102,8 @@ func (h History) summaryBoundary(keep int, mustShrink bool) int {
 	}
 }
 
-// transcript returns the unsummarized messages before index upTo as plain text. Earlier
-// compactions may have reduced results to a notice, so each gets back a share of room.
+// transcript returns the unsummarized messages before index upTo as plain text. Earlier compactions may have
+// reduced tool results to a truncation notice, so it raises their limit in proportion to the room argument.
 func (h History) transcript(upTo, room int) string {
 	h.Compaction.Old.Bytes = max(h.Compaction.Old.Bytes, 2*room/(upTo-h.Compaction.Summarized))
 	var text strings.Builder

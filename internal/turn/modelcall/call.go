@@ -41,7 +41,7 @@ type Step struct {
 // Caller performs steps.
 type Caller struct {
 	Port model.Port
-	// OnText receives text deltas. OnReset voids those of the current response.
+	// OnText receives text deltas. OnReset reports that the deltas of the current response must be discarded.
 	OnText  func(delta string)
 	OnReset func()
 	Now     func() time.Time
@@ -50,9 +50,9 @@ type Caller struct {
 // attemptsBeforeFallback limits retries at an endpoint while another one is left to try.
 const attemptsBeforeFallback = 2
 
-// Do performs a step. It returns a [journal.ModelCallFinished], which a
-// [journal.OutputRejected] may follow, or a [journal.ContextCompacted] after which the step
-// must be repeated. If any model may recover, the error is an [*Outage].
+// Do performs a step. It returns a [journal.ModelCallFinished], possibly followed by a
+// [journal.OutputRejected]. Alternatively it returns a [journal.ContextCompacted], after which the step must
+// be repeated. If all models fail and at least one failure is temporary, the error is an [*Outage].
 func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 	var (
 		outage  *Outage
@@ -111,7 +111,8 @@ func (c Caller) try(ctx context.Context, step Step, request model.Request) ([]jo
 	return append([]journal.Entry{finished}, step.checkOutput(finished)...), nil
 }
 
-// stream sends a request, and voids its text if it fails.
+// stream sends a request and passes its text to OnText. If the request fails after delivering text, it calls
+// OnReset.
 func (c Caller) stream(ctx context.Context, request model.Request) (model.Response, error) {
 	delivered := false
 	request.OnReset = func() {
@@ -130,7 +131,8 @@ func (c Caller) stream(ctx context.Context, request model.Request) (model.Respon
 	return response, withKind(err)
 }
 
-// withKind gives a custom port's own errors a kind.
+// withKind wraps an error that is not a [failure.Failure], as a custom port may return, in a
+// [failure.ModelError].
 func withKind(err error) error {
 	if _, typed := errors.AsType[failure.Failure](err); typed || err == nil {
 		return err

@@ -18,8 +18,8 @@ const (
 	textCopies, mediaCopies = 3, 2
 )
 
-// Loading is a port that charges each request to the context's memory account, and loads the binary
-// parts that a Run does not hold. The charge lasts until the next request.
+// Loading is a port that loads the images and files that a Run keeps in the store instead of in memory. It
+// charges each request to the context's memory account, and the charge lasts until the next request.
 type Loading struct {
 	Port model.Port
 	// Load returns the data of a part.

@@ -13,16 +13,16 @@ import (
 // Outage is the error of a step that may succeed later.
 type Outage struct {
 	error
-	// Dependency is the model, or the source of its key.
+	// Dependency is what is unavailable: the model, or the secret source that holds its key.
 	Dependency journal.Dependency
 	Endpoint   string
 	RetryAfter time.Duration
 }
 
-// Unwrap returns the error that a Run which cannot wait fails with.
+// Unwrap returns the underlying error. A Run that cannot wait for the outage to end fails with it.
 func (o *Outage) Unwrap() error { return o.error }
 
-// outageOf returns nil for a permanent error.
+// outageOf returns err as an Outage, or nil if err is permanent.
 func outageOf(err error, endpoint string) *Outage {
 	endpoint = cmp.Or(endpoint, "default")
 	if errors.Is(err, secret.ErrUnavailable) {

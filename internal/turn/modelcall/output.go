@@ -29,7 +29,8 @@ func outputInstructions(schema spec.JSON) string {
 	return "When you have finished using tools, reply with only a JSON value that matches this JSON Schema:\n" + string(schema)
 }
 
-// checkOutput returns the entry that rejects a final response, or none.
+// checkOutput validates a final response against the Spec's output schema. It returns a
+// [journal.OutputRejected] if the response is invalid, and otherwise nil.
 func (s Step) checkOutput(response journal.ModelCallFinished) []journal.Entry {
 	if s.Spec.OutputSchema == "" || len(response.ToolCalls) > 0 || response.Cut != "" {
 		return nil
@@ -44,7 +45,8 @@ func (s Step) checkOutput(response journal.ModelCallFinished) []journal.Entry {
 	return []journal.Entry{journal.OutputRejected{Turn: s.Turn, Feedback: feedbackPrefix + err.Error() + feedbackSuffix}}
 }
 
-// RepairsExhausted returns the error of a Run that may not repair its output again, or nil.
+// RepairsExhausted returns an error if a Run has used all its attempts to correct invalid output, and
+// otherwise nil.
 func RepairsExhausted(state *journal.State) error {
 	if state.RejectedOutputs <= maxRepairs {
 		return nil

@@ -12,14 +12,15 @@ import (
 
 // Meter tracks the token counts that a Run's records report. The zero value is ready.
 type Meter struct {
-	// tokens is the reported size of the request that held the first messages messages.
+	// tokens is the input size that the provider reported for the latest request. messages is the length of
+	// the conversation at that request.
 	tokens   int64
 	messages int
 	// compacted is true from a compaction until the next response.
 	compacted bool
 }
 
-// Observe takes an entry that has been applied to state.
+// Observe updates the meter with an entry. The entry must already have been applied to state.
 func (m *Meter) Observe(entry journal.Entry, state *journal.State) {
 	switch entry := entry.(type) {
 	case journal.ContextCompacted:
@@ -34,8 +35,8 @@ func (m *Meter) Observe(entry journal.Entry, state *journal.State) {
 	}
 }
 
-// bytesPerToken estimates text that the provider has not counted yet. If the estimate is
-// too low, the provider's error corrects it.
+// bytesPerToken is used to estimate the tokens in text that the provider has not counted yet. If the estimate
+// is too low, the provider's overflow error triggers the compaction instead.
 const bytesPerToken = 4
 
 // expectedOverflow predicts whether a request exceeds the Spec's context_tokens.
@@ -47,7 +48,8 @@ func (s Step) expectedOverflow(request model.Request) *model.ContextOverflow {
 	limit := int64(window - max(request.MaxOutputTokens, window/10))
 	tokens := int64(fixedSize(request)+history.Size(request.Messages...)) / bytesPerToken
 	added := request.Messages[max(len(request.Messages)-(len(s.History.Messages)-s.Meter.messages), 0):]
-	// Some servers count only the input that they had not cached or did not drop.
+	// Prefer the provider's count unless it is far below the estimate. Some servers leave out input that they
+	// had cached or that they dropped.
 	if counted := s.Meter.tokens + int64(history.Size(added...))/bytesPerToken; s.Meter.tokens > 0 && counted > tokens/2 {
 		tokens = counted
 	}
@@ -73,7 +75,8 @@ func (c Caller) compact(ctx context.Context, step Step, request model.Request, o
 	if overflow.Limit > 0 && overflow.Tokens > overflow.Limit {
 		window = int(float64(window) * float64(overflow.Limit) / float64(overflow.Tokens))
 	}
-	// Tools and messages differ in tokens per byte, so the subtraction alone can leave too little.
+	// Tools and messages differ in tokens per byte, so window-fixed can underestimate the space for the
+	// history. Give it at least half of its proportional share.
 	room := max(window-fixed, window*size/max(fixed+size, 1)/2)
 
 	writer := summarizer{port: c.Port, base: request, chunk: window / 2}

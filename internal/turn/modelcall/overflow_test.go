@@ -164,7 +164,7 @@ func TestOverflow_OversizedInputFailsClearly(t *testing.T) {
 	}
 }
 
-func TestOverflow_LaterSummaryChunksAreRetriedInPlace(t *testing.T) {
+func TestOverflow_LaterSummaryChunksUseDefaultRetries(t *testing.T) {
 	c := newConversation(6000, true)
 	c.step.Attempts = 1
 	c.add(9000)
@@ -173,7 +173,7 @@ func TestOverflow_LaterSummaryChunksAreRetriedInPlace(t *testing.T) {
 	}
 }
 
-func TestOverflow_OutputRepairKeepsTheTask(t *testing.T) {
+func TestOverflow_KeepsUserMessageAfterRejectedOutput(t *testing.T) {
 	c := newConversation(6000, true)
 	c.add(9000)
 	c.step.History.Messages[2].Text = feedbackPrefix + "not JSON"
@@ -192,7 +192,7 @@ func TestOverflow_TextFilesCountInFull(t *testing.T) {
 	}
 }
 
-func TestOverflow_SummaryReadsShortenedResults(t *testing.T) {
+func TestOverflow_SummarizerSeesResultsThatWereTruncatedEarlier(t *testing.T) {
 	c := newConversation(30_000, true)
 	for range 10 {
 		c.add(3000, 1000)

@@ -45,8 +45,8 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 		if err != nil {
 			return "", withKind(err)
 		}
-		// A step that fails starts over. Under a rate limit it would pay for the first chunk
-		// forever, so later chunks get the port's own retries.
+		// A failed step restarts at the first chunk. Under a rate limit it could pay for that chunk again and
+		// again without finishing, so later chunks use the port's default number of attempts.
 		s.base.Attempts = 0
 		s.usage, transcript = s.usage.Add(response.Usage), transcript[len(chunk):]
 		if text := strings.TrimSpace(withoutReasoning(response.Text)); text != "" {

@@ -26,7 +26,8 @@ type Document struct {
 // Index maps the tool names of one catalogue to their documents.
 type Index map[string]*Document
 
-// catalogue identifies a tool list by its memory, which snapshots of one version share.
+// catalogue identifies a tool list by the address and length of its slice. All snapshots of one version of the
+// list share that slice.
 type catalogue struct {
 	first weak.Pointer[*messages.Tool]
 	size  int

@@ -48,7 +48,7 @@ func TestGenerate_AdaptsAndRemembersPerTenant(t *testing.T) {
 	}
 }
 
-func TestGenerate_SharesResponsesSwitchPerModel(t *testing.T) {
+func TestGenerate_RemembersSwitchToResponsesAPIForAllTenantsOfModel(t *testing.T) {
 	s := serve(t, chat, rejects(`"messages"`, "Function tools with reasoning_effort are not supported for m in /v1/chat/completions. Please use /v1/responses instead."))
 	request := conversation()
 	s.generate(t, request, 2)
@@ -97,7 +97,7 @@ func TestGenerate_OmitsRejectedTool(t *testing.T) {
 	}
 }
 
-// turn continues a conversation and checks which state it sent.
+// turn sends the next request of a conversation and checks which provider state the request contained.
 func (s *server) turn(t *testing.T, request *model.Request, requests int, want string) {
 	t.Helper()
 	response, body := s.generate(t, *request, requests)

@@ -21,7 +21,8 @@ import (
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
-// maxAdaptations limits how often a request is changed, in addition to once for each tool.
+// maxAdaptations limits how often a rejected request is changed and sent again. The limit is raised by one for
+// each tool in the request.
 const maxAdaptations = 16
 
 // API is one wire format at one endpoint.
@@ -114,7 +115,8 @@ func (c *Client) Generate(ctx context.Context, request model.Request, onText fun
 	}
 }
 
-// adapt returns the request of the first remedy that changes the body, or nil.
+// adapt tries the remedies for a rejection in order, and returns the first resulting request whose body
+// differs from the rejected one. It returns nil if there is none.
 func (s *session) adapt(rejected *encoded, rejection *provider.Rejection) *encoded {
 	for _, remedy := range s.remedies(rejected, rejection) {
 		if next, err := s.encode(remedy); err == nil && !bytes.Equal(next.body.text, rejected.body.text) {

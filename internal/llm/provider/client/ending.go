@@ -29,16 +29,16 @@ type Ending struct {
 	Resettable bool
 	// Done specifies that the provider has ended the response.
 	Done bool
-	// Cut is as in model.Response.
+	// Cut is the reason why the response was truncated, or "" if it is complete.
 	Cut string
 }
 
 // Finished implements [endpoint.Answer].
 func (e *Ending) Finished() bool { return e.Done }
 
-// End records a finish reason of any API; gateways pass them on untranslated. It returns a
-// fault if the response must be discarded. An unknown reason counts as success, because
-// servers have many names for that.
+// End records a finish reason. It accepts the reasons of every API, because gateways pass them on
+// untranslated. It returns a fault if the response must be discarded. An unknown reason counts as success,
+// because servers have many names for success.
 func (e *Ending) End(reason string) *endpoint.Fault {
 	discard := func(class provider.Class) *endpoint.Fault {
 		e.Done = false

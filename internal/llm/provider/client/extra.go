@@ -18,7 +18,7 @@ func addExtra(body Object, extra json.RawMessage) (Object, error) {
 	if err := json.Unmarshal(extra, &members); err != nil {
 		return nil, failure.New(failure.KindModelError, "extra_body must be a JSON object", err)
 	}
-	// Specs are validated too, but a port can be used without one.
+	// Spec validation makes the same check, but a caller can use the client without a Spec.
 	for name, value := range members {
 		if err := extrabody.Check(name, value); err != nil {
 			return nil, failure.New(failure.KindModelError, err.Error(), nil)
@@ -32,7 +32,8 @@ func addExtra(body Object, extra json.RawMessage) (Object, error) {
 	return merge(body, members), nil
 }
 
-// merge combines objects and lists of strings. Any other member replaces the existing one.
+// merge adds members to a copy of object. If a name already exists, nested objects and lists of strings are
+// combined, and any other value is replaced.
 func merge(object Object, members map[string]json.RawMessage) Object {
 	own := len(object)
 	object = slices.Clone(object)
@@ -49,7 +50,8 @@ func merge(object Object, members map[string]json.RawMessage) Object {
 func mergeValue(existing any, extra json.RawMessage) any {
 	switch existing := existing.(type) {
 	case Object:
-		// An object that names its own type is another variant, with other members.
+		// An object with its own "type" member is a different variant with different members, so it replaces
+		// the existing object.
 		var members map[string]json.RawMessage
 		if json.Unmarshal(extra, &members) == nil && members != nil && members["type"] == nil {
 			return merge(existing, members)

@@ -36,10 +36,11 @@ type mediaPart struct {
 
 // mediaPlan is the state of the search for the media that a provider rejects.
 type mediaPlan struct {
-	// suspect is the own or sequence key of the media to omit. It is remembered.
+	// suspect identifies the media to omit, by either key of a mediaPart. If the request succeeds, later
+	// requests omit the same media.
 	suspect key
 	tried   int
-	// oldest is the number of leading parts to omit. It is not remembered.
+	// oldest is how many of the oldest media parts to omit. It applies to the current request only.
 	oldest int
 }
 
@@ -112,8 +113,8 @@ func usePlaceholders(media []mediaPart) {
 	}
 }
 
-// mediaRemedy returns the next step of the search. Providers rarely identify a bad part, so
-// the newest ones are omitted one at a time, and then all parts together.
+// mediaRemedy returns the next plan in the search for the media that a provider rejects. Providers rarely
+// identify a bad part, so the newest parts are omitted one at a time, and then all parts together.
 func mediaRemedy(rejected *encoded, rejection *provider.Rejection) plan {
 	p, media := rejected.plan, rejected.media
 	p.change = "replace rejected media with placeholders"

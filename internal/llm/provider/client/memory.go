@@ -16,7 +16,8 @@ const (
 
 type key [sha256.Size]byte
 
-// with derives a key from k and fields. Stored Origins depend on its format.
+// with derives a key from k and fields. The derivation must not change, because stored values of
+// model.Part.Origin depend on it.
 func (k key) with(fields ...string) key {
 	input := append(make([]byte, 0, 2048), k[:]...) // most inputs fit on the stack
 	for _, field := range fields {
@@ -26,7 +27,8 @@ func (k key) with(fields ...string) key {
 	return sha256.Sum256(input)
 }
 
-// lesson is what is known about a model, or why it rejected a tool, state or media part.
+// lesson is what the client has learned from rejections: either the adaptations that a model needs, or the
+// reason why it rejected a tool, state or media part.
 type lesson struct {
 	quirks      Quirk
 	outputLimit int

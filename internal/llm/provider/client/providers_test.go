@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/model/openai"
 )
 
-func TestGenerate_SatisfiesEveryProviderWithForeignHistory(t *testing.T) {
+func TestGenerate_EveryProviderAcceptsHistoryFromAnother(t *testing.T) {
 	for _, rules := range []mcptest.Provider{
 		mcptest.OpenAI, mcptest.OpenAIResponses, mcptest.Azure, mcptest.Anthropic, mcptest.Gemini, mcptest.DeepSeek,
 		mcptest.OpenRouter, mcptest.Mistral, mcptest.XAI, mcptest.VLLM,

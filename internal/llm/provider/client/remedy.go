@@ -44,8 +44,8 @@ type Rule struct {
 	shared   bool
 }
 
-// NewRule returns a rule for rejections whose lower-case text matches all patterns. The
-// change is a description for the log.
+// NewRule returns a rule for rejections whose lower-case text matches all patterns. The change argument
+// describes the adaptation in the log.
 func NewRule(quirk Quirk, change string, patterns ...string) Rule {
 	rule := Rule{quirk: quirk, change: change}
 	for _, pattern := range patterns {
@@ -54,8 +54,9 @@ func NewRule(quirk Quirk, change string, patterns ...string) Rule {
 	return rule
 }
 
-// Shared returns a rule whose quirk is remembered for all tenants. Providers quote requests
-// in their errors, so its pattern must be anchored at the start of the message.
+// Shared returns a copy of r whose quirk is remembered for all tenants. Its pattern must be anchored at the
+// start of the message, because providers quote requests in their errors and one tenant's text must not
+// trigger the rule.
 func (r Rule) Shared() Rule { r.shared = true; return r }
 
 // Unsupported matches the rejection of a field, as opposed to a value that is out of range.
@@ -107,7 +108,8 @@ func (s *session) remedies(rejected *encoded, rejection *provider.Rejection) (pl
 	if rejection.Matches(stateWording) {
 		plans = append(plans, base.exclude("omit earlier reasoning", "rejected state", rejected.state...))
 	}
-	// Some gateways do not name the cause, so the optional content is tried last in any case.
+	// Some gateways do not name the cause, so omitting the output schema or the media is always tried as a
+	// last resort.
 	withoutSchema := base.apply(Rule{quirk: noOutputSchema, change: "omit the native output schema"})
 	if rejection.Matches(mediaWording) {
 		return append(plans, mediaRemedy(rejected, rejection), withoutSchema)

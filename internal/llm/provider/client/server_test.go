@@ -75,7 +75,8 @@ func serve(t *testing.T, api string, intercept interceptor, configure ...func(*o
 	return s
 }
 
-// rejects responds with status 400 to bodies that contain text, or that lack "!text".
+// rejects responds with status 400 to a request whose body contains text. If text starts with "!", it rejects
+// the bodies that lack the rest of text instead.
 func rejects(text, message string) interceptor {
 	text, negated := strings.CutPrefix(text, "!")
 	return func(w http.ResponseWriter, _ *http.Request, body string) bool {

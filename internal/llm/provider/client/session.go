@@ -18,7 +18,8 @@ import (
 type session struct {
 	*Client
 	request model.Request
-	// shared identifies the model and settings. scope adds the tenant.
+	// shared and scope are keys into the client's memory. shared identifies the model and its settings, and
+	// scope also identifies the tenant.
 	shared, scope key
 	ownKey        bool
 }
@@ -69,7 +70,8 @@ func (s *session) recall() plan {
 		p.quirks |= noImages | noFiles
 	}
 	if s.alternate != nil {
-		// A conversation stays on the API that holds its reasoning, also in a new process.
+		// A conversation whose reasoning came from the alternate API keeps using that API, even in a new
+		// process.
 		origin := s.origin(s.alternate)
 		for _, message := range s.request.Messages {
 			if slices.ContainsFunc(message.Parts, func(part model.Part) bool { return part.Origin == origin }) {
@@ -164,7 +166,8 @@ func (s *session) selectTools(e *encoded) error {
 	return nil
 }
 
-// selectState returns a copy of parts without state that is foreign or was rejected.
+// selectState returns a copy of parts without the provider state that was rejected or came from another
+// endpoint, API or model.
 func (s *session) selectState(e *encoded, parts []model.Part) (selected []model.Part) {
 	for _, part := range parts {
 		if len(part.State) > 0 {

@@ -7,7 +7,7 @@ const itemBytes = 256
 // events. The endpoint stops reading when the content exceeds its limit.
 type Meter struct{ size int }
 
-// Grow adds n bytes of content. It is negative when content is replaced by less.
+// Grow adds n bytes to the size of the content. n is negative when content is replaced by something shorter.
 func (m *Meter) Grow(n int) { m.size += n }
 
 // AddItem adds a tool call, content block or similar item that has n bytes of content.
