@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// maxInlineRaw is the size of the largest verbatim result that is not abridged. It is higher than
-	// the limit for text, because a client needs all of the result and would have to read it back.
+	// maxInlineRaw is the size of the largest [ToolCallFinished.Raw] that is not abridged. It is higher than
+	// the limit for text, because a gateway client needs the whole result, which would otherwise have to be
+	// read back from the store.
 	maxInlineRaw = 256 << 10
 	// maxAbridgedError limits the message of an abridged error, in bytes.
 	maxAbridgedError = 1 << 10
 )
 
-// Abridge returns the record without the content that a model is not shown, or is shown only for the
-// duration of a request. A large tool result becomes its excerpt, and binary data is replaced by its
-// size. Read the record again to get the omitted content.
+// Abridge returns the record without its bulky content, which a model either never sees or needs only while a
+// request is being sent. A large tool result is replaced by an excerpt, and binary data by its size. Read the
+// record from the store again to get the omitted content.
 func (r Record) Abridge() Record {
 	switch entry := r.Entry.(type) {
 	case RunStarted:
@@ -45,7 +46,8 @@ func (r Record) Abridge() Record {
 	return r
 }
 
-// abridgeResult keeps binary data. hasRest reports that it omitted more than the text of Result.
+// abridgeResult shortens a large tool result, but keeps its binary data. The result hasRest is true if it
+// omitted anything other than text of the Result field.
 func abridgeResult(f ToolCallFinished) (short ToolCallFinished, hasRest bool) {
 	switch {
 	case f.Abridged:
@@ -83,7 +85,8 @@ func abridgeMessage(message model.Message) model.Message {
 	return message
 }
 
-// excerptOf returns a short result unchanged.
+// excerptOf returns an excerpt of a long result and a reference to its full text. It returns a short result
+// unchanged, with a nil reference.
 func excerptOf(text, callID string) (string, *model.FullText) {
 	if len(text) <= excerpt.MaxWhole {
 		return text, nil
@@ -96,8 +99,8 @@ func excerptOf(text, callID string) (string, *model.FullText) {
 	return shown, full
 }
 
-// resultDigest names the content of a result. The prefix keeps it apart from the documents that
-// have references.
+// resultDigest returns the digest under which the content of a result is stored. The "result-" prefix
+// distinguishes it from the digests of documents that can reference other documents.
 func resultDigest[T string | []byte](content T) string {
 	hash, buffer := sha256.New(), make([]byte, 32<<10) // converting content would copy all of it
 	for len(content) > 0 {
@@ -108,7 +111,7 @@ func resultDigest[T string | []byte](content T) string {
 	return "result-" + hex.EncodeToString(hash.Sum(nil))
 }
 
-// fullText returns the document that holds the text behind an excerpt.
+// fullText returns the document that holds the full text of an excerpted result.
 func fullText(full model.FullText, text string) Document {
 	return Document{Digest: full.Digest, Body: []byte(excerpt.Valid(text))}
 }

@@ -36,7 +36,8 @@ type AdminStore interface {
 	PurgeAudit(ctx context.Context, tenant, exceptAction string, limit int) (int64, error)
 }
 
-// ErrStaleRevision means that another write preceded a call of [AdminStore.WriteResources].
+// ErrStaleRevision is returned by [AdminStore.WriteResources] if another write has advanced the revision
+// counter first.
 var ErrStaleRevision = errors.New("the stored resources have changed")
 
 // ResourceKey identifies a [Resource]. Principal and Name may be empty.

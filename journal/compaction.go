@@ -8,7 +8,7 @@ type Compaction struct {
 	// Summary replaces the first Summarized messages.
 	Summarized int    `json:"summarized,omitempty"`
 	Summary    string `json:"summary,omitempty"`
-	// Old applies to the tool results that the model had read, Recent to later ones.
+	// Old applies to the tool results that the model had already read, and Recent applies to later results.
 	Old    Truncation `json:"old,omitzero"`
 	Recent Truncation `json:"recent,omitzero"`
 }
@@ -23,7 +23,8 @@ type Truncation struct {
 type ContextCompacted struct {
 	Turn int `json:"turn"`
 	Compaction
-	// Usage is the cost of writing the summary, and Endpoint and Model identify its writer.
+	// Usage is the token usage of generating the summary. Endpoint and Model identify the model that generated
+	// it.
 	Usage    model.Usage `json:"usage,omitzero"`
 	Endpoint string      `json:"endpoint,omitempty"`
 	Model    string      `json:"model,omitempty"`

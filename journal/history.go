@@ -16,7 +16,8 @@ type linkedMessage struct {
 	model.Message
 }
 
-// storeHistory adds the messages of the history to documents, and links s to the last one.
+// storeHistory appends a document for each message of the history to *documents, and stores the digest of the
+// last one in s.
 func (s *storedStart) storeHistory(documents *[]Document) error {
 	for _, message := range s.RunStarted.History {
 		var references []string
@@ -49,8 +50,8 @@ func (s *storedStart) storeHistory(documents *[]Document) error {
 
 // loadMessage expands or abridges a stored message as d.Detail requires.
 //
-// An abridged history refers to content of the Run that it continues. If that Run was deleted at the
-// moment when the follow-up started, the content is missing, and its excerpt or placeholder remains.
+// An abridged history refers to content of the earlier Run that it continues. If that Run was deleted just as
+// the follow-up started, the content is missing, and the message keeps its excerpt or placeholder.
 func (d *Decoder) loadMessage(message *model.Message) error {
 	for i := range message.Parts {
 		if err := d.loadPart(&message.Parts[i]); err != nil && !isMissing(err) {

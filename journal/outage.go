@@ -53,7 +53,8 @@ func (s *State) scheduleRetry(at time.Time, entry RetryScheduled) string {
 	for _, id := range entry.Unsent {
 		s.Call(id).Unsent = true
 	}
-	// Calls that wait for a decision are recorded first. They do not suspend the Run.
+	// Suspended records for calls that need a decision may directly precede this entry. In that case the Run
+	// is not suspended after all.
 	if !s.restingSince.IsZero() {
 		s.Rested += at.Sub(s.restingSince)
 	}

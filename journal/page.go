@@ -28,8 +28,8 @@ const (
 	DetailJSON
 	// DetailAbridged is the result of [Record.Abridge]. It is enough to execute or continue a Run.
 	DetailAbridged
-	// DetailOutline is enough for a Run's status, waits and usage. It omits histories, binary data
-	// and offered tools, and keeps only the IDs, name and outcome of a tool result.
+	// DetailOutline is enough for a Run's status, pending decisions and usage. It omits histories, binary data
+	// and each turn's tool list, and keeps only the IDs, name and outcome of a tool result.
 	DetailOutline
 )
 

@@ -18,8 +18,8 @@ func (e RunStarted) message() model.Message {
 	return message
 }
 
-// storeParts adds the binary data of parts to documents, and returns parts that refer to
-// it by digest.
+// storeParts appends the binary data of each part to *documents. It returns the parts with digests in place of
+// their data.
 func storeParts(parts []model.Part, documents *[]Document) []model.Part {
 	parts = slices.Clone(parts)
 	for i, part := range parts {
@@ -70,7 +70,7 @@ func (d *Decoder) loadParts(parts []model.Part) error {
 	return nil
 }
 
-// loadPart lets equal parts share one copy of their data.
+// loadPart fills in one part's binary data or its size. Parts with the same digest share one copy of the data.
 func (d *Decoder) loadPart(part *model.Part) (err error) {
 	if part.Digest == "" || !d.Detail.hasContext() {
 		return nil

@@ -16,9 +16,10 @@ func (s *State) modelCall(id string) *Call {
 	return nil
 }
 
-// programCall returns a program's call (nil before its first record) and the parent call that runs the
-// program, or the reason why the pair is invalid. A program's call must start after its parent starts and
-// finish before it finishes.
+// programCall looks up a tool call that a program made, given its ID and the ID of the parent call that runs
+// the program. It returns the call, which is nil before its first record, and the parent. If the pair is
+// invalid, it returns the reason in why. A program's call must start after its parent starts, and finish
+// before its parent finishes.
 func (s *State) programCall(parent, id string) (call, program *Call, why string) {
 	switch program = s.modelCall(parent); {
 	case program == nil:
@@ -43,8 +44,8 @@ func (c *Call) nested(id string) *Call {
 	return nil
 }
 
-// Resumable reports whether a call's program can be replayed: one of its calls is suspended or
-// decided but not started, and none is in flight.
+// Resumable reports whether the program that c runs can be replayed. That requires that none of the program's
+// calls is in flight, and that at least one is still waiting for approval or has been decided but not started.
 func (c *Call) Resumable() bool {
 	waits := false
 	for _, call := range c.Nested {

@@ -58,8 +58,8 @@ type RunStarted struct {
 	Key string `json:"key,omitempty"`
 	// Owner is the process that executes the Run; absent for a queued Run.
 	Owner string `json:"owner,omitempty"`
-	// Client names the program that makes the Run's single call instead of a model; absent
-	// otherwise.
+	// Client is set only for a gateway call, which is a Run that consists of one tool call and uses no model.
+	// It names the client that made the call.
 	Client string `json:"client,omitempty"`
 	// Follows is the Run whose conversation this one continues; absent for a new conversation.
 	Follows string `json:"follows,omitempty"`
@@ -73,7 +73,8 @@ type RunStarted struct {
 	// TraceParent and TraceState are the caller's W3C trace context, if any.
 	TraceParent string `json:"traceparent,omitempty"`
 	TraceState  string `json:"tracestate,omitempty"`
-	// Guard is the guard.Rules value that applies for the whole Run.
+	// Guard is the guard.Rules value, which selects how tool failures are counted. It is fixed for the whole
+	// Run.
 	Guard int `json:"guard,omitempty"`
 	// History is the conversation of the Run that is followed or retried. Stores save it separately.
 	History []model.Message `json:"-"`
@@ -107,7 +108,7 @@ type OfferedTool struct {
 type OfferedServer struct {
 	Name      string `json:"name"`
 	Reachable bool   `json:"reachable"`
-	// ToolCount counts the tools left after narrowing.
+	// ToolCount is the number of the server's tools that the tenant's policy and the Spec permit.
 	ToolCount int    `json:"tool_count"`
 	Deferred  bool   `json:"deferred"`
 	Reason    string `json:"reason"`
@@ -134,7 +135,7 @@ type ModelCallFinished struct {
 	// UsageEstimated reports that the runtime estimated counts that the endpoint omitted. It does
 	// so only if a price, a limit or a budget applies.
 	UsageEstimated bool `json:"usage_estimated,omitempty"`
-	// OmittedTools lists the turn's tools that the endpoint could not be offered.
+	// OmittedTools lists the turn's tools that had to be left out of the request to this endpoint.
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
 }
 
@@ -183,7 +184,7 @@ type ToolCallFinished struct {
 	// Raw is the server's result object, if a client requested it verbatim. Only Raw is stored:
 	// Result and Structured are derived from it when the record is read.
 	Raw json.RawMessage `json:"raw,omitempty"`
-	// RawError is the server's JSON-RPC error object for such a call.
+	// RawError is the server's JSON-RPC error object, if a client requested the response verbatim.
 	RawError   json.RawMessage `json:"raw_error,omitempty"`
 	Error      *Error          `json:"error"`
 	DurationMS int64           `json:"duration_ms"`
@@ -205,13 +206,14 @@ const (
 	ReasonInput         Reason = "input"
 )
 
-// Suspended records that the Run waits for a decision. Each wait has its own record, and they are
-// appended together. A suspended Run has no actor, and its deadline is paused.
+// Suspended records one wait: an approval, OAuth consent or user input that the Run needs before it can
+// continue. If there are several waits, their records are appended together. A suspended Run has no actor, and
+// its deadline is paused.
 type Suspended struct {
 	Reason Reason `json:"reason"`
 	// CallID is the suspended call; empty if listing a server's tools requires consent.
 	CallID string `json:"call_id"`
-	// ParentCallID is the call whose program made it; absent for one of the model's.
+	// ParentCallID identifies the call whose program made this call; absent if the model made it directly.
 	ParentCallID string `json:"parent_call_id,omitempty"`
 	// Name, Server, Tool, Class and Arguments describe the call to the approver.
 	Name      string          `json:"name,omitempty"`
@@ -246,7 +248,7 @@ type Input struct {
 	State *string `json:"state,omitempty"`
 }
 
-// Resumed is the decision on one wait.
+// Resumed records the decision on one [Suspended] entry: an approval, a denial or an answer.
 type Resumed struct {
 	Reason Reason `json:"reason"`
 	CallID string `json:"call_id"`

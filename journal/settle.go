@@ -1,7 +1,8 @@
 package journal
 
-// Settle returns an outcome for each unfinished call, followed by end. A call that never started
-// is refused, one that is known not to have executed is an error, and any other is unknown.
+// Settle returns the entries that finish a Run: a [ToolCallFinished] for each unfinished call, followed by the
+// given [RunFinished]. The outcome is [OutcomeRefused] for a call that never started, [OutcomeError] for one
+// that is known not to have executed, and [OutcomeUnknown] otherwise.
 func Settle(state *State, end RunFinished) []Entry {
 	entries := settleOpen(state, end.Error)
 	end.Webhooks = state.webhooks

@@ -26,7 +26,7 @@ func (s Status) Rests() bool { return s == StatusSuspended || s.Ended() }
 // Standing is a Run's scheduling state, derived from its latest records.
 type Standing struct {
 	Status Status `json:"status"`
-	// Reason is the reason for a suspended Run's first wait; empty for other Runs.
+	// Reason is the reason in a suspended Run's first [Suspended] entry; empty for other Runs.
 	Reason Reason `json:"reason,omitempty"`
 	// ExpiresAt is the earliest expiry among a suspended Run's waits; zero for other Runs.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
@@ -38,7 +38,8 @@ type Standing struct {
 	RetryAt  time.Time  `json:"retry_at,omitzero"`
 }
 
-// After returns the standing after records, and whether any of them affected it.
+// After returns the scheduling state that results from applying records to s, and reports whether any of them
+// affected it.
 func (s Standing) After(records []Record) (after Standing, changed bool) {
 	resting := false
 	for _, record := range records {

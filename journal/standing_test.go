@@ -6,7 +6,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-func TestStatus_RestsAndEnded(t *testing.T) {
+func TestStatus_ClassifiesSuspendedAndFinished(t *testing.T) {
 	for status, want := range map[journal.Status]struct{ rests, ended bool }{
 		"":                                     {},
 		journal.StatusRunning:                  {},

@@ -30,10 +30,10 @@ type State struct {
 	Conversation []model.Message
 	// Calls lists the current response's calls in request order.
 	Calls []Call
-	// UndispatchableTurns counts the latest turns in a row whose calls were all
-	// refused before they started.
+	// UndispatchableTurns counts the most recent consecutive turns in which every call was rejected before it
+	// started.
 	UndispatchableTurns int
-	// Wait is the wait for the consent needed to list a server's tools, or nil.
+	// Wait is set while the Run waits for the OAuth consent that it needs to list a server's tools.
 	Wait *Suspended
 	// Resting reports whether the Run is suspended.
 	Resting bool
@@ -58,8 +58,8 @@ type State struct {
 	// OutputRejected reports whether the current one is among them.
 	RejectedOutputs int
 	OutputRejected  bool
-	// Retry is the wait for an unavailable dependency; nil once the Run was continued,
-	// decided on, cancelled or finished.
+	// Retry is set while the Run waits for an unavailable dependency. It is cleared when the Run is continued,
+	// receives a decision, is cancelled or finishes.
 	Retry *RetryScheduled
 
 	// restingSince is when the current suspension started; zero if there is none.
@@ -73,7 +73,7 @@ type Call struct {
 	CallID    string
 	Name      string
 	Arguments string
-	// ParentCallID is the call whose program made this one; empty for one of the model's.
+	// ParentCallID identifies the call whose program made this call; empty if the model made it directly.
 	ParentCallID string
 	// AskedSeq is the sequence number at which a program made the call, and FinishedSeq that of its
 	// outcome. Both are 0 for the model's calls.
@@ -82,17 +82,17 @@ type Call struct {
 	Finished              *ToolCallFinished
 	// Nested lists the calls of this call's program, ordered by their first records.
 	Nested []Call
-	// Wait is the call's suspension until the call continues; nil otherwise.
+	// Wait is the entry that suspended the call. It is nil if the call was not suspended or has continued.
 	Wait *Suspended
 	// WaitSeq is the sequence number at which the wait was first recorded.
 	WaitSeq int64
-	// Decision is the decision on the wait, or nil.
+	// Decision is the user's response to Wait, or nil if there is none yet.
 	Decision *Resumed
 	// Lost reports that the call was in flight when the Run lost an owner.
 	Lost bool
 	// Unsent reports that the call has started and is known not to have reached its tool.
 	Unsent bool
-	// Approval is the wait whose approval let the call start; nil if it needed none.
+	// Approval is the approval request that was granted for the call; nil if the call needed none.
 	Approval *Suspended
 	// Task is set once the server has accepted the call for later completion.
 	Task *Task

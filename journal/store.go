@@ -72,7 +72,7 @@ type Summary struct {
 	Version string         `json:"version"`
 	Standing
 	StartedAt time.Time `json:"started_at"`
-	// ChangedAt is when the standing changed last.
+	// ChangedAt is when the Run's [Standing] last changed.
 	ChangedAt time.Time `json:"changed_at"`
 }
 
@@ -95,8 +95,8 @@ type UnknownDocument struct{ Digest string }
 
 func (u *UnknownDocument) Error() string { return "the document " + u.Digest + " is missing" }
 
-// CheckNext returns [*Contradiction] if records do not directly follow expected in the Run's log,
-// or if the log would not start with [RunStarted].
+// CheckNext returns [*Contradiction] unless records are numbered consecutively from expected+1. It also does
+// so if the log would not start with [RunStarted].
 func CheckNext(runID string, expected int64, records []Record) error {
 	if expected == 0 && len(records) > 0 {
 		if _, start := records[0].Entry.(RunStarted); !start {

@@ -42,14 +42,15 @@ type storedStart struct {
 	History string `json:"history,omitempty"`
 	// LastMessage is the digest of the history's last [linkedMessage].
 	LastMessage string `json:"last_message,omitempty"`
-	// Excerpts marks a history that has excerpts, which format 2 would take for whole results.
+	// Excerpts is true if the history has excerpts of tool results. A format 2 reader would mistake them for
+	// whole results.
 	Excerpts bool `json:"excerpts,omitempty"`
 }
 
 // storedTurn is the stored form of a [TurnStarted].
 type storedTurn struct {
 	Turn int `json:"turn"`
-	// Offer is the digest of the tools and the servers.
+	// Offer is the digest of the document that lists the turn's tools and servers.
 	Offer string `json:"offer"`
 }
 
@@ -63,8 +64,8 @@ type offered struct {
 // use.
 type Encoder struct {
 	mu sync.Mutex
-	// offers caches encoded offers by the addresses of their slices. A Run whose tools do not change passes
-	// the same slices in each turn.
+	// offers caches the encoded lists of tools and servers by the addresses of their slices. A Run whose tools
+	// do not change passes the same slices in each turn.
 	offers map[offerKey]Document
 }
 

@@ -44,7 +44,7 @@ func TestEncoder_RoundTrip(t *testing.T) {
 	}
 }
 
-func TestEncoder_StoresUnchangedOfferOnce(t *testing.T) {
+func TestEncoder_StoresUnchangedToolListOnce(t *testing.T) {
 	entry := journal.TurnStarted{Turn: 1, Tools: make([]journal.OfferedTool, 200), Servers: []journal.OfferedServer{{Name: "crm"}}}
 	for i := range entry.Tools {
 		entry.Tools[i].Name = fmt.Sprint("crm__", i)

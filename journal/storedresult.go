@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-// storedResult is the stored form of a [ToolCallFinished]. A large result is stored abridged, and
-// the omitted content is in up to two documents: the text that Full names, and Rest.
+// storedResult is the stored form of a [ToolCallFinished]. A large result is stored abridged. The omitted
+// content is in up to two documents, whose digests are Full.Digest and Rest.
 type storedResult struct {
 	ToolCallFinished
 
@@ -18,7 +18,8 @@ type storedResult struct {
 	Rest string `json:"rest,omitempty"`
 }
 
-// storeResult returns the body of a record, and adds the content that it refers to to documents.
+// storeResult returns the record body for a tool result. It appends the documents that the body references to
+// *documents.
 func storeResult(entry ToolCallFinished, documents *[]Document) ([]byte, error) {
 	if entry.Abridged {
 		return nil, fmt.Errorf("the result of call %s is abridged and cannot be stored", entry.CallID)
@@ -108,7 +109,8 @@ func (d *Decoder) wholeResult(stored storedResult) (ToolCallFinished, error) {
 	return entry, err
 }
 
-// outlineOf decodes the fields that precede the result in every format, so body may be a prefix.
+// outlineOf decodes only the IDs, name and outcome of a tool result. These precede the result's content in
+// every format, so body may be truncated.
 func outlineOf(body []byte) (Entry, error) {
 	outline := ToolCallFinished{Abridged: true}
 	fields := map[string]*string{

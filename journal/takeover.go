@@ -1,8 +1,8 @@
 package journal
 
-// TakeoverStarted records that a process claimed a Run whose owner's lease had expired. It is
-// written before the log is loaded, so that a Run which crashes its hosts is counted even if loading
-// it is the cause. [RunContinued] follows.
+// TakeoverStarted records that a process claimed a Run whose owner's lease had expired. It is written before
+// the log is loaded, so that the attempt is counted even if loading the log crashes the process.
+// [RunContinued] follows.
 type TakeoverStarted struct {
 	Owner string `json:"owner"`
 	// Attempt counts the takeovers since the Run last made progress, from 1.

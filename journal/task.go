@@ -29,7 +29,8 @@ func (s *State) startTask(at time.Time, entry TaskStarted) string {
 	if call == nil || call.Started == nil || call.Finished != nil {
 		return fmt.Sprintf("call %s is not in progress", entry.CallID)
 	}
-	// An earlier answer was for the call, and must not be taken for an answer to its task.
+	// Clear the decision: it was the user's response for the call itself, and must not be mistaken for a
+	// response to a later input request of the task.
 	call.Task, call.Decision = &Task{entry.TaskID, at}, nil
 	return ""
 }

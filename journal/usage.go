@@ -60,7 +60,8 @@ type UsageTotal struct {
 	Model    string `json:"model,omitempty"`
 	// Day is a date in UTC, such as 2026-01-31.
 	Day string `json:"day,omitempty"`
-	// Requests counts a compaction as one. EstimatedRequests counts those with estimated usage.
+	// Requests counts model requests; a compaction counts as one. EstimatedRequests counts the requests whose
+	// usage was estimated.
 	Requests          int64 `json:"requests"`
 	EstimatedRequests int64 `json:"estimated_requests"`
 	// The token counts are as in [model.Usage].
@@ -72,8 +73,8 @@ type UsageTotal struct {
 	Spend
 }
 
-// Reservation sets aside part of a tenant's budget for a model request in flight. It ends when
-// Owner's lease does, or when a record other than [CancelRequested] or [Resumed] follows Seq.
+// Reservation sets aside part of a tenant's budget for a model request in flight. It ends when the lease of
+// Owner expires, or when the Run's log has a record after Seq other than [CancelRequested] or [Resumed].
 type Reservation struct {
 	Tenant, RunID, Owner string
 	Seq                  int64
@@ -85,8 +86,8 @@ type Reservation struct {
 // Balance is a tenant's recorded usage in a day and in its month, and the sum of its reservations.
 type Balance struct{ Day, Month, Reserved Spend }
 
-// UsageLedger is the optional interface of a [Store] that supports usage reports and budgets.
-// Append atomically adds the usage in its records to the totals. Deleting a Run keeps them.
+// UsageLedger is the optional interface of a [Store] that supports usage reports and budgets. Append
+// atomically adds the usage in its records to the totals. Deleting a Run does not change the totals.
 type UsageLedger interface {
 	// Usage returns totals, sorted by the dimensions in GroupBy.
 	Usage(ctx context.Context, query UsageQuery) ([]UsageTotal, error)

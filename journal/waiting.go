@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// suspend records one wait. A wait may be recorded more than once, because each suspension lists all waits
-// that are still open.
+// suspend applies a [Suspended] entry. The same entry may be recorded more than once, because each time a Run
+// suspends, it records everything that it is still waiting for.
 func (s *State) suspend(record Record, entry Suspended) string {
 	webhooks := entry.Webhooks
 	entry.Webhooks = "" // a change of webhooks must not make the wait a new one
@@ -46,7 +46,7 @@ func (s *State) suspendCall(seq int64, entry Suspended) string {
 	return ""
 }
 
-// wait suspends the call. Repeating an identical wait keeps its WaitSeq.
+// wait marks the call as suspended. If the entry repeats the call's current one, WaitSeq does not change.
 func (c *Call) wait(seq int64, entry Suspended) {
 	if c.Wait == nil || !reflect.DeepEqual(*c.Wait, entry) {
 		c.WaitSeq = seq
@@ -54,7 +54,7 @@ func (c *Call) wait(seq int64, entry Suspended) {
 	c.Wait, c.Decision = &entry, nil
 }
 
-// decide records the decision on a wait.
+// decide applies a [Resumed] entry to the suspended call that it names.
 func (s *State) decide(entry Resumed) string {
 	call := s.Call(entry.CallID)
 	switch {
@@ -75,9 +75,9 @@ func (s *State) cancel(entry CancelRequested) string {
 	return ""
 }
 
-// continueRun ends a suspension, or the time that a new Run spent queued. A call that waited for consent, or
-// has received its input, is retried and then counts as any other started call. A suspended program is
-// replayed.
+// continueRun applies a [RunContinued] entry, which ends a suspension or a new Run's time in the queue. A call
+// that waited for consent, or has received its input, will be retried and is from then on treated like any
+// other started call. A suspended program will be replayed.
 func (s *State) continueRun(at time.Time, entry RunContinued) string {
 	switch {
 	case !s.restingSince.IsZero():
@@ -124,7 +124,7 @@ func (s *State) All() []Call {
 	return all
 }
 
-// Expired returns the first expired wait, or nil.
+// Expired returns the first pending [Suspended] entry that has expired, or nil.
 func (s *State) Expired(now time.Time) *Suspended {
 	expired := func(wait *Suspended) bool {
 		return wait != nil && !wait.ExpiresAt.IsZero() && !now.Before(wait.ExpiresAt)

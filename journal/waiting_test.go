@@ -83,7 +83,7 @@ func TestDeadline_ExcludesSuspendedTime(t *testing.T) {
 	}
 }
 
-func TestFold_RejectsInconsistentWaits(t *testing.T) {
+func TestFold_RejectsInconsistentSuspensionRecords(t *testing.T) {
 	waiting := suspendedRun()
 	for name, more := range map[string][]journal.Entry{
 		"start without a decision": {journal.RunContinued{}, journal.ToolCallStarted{CallID: "a"}},

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// grantPrefix starts the credential identity of every OAuth key. The built-in resolvers' identities are
-// hexadecimal, and custom resolvers are not expected to use it.
+// grantPrefix is the prefix of the credential identity in every pool key that uses OAuth. It cannot collide
+// with the built-in resolvers' identities, which are hexadecimal, and custom resolvers are not expected to use
+// it.
 const grantPrefix = "oauth:"
 
 // Identity returns the grant's credential identity, a digest of its configuration and
@@ -44,8 +45,8 @@ func (g *Grant) digest(consent string) string {
 	if digest := g.GetHttp().Digest(); digest != "" {
 		write("http=" + digest)
 	}
-	// Unset extensions leave the digest unchanged. A node that does not know them computes
-	// another identity, so it rejects the Target and never reads the stored grant.
+	// The following optional fields change the digest only if they are set. An older node that does not know
+	// them then computes a different identity, so it rejects the Target and never reads the stored grant.
 	if g.GetDpop() {
 		write("dpop")
 	}
@@ -78,8 +79,8 @@ func (g *Grant) Credentials() []string {
 // IsGranted reports whether a key's credential is an OAuth grant.
 func (k PoolKey) IsGranted() bool { return strings.HasPrefix(k.credentialIdentity, grantPrefix) }
 
-// Fits reports whether the target's key was derived from its grant. If not, the message is
-// rejected.
+// Fits reports whether the credential identity in the target's key matches the target's OAuth grant and HTTP
+// settings. A message whose target does not match is rejected.
 func (t *Target) Fits() bool {
 	identity := t.GetKey().GetCredentialIdentity()
 	if t.GetHttp() != nil {

@@ -20,9 +20,10 @@ func (s *HTTPSettings) Digest() string {
 	return hex.EncodeToString(hash.Sum(nil)[:16])
 }
 
-// IdentityTag returns the part of a credential identity that represents the settings. It follows the identity
-// of the credential or grant, and precedes a digest of the identities of the settings' secrets. A node that
-// predates HTTPSettings cannot reproduce such an identity, so it sends nothing.
+// IdentityTag returns the part of a credential identity that represents the settings. The whole identity
+// consists of the credential's or grant's identity, this tag, and a digest of the identities of the secrets
+// that the settings use. A node that predates HTTPSettings cannot reproduce such an identity, so it sends no
+// request.
 func (s *HTTPSettings) IdentityTag() string { return "+http:" + s.Digest() + ":" }
 
 // Credentials returns the sorted names of the secrets that the settings use.

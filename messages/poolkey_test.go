@@ -65,7 +65,7 @@ func key(t *rapid.T, label string) (messages.PoolKey, string) {
 	return made, fmt.Sprintf("%q", []string{scope.Tenant, scope.Principal, url, string(transport), identity})
 }
 
-func TestPoolKey_EqualOnlyIfAllFieldsAre(t *testing.T) {
+func TestPoolKey_EqualOnlyIfAllFieldsMatch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, partsOfA := key(t, "a")
 		b, partsOfB := key(t, "b")
@@ -106,7 +106,7 @@ func TestNewPoolKey_RequiresScopeAndTransport(t *testing.T) {
 	}
 }
 
-func TestScopes(t *testing.T) {
+func TestParseScope_RoundTripsAndRejectsEmptyParts(t *testing.T) {
 	for text, want := range map[string]messages.Scope{
 		"acme": {Tenant: "acme"}, "acme/ann": {Tenant: "acme", Principal: "ann"}, "acme/a/b": {Tenant: "acme", Principal: "a/b"},
 	} {

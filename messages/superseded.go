@@ -2,8 +2,8 @@ package messages
 
 import "fmt"
 
-// SupersededError means that a grant has a newer owner. Nothing was sent without that
-// owner's knowledge. The previous owner must reload the grant before it continues.
+// SupersededError means that another actor has taken over an OAuth grant. No request was sent that the new
+// owner does not know about. The previous owner must reload the grant before it continues.
 type SupersededError struct {
 	// Epoch is the new owner's epoch; 0 if the grant was deleted.
 	Epoch uint64

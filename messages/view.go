@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// IsWhole reports whether a view excludes nothing, which is true of nil.
+// IsWhole reports whether a view permits all of a server's tools. A nil view permits all.
 func (v *View) IsWhole() bool {
 	return v == nil || v.GetTenant().GetAll() && v.GetSpec().GetAll()
 }

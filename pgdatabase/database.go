@@ -54,7 +54,8 @@ type Options struct {
 	Schema string
 	// Migrations holds the files migrations/*.sql, which are applied in name order.
 	Migrations fs.FS
-	// Known, if not nil, reports whether an error is returned to the caller unchanged.
+	// Known, if not nil, selects the errors that are returned to the caller unchanged instead of being
+	// converted.
 	Known func(error) bool
 }
 
@@ -159,8 +160,8 @@ func (d *Database) Once(ctx context.Context, attempt func(context.Context) error
 	return err
 }
 
-// Do combines [Database.Patiently] and [Database.Told]. Verb completes "cannot be ..." in error messages, for
-// example "read" or "written".
+// Do runs attempt with [Database.Patiently] and converts its error with [Database.Told]. The verb argument,
+// such as "read" or "written", completes the phrase "cannot be ..." in error messages.
 func (d *Database) Do(ctx context.Context, verb string, attempt func(context.Context, *pgxpool.Pool) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -171,8 +172,8 @@ func (d *Database) Do(ctx context.Context, verb string, attempt func(context.Con
 	return d.Told(ctx, verb, d.Patiently(ctx, func(ctx context.Context) error { return attempt(ctx, d.pool) }))
 }
 
-// Write runs change in a transaction, and retries while the server is unavailable. If the response to a commit
-// is lost, change runs again and must detect that it was already applied.
+// Write runs the change function in a transaction, and retries while the server is unavailable. If the
+// response to a commit is lost, the function runs again and must detect that its change was already applied.
 func (d *Database) Write(ctx context.Context, change func(context.Context, pgx.Tx) error) error {
 	return d.Do(ctx, "written", func(ctx context.Context, _ *pgxpool.Pool) error {
 		tx, err := d.begin(ctx)
@@ -197,7 +198,8 @@ func (d *Database) Close() {
 	d.pool.Close()
 }
 
-// Told converts a driver error to the error that the store's caller receives. Verb is as in [Database.Do].
+// Told converts a driver error to the error that the store's caller receives. The verb argument is as in
+// [Database.Do].
 func (d *Database) Told(ctx context.Context, verb string, err error) error {
 	switch {
 	case err == nil:

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-func TestWrite_FullDiskIsBusyWithoutRetry(t *testing.T) {
+func TestWrite_ReportsFullDiskAsBusyWithoutRetrying(t *testing.T) {
 	db, err := pgdatabase.Open(t.Context(), postgrestest.Start(t).Database(), pgdatabase.Options{What: "the store", Schema: "test", Migrations: fstest.MapFS{}})
 	if err != nil {
 		t.Fatal(err)

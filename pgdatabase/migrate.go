@@ -62,7 +62,8 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error 
 		if version == len(files) {
 			return nil
 		}
-		// While a migration waits for a lock, the statements of running processes queue behind it.
+		// Use a short lock timeout, because while a migration waits for a lock, the statements of running
+		// processes queue behind it.
 		if _, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '1s'`); err != nil {
 			return err
 		}

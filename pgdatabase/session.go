@@ -119,8 +119,8 @@ func isStaleSession(err error) bool {
 	return false
 }
 
-// dropStaleSessions closes all connections if err shows that one is stale. They usually
-// share the cause.
+// dropStaleSessions closes all connections if err shows that one session is stale, because the same cause
+// usually affects the others.
 func (d *Database) dropStaleSessions(ctx context.Context, err error) {
 	if !isStaleSession(err) {
 		return
@@ -131,8 +131,8 @@ func (d *Database) dropStaleSessions(ctx context.Context, err error) {
 	d.pool.Reset()
 }
 
-// dropPoolerSession makes the pooler close one read-only session. A pooler may rotate its
-// sessions, so the search continues until one repeats.
+// dropPoolerSession makes the pooler close one read-only session. A pooler may rotate through its sessions, so
+// this checks sessions until it finds a read-only one or sees the same one twice.
 func (d *Database) dropPoolerSession(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

@@ -35,7 +35,8 @@ func (j JSON) normalized() JSON {
 	return JSON(form)
 }
 
-// validate reports whether j is an object that the canonical form preserves.
+// validate reports whether j is a JSON object that can be converted to canonical form without changing its
+// values.
 func (j JSON) validate(path string, found *document.Problems) bool {
 	if j == "" {
 		return false

@@ -98,9 +98,9 @@ type Server struct {
 // Session specifies which Runs share an MCP session.
 type Session string
 
-// The sessions.
+// The session sharing modes.
 const (
-	// SessionShared is one session for all Runs of a pool key.
+	// SessionShared uses one session for all Runs with the same Scope, server URL, transport and credential.
 	SessionShared Session = "shared"
 	// SessionRun gives each Run its own session, for servers that keep state in it.
 	SessionRun Session = "run"

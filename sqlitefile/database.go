@@ -48,7 +48,8 @@ type Options struct {
 	Forget bool
 	// Migrate creates or upgrades the tables. It must fail with [ErrNewer] for an unknown schema version.
 	Migrate func(ctx context.Context, tx *sql.Tx) error
-	// Known, if not nil, reports whether an error is returned to the caller unchanged.
+	// Known, if not nil, selects the errors that are returned to the caller unchanged instead of being
+	// converted.
 	Known func(error) bool
 }
 
@@ -135,8 +136,8 @@ func (f *File) Read(ctx context.Context, query func(context.Context, *sql.DB) er
 	return f.translate(ctx, "read", retryBusy(ctx, func() error { return query(ctx, f.reading) }))
 }
 
-// Write runs change in a transaction, and retries while another process holds the lock. It fails with
-// [failure.Busy] if the disk is full.
+// Write runs the change function in a transaction, and retries while another process holds the lock. It fails
+// with [failure.Busy] if the disk is full.
 func (f *File) Write(ctx context.Context, change func(context.Context, *sql.Tx) error) error {
 	return f.translate(ctx, "written", retryBusy(ctx, func() error {
 		err := transact(ctx, f.writing.BeginTx, change)

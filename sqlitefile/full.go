@@ -21,8 +21,9 @@ func isFull(err error) bool {
 	return ok && (codeOf(err) == codes.SQLITE_FULL || found.Code() == codes.SQLITE_IOERR_SHMSIZE)
 }
 
-// writeWithReserve repeats a change that failed with the error full, in space borrowed from the
-// file's reserve. Even a deletion needs space, because it is first written to the log.
+// writeWithReserve retries a change that failed because the disk is full, using space borrowed from the file's
+// disk reserve. Even a deletion needs space, because it is first written to the log. If there is no reserve,
+// it returns the original error, which the caller passes as the last argument.
 func (f *File) writeWithReserve(ctx context.Context, change func(context.Context, *sql.Tx) error, full error) error {
 	// Holding the only writing connection keeps other writes out of the borrowed space.
 	conn, err := f.writing.Conn(ctx)

@@ -11,7 +11,7 @@ import (
 // sealed is a store whose values are encrypted and bound to their keys.
 type sealed struct {
 	store Store
-	// keys open values, and keys[0] seals them. It is never empty.
+	// keys holds the decryption keys, the first of which also encrypts. It is never empty.
 	keys []sealKey
 }
 
@@ -21,8 +21,8 @@ type sealed struct {
 // digest. Tenants, principals, names, versions and value lengths remain visible. Rollback
 // of a whole record is not detected.
 //
-// Writes use key. Former secrets only decrypt, and are needed until all of their records
-// have been rewritten or deleted.
+// New values are encrypted with the key argument. The former secrets only decrypt, and are needed until all of
+// their records have been rewritten or deleted.
 //
 // Loading a value that cannot be decrypted returns [*Unreadable] and leaves it unchanged.
 // It can still be listed and deleted. Its listed key may have the digest in place of the

@@ -26,14 +26,14 @@ func deriveSealKey(from secret.Text) (sealKey, error) {
 	return sealKey{key}, err
 }
 
-// seal encrypts a value for the key at which it is stored.
+// seal encrypts a value and binds it to the record key under which it is stored.
 func (k sealKey) seal(at Key, url string, value []byte) []byte {
 	plain := binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64+len(url)+len(value)), uint64(len(url)))
 	plain = append(append(plain, url...), value...)
 	return k.key.Seal(plain, at.Tenant, at.Principal, at.URL, at.Name)
 }
 
-// open decrypts a stored value. It fails unless k encrypted the value for the key at.
+// open decrypts a stored value. It fails unless k encrypted the value for the same record key.
 func (k sealKey) open(at Key, stored []byte) (url string, value []byte, ok bool) {
 	plain, ok := k.key.Open(stored, at.Tenant, at.Principal, at.URL, at.Name)
 	if !ok {
@@ -47,7 +47,8 @@ func (k sealKey) open(at Key, stored []byte) (url string, value []byte, ok bool)
 	return string(rest[:length]), rest[length:], true
 }
 
-// digest returns the stored form of a URL. It returns "" and digests unchanged.
+// digest returns the stored form of a URL, its SHA-256 digest. If url is empty or already a digest, it is
+// returned unchanged.
 func digest(url string) string {
 	if url == "" || isDigest(url) {
 		return url

@@ -66,13 +66,14 @@ type Store interface {
 	// Load returns the record of a key, and the zero Record when there is none. The
 	// caller owns the value.
 	Load(ctx context.Context, key Key) (Record, error)
-	// Swap atomically replaces version have with a copy of value, and returns the new version
-	// once it is durable. If have is 0, the record must not exist. It returns a [*Conflict]
-	// for the record itself, or else for the first guard that fails.
+	// Swap atomically replaces a record with a copy of value, and returns the new version once it is durable.
+	// The have argument is the version that the record must currently have; 0 means that it must not exist. If
+	// that version does not match, Swap returns a [*Conflict] for the record. Otherwise it returns one for the
+	// first guard that fails, if any.
 	Swap(ctx context.Context, key Key, have uint64, value []byte, guards ...Guard) (version uint64, err error)
-	// Delete removes version have of a record, or any version if have is 0. It returns
-	// [*Conflict] for another version. A missing record is not an error. Guards work as in
-	// Swap.
+	// Delete removes a record. The have argument is the version that the record must currently have; 0 accepts
+	// any version. Delete returns [*Conflict] if the version differs. A missing record is not an error. Guards
+	// work as in Swap.
 	Delete(ctx context.Context, key Key, have uint64, guards ...Guard) error
 	// List returns the matching keys in any order. Tenant is required; an empty Principal or
 	// URL matches all. The keys are valid for Load, Swap and Delete.

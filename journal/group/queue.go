@@ -109,7 +109,8 @@ func (q *Queue) work() {
 			}
 			backlog = append(backlog, first)
 		}
-		// Retries pile up during an outage. Only those with a waiting caller are written.
+		// Skip the appends whose callers have stopped waiting. Such appends accumulate during an outage, as
+		// callers retry.
 		backlog = slices.DeleteFunc(q.gather(backlog), func(one *Append) bool { return one.abandoned() != nil })
 		if len(backlog) == 0 {
 			continue
@@ -128,8 +129,9 @@ func (q *Queue) work() {
 	}
 }
 
-// nextGroup returns the start of the backlog. If not all of it fits, it first reorders it so that
-// tenants take turns. One sort per commit costs far less than a semaphore for each append.
+// nextGroup returns the appends for the next commit from the start of the backlog. If the backlog exceeds one
+// commit, nextGroup first reorders it so that tenants take turns. One sort per commit costs far less than a
+// semaphore for each append.
 func nextGroup(backlog []*Append) []*Append {
 	if len(backlog) <= Most {
 		return backlog

@@ -20,7 +20,7 @@ type Store struct {
 
 	mu   sync.Mutex
 	runs map[string]*log
-	// finished holds the IDs of the finished Runs, oldest first. Its length is at most kept.
+	// finished holds the IDs of the finished Runs, oldest first. The kept field limits its length.
 	finished []string
 	// owners maps each owner to the expiry of its lease.
 	owners map[string]time.Time
@@ -36,7 +36,7 @@ type log struct {
 	// nth is the Run's position in admission order.
 	nth          int64
 	conversation string
-	// totals covers the first counted records.
+	// totals is the sum over records[:counted].
 	totals  runindex.Totals
 	counted int
 }
@@ -155,8 +155,8 @@ func (s *Store) claimable(at journal.Standing, now time.Time) bool {
 	}
 }
 
-// Owned returns the unfinished Runs that owner has, oldest first, whether or not its lease
-// has expired. The empty owner has none.
+// Owned returns the unfinished Runs of an owner, oldest first, even if its lease has expired. It returns none
+// if owner is "".
 func (s *Store) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
 	if err := ctx.Err(); err != nil || owner == "" {
 		return nil, err

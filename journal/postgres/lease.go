@@ -44,8 +44,8 @@ func cancellations(ctx context.Context, pool *pgxpool.Pool, owner string) (ids [
 	return ids, err
 }
 
-// Owned returns the unfinished Runs that owner has, oldest first, whether or not its lease
-// has expired. The empty owner has none.
+// Owned returns the unfinished Runs of an owner, oldest first, even if its lease has expired. It returns none
+// if owner is "".
 func (s *Store) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
 	return query(ctx, s, pgx.RowToStructByPos[journal.Orphan], `SELECT run_id, tenant FROM psych_journal.runs
 		WHERE status IN ('running', 'cancelling') AND `+journalformat.Owner+` = $1 AND $1 <> '' ORDER BY id`, owner)

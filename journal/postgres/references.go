@@ -24,8 +24,8 @@ func (r *rows) queueReferences(batch *pgx.Batch) {
 			}
 		}
 	}
-	// An abridged history refers to documents that it does not supply. If one was just deleted, its
-	// link is omitted, so that the other appends of the group do not fail.
+	// An abridged history refers to documents that are not part of the append. If such a document has just
+	// been deleted, the link to it is skipped, so that the other appends of the group do not fail.
 	var required []bool
 	for _, document := range r.documents {
 		for _, digest := range document.References {

@@ -6,7 +6,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 )
 
-// addTotals changes no indexed column, so PostgreSQL can update the row without index writes.
+// addTotals adds to the totals of Runs. It changes no indexed column, so PostgreSQL can update the rows
+// without index writes.
 const addTotals = `UPDATE psych_journal.runs SET tokens = runs.tokens + added.tokens, cost = runs.cost + added.cost, run_error = added.run_error,
 		outcome = CASE added.outcome WHEN '' THEN runs.outcome ELSE added.outcome END,
 		call_error = CASE added.outcome WHEN '' THEN runs.call_error ELSE added.call_error END
@@ -14,7 +15,7 @@ const addTotals = `UPDATE psych_journal.runs SET tokens = runs.tokens + added.to
 		AS added (run_id, tokens, cost, outcome, call_error, run_error)
 	WHERE runs.run_id = added.run_id COLLATE "C" AND (kind = 'gateway' OR added.tokens <> 0 OR added.cost <> 0 OR added.run_error <> '')`
 
-// queueTotals requires r.records to be sorted by Run.
+// queueTotals adds the update of the Runs' totals to the batch. It requires r.records to be sorted by Run.
 func (r *rows) queueTotals(batch *pgx.Batch) {
 	var (
 		ids, outcomes, callErrors, runErrors []string

@@ -33,8 +33,8 @@ const (
 			$16::text[], $17::text[], $18::text[], $19::text[], $20::text[], $21::text[])
 		ON CONFLICT (run_id) DO NOTHING`
 	addDocuments = `INSERT INTO psych_journal.documents (digest, body) SELECT * FROM unnest($1::text[], $2::bytea[]) ON CONFLICT (digest) DO NOTHING`
-	// The subquery yields NULL, which the column rejects, if the Run was deleted. That includes a
-	// Run whose ID was used again and whose log is shorter than the one that the writer continues.
+	// If the Run was deleted, the subquery yields NULL and the insert fails. It also fails if the Run's ID has
+	// since been reused and the new log is shorter than the one that the writer is appending to.
 	addRecords = `INSERT INTO psych_journal.records (run, seq, at, type, body, tracked)
 		SELECT (SELECT id FROM psych_journal.runs WHERE run_id = added.run_id COLLATE "C"
 			AND (NOT continues OR (SELECT TRUE FROM psych_journal.records WHERE run = runs.id AND seq = added.seq - 1))
@@ -148,7 +148,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	}
 	if err := w.database.Pool().SendBatch(ctx, batch).Close(); err != nil {
 		for _, i := range accepted {
-			// A rejection of this attempt does not settle an earlier one.
+			// Even if the server rejected this attempt, an earlier attempt may still have committed.
 			inDoubt[i] = inDoubt[i] || !pgdatabase.IsRefusal(err)
 		}
 		return nil, err

@@ -48,7 +48,8 @@ type session struct {
 	failed, returned error
 }
 
-// result prefers the caller's own error to err, its converted form.
+// result returns the error of the caller's function unchanged, unless that came from the driver. Otherwise it
+// returns err, the error as converted by sqlitefile.
 func (s *session) result(err error) error {
 	if s.returned != nil && !errors.Is(s.returned, s.failed) {
 		return s.returned

@@ -91,8 +91,8 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 	return rowsOf(ctx, s, scanOrphan, selectOrphans, time.Now().UnixMilli(), now.UnixNano(), string(left), max(limit, 0), journalformat.Current)
 }
 
-// Owned returns the unfinished Runs that owner has, oldest first, whether or not its lease
-// has expired. The empty owner has none.
+// Owned returns the unfinished Runs of an owner, oldest first, even if its lease has expired. It returns none
+// if owner is "".
 func (s *Store) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
 	return rowsOf(ctx, s, scanOrphan, `SELECT run_id, tenant FROM runs INDEXED BY runs_by_owner
 		WHERE status IN ('running', 'cancelling') AND `+journalformat.Owner+` = ?1 AND ?1 <> '' ORDER BY id`, owner)
@@ -104,13 +104,14 @@ func scanOrphan(rows *sql.Rows) (one journal.Orphan, err error) {
 }
 
 const (
-	// nextOrphan selects the tenant's next active Run, after the row "before", that has no owner with a valid
-	// lease.
+	// nextOrphan selects the next running or cancelling Run that has no owner with a valid lease. It searches
+	// the same tenant's Runs after the row with the alias "before".
 	nextOrphan = `(SELECT id FROM runs WHERE tenant = before.tenant AND id > before.id AND status IN ('running', 'cancelling')
 		AND retry_at <= ?2 AND format <= ?5
 		AND NOT EXISTS (SELECT 1 FROM owners WHERE owners.owner = ` + journalformat.Owner + ` AND until > ?1) ORDER BY id LIMIT 1)`
 	// selectOrphans visits the tenants round-robin and reads only the Runs that it returns, however many are
-	// queued behind them. It adds the few Runs with an expired wait, then orders all of them by turn.
+	// queued behind them. It adds the few suspended Runs that have expired, and then orders the result so that
+	// tenants take turns.
 	selectOrphans = `WITH RECURSIVE
 		tenants (tenant, id) AS (
 			SELECT min(tenant), 0 FROM runs WHERE status IN ('running', 'cancelling')

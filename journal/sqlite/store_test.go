@@ -188,7 +188,7 @@ func TestOpen_RejectsNewerSchemaAndInvalidPath(t *testing.T) {
 }
 
 // Content that repeats in each turn is stored once.
-func TestAppend_BytesPerTurn(t *testing.T) {
+func TestAppend_StoresRepeatedTurnContentOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "psych.db")
 	store := open(t, path)
 	tools := make([]journal.OfferedTool, 300)

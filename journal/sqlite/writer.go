@@ -28,12 +28,13 @@ const (
 	setStanding = updateRun + `, expires_at = 0, (` + standingColumns + `) = (` + standingValues + `) WHERE id = ?1`
 	setStatus   = updateRun + `, status = ?, reason = '', expires_at = 0, suspended_until = 0, waits_for = '', retry_at = 0, changed_at = ? WHERE id = ?1`
 
-	// largeBody is the size from which a record is inserted alone. SQLite copies the rows of a
+	// largeBody is the body size at which a record gets its own INSERT statement. SQLite copies the rows of a
 	// multi-row insert to a temporary table if the target has a trigger.
 	largeBody = 2 << 10
 )
 
-// appendContext keeps records out of the disk reserve, which they would soon exhaust.
+// appendContext prevents appends from growing the database into the space reserved for deletions on a full
+// disk, which they would soon exhaust.
 var appendContext = diskreserve.WithoutGrowth(context.Background())
 
 // cachedRun holds a Run's row ID and last known sequence number. Other processes may have appended since.
@@ -53,8 +54,8 @@ type writer struct {
 	// arguments is the buffer for one statement's arguments.
 	arguments [32]any
 
-	// runs and documents cache what the file has. They are valid while journal_schema.deletions
-	// equals deletions, and are cleared when they grow.
+	// runs and documents cache which Runs and documents the file contains. The caches are valid while the
+	// column journal_schema.deletions equals the deletions field, and are cleared when they grow too large.
 	runs      map[string]cachedRun
 	documents map[string]bool
 	deletions int64
@@ -64,7 +65,8 @@ func newWriter(file *sqlitefile.File) *writer {
 	db := database{file}
 	return &writer{
 		database: db, features: sqljournal.New(db), runs: map[string]cachedRun{}, documents: map[string]bool{},
-		// A failure rolls back the whole transaction, so OR FAIL spares SQLite a statement journal.
+		// A failure rolls back the whole transaction anyway, so OR FAIL is safe, and it lets SQLite skip the
+		// statement journal.
 		records:    newBulkInsert(`INSERT OR FAIL INTO records (run, seq, at, type, body, tracked)`, `(?, ?, ?, ?, ?, 1)`),
 		references: newBulkInsert(`INSERT OR IGNORE INTO run_documents`, `(?, ?)`),
 		links:      newBulkInsert(`INSERT OR IGNORE INTO document_links`, `(?, ?)`),
@@ -170,7 +172,7 @@ func (w *writer) addRecord(ctx context.Context, tx *session, run, seq int64, tag
 	return w.addDocuments(ctx, tx, record.Documents)
 }
 
-// findOrAddRun returns the Run's row ID and last sequence number. It inserts a new Run.
+// findOrAddRun returns the Run's row ID and last sequence number. It inserts the Run's row if the Run is new.
 func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Append) (cachedRun, error) {
 	seen, found := w.runs[one.RunID]
 	if found && seen.seq == one.Expected {
@@ -194,7 +196,7 @@ func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Appen
 	}
 	var at cachedRun
 	err := tx.Query(ctx, func(row sqljournal.Row) error { return row.Scan(&at.id, &at.seq) }, findRun, one.RunID)
-	// This transaction's records are still buffered.
+	// The query misses the records of this transaction, which are still buffered.
 	at.seq = max(at.seq, seen.seq)
 	return at, err
 }
@@ -215,7 +217,7 @@ func (w *writer) addDocuments(ctx context.Context, tx *session, documents []jour
 	return nil
 }
 
-// update writes the Run's standing and totals with at most one statement.
+// update writes the Run's scheduling state and totals with at most one statement.
 func (w *writer) update(ctx context.Context, tx *session, one *group.Append, at cachedRun) (err error) {
 	var totals runindex.Totals
 	totals.Add(one.Records...)

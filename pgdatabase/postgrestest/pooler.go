@@ -44,7 +44,8 @@ func (s *Server) PgBouncer() func(url string) string {
 	return strings.NewReplacer(net.JoinHostPort(s.host, fmt.Sprint(s.port)), net.JoinHostPort(s.host, fmt.Sprint(pooler.port))).Replace
 }
 
-// Round robin gives consecutive transactions different sessions, which exposes any reliance on one.
+// poolerConfig configures PgBouncer. Round robin gives consecutive transactions different sessions, which
+// exposes code that relies on session state.
 const poolerConfig = `[databases]
 * = host=%[1]s port=%[2]d
 [pgbouncer]

@@ -221,8 +221,8 @@ func (s *Server) Do(database, statement string) {
 	}
 }
 
-// Hold executes a statement in a transaction and closes held. It keeps the transaction open until release is
-// closed, then rolls it back.
+// Hold executes a statement in a transaction and then closes the held channel. It keeps the transaction open
+// until the release channel is closed, and then rolls it back.
 func (s *Server) Hold(database, statement string, held chan<- struct{}, release <-chan struct{}) {
 	s.tb.Helper()
 	ctx := s.tb.Context()

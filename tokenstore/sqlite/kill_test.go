@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Only the child process writes own. Both processes increment both.
+// Only the child process writes the key "grant/own". The parent and the child both increment "grant/both".
 var own, both = named("grant/own"), named("grant/both")
 
 func named(name string) tokenstore.Key { return tokenstore.Key{Owner: grant.Owner, Name: name} }

@@ -17,7 +17,8 @@ const (
 	// truncateAttempts is how often a deletion tries to empty the log before it leaves that to the
 	// background. Each attempt waits briefly for readers.
 	truncateAttempts = 3
-	// Background passes are scrubInterval apart, or pauseFactor times their duration if that is more.
+	// The pause between background passes is scrubInterval, or pauseFactor times the duration of the last pass
+	// if that is longer.
 	scrubInterval = time.Second
 	pauseFactor   = 10
 	closeTimeout  = 5 * time.Second
@@ -26,7 +27,7 @@ const (
 // scrubber removes the copies of deleted records from the write-ahead log and the database's pages.
 type scrubber struct {
 	file *sqlitefile.File
-	// staleLog and stalePages indicate the remaining work.
+	// staleLog and stalePages are true while the log or the pages may still hold copies of deleted records.
 	staleLog, stalePages atomic.Bool
 	stop                 context.CancelFunc
 	running              sync.WaitGroup
@@ -59,7 +60,8 @@ func (s *scrubber) close() {
 	s.running.Wait()
 }
 
-// deleted empties the log, unless it is in use, and schedules the remaining work.
+// deleted is called after a record is deleted. It empties the write-ahead log, unless the log is in use, and
+// leaves the remaining work to the background goroutine.
 func (s *scrubber) deleted(ctx context.Context, key tokenstore.Key) {
 	if !strings.HasPrefix(key.Name, "session/") { // a Run may delete one, which is too often for a rebuild
 		s.stalePages.Store(true)
@@ -85,7 +87,8 @@ func (s *scrubber) scrub(ctx context.Context) {
 	}
 }
 
-// rebuild reports false if it should be retried. It does not add to a log that cannot be emptied.
+// rebuild runs VACUUM if the database is small enough, and returns false if it should be retried. VACUUM
+// writes the whole database to the log, so rebuild does not start it unless the log can be emptied first.
 func (s *scrubber) rebuild(ctx context.Context) bool {
 	return s.truncateLog(ctx) && s.file.Read(ctx, func(ctx context.Context, db *sql.DB) error {
 		var small bool

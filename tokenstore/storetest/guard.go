@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// fence has a different owner from grant, so that a store cannot assume that guards share the changed record's
-// owner.
+// fence is the key that the tests use as a guard. Its owner differs from that of the grant key, so that a
+// store cannot assume that a guard and the changed record have the same owner.
 var fence = tokenstore.Key{
 	Owner: tokenstore.Owner{Tenant: "acme", Principal: "bob", URL: "https://mcp.example.com/records?key=other"},
 	Name:  "owner/default",

@@ -12,14 +12,16 @@ const Suffix = "-reserve"
 
 type noGrowthKey struct{}
 
-// WithoutGrowth marks a write that may borrow the reserve, but must not keep any of it.
+// WithoutGrowth returns a context for a write that may use the reserve's space temporarily, but must not grow
+// the database into it.
 func WithoutGrowth(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noGrowthKey{}, true)
 }
 
-// Loan is a reserve whose space is currently free.
+// Loan represents a reserve whose disk space has been freed temporarily for one write.
 type Loan struct {
-	// Growth is the number of bytes that the borrower may keep. Half of a reserve is never given away.
+	// Growth is the number of bytes by which the database may grow into the freed space. It always leaves half
+	// of the reserve's intended size.
 	Growth int64
 	// Return allocates the reserve again, as far as there is space.
 	Return func()

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// A new reserve has maxSize bytes, or an eighth of a small disk.
+	// A new reserve has maxSize bytes or 1/diskShare of the disk, whichever is less.
 	maxSize   = 64 << 20
 	diskShare = 8
 	// minStep is the smallest allocation that is attempted.
@@ -43,7 +43,8 @@ func Create(database string) error {
 	return allocate(file, size)
 }
 
-// Borrow frees the reserve of a database. It returns false if there is none.
+// Borrow frees the disk space of a database's reserve until Loan.Return is called. It returns false if there
+// is no reserve or it cannot be freed.
 func Borrow(ctx context.Context, database string) (Loan, bool) {
 	file, err := os.OpenFile(database+Suffix, os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err != nil {
@@ -64,7 +65,7 @@ func Borrow(ctx context.Context, database string) (Loan, bool) {
 	return loan, true
 }
 
-// allocate takes as much of size as the disk has. A full disk is not an error.
+// allocate allocates up to size bytes for file, as far as the disk has space. A full disk is not an error.
 func allocate(file *os.File, size int64) error {
 	for offset, step := int64(0), size; offset < size && step >= minStep; {
 		switch err := unix.Fallocate(int(file.Fd()), 0, offset, min(step, size-offset)); {

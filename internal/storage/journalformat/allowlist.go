@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// allowlist has the JSON keys of an object that released formats know.
+// allowlist lists the keys of a JSON object that the released journal formats can read.
 type allowlist map[string]field
 
 type field struct {
@@ -17,7 +17,7 @@ type field struct {
 	nested allowlist
 }
 
-// since returns an allowlist of space-separated names that format introduced.
+// since returns an allowlist of the space-separated names, marked as introduced in the given format.
 func since(format int, names string) allowlist { return allowlist{}.since(format, names) }
 
 func (a allowlist) since(format int, names string) allowlist {
@@ -27,7 +27,7 @@ func (a allowlist) since(format int, names string) allowlist {
 	return a
 }
 
-// with restricts the value of a listed field.
+// with sets the allowlist for the keys inside the value of the named field.
 func (a allowlist) with(name string, nested allowlist) allowlist {
 	a[name] = field{a[name].format, nested}
 	return a
@@ -64,8 +64,9 @@ func (a allowlist) format(value []byte) int {
 // The allowlists describe released formats only, so whatever is added later is tagged with
 // [Current] by default.
 //
-// Format 1 includes three later fields that it can safely ignore: "model" is informational,
-// "canonical_definition" duplicates "definition", and countsDifferently covers "guard".
+// Three fields that were added later are listed under format 1, because its readers can safely ignore them:
+// "model" is informational, "canonical_definition" duplicates "definition", and the records whose meaning
+// depends on "guard" get a newer tag from countsDifferently.
 var (
 	records = map[journal.Type]field{
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard").
@@ -105,7 +106,8 @@ var (
 		since(2, "assertion_credential dpop identity_provider").
 		with("identity_provider", since(2, "issuer client_id client_secret_credential id_token_credential"))
 
-	// errorKinds has the kinds that format 2 knows. It would report any other as Internal.
+	// errorKinds lists the error kinds that formats 1 and 2 know. Their readers would report any other kind as
+	// Internal.
 	errorKinds = since(1, `McpServerUnreachable McpProtocolError McpResponseTooLarge McpInputRequiredError McpHeaderMismatchError
 		McpMissingClientCapabilityError McpUnsupportedProtocolVersionError McpToolError CredentialNotFound AccessDenied EgressDenied
 		AuthorizationRequired ApprovalDenied approval_required_in_program input_required_in_program ProgramError ModelError

@@ -14,8 +14,9 @@ import (
 // Current is the newest format that this version reads and writes.
 const Current = 3
 
-// Tag returns the type under which a store writes entry, whose encoding is body. The tag is
-// the oldest format that reads the record without loss. Format 1 has no tag.
+// Tag returns the record type that a store writes for entry, such as "run_started@2". The body argument is the
+// encoded entry. The number after "@" is the oldest format that reads the record without loss, and is omitted
+// for format 1.
 func Tag(entry journal.Entry, body []byte) string {
 	if format := formatOf(entry, body); format > 1 {
 		return string(entry.Type()) + "@" + strconv.Itoa(format)
@@ -60,8 +61,9 @@ func withoutRaw(body []byte, rawBytes int) []byte {
 	return slices.Concat(head, []byte("null}"))
 }
 
-// countsDifferently reports whether a call has a failure that format 1 counts against its tool
-// regardless of the arguments. Replaying it by that rule could fail a healthy Run.
+// countsDifferently reports whether a call failed in a way that older versions count differently. A format 1
+// process counts such a failure toward the tool's failure limit even if the arguments differ from call to
+// call, so it could fail a healthy Run when it replays the log.
 func countsDifferently(finished journal.ToolCallFinished) bool {
 	kinds := []failure.Kind{failure.KindMcpToolError, failure.KindMcpProtocolError, failure.KindInvalidArguments}
 	return finished.ParentCallID == "" && finished.Error != nil && slices.Contains(kinds, finished.Error.Kind)

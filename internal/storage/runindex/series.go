@@ -13,7 +13,7 @@ const maxBuckets = 1000
 // Series accumulates the result of [journal.Searcher.Stats].
 type Series struct {
 	buckets []journal.Bucket
-	// durations counts each bucket's finished Runs by truncated duration.
+	// durations holds a histogram for each bucket: the number of finished Runs by truncated duration.
 	durations []map[int64]int64
 }
 

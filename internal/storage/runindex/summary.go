@@ -26,7 +26,7 @@ func KindOf(started *journal.RunStarted) journal.Kind {
 	return journal.KindAgent
 }
 
-// Parent returns the ID of the Run that is followed or retried, or "".
+// Parent returns the ID of the earlier Run that this Run follows up on or retries, or "" if there is none.
 func Parent(started *journal.RunStarted) string { return cmp.Or(started.Follows, started.Retries) }
 
 // Clean removes NUL bytes and invalid UTF-8, which a text column cannot hold.
@@ -42,7 +42,7 @@ func SearchText(input string) string {
 	return strings.ToLower(Clean(input[:min(len(input), searchedBytes)]))
 }
 
-// Totals is what consecutive records contribute to a [journal.RunInfo].
+// Totals accumulates the usage and outcome fields of a [journal.RunInfo] from consecutive records.
 type Totals struct {
 	Tokens int64
 	Cost   float64
@@ -81,7 +81,7 @@ func (t *Totals) Add(records ...journal.Stored) {
 	}
 }
 
-// Fill completes info, whose Summary and Kind are set.
+// Fill sets the usage, outcome and duration fields of info. Its Summary and Kind must already be set.
 func (t *Totals) Fill(info *journal.RunInfo) {
 	info.Tokens, info.Cost, info.ErrorKind = t.Tokens, t.Cost, failure.Kind(t.RunError)
 	if info.Kind == journal.KindGateway {

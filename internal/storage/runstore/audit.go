@@ -7,19 +7,21 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// The suffixes of an action whose operation has not succeeded.
+// Suffixes for the action name in an audit record, for an operation that has only started or has failed.
 const (
 	Started = ".started"
 	Failed  = ".failed"
 )
 
-// outcomeTimeout limits the write of an outcome, which outlives a cancelled request.
+// outcomeTimeout is the timeout for recording an operation's outcome. That write continues even if the request
+// is cancelled.
 const outcomeTimeout = 10 * time.Second
 
 // AuditWriter stores an audit record. It sets the time.
 type AuditWriter func(context.Context, journal.AuditRecord) error
 
-// AuditTo returns a writer to store. If store is nil, the writer discards its records.
+// AuditTo returns an AuditWriter that writes to the given store. If store is nil, the writer discards its
+// records.
 func AuditTo(store journal.AdminStore) AuditWriter {
 	return func(ctx context.Context, record journal.AuditRecord) error {
 		if store == nil {
@@ -30,9 +32,10 @@ func AuditTo(store journal.AdminStore) AuditWriter {
 	}
 }
 
-// Do runs operation between two records. The first has the suffix [Started], so that a crash
-// cannot leave the operation unrecorded; if it cannot be written, the operation does not run. The
-// second has the plain action only if the operation succeeded, and otherwise the suffix [Failed].
+// Do writes an audit record, runs operation, and writes a second record with the outcome. The first record's
+// action has the suffix [Started], so that a crash cannot leave the operation unrecorded. If that record
+// cannot be written, the operation does not run. The second record's action has no suffix if the operation
+// succeeded, and the suffix [Failed] otherwise.
 func (write AuditWriter) Do(ctx context.Context, record journal.AuditRecord, operation func() error) error {
 	started := record
 	started.Action += Started
@@ -47,8 +50,9 @@ func (write AuditWriter) Do(ctx context.Context, record journal.AuditRecord, ope
 	return err
 }
 
-// Outcome writes the record of an operation that is over, even if ctx is done. It reports no
-// error, which would misrepresent the operation: an earlier record shows that it was attempted.
+// Outcome writes the audit record of a finished operation, even if ctx is done. It ignores a write error,
+// because returning one would suggest that the operation had failed. An earlier record already shows that the
+// operation was attempted.
 func (write AuditWriter) Outcome(ctx context.Context, record journal.AuditRecord) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outcomeTimeout)
 	defer cancel()

@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// ConversationID returns the ID of the first Run in the conversation of state, or "" for an empty
-// state. Older versions did not record it, so it follows the links between their Runs.
+// ConversationID returns the ID of the first Run in the conversation that state belongs to, or "" for an empty
+// state. Older versions did not record this ID, so for their Runs it follows the links to earlier Runs.
 func ConversationID(ctx context.Context, store journal.Store, state *journal.State) (string, error) {
 	if state.Started == nil {
 		return "", nil

@@ -13,13 +13,15 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Decide records an approval, a denial or an answer.
+// Decide records a user's decision for a suspended Run: an approval, a denial, or an answer to an input
+// request.
 func Decide(ctx context.Context, store journal.Store, id string, decision approval.Decision) error {
 	if decision.By == "" {
 		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
 	}
 	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
-		// If the append is retried, the decision must not apply to a wait that was added in the meantime.
+		// Pin the sequence number, so that a retried append cannot apply the decision to a request that the
+		// Run made in the meantime.
 		decision.Seen = cmp.Or(decision.Seen, state.Seq)
 		resumed, err := approval.Decide(state, decision, now)
 		if expired, late := errors.AsType[*approval.Expired](err); late {
@@ -35,8 +37,9 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 	})
 }
 
-// checkAnswer validates an answer against a server's input requests. A refusal declines all of them. A gateway
-// client applies defaults itself, so its answer is not completed.
+// checkAnswer validates an answer against a server's input requests. If the user did not approve, the answer
+// becomes one that declines every request. If addDefaults is true, it fills in default values; that is not
+// done for gateway clients, which apply defaults themselves.
 func checkAnswer(resumed *journal.Resumed, wait *journal.Suspended, addDefaults bool) error {
 	requests, err := elicitation.Parse(wait.Input.Requests)
 	if err != nil {
@@ -54,7 +57,8 @@ func checkAnswer(resumed *journal.Resumed, wait *journal.Suspended, addDefaults 
 	return nil
 }
 
-// Cancel requests cancellation, and finishes the Run if it has neither an owner nor tasks.
+// Cancel records a cancellation request. If no process owns the Run and it has no MCP task in progress, Cancel
+// also finishes the Run as aborted.
 func Cancel(ctx context.Context, store journal.Store, id, by string) error {
 	return write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
 		switch {
@@ -77,8 +81,9 @@ func Cancel(ctx context.Context, store journal.Store, id, by string) error {
 // maxAttempts limits the attempts of a write that conflicts with other appends.
 const maxAttempts = 20
 
-// write appends the entries that decide returns for a Run's state, and starts over after a conflict. It
-// returns the error of decide even if it has written entries.
+// write calls decide with a Run's state and appends the entries that it returns, starting over after a
+// conflict. If decide returns both entries and an error, write appends the entries, unless the first is a
+// [journal.Resumed], and returns the error.
 func write(ctx context.Context, store journal.Store, id string, decide func(*journal.State, time.Time) ([]journal.Entry, error)) error {
 	for attempt := 1; ; attempt++ {
 		summary, err := Summarize(ctx, store, id)

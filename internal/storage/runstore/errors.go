@@ -14,7 +14,7 @@ const Timeout = 30 * time.Second
 // ErrClosed is returned for requests to a closed runtime.
 var ErrClosed error = failure.New(failure.KindCancelled, "this runtime is closed", nil)
 
-// Failure gives an error of a journal store a failure kind, unless it has one.
+// Failure wraps an error from a journal store so that it has a [failure.Kind], unless it already has one.
 func Failure(err error) error {
 	if _, typed := errors.AsType[failure.Failure](err); typed || err == nil {
 		return err

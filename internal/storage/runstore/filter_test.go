@@ -10,7 +10,7 @@ import (
 
 var now = time.Date(2026, 3, 10, 12, 0, 0, 0, time.UTC)
 
-func TestParseFilter_Times(t *testing.T) {
+func TestParseFilter_AcceptsDurationsDatesAndTimestamps(t *testing.T) {
 	for text, want := range map[string]string{
 		"90m": "2026-03-10T10:30:00Z", "7d": "2026-03-03T12:00:00Z", "2026-01-31": "2026-01-31T00:00:00Z",
 		"2026-01-31T09:00:00.5+02:00": "2026-01-31T07:00:00.5Z", "2026-01-31T09:00:00 02:00": "2026-01-31T07:00:00Z",

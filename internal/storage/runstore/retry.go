@@ -10,9 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// RetryHistory returns a Run's conversation up to its last good turn. Every call that started
-// stays in it with its outcome. RetryHistory fails with [failure.InvalidArguments] if the Run
-// cannot be retried.
+// RetryHistory returns the conversation that a retry of the Run starts from. It drops the last model response
+// if that was truncated before any call started, or if it requested no calls and was not rejected by the
+// output schema. Every call that started stays in the conversation with its outcome. RetryHistory fails with
+// [failure.InvalidArguments] if the Run cannot be retried.
 func RetryHistory(state *journal.State) ([]model.Message, error) {
 	if why := whyNotRetryable(state); why != "" {
 		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), nil)
@@ -35,7 +36,8 @@ func RetryHistory(state *journal.State) ([]model.Message, error) {
 	return history, nil
 }
 
-// appendText extends a result. In an excerpt, the text becomes part of the tail.
+// appendText appends text to a tool result. If the result is an excerpt of a longer one, the text counts as
+// part of the excerpt's tail.
 func appendText(result *model.Message, text string) {
 	result.Text += text
 	if result.Full != nil {

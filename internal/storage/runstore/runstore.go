@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Records returns a Run's whole records after a sequence number. It fails for an unknown Run.
+// Records returns a Run's unabridged records after a sequence number. It fails for an unknown Run.
 func Records(ctx context.Context, store journal.Store, id string, after int64) ([]journal.Record, error) {
 	records, err := store.Read(ctx, id, max(after, 0))
 	if err != nil {
@@ -24,8 +24,8 @@ func Records(ctx context.Context, store journal.Store, id string, after int64) (
 	return records, err
 }
 
-// Each yields a Run's whole records after a sequence number, a page at a time. It yields an error for
-// an unknown Run.
+// Each yields a Run's unabridged records after a sequence number, reading them a page at a time. It yields an
+// error for an unknown Run.
 func Each(ctx context.Context, store journal.Store, id string, after int64) iter.Seq2[journal.Record, error] {
 	return func(yield func(journal.Record, error) bool) {
 		if _, err := statusOf(ctx, store, id); err != nil {

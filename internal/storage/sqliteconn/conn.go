@@ -14,8 +14,9 @@ import (
 // maxPrepared limits a connection's cache, in case a caller generates its SQL.
 const maxPrepared = 256
 
-// Cached holds a statement's positional arguments. A statement whose only argument is a *Cached
-// stays prepared on its connection. Its rows must be closed before it runs there again.
+// Cached holds a statement's positional arguments. If a statement's only argument is a *Cached, the connection
+// keeps the statement prepared. The caller must close the statement's rows before running it again on the same
+// connection.
 type Cached struct{ Args []any }
 
 // Open returns a pool of connections that accept [Cached].

@@ -10,7 +10,7 @@ import (
 	"modernc.org/sqlite"
 )
 
-func TestCached_SurvivesErrorsAndAFullCache(t *testing.T) {
+func TestCached_WorksAfterErrorsAndWhenCacheIsFull(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "test.db")
 	db := Open(&sqlite.Driver{}, path+"?_pragma=journal_mode(WAL)")

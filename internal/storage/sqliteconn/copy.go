@@ -39,7 +39,8 @@ func Copy(ctx context.Context, source, target string) (err error) {
 	return errors.Join(err, db.Close(), file.Sync())
 }
 
-// SyncDirectory makes the names in a directory durable. Windows has no such call.
+// SyncDirectory flushes a directory's entries to disk. It does nothing on Windows, which has no such system
+// call.
 func SyncDirectory(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil

@@ -1,9 +1,9 @@
 package sqliteconn
 
-// Statements that remove what secure_delete leaves of a deleted row.
+// Statements that remove the copies of a deleted row that remain despite SQLite's secure_delete.
 const (
-	// TruncateLog empties the write-ahead log. The first of its three columns is true if a reader
-	// or a writer prevented that.
+	// TruncateLog empties the write-ahead log. It returns three columns; the first is true if a reader or a
+	// writer blocked the truncation.
 	TruncateLog = `PRAGMA wal_checkpoint(TRUNCATE)`
 	// Rebuild removes the stale copies that moving a row leaves in the unused part of a page. It
 	// blocks writers and writes the whole database to the log.

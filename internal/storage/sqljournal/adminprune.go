@@ -8,20 +8,24 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// The limits of a tenant's history of one kind. Current states are never pruned.
+// Limits on the history that a tenant keeps for one kind of resource. Only earlier states are pruned, never a
+// resource's current state.
 const (
-	// historyBytes includes the current states, but earlier ones may always use half of it.
+	// historyBytes limits the combined size of current and earlier states. However large the current states
+	// are, earlier states may use half of this limit.
 	historyBytes = 8 << 20
-	// maxEarlierStates limits each resource, and maxEarlierRows all of them.
+	// maxEarlierStates limits the earlier states of one resource, and maxEarlierRows those of all resources of
+	// the kind.
 	maxEarlierStates = 100
 	maxEarlierRows   = 5000
 )
 
 const (
-	// tombstoneAge is how long the row of a deleted resource is kept. A replica must reload
-	// everything well before it lags this much.
+	// tombstoneAge is how long the row of a deleted resource is kept. An in-memory replica that falls this far
+	// behind could miss a deletion, so it must reload everything well before then.
 	tombstoneAge = 7 * 24 * time.Hour
-	// One write in pruneOneIn, chosen at random, removes up to pruneBatch of its tenant's tombstones.
+	// On average one in every pruneOneIn writes, chosen at random, removes up to pruneBatch of its tenant's
+	// expired tombstones.
 	pruneOneIn = 256
 	pruneBatch = 5000
 )
@@ -48,13 +52,13 @@ func pruneHistory(ctx context.Context, tx Tx, key journal.ResourceKey) error {
 	return err
 }
 
-// pruneSometimes limits the tombstones of the tenant that a record concerns.
+// pruneSometimes occasionally deletes the expired tombstones of the tenant named in the audit record.
 func pruneSometimes(ctx context.Context, tx Tx, latest journal.AuditRecord) error {
 	if rand.N(pruneOneIn) != 0 {
 		return nil
 	}
-	// The tombstone of a policy, which has no name, denies its tenant and must stay. An export finds
-	// the history of a deleted Spec by its tombstone.
+	// Two kinds of tombstones are kept. That of a tenant policy (the resource without a name) keeps the tenant
+	// denied. That of a resource with history lets an export find the history of a deleted Spec.
 	_, err := tx.Exec(ctx, `DELETE FROM psych_journal.admin_resources WHERE revision IN (SELECT revision FROM psych_journal.admin_resources r
 		WHERE (tenant = $1 OR tenant = '*') AND name <> '' AND COALESCE(length(data), 0) = 0 AND at < $2
 		AND NOT EXISTS (SELECT 1 FROM psych_journal.admin_history h

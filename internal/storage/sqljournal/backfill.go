@@ -63,16 +63,16 @@ func (s *Store) backfill(ctx context.Context) error {
 	}
 }
 
-// awaitBackfill is backfill with the time limit of an interactive request.
+// awaitBackfill calls backfill with the timeout maxWait, because a request is waiting for the result.
 func (s *Store) awaitBackfill(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	return explainTimeout(ctx, s.backfill(limited), failure.KindBusy, "the runs of an older version are still being indexed; try again later")
 }
 
-// backfillSmallBacklog serves plain listings. They select the right Runs without the index, and only
-// lack the details of unindexed ones. They therefore work after the migration of a large store, and
-// while the store cannot be written.
+// backfillSmallBacklog indexes the unindexed Runs if there are only a few, and ignores errors. It is for plain
+// listings, which select the right Runs without the index and merely lack the details of unindexed Runs. Such
+// listings therefore work right after the migration of a large store, and while the store cannot be written.
 func (s *Store) backfillSmallBacklog(ctx context.Context) {
 	const large = 1000
 	ctx, cancel := context.WithTimeout(ctx, maxWait/3)
@@ -157,7 +157,8 @@ func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
 		}
 	}
 	if parent := runindex.Parent(&started); parent != "" && started.Conversation == "" {
-		// An earlier result takes precedence, because the parent may have been deleted since.
+		// Prefer the conversation ID that is already stored for this Run, because the parent may have been
+		// deleted since it was computed.
 		known, err := Collect(ctx, tx, Value[string], `SELECT conversation FROM psych_journal.runs WHERE run_id IN ($1, $2) ORDER BY id DESC`, runID, parent)
 		if err != nil {
 			return err
@@ -178,7 +179,8 @@ func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
 	))
 }
 
-// referencePaths locates the digests in records that predate schema 4.
+// referencePaths holds, by record type, the gjson paths of the document digests in records that predate schema
+// 4.
 var referencePaths = map[journal.Type]string{
 	journal.TypeRunStarted:        "[version,history,attachments.#.digest]",
 	journal.TypeTurnStarted:       "[offer]",
@@ -210,7 +212,8 @@ func (s *Store) maintain(ctx context.Context, write func(context.Context, Tx) er
 	})
 }
 
-// lockRuns excludes appends to Runs. It locks them in the same order as writers do.
+// lockRuns locks the rows of the given Runs to block appends to them. It takes the locks in the same order as
+// writers do.
 func (s *Store) lockRuns(ctx context.Context, tx Tx, ids []int64) (err error) {
 	if s.db.Dialect() == Postgres {
 		_, err = tx.Exec(ctx, `SELECT FROM psych_journal.runs WHERE id = ANY($1) ORDER BY run_id FOR UPDATE`, ids)

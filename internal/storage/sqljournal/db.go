@@ -35,7 +35,7 @@ type Row interface {
 
 // Querier runs queries.
 type Querier interface {
-	// Query calls each for every row of the result. each must not run another statement.
+	// Query calls the function each once per row of the result. The function must not run another statement.
 	Query(ctx context.Context, each func(Row) error, query string, args ...any) error
 }
 

@@ -48,7 +48,7 @@ func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int,
 	if err != nil {
 		return 0, err
 	}
-	// References are complete only when every Run is indexed.
+	// The references from Runs to documents are complete only when every Run is indexed.
 	if err := s.backfill(ctx); err != nil {
 		return 0, err
 	}
@@ -58,7 +58,7 @@ func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int,
 	}
 	q.where(deletable(q, deletion))
 	for {
-		// The search may skip many kept Runs, so it runs outside the write transaction.
+		// The search may scan many Runs that must be kept, so it runs outside the write transaction.
 		ids, err := Select(ctx, s.db, Value[int64], q.page("id", "ASC"), q.args...)
 		if err != nil {
 			return 0, err
@@ -76,7 +76,8 @@ func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int,
 	}
 }
 
-// deletable returns the condition under which deletion may remove a Run in its scope.
+// deletable returns the SQL condition that a Run must meet, besides being in scope, for the given Deletion to
+// remove it.
 func deletable(q *runQuery, deletion journal.Deletion) string {
 	condition := `runs.status NOT IN ` + unfinishedStatuses + ` AND runs.format <= ` + strconv.Itoa(journalformat.Current)
 	if deletion.FinishedBefore.IsZero() {
@@ -107,7 +108,7 @@ func (s *Store) deleteBatch(ctx context.Context, deletion journal.Deletion, cand
 func (s *Store) removeRuns(ctx context.Context, tx Tx, ids []int64) error {
 	d := s.db.Dialect()
 	listed, args := d.inList("$1"), []any{listArg(d, ids)}
-	// Deleting from runs first waits for appends in flight, and rejects later ones.
+	// The rows in runs are deleted first. That waits for appends in flight and makes later appends fail.
 	err := ExecAll(ctx, tx, []Statement{
 		{`DELETE FROM psych_journal.runs WHERE id` + listed, args},
 		{`DELETE FROM psych_journal.records WHERE run` + listed, args},

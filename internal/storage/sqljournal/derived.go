@@ -52,13 +52,14 @@ func labelStatements(runID string, metadata map[string]string) []Statement {
 	return statements
 }
 
-// labelDigest makes a label of any length and content fit an index.
+// labelDigest hashes a metadata label, so that a label of any length and content fits in an index.
 func labelDigest(key, value string) string {
 	sum := sha256.Sum256([]byte(strconv.Itoa(len(key)) + ":" + key + value))
 	return hex.EncodeToString(sum[:16])
 }
 
-// Roots returns the digests of the record's documents that no other of its documents references.
+// Roots returns the digests of a record's top-level documents: those that none of the record's other documents
+// references.
 func Roots(record journal.Stored) []string {
 	linked := map[string]bool{}
 	for _, document := range record.Documents {

@@ -13,12 +13,14 @@ import (
 
 const selectDocument = `SELECT body FROM psych_journal.documents WHERE digest = $1`
 
-// ReadDocument implements [journal.Pager]. The caller accounts for the memory.
+// ReadDocument implements [journal.Pager]. It does not charge the document's size to the context's memory
+// account; the caller must do that.
 func (s *Store) ReadDocument(ctx context.Context, digest string) ([]byte, error) {
 	return documentValue(ctx, s, Value[[]byte], selectDocument, digest)
 }
 
-// documentValue runs a query for one row of documents.
+// documentValue runs a query that selects one row of the documents table by digest. It fails with
+// [*journal.UnknownDocument] if there is no such row.
 func documentValue[T any](ctx context.Context, s *Store, scan func(Row) (T, error), query, digest string, args ...any) (value T, err error) {
 	found, err := Select(ctx, s.db, scan, query, append([]any{digest}, args...)...)
 	if len(found) > 0 {
@@ -34,7 +36,8 @@ func (r *reader) documentSize(ctx context.Context, digest string) (int, error) {
 	return documentValue(ctx, r.Store, Value[int], `SELECT length(body) FROM psych_journal.documents WHERE digest = $1`, digest)
 }
 
-// sized is a document whose body is nil if it is too large to read without a charge.
+// sized holds a document's size and body. The body is nil if it exceeds maxInline, because memory must be
+// reserved before such a body is read.
 type sized struct {
 	size int64
 	body []byte
@@ -74,8 +77,9 @@ func (r *reader) loadHistory(ctx context.Context, start []byte) error {
 	return err
 }
 
-// queryHistory caches messages up to limit bytes, and returns the size of all small ones. It cannot
-// wait for memory itself, because it holds a database connection.
+// queryHistory caches up to limit bytes of the history that ends with the digest last. It skips messages
+// larger than maxInline, and returns the total size of all the others, cached or not. The caller reserves the
+// memory, because waiting for it here would hold a database connection.
 func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (total int64, err error) {
 	// OFFSET 0 keeps PostgreSQL from planning a hash join for each step.
 	step := r.db.Dialect().Pick(`psych_journal.document_links AS links ON source = chain.digest`,
@@ -97,8 +101,8 @@ func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (to
 	return total, err
 }
 
-// keep stores the whole text of a result that an older format has inline, and that the decoder has
-// just abridged. The record is not changed, so older versions can still read it.
+// keep stores the full text of a tool result as a document of the Run. The decoder calls it after abridging a
+// result that an older format stored inline. The record is not changed, so older versions can still read it.
 func (r *reader) keep(ctx context.Context, document journal.Document) error {
 	const isKept = `SELECT 1 FROM psych_journal.run_documents WHERE ` + ofRun + ` AND digest = $2`
 	kept, err := Select(ctx, r.db, Value[int], isKept, r.runID, document.Digest)

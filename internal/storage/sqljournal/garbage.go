@@ -8,8 +8,9 @@ import (
 // collectBatch limits the documents that one transaction checks.
 const collectBatch = 64
 
-// collectDocuments deletes the released documents that have no references left, which may release
-// further ones. It leaves the work that exceeds one batch in released_documents.
+// collectDocuments garbage-collects documents. Of the released documents, which have just lost a reference, it
+// deletes those that have none left; that may release further documents. After one batch, it saves the
+// remaining candidates in the table released_documents.
 func (s *Store) collectDocuments(ctx context.Context, tx Tx, released []string) error {
 	d := s.db.Dialect()
 	if d == SQLite {
@@ -35,7 +36,8 @@ func (s *Store) collectDocuments(ctx context.Context, tx Tx, released []string) 
 	return err
 }
 
-// deleteUnreferenced returns the digests that the deleted documents referenced.
+// deleteUnreferenced deletes those of the given documents that nothing references. It returns the digests of
+// the documents that they referenced in turn.
 func (s *Store) deleteUnreferenced(ctx context.Context, tx Tx, digests []string) ([]string, error) {
 	d := s.db.Dialect()
 	// With NOT EXISTS, PostgreSQL would expect an early match and scan the table.
@@ -59,8 +61,9 @@ func (s *Store) deleteUnreferenced(ctx context.Context, tx Tx, digests []string)
 	return released, err
 }
 
-// finishDeletion empties released_documents, including what a crashed process left there. With
-// truncateLog it also tries to empty SQLite's write-ahead log, which has copies of deleted pages.
+// finishDeletion garbage-collects all documents listed in released_documents, including those that a crashed
+// process left there. If truncateLog is true, it also tries to empty SQLite's write-ahead log, which has
+// copies of deleted pages.
 func (s *Store) finishDeletion(ctx context.Context, truncateLog bool) error {
 	const selectReleased = `SELECT digest FROM psych_journal.released_documents ORDER BY digest LIMIT $1`
 	for {

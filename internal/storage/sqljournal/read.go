@@ -15,8 +15,8 @@ const (
 	// pageRecords and pageBytes limit a page. The record that reaches pageBytes is included.
 	pageRecords = 256
 	pageBytes   = 1 << 20
-	// maxInline is the size of the largest body that a query returns without being charged for it
-	// first. Larger ones are read one at a time.
+	// maxInline is the size of the largest body that a query returns before memory is reserved for it. Larger
+	// bodies are read one at a time, each after its memory is reserved.
 	maxInline = 64 << 10
 
 	ofRun = `run = (SELECT id FROM psych_journal.runs WHERE run_id = $1)`
@@ -58,7 +58,8 @@ type reader struct {
 	loaded, maxBytes int64
 	// history caches the small documents of a history.
 	history map[string][]byte
-	// beforeLarge is what the account had used before the latest large body was charged.
+	// beforeLarge is the memory account's usage just before the latest charge, so that the charge for a large
+	// body can be refunded.
 	beforeLarge int64
 }
 
@@ -120,7 +121,8 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 	return rows, more || len(rows) == limit, err
 }
 
-// complete returns a row, alone in a slice, with everything that its decoder needs.
+// complete prepares a row for decoding: it removes the format tag, reads a large body and caches the history,
+// as needed. It returns the row as a one-element slice.
 func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (_ []journal.StoredAt, err error) {
 	stored := []journal.StoredAt{one.StoredAt}
 	if err := journalformat.Untag(r.runID, stored); err != nil {
@@ -138,7 +140,8 @@ func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (
 	return stored, err
 }
 
-// largeBody reads one body, or only enough of a tool result for its outline.
+// largeBody reads a body that exceeds maxInline. If outline is true, the body is a tool result, and largeBody
+// tries to read only the prefix that [journal.DetailOutline] needs.
 func (r *reader) largeBody(ctx context.Context, one row, outline bool) ([]byte, error) {
 	if err := r.charge(ctx, one.size); err != nil { // even for a prefix, SQLite loads the whole value
 		return nil, err
@@ -159,7 +162,8 @@ func (r *reader) largeBody(ctx context.Context, one row, outline bool) ([]byte, 
 	return read(`body`)
 }
 
-// charge waits until the account has room for a body and its decoded form.
+// charge reserves memory for a body of the given size and its decoded form. It blocks until the memory account
+// has capacity.
 func (r *reader) charge(ctx context.Context, size int64) error {
 	r.loaded, r.beforeLarge = r.loaded+size, r.account.Used()
 	return r.account.Charge(ctx, size*memory.Copies)

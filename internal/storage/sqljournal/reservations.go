@@ -11,8 +11,9 @@ import (
 const lockBudget = `SELECT set_config('idle_in_transaction_session_timeout', '10s', true),
 	pg_advisory_xact_lock(hashtext('psych budget'), hashtext($1))`
 
-// dropReservations is completed by the database's current time. The end of a reservation is derived
-// from the Run's records, so it is atomic with the recording of its usage and costs Append nothing.
+// dropReservations deletes a tenant's budget reservations that have ended. The caller appends the dialect's
+// expression for the current time and the closing parentheses. Whether a reservation has ended is derived from
+// the Run's records, so it ends atomically when its usage is recorded, and Append does no extra work.
 const dropReservations = `DELETE FROM psych_journal.usage_reservations AS held WHERE tenant = $1 AND (
 	run_id = $2 AND seq <= $3
 	OR coalesce((SELECT EXISTS (SELECT 1 FROM psych_journal.records
@@ -20,7 +21,8 @@ const dropReservations = `DELETE FROM psych_journal.usage_reservations AS held W
 		FROM psych_journal.runs WHERE run_id = held.run_id), true)
 	OR NOT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owner = held.owner AND until > `
 
-// selectBalance runs after dropReservations, so a concurrent Append may count twice but is never missed.
+// selectBalance sums a tenant's usage and reservations. It runs after dropReservations, so the usage of a
+// concurrent Append may be counted twice but is never missed.
 const selectBalance = `SELECT * FROM
 	(SELECT CAST(coalesce(sum(input + output + cache_read + cache_write) FILTER (WHERE day = $2), 0) AS BIGINT),
 		coalesce(sum(cost) FILTER (WHERE day = $2), 0),

@@ -30,7 +30,8 @@ type runQuery struct {
 const (
 	// conversationID is the ID of the conversation of a row in runs.
 	conversationID = `(CASE runs.conversation WHEN '' THEN runs.run_id ELSE runs.conversation END)`
-	// followUpsOfRun selects, as "other", the Runs of that conversation except its first.
+	// followUpsOfRun selects, under the alias "other", all Runs but the first in the conversation of a row in
+	// runs.
 	followUpsOfRun     = `SELECT 1 FROM psych_journal.runs AS other WHERE other.conversation <> '' AND other.conversation = ` + conversationID
 	unfinishedStatuses = `('running', 'cancelling', 'suspended')`
 )
@@ -121,7 +122,8 @@ func (q *runQuery) chooseIndex(f journal.Filter, labels []string) {
 	}
 }
 
-// conversationMembers selects the row IDs of the Runs whose conversation ID passes a comparison.
+// conversationMembers returns a query for the row IDs of the Runs whose conversation ID satisfies the given
+// SQL comparison.
 func conversationMembers(comparison string) string {
 	return `SELECT id FROM psych_journal.runs WHERE run_id` + comparison + ` AND conversation = ''
 		UNION ALL SELECT id FROM psych_journal.runs WHERE conversation` + comparison + ` AND conversation <> ''`
@@ -167,7 +169,7 @@ func (q *runQuery) bind(value any) string {
 	return "$" + strconv.Itoa(len(q.args))
 }
 
-// union selects columns from every branch, each followed by suffix.
+// union returns a UNION ALL of one SELECT per branch. The SQL in suffix is appended to each SELECT.
 func (q *runQuery) union(columns, suffix string) string {
 	selects := make([]string, len(q.branches))
 	for i, branch := range q.branches {
@@ -177,15 +179,17 @@ func (q *runQuery) union(columns, suffix string) string {
 	return strings.Join(selects, " UNION ALL ")
 }
 
-// page selects columns of the first matches by start time. direction is ASC or DESC.
+// page returns a query for the given columns of the first page of matching Runs, ordered by start time. The
+// direction is ASC or DESC.
 func (q *runQuery) page(columns, direction string) string {
 	if q.single {
 		return `SELECT ` + columns + ` FROM ` + q.from + ` WHERE ` + strings.Join(q.conditions, " AND ")
 	}
 	limited := ` ORDER BY sort_time ` + direction + `, sort_id ` + direction + ` LIMIT ` + strconv.Itoa(q.limit)
 	ids := `(SELECT sort_id FROM (` + q.union(q.startedAt+` AS sort_time, `+q.id+` AS sort_id`, limited) + limited + `) AS page)`
-	// PostgreSQL estimates the same cost for any array. With a join, a rare filter value would look so
-	// much cheaper than the cached plan that every query would be planned again.
+	// PostgreSQL gets the IDs as an array, because it estimates the same cost for any array. With a join, a
+	// plan for a rare filter value would look so much cheaper than the cached plan that every query would be
+	// planned again.
 	//
 	// The SQLite driver can cancel a query only until its first row. The unary plus forces a sort, so
 	// that the search has finished by then.

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// maxScans is half of the smallest default connection pool, which Runs also use.
+	// maxScans limits concurrent scans. It is half the size of the smallest default connection pool, which
+	// leaves connections for executing Runs.
 	maxScans = 2
 	// maxWait limits how long a request waits for a scan slot or for the backfill.
 	maxWait = 30 * time.Second
@@ -63,7 +64,8 @@ func selectLimited[T any](ctx context.Context, s *Store, tenant string, scan fun
 		fmt.Sprintf("the database did not finish the search in %v; select a tenant or a shorter time range", timeout))
 }
 
-// explainTimeout replaces the error of a timeout that was added to the caller's context.
+// explainTimeout replaces a deadline error with a failure of the given kind and message, if the deadline was
+// the store's own and not that of the caller's context. It returns other errors unchanged.
 func explainTimeout(caller context.Context, err error, kind failure.Kind, message string) error {
 	if _, explained := errors.AsType[failure.Failure](err); explained || caller.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
 		return err

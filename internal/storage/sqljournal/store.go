@@ -11,7 +11,8 @@ type Store struct {
 	db DB
 	// scans limits the queries whose cost grows with the store.
 	scans *fair.Semaphore
-	// backfilling is held for each batch and its pause, so that waiting requests add no load.
+	// backfilling is a lock that is held during each backfill batch and the pause after it, so that requests
+	// waiting for the backfill add no load.
 	backfilling *fair.Semaphore
 }
 

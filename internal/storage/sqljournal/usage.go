@@ -21,8 +21,8 @@ var _ journal.UsageLedger = (*Store)(nil)
 // maxTokenCount caps one reported count, so that no endpoint can make a total overflow.
 const maxTokenCount = 1 << 31
 
-// These fragments surround a table of JSON arrays. A single sorted statement makes all processes
-// lock totals in the same order.
+// addUsageFrom and addUsageEnd form one statement. Between them goes a table expression with one JSON array
+// per model request. Using a single sorted statement makes all processes lock the totals in the same order.
 const (
 	addUsageFrom = `INSERT INTO psych_journal.usage_totals
 		(tenant, day, spec, endpoint, model, requests, estimated, input, output, cache_read, cache_write, reasoning, cost)

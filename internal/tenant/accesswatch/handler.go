@@ -9,7 +9,8 @@ import (
 	"net/http"
 )
 
-// Handler prepares each request for [Authority.Admit], unless an outer Handler has.
+// Handler attaches a watch to each request, for [Authority.Admit] to start, unless an outer Handler has
+// already attached one.
 func Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if watchOf(r.Context()) != nil {
@@ -55,7 +56,7 @@ type response struct {
 	started bool
 }
 
-// start checks access and sends the header, if that has not happened.
+// start checks access and sends the header, unless the header has already been sent.
 func (r *response) start() error {
 	if err := r.watch.check(); err != nil {
 		return err

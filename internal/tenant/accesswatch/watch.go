@@ -24,8 +24,9 @@ import (
 const (
 	// pollInterval is the time between the checks of an idle request.
 	pollInterval = time.Second
-	// A check stays valid for reuseFactor times its duration, and at most for maxReuse. That is microseconds
-	// for a local lookup, and limits the load on a remote authenticator from short requests and fast streams.
+	// The result of a check is reused for reuseFactor times the duration of the fastest check, up to maxReuse.
+	// For a local lookup that is only microseconds. For a remote authenticator it limits the load that short
+	// requests and fast streams cause.
 	reuseFactor = 8
 	maxReuse    = 100 * time.Millisecond
 	// outageLimit is how long a request waits, without reading or writing, for an authenticator
@@ -40,9 +41,9 @@ var (
 	errUnverified = failure.New(failure.KindBusy, "the request was ended because authentication is temporarily unavailable; try again later", nil)
 )
 
-// Erasures reports erasures from memory.
+// Erasures reports, without querying the store, whether the data of a tenant or principal has been erased.
 type Erasures interface {
-	// Revision identifies the present moment for ErasedSince.
+	// Revision returns the current revision, to pass to ErasedSince later.
 	Revision() int64
 	ErasedSince(scope messages.Scope, revision int64) bool
 }
@@ -68,7 +69,7 @@ type watch struct {
 	// detached ends when access is lost or the handler returns, but not when the client disconnects.
 	detached                      context.Context
 	cancelDetached, cancelRequest context.CancelCauseFunc
-	// claimed is set by the outermost Admit, and admitted once that has succeeded.
+	// claimed is set when the outermost call of Admit starts. admitted is set once that call has succeeded.
 	claimed  atomic.Bool
 	admitted atomic.Pointer[admission]
 }
@@ -76,8 +77,8 @@ type watch struct {
 // admission is a successful authentication.
 type admission struct {
 	*Authority
-	// request is a private copy, because the handler may change its own while a check runs. Its
-	// context is detached, and has the values of any middleware.
+	// request is a private copy, because the handler may change the original while a check runs. Its context
+	// comes from [Detach] and keeps the values that middleware has added.
 	request  *http.Request
 	caller   access.Caller
 	revision int64
@@ -128,8 +129,8 @@ func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
 // IsRecheck reports whether ctx belongs to a repeated authentication, which no rate limit should count.
 func IsRecheck(ctx context.Context) bool { return ctx.Value(recheckKey{}) != nil }
 
-// Detach returns a context that outlasts the client's connection, but not its access or the handler.
-// It has the values of ctx, which must come from [Handler].
+// Detach returns a context that is not cancelled when the client disconnects, but is cancelled when the caller
+// loses access or the handler returns. It has the values of ctx, which must come from [Handler].
 func Detach(ctx context.Context) context.Context {
 	lifetime := watchOf(ctx).detached
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -137,8 +138,9 @@ func Detach(ctx context.Context) context.Context {
 	return ctx
 }
 
-// Release stops watching a request, so that it can report a change that may have ended its own
-// access. The rest of the response must reveal nothing else.
+// Release stops watching a request. A handler calls it so that it can still respond after a change that may
+// have revoked the caller's own access. The rest of the response must reveal nothing but the result of that
+// change.
 func Release(ctx context.Context) {
 	if w := watchOf(ctx); w != nil {
 		w.release()

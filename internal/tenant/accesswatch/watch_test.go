@@ -62,7 +62,7 @@ func (f *fixture) revoke() {
 	f.current.Store(returns(access.Caller{}, &access.Unknown{Why: "revoked"}))
 }
 
-func TestWatch_EndsIdleRequest(t *testing.T) {
+func TestWatch_CancelsIdleRequestWhenAccessIsLost(t *testing.T) {
 	for name, test := range map[string]struct {
 		next   authenticator
 		erased bool
@@ -162,7 +162,7 @@ func TestWatch_ShortRequestCallsSlowAuthenticatorOnce(t *testing.T) {
 	})
 }
 
-func TestDetach_OutlastsClientButNotAccess(t *testing.T) {
+func TestDetach_IsCancelledByRevocationButNotByDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f fixture
 		ctx, disconnect := context.WithCancel(t.Context())

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// gracePeriod exceeds the time for which other processes may still admit the Scope's requests.
+	// gracePeriod is the minimum duration of an erasure. It is longer than the time for which other processes
+	// may still accept the Scope's requests.
 	gracePeriod = 3 * time.Second
 	// revokeTimeout limits how long authorization servers can delay the start of an erasure.
 	revokeTimeout = 10 * time.Second
@@ -31,7 +32,8 @@ func (m *Manager) StartErasure(ctx context.Context, actor, scope messages.Scope,
 	if err := cmp.Or(m.checkErasable(), m.Registry.Sync(ctx), authorize()); err != nil {
 		return err
 	}
-	// Once grants are lost, the erasure must be recorded even if the client disconnects.
+	// Revoking grants cannot be undone, so from here on the erasure must be recorded even if the client
+	// disconnects.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	m.warn(ctx, "cannot revoke all grants before an erasure", m.revokeGrants(ctx, scope), zap.Stringer("scope", scope))
@@ -48,7 +50,8 @@ func (m *Manager) checkErasable() error {
 	return nil
 }
 
-// revokeGrants precedes the erasure, because it needs the Scope's policy and client secrets.
+// revokeGrants revokes a Scope's OAuth grants. It must run before the erasure starts, because it needs the
+// Scope's policy and client secrets.
 func (m *Manager) revokeGrants(ctx context.Context, scope messages.Scope) error {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
@@ -73,8 +76,8 @@ func (m *Manager) FinishErasure(ctx context.Context, scope messages.Scope) error
 	}
 }
 
-// erasureLoop joins every erasure, because connections, directories and grants may be local to this
-// process.
+// erasureLoop works on every unfinished erasure, whichever process started it, because this process may have
+// connections, directories and grants that no other process can reach.
 func (m *Manager) erasureLoop(ctx context.Context) {
 	type progress struct{ seen, retryAt time.Time }
 	for known := map[messages.Scope]progress{}; sleep(ctx, pollInterval); {
@@ -96,8 +99,9 @@ func (m *Manager) erasureLoop(ctx context.Context) {
 	}
 }
 
-// advance runs one pass of an erasure, unless this process is already running one. The grace period
-// starts when the caller first saw the erasure, so it does not depend on another machine's clock.
+// advance runs one pass of an erasure, unless this process is already running one. The grace period is
+// measured from seen, the time when the caller first saw the erasure, so it does not depend on another
+// machine's clock.
 func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.Time) (finished bool, err error) {
 	if _, busy := m.erasing.LoadOrStore(scope, true); busy {
 		return false, nil
@@ -119,8 +123,8 @@ func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.T
 	return !pending, nil
 }
 
-// scrub removes the copies of deleted data from SQLite's files. It fails while the write-ahead log
-// has some. A failed rebuild is only logged, so that a full disk does not block an erasure.
+// scrub removes the copies of deleted data from SQLite's files. It fails if it cannot empty the write-ahead
+// log. A failed rebuild is only logged, so that a full disk does not block an erasure.
 func (m *Manager) scrub(ctx context.Context) error {
 	store := m.Features.Scrubber
 	if store == nil {
@@ -137,8 +141,9 @@ func (m *Manager) scrub(ctx context.Context) error {
 	return store.ClearLog(ctx)
 }
 
-// deleteLeftovers deletes expired notes, the data that the erasure of a tenant could not reach
-// because a process was stopped or paused, and the write-ahead log that a deletion could not empty.
+// deleteLeftovers deletes expired notes, and data of erased tenants that the erasure missed because a process
+// was stopped or paused at the time. It also empties SQLite's write-ahead log, in case an earlier deletion
+// could not.
 func (m *Manager) deleteLeftovers(ctx context.Context) error {
 	failed := pass{Manager: m}.deleteNotes(ctx)
 	for _, tenant := range m.Planes.Policy().ErasedNames() {

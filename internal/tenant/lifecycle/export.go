@@ -49,7 +49,8 @@ func (w *Writer) Line(kind string, data any) {
 	}
 }
 
-// list writes one line with a Run's messages, which it requests one at a time.
+// list writes one export line that holds count messages of a Run. It calls the message function for one
+// message at a time, so that they need not all be in memory.
 func (w *Writer) list(kind, runID string, count int, message func(i int) (any, error)) {
 	w.lines++
 	id, _ := json.Marshal(runID) // a string always encodes
@@ -74,7 +75,8 @@ func (w *Writer) list(kind, runID string, count int, message func(i int) (any, e
 	}
 }
 
-// Export writes everything but a Scope's administered resources, and then the last line.
+// Export writes a Scope's grants, usage, webhook deliveries, Runs and files, followed by the "end" line. It
+// does not write the resources that the admin API manages.
 func (m *Manager) Export(ctx context.Context, scope messages.Scope, w *Writer) error {
 	for _, section := range []func(context.Context, messages.Scope, *Writer) error{
 		m.exportGrants, m.exportUsage, m.exportDeliveries, m.exportRuns, m.exportFiles,
@@ -123,7 +125,8 @@ func (m *Manager) exportDeliveries(ctx context.Context, scope messages.Scope, w 
 	return w.err
 }
 
-// exportRuns pages by start time, because a Run that served as the cursor could be deleted meanwhile.
+// exportRuns writes all Runs of a Scope. It pages by start time rather than by Run ID, because the Run that
+// serves as the cursor could be deleted during the export.
 func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Writer) error {
 	searcher := m.Features.Searcher
 	if searcher == nil {
@@ -149,7 +152,8 @@ func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Write
 	}
 }
 
-// exportRun holds one page of records, one message or one part at a time.
+// exportRun writes one Run. It keeps only one page of records, one message or one binary part in memory at a
+// time.
 func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer) error {
 	account := memory.From(ctx)
 	defer account.RefundTo(account.Used())
@@ -183,7 +187,8 @@ func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer)
 	return w.err
 }
 
-// exportContext writes a record's history if no other Run has it, and adds its binary parts to parts.
+// exportContext writes the conversation history in a Run's first record if the earlier Run that it came from
+// has been deleted. It returns parts with the record's binary parts appended.
 func (m *Manager) exportContext(ctx context.Context, record journal.Record, parts []model.Part, w *Writer) ([]model.Part, error) {
 	started, _ := record.Entry.(journal.RunStarted)
 	parent := cmp.Or(started.Retries, started.Follows)
@@ -225,7 +230,8 @@ func appendBinaries(binaries, parts []model.Part) []model.Part {
 	return binaries
 }
 
-// unlessDeleted returns the error that fails the export. A Run that was deleted meanwhile does not.
+// unlessDeleted returns err, or nil if the Run has been deleted in the meantime, which must not fail the
+// export. An error in w takes precedence.
 func (m *Manager) unlessDeleted(ctx context.Context, id string, err error, w *Writer) error {
 	if w.err != nil || m.deleted(ctx, id, w) {
 		return w.err
@@ -233,7 +239,8 @@ func (m *Manager) unlessDeleted(ctx context.Context, id string, err error, w *Wr
 	return err
 }
 
-// deleted reports whether a Run is missing. A store error fails the export.
+// deleted reports whether a Run is missing from the store. It records a store error in w, which fails the
+// export.
 func (m *Manager) deleted(ctx context.Context, id string, w *Writer) bool {
 	found, err := m.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	w.err = cmp.Or(w.err, err)

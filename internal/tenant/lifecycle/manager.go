@@ -32,9 +32,10 @@ type Manager struct {
 	Tokens   tokenstore.Store
 	Registry *registry.Registry
 	Planes   *policy.Planes
-	// SessionKey is sealed in the background.
+	// SessionKey, if not nil, is the gateway's session key. [Manager.Run] encrypts its stored copy in the
+	// background.
 	SessionKey *sessionkey.Key
-	// Launchers have been normalized.
+	// Launchers holds the normalized configuration of each stdio launcher, by name.
 	Launchers map[string]launcher.Config
 	// Disconnect closes a Scope's connections, and deletes and revokes its grants.
 	Disconnect func(context.Context, messages.Scope) error
@@ -43,7 +44,8 @@ type Manager struct {
 	defaults atomic.Pointer[journal.Retention]
 	// erasing holds the Scopes for which this process is running an erasure pass.
 	erasing sync.Map
-	// rebuilding keeps concurrent erasures from blocking the store's writers continuously.
+	// rebuilding is held during a rebuild of the store and the pause after it, so that concurrent erasures
+	// cannot block the store's writers continuously.
 	rebuilding sync.Mutex
 }
 
@@ -63,7 +65,8 @@ func (m *Manager) Run(ctx context.Context) {
 	loops.Wait()
 }
 
-// sealSessionKey returns once the store has no unsealed key and no process that could create one.
+// sealSessionKey encrypts the stored session key. It retries until the store has no unencrypted key and no
+// running process could create one.
 func (m *Manager) sealSessionKey(ctx context.Context) {
 	for {
 		done, err := m.SessionKey.Seal(ctx, m.scrub)
@@ -84,19 +87,20 @@ func (m *Manager) warn(ctx context.Context, message string, err error, fields ..
 	}
 }
 
-// sleep reports false if ctx has ended.
+// sleep waits for the duration. It returns false if ctx is done first.
 func sleep(ctx context.Context, duration time.Duration) bool {
 	return backoff.Sleep(ctx, duration) == nil
 }
 
-// pace limits the share of time that deletion occupies the store. Each level doubles the batch size
-// and halves the pauses. At level 0 the share is a tenth.
+// pace is a speed level that limits how much of the store's time is spent on deletion. At level 0 that is a
+// tenth. Each higher level doubles the batch size and halves the pauses.
 type pace int
 
 const (
 	erasurePace pace = 2
 	maxPace     pace = 4
-	// maxPause keeps a batch that waited out an outage from causing a much longer pause.
+	// maxPause limits the pause after a batch. Otherwise a batch that was delayed by an outage would be
+	// followed by a much longer pause.
 	maxPause = 5 * time.Second
 )
 

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// runBatches limits a pass, so that a large erasure does not hold up the others.
+	// runBatches limits the batches of Runs that one pass deletes, so that a large erasure does not delay
+	// other erasures.
 	runBatches = 128
 	rowBatch   = 200
 )
@@ -27,8 +28,9 @@ type pass struct {
 	afterGrace bool
 }
 
-// check precedes each deletion: once another process has finished a principal's erasure, the
-// principal may create new data.
+// check fails with errSuperseded if a principal's erasure has finished or was started again. It must be called
+// before each deletion, because the principal may create new data once another process has finished the
+// erasure.
 func (p pass) check(ctx context.Context) error {
 	if p.Scope.Principal == "" || p.Revision == 0 {
 		return ctx.Err()
@@ -42,8 +44,9 @@ func (p pass) check(ctx context.Context) error {
 	return nil
 }
 
-// run reports whether the Scope had no Runs left before the data that Runs create was deleted. A
-// failed step does not prevent the others.
+// run performs each deletion step once; a failed step does not prevent the others. The result empty is true if
+// no Runs were left before the steps that delete their related data, so that no Run can have recreated that
+// data.
 func (p pass) run(ctx context.Context) (empty bool, failed error) {
 	for _, step := range []func(context.Context) error{
 		p.cancelRuns,
@@ -89,7 +92,7 @@ func (p pass) cancelRuns(ctx context.Context) (failed error) {
 	return failed
 }
 
-// unfinished reports false if a Run is known to have finished or been deleted.
+// unfinished reports whether a Run may still be unfinished. It returns true if the store cannot be read.
 func (p pass) unfinished(ctx context.Context, id string) bool {
 	found, err := p.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	return err != nil || len(found) > 0 && !found[0].Status.Ended()
@@ -129,7 +132,8 @@ func (p pass) deleteDeliveries(ctx context.Context) error {
 	return p.repeat(ctx, func() (int64, error) { return p.Features.Outbox.DeleteDeliveries(ctx, p.Scope, rowBatch) })
 }
 
-// deleteUsage skips a principal: totals name none, and the tenant's budget depends on them.
+// deleteUsage deletes a tenant's usage totals. It does nothing when only a principal is erased, because the
+// totals identify no principal and the tenant's budget depends on them.
 func (p pass) deleteUsage(ctx context.Context) error {
 	if p.Features.Ledger == nil || p.Scope.Principal != "" {
 		return nil

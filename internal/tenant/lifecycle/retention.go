@@ -41,7 +41,8 @@ func (m *Manager) CheckStore(tenants *policy.Policy, defaults journal.Retention)
 // Retention returns the default periods.
 func (m *Manager) Retention() journal.Retention { return *m.defaults.Load() }
 
-// period combines a policy only with defaults that were in force at the same time.
+// period returns a tenant's retention period. It retries if the defaults change while it reads the policy, so
+// that it never combines a policy and defaults that were not in force together.
 func (m *Manager) period(tenant string, kind journal.Kind) journal.Period {
 	for {
 		defaults := m.defaults.Load()
@@ -82,7 +83,8 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 // Sweep deletes the Runs that have expired by now and returns their number.
 func (m *Manager) Sweep(ctx context.Context) (int, error) { return m.sweep(ctx, 0) }
 
-// sweep gives each tenant one batch in turn. One tenant's error does not stop the others.
+// sweep deletes expired Runs, one batch per tenant in round-robin order. One tenant's error does not stop the
+// others.
 func (m *Manager) sweep(ctx context.Context, speed pace) (total int, failed error) {
 	now := time.Now()
 	deleter := m.Features.Deleter
@@ -94,7 +96,7 @@ func (m *Manager) sweep(ctx context.Context, speed pace) (total int, failed erro
 		return 0, err
 	}
 	for ; len(queue) > 0; queue = queue[1:] {
-		// An extended period also applies to the sweep in progress.
+		// Refresh the policy, so that extending a retention period also affects the sweep in progress.
 		if err := cmp.Or(ctx.Err(), m.Registry.Fresh(ctx)); err != nil {
 			return total, err
 		}

@@ -43,7 +43,7 @@ func (s *steadyStore) DeleteRuns(_ context.Context, d journal.Deletion) (int, er
 	return n, nil
 }
 
-func TestSweep_IsPacedAndKeepsUp(t *testing.T) {
+func TestSweep_LimitsStoreLoadAndKeepsUpWithExpiry(t *testing.T) {
 	// The slowest pace deletes eight Runs per second from this store.
 	for perSecond, maxShare := range map[int]float64{6: 0.1, 50: 0.35} {
 		synctest.Test(t, func(t *testing.T) {

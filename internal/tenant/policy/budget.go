@@ -53,7 +53,7 @@ func cloneBudget(budget model.Budget) model.Budget {
 	return budget
 }
 
-// budget reports each limit that was raised or removed.
+// budget adds a description of each budget limit that was raised or removed.
 func (c *changes) budget(old, now model.Budget) {
 	limitRaised(c, "budget.daily.max_tokens", old.Daily.MaxTokens, now.Daily.MaxTokens)
 	limitRaised(c, "budget.daily.max_cost", old.Daily.MaxCost, now.Daily.MaxCost)

@@ -21,8 +21,8 @@ var ErrAliasReserved = errors.New("the alias is reserved for another URL")
 // Use describes one use of an MCP server.
 type Use struct {
 	Tenant string
-	// Server is the Spec's alias. A use without a Spec, such as a probe of a URL, has a
-	// label that is not a valid alias, or "". It is checked by URL.
+	// Server is the server's alias in the Spec. For a use without a Spec, such as a probe of a URL, it is ""
+	// or a label that is not a valid alias, and the use is checked by its URL alone.
 	Server string
 	// URL is the server's canonical URL, or its launcher's address.
 	URL string
@@ -122,8 +122,9 @@ func (r *rules) opensAlias(alias string) bool {
 	return open || r.tools == nil
 }
 
-// opensURL reports whether a URL is open. The aliases reserved for it decide. If there are
-// none, any open alias without a reservation could name it.
+// opensURL reports whether the tenant may send requests to a URL, for a use that has no alias. If the URL is
+// reserved for some aliases, one of them must permit tools. Otherwise it is enough that any unreserved alias
+// permits tools, because a Spec could use that alias for the URL.
 func (r *rules) opensURL(url string) bool {
 	reserved := false
 	for alias, at := range r.servers {

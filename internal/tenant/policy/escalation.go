@@ -13,8 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
-// narrowable lists the fields of [Tenant] whose widening [Policy.Escalations] detects, or that
-// grant nothing. Any change of another field is an escalation.
+// narrowable lists the fields of [Tenant] that a tenant's own admin may change. Each one either grants no
+// permission, or is checked by [Policy.Escalations] for changes that permit more. Any change to another field
+// is an escalation.
 var narrowable = map[string]bool{
 	"Servers": true, "Allow": true, "DenyHosts": true, "Describe": true, "Credentials": true, "Specs": true,
 	"Models": true, "ModelCredentials": true, "Launchers": true, "MaxProcesses": true, "Budget": true, "DeleteRuns": true,
@@ -22,8 +23,8 @@ var narrowable = map[string]bool{
 
 var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
 
-// Escalations describes each part of new settings that the tenant's own admin may not write. It
-// fails if the settings are invalid.
+// Escalations describes each change in settings that only an operator may make, and not the tenant's own
+// admin. It fails if the settings are invalid.
 func (p *Policy) Escalations(tenant string, settings Tenant) ([]string, error) {
 	now, err := compile(settings)
 	if err != nil {
@@ -34,7 +35,8 @@ func (p *Policy) Escalations(tenant string, settings Tenant) ([]string, error) {
 	if limit := cmp.Or(now.maxProcesses, defaultMaxProcesses); limit > p.MaxProcesses(tenant) {
 		c.add("max_processes rose to %d", limit)
 	}
-	// These two restrict the operator's Specs, but permit more in the tenant's own.
+	// A new credential binding or alias reservation restricts the operator's Specs, but permits more in the
+	// tenant's own Specs.
 	for _, name := range keysOf(now.bindings) {
 		if _, bound := old.binding(name); !bound && len(now.bindings[name]) > 0 {
 			c.add("credentials.%s would let the tenant's Specs send the operator's secrets to these URLs", name)
@@ -67,8 +69,8 @@ func (p *Policy) Binds(tenant, secret string) bool {
 	return bound
 }
 
-// CheckAlias denies a reserved URL under another alias, which would evade the tool patterns and
-// approval rules of the reserved one.
+// CheckAlias fails if a use refers to a reserved URL by an alias that is not reserved for it. Such an alias
+// would evade the tool patterns and approval rules of the reserved alias.
 func (p *Policy) CheckAlias(use Use) error {
 	r := p.rulesOf(use.Tenant)
 	if r.servers[use.Server] == use.URL {

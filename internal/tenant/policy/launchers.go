@@ -10,7 +10,8 @@ import (
 
 const defaultMaxProcesses = 32
 
-// setLaunchers compiles the stdio settings. Unlike the other lists, nil permits nothing.
+// setLaunchers compiles the stdio settings. A nil Launchers list permits nothing, unlike the tenant's other
+// lists.
 func (r *rules) setLaunchers(tenant Tenant) (err error) {
 	if r.maxProcesses = tenant.MaxProcesses; r.maxProcesses < 0 {
 		return errors.New("MaxProcesses must not be negative")

@@ -33,8 +33,8 @@ func (r *rules) setLifecycle(tenant Tenant) error {
 // OnlyAdminsDelete reports whether a tenant reserves the deletion of Runs for admins.
 func (p *Policy) OnlyAdminsDelete(tenant string) bool { return p.rulesOf(tenant).onlyAdminsDelete }
 
-// Retention returns how long a tenant keeps Runs of one kind. A denied tenant keeps them, because
-// its deleted or unreadable policy may have had a longer period than the default.
+// Retention returns how long a tenant keeps Runs of one kind. A tenant that is denied all access keeps its
+// Runs forever, because its deleted or unreadable policy may have had a longer period than the default.
 func (p *Policy) Retention(tenant string, kind journal.Kind, defaults journal.Retention) journal.Period {
 	switch r := p.rulesOf(tenant); {
 	case r.denial != "":

@@ -18,8 +18,8 @@ type Planes struct {
 	current  atomic.Pointer[Policy]
 }
 
-// NewPlanes returns Planes with an initial policy. A non-empty result of describe takes
-// precedence over the policy's description of a server.
+// NewPlanes returns Planes with an initial policy. If the describe function returns a non-empty description of
+// a server, that replaces the description in the policy.
 func NewPlanes(initial *Policy, describe func(scope messages.Scope, alias string) string) *Planes {
 	p := &Planes{describe: describe}
 	p.current.Store(initial)

@@ -66,7 +66,7 @@ type Tenant struct {
 
 // Policy holds the rules of all tenants. It is immutable.
 type Policy struct {
-	// tenants comes from the configuration, and stored from the store.
+	// tenants holds the rules from the configuration, and stored holds the rules from the store.
 	tenants, stored map[string]*rules
 }
 
@@ -74,10 +74,11 @@ type Policy struct {
 type rules struct {
 	// settings is the Tenant as JSON.
 	settings []byte
-	// denial is why the tenant may do nothing, or "".
+	// denial is the reason why the tenant is denied all access, or "" if it is not.
 	denial  string
 	servers map[string]string
-	// tools has an entry for each open alias. It is nil if every alias is open.
+	// tools holds the permitted tools of each server alias that the tenant may use. It is nil if the tenant
+	// may use every tool of every alias.
 	tools            map[string]narrow.Grant
 	denyHosts        []string
 	describe         map[string]string

@@ -9,7 +9,7 @@ import (
 
 const urlA, urlB = "https://a.example/", "https://b.example/"
 
-func TestCheck_UsesWithoutAliasAndBindings(t *testing.T) {
+func TestCheck_AppliesURLRulesAndCredentialBindingsWithoutAlias(t *testing.T) {
 	p, err := New(map[string]Tenant{"acme": {
 		Servers: map[string]string{"closed": urlA}, Allow: map[string][]string{"open": {"*"}},
 		Credentials: map[string][]string{"bound": {"HTTPS://B.example:443"}, Unlisted: {}},
@@ -75,7 +75,8 @@ func TestWidenings_ReportsEveryNewPermission(t *testing.T) {
 		if got := Widenings(before, before); len(got) > 0 {
 			t.Fatalf("an unchanged policy widens: %v", got)
 		}
-		// One setting changes at a time, so that no report can hide a missing one.
+		// Change one setting at a time, so that the report for one setting cannot hide a missing report for
+		// another.
 		other := drawPolicy(t).rulesOf("acme")
 		changed := slices.Repeat([]rules{*before.rulesOf("acme")}, 6)
 		changed[0].servers, changed[1].tools, changed[2].bindings = other.servers, other.tools, other.bindings

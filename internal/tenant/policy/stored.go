@@ -18,8 +18,8 @@ func deniedRules(reason string) *rules {
 	return &rules{denial: reason, tools: map[string]narrow.Grant{}}
 }
 
-// rulesOf prefers a tenant's own entry to [Unlisted], and the configuration to the store. Erasure
-// overrides everything.
+// rulesOf returns the rules that apply to a tenant. It prefers the tenant's own entry to [Unlisted], and the
+// configuration to the store. An erased tenant is denied regardless of any entry.
 func (p *Policy) rulesOf(tenant string) *rules {
 	stored := p.stored[tenant]
 	if stored == erasedRules {
@@ -56,7 +56,7 @@ func (u Update) Set(tenant string, settings Tenant) error {
 	return err
 }
 
-// Deny permits a tenant nothing. In errors, the reason follows the tenant's name.
+// Deny denies a tenant all access. Error messages show the reason after the tenant's name.
 func (u Update) Deny(tenant, reason string) { u.put(tenant, deniedRules(reason)) }
 
 // Erase denies a tenant permanently.
@@ -74,7 +74,7 @@ func (u Update) Policy() *Policy { return u.next }
 // Erased reports whether a tenant was erased.
 func (p *Policy) Erased(tenant string) bool { return p.stored[tenant] == erasedRules }
 
-// CheckTenant returns failure.AccessDenied if a tenant may do nothing at all.
+// CheckTenant returns failure.AccessDenied if a tenant is denied all access.
 func (p *Policy) CheckTenant(tenant string) error { return p.rulesOf(tenant).checkTenant(tenant) }
 
 func (r *rules) checkTenant(tenant string) error {

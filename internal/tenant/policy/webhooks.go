@@ -96,7 +96,7 @@ func signsWebhooks(webhooks map[string]journal.Webhook, name string) bool {
 	return false
 }
 
-// webhooks reports each new destination.
+// webhooks adds a description of each new webhook destination.
 func (c *changes) webhooks(old, now map[string]journal.Webhook) {
 	for _, name := range keysOf(now) {
 		if old[name].URL != now[name].URL {

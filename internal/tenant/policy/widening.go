@@ -84,21 +84,23 @@ func (c *changes) credentials(old, now *rules) {
 	}
 }
 
-// names reports the patterns of now that match a name outside old.
+// names adds a description of each pattern in the new grant that matches a name that the old grant did not
+// permit.
 func (c *changes) names(setting string, old, now narrow.Grant) {
 	patterns := now.Patterns()
 	if now.IsAll() {
 		patterns = []string{"*"}
 	}
 	for _, pattern := range patterns {
-		// Read as a name, "a*" matches exactly those patterns that cover all of "a*".
+		// Test the pattern as if it were a name: the old grant permits the literal name "a*" exactly if one of
+		// its patterns covers every name that starts with "a".
 		if !old.Permits(pattern) {
 			c.add("%s now permits %s", setting, pattern)
 		}
 	}
 }
 
-// removed reports the entries that were taken off a list of restrictions.
+// removed adds a description of each entry that was removed from a list of restrictions.
 func (c *changes) removed(setting string, old, now []string) {
 	for _, entry := range without(old, now) {
 		c.add("%s no longer lists %s", setting, entry)

@@ -8,8 +8,9 @@ import (
 const (
 	// DeletionWindow is how long the built-in stores keep the row of a deleted resource.
 	DeletionWindow = 7 * 24 * time.Hour
-	// maxLag is the age from which the replica is reloaded, because it could miss a deletion whose
-	// row is gone. It is far below DeletionWindow, to allow for wrong clocks.
+	// maxLag is the time without a sync after which the replica reloads everything. An incremental sync could
+	// then miss a deletion whose row has been pruned. maxLag is far below DeletionWindow, to allow for clock
+	// skew.
 	maxLag = 24 * time.Hour
 )
 

@@ -14,7 +14,7 @@ import (
 
 // The kinds of resources. These values and the JSON forms below are stored.
 const (
-	// KindTenant holds a policy document. The tenant of a deleted policy is denied.
+	// KindTenant holds a tenant's policy document. A tenant whose policy was deleted is denied all access.
 	KindTenant = "tenant"
 	// KindSpec holds a Spec's canonical form.
 	KindSpec = "spec"
@@ -22,17 +22,18 @@ const (
 	KindSecret = "secret"
 	// KindToken holds a [Token].
 	KindToken = "token"
-	// KindSecretUse marks that a tenant's admin has published a Spec that uses a secret for a URL.
-	// It outlives the Spec, because Runs keep their Version.
+	// KindSecretUse records that a tenant's admin has published a Spec that sends a secret to a URL. It
+	// remains after the Spec is changed or deleted, because existing Runs keep using their Version of the
+	// Spec.
 	KindSecretUse = "secret_use"
-	// KindPurge marks that the earlier [PurgedKinds] of a tenant are void, so that their rows can
-	// be removed. Its name is the digest of one principal, or empty for the whole tenant.
+	// KindPurge is a marker that invalidates a tenant's earlier resources of the [PurgedKinds], so that their
+	// rows can be removed. Its name is the digest of the affected principal, or empty for the whole tenant.
 	KindPurge = "purge"
 	// KindErased marks a tenant as denied permanently.
 	KindErased = "erased"
 )
 
-// PurgedKinds lists the kinds that a [KindPurge] marker voids.
+// PurgedKinds lists the kinds of resources that a [KindPurge] marker invalidates.
 var PurgedKinds = []string{KindToken, KindSecret, KindSpec}
 
 // All is the tenant of platform-wide resources, and the principal of tenant-wide secrets.

@@ -34,7 +34,7 @@ type Erasure struct {
 // Process is the actor in the audit records of background work.
 var Process = messages.Scope{Tenant: All, Principal: "process"}
 
-// errUnchanged ends a write that another process has made unnecessary.
+// errUnchanged aborts a write that another process has made unnecessary.
 var errUnchanged = errors.New("nothing to write")
 
 func erasureKey(scope messages.Scope) journal.ResourceKey {
@@ -48,8 +48,8 @@ func erasureAudit(actor, scope messages.Scope, detail string) *journal.AuditReco
 	return &journal.AuditRecord{Actor: actor, Action: "principal.erase", Tenant: scope.Tenant, Target: scope.Principal, Detail: detail}
 }
 
-// StartErasure atomically records an erasure, voids the Scope's resources and denies a whole tenant,
-// provided that authorize succeeds.
+// StartErasure atomically records an erasure and invalidates the Scope's tokens, secrets and Specs. If the
+// Scope is a whole tenant, it also denies the tenant all access. It writes nothing if authorize fails.
 func (r *Registry) StartErasure(ctx context.Context, actor, scope messages.Scope, authorize func() error) error {
 	data, err := json.Marshal(scope)
 	if err != nil {
@@ -120,7 +120,7 @@ func (r *Registry) CheckErasure(scope messages.Scope) error {
 // Erasures returns the unfinished erasures, oldest first.
 func (r *Registry) Erasures() (erasures []Erasure) {
 	for _, entry := range r.List(kindErasing, All) {
-		// A corrupt entry must not select a wider Scope.
+		// Skip a corrupt entry, which could decode to a wider Scope than was requested.
 		if scope := *decodeOrZero[messages.Scope](entry.Data); erasureKey(scope) == entry.ResourceKey {
 			erasures = append(erasures, Erasure{scope, entry.At, entry.Revision})
 		}
@@ -129,7 +129,8 @@ func (r *Registry) Erasures() (erasures []Erasure) {
 	return erasures
 }
 
-// PurgeErased removes the rows that an erasure has voided, including a whole tenant's audit log.
+// PurgeErased removes the rows of the resources that an erasure has invalidated. For a whole tenant it also
+// removes the audit log, except for the records of the erasure.
 func (r *Registry) PurgeErased(ctx context.Context, erasure Erasure) error {
 	if erasure.Scope.Principal != "" {
 		return r.Purge(ctx, erasure.Scope, erasure.Revision, PurgedKinds)
@@ -141,7 +142,7 @@ func (r *Registry) PurgeErased(ctx context.Context, erasure Erasure) error {
 	return err
 }
 
-// Purge removes the rows that a [KindPurge] marker has voided.
+// Purge removes the rows of the resources that a [KindPurge] marker has invalidated.
 func (r *Registry) Purge(ctx context.Context, scope messages.Scope, before int64, kinds []string) error {
 	err := r.unsupported
 	for _, kind := range kinds {

@@ -35,7 +35,7 @@ func newIndex() index {
 	return index{map[collection]map[member]*Entry{}, map[string]*Entry{}, map[collection][]int64{}}
 }
 
-// apply takes changes in the order of their revisions.
+// apply updates the index with one changed resource. Changes must be applied in revision order.
 func (x index) apply(entry *Entry) {
 	in, at := locate(entry.ResourceKey)
 	x.remove(in, at)
@@ -97,9 +97,9 @@ func (r *Registry) Count(kind, tenant string) int {
 	return len(r.index.entries[collection{kind, tenant}])
 }
 
-// Spec returns the stored Spec that a name refers to for a tenant, and its owner: [All], which
-// takes precedence, or the tenant. The owner is empty if there is none or this release cannot
-// parse it.
+// Spec looks up a stored Spec by name for a tenant. A platform-wide Spec takes precedence over the tenant's
+// own. The owner result is [All] or the tenant accordingly, and is empty if there is no such Spec or this
+// release cannot parse it.
 func (r *Registry) Spec(tenant, name string) (version spec.Version, owner string) {
 	for _, owner := range [...]string{All, tenant} {
 		if entry := r.Get(journal.ResourceKey{Kind: KindSpec, Tenant: owner, Name: name}); entry != nil {

@@ -35,7 +35,7 @@ type ApplyTenants func(changed []journal.Resource, reset bool) error
 // concurrent use.
 type Registry struct {
 	store journal.AdminStore
-	// unsupported is set instead of store.
+	// unsupported is the error to return if store is nil.
 	unsupported  error
 	applyTenants ApplyTenants
 	logger       *zap.Logger
@@ -44,7 +44,8 @@ type Registry struct {
 	// syncing and writing are locks that a context can interrupt.
 	syncing chan struct{}
 	writing *fair.Semaphore
-	// started counts syncs. succeeded is the number of the last successful one; syncing guards it.
+	// started counts the syncs that have started. succeeded is the number of the last successful sync, and is
+	// guarded by the syncing lock.
 	started   atomic.Int64
 	succeeded int64
 	// syncedAt is when the last successful sync started.
@@ -106,8 +107,9 @@ func (r *Registry) poll(ctx context.Context) {
 	}
 }
 
-// Fresh calls [Registry.Sync] if the replica is more than two seconds old. Until something has
-// been stored it relies on polling, so that a deployment with only files is not affected by outages.
+// Fresh calls [Registry.Sync] if the replica is more than two seconds old. If nothing has ever been stored, it
+// relies on background polling instead, so that a store outage does not affect a deployment that is configured
+// only by files.
 func (r *Registry) Fresh(ctx context.Context) error {
 	if r.revision.Load() == 0 || time.Since(*r.syncedAt.Load()) < maxAge {
 		return nil
@@ -136,7 +138,8 @@ func (r *Registry) Sync(ctx context.Context) error {
 	return unavailable(r.load(ctx))
 }
 
-// unavailable omits the cause's text, which may describe the database.
+// unavailable returns the error for a failed sync. Its message omits the text of the cause, which may describe
+// the database.
 func unavailable(err error) error {
 	if err == nil {
 		return nil
@@ -159,7 +162,8 @@ func (r *Registry) load(ctx context.Context) error {
 	return err
 }
 
-// catchUp applies all changes together, so that a token or Spec never precedes its policy.
+// catchUp loads all new changes and applies them together, so that a token or Spec never becomes visible
+// before its tenant's policy.
 func (r *Registry) catchUp(ctx context.Context, head int64) error {
 	after := r.revision.Load()
 	// The counter goes back when the database is restored from a backup.
@@ -201,9 +205,9 @@ func (r *Registry) catchUp(ctx context.Context, head int64) error {
 	return nil
 }
 
-// Write commits the resources that plan returns, with an audit record that plan may complete. plan
-// sees the current replica and runs again if another process writes first, so all its checks hold
-// at the commit. Write returns the first resource as written.
+// Write commits the resources that the plan function returns, together with an audit record, which plan may
+// modify. The function sees the current replica and is called again if another process writes first, so all
+// its checks still hold at the commit. Write returns the first resource as written.
 func (r *Registry) Write(ctx context.Context, audit *journal.AuditRecord, plan func() ([]journal.Resource, error)) (*Entry, error) {
 	if r.unsupported != nil {
 		return nil, r.unsupported

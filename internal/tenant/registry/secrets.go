@@ -67,9 +67,9 @@ func (s *Secrets) Restricted(tenant, name, url string) bool {
 		s.registry.Get(SecretUse(tenant, name, url).ResourceKey) != nil
 }
 
-// ResolveFor resolves a secret for an MCP server. A [Secrets.Restricted] use receives only a value
-// that the tenant supplied. Publishing a Spec checks this too, but the name may later, or for
-// another principal, refer to a secret of the operator.
+// ResolveFor resolves a secret for an MCP server. If the use is [Secrets.Restricted], it fails unless the
+// tenant itself supplied the secret's value. The same check runs when a Spec is published, but it must be
+// repeated here: the name may refer to one of the operator's secrets later, or for another principal.
 func (s *Secrets) ResolveFor(ctx context.Context, scope messages.Scope, name, url string) (secret.Credential, error) {
 	credential, byTenant, err := s.resolve(ctx, scope, name)
 	if err == nil && !byTenant && s.Restricted(scope.Tenant, name, url) {

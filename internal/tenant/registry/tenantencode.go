@@ -23,8 +23,9 @@ func EncodeTenant(settings policy.Tenant, withURLs bool) []byte {
 	return data
 }
 
-// treeOf names fields by their yaml tags. It omits nil lists but keeps empty ones, which mean the
-// opposite in a policy.
+// treeOf converts a value to a tree for JSON encoding, with fields named by their yaml tags. It omits nil
+// lists but keeps empty ones, because in a policy a nil list can permit everything while an empty list permits
+// nothing.
 func treeOf(value reflect.Value) any {
 	if duration, ok := value.Interface().(time.Duration); ok {
 		return duration.String()

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
 
-// label stands for the file name in errors.
+// label takes the place of a file name in error messages.
 const label = "policy"
 
 // ParseTenant validates a YAML or JSON document against a configuration. It returns the settings and the
@@ -43,7 +43,8 @@ func DecodeTenant(stored []byte) (policy.Tenant, error) {
 	if _, err := document.Decode(label, stored, &written); err != nil {
 		return policy.Tenant{}, err
 	}
-	// Egress takes the hosts of all tenants or none, so one invalid host must not reach it.
+	// Validate the hosts here. The egress layer updates the hosts of all tenants atomically, so one invalid
+	// host would block the update for every tenant.
 	if hosts := written.Egress.DenyHosts; len(hosts) > 0 {
 		trial, err := egress.New(egress.Options{Policy: egress.Policy{DenyHosts: hosts}})
 		if err != nil {

@@ -25,7 +25,8 @@ func NewToken() (secret.Text, []byte) {
 	return secret.NewText(value), sum[:]
 }
 
-// Authenticator accepts stored tokens and those of Others, unless the caller's tenant is denied.
+// Authenticator accepts stored API tokens and the tokens that its Others field accepts. It rejects a caller
+// whose tenant is denied all access.
 type Authenticator struct {
 	Registry *Registry
 	Planes   *policy.Planes

@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// ApprovalWidenings describes each change of the rules that holds fewer calls.
+// ApprovalWidenings describes each change to the rules that lets more calls run without approval.
 func ApprovalWidenings(old, now approval.Rules) []string {
 	changes := append(describeExtra("approvals.always no longer lists", old.Always, now.Always),
 		describeExtra("approvals.never now lists", now.Never, old.Never)...)

@@ -27,14 +27,16 @@ const (
 	workersPerQueue = 8
 	// storeSlots limits a process's concurrent outbox writes, which compete with those of Runs.
 	storeSlots = 2
-	// unknownGrace is how long deliveries for an unknown webhook are left to processes whose
-	// configuration is newer.
+	// unknownGrace is how long this process ignores the deliveries for a webhook that it does not know. A
+	// process with a newer configuration may deliver them in that time.
 	unknownGrace = time.Hour
-	// maxAge limits the backlog of a receiver that is too slow to complete the schedule.
+	// maxAge is the age at which an event is dropped. It limits the backlog of a receiver that is so slow that
+	// its deliveries never reach the end of the retry schedule.
 	maxAge = 7 * 24 * time.Hour
 )
 
-// schedule holds the delay after each failure. The next failure drops the delivery.
+// schedule holds the retry delay after each failure. A delivery that fails again after the last delay is
+// dropped.
 var schedule = []time.Duration{
 	time.Second, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 10 * time.Minute, 30 * time.Minute,
 	2 * time.Hour, 5 * time.Hour, 10 * time.Hour, 14 * time.Hour, 20 * time.Hour, 24 * time.Hour,
@@ -56,7 +58,7 @@ type Dispatcher struct {
 	workers map[journal.WebhookQueue]int
 }
 
-// Run delivers events until ctx is done, and then returns its claims to the outbox. Call it once.
+// Run delivers events until ctx is done, and then releases the deliveries that it has claimed. Call it once.
 func (d *Dispatcher) Run(ctx context.Context) {
 	d.slots, d.workers = fair.New(fair.Limits{Total: storeSlots}), map[journal.WebhookQueue]int{}
 	writes, stopWrites := context.WithCancel(context.WithoutCancel(ctx))

@@ -40,7 +40,8 @@ func (d *Dispatcher) send(ctx context.Context, webhook journal.Webhook, delivery
 	if err != nil {
 		return 0, err
 	}
-	// The transport, unlike its client, follows no redirect and quotes no URL.
+	// Use the transport directly. Unlike http.Client, it does not follow redirects or include the URL in its
+	// errors.
 	response, err := d.Client(delivery.Tenant).Transport.RoundTrip(request)
 	if err != nil {
 		return 0, err

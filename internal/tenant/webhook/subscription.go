@@ -17,8 +17,9 @@ func Names(webhooks map[string]journal.Webhook) string {
 	return strings.Join(slices.Sorted(maps.Keys(webhooks)), " ")
 }
 
-// Address sets the Webhooks field of an entry that suspends or finishes a Run. A suspension lists
-// every webhook, because a process without the policy may finish the Run next.
+// Address sets the Webhooks field of an entry that suspends or finishes a Run. A final entry lists only the
+// subscribed webhooks. A suspension lists all of them, because the Run may later be finished by a process that
+// does not have the tenant's policy and must rely on this list.
 func Address(entry journal.Entry, webhooks map[string]journal.Webhook, gateway bool) journal.Entry {
 	switch e := entry.(type) {
 	case journal.Suspended:
