@@ -66,7 +66,7 @@ type Endpoint struct {
 	// allows its address for model requests only.
 	BaseURL string
 	// Key returns the API key for each request; nil sends none. It is not called for a
-	// tenant that has its own key in Tenant.ModelCredentials.
+	// tenant that has its own key in [Tenant.ModelCredentials].
 	Key func(ctx context.Context) (secret.Text, error)
 	// CredentialHeader is the header that carries the key. If it is empty, the API's standard header is used.
 	CredentialHeader string

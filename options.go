@@ -49,7 +49,7 @@ type Options struct {
 	// Tenants holds each tenant's policy. An unlisted tenant uses the entry "*", or is
 	// unrestricted if there is none. [Runtime.SetTenants] replaces the policies.
 	Tenants map[string]Tenant
-	// Launchers defines the stdio servers, by name. A tenant may use only those that its Tenant.Launchers
+	// Launchers defines the stdio servers, by name. A tenant may use only those that its [Tenant.Launchers]
 	// allows.
 	Launchers map[string]launcher.Config
 	// Egress limits outbound connections. The zero value allows HTTPS to public addresses.
@@ -122,7 +122,7 @@ type MCP struct {
 	// Secrets resolves the credentials that Specs name; nil resolves none.
 	Secrets secret.Resolver
 	// Describe returns a server's description for the model. It is called on each turn and
-	// must not block. If it is nil or returns "", Tenant.Describe applies, and then the
+	// must not block. If it is nil or returns "", [Tenant.Describe] applies, and then the
 	// server's own instructions.
 	Describe func(scope messages.Scope, server string) string
 	// CatalogueTTL is how long a tool list is cached if the server specifies no TTL; 0 means 5

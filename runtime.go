@@ -313,7 +313,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 // [Runtime.Close] releases them to other processes. Tenants take turns, each with at most MaxRunsPerTenant
 // slots.
 //
-// Serve also delivers Tenant.Webhooks, applies [Options.Retention] and completes pending data erasures. On a
+// Serve also delivers [Tenant.Webhooks], applies [Options.Retention] and completes pending data erasures. On a
 // cluster node, it returns an error when [Runtime.Lost] is closed.
 func (r *Runtime) Serve(ctx context.Context) error {
 	if err := r.admitter.CheckHasModel(); err != nil {

@@ -111,8 +111,8 @@ type Approvals struct {
 type Catalogue struct {
 	// TTL is how long a tool list is cached if its server does not specify it, from 1s to 24h.
 	TTL time.Duration `yaml:"ttl"`
-	// BudgetChars is the size of tool definitions above which a server's tools are shown on
-	// demand. 0 means always.
+	// BudgetChars is the size of a server's tool definitions, in characters, above which the model loads them
+	// on demand. With 0, they are always loaded on demand.
 	BudgetChars int `yaml:"budget_chars"`
 	// MaxResponseBytes limits one server response, from 1 KiB to 1 GiB.
 	MaxResponseBytes int64 `yaml:"max_response_bytes"`

@@ -45,7 +45,8 @@ type OIDC struct {
 	Audiences []string `yaml:"audiences"`
 	// Scopes lists the OAuth scopes that gateway clients should request when they log in.
 	Scopes []string `yaml:"scopes"`
-	// Tenant, Principal and Roles are the names of claims; "" is tenant, sub and roles.
+	// Tenant, Principal and Roles are the names of the token claims that hold those values. The defaults are
+	// "tenant", "sub" and "roles".
 	Tenant    string `yaml:"tenant"`
 	Principal string `yaml:"principal"`
 	Roles     string `yaml:"roles"`

@@ -41,7 +41,7 @@ type Model struct {
 	// Headers are added to every request and must not contain secrets. The pointer keeps
 	// Model comparable.
 	Headers *map[string]string `yaml:"headers"`
-	// CredentialHeader is the header that carries the key; "" is the API's usual one.
+	// CredentialHeader is the header that carries the API key. The default is the API's standard header.
 	CredentialHeader string `yaml:"credential_header"`
 	// ClientCertificate names the process-wide secret that holds a PEM certificate chain
 	// for mutual TLS.

@@ -14,11 +14,10 @@ import (
 
 // Tenant is one tenant's policy.
 type Tenant struct {
-	// Servers reserves aliases: in this tenant a Spec may use such an alias for
-	// this URL only.
+	// Servers maps server aliases to URLs. A Spec of this tenant may use a listed alias only for that URL.
 	Servers map[string]string `yaml:"servers"`
-	// Allow lists patterns of permitted tools by server alias. If omitted, all tools are
-	// permitted. Otherwise a server that is unlisted or has an empty list is closed.
+	// Allow lists patterns of permitted tools by server alias. If omitted, all tools are permitted. Otherwise
+	// a server that is unlisted or has an empty list cannot be used.
 	Allow map[string][]string `yaml:"allow,nonnull"`
 	// Egress further restricts outbound connections.
 	Egress TenantEgress `yaml:"egress"`

@@ -45,9 +45,9 @@ func (c Call) failed() bool {
 	return c.Outcome == Error && c.Kind != failure.KindProgramError || c.Outcome == Unknown || c.Outcome == Refused && c.Kind == failure.KindInvalidArguments
 }
 
-// cause returns a digest that is equal for failures that count as repeats of each other. All transport
+// failureDigest returns a digest that is equal for failures that count as repeats of each other. All transport
 // failures have one digest. Other failures need the same arguments and the same result.
-func (c Call) cause() digest {
+func (c Call) failureDigest() digest {
 	if c.Outcome == Unknown || c.Kind == failure.KindMcpServerUnreachable || c.Kind == failure.KindDeadlineExceeded {
 		return digestOf("transport")
 	}
