@@ -16,7 +16,7 @@ import (
 // certificates are also valid inside testing/synctest.
 type CA struct {
 	tb   testing.TB
-	pair certgen.Pair
+	pair *certgen.Pair
 }
 
 // Certificate describes a certificate to issue. The zero value is a node certificate without hosts.
@@ -38,7 +38,7 @@ func NewCA(tb testing.TB) *CA {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return &CA{tb: tb, pair: pair}
+	return &CA{tb: tb, pair: &pair}
 }
 
 // Pool returns a pool that trusts only this authority.
