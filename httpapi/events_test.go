@@ -106,7 +106,7 @@ func TestEvents_TextArrivesBeforeTheResponseEnds(t *testing.T) {
 	}
 }
 
-func TestEvents_ContinueAfterApprovalWithProgress(t *testing.T) {
+func TestEvents_ReportProgressOfApprovedCall(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	reported := make(chan struct{})

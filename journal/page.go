@@ -2,13 +2,15 @@ package journal
 
 import "context"
 
-// Pager is an optional interface of a [Store] that reads a log in parts. With it, a Run holds only
-// abridged records in memory, and reads the rest on demand. Without it, logs are read and held whole.
+// Pager is an optional interface of a [Store] that reads a log in parts. With it, a Run holds only excerpts of
+// large results in memory (see [Record.Abridge]), and reads the rest on demand. Without it, logs are read and
+// held whole.
 //
 // A store that wraps a Pager must itself have a ReadPage method, as well as Unwrap, and must not embed
 // the Pager.
 //
-// The Append method of a Pager must accept a [RunStarted] with an abridged history. [Encoder] does.
+// The Append method of a Pager must accept a [RunStarted] whose history has such excerpts. A store that uses
+// [Encoder] meets this requirement.
 type Pager interface {
 	// ReadPage is like [Store.Read], but stops after about a megabyte. It returns at least one record
 	// if there is one, and reports whether more may follow.

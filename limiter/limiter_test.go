@@ -72,7 +72,7 @@ func TestEnter_ServesTenantsRoundRobin(t *testing.T) {
 	})
 }
 
-func TestEnter_SlotExpiresAfterPatience(t *testing.T) {
+func TestEnter_ReclaimsSlotHeldTooLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := New(1, 1)
 		late, err := l.Enter(t.Context(), "acme", "silent")

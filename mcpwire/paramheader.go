@@ -160,7 +160,7 @@ func (b *binder) walk(schema []byte, at *pathNode, level int, reachable bool) {
 			case string(keyword) == "type":
 				kind = inner
 			}
-			b.keyword(string(keyword), inner, at, level, reachable)
+			b.walkKeyword(string(keyword), inner, at, level, reachable)
 		})
 		if annotation != nil && b.err == nil {
 			b.err = b.annotate(annotation, kind, at, reachable)
@@ -168,7 +168,7 @@ func (b *binder) walk(schema []byte, at *pathNode, level int, reachable bool) {
 	}
 }
 
-func (b *binder) keyword(keyword string, inner []byte, at *pathNode, level int, reachable bool) {
+func (b *binder) walkKeyword(keyword string, inner []byte, at *pathNode, level int, reachable bool) {
 	switch keyword {
 	case "properties", "patternProperties", "$defs", "definitions", "dependentSchemas":
 		// The members of these keywords have arbitrary names, and each value is a schema.

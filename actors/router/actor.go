@@ -80,7 +80,7 @@ func (r *router) Receive(ctx actor.Context) {
 	case *messages.CallProgress:
 		r.forwardProgress(ctx, message)
 	case *messages.Taken:
-		r.machine.onTaken(message.GetId(), r.deps.Clock())
+		r.machine.onAccepted(message.GetId(), r.deps.Clock())
 	case *messages.Refused:
 		r.apply(ctx, r.machine.onRefused(message, r.deps.Clock()))
 	case *messages.Answered:

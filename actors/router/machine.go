@@ -339,8 +339,8 @@ func (m *machine) dequeue(one *request) {
 	}
 }
 
-// onTaken records that a node accepted a request.
-func (m *machine) onTaken(id string, now time.Time) {
+// onAccepted records that a node accepted a request.
+func (m *machine) onAccepted(id string, now time.Time) {
 	if one, open := m.open[id]; open && one.state != Seeking {
 		if one.state == Carried {
 			one.state = Taken

@@ -141,7 +141,7 @@ func (d *fixture) carryTo(call *messages.CallTool) {
 	d.describe(d.onLocated("key", peer1.Address, nil, begin))
 }
 
-func (d *fixture) take() { d.onTaken(d.id(), begin) }
+func (d *fixture) take() { d.onAccepted(d.id(), begin) }
 
 const (
 	notOwner        = messages.Refused_REASON_NOT_OWNER
@@ -287,7 +287,7 @@ func TestMachine_IgnoresRepliesToEarlierAttempt(t *testing.T) {
 	d.expect(d.onLocated("key", peer2.Address, nil, begin), "carry to n2-1")
 	// Duplicate rejections and a late Taken arrive for the first attempt.
 	d.expect(d.onRefused(&messages.Refused{Id: first, By: peer1.ID, Reason: notOwner}, begin))
-	d.onTaken(first, begin)
+	d.onAccepted(first, begin)
 	if d.open[d.id()].state != Carried {
 		t.Error("a Taken of another node counts")
 	}

@@ -76,9 +76,9 @@ func (m *machine) onMembers(members []Peer, now time.Time) []effect {
 	return effects
 }
 
-// resolveDeparted reroutes the repeatable requests of a peer that has lost its lease. The peer's other calls
-// stay pending unless its process has exited, because a node without a lease still reports their results, or
-// that it never sent them. [machine.overdue] limits that wait.
+// resolveDeparted reroutes the repeatable requests of a peer that has lost its lease. Its other calls stay
+// pending while its process may be alive, because it can still report each call's result or that the call was
+// not sent. [machine.overdue] limits that wait.
 func (m *machine) resolveDeparted(from *peer, now time.Time) []effect {
 	exited := m.hasMemberAt(from.Address) || from.disconnected && now.Sub(from.heard) > m.deps.Budget/reconnectShare
 	var effects []effect

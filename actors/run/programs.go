@@ -209,8 +209,8 @@ func (r *programRunner) requireApproval(call *toolCall, because string, now time
 		tool.Public, tool.Class, because), nil))
 }
 
-// hold makes a nested call wait and stops its program, which is replayed after the decision. The
-// program's calls in flight still finish and are recorded.
+// hold suspends a call that a model-written program made, and stops the program. Its calls in flight still
+// finish and are recorded. The program is replayed once the call is approved, denied or answered.
 func (r *programRunner) hold(wait journal.Suspended) (effects []effect) {
 	r.waits.hold(wait)
 	if parent, ok := r.find(wait.ParentCallID); ok {

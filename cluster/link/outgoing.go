@@ -128,5 +128,6 @@ func (d *interceptor) dropReason(batch *remote.MessageBatch, envelope *remote.Me
 	return ""
 }
 
-// watchType is the type of actor.Watch, which makes a peer send a message to the local watcher later.
+// watchType is the type of actor.Watch. A peer that receives one later sends a message back to the local
+// watcher.
 var watchType = typeOf(&actor.Watch{})

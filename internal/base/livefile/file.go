@@ -23,7 +23,8 @@ const (
 // or an error if the whole file is unusable. Both are logged and must not contain a secret.
 type Parser[T any] func(path string, data []byte) (value T, problems []error, err error)
 
-// File is a file that is checked on every use. It is safe for concurrent use.
+// File holds a file's parsed content, and reloads it on use if the file has changed. It is safe for concurrent
+// use.
 type File[T any] struct {
 	path   string
 	name   string

@@ -19,7 +19,8 @@ const (
 	blockSize = 512
 )
 
-// Create creates or refills the reserve of a database. An existing one keeps its size.
+// Create allocates the file that reserves disk space next to a database. If the file exists, Create
+// reallocates any space that was released, without changing the file's size.
 func Create(database string) error {
 	file, err := os.OpenFile(database+Suffix, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {

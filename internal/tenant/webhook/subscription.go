@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Names returns the value of [journal.RunStarted.Webhooks].
+// Names returns the webhooks' names, sorted and separated by spaces, for [journal.RunStarted.Webhooks].
 func Names(webhooks map[string]journal.Webhook) string {
 	if len(webhooks) == 0 {
 		return ""

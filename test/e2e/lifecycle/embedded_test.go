@@ -91,7 +91,7 @@ func TestSweep_ConcurrentRuntimesDeleteOnlyExpiredRuns(t *testing.T) {
 	}
 }
 
-func TestLifecycle_RejectsUnsupportedStoreAndRetentionWithoutUnit(t *testing.T) {
+func TestLifecycle_RejectsInvalidSettings(t *testing.T) {
 	t.Parallel()
 	custom, month := struct{ journal.Store }{memory.New(0)}, journal.Retention{Runs: 30 * journal.Day}
 	rt := harness.Start(t, psych.Options{Store: custom})

@@ -139,7 +139,7 @@ func (h *history) checkCall(c *call) string {
 	return ""
 }
 
-// isCalm reports whether an interval lies within one calm period.
+// isCalm reports whether an interval lies within one period in which bad responses were the only faults.
 func (h *history) isCalm(start, end time.Time) bool {
 	return slices.ContainsFunc(h.calm, func(period [2]time.Time) bool {
 		return !start.Before(period[0]) && end.Before(period[1])
