@@ -101,7 +101,7 @@ func (k *Keeper) hasOpenClaim(ctx context.Context, of ownership) (bool, error) {
 // claimExpired reports whether another owner's claim has expired, counting from when k first saw it.
 func (k *Keeper) claimExpired(of ownership) bool {
 	if k.sighted.version != of.version {
-		k.sighted = sighting{of.version, time.Now()}
+		k.sighted = firstSeen{of.version, time.Now()}
 	}
 	return time.Since(k.sighted.at) >= of.Claim.Lasts
 }

@@ -74,7 +74,7 @@ type Keeper struct {
 	unsaved *unsaved
 	// sighted records when this Keeper first saw the claim of another owner, so that it can tell when the
 	// claim expires. Only the most recent such claim is recorded.
-	sighted sighting
+	sighted firstSeen
 
 	// used is the version of the last token that Value returned. accepted is the version of the last token
 	// that the MCP server accepted.

@@ -39,8 +39,8 @@ type claim struct {
 	Lasts time.Duration `json:"lasts_ns"`
 }
 
-// sighting records when this process first saw a version of the ownership record.
-type sighting struct {
+// firstSeen records when this process first saw a version of the ownership record.
+type firstSeen struct {
 	version uint64
 	at      time.Time
 }

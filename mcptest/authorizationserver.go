@@ -57,7 +57,7 @@ func NewAuthorizationServer(tb testing.TB, authority Authority) *AuthorizationSe
 		assertions: map[string]bool{},
 	}
 	for _, client := range authority.Clients {
-		a.know(client)
+		a.addClient(client)
 	}
 	a.prepare(tb)
 	a.running = a.serve(listener)
@@ -92,13 +92,13 @@ func (a *AuthorizationServer) Change(change func(*Authority)) {
 	a.authority.Path, a.authority.TLS = path, secured
 	for _, client := range a.authority.Clients {
 		if _, known := a.clients[client.ID]; !known {
-			a.know(client)
+			a.addClient(client)
 		}
 	}
 }
 
-// know registers a client. The caller holds mu.
-func (a *AuthorizationServer) know(client Client) {
+// addClient registers a client. The caller holds mu.
+func (a *AuthorizationServer) addClient(client Client) {
 	a.clients[client.ID] = client
 	if client.Secret != "" {
 		a.secrets = append(a.secrets, client.Secret)

@@ -112,7 +112,7 @@ func (a ModelAnswer) deltas() []object {
 			continue
 		}
 		call(first)
-		for _, part := range halves(c.Arguments) {
+		for _, part := range splitInHalf(c.Arguments) {
 			call(object{"index": i, "function": object{"arguments": part}})
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // request. ceiling is the client's maximum response size; oversized responses are twice as large. A client may
 // still find the valid reply in some.
 func Faults(ceiling int64) []Behaviour {
-	return slices.Concat(wrongStatus(), wrongBody(), wrongMessage(), wrongEvents(), cuts(), floods(2*ceiling))
+	return slices.Concat(wrongStatus(), wrongBody(), wrongMessage(), wrongEvents(), disconnections(), floods(2*ceiling))
 }
 
 // Stalls returns a table of responses that never finish, so that the client must time out.
@@ -114,7 +114,7 @@ func wrongEvents() []Behaviour {
 	}
 }
 
-func cuts() []Behaviour {
+func disconnections() []Behaviour {
 	return []Behaviour{
 		Reset(), Close(), CutHalfway(), ResetHalfway(),
 		Execute().Then(Reset()).Named("executed, then reset"),

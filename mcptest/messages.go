@@ -140,7 +140,7 @@ func (m messages) chunks(a ModelAnswer, request ModelRequest) (chunks []string, 
 		index++
 	}
 	if a.state != "" {
-		split := halves(thought)
+		split := splitInHalf(thought)
 		add(object{"type": "thinking", "thinking": "", "signature": ""}, []object{
 			{"type": "thinking_delta", "thinking": split[0]}, {"type": "thinking_delta", "thinking": split[1]},
 			{"type": "signature_delta", "signature": a.state},
@@ -154,7 +154,7 @@ func (m messages) chunks(a ModelAnswer, request ModelRequest) (chunks []string, 
 		add(object{"type": "text", "text": ""}, texts)
 	}
 	for _, c := range a.calls {
-		parts := append([]string{""}, halves(c.Arguments)...)
+		parts := append([]string{""}, splitInHalf(c.Arguments)...)
 		if a.whole {
 			parts = []string{c.Arguments}
 		}

@@ -122,23 +122,23 @@ func (a ModelAnswer) Held(released <-chan struct{}) ModelAnswer {
 
 // CutAfter closes the connection after some chunks; the first one carries only the
 // role. A body that is not streamed is cut in half.
-func (a ModelAnswer) CutAfter(chunks int) ModelAnswer { return a.breaks(breaksCut, chunks) }
+func (a ModelAnswer) CutAfter(chunks int) ModelAnswer { return a.withBreak(breaksCut, chunks) }
 
 // EndsAfter ends the stream cleanly after some chunks, without a finish reason.
-func (a ModelAnswer) EndsAfter(chunks int) ModelAnswer { return a.breaks(breaksEnd, chunks) }
+func (a ModelAnswer) EndsAfter(chunks int) ModelAnswer { return a.withBreak(breaksEnd, chunks) }
 
 // IdlesAfter sends nothing more after some chunks. A body that is not streamed stops
 // halfway.
-func (a ModelAnswer) IdlesAfter(chunks int) ModelAnswer { return a.breaks(breaksIdle, chunks) }
+func (a ModelAnswer) IdlesAfter(chunks int) ModelAnswer { return a.withBreak(breaksIdle, chunks) }
 
 // FailsAfter sends an error event with the given raw JSON after the given number of chunks, and ends the
 // stream.
 func (a ModelAnswer) FailsAfter(chunks int, event string) ModelAnswer {
 	a.extra = event
-	return a.breaks(breaksError, chunks)
+	return a.withBreak(breaksError, chunks)
 }
 
-func (a ModelAnswer) breaks(how breakMode, after int) ModelAnswer {
+func (a ModelAnswer) withBreak(how breakMode, after int) ModelAnswer {
 	a.breaking, a.after = how, after
 	return a
 }

@@ -72,8 +72,8 @@ func (a ModelAnswer) stop(w http.ResponseWriter, format api, hr *http.Request) {
 	}
 }
 
-// halves splits a call's arguments in two, between characters.
-func halves(arguments string) []string {
+// splitInHalf splits a call's arguments in two, between characters.
+func splitInHalf(arguments string) []string {
 	half := len(arguments) / 2
 	for half > 0 && arguments[half]>>6 == 0b10 { // inside a character
 		half--

@@ -78,7 +78,7 @@ func (a ModelAnswer) reasoningDeltas() (deltas []object) {
 	case "reasoning_details":
 		deltas = append(deltas, a.reasoningMembers(a.state))
 	default:
-		for _, half := range halves(a.state) {
+		for _, half := range splitInHalf(a.state) {
 			deltas = append(deltas, a.reasoningMembers(half))
 		}
 	}

@@ -41,7 +41,7 @@ func (a *AuthorizationServer) register(x *Exchange) reply {
 	if client.RedirectURIs == nil {
 		client.RedirectURIs = stringsOf(requested["redirect_uris"])
 	}
-	a.know(client)
+	a.addClient(client)
 	return reply{status: http.StatusCreated, header: map[string]string{"Cache-Control": "no-store"}, message: jsonOf(answer)}
 }
 

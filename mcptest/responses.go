@@ -138,7 +138,7 @@ func (r responses) chunks(a ModelAnswer, request ModelRequest) (chunks []string,
 		case item["type"] == "reasoning":
 			delete(added, "encrypted_content")
 		case item["type"] == "function_call":
-			added["arguments"], kind, deltas = "", "function_call_arguments", halves(item["arguments"].(string))
+			added["arguments"], kind, deltas = "", "function_call_arguments", splitInHalf(item["arguments"].(string))
 		case a.refusal != "":
 			added["content"], kind, deltas = []object{}, "refusal", splitText(a.refusal)
 		default:

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// hop sends one request with the jar's cookies. It does not follow redirects.
-func (x *httpExchange) hop(request *http.Request) (*http.Response, error) {
+// sendWithCookies sends one request with the jar's cookies. It does not follow redirects.
+func (x *httpExchange) sendWithCookies(request *http.Request) (*http.Response, error) {
 	response, err := x.transport.RoundTrip(x.withCookies(request))
 	if err == nil {
 		x.storeCookies(request.URL, response)

@@ -115,5 +115,5 @@ func (x *httpExchange) redactor() redactor {
 			cookies = append(cookies, cookie.Value)
 		}
 	}
-	return x.wire.redactors.covering(credentials, cookies)
+	return x.wire.redactors.redactorFor(credentials, cookies)
 }

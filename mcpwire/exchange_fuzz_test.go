@@ -74,7 +74,7 @@ func exchangeWith(t *testing.T, c *canned, era uint8) (reply Reply, fault *Fault
 			s.setModern(version20260728, []byte(`{}`))
 		case 2:
 			s.initialize = []byte(`{}`)
-			s.agreed.Store(&agreement{version: version20251125, session: "s1"})
+			s.agreed.Store(&negotiated{version: version20251125, session: "s1"})
 		}
 		reply, fault = s.Exchange(t.Context(), &Message{Method: methodCallTool, Params: []byte(`{}`), Name: "größe"})
 		s.Close()

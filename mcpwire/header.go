@@ -26,8 +26,8 @@ const (
 	mediaEventStream = "text/event-stream"
 )
 
-// agreement is the immutable result of a negotiation. A lost session is replaced by a new agreement.
-type agreement struct {
+// negotiated is the immutable result of a negotiation. Replacing a lost session creates a new one.
+type negotiated struct {
 	version string
 	// modern means revision 2026-07-28 or later, which has no session and sends metadata with each request.
 	modern bool
@@ -63,7 +63,7 @@ var (
 	callHeader = append(slices.Clip(jsonHeader), http1.Field{Name: fieldVersion, Value: version20260728}, http1.Field{Name: fieldMethod, Value: methodCallTool})
 )
 
-func (a *agreement) postHeader(m *Message) header {
+func (a *negotiated) postHeader(m *Message) header {
 	if a == nil && m.Version < version20260728 || a != nil && !a.modern {
 		return header{jsonHeader, a.sessionFields(m.Version)}
 	}
@@ -78,7 +78,7 @@ func (a *agreement) postHeader(m *Message) header {
 	return h
 }
 
-func (a *agreement) streamHeader(lastEventID string) header {
+func (a *negotiated) streamHeader(lastEventID string) header {
 	own := append(a.sessionFields(""), http1.Field{Name: fieldAccept, Value: mediaEventStream})
 	if lastEventID != "" {
 		own = append(own, http1.Field{Name: fieldLastEventID, Value: lastEventID})
@@ -88,7 +88,7 @@ func (a *agreement) streamHeader(lastEventID string) header {
 
 // sessionFields returns the protocol version and session ID header fields. The version argument is used only
 // if the receiver is nil, that is, during negotiation.
-func (a *agreement) sessionFields(version string) []http1.Field {
+func (a *negotiated) sessionFields(version string) []http1.Field {
 	var fields []http1.Field
 	if a != nil {
 		version = a.version

@@ -24,7 +24,7 @@ type httpSSE struct {
 	*wire
 	endpoint   *url.URL
 	stream     *httpExchange
-	agreed     atomic.Pointer[agreement]
+	agreed     atomic.Pointer[negotiated]
 	responding atomic.Int32 // responses in flight
 	lostCtx    context.Context
 	markLost   context.CancelFunc // cancels lostCtx
@@ -312,5 +312,5 @@ func (h *httpSSE) openSession(ctx context.Context, m *Message) (Reply, *Fault) {
 }
 
 func (h *httpSSE) setModern(version string, _ []byte) {
-	h.agreed.Store(&agreement{version: version, modern: true})
+	h.agreed.Store(&negotiated{version: version, modern: true})
 }

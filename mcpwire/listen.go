@@ -56,7 +56,7 @@ func (s *streamable) Listen(ctx context.Context, m *Message, l Listener) *Fault 
 }
 
 // listenFault returns the fault for a response that is not a notification stream.
-func (s *streamable) listenFault(ctx context.Context, x *httpExchange, response *http.Response, m *Message, agreed *agreement, id int64) *Fault {
+func (s *streamable) listenFault(ctx context.Context, x *httpExchange, response *http.Response, m *Message, agreed *negotiated, id int64) *Fault {
 	x.until = time.Now().Add(s.RequestTimeout) // an ordinary response, which may arrive slowly
 	_, _, fault := s.read(x, response, m, agreed, id)
 	fault = x.redactFault(fault)
@@ -70,7 +70,7 @@ func (s *streamable) listenFault(ctx context.Context, x *httpExchange, response 
 }
 
 // readNotifications reads the stream until it ends. It returns nil if the server closed it cleanly.
-func (s *streamable) readNotifications(x *httpExchange, body io.Reader, m *Message, l Listener, agreed *agreement, id int64) *Fault {
+func (s *streamable) readNotifications(x *httpExchange, body io.Reader, m *Message, l Listener, agreed *negotiated, id int64) *Fault {
 	stream := eventstream.NewReader(body, listenChunk, eventstream.Limits{Event: min(maxNotificationSize, s.responseLimit())})
 	ended := false
 	handle := func(msg *inbound) {

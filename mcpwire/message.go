@@ -69,7 +69,7 @@ type callParams struct {
 	// rejected.
 	held *heldCall
 	// session is tried before the current session; nil for none.
-	session *agreement
+	session *negotiated
 }
 
 // size estimates the encoded size in bytes.

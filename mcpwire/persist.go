@@ -59,7 +59,7 @@ type storedSession struct {
 }
 
 // load returns a saved session and its label, or nil.
-func (s *Session) load(ctx context.Context, name string) (saved *agreement, label string, err error) {
+func (s *Session) load(ctx context.Context, name string) (saved *negotiated, label string, err error) {
 	value, err := s.persistence.store.Load(ctx, name)
 	var stored storedSession
 	if err != nil || json.Unmarshal(value, &stored) != nil {
@@ -67,7 +67,7 @@ func (s *Session) load(ctx context.Context, name string) (saved *agreement, labe
 	}
 	jar, response := &cookies.Jar{}, http.Response{Header: http.Header{"Set-Cookie": stored.Cookies}}
 	jar.SetCookies(s.wire.target, response.Cookies())
-	return &agreement{version: s.version, session: stored.ID, jar: jar}, stored.Label, nil
+	return &negotiated{version: s.version, session: stored.ID, jar: jar}, stored.Label, nil
 }
 
 // Persist keeps the session on the server alive after s is closed, for as long as an unfinished Run needs it.
@@ -106,7 +106,7 @@ func (s *Session) restore(ctx context.Context, store SessionStore, runID string)
 	p.saved[runID] = savedSession{runID: runID}
 	if fault == nil {
 		p.id, p.label = previous.session, label
-		if unused := stream.agreed.Swap(&agreement{version: s.version, session: p.id}); unused.session != p.id {
+		if unused := stream.agreed.Swap(&negotiated{version: s.version, session: p.id}); unused.session != p.id {
 			stream.deleteSession(unused)
 		}
 		if stream.Jar != nil {
@@ -194,7 +194,7 @@ func (p *persistence) track(call *messages.CallTool, obsoleteAt time.Time) (obso
 }
 
 // taskSession returns the session in which a task was created, or nil for the current one.
-func (s *Session) taskSession(ctx context.Context, call *messages.CallTool) (previous *agreement, err error) {
+func (s *Session) taskSession(ctx context.Context, call *messages.CallTool) (previous *negotiated, err error) {
 	if s.persistence.store != nil && call.GetDetach() {
 		previous, _, err = s.load(ctx, call.GetIdempotencyKey())
 	}

@@ -121,8 +121,8 @@ type redactorCache struct {
 	redactor             redactor
 }
 
-// covering returns a redactor for these credentials and cookies, and for former credentials.
-func (c *redactorCache) covering(credentials, cookies []string) redactor {
+// redactorFor returns a redactor for these credentials and cookies, and for former credentials.
+func (c *redactorCache) redactorFor(credentials, cookies []string) redactor {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	added := slices.ContainsFunc(credentials, func(value string) bool { return !slices.Contains(c.credentials, value) })

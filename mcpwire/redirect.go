@@ -14,7 +14,7 @@ const maxRedirects = 10
 //
 // It does not use [http.Client], which prepares for redirects on every request.
 func (x *httpExchange) roundTrip(request *http.Request) (*http.Response, error) {
-	response, err := x.hop(request)
+	response, err := x.sendWithCookies(request)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +25,7 @@ func (x *httpExchange) roundTrip(request *http.Request) (*http.Response, error) 
 		}
 		_, _ = io.CopyN(io.Discard, response.Body, chunk)
 		_ = response.Body.Close()
-		if response, err = x.hop(next); err != nil {
+		if response, err = x.sendWithCookies(next); err != nil {
 			return nil, err
 		}
 		request = next

@@ -40,7 +40,7 @@ var errReplaced = errors.New("the session was lost and reopened")
 
 // renewal is one probe of a session and, if needed, its replacement.
 type renewal struct {
-	old     *agreement
+	old     *negotiated
 	trigger *Fault
 	// stuck means that, for longer than stuckAfter, every request has failed in a way that suggests a lost
 	// session. force means that the session is replaced regardless of the probe's result.
@@ -50,7 +50,7 @@ type renewal struct {
 	// probeFault is the probe's rejection, or nil. agreed is the new session, or nil. Both are set before done
 	// is closed.
 	probeFault *Fault
-	agreed     *agreement
+	agreed     *negotiated
 }
 
 const (
@@ -75,7 +75,7 @@ func (r *renewals) noteSuccess() {
 // renew probes the session after a fault, and replaces the session if it is lost. It returns the new session
 // only if the failed request is safe to repeat, which requires that the probe was rejected with the same error
 // as the request.
-func (s *streamable) renew(ctx context.Context, old *agreement, fault *Fault, credential string) *agreement {
+func (s *streamable) renew(ctx context.Context, old *negotiated, fault *Fault, credential string) *negotiated {
 	if old == nil || old.modern { // an older server without a session may have started to require one
 		return nil
 	}
@@ -104,7 +104,7 @@ func (s *streamable) renew(ctx context.Context, old *agreement, fault *Fault, cr
 // joinRenewal starts or joins the renewal for a fault. It returns nil if the fault does not justify a renewal.
 // A fault that only weakly suggests a lost session justifies one only if it is not the first in a row, and at
 // most once per minProbeInterval.
-func (s *streamable) joinRenewal(old *agreement, fault *Fault, credential string) *renewal {
+func (s *streamable) joinRenewal(old *negotiated, fault *Fault, credential string) *renewal {
 	suspect, strong := fault.suggestsLostSession()
 	r := &s.renewals
 	r.mu.Lock()
@@ -214,7 +214,7 @@ func (s *streamable) dropSessionState() {
 
 // bind registers a notification stream to be closed when its session is replaced. Call unbind when the stream
 // ends.
-func (s *streamable) bind(stream *httpExchange, agreed *agreement) (unbind func()) {
+func (s *streamable) bind(stream *httpExchange, agreed *negotiated) (unbind func()) {
 	r := &s.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -233,7 +233,7 @@ func (s *streamable) bind(stream *httpExchange, agreed *agreement) (unbind func(
 }
 
 // open opens a new session with the original initialize params.
-func (s *streamable) open(ctx context.Context, credential string) (*agreement, *Fault) {
+func (s *streamable) open(ctx context.Context, credential string) (*negotiated, *Fault) {
 	reply, fault := s.sendOnce(ctx, &Message{Method: methodInitialize, Params: s.initialize, Credential: credential}, nil)
 	if fault != nil {
 		return nil, fault
@@ -252,7 +252,7 @@ func (s *streamable) open(ctx context.Context, credential string) (*agreement, *
 	return agreed, nil
 }
 
-func (w *wire) parseAgreement(reply Reply) (*agreement, *Fault) {
+func (w *wire) parseAgreement(reply Reply) (*negotiated, *Fault) {
 	var result struct {
 		ProtocolVersion string `json:"protocolVersion"`
 	}
@@ -262,7 +262,7 @@ func (w *wire) parseAgreement(reply Reply) (*agreement, *Fault) {
 	if !isSupportedVersion(result.ProtocolVersion) {
 		return nil, w.unsupported(result.ProtocolVersion)
 	}
-	agreed := &agreement{version: result.ProtocolVersion, modern: result.ProtocolVersion >= version20260728}
+	agreed := &negotiated{version: result.ProtocolVersion, modern: result.ProtocolVersion >= version20260728}
 	if !agreed.modern && isVisibleASCII(reply.session) {
 		agreed.session = reply.session
 	}
@@ -280,7 +280,7 @@ func isVisibleASCII(text string) bool {
 }
 
 // deleteSession asks the server to terminate the session, if there is one.
-func (s *streamable) deleteSession(agreed *agreement) {
+func (s *streamable) deleteSession(agreed *negotiated) {
 	if agreed == nil || agreed.session == "" {
 		return
 	}

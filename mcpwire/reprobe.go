@@ -28,7 +28,7 @@ const minReprobeInterval = 30 * time.Second
 
 // reprobeIfSuspect probes the server in the background if fault suggests that it has changed its revision. The
 // fault alone is not proof: it may come from a tool, or from one of several replicas.
-func (s *streamable) reprobeIfSuspect(agreed *agreement, fault *Fault, credential string) {
+func (s *streamable) reprobeIfSuspect(agreed *negotiated, fault *Fault, credential string) {
 	if agreed == nil {
 		return
 	}

@@ -59,7 +59,7 @@ func (r *resumption) delay() time.Duration {
 }
 
 // resume requests the rest of a stream and retries temporary failures. It returns nil if it fails.
-func (s *streamable) resume(x *httpExchange, r *resumption, agreed *agreement, credential string) *http.Response {
+func (s *streamable) resume(x *httpExchange, r *resumption, agreed *negotiated, credential string) *http.Response {
 	for ; r.emptyAttempts <= maxEmptyAttempts; r.emptyAttempts++ {
 		if backoff.Sleep(x.ctx, r.delay()) != nil {
 			return nil

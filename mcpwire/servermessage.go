@@ -32,7 +32,7 @@ const (
 
 // handleMessage handles a notification or, before 2026-07-28, a request from the server. Requests get a
 // response so that the server does not wait forever.
-func (s *streamable) handleMessage(x *httpExchange, m *inbound, agreed *agreement, credential string, origin *heldCall) {
+func (s *streamable) handleMessage(x *httpExchange, m *inbound, agreed *negotiated, credential string, origin *heldCall) {
 	respond := func(ctx context.Context, body []byte) *Fault {
 		return s.post(ctx, agreed, &Message{Credential: credential}, body)
 	}
@@ -80,7 +80,7 @@ func defaultResponse(m *inbound) []byte {
 
 // notifyCancelled sends notifications/cancelled for an abandoned request. Since 2026-07-28, closing the
 // connection has that effect instead.
-func (s *streamable) notifyCancelled(fault *Fault, agreed *agreement, id int64, credential string) {
+func (s *streamable) notifyCancelled(fault *Fault, agreed *negotiated, id int64, credential string) {
 	if agreed == nil || agreed.modern || fault.Class != ClassCancelled && fault.Class != ClassTimeout {
 		return
 	}

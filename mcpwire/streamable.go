@@ -22,7 +22,7 @@ import (
 type streamable struct {
 	*wire
 	// agreed is nil until negotiation completes.
-	agreed atomic.Pointer[agreement]
+	agreed atomic.Pointer[negotiated]
 	// initialize holds the params for opening a session. It is set before agreed.
 	initialize []byte
 	// credential names the credential that opened the session.
@@ -71,7 +71,7 @@ func (s *streamable) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 }
 
 // beginIn returns an exchange that uses the session's cookies.
-func (s *streamable) beginIn(ctx context.Context, agreed *agreement) *httpExchange {
+func (s *streamable) beginIn(ctx context.Context, agreed *negotiated) *httpExchange {
 	x := s.begin(ctx)
 	if agreed != nil && agreed.jar != nil {
 		x.jar = agreed.jar
@@ -80,7 +80,7 @@ func (s *streamable) beginIn(ctx context.Context, agreed *agreement) *httpExchan
 }
 
 // sendOnce sends a request without renewing the session.
-func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *agreement) (Reply, *Fault) {
+func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *negotiated) (Reply, *Fault) {
 	id := s.ids.Add(1)
 	x := s.beginIn(ctx, agreed)
 	x.transport, x.sendBy = s.calls, m.Call.sendBy
@@ -100,7 +100,7 @@ func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *agreement
 
 // sendAndRead sends a request and reads up to its reply. It also returns the response if its body is still
 // open.
-func (s *streamable) sendAndRead(x *httpExchange, m *Message, agreed *agreement, id int64) (Reply, *http.Response, *Fault) {
+func (s *streamable) sendAndRead(x *httpExchange, m *Message, agreed *negotiated, id int64) (Reply, *http.Response, *Fault) {
 	response, fault := x.send(http.MethodPost, s.target, agreed.postHeader(m), m.encode(id), m.Credential)
 	if fault != nil {
 		return Reply{}, nil, fault
@@ -112,7 +112,7 @@ func (s *streamable) sendAndRead(x *httpExchange, m *Message, agreed *agreement,
 	return reply, open, fault
 }
 
-func (s *streamable) read(x *httpExchange, response *http.Response, m *Message, agreed *agreement, id int64) (Reply, *http.Response, *Fault) {
+func (s *streamable) read(x *httpExchange, response *http.Response, m *Message, agreed *negotiated, id int64) (Reply, *http.Response, *Fault) {
 	switch media := mediaType(response.Header.Get(fieldContentType)); {
 	case response.StatusCode < 200 || response.StatusCode > 299:
 		return Reply{}, nil, x.httpFault(response, id)
@@ -132,7 +132,7 @@ func (s *streamable) read(x *httpExchange, response *http.Response, m *Message, 
 // byteOrderMark may precede JSON and is ignored (RFC 8259 section 8.1).
 var byteOrderMark = []byte("\uFEFF")
 
-func (s *streamable) readJSON(x *httpExchange, response *http.Response, agreed *agreement, id int64, credential string) (Reply, *Fault) {
+func (s *streamable) readJSON(x *httpExchange, response *http.Response, agreed *negotiated, id int64, credential string) (Reply, *Fault) {
 	defer response.Body.Close() //nolint:errcheck // nothing was written to it
 	body, fault := x.withIdleTimeout(response.Body).readAll(response.ContentLength)
 	if fault != nil {
@@ -141,7 +141,7 @@ func (s *streamable) readJSON(x *httpExchange, response *http.Response, agreed *
 	return s.parseJSONReply(x, body, agreed, id, credential)
 }
 
-func (s *streamable) parseJSONReply(x *httpExchange, body []byte, agreed *agreement, id int64, credential string) (Reply, *Fault) {
+func (s *streamable) parseJSONReply(x *httpExchange, body []byte, agreed *negotiated, id int64, credential string) (Reply, *Fault) {
 	f, err := x.findReply(bytes.TrimPrefix(body, byteOrderMark), id, func(msg *inbound) { s.handleMessage(x, msg, agreed, credential, nil) })
 	switch {
 	case f.reply != nil:
@@ -162,7 +162,7 @@ func (s *streamable) parseJSONReply(x *httpExchange, body []byte, agreed *agreem
 }
 
 // readStream reads an event stream up to the reply. Before 2026-07-28 it resumes an interrupted stream.
-func (s *streamable) readStream(x *httpExchange, response *http.Response, m *Message, agreed *agreement, id int64) (Reply, *http.Response, *Fault) {
+func (s *streamable) readStream(x *httpExchange, response *http.Response, m *Message, agreed *negotiated, id int64) (Reply, *http.Response, *Fault) {
 	var resumption resumption
 	foreign := false
 	for {
@@ -193,7 +193,7 @@ func (s *streamable) readStream(x *httpExchange, response *http.Response, m *Mes
 }
 
 // await reads events until the reply arrives or the stream fails.
-func (s *streamable) await(x *httpExchange, stream *eventstream.Reader, agreed *agreement, id int64, m *Message) (outcome, error) {
+func (s *streamable) await(x *httpExchange, stream *eventstream.Reader, agreed *negotiated, id int64, m *Message) (outcome, error) {
 	var all outcome
 	for {
 		event, err := stream.Next()
@@ -221,7 +221,7 @@ func (s *streamable) Notify(ctx context.Context, m *Message) *Fault {
 }
 
 // post sends a message that has no reply: a notification, or a response to the server's request.
-func (s *streamable) post(ctx context.Context, agreed *agreement, m *Message, body []byte) *Fault {
+func (s *streamable) post(ctx context.Context, agreed *negotiated, m *Message, body []byte) *Fault {
 	x := s.beginIn(ctx, agreed)
 	response, fault := x.send(http.MethodPost, s.target, agreed.postHeader(m), body, m.Credential)
 	if fault != nil {
@@ -262,5 +262,5 @@ func (s *streamable) openSession(ctx context.Context, m *Message) (Reply, *Fault
 
 func (s *streamable) setModern(version string, discover []byte) {
 	s.reprobe.discover = discover
-	s.agreed.Store(&agreement{version: version, modern: true})
+	s.agreed.Store(&negotiated{version: version, modern: true})
 }

@@ -95,7 +95,7 @@ type taskPoll struct {
 	call *messages.CallTool
 	id   string
 	// createdIn is the task's session, if that is not the current one.
-	createdIn *agreement
+	createdIn *negotiated
 }
 
 // continueTask polls or cancels the task that call names.

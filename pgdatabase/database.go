@@ -213,9 +213,9 @@ func (d *Database) Told(ctx context.Context, verb string, err error) error {
 	case isFull(err): // API clients see this message, so it does not name the database
 		return failure.New(failure.KindBusy, d.options.What+" cannot be "+verb+", because the disk is full", fmt.Errorf("%w: %w", ErrAway, err))
 	case IsAway(err):
-		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+because(err), fmt.Errorf("%w: %w", ErrAway, err))
+		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), fmt.Errorf("%w: %w", ErrAway, err))
 	default:
-		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be "+verb+because(err), err)
+		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be "+verb+errorSuffix(err), err)
 	}
 }
 
@@ -227,9 +227,9 @@ func (d *Database) openError(ctx context.Context, err error) error {
 	case errors.Is(err, errNewer), errors.Is(err, errReadOnly):
 		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+": "+err.Error(), err)
 	case IsAway(err):
-		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+because(err), err)
+		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), err)
 	default:
-		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+because(err), err)
+		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+errorSuffix(err), err)
 	}
 }
 
@@ -274,9 +274,9 @@ func IsTaken(err error) bool {
 	return ok && pgErr.Code == "23505"
 }
 
-// because formats err as the suffix of an error message. The driver's own messages span several lines and
+// errorSuffix formats err as the suffix of an error message. The driver's own messages span several lines and
 // contain user names.
-func because(err error) string {
+func errorSuffix(err error) string {
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return ": " + pgErr.Message
 	}

@@ -102,7 +102,7 @@ func (t *tokenrefresh) needToken(ctx actor.Context, request *messages.NeedToken)
 	if deadline := request.GetDeadlineUnixMs(); deadline > 0 {
 		t.deadlineTimers[asked] = t.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
 	}
-	t.apply(ctx, t.machine.onNeed(asked, need{
+	t.apply(ctx, t.machine.onNeed(asked, tokenRequest{
 		have:      request.GetHave(),
 		refusal:   Refusal{Status: int(request.GetStatus()), Challenge: request.GetChallenge()},
 		operation: request.GetOperation(), background: request.GetBackground(),

@@ -162,7 +162,7 @@ func (m *machine) scheduleRefresh(staggered bool, now time.Time) []effect {
 		return nil
 	}
 	lifetime := m.token.Expires.Sub(m.token.Obtained)
-	from, until := m.token.Expires.Add(-lead(lifetime)), m.token.Expires.Add(-lead(lifetime)/2)
+	from, until := m.token.Expires.Add(-refreshLead(lifetime)), m.token.Expires.Add(-refreshLead(lifetime)/2)
 	if !staggered {
 		from = m.token.Obtained.Add(lifetime / 5)
 	}
@@ -174,8 +174,8 @@ func (m *machine) scheduleRefresh(staggered bool, now time.Time) []effect {
 
 const maxLead = 5 * time.Minute
 
-// lead returns how long before expiry a token's normal refresh window opens.
-func lead(lifetime time.Duration) time.Duration { return min(max(lifetime, 0)/5, maxLead) }
+// refreshLead returns how long before expiry a token's normal refresh window opens.
+func refreshLead(lifetime time.Duration) time.Duration { return min(max(lifetime, 0)/5, maxLead) }
 
 // onRefreshDue refreshes the token in the background if it has been used. An unused token is checked again
 // shortly before it expires.
@@ -185,7 +185,7 @@ func (m *machine) onRefreshDue(version uint64, now time.Time) []effect {
 		return nil
 	case m.rules.used(version):
 		return m.beginFlight(nil, flight{kind: renew, have: version, scopes: m.token.Scopes})
-	case now.Before(m.token.Expires.Add(-lead(m.token.Expires.Sub(m.token.Obtained)))):
+	case now.Before(m.token.Expires.Add(-refreshLead(m.token.Expires.Sub(m.token.Obtained)))):
 		return m.scheduleRefresh(true, now)
 	default:
 		return nil

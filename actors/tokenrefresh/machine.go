@@ -76,8 +76,8 @@ type rules struct {
 	accepted, used         func(version uint64) bool
 }
 
-// need is the content of a NeedToken request.
-type need struct {
+// tokenRequest is the content of a NeedToken request.
+type tokenRequest struct {
 	have       uint64
 	refusal    Refusal
 	operation  string
@@ -87,7 +87,7 @@ type need struct {
 // waiter is a request and the number of the flight that it waits for.
 type waiter struct {
 	asked  supervision.Asked
-	need   need
+	need   tokenRequest
 	flight uint64
 }
 
@@ -97,7 +97,7 @@ func newMachine(r rules) *machine { return &machine{rules: r, stepUps: map[strin
 func (m *machine) onStart() []effect { return m.beginFlight(nil, flight{kind: restore}) }
 
 // onNeed responds with a newer token, or queues the request for one.
-func (m *machine) onNeed(asked supervision.Asked, wanted need, now time.Time) []effect {
+func (m *machine) onNeed(asked supervision.Asked, wanted tokenRequest, now time.Time) []effect {
 	one := waiter{asked: asked, need: wanted}
 	switch {
 	case m.moved:
@@ -120,7 +120,7 @@ func (m *machine) join(one waiter, on *flight) {
 }
 
 // hasOtherToken reports whether the current token is unexpired and differs from the caller's.
-func (m *machine) hasOtherToken(wanted need, now time.Time) bool {
+func (m *machine) hasOtherToken(wanted tokenRequest, now time.Time) bool {
 	return m.token.Version != 0 && m.token.Version != wanted.have && !m.expired(now)
 }
 

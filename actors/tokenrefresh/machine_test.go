@@ -30,13 +30,13 @@ type world struct {
 	due      map[uint64]bool
 	backoffs []uint64
 	// pending holds the requests without a response.
-	pending  map[supervision.Asked]need
+	pending  map[supervision.Asked]tokenRequest
 	callers  int
 	versions uint64
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{T: t, now: time.Unix(1_000_000, 0), active: map[uint64]flight{}, due: map[uint64]bool{}, pending: map[supervision.Asked]need{}}
+	w := &world{T: t, now: time.Unix(1_000_000, 0), active: map[uint64]flight{}, due: map[uint64]bool{}, pending: map[supervision.Asked]tokenRequest{}}
 	w.machine = newMachine(rules{
 		server: "crm", interactive: rapid.Bool().Draw(t, "interactive"), reachable: rapid.Bool().Draw(t, "reachable"),
 		scopes:   func(challenge []string) []string { return strings.Fields(strings.Join(challenge, " ")) },
@@ -85,7 +85,7 @@ func (w *world) apply(effects []effect) {
 	}
 }
 
-func (w *world) complete(asked supervision.Asked) need {
+func (w *world) complete(asked supervision.Asked) tokenRequest {
 	wanted, waits := w.pending[asked]
 	if !waits {
 		w.Fatalf("%v got two responses", asked)
@@ -97,7 +97,7 @@ func (w *world) complete(asked supervision.Asked) need {
 func (w *world) need(t *rapid.T) {
 	w.callers++
 	asked := supervision.Asked{Asker: fmt.Sprint(w.callers)}
-	wanted := need{
+	wanted := tokenRequest{
 		have:       rapid.SampledFrom([]uint64{0, w.machine.token.Version, w.versions}).Draw(t, "have"),
 		operation:  rapid.SampledFrom([]string{"list", "call"}).Draw(t, "operation"),
 		background: rapid.Bool().Draw(t, "background"),
@@ -245,7 +245,7 @@ func TestMachine_RetriesFailedLoadBeforeRequestingToken(t *testing.T) {
 	m.onStart()
 	unavailable := m.onFlightDone(1, Token{}, errUnavailable, now)
 	m.onBackoffEnded(unavailable[0].(backOff).number, now)
-	wanted := need{refusal: Refusal{Status: 401}}
+	wanted := tokenRequest{refusal: Refusal{Status: 401}}
 	reads := func(effects []effect) flight {
 		t.Helper()
 		if begun, ok := effects[0].(startFlight); ok && begun.flight.kind == restore {
@@ -267,7 +267,7 @@ func TestMachine_RetriesFailedLoadBeforeRequestingToken(t *testing.T) {
 		m.onFlightDone(third.number, Token{}, errUnavailable, now)
 	}
 	m.onBackoffEnded(m.flights, now)
-	reads(m.onNeed(supervision.Asked{ID: "3"}, need{refusal: Refusal{Status: 401}}, now))
+	reads(m.onNeed(supervision.Asked{ID: "3"}, tokenRequest{refusal: Refusal{Status: 401}}, now))
 }
 
 // Concurrent callers share one step-up, and scopes that were denied are not requested again.
@@ -280,7 +280,7 @@ func TestMachine_TriesStepUpOnce(t *testing.T) {
 		now := time.Unix(1_000_000, 0)
 		started := m.onStart()[0].(startFlight).flight
 		m.onFlightDone(started.number, Token{Version: 1, Scopes: []string{"read"}, Renewable: true}, nil, now)
-		wanted := need{have: 1, operation: "call", refusal: Refusal{Status: 403, Challenge: []string{"write"}}}
+		wanted := tokenRequest{have: 1, operation: "call", refusal: Refusal{Status: 403, Challenge: []string{"write"}}}
 		first := m.onNeed(supervision.Asked{ID: "1"}, wanted, now)
 		if len(first) != 1 || !slices.Equal(first[0].(startFlight).flight.scopes, []string{"read", "write"}) {
 			t.Fatalf("%v: %+v", interactive, first)

@@ -46,7 +46,7 @@ func (v *Virtual) Need(have uint64, answer func(version uint64, why error)) {
 	v.requests++
 	asked := supervision.Asked{ID: strconv.Itoa(v.requests)}
 	v.callbacks[asked] = answer
-	v.apply(v.machine.onNeed(asked, need{have: have}, v.world.Now()))
+	v.apply(v.machine.onNeed(asked, tokenRequest{have: have}, v.world.Now()))
 }
 
 func (v *Virtual) apply(effects []effect) {

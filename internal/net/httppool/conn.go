@@ -110,7 +110,7 @@ func (c *conn) observe(update func(idleTimeout, time.Duration, time.Time) idleTi
 
 func (c *conn) observeSurvival() {
 	if c.idle.Load() && isSilent(c.Conn) {
-		c.observe(idleTimeout.survived)
+		c.observe(idleTimeout.afterFoundOpen)
 	}
 }
 

@@ -41,8 +41,8 @@ func (t idleTimeout) closed(idle time.Duration, now time.Time) idleTimeout {
 	return t
 }
 
-// survived returns the estimate after an idle connection was found open.
-func (t idleTimeout) survived(idle time.Duration, now time.Time) idleTimeout {
+// afterFoundOpen returns the estimate after an idle connection was found open.
+func (t idleTimeout) afterFoundOpen(idle time.Duration, now time.Time) idleTimeout {
 	if idle > t.length && !t.recent(now) {
 		return idleTimeout{length: idle}
 	}

@@ -121,11 +121,11 @@ func TestTransport_AvoidsConnectionsNearIdleTimeout(t *testing.T) {
 
 func TestIdleTimeout_PrefersShortestRecentClose(t *testing.T) {
 	now := time.Now()
-	estimate := idleTimeout{}.closed(time.Minute, now).closed(2*time.Second, now).closed(time.Minute, now).survived(time.Minute, now)
+	estimate := idleTimeout{}.closed(time.Minute, now).closed(2*time.Second, now).closed(time.Minute, now).afterFoundOpen(time.Minute, now)
 	if got := estimate.reuseLimit(0, 100*time.Millisecond); got != 1400*time.Millisecond {
 		t.Errorf("limit after a close at 2s = %v, want 1.4s", got)
 	}
-	if got := estimate.survived(8*time.Second, now.Add(closeMemory)).reuseLimit(0, 0); got != 7*time.Second {
+	if got := estimate.afterFoundOpen(8*time.Second, now.Add(closeMemory)).reuseLimit(0, 0); got != 7*time.Second {
 		t.Errorf("limit after that close is outdated = %v, want 7s", got)
 	}
 }

@@ -82,15 +82,15 @@ func (d *Dispatcher) poll(ctx, writes context.Context) error {
 	defer cancel()
 	queues, err := d.Outbox.DueWebhooks(limited, time.Now())
 	for queue, due := range queues {
-		if !due.After(d.horizon(queue)) {
+		if !due.After(d.claimCutoff(queue)) {
 			d.addWorker(ctx, writes, queue)
 		}
 	}
 	return err
 }
 
-// horizon returns the latest due time that this process may claim from a queue.
-func (d *Dispatcher) horizon(queue journal.WebhookQueue) time.Time {
+// claimCutoff returns the latest due time that this process may claim from a queue.
+func (d *Dispatcher) claimCutoff(queue journal.WebhookQueue) time.Time {
 	if _, known := d.Webhooks(queue.Tenant)[queue.Webhook]; !known {
 		return time.Now().Add(-unknownGrace)
 	}
@@ -124,7 +124,7 @@ func (d *Dispatcher) work(ctx, writes context.Context, queue journal.WebhookQueu
 		var delivery journal.Delivery
 		var found bool
 		err := d.write(tenantWrites, func(ctx context.Context) (err error) {
-			delivery, found, err = d.Outbox.ClaimDelivery(ctx, queue, d.horizon(queue), time.Now().Add(claimTime))
+			delivery, found, err = d.Outbox.ClaimDelivery(ctx, queue, d.claimCutoff(queue), time.Now().Add(claimTime))
 			return err
 		})
 		if err != nil || !found {

@@ -65,7 +65,7 @@ type Client struct {
 	address            string
 	images             *bool
 	logger             *zap.Logger
-	memory             memory
+	fixes              fixCache
 	tools              toolCache
 }
 
@@ -85,7 +85,7 @@ func (c *Client) Reach(ctx context.Context) error { return c.primary.Endpoint.Re
 // Generate implements [model.Port].
 func (c *Client) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	s := c.newSession(request, provider.KeyFrom(ctx) != nil)
-	current, err := s.encode(s.recall())
+	current, err := s.encode(s.firstPlan())
 	if err != nil {
 		return model.Response{}, err
 	}
@@ -118,7 +118,7 @@ func (c *Client) Generate(ctx context.Context, request model.Request, onText fun
 // adapt tries the remedies for a rejection in order, and returns the first resulting request whose body
 // differs from the rejected one. It returns nil if there is none.
 func (s *session) adapt(rejected *encoded, rejection *provider.Rejection) *encoded {
-	for _, remedy := range s.remedies(rejected, rejection) {
+	for _, remedy := range s.retryPlans(rejected, rejection) {
 		if next, err := s.encode(remedy); err == nil && !bytes.Equal(next.body.text, rejected.body.text) {
 			return next
 		}

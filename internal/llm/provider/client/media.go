@@ -60,12 +60,12 @@ func (s *session) selectMedia(e *encoded) {
 			}
 			sequence = sequence.with("sequence", digest)
 			own := s.scope.with("media", digest)
-			if s.memory.get(own).reason != "" {
+			if s.fixes.get(own).reason != "" {
 				usePlaceholder(part)
 				continue
 			}
 			e.media = append(e.media, mediaPart{part, own, sequence})
-			if s.memory.get(sequence).reason != "" {
+			if s.fixes.get(sequence).reason != "" {
 				usePlaceholders(e.media)
 				e.media = nil
 			}

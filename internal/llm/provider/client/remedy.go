@@ -85,8 +85,8 @@ var (
 // maxReason limits the provider's text in the reason for omitting a tool, in bytes.
 const maxReason = 300
 
-// remedies returns the plans that may overcome a rejection, the most specific first.
-func (s *session) remedies(rejected *encoded, rejection *provider.Rejection) (plans []plan) {
+// retryPlans returns the plans that may overcome a rejection, the most specific first.
+func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (plans []plan) {
 	base := rejected.plan
 	// Schema errors come first: they quote property names, which can match any other rule.
 	if tool, ok := rejectedTool(rejected.request.Tools, rejection); ok {

@@ -18,7 +18,7 @@ import (
 type session struct {
 	*Client
 	request model.Request
-	// shared and scope are keys into the client's memory. shared identifies the model and its settings, and
+	// shared and scope are keys into the client's fixCache. shared identifies the model and its settings, and
 	// scope also identifies the tenant.
 	shared, scope key
 	ownKey        bool
@@ -26,7 +26,7 @@ type session struct {
 
 // plan describes how the body differs from the caller's request.
 type plan struct {
-	lesson
+	learnedFixes
 	// change describes the latest adaptation; "" if there was none.
 	change string
 	// shared holds the quirks to remember for all tenants.
@@ -62,10 +62,10 @@ func (c *Client) newSession(request model.Request, ownKey bool) *session {
 	return &session{Client: c, request: request, shared: shared, scope: shared.with(request.Tenant), ownKey: ownKey}
 }
 
-// recall returns the plan for the first attempt.
-func (s *session) recall() plan {
-	p := plan{lesson: s.memory.get(s.scope)}
-	p.quirks |= s.memory.get(s.shared).quirks
+// firstPlan returns the plan for the first attempt.
+func (s *session) firstPlan() plan {
+	p := plan{learnedFixes: s.fixes.get(s.scope)}
+	p.quirks |= s.fixes.get(s.shared).quirks
 	if s.images != nil && !*s.images {
 		p.quirks |= noImages | noFiles
 	}
@@ -91,15 +91,15 @@ func (s *session) remember(p plan) {
 	if s.images != nil {
 		p.quirks &^= noImages
 	}
-	s.memory.put(s.scope, p.lesson)
+	s.fixes.put(s.scope, p.learnedFixes)
 	if p.shared != 0 && !s.ownKey {
-		s.memory.put(s.shared, lesson{quirks: p.shared})
+		s.fixes.put(s.shared, learnedFixes{quirks: p.shared})
 	}
 	for k, reason := range p.excluded {
-		s.memory.put(k, lesson{reason: reason})
+		s.fixes.put(k, learnedFixes{reason: reason})
 	}
 	if p.media.suspect != (key{}) {
-		s.memory.put(p.media.suspect, lesson{reason: "rejected media"})
+		s.fixes.put(p.media.suspect, learnedFixes{reason: "rejected media"})
 	}
 }
 
@@ -109,7 +109,7 @@ func (s *session) origin(api *API) string {
 }
 
 func (s *session) exclusion(p plan, k key) string {
-	return cmp.Or(p.excluded[k], s.memory.get(k).reason)
+	return cmp.Or(p.excluded[k], s.fixes.get(k).reason)
 }
 
 func (s *session) toolKey(tool model.Tool) key {

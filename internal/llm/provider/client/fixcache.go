@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// memorySize is the maximum number of entries.
-	memorySize = 1 << 15
-	// memoryTTL limits the life of an entry, because the model behind an ID can change.
-	memoryTTL = 24 * time.Hour
+	// fixCacheSize is the maximum number of entries.
+	fixCacheSize = 1 << 15
+	// fixCacheTTL limits the life of an entry, because the model behind an ID can change.
+	fixCacheTTL = 24 * time.Hour
 )
 
 type key [sha256.Size]byte
@@ -27,45 +27,45 @@ func (k key) with(fields ...string) key {
 	return sha256.Sum256(input)
 }
 
-// lesson is what the client has learned from rejections: either the adaptations that a model needs, or the
+// learnedFixes is what the client has learned from rejections: either the adaptations that a model needs, or the
 // reason why it rejected a tool, state or media part.
-type lesson struct {
+type learnedFixes struct {
 	quirks      Quirk
 	outputLimit int
 	reason      string
 }
 
 type entry struct {
-	lesson
+	learnedFixes
 	expires time.Time
 }
 
-// memory is a cache of lessons. Losing an entry costs one rejected request.
-type memory struct {
+// fixCache caches what rejections have shown. Losing an entry costs one rejected request.
+type fixCache struct {
 	mu      sync.RWMutex
 	entries map[key]entry
 }
 
-func (m *memory) get(k key) lesson {
+func (m *fixCache) get(k key) learnedFixes {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if found, ok := m.entries[k]; ok && time.Now().Before(found.expires) {
-		return found.lesson
+		return found.learnedFixes
 	}
-	return lesson{}
+	return learnedFixes{}
 }
 
-func (m *memory) put(k key, learned lesson) {
+func (m *fixCache) put(k key, learned learnedFixes) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.entries == nil {
 		m.entries = map[key]entry{}
 	}
 	for victim := range m.entries {
-		if len(m.entries) < memorySize {
+		if len(m.entries) < fixCacheSize {
 			break
 		}
 		delete(m.entries, victim)
 	}
-	m.entries[k] = entry{learned, time.Now().Add(memoryTTL)}
+	m.entries[k] = entry{learned, time.Now().Add(fixCacheTTL)}
 }
