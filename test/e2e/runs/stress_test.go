@@ -110,7 +110,9 @@ func TestRun_ServerRestartFailsOnlyCallsInFlight(t *testing.T) {
 				}
 				running.Go(func() {
 					got := harness.Follow(t, run)
-					if got.End.State != journal.StateCompleted && got.End.Error.Kind != failure.KindMcpServerUnreachable {
+					// The repeated-failure guard ends a Run with the kind of its last failed call.
+					if got.End.State != journal.StateCompleted &&
+						got.End.Error.Kind != failure.KindMcpServerUnreachable && got.End.Error.Kind != failure.KindOutcomeUnknown {
 						t.Errorf("a run ended %+v", got.End.Error)
 					}
 				})
