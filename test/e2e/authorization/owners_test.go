@@ -53,14 +53,14 @@ func checkSentOnce(t testing.TB, as *mcptest.AuthorizationServer) (refreshes int
 	return refreshes
 }
 
-// Two runtimes share one grant through one database. Its tokens last two seconds and are also revoked early.
+// Two runtimes share one grant through one database. Its tokens are first revoked, and then expire.
 // Each refresh token is sent once, and every call succeeds.
 func TestSharedGrant_EachRefreshTokenIsSentOnce(t *testing.T) {
 	t.Parallel()
 	address := postgrestest.Start(t).Database()
 	for name, grant := range map[string]*spec.OAuth{"user grant": harness.UserGrant, "client grant": harness.ClientGrant} {
 		t.Run(name, func(t *testing.T) {
-			as, server := harness.Protected(t, mcptest.Authority{Lifetime: 2 * time.Second}, mcptest.Protection{})
+			as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
 			version, redirect := harness.OAuthAgent(t, server, grant), &harness.Consent{}
 			var runtimes []*psych.Runtime
 			for range 2 {
@@ -100,7 +100,11 @@ func TestSharedGrant_EachRefreshTokenIsSentOnce(t *testing.T) {
 				as.RevokeTokens()
 			}
 			bothCall()
-			// Then let tokens expire without revocation.
+			// Tokens become short-lived only now, so that no revocation hits a token that was just refreshed
+			// in the background.
+			as.Change(func(a *mcptest.Authority) { a.Lifetime = 2 * time.Second })
+			as.RevokeTokens()
+			bothCall()
 			as.WaitFor(kind, len(forms(as, kind))+2)
 			close(over)
 			calling.Wait()
