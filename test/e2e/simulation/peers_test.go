@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,7 +87,9 @@ func (s *simulation) execute(ctx context.Context, raw json.RawMessage) string {
 
 // requests returns the tools/call requests that the servers received.
 func (s *simulation) requests() (all []request) {
-	for _, log := range [][]mcptest.Request{s.crm.Requests(mcptest.Any), s.old.Requests(mcptest.Any), s.sdk.Requests()} {
+	// An OAuth client that has no token sends the request without one, to get the server's challenge.
+	protected := slices.DeleteFunc(s.crm.Requests(mcptest.Any), func(r mcptest.Request) bool { return r.Token() == "" })
+	for _, log := range [][]mcptest.Request{protected, s.old.Requests(mcptest.Any), s.sdk.Requests()} {
 		for _, r := range log {
 			if r.Method != "tools/call" {
 				continue
