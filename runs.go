@@ -104,7 +104,7 @@ func (r Runs) Approve(ctx context.Context, id, callID, by string, options ...Dec
 	return r.decide(ctx, id, approval.Decision{Reason: journal.ReasonApproval, CallID: callID, By: by, Approved: true}, options)
 }
 
-// Deny rejects a call that is waiting for approval. The model is told who denied it and why.
+// Deny rejects a call that is waiting for approval. The model receives the approver and the reason.
 func (r Runs) Deny(ctx context.Context, id, callID, by, why string, options ...DecisionOption) error {
 	return r.decide(ctx, id, approval.Decision{Reason: journal.ReasonApproval, CallID: callID, By: by, Why: why}, options)
 }
