@@ -88,65 +88,6 @@ type RunStarted struct {
 	Webhooks string `json:"webhooks,omitempty"`
 }
 
-// TurnStarted records the tools and servers available in a turn.
-type TurnStarted struct {
-	Turn    int             `json:"turn"`
-	Tools   []OfferedTool   `json:"tools"`
-	Servers []OfferedServer `json:"servers"`
-}
-
-// OfferedTool is a tool that the model was shown. Server and Tool are empty for
-// host tools and built-ins.
-type OfferedTool struct {
-	Name   string `json:"name"`
-	Server string `json:"server"`
-	Tool   string `json:"tool"`
-	Class  string `json:"class"`
-}
-
-// OfferedServer is the status of one of the Spec's servers at the start of a turn.
-type OfferedServer struct {
-	Name      string `json:"name"`
-	Reachable bool   `json:"reachable"`
-	// ToolCount is the number of the server's tools that the tenant's policy and the Spec permit.
-	ToolCount int    `json:"tool_count"`
-	Deferred  bool   `json:"deferred"`
-	Reason    string `json:"reason"`
-}
-
-// ModelCallFinished records the model's response, or the call that a client requested.
-type ModelCallFinished struct {
-	Turn         int             `json:"turn"`
-	Text         string          `json:"text"`
-	ToolCalls    []RequestedCall `json:"tool_calls"`
-	Usage        model.Usage     `json:"usage"`
-	RequestBytes int64           `json:"request_bytes"`
-	DurationMS   int64           `json:"duration_ms"`
-	// Cut is why the endpoint truncated the response; absent for a complete one.
-	Cut string `json:"cut,omitempty"`
-	// Parts is the ordered content; absent if Text and ToolCalls are all of it.
-	Parts []model.Part `json:"parts,omitempty"`
-	// Endpoint and Model identify what responded, which may be a fallback. Endpoint is
-	// absent for the default endpoint.
-	Endpoint string `json:"endpoint,omitempty"`
-	Model    string `json:"model,omitempty"`
-	// Cost is the price of Usage at the time of the call; absent if the model has no price.
-	Cost float64 `json:"cost,omitempty"`
-	// UsageEstimated reports that the runtime estimated counts that the endpoint omitted. It does
-	// so only if a price, a limit or a budget applies.
-	UsageEstimated bool `json:"usage_estimated,omitempty"`
-	// OmittedTools lists the turn's tools that had to be left out of the request to this endpoint.
-	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
-}
-
-// RequestedCall is a call that the model requested. Its arguments are verbatim and may be invalid
-// JSON.
-type RequestedCall struct {
-	CallID    string `json:"call_id"`
-	Name      string `json:"name"`
-	Arguments string `json:"arguments"`
-}
-
 // ToolCallStarted is recorded before a call is sent.
 type ToolCallStarted struct {
 	CallID       string          `json:"call_id"`
@@ -272,28 +213,6 @@ type CancelRequested struct {
 // whose append succeeds owns the Run.
 type RunContinued struct {
 	Owner string `json:"owner"`
-}
-
-// RunState is how a Run ended.
-type RunState string
-
-// The final states. A Run that exceeds a limit or its deadline fails; a cancelled Run is aborted.
-const (
-	StateCompleted RunState = "completed"
-	StateFailed    RunState = "failed"
-	StateAborted   RunState = "aborted"
-	StateAbandoned RunState = "abandoned"
-)
-
-// RunFinished is the last entry of every Run.
-type RunFinished struct {
-	State RunState `json:"state"`
-	Text  string   `json:"text"`
-	Error *Error   `json:"error"`
-	// Output is the validated result of a completed Run whose Spec has an output_schema.
-	Output JSON `json:"output,omitempty"`
-	// Webhooks is as in [RunStarted].
-	Webhooks string `json:"webhooks,omitempty"`
 }
 
 // Error is the recorded form of a failure.
