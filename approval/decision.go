@@ -28,6 +28,8 @@ type Decision struct {
 	Why string
 	// Answer is the input that a server asked for.
 	Answer json.RawMessage
+	// Arguments, if set, replaces the arguments of the approved call.
+	Arguments json.RawMessage
 }
 
 // Decide returns the journal record for a decision. It fails with [*NotWaiting] or [*Expired]. After
@@ -46,7 +48,7 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 	}
 	return journal.Resumed{
 		Reason: decision.Reason, CallID: call.CallID, Approved: decision.Approved,
-		By: decision.By, Why: decision.Why, Answer: decision.Answer,
+		By: decision.By, Why: decision.Why, Answer: decision.Answer, Arguments: decision.Arguments,
 	}, nil
 }
 

@@ -35,7 +35,7 @@ type Action int
 // The actions. The zero value leaves the decision to the [Rules].
 const (
 	ByRules Action = iota
-	// Allow permits the call, unless [Rules.Always] matches.
+	// Allow permits the call, unless [Rules.Always] matches or a [Rule] asks or denies.
 	Allow
 	// Ask requires approval, unless [Rules.Never] matches.
 	Ask
@@ -74,7 +74,7 @@ func Judge(ctx context.Context, policy Policy, call Call) (verdict Verdict) {
 }
 
 // Gate combines a verdict with the rules. It returns [Allow], [Ask] or [Deny], and the reason why the call
-// needs approval or is denied.
+// needs approval or is denied. It ignores [Rules.Custom], which needs the whole call.
 func (r Rules) Gate(public string, class narrow.Class, verdict Verdict) (action Action, because string) {
 	held, by := r.Hold(public, class)
 	switch {

@@ -25,12 +25,18 @@ type Rules struct {
 	Selectors []string
 	// Always lists public tool names that need approval. A trailing "*" matches any suffix.
 	Always []string
-	// Never lists public tool names that need no approval. It takes precedence over the other
-	// fields.
+	// Never lists public tool names that need no approval. It takes precedence over Selectors and Always.
 	Never []string
+	// Custom holds rules that can depend on a call's arguments and labels. Those that ask or deny take
+	// precedence over Never.
+	Custom []Rule
+	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
+	// these tools.
+	Labels map[string][]string
 }
 
-// Check returns [failure.SpecInvalid] for an invalid selector or pattern.
+// Check returns [failure.SpecInvalid] for an invalid entry in Selectors, Always or Never. The runtime checks
+// the other fields when it compiles them.
 func (r Rules) Check() error {
 	for _, selector := range r.Selectors {
 		if _, known := classes[selector]; !known {
@@ -54,7 +60,7 @@ func (r Rules) Check() error {
 }
 
 // Hold reports whether a tool needs approval, and by which rule. An unknown class counts
-// as destructive.
+// as destructive. Hold ignores Custom.
 func (r Rules) Hold(public string, class narrow.Class) (held bool, because string) {
 	if matched(r.Never, public) != "" {
 		return false, ""

@@ -86,6 +86,13 @@ type RunStarted struct {
 	// Webhooks holds the names of the tenant's webhooks, separated by spaces, so that a process
 	// without the tenant's policy can report the Run's end.
 	Webhooks string `json:"webhooks,omitempty"`
+	// Labels holds the labels of History.
+	Labels []Label `json:"labels,omitempty"`
+	// Requires is "rules" if custom rules or labels applied when the Run started, and "conditions" if a rule also
+	// had a condition. A process that cannot evaluate them makes none of the Run's calls.
+	Requires string `json:"requires,omitempty"`
+	// ClientSession is a digest of the session in which Client made the call; absent without a session.
+	ClientSession string `json:"client_session,omitempty"`
 }
 
 // ToolCallStarted is recorded before a call is sent.
@@ -96,6 +103,13 @@ type ToolCallStarted struct {
 	Server       string          `json:"server"`
 	Tool         string          `json:"tool"`
 	Arguments    json.RawMessage `json:"arguments"`
+	// Class, Verdict and Rule are the tool's class, and the check that let the call start. They are absent for a
+	// built-in tool.
+	Class   string  `json:"class,omitempty"`
+	Verdict Verdict `json:"verdict,omitempty"`
+	Rule    string  `json:"rule,omitempty"`
+	// Labels names the labels that the call's result brings into the conversation.
+	Labels []string `json:"labels,omitempty"`
 }
 
 // Outcome is how a call ended.
@@ -126,7 +140,15 @@ type ToolCallFinished struct {
 	// Result and Structured are derived from it when the record is read.
 	Raw json.RawMessage `json:"raw,omitempty"`
 	// RawError is the server's JSON-RPC error object, if a client requested the response verbatim.
-	RawError   json.RawMessage `json:"raw_error,omitempty"`
+	RawError json.RawMessage `json:"raw_error,omitempty"`
+	// Verdict and Rule identify the check that stopped the call. Server, Tool and Class describe its tool, if that
+	// is known. Arguments is set for a program's call that never started, unless they exceed 16 KiB.
+	Verdict    Verdict         `json:"verdict,omitempty"`
+	Rule       string          `json:"rule,omitempty"`
+	Server     string          `json:"server,omitempty"`
+	Tool       string          `json:"tool,omitempty"`
+	Class      string          `json:"class,omitempty"`
+	Arguments  json.RawMessage `json:"arguments,omitempty"`
 	Error      *Error          `json:"error"`
 	DurationMS int64           `json:"duration_ms"`
 	// Session is a random label of the Run's own MCP session. It is not the session ID.
@@ -164,6 +186,11 @@ type Suspended struct {
 	Arguments json.RawMessage `json:"arguments,omitempty"`
 	// Because is the rule or error that suspended the call.
 	Because string `json:"because,omitempty"`
+	// Rule names the check that requires approval, and Labels holds the labels that it saw.
+	Rule   string  `json:"rule,omitempty"`
+	Labels []Label `json:"labels,omitempty"`
+	// InputSchema is the tool's schema, for validating edited arguments. It is absent if it exceeds 32 KiB.
+	InputSchema json.RawMessage `json:"input_schema,omitempty"`
 	// Definition is the digest of the tool's definition at suspension. An approval applies only to
 	// that definition.
 	Definition string `json:"definition,omitempty"`
@@ -201,6 +228,8 @@ type Resumed struct {
 	Why string `json:"why,omitempty"`
 	// Answer is the inputResponses object for the server; absent for an approval.
 	Answer json.RawMessage `json:"answer,omitempty"`
+	// Arguments replaces the arguments of an approved call; absent unless the approver edited them.
+	Arguments json.RawMessage `json:"arguments,omitempty"`
 }
 
 // CancelRequested records a request to abort the Run.

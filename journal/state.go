@@ -28,6 +28,8 @@ type State struct {
 	// Conversation is the message history. The results of the current calls are appended in request
 	// order once all of them have finished.
 	Conversation []model.Message
+	// Labels holds the labels of the results in Conversation. Compaction does not remove them.
+	Labels []Label
 	// Calls lists the current response's calls in request order.
 	Calls []Call
 	// UndispatchableTurns counts the most recent consecutive turns in which every call was rejected before it
@@ -94,6 +96,8 @@ type Call struct {
 	Unsent bool
 	// Approval is the approval request that was granted for the call; nil if the call needed none.
 	Approval *Suspended
+	// Edit is the latest approval that replaced Arguments, or nil.
+	Edit *Resumed
 	// Task is set once the server has accepted the call for later completion.
 	Task *Task
 }
@@ -196,7 +200,7 @@ func (s *State) start(record Record, entry RunStarted) string {
 		return "the run has already started"
 	}
 	s.RunID, s.Started, s.StartedAt, s.Owner = record.RunID, &entry, record.At, entry.Owner
-	s.webhooks = entry.Webhooks
+	s.webhooks, s.Labels = entry.Webhooks, entry.Labels
 	s.Conversation, s.Compaction = slices.Clip(entry.History), entry.Compaction
 	if entry.Retries == "" {
 		const firstTurn = 3 // the input, a response and a result
@@ -295,7 +299,9 @@ func (s *State) appendResults() {
 			Role: model.RoleTool, CallID: call.CallID, Text: call.Finished.Result, Parts: call.Finished.Parts,
 			Failed: call.Finished.Outcome != OutcomeOK, Full: call.Finished.Full,
 		})
+		noteEdits(&s.Conversation[len(s.Conversation)-1], call)
 	}
+	s.Labels = s.addLabels(s.Labels, s.Calls)
 	s.UndispatchableTurns++
 	if dispatched {
 		s.UndispatchableTurns = 0

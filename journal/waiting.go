@@ -64,6 +64,9 @@ func (s *State) decide(entry Resumed) string {
 		return fmt.Sprintf("call %s already has a decision", entry.CallID)
 	}
 	call.Decision, s.Resting, s.Retry = &entry, false, nil
+	if entry.Approved && len(entry.Arguments) > 0 {
+		call.Edit = &entry
+	}
 	return ""
 }
 

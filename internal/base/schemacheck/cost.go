@@ -1,6 +1,7 @@
 package schemacheck
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -32,6 +33,11 @@ type budget struct {
 	steps int
 	// ambiguous is set once a visited value is [ambiguous].
 	ambiguous bool
+	// relax makes the walk remove the keywords that are ambiguous or too costly for a value.
+	relax bool
+	// declared is [Schema.declared]. miscased reports a name that differs from a property only in case.
+	declared map[string]bool
+	miscased error
 }
 
 func (b *budget) spend(steps int) bool {
@@ -48,8 +54,15 @@ func (b *budget) visit(s *jsonschema.Schema, value any, level int) bool {
 	if level > maxLevels || !b.chargeValue(value) || !b.spend(1+len(s.Enum)+len(s.Required)) {
 		return false
 	}
-	if text, ok := value.(string); ok && s.Pattern != "" && !b.chargeMatch(s.Pattern, text) {
-		return false
+	if b.relax {
+		removeAmbiguous(s, value)
+	}
+	if text, ok := value.(string); ok && s.Pattern != "" {
+		if b.relax && matchCost(s.Pattern, text) > maxSteps {
+			s.Pattern = ""
+		} else if !b.spend(matchCost(s.Pattern, text)) {
+			return false
+		}
 	}
 	b.ambiguous = b.ambiguous || ambiguous(s, value)
 	inPlace, followed := b.inPlace(s)
@@ -117,7 +130,7 @@ func (b *budget) elements(s *jsonschema.Schema, values []any, level int) bool {
 
 func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int) bool {
 	for name, value := range values {
-		if !b.visit(s.PropertyNames, name, level) {
+		if !b.checkCase(s, name) || !b.visit(s.PropertyNames, name, level) {
 			return false
 		}
 		for _, inner := range []*jsonschema.Schema{s.Properties[name], s.AdditionalProperties, s.UnevaluatedProperties} {
@@ -126,13 +139,30 @@ func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int)
 			}
 		}
 		for pattern, inner := range s.PatternProperties {
-			b.ambiguous = b.ambiguous || engineDependent(pattern, name)
-			if !b.chargeMatch(pattern, name) || !b.visit(inner, value, level) {
+			if engineDependent(pattern, name) {
+				if b.ambiguous = true; b.relax {
+					s.PatternProperties, s.AdditionalProperties = nil, nil
+				}
+			}
+			if !b.spend(matchCost(pattern, name)) || !b.visit(inner, value, level) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// checkCase sets miscased if name is an undeclared spelling of a property of s. It reports whether steps remain.
+func (b *budget) checkCase(s *jsonschema.Schema, name string) bool {
+	if b.declared == nil || b.declared[name] {
+		return true
+	}
+	for property := range s.Properties {
+		if strings.EqualFold(property, name) {
+			b.miscased = fmt.Errorf("the property %q must be spelled %q", name, property)
+		}
+	}
+	return b.spend(len(s.Properties))
 }
 
 // chargeValue charges for a value in proportion to its size.
@@ -152,13 +182,13 @@ func (b *budget) chargeValue(value any) bool {
 	return b.spend(1)
 }
 
-// chargeMatch charges for a regular expression match: the pattern's length times the text's.
-func (b *budget) chargeMatch(pattern, text string) bool {
+// matchCost returns the steps of a regular expression match: the pattern's length times the text's.
+func matchCost(pattern, text string) int {
 	length := len(pattern)
 	if strings.Contains(pattern, "{") {
 		length = max(length, repeatPatternLength)
 	}
-	return b.spend(1 + len(text)/bytesPerStep*length/bytesPerStep)
+	return 1 + len(text)/bytesPerStep*length/bytesPerStep
 }
 
 // find resolves a reference within the document (RFC 6901). It returns nil for any other reference.

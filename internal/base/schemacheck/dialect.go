@@ -46,7 +46,7 @@ func translate(root *jsonschema.Schema) error {
 
 // ambiguous reports whether a server could reasonably disagree with the validator about a value.
 func ambiguous(s *jsonschema.Schema, value any) bool {
-	if unknownType(s.Type) || slices.ContainsFunc(s.Types, unknownType) {
+	if hasUnknownType(s) {
 		return true
 	}
 	switch value := value.(type) {
@@ -57,6 +57,10 @@ func ambiguous(s *jsonschema.Schema, value any) bool {
 	}
 	exact := s.UniqueItems || s.MultipleOf != nil || s.ExclusiveMinimum != nil || s.ExclusiveMaximum != nil || s.Not != nil || s.OneOf != nil || s.If != nil
 	return exact && slices.ContainsFunc(appendNumbers(nil, value), func(n float64) bool { return math.Abs(n) >= 1<<53 })
+}
+
+func hasUnknownType(s *jsonschema.Schema) bool {
+	return unknownType(s.Type) || slices.ContainsFunc(s.Types, unknownType)
 }
 
 func unknownType(name string) bool { return !slices.Contains(types, name) }

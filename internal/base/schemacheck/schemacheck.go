@@ -30,11 +30,16 @@ type Schema struct {
 	strict   bool
 	// divisors holds the values of multipleOf.
 	divisors map[float64]bool
+	// declared holds every property name in the schema. It is nil for a strict schema.
+	declared map[string]bool
 }
 
-// Compile compiles a schema for callers that can skip validation on [ErrTooCostly]. The
-// schema rejects only values that are certainly invalid.
-func Compile(source []byte) (*Schema, error) {
+// Compile compiles a tool's input schema. The schema ignores the keywords that it cannot evaluate, or on which
+// validators disagree for a value, and applies all others. It also rejects a name that differs from a property
+// only in case, because some decoders, such as Go's, read it as that property.
+func Compile(source []byte) (*Schema, error) { return compile(source, false) }
+
+func compile(source []byte, strict bool) (*Schema, error) {
 	if len(source) > maxSchemaBytes || bytes.Count(source, []byte{'{'}) > maxSubschemas {
 		return nil, fmt.Errorf("it has more than %d bytes or %d objects", maxSchemaBytes, maxSubschemas)
 	}
@@ -45,21 +50,33 @@ func Compile(source []byte) (*Schema, error) {
 	if err := translate(&schema); err != nil {
 		return nil, err
 	}
-	divisors := map[float64]bool{}
+	resolved, err := schema.Resolve(nil)
+	if err != nil && !strict {
+		removeUnsupported(&schema)
+		resolved, err = schema.Resolve(nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	compiled := &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: maxSteps, strict: strict, divisors: map[float64]bool{}}
+	if !strict {
+		compiled.declared = map[string]bool{}
+	}
 	for _, sub := range subschemas(&schema) {
+		for name := range sub.Properties {
+			if !strict {
+				compiled.declared[name] = true
+			}
+		}
 		if sub.MultipleOf == nil {
 			continue
 		}
 		if *sub.MultipleOf <= 0 {
 			return nil, errors.New("multipleOf must be greater than 0")
 		}
-		divisors[*sub.MultipleOf] = true
+		compiled.divisors[*sub.MultipleOf] = true
 	}
-	resolved, err := schema.Resolve(nil)
-	if err != nil {
-		return nil, err
-	}
-	return &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: maxSteps, divisors: divisors}, nil
+	return compiled, nil
 }
 
 // CompileStrict compiles a schema for callers that must validate every value. It allows a higher validation
@@ -69,12 +86,11 @@ func CompileStrict(source []byte) (*Schema, error) {
 	if dialect := gjson.GetBytes(source, "$schema").Str; dialect != "" && !strings.Contains(dialect, "/draft-07/") && !strings.Contains(dialect, "/2020-12/") {
 		return nil, errors.New("$schema must be draft-07 or draft 2020-12, or be left out")
 	}
-	schema, err := Compile(source)
+	schema, err := compile(source, true)
 	if err != nil {
 		return nil, err
 	}
 	schema.steps *= 32
-	schema.strict = true
 	root := schema.resolved.Schema()
 	if err := checkSupported(root); err != nil {
 		return nil, err
@@ -85,33 +101,41 @@ func CompileStrict(source []byte) (*Schema, error) {
 	return schema, nil
 }
 
-// Validate checks one JSON value. The error is a single line of limited length.
+// Validate checks one JSON value. The error is [ErrTooCostly], or a single line of limited length.
 func (s *Schema) Validate(data []byte) error {
 	if !s.strict && rawjson.Valid(data) && s.simple.accepts(data) {
 		return nil
 	}
 	var value any
-	if err := json.Unmarshal(data, &value); err != nil {
-		if s.strict || !json.Valid(data) {
-			return errors.New(oneLine(err.Error()))
-		}
-		return nil // a number is beyond the range of float64
+	err := json.Unmarshal(data, &value)
+	if err == nil {
+		err = s.validate(value)
 	}
+	if errors.Is(err, ErrTooCostly) && !s.strict {
+		err = s.validatePartly(value)
+	}
+	if err == nil || errors.Is(err, ErrTooCostly) {
+		return err
+	}
+	return errors.New(oneLine(err.Error()))
+}
+
+func (s *Schema) validate(value any) error {
 	resolved, err := s.withExactMultiples(value)
 	if err != nil {
 		return err
 	}
-	walk := budget{root: resolved.Schema(), steps: s.steps}
-	if !walk.visit(walk.root, value, 0) {
+	walk := budget{root: resolved.Schema(), steps: s.steps, declared: s.declared}
+	switch {
+	case !walk.visit(walk.root, value, 0):
 		return ErrTooCostly
+	case walk.miscased != nil:
+		return walk.miscased
+	case walk.ambiguous && !s.strict:
+		return s.validatePartly(value)
+	default:
+		return resolved.Validate(value)
 	}
-	if walk.ambiguous && !s.strict {
-		return nil
-	}
-	if err := resolved.Validate(value); err != nil {
-		return errors.New(oneLine(err.Error()))
-	}
-	return nil
 }
 
 // oneLine shortens a reason, in which the validator repeats the value and the schema.

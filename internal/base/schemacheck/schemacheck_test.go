@@ -60,13 +60,53 @@ func TestValidate_AmbiguousValuesPassUnlessStrict(t *testing.T) {
 		`{"multipleOf":0}`:                          `1`,
 		`{"$schema":"https://example.com/dialect"}`: `1`,
 		`{"uniqueItems":true}`:                      `[9007199254740992,9007199254740993]`,
-		`{"type":"number"}`:                         `1e400`,
 	} {
 		if schema, err := Compile([]byte(source)); err == nil && schema.Validate([]byte(value)) != nil {
 			t.Errorf("%s rejected %s", source, value)
 		}
 		if schema, err := CompileStrict([]byte(source)); err == nil && schema.Validate([]byte(value)) == nil {
 			t.Errorf("strict %s accepted %s", source, value)
+		}
+	}
+}
+
+func TestValidate_OneUncheckableMemberLeavesTheOthersChecked(t *testing.T) {
+	for name, c := range map[string]struct{ schema, value string }{
+		"nullable":          {`{"type":"string","nullable":true}`, `null`},
+		"unknown type":      {`{"type":"int"}`, `1`},
+		"ASCII class":       {`{"pattern":"^\\w+$"}`, `"Zoë"`},
+		"ASCII class, name": {`{"patternProperties":{"^\\w+$":true},"additionalProperties":false}`, `{"Zoë":1}`},
+		"lookahead":         {`{"pattern":"^(?!x)"}`, `"a"`},
+		"large integers":    {`{"uniqueItems":true}`, `[9007199254740992,9007199254740993]`},
+		"nested reference":  {`{"items":{"$ref":"#/properties/other/$defs/a"},"$defs":{"a":{}}}`, `[1]`},
+		"remote reference":  {`{"$ref":"https://example.com/a"}`, `1`},
+		"loop":              {`{"$ref":"#/properties/other"}`, `1`},
+		"negation":          {`{"not":{"pattern":"^\\W+$"}}`, `"ë"`},
+		"many elements":     {`{"items":{}}`, `[` + strings.Repeat("0,", 300_000) + `0]`},
+		"costly pattern":    {`{"pattern":"^(a{4})*$"}`, `"` + strings.Repeat("a", 1<<20) + `"`},
+	} {
+		schema, err := Compile([]byte(`{"type":"object","properties":{"amount":{"maximum":100},"other":` + c.schema + `}}`))
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if err := schema.Validate([]byte(`{"amount":5,"other":` + c.value + `}`)); err != nil {
+			t.Errorf("%s: a valid amount was rejected: %v", name, err)
+		}
+		if err := schema.Validate([]byte(`{"amount":9999,"other":` + c.value + `}`)); err == nil || !strings.Contains(err.Error(), "maximum") {
+			t.Errorf("%s: got %v, want an error about the maximum", name, err)
+		}
+	}
+}
+
+func TestValidate_RejectsOtherSpellingOfProperty(t *testing.T) {
+	schema, _ := Compile([]byte(`{"properties":{"cents":{"maximum":100},"env":{"type":"object"}},
+		"anyOf":[{"properties":{"id":{}}},{"properties":{"ID":{}}}]}`))
+	for value, valid := range map[string]bool{
+		`{"Cents":9999}`: false, `{"cents":5,"centſ":9999}`: false, `{"cents":5,"other":1e999}`: false,
+		`{"env":{"http_proxy":"a","HTTP_PROXY":"a","CENTS":1}}`: true, `{"ID":1}`: true,
+	} {
+		if err := schema.Validate([]byte(value)); (err == nil) != valid {
+			t.Errorf("%s: %v", value, err)
 		}
 	}
 }

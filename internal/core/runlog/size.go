@@ -24,16 +24,16 @@ func Size(record journal.Record) int64 {
 	case journal.ToolCallStarted:
 		size += len(entry.Arguments)
 	case journal.ToolCallFinished:
-		size += len(entry.Result) + len(entry.Structured) + len(entry.Raw) + len(entry.RawError) + partsSize(entry.Parts)
+		size += len(entry.Result) + len(entry.Structured) + len(entry.Raw) + len(entry.RawError) + len(entry.Arguments) + partsSize(entry.Parts)
 	case journal.Suspended:
-		if size += len(entry.Arguments); entry.Input != nil {
+		if size += len(entry.Arguments) + len(entry.InputSchema); entry.Input != nil {
 			size += len(entry.Input.Requests)
 			if entry.Input.State != nil {
 				size += len(*entry.Input.State)
 			}
 		}
 	case journal.Resumed:
-		size += len(entry.Answer) + len(entry.Why)
+		size += len(entry.Answer) + len(entry.Why) + len(entry.Arguments)
 	case journal.ContextCompacted:
 		size += len(entry.Summary)
 	case journal.OutputRejected:

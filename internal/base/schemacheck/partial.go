@@ -1,0 +1,83 @@
+package schemacheck
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/google/jsonschema-go/jsonschema"
+)
+
+const (
+	// partialFactor multiplies the cost limit for a partial validation.
+	partialFactor = 16
+	// maxReferenceSteps is the cost above which a reference counts as a loop.
+	maxReferenceSteps = 1 << 13
+)
+
+// validatePartly validates a value against a copy of the schema that lacks the keywords which cannot be
+// evaluated with certainty for this value. One such keyword therefore does not turn off all the others.
+func (s *Schema) validatePartly(value any) error {
+	root := s.resolved.Schema().CloneSchemas()
+	removeUnsupported(root)
+	walk := budget{root: root, steps: partialFactor * s.steps, declared: s.declared, relax: true}
+	if !walk.visit(root, value, 0) {
+		return ErrTooCostly
+	}
+	if walk.miscased != nil {
+		return walk.miscased
+	}
+	resolved, err := root.Resolve(nil)
+	if err != nil {
+		return ErrTooCostly
+	}
+	return resolved.Validate(value)
+}
+
+// removeUnsupported removes the references and patterns that the validator cannot evaluate. It also removes the
+// keywords under which a weaker subschema could reject more values, so the result accepts every valid value.
+func removeUnsupported(root *jsonschema.Schema) {
+	all := subschemas(root)
+	rebased := slices.ContainsFunc(all[1:], func(s *jsonschema.Schema) bool { return s.ID != "" })
+	for _, s := range all {
+		s.Not, s.If, s.Then, s.Else, s.MaxContains, s.UnevaluatedItems, s.UnevaluatedProperties = nil, nil, nil, nil, nil, nil, nil
+		s.ID, s.DynamicRef, s.MultipleOf = "", "", nil
+		if s.OneOf != nil {
+			s.AllOf, s.OneOf = append(s.AllOf, &jsonschema.Schema{AnyOf: s.OneOf}), nil
+		}
+		if rebased || (&budget{root: root}).find(s.Ref) == nil {
+			s.Ref = ""
+		}
+		if !compiles(s.Pattern) {
+			s.Pattern = ""
+		}
+		for pattern := range s.PatternProperties {
+			if !compiles(pattern) {
+				s.PatternProperties, s.AdditionalProperties = nil, nil
+			}
+		}
+	}
+	for _, s := range all {
+		if s.Ref != "" && !(&budget{root: root, steps: maxReferenceSteps}).visit(s, nil, 0) {
+			s.Ref = ""
+		}
+	}
+}
+
+func compiles(pattern string) bool {
+	_, err := regexp.Compile(pattern)
+	return err == nil
+}
+
+// removeAmbiguous removes the keywords of s that make a value [ambiguous].
+func removeAmbiguous(s *jsonschema.Schema, value any) {
+	if hasUnknownType(s) {
+		s.Type, s.Types = "", nil
+	}
+	switch {
+	case !ambiguous(s, value):
+	case value == nil:
+		s.Type, s.Types, s.Enum, s.Const, s.Ref, s.AllOf, s.AnyOf = "", nil, nil, nil, "", nil, nil
+	default:
+		s.Pattern, s.UniqueItems, s.ExclusiveMinimum, s.ExclusiveMaximum = "", false, nil, nil
+	}
+}

@@ -1,0 +1,138 @@
+package gate
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+const (
+	// maxRules limits the top-level rules, and the rules of each tenant.
+	maxRules       = 200
+	maxLabels      = 16
+	maxReasonBytes = 1 << 10
+)
+
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
+
+// Compile validates and copies a process's rules. It fails with [failure.SpecInvalid].
+func Compile(settings approval.Rules) (*Settings, error) {
+	if err := settings.Check(); err != nil {
+		return nil, err
+	}
+	custom, problems := CompileList("$", settings.Custom)
+	if err := FirstError(append(problems, LabelProblems(settings.Labels)...)); err != nil {
+		return nil, failure.New(failure.KindSpecInvalid, err.Error(), err)
+	}
+	settings.Labels = maps.Clone(settings.Labels)
+	return &Settings{settings: settings, custom: custom, labels: slices.Sorted(maps.Keys(settings.Labels))}, nil
+}
+
+// FirstError returns the first problem as an error, or nil.
+func FirstError(problems document.Problems) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s", problems[0].Sentence)
+}
+
+// CompileList compiles the field "rules" of the document's object at path. The list is usable only if there are
+// no problems.
+func CompileList(path string, rules []approval.Rule) (list *List, found document.Problems) {
+	if len(rules) == 0 {
+		return nil, nil
+	}
+	if path += ".rules"; len(rules) > maxRules {
+		found.Add(path, "rules has %d entries; the limit is %d", len(rules), maxRules)
+		return nil, found
+	}
+	list = &List{byVerdict: map[journal.Verdict][]rule{}}
+	names := map[string]bool{}
+	for i, source := range rules {
+		at := document.Index(path, i)
+		if names[source.Name] {
+			found.Add(at+".name", "two rules have the name %.80q", source.Name)
+		}
+		names[source.Name] = true
+		one := compileRule(at, source, &found)
+		list.byVerdict[one.Then] = append(list.byVerdict[one.Then], one)
+		if one.condition != nil {
+			list.hasConditions = true
+			if _, reads := one.condition.Labels(); reads {
+				list.labelReaders = append(list.labelReaders, one)
+			}
+		}
+	}
+	return list, found
+}
+
+func compileRule(path string, source approval.Rule, found *document.Problems) rule {
+	one := rule{Rule: source}
+	one.Tools = slices.Clone(source.Tools)
+	what := fmt.Sprintf("the rule %.80q", source.Name)
+	if source.Name == "" {
+		found.Add(path, "each rule needs a name, which the journal records")
+	} else if !namePattern.MatchString(source.Name) {
+		found.Add(path+".name", `the name of %s must be up to 64 letters, digits, "_" and "-"`, what)
+	}
+	switch source.Then {
+	case journal.VerdictAllow, journal.VerdictAsk, journal.VerdictDeny:
+	case "":
+		found.Add(path, "%s needs then: allow, ask or deny", what)
+	default:
+		found.Add(path+".then", "%s: then must be allow, ask or deny, not %.80q", what, string(source.Then))
+	}
+	if source.Tools != nil && len(source.Tools) == 0 {
+		found.Add(path+".tools", "%s lists no tools; omit tools to match every tool", what)
+	}
+	checkPatterns(path+".tools", what, source.Tools, found)
+	if len(source.Reason) > maxReasonBytes {
+		found.Add(path+".reason", "%s: reason has more than %d bytes", what, maxReasonBytes)
+	}
+	var err error
+	switch {
+	case source.When == "":
+	case CompileCondition == nil:
+		err = ErrNoConditions
+	default:
+		one.condition, err = CompileCondition(source.When)
+	}
+	if err != nil {
+		found.Add(path+".when", "%s: %v", what, err)
+	}
+	return one
+}
+
+// LabelProblems validates the top-level field "labels".
+func LabelProblems(labels map[string][]string) (found document.Problems) {
+	if len(labels) > maxLabels {
+		found.Add("$.labels", "labels has %d entries; the limit is %d", len(labels), maxLabels)
+	}
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		path, what := document.Join("$.labels", name), fmt.Sprintf("the label %.80q", name)
+		if !namePattern.MatchString(name) {
+			found.Add(path, `%s must be up to 64 letters, digits, "_" and "-"`, what)
+		}
+		checkPatterns(path, what, labels[name], &found)
+	}
+	return found
+}
+
+func checkPatterns(path, what string, patterns []string, found *document.Problems) {
+	for i, pattern := range patterns {
+		switch at := document.Index(path, i); {
+		case !narrow.ValidPattern(pattern) || strings.HasPrefix(pattern, "@") || strings.TrimSpace(pattern) != pattern:
+			found.Add(at, `%s: the pattern %.80q must be a public tool name such as github__search, or a prefix followed by "*"`, what, pattern)
+		case narrow.Reserved(pattern):
+			found.Add(at, "%s: %s is built in; list the tools that are called through it", what, pattern)
+		}
+	}
+}

@@ -1,0 +1,24 @@
+package gate
+
+import "errors"
+
+// Condition is the compiled "when" of a rule. It is safe for concurrent use.
+type Condition interface {
+	Holds(facts *Facts) (bool, error)
+	// Labels reports whether the condition reads labels, and which label names it spells out.
+	Labels() (names []string, reads bool)
+}
+
+// Facts is the input of the conditions that are evaluated for one call.
+type Facts struct {
+	Call
+	// Shared belongs to the [Condition] implementation, which keeps the decoded arguments there.
+	Shared any
+}
+
+// CompileCondition is set when the package approval/cel is initialized. It is nil in a program that does not
+// link that package, so that such a program does not link CEL either.
+var CompileCondition func(expression string) (Condition, error)
+
+// ErrNoConditions means that the program cannot evaluate a rule's condition.
+var ErrNoConditions = errors.New(`this program cannot evaluate CEL conditions; add the import _ "github.com/psych-systems/psych-go/approval/cel"`)

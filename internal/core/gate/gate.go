@@ -1,0 +1,145 @@
+// Package gate decides whether a tool call may be made. Every entry point uses [Rules.Decide]: the model,
+// call_tool, programs, the gateway and host tools. docs/policy.md describes the checks.
+package gate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// The names that the journal records for the built-in checks. A custom rule's name cannot start with "@".
+const (
+	ByAccess    = "@access"
+	ByArguments = "@arguments"
+	ByPolicy    = "@policy"
+	ByNever     = "@never"
+	ByAlways    = "@always"
+	BySelectors = "@selectors"
+	ByApprover  = "@approver"
+	ByDefault   = "@default"
+)
+
+// MaxArgumentBytes limits the arguments of one call.
+const MaxArgumentBytes = 1 << 20
+
+// Call is everything that a decision depends on.
+type Call struct {
+	Scope    messages.Scope
+	Metadata map[string]string
+	Tool     Tool
+	// Arguments is a JSON object. The caller must send exactly these bytes.
+	Arguments []byte
+	// Schema is nil if the tool's input schema cannot be compiled.
+	Schema *schemacheck.Schema
+	Labels []journal.Label
+	// Policy returns the verdict of the application's [approval.Policy]; it is nil without one. It is called at
+	// most once, and only for valid arguments.
+	Policy func() approval.Verdict
+}
+
+// Decision is a verdict and the rule that gave it.
+type Decision struct {
+	Verdict journal.Verdict
+	Rule    string
+	// Because names what requires approval, as a noun phrase. It is set for [journal.VerdictAsk].
+	Because string
+	// Err is the error that the caller receives. It is set for [journal.VerdictDeny].
+	Err error
+}
+
+// Decide applies all checks to a call, in order. The first check that has a verdict decides. It does no I/O.
+func (r Rules) Decide(call Call) Decision {
+	if r.Denied != nil {
+		return Refusal(r.Denied)
+	}
+	if err := checkArguments(call); err != nil {
+		return Refusal(err)
+	}
+	facts := &Facts{Call: call}
+	if because, rule := r.match(journal.VerdictDeny, facts); rule != "" {
+		return deny(rule, fmt.Sprintf("%s is denied by %s", call.Tool.Public, because))
+	}
+	var policy approval.Verdict
+	if call.Policy != nil {
+		policy = call.Policy()
+	}
+	if policy.Action == approval.Deny {
+		return deny(ByPolicy, cmp.Or(policy.Reason, "the policy denies it"))
+	}
+	if because, rule := r.match(journal.VerdictAsk, facts); rule != "" {
+		return ask(rule, because)
+	}
+	settings := r.Process.settings
+	if slices.ContainsFunc(settings.Never, call.Tool.Is) {
+		return allow(ByNever)
+	}
+	if policy.Action == approval.Ask {
+		return ask(ByPolicy, cmp.Or(policy.Reason, "the policy"))
+	}
+	if i := slices.IndexFunc(settings.Always, call.Tool.MayBe); i >= 0 {
+		return ask(ByAlways, "the rule always: "+settings.Always[i])
+	}
+	if policy.Action == approval.Allow {
+		return allow(ByPolicy)
+	}
+	held, selector := approval.Rules{Selectors: settings.Selectors}.Hold("", call.Tool.Class)
+	if !held {
+		return allow(ByDefault)
+	}
+	if _, rule := r.match(journal.VerdictAllow, facts); rule != "" {
+		return allow(rule)
+	}
+	return ask(BySelectors, selector)
+}
+
+// checkArguments rejects arguments that the tool could read differently than the checks do, or that do not match
+// its schema.
+func checkArguments(call Call) error {
+	if err := rawjson.CheckUnambiguous(call.Arguments); err != nil {
+		return failure.New(failure.KindInvalidArguments, fmt.Sprintf("the arguments of %s are ambiguous: %s", call.Tool.Public, err), err)
+	}
+	if call.Schema == nil {
+		return nil
+	}
+	if err := call.Schema.Validate(call.Arguments); err != nil {
+		return failure.New(failure.KindInvalidArguments,
+			fmt.Sprintf("the arguments of %s do not match its input schema: %s", call.Tool.Public, err), err)
+	}
+	return nil
+}
+
+// Refusal returns the decision for a call that has invalid arguments, or whose tool the caller cannot use.
+func Refusal(err error) Decision {
+	rule := ByAccess
+	if failure.KindOf(err) == failure.KindInvalidArguments {
+		rule = ByArguments
+	}
+	return Decision{Verdict: journal.VerdictDeny, Rule: rule, Err: err}
+}
+
+// Denial returns the decision for a call that an approver has denied.
+func Denial(tool string, decision journal.Resumed) Decision {
+	message := fmt.Sprintf("%s denied the call of %s", decision.By, tool)
+	if decision.Why != "" {
+		message += ": " + decision.Why
+	}
+	return deny(ByApprover, message)
+}
+
+func allow(rule string) Decision { return Decision{Verdict: journal.VerdictAllow, Rule: rule} }
+
+func ask(rule, because string) Decision {
+	return Decision{Verdict: journal.VerdictAsk, Rule: rule, Because: because}
+}
+
+func deny(rule, message string) Decision {
+	return Decision{Verdict: journal.VerdictDeny, Rule: rule, Err: failure.New(failure.KindApprovalDenied, message, nil)}
+}

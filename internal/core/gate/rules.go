@@ -1,0 +1,140 @@
+package gate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Rules holds everything that applies to one tenant's calls.
+type Rules struct {
+	Process *Settings
+	// Tenant holds the tenant's own rules, if any.
+	Tenant *List
+	// Denied, if not nil, denies every call.
+	Denied error
+}
+
+// Settings is a compiled [approval.Rules]. It is immutable.
+type Settings struct {
+	settings approval.Rules
+	custom   *List
+	// labels holds the sorted names of the labels.
+	labels []string
+}
+
+// Source returns the rules from which s was compiled.
+func (s *Settings) Source() approval.Rules { return s.settings }
+
+// List is a compiled list of custom rules. It is immutable, and nil is an empty list.
+type List struct {
+	byVerdict map[journal.Verdict][]rule
+	// hasConditions reports whether any rule has a condition.
+	hasConditions bool
+	// labelReaders holds the rules whose conditions read labels.
+	labelReaders []rule
+}
+
+type rule struct {
+	approval.Rule
+	// condition is nil if the rule always applies.
+	condition Condition
+}
+
+func (r *rule) covers(tool *Tool) bool {
+	for _, pattern := range r.Tools {
+		if r.Then == journal.VerdictAllow && tool.Is(pattern) || r.Then != journal.VerdictAllow && tool.MayBe(pattern) {
+			return true
+		}
+	}
+	return r.Tools == nil
+}
+
+// maxErrorBytes limits an evaluation error, which may quote arguments.
+const maxErrorBytes = 200
+
+// match returns the first rule with the given verdict that applies to a call, and a noun phrase that describes
+// it. A rule whose condition fails to evaluate applies, unless it would allow the call.
+func (r Rules) match(verdict journal.Verdict, facts *Facts) (because, name string) {
+	for _, list := range [...]*List{r.Process.custom, r.Tenant} {
+		if list == nil {
+			continue
+		}
+		rules := list.byVerdict[verdict]
+		for i := range rules {
+			rule := &rules[i]
+			if !rule.covers(&facts.Tool) {
+				continue
+			}
+			holds, err := true, error(nil)
+			if rule.condition != nil {
+				holds, err = rule.condition.Holds(facts)
+			}
+			if holds && err == nil || err != nil && verdict != journal.VerdictAllow {
+				return rule.describe(err), rule.Name
+			}
+		}
+	}
+	return "", ""
+}
+
+func (r *rule) describe(err error) string {
+	text := "the rule " + r.Name
+	if r.Reason != "" {
+		text += " (" + r.Reason + ")"
+	}
+	if err != nil {
+		text += fmt.Sprintf(" (its condition could not be evaluated: %s)", truncate.Bytes(err.Error(), maxErrorBytes))
+	}
+	return text
+}
+
+// LabelNames returns the names of all labels, sorted.
+func (r Rules) LabelNames() []string { return r.Process.labels }
+
+// LabelsOf returns the sorted labels that a tool's results bring into a conversation.
+func (r Rules) LabelsOf(tool Tool) (names []string) {
+	for _, name := range r.Process.labels {
+		if slices.ContainsFunc(r.Process.settings.Labels[name], tool.MayBe) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// ReadsLabels reports whether the verdict for a call of the tool can depend on labels.
+func (r Rules) ReadsLabels(tool Tool) bool {
+	covers := func(one rule) bool { return one.covers(&tool) }
+	return r.Process.custom != nil && slices.ContainsFunc(r.Process.custom.labelReaders, covers) ||
+		r.Tenant != nil && slices.ContainsFunc(r.Tenant.labelReaders, covers)
+}
+
+// The values of [journal.RunStarted.Requires].
+const (
+	requiresRules      = "rules"
+	requiresConditions = "conditions"
+)
+
+// Requires returns what a process must support to execute the tenant's Runs; see [journal.RunStarted.Requires].
+func (r Rules) Requires() string {
+	switch process := r.Process.custom; {
+	case process != nil && process.hasConditions, r.Tenant != nil && r.Tenant.hasConditions:
+		return requiresConditions
+	case process != nil, r.Tenant != nil, len(r.Process.labels) > 0:
+		return requiresRules
+	default:
+		return ""
+	}
+}
+
+// For returns the rules for the calls of a Run. They deny every call if this program lacks what the Run requires.
+func (r Rules) For(run *journal.RunStarted) Rules {
+	if r.Denied == nil && run.Requires == requiresConditions && CompileCondition == nil {
+		r.Denied = failure.New(failure.KindAccessDenied, "the run was started under rules with conditions, but "+ErrNoConditions.Error(), nil)
+	}
+	return r
+}

@@ -1,0 +1,81 @@
+package journal
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Verdict is the result of the checks that every tool call passes. docs/policy.md lists them.
+type Verdict string
+
+// The verdicts. A call that starts with VerdictAsk was approved.
+const (
+	VerdictAllow Verdict = "allow"
+	VerdictAsk   Verdict = "ask"
+	VerdictDeny  Verdict = "deny"
+)
+
+// Label marks a conversation that contains the result of a labelled tool, such as untrusted or private data.
+type Label struct {
+	Name string `json:"name"`
+	// RunID, CallID and Tool identify the first call that brought the label. Tool is its public name.
+	RunID  string `json:"run_id"`
+	CallID string `json:"call_id"`
+	Tool   string `json:"tool"`
+}
+
+// LabelsFor returns the labels of everything that a call's author could have read: the conversation, and for a
+// program's call also the results that the program has received. parentCallID is "" for a model's call.
+func (s *State) LabelsFor(parentCallID string) []Label {
+	labels := s.Labels
+	if program := s.modelCall(parentCallID); parentCallID != "" && program != nil {
+		labels = s.addLabels(labels, program.Nested)
+	}
+	return labels
+}
+
+// addLabels adds the labels of the finished calls, and of their programs' calls. It does not modify the
+// elements of labels.
+func (s *State) addLabels(labels []Label, calls []Call) []Label {
+	for _, call := range calls {
+		if call.Started == nil || call.Finished == nil {
+			continue
+		}
+		for _, name := range call.Started.Labels {
+			if !slices.ContainsFunc(labels, func(known Label) bool { return known.Name == name }) {
+				labels = append(slices.Clip(labels), Label{name, s.RunID, call.CallID, call.Started.Name})
+			}
+		}
+		labels = s.addLabels(labels, call.Nested)
+	}
+	return labels
+}
+
+// maxEditNote limits the edited arguments that the model is shown for one call, in bytes.
+const maxEditNote = 4 << 10
+
+// noteEdits tells the model, at the end of a call's result, which arguments an approver has replaced.
+func noteEdits(result *model.Message, call Call) {
+	if call.Edit != nil {
+		arguments := string(call.Edit.Arguments)
+		if len(arguments) > maxEditNote {
+			arguments = truncate.Bytes(arguments, maxEditNote) + "…"
+		}
+		note := fmt.Sprintf("\n\n[%s approved %s with edited arguments, which replaced yours: %s]", call.Edit.By, call.Finished.Name, arguments)
+		result.Text += note
+		if len(result.Parts) > 0 {
+			result.Parts = append(slices.Clip(result.Parts), model.Part{Type: model.PartText, Text: note})
+		}
+		if result.Full != nil { // the note counts as part of the excerpt's tail
+			full := *result.Full
+			full.Bytes, full.Tail = full.Bytes+len(note), full.Tail+len(note)
+			result.Full = &full
+		}
+	}
+	for _, nested := range call.Nested {
+		noteEdits(result, nested)
+	}
+}
