@@ -61,7 +61,7 @@ type Options struct {
 	RootCAs *x509.CertPool
 	// Approvals selects the calls that need approval. The zero value selects all write and
 	// destructive tools. Such a call suspends its Run until a user decides. Without a durable
-	// store, the call is rejected.
+	// store, the call is rejected. Approvals also holds the custom rules and labels; see docs/policy.md.
 	Approvals approval.Rules
 	// Policy, if set, is consulted for each call in addition to Approvals.
 	Policy approval.Policy

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -19,13 +20,15 @@ import (
 type Runs struct {
 	store    journal.Store
 	features storeext.Features
+	// runtime is nil for the result of [NewRuns].
+	runtime *Runtime
 }
 
 // NewRuns returns the Runs of a store.
-func NewRuns(store journal.Store) Runs { return Runs{store, storeext.Resolve(store)} }
+func NewRuns(store journal.Store) Runs { return Runs{store: store, features: storeext.Resolve(store)} }
 
 // Runs returns the Runs in this runtime's store.
-func (r *Runtime) Runs() Runs { return Runs{r.store, r.features} }
+func (r *Runtime) Runs() Runs { return Runs{r.store, r.features, r} }
 
 // Store returns the underlying store, possibly in wrappers that have an Unwrap method.
 func (r Runs) Store() journal.Store { return r.store }
@@ -97,6 +100,14 @@ func Seen(seq int64) DecisionOption {
 	return func(decision *approval.Decision) { decision.Seen = seq }
 }
 
+// WithArguments makes [Runs.Approve] replace the call's arguments with a JSON object. The journal keeps both
+// versions, and the model is told of the edit. Approve fails with [failure.InvalidArguments] if the arguments do
+// not match the tool's schema, if the runtime's rules deny them, or if a [Client] made the call. The process that
+// makes the call checks them again; for Runs from [NewRuns], only that process applies the rules.
+func WithArguments(arguments json.RawMessage) DecisionOption {
+	return func(decision *approval.Decision) { decision.Arguments = arguments }
+}
+
 // Approve approves a call that is waiting for approval. The call ID may be empty if only one call is waiting.
 // Approve fails with [*approval.NotWaiting] if the call is not waiting, and with [*approval.Expired] if the
 // wait has expired. The process that resumes the Run makes the call; see [Runtime.Serve] and [Runtime.Resume].
@@ -131,7 +142,11 @@ func (r Runs) decide(ctx context.Context, id string, decision approval.Decision,
 	for _, apply := range options {
 		apply(&decision)
 	}
-	return runstore.Decide(ctx, r.store, id, decision)
+	checks := runstore.EditChecks{Gate: func(string) gate.Rules { return gate.Rules{Process: &gate.Settings{}} }}
+	if r.runtime != nil {
+		checks = runstore.EditChecks{Gate: r.runtime.gate, Policy: r.runtime.options.Policy}
+	}
+	return runstore.Decide(ctx, r.store, id, decision, checks)
 }
 
 // Cancel cancels a Run. An unowned Run finishes immediately; otherwise its owner notices

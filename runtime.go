@@ -15,11 +15,11 @@ import (
 	"github.com/psych-systems/psych-go/actors/pool"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
@@ -65,7 +65,7 @@ type Runtime struct {
 	reloading    sync.Mutex
 	egressPolicy egress.Policy
 	// approvals holds the current approval rules.
-	approvals atomic.Pointer[approval.Rules]
+	approvals atomic.Pointer[gate.Settings]
 	// pool is the actor that owns this process's connections; nil without MCP. front is the actor that
 	// receives requests for a connection: the router on a cluster node, and otherwise the pool.
 	pool, front *actor.PID
@@ -96,7 +96,8 @@ func New(options Options) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := options.Approvals.Check(); err != nil {
+	approvals, err := gate.Compile(options.Approvals)
+	if err != nil {
 		return nil, err
 	}
 	r := &Runtime{options: options, hosts: hosts, store: options.Store, owner: newOwner(), ended: make(chan struct{})}
@@ -105,7 +106,7 @@ func New(options Options) (*Runtime, error) {
 	const cachedVersions = 4096
 	r.registered = cache.New[string, struct{}](cachedVersions)
 	r.hooks = testhook.Combine(options.hooks, options.Faults)
-	r.approvals.Store(&options.Approvals)
+	r.approvals.Store(approvals)
 	mcp := MCP{}.withDefaults()
 	if options.MCP != nil {
 		mcp = *options.MCP
@@ -163,7 +164,7 @@ func New(options Options) (*Runtime, error) {
 		}
 	}
 	r.admitter = &admission.Admitter{
-		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Register: r.Register,
+		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Register: r.Register, Gate: r.gate,
 		Models: ports, HistoryLimit: r.memory.HistoryLimit(), HasApprovalPolicy: options.Policy != nil,
 	}
 	r.system = supervision.NewSystem(options.Logger)
@@ -206,10 +207,14 @@ func (r *Runtime) spawn(mcp MCP) {
 	if r.lease != nil {
 		leaseUntil = r.lease.Until
 	}
+	notes := r.features.Notes
+	if notes == nil && !r.store.Durable() {
+		notes = &storeext.MemoryNotes{}
+	}
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
 		Memory: r.memory, Budgets: r.budgets, Webhooks: r.planes.Webhooks,
 		Model: r.model, Store: r.store, Pool: r.front, Targets: r.targets, Hosts: r.hosts, Sandbox: r.options.Sandbox, Planes: r.planes,
-		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Approvals: func() approval.Rules { return *r.approvals.Load() }, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
+		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Gate: r.gate, Notes: notes, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
 		TrustAnnotations: r.options.TrustAnnotations, CallTimeout: mcp.CallTimeout, ConnectTimeout: mcp.ConnectTimeout, TraceParent: r.options.TraceParent, Clock: r.options.Faults.Now(nil), Logger: r.options.Logger,
 		Middleware: r.hooks.Run, SupervisorMiddleware: r.hooks.Runs, Observe: r.options.OnSupervision,
 	}))

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
@@ -69,6 +70,8 @@ type Tenant struct {
 	// DeleteRuns is who may delete a Run through the API: "owner", which is the default and includes
 	// admins, or "admin".
 	DeleteRuns string
+	// Rules allow, hold or deny the tenant's calls, in addition to those of [Options.Approvals].
+	Rules []approval.Rule
 }
 
 func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
@@ -198,7 +201,7 @@ func tenantPolicies(compiled *policy.Policy) map[string]egress.Policy {
 func (r *Runtime) SetTenants(tenants map[string]Tenant) error {
 	r.reloading.Lock()
 	defer r.reloading.Unlock()
-	return r.replacePolicy(tenants, *r.approvals.Load(), r.egressPolicy)
+	return r.replacePolicy(tenants, r.approvals.Load().Source(), r.egressPolicy)
 }
 
 // Reload is like [Runtime.SetTenants], but also replaces the approval rules and the
@@ -215,24 +218,30 @@ func (r *Runtime) replacePolicy(tenants map[string]Tenant, approvals approval.Ru
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(approvals.Check(), r.data.CheckStore(compiled, r.Retention())); err != nil {
+	settings, err := gate.Compile(approvals)
+	if err := cmp.Or(err, r.data.CheckStore(compiled, r.Retention())); err != nil {
 		return err
 	}
 	compiled = compiled.WithStored(r.planes.Policy())
 	if err := r.egress.SetPolicies(out, tenantPolicies(compiled)); err != nil {
 		return err
 	}
-	oldPolicy, oldApprovals, oldEgress := r.planes.Swap(compiled), r.approvals.Swap(&approvals), r.egressPolicy
+	oldPolicy, oldApprovals, oldEgress := r.planes.Swap(compiled), r.approvals.Swap(settings), r.egressPolicy
 	r.egressPolicy = out
 	r.recheckConnections()
 	const widened = "reload widens access"
 	for _, one := range policy.Widenings(oldPolicy, compiled) {
 		r.options.Logger.Warn(widened, zap.String("tenant", one.Tenant), zap.String("change", one.Change))
 	}
-	for _, change := range append(registry.ApprovalWidenings(*oldApprovals, approvals), registry.EgressWidenings(oldEgress, out)...) {
+	for _, change := range append(registry.ApprovalWidenings(oldApprovals.Source(), approvals), registry.EgressWidenings(oldEgress, out)...) {
 		r.options.Logger.Warn(widened, zap.String("change", change))
 	}
 	return nil
+}
+
+// gate returns the current rules for a tenant's calls.
+func (r *Runtime) gate(tenant string) gate.Rules {
+	return r.planes.Policy().Gate(r.approvals.Load(), tenant)
 }
 
 // admitConnection checks an open connection against the tenant's policy and its egress.

@@ -1,10 +1,13 @@
 package config
 
 import (
+	"regexp"
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -31,14 +34,46 @@ func (a Approvals) validate(found *document.Problems) {
 	validatePublicPatterns("$.approvals.never", a.Never, found)
 }
 
+// WhyNot implements document.Explainer.
+func (Approvals) WhyNot(field string) string {
+	if field == "rules" || field == "labels" {
+		return "set it at the top level"
+	}
+	return ""
+}
+
+// validateRules validates the field "rules" of the object at path.
+func validateRules(path string, rules []approval.Rule, found *document.Problems) {
+	_, problems := gate.CompileList(path, rules)
+	*found = append(*found, problems...)
+	for i := 0; i < len(rules) && len(problems) == 0; i++ {
+		validatePublicPatterns(document.Index(path+".rules", i)+".tools", rules[i].Tools, found)
+	}
+}
+
+func validateLabels(labels map[string][]string, found *document.Problems) {
+	problems := gate.LabelProblems(labels)
+	if *found = append(*found, problems...); len(problems) > 0 {
+		return
+	}
+	for name, patterns := range labels {
+		validatePublicPatterns(document.Join("$.labels", name), patterns, found)
+	}
+}
+
+// maxPattern is the length of the longest alias, "__" and the longest tool name that MCP recommends.
+const maxPattern = 64 + 2 + 128
+
+var publicStem = regexp.MustCompile(`^[A-Za-z0-9_-]*$`)
+
 // validatePublicPatterns rejects patterns that cannot match any public tool name, because the operator would
 // rely on a rule that has no effect.
 func validatePublicPatterns(path string, patterns []string, found *document.Problems) {
 	for i, pattern := range patterns {
 		stem, open := strings.CutSuffix(pattern, "*")
 		serverless := !open && !strings.Contains(pattern, "__") && !narrow.Reserved(pattern)
-		if pattern != "*" && !narrow.Legal(stem) || serverless {
-			found.Add(document.Index(path, i), "the approval pattern %.80q must be a public name such as github__search, of at most %d letters, digits, \"_\" and \"-\", or a prefix followed by \"*\"", pattern, narrow.MaxName)
+		if !publicStem.MatchString(stem) || len(stem) > maxPattern || serverless {
+			found.Add(document.Index(path, i), "the approval pattern %.80q must be a public name such as github__search, of at most %d letters, digits, \"_\" and \"-\", or a prefix followed by \"*\"", pattern, maxPattern)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/journal"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/launcher"
 )
 
@@ -42,6 +43,11 @@ type Config struct {
 	CAFile string
 	// Approvals specifies which calls require approval.
 	Approvals Approvals
+	// Rules allow, hold or deny calls by their tool, arguments and labels. The strictest match wins.
+	Rules []approval.Rule
+	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
+	// these tools.
+	Labels map[string][]string
 	// Elicitation lets servers request user input during a call. It requires a durable store.
 	Elicitation bool
 	// TrustAnnotations retries an interrupted call once if its tool is annotated as read-only or
@@ -116,6 +122,11 @@ type Catalogue struct {
 	BudgetChars int `yaml:"budget_chars"`
 	// MaxResponseBytes limits one server response, from 1 KiB to 1 GiB.
 	MaxResponseBytes int64 `yaml:"max_response_bytes"`
+}
+
+// ApprovalRules returns the value of psych.Options.Approvals that the configuration describes.
+func (c Config) ApprovalRules() approval.Rules {
+	return approval.Rules{Selectors: c.Approvals.Selectors, Always: c.Approvals.Always, Never: c.Approvals.Never, Custom: c.Rules, Labels: c.Labels}
 }
 
 // Default returns the configuration that applies without a file.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
@@ -38,6 +39,8 @@ type written struct {
 	Launchers        map[string]launcher.Config `yaml:"launchers"`
 	Egress           writtenEgress              `yaml:"egress"`
 	Approvals        Approvals                  `yaml:"approvals"`
+	Rules            []approval.Rule            `yaml:"rules"`
+	Labels           map[string][]string        `yaml:"labels"`
 	TrustAnnotations bool                       `yaml:"trust_annotations"`
 	Elicitation      bool                       `yaml:"elicitation"`
 	Catalogue        Catalogue                  `yaml:"catalogue"`
@@ -131,6 +134,7 @@ func Parse(file string, data []byte) (Config, error) {
 	}
 	config.Authorization, config.Timeouts = in.Authorization, in.Timeouts
 	config.Tenants, config.Approvals, config.Catalogue = in.Tenants, in.Approvals, in.Catalogue
+	config.Rules, config.Labels = in.Rules, in.Labels
 	if in.Cluster != nil {
 		config.Cluster = in.Cluster
 		config.Cluster.fillDefaults(file)
@@ -161,6 +165,8 @@ func (w written) validate(found *document.Problems) {
 	validateAuthorization(w.Authorization, found)
 	validateTenants(w.Tenants, w.Models, found)
 	w.Approvals.validate(found)
+	validateRules("$", w.Rules, found)
+	validateLabels(w.Labels, found)
 	if w.Elicitation && w.Store != nil && w.Store.Kind == Memory {
 		found.Add("$.elicitation", "elicitation requires a SQLite or PostgreSQL store, because Runs are suspended until the user answers")
 	}

@@ -8,9 +8,11 @@ import (
 )
 
 func TestSchema_IsCurrent(t *testing.T) {
-	fileschema.File{Title: "Psych configuration", Root: reflect.TypeFor[written](), Sources: []string{"../launcher", "../model", "../journal"}, Expands: true, Extra: map[string]fileschema.Keywords{
+	fileschema.File{Title: "Psych configuration", Root: reflect.TypeFor[written](), Sources: []string{"../launcher", "../model", "../journal", "../approval"}, Expands: true, Extra: map[string]fileschema.Keywords{
 		"written.Store": {"examples": []string{"memory", "sqlite:psych.db", "postgres://USER@HOST/DATABASE"}},
 		"Model.API":     {"examples": []string{APIOpenAI, APIOpenAIResponses, APIAnthropic, APIScripted}},
+		"Rule":          {"required": []string{"name", "then"}},
+		"Rule.Then":     {"enum": []string{"allow", "ask", "deny"}},
 		"Price":         {"required": []string{"input", "output"}},
 		"Webhook":       {"required": []string{"url", "credential"}},
 		"HTTP":          {"required": []string{"listen"}},

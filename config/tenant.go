@@ -3,6 +3,7 @@ package config
 import (
 	"strings"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
@@ -45,6 +46,8 @@ type Tenant struct {
 	// DeleteRuns is who may delete a Run through the API: owner, which is the default and includes
 	// admins, or admin.
 	DeleteRuns string `yaml:"delete_runs,nonnull"`
+	// Rules allow, hold or deny the tenant's calls, in addition to the top-level rules.
+	Rules []approval.Rule `yaml:"rules"`
 }
 
 // TenantEgress narrows the egress of the process for one tenant.
@@ -109,6 +112,7 @@ func (t Tenant) validate(path string, found *document.Problems) {
 	if err := policy.CheckDeleteRuns(t.DeleteRuns); err != nil {
 		found.Add(path+".delete_runs", "%v", err)
 	}
+	validateRules(path, t.Rules, found)
 	addProblems(path, "budget", policy.BudgetProblems(t.Budget), found)
 	addProblems(path, "webhooks", policy.WebhookProblems(t.Webhooks), found)
 }

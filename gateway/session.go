@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 )
 
@@ -15,7 +16,7 @@ func (v *clientRequest) owner() mcpserver.Owner {
 
 // upstreamSession returns the value of psych.Client.Session, which selects the sessions that the request uses
 // on upstream servers. All of a caller's clients that have no gateway session share one value.
-func (v *clientRequest) upstreamSession() string { return cmp.Or(v.session.Nonce, "sessionless") }
+func (v *clientRequest) upstreamSession() string { return cmp.Or(v.session.Nonce, gate.Sessionless) }
 
 func (v *clientRequest) verifySession(ctx context.Context) (err error) {
 	if !v.stateless {

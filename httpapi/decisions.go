@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // decision holds the fields common to all decisions about a suspended call.
@@ -16,9 +17,16 @@ type decision struct {
 }
 
 func (a *API) approve(r request) (response, error) {
-	var body decision
+	var body struct {
+		decision
+
+		Arguments json.RawMessage `json:"arguments"`
+	}
 	return a.decide(r, &body, true, func(ctx context.Context, runs psych.Runs, id, by string) error {
-		return runs.Approve(ctx, id, body.CallID, by, psych.Seen(body.Seen))
+		if rawjson.Absent(body.Arguments) {
+			body.Arguments = nil
+		}
+		return runs.Approve(ctx, id, body.CallID, by, psych.Seen(body.Seen), psych.WithArguments(body.Arguments))
 	})
 }
 

@@ -10,12 +10,10 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/output"
 )
-
-// maxArgumentBytes limits the arguments of one call.
-const maxArgumentBytes = 1 << 20
 
 // TenantPlane returns the tools of a server that the tenant currently permits.
 type TenantPlane func(alias string) narrow.Grant
@@ -215,8 +213,8 @@ func parseArguments(tool, arguments string) (json.RawMessage, error) {
 	if text == "" {
 		return json.RawMessage(`{}`), nil
 	}
-	if len(text) > maxArgumentBytes {
-		return nil, invalidArguments(tool, fmt.Sprintf("%d bytes exceed the limit of %d", len(text), maxArgumentBytes), nil)
+	if len(text) > gate.MaxArgumentBytes {
+		return nil, invalidArguments(tool, fmt.Sprintf("%d bytes exceed the limit of %d", len(text), gate.MaxArgumentBytes), nil)
 	}
 	data := []byte(text)
 	if data[0] == '{' && rawjson.Valid(data) {

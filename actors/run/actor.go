@@ -214,7 +214,7 @@ func (r *run) onTarget(ctx actor.Context, done targetDone) {
 		return
 	}
 	if done.purpose.callID != "" {
-		r.do(ctx, r.machine.calls.onPrepared(done.purpose.callID, done.target, done.verdict, done.err, r.deps.Clock()))
+		r.do(ctx, r.machine.calls.onPrepared(done.purpose.callID, done.target, done.checked, done.err, r.deps.Clock()))
 		return
 	}
 	r.do(ctx, r.machine.turn.onTarget(done.purpose.turn, done.purpose.index, done.target, done.err, r.deps.Clock()))

@@ -3,11 +3,9 @@ package run
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/content"
@@ -53,8 +51,7 @@ func (c *callRunner) becomeActing() []effect {
 	return effects
 }
 
-// dispatch looks up the tool of a call that has not started. It then rejects the call, completes it
-// immediately if the tool is built in, or prepares it for sending.
+// dispatch looks up the tool of a call of the model or a client that has not started.
 func (c *callRunner) dispatch(logged journal.Call) []effect {
 	if wait := logged.Wait; wait != nil && logged.Decision == nil && wait.Reason == journal.ReasonApproval {
 		c.waits.hold(*wait)
@@ -68,28 +65,11 @@ func (c *callRunner) dispatch(logged journal.Call) []effect {
 			c.log.Cut+", so none of its calls was made; request them again, a few at a time", nil))
 	}
 	route, err := c.turn.offer.Route(logged.Name, logged.Arguments, c.rules.tenant)
-	if err != nil {
-		return c.refuse(call, cmp.Or(route.Tool.Public, logged.Name), err)
-	}
 	call.attempt = attempt{route: route}
-	switch err := cmp.Or(c.turn.guards.check(route.Tool), c.client.check(route)); {
-	case err != nil:
-		return c.refuse(call, route.Tool.Public, err)
-	case route.Output != nil:
-		return c.readOutput(call)
-	case route.Program != nil:
-		call.program = &program{}
-		c.table.move(call, phasePreparing)
-		return []effect{checkSandbox{call.id}}
-	case route.BuiltIn:
-		return c.answerBuiltIn(call)
-	case logged.Decision == nil:
-	case !logged.Decision.Approved:
-		return c.refuse(call, route.Tool.Public, deniedBy(route.Tool, *logged.Decision))
-	default:
-		call.lastWait = logged.Wait
+	if err == nil {
+		err = c.client.check(route)
 	}
-	return c.prepare(call, phasePreparing)
+	return c.admit(call, logged, cmp.Or(route.Tool.Public, logged.Name), err)
 }
 
 // restart makes another attempt at a call that started before the Run was claimed.
@@ -101,6 +81,9 @@ func (c *callRunner) restart(logged journal.Call) []effect {
 		return c.journal.write(interruptedOutcome(logged))
 	}
 	call.attempt = attempt{route: route, startedAt: c.journal.claimedAt, lastWait: logged.Approval}
+	if logged.Edit != nil {
+		call.route.Arguments = logged.Edit.Arguments
+	}
 	switch {
 	case logged.Resumable():
 		return c.programs.replay(call, logged, err)
@@ -142,76 +125,6 @@ func (c *callRunner) readOutput(call *toolCall) []effect {
 	return c.start(call)
 }
 
-func (c *callRunner) prepare(call *toolCall, next phase) []effect {
-	c.table.move(call, next)
-	tool := call.route.Tool
-	return []effect{prepareCall{purpose: forCall(call.id), tool: tool, arguments: call.route.Arguments, server: c.server(tool.Server)}}
-}
-
-// onPrepared applies the approval rules to a prepared call. It then records the call's start, or
-// sends the call if its start is already recorded.
-func (c *callRunner) onPrepared(callID string, target *messages.Target, verdict approval.Verdict, err error, now time.Time) []effect {
-	call, active := c.table.find(callID, phasesActive)
-	if !active || c.ending != nil {
-		return nil
-	}
-	if call.task != nil && err != nil {
-		return c.onTaskResponse(call, &messages.CallDone{Failure: messages.FailureOf(err)}, now)
-	}
-	if effects, postponed := c.postpone(call, err, now); postponed {
-		return effects
-	}
-	if call.in(phasesStarted) {
-		if err == nil && call.task == nil {
-			err = c.checkRetry(call, verdict)
-		}
-		if err != nil {
-			return c.settle(call, call.startedAt, failed(err))
-		}
-		call.target = target
-		return []effect{c.send(call)}
-	}
-	if c.handingOver && c.parentOf(callID) == "" {
-		c.table.drop(call)
-		return c.waits.handOver()
-	}
-	tool := call.route.Tool
-	if err != nil {
-		return c.refuse(call, tool.Public, err)
-	}
-	switch action, because := c.rules.approvals().Gate(tool.Public, tool.Class, verdict); {
-	case action == approval.Deny:
-		return c.refuse(call, tool.Public, deniedByPolicy(because))
-	case action == approval.Allow:
-	case call.lastWait != nil && matchesDefinition(call.lastWait, tool): // approved, and the tool is unchanged
-	case c.parentOf(callID) != "":
-		return c.programs.requireApproval(call, because, now)
-	case !c.waits.canWait(journal.ReasonApproval):
-		return c.refuse(call, tool.Public, c.cannotWaitForApproval(tool, because))
-	default:
-		c.waits.hold(c.waits.newWait(journal.ReasonApproval, call, because, now))
-		return c.waits.suspend()
-	}
-	call.target = target
-	return c.start(call)
-}
-
-// checkRetry returns an error if a started call must not be sent again. The original permission
-// still applies, unless the policy now denies the call or a tool that needs approval has changed.
-func (c *callRunner) checkRetry(call *toolCall, verdict approval.Verdict) error {
-	tool, wait := call.route.Tool, call.lastWait
-	changed := wait != nil && wait.Definition != "" && !matchesDefinition(wait, tool)
-	switch action, because := c.rules.approvals().Gate(tool.Public, tool.Class, verdict); {
-	case action == approval.Deny:
-		return deniedByPolicy(because)
-	case action == approval.Ask && changed:
-		return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
-			"%s was changed by its server while the call waited, and %s requires approval: call it again", tool.Public, because), nil)
-	default:
-		return nil
-	}
-}
-
 // start records a call's start. The call is sent only after the append has succeeded.
 func (c *callRunner) start(call *toolCall) []effect {
 	c.table.move(call, phaseStarting)
@@ -221,12 +134,20 @@ func (c *callRunner) start(call *toolCall) []effect {
 func (c *callRunner) startEntry(call *toolCall) journal.ToolCallStarted {
 	tool := call.route.Tool
 	started := journal.ToolCallStarted{
-		CallID: call.id, ParentCallID: c.parentOf(call.id), Name: tool.Public, Server: tool.Server, Arguments: call.route.Arguments,
+		CallID: call.id, ParentCallID: c.parentOf(call.id), Name: tool.Public, Server: tool.Server, Tool: serverName(tool), Arguments: call.route.Arguments,
 	}
-	if tool.Server != "" {
-		started.Tool = tool.Name
+	if checked := call.checked; checked.Verdict != "" {
+		started.Class, started.Verdict, started.Rule, started.Labels = string(tool.Class), checked.Verdict, checked.Rule, checked.brings
 	}
 	return started
+}
+
+// serverName returns the server's own name for a tool, or "" for a host tool or a built-in.
+func serverName(tool offer.Tool) string {
+	if tool.Server == "" {
+		return ""
+	}
+	return tool.Name
 }
 
 func (c *callRunner) onStartRecorded(entry journal.ToolCallStarted, at time.Time) []effect {
@@ -426,25 +347,3 @@ func interruptedOutcome(call journal.Call) journal.Entry {
 
 // repeatable reports whether a tool's annotations allow a call to be made twice.
 func repeatable(tool offer.Tool) bool { return tool.Class == narrow.ReadOnly || tool.Idempotent }
-
-func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) error {
-	reason := "which an in-memory run cannot wait for; " +
-		"configure a durable store, or set approvals.selectors: []"
-	if c.client != nil && c.rules.durable {
-		reason = "which needs the approver role and a client that supports elicitation; it was not called"
-	}
-	return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
-		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, because, reason), nil)
-}
-
-func deniedByPolicy(because string) error {
-	return failure.New(failure.KindApprovalDenied, because, nil)
-}
-
-func deniedBy(tool offer.Tool, decision journal.Resumed) error {
-	message := fmt.Sprintf("%s denied the call of %s", decision.By, tool.Public)
-	if decision.Why != "" {
-		message += ": " + decision.Why
-	}
-	return failure.New(failure.KindApprovalDenied, message, nil)
-}

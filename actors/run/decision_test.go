@@ -71,11 +71,11 @@ func TestMachine_KeepsApprovalAcrossHandover(t *testing.T) {
 				w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
 			case prepareCall:
 				if e.purpose.callID == "f" { // the other call is prepared later
-					w.take(w.machine.calls.onPrepared("f", &messages.Target{}, approval.Verdict{}, nil, w.now))
+					w.take(w.machine.calls.onPrepared("f", &messages.Target{}, w.verdict("f", approval.ByRules), nil, w.now))
 				}
 			case sendCall:
 				w.take(w.machine.waits.onHandOver())
-				w.take(w.machine.calls.onPrepared("d", &messages.Target{}, approval.Verdict{}, nil, w.now))
+				w.take(w.machine.calls.onPrepared("d", &messages.Target{}, w.verdict("d", approval.ByRules), nil, w.now))
 				w.take(w.machine.calls.onCallDone(&messages.CallDone{CallId: e.callID, Sent: true, InputRequired: &messages.InputRequired{Requests: []byte(`{}`)}}, w.now))
 			default:
 				w.take(w.complete(one))

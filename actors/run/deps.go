@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
@@ -51,6 +52,10 @@ type Deps struct {
 	// not block. Policy may be nil.
 	Approvals func() approval.Rules
 	Policy    approval.Policy
+	// Gate, if set, replaces Approvals. It returns the compiled rules for a tenant, and must not block.
+	Gate func(tenant string) gate.Rules
+	// Notes holds the labels that the calls of a [Client] share. If it is nil, such calls fail if labels apply.
+	Notes journal.NoteStore
 	// Patience is how long a Run waits for an approval, input or authorization before the Run is abandoned.
 	Patience time.Duration
 	// BudgetChars is the size, in characters, up to which a server's tool definitions are sent to the model in
@@ -112,11 +117,22 @@ func (d Deps) watch() supervision.Watch {
 	return supervision.Watch{Logger: d.Logger, Observe: d.Observe}
 }
 
+// rulesFor returns the gate's current rules for a Run.
+func (d *Deps) rulesFor(run *journal.RunStarted) gate.Rules {
+	if d.Gate != nil {
+		return d.Gate(run.Scope.Tenant).For(run)
+	}
+	settings, err := gate.Compile(d.Approvals())
+	if err != nil {
+		settings = &gate.Settings{}
+	}
+	return gate.Rules{Process: settings, Denied: err}.For(run)
+}
+
 // rules holds the settings and in-memory lookups that the machine uses.
 type rules struct {
 	tenant           func(alias string) narrow.Grant
 	describe         func(alias string) string
-	approvals        func() approval.Rules
 	owner            string
 	waitTimeout      time.Duration
 	durable          bool
@@ -139,9 +155,9 @@ func (d Deps) rules(scope messages.Scope, definition spec.Spec) rules {
 	}
 	return rules{
 		hasRoom: hasRoom, maxBytes: budget.HistoryLimit(),
-		tenant:    func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
-		describe:  func(alias string) string { return planes.Describe(scope, alias) },
-		approvals: d.Approvals, owner: d.Owner, waitTimeout: d.Patience, durable: d.Store.Durable(), hosts: d.Hosts.Offered(definition.Tools),
+		tenant:   func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
+		describe: func(alias string) string { return planes.Describe(scope, alias) },
+		owner:    d.Owner, waitTimeout: d.Patience, durable: d.Store.Durable(), hosts: d.Hosts.Offered(definition.Tools),
 		budget: d.BudgetChars, trustAnnotations: d.TrustAnnotations, jitter: rand.Float64,
 	}
 }

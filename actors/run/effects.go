@@ -57,13 +57,15 @@ type (
 		request int
 		step    modelcall.Step
 	}
-	// prepareCall validates a call's arguments, evaluates the policy and finds the target. server is nil for a
-	// host tool.
+	// prepareCall passes a call through the gate and finds its target. server is nil for a host tool.
 	prepareCall struct {
 		purpose   purpose
 		tool      offer.Tool
 		arguments json.RawMessage
 		server    *spec.Server
+		labels    []journal.Label
+		// approved means that the call will be sent even if the gate asks for approval.
+		approved bool
 	}
 	// sendCall sends a tool call to the pool.
 	sendCall struct {

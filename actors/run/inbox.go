@@ -1,7 +1,6 @@
 package run
 
 import (
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -60,7 +59,7 @@ type (
 	targetDone struct {
 		purpose purpose
 		target  *messages.Target
-		verdict approval.Verdict
+		checked checked
 		err     error
 	}
 	modelDone struct {

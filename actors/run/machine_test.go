@@ -123,7 +123,7 @@ func TestMachine_LimitsRetriesAfterCredentialRotation(t *testing.T) {
 			case getCatalogue:
 				w.take(w.machine.turn.onCatalogue(e.requestID, w.toolList(), nil, w.now))
 			case prepareCall:
-				w.take(w.machine.calls.onPrepared(e.purpose.callID, &messages.Target{}, approval.Verdict{}, nil, w.now))
+				w.take(w.machine.calls.onPrepared(e.purpose.callID, &messages.Target{}, w.verdict(e.purpose.callID, approval.ByRules), nil, w.now))
 			default:
 				w.take(w.complete(one))
 			}

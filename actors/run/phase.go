@@ -18,7 +18,7 @@ type phase uint16
 const (
 	// phaseIdle means that the actor knows no more about the call than the journal does.
 	phaseIdle phase = 1 << iota
-	// phasePreparing waits for argument validation, the policy and the target, or for the sandbox check.
+	// phasePreparing waits for the gate and the target, or for the sandbox check.
 	phasePreparing
 	// phaseStarting waits for the append of ToolCallStarted.
 	phaseStarting
@@ -101,6 +101,8 @@ type attempt struct {
 	route offer.Route
 	// target is nil for a host tool, and until the call is prepared.
 	target *messages.Target
+	// checked is the gate's result, once the call has passed it for the first time.
+	checked checked
 	// startedAt is the time from which the call's duration is measured.
 	startedAt time.Time
 	// rekeys counts the retries caused by a stale pool key, for example after a credential was rotated. The

@@ -27,7 +27,7 @@ func (r *programRunner) callsWithEffects(callID string) (calls []string) {
 		if len(calls) == maxListedCalls {
 			return append(calls, "and others")
 		}
-		summary := shortened(nested.Name + " " + nested.Arguments)
+		summary := shortened(nested.Name + " " + string(nested.Started.Arguments))
 		if outcome == journal.OutcomeUnknown {
 			summary += " (outcome unknown)"
 		}

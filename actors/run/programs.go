@@ -177,36 +177,22 @@ func (r *programRunner) dispatch(id, name string, arguments json.RawMessage, bef
 		return r.hold(*wait)
 	}
 	route, err := r.turn.offer.RouteBinding(name, string(arguments), r.rules.tenant)
-	if err == nil {
-		err = r.turn.guards.check(route.Tool)
-	}
 	call := r.table.get(id)
 	call.attempt = attempt{route: route, requestSeq: r.log.Seq + 1}
-	switch {
-	case err != nil:
-		return r.calls.refuse(call, shortened(name), err)
-	case before.Decision != nil && !before.Decision.Approved:
-		return r.calls.refuse(call, route.Tool.Public, deniedBy(route.Tool, *before.Decision))
-	case route.Output != nil:
-		return r.calls.readOutput(call)
-	case route.BuiltIn:
-		return r.calls.answerBuiltIn(call)
-	case before.Decision != nil:
-		call.lastWait, call.route.Arguments = before.Wait, before.Wait.Arguments // exactly what the approver saw
-	}
-	return r.calls.prepare(call, phasePreparing)
+	return r.calls.admit(call, before, shortened(name), err)
 }
 
 // requireApproval handles a nested call that needs approval. Depending on the Spec, the call either waits for
 // a decision or is rejected.
-func (r *programRunner) requireApproval(call *toolCall, because string, now time.Time) []effect {
-	tool := call.route.Tool
+func (r *programRunner) requireApproval(call *toolCall, now time.Time) []effect {
 	if r.spec.CodeExecution.Approvals == spec.ApprovalsSuspend && r.waits.canWait(journal.ReasonApproval) {
-		return r.hold(r.waits.newWait(journal.ReasonApproval, call, because, now))
+		return r.hold(r.calls.newApproval(call, now))
 	}
-	return r.calls.refuse(call, tool.Public, failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf(
+	tool, decision := call.route.Tool, call.checked.Decision
+	decision.Err = failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf(
 		"%s is %s and %s requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program",
-		tool.Public, tool.Class, because), nil))
+		tool.Public, tool.Class, decision.Because), nil)
+	return r.calls.stop(call, tool.Public, decision)
 }
 
 // hold suspends a call that a model-written program made, and stops the program. Its calls in flight still

@@ -8,7 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
-	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 )
 
 // doubling returns a schema in which each level refers to the next one twice.
@@ -68,7 +68,12 @@ func TestSchemaCheck_ValidatesRecursiveSchema(t *testing.T) {
 // validate validates arguments, and checks the kind and form of any error.
 func validate(t *testing.T, schema, arguments string) error {
 	t.Helper()
-	err := newCaches().check(cacheKey{}, offer.Tool{Public: "s__t", InputSchema: json.RawMessage(schema)}, json.RawMessage(arguments))
+	if !json.Valid([]byte(arguments)) {
+		return nil // routing rejects them before the gate
+	}
+	err := gate.Rules{Process: holdDestructive}.Decide(gate.Call{
+		Tool: gate.Tool{Public: "s__t"}, Schema: newCaches().schema(cacheKey{}, json.RawMessage(schema)), Arguments: []byte(arguments),
+	}).Err
 	if err != nil && (failure.KindOf(err) != failure.KindInvalidArguments || len(err.Error()) > 4*schemacheck.MaxReason+100 || strings.Contains(err.Error(), "\n")) {
 		t.Fatalf("%.200s with %.200s: %v", schema, arguments, err)
 	}

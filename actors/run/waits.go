@@ -85,15 +85,11 @@ func (w *waiter) expiry(now time.Time) time.Time {
 
 func (w *waiter) newWait(reason journal.Reason, call *toolCall, because string, now time.Time) journal.Suspended {
 	tool := call.route.Tool
-	wait := journal.Suspended{
+	return journal.Suspended{
 		Reason: reason, CallID: call.id, ParentCallID: w.parentOf(call.id), Name: tool.Public, Server: tool.Server, Class: string(tool.Class),
 		Arguments: call.route.Arguments, Because: because, Definition: definitionOf(tool), Asked: call.requestSeq, ExpiresAt: w.expiry(now),
-		CanonicalDefinition: canonicalDefinitionOf(tool),
+		CanonicalDefinition: canonicalDefinitionOf(tool), Tool: serverName(tool),
 	}
-	if tool.Server != "" {
-		wait.Tool = tool.Name
-	}
-	return wait
 }
 
 // requestedBy returns the wait for consent or input that a server's response calls for. It returns

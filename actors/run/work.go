@@ -3,12 +3,10 @@ package run
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
@@ -72,41 +70,6 @@ func (r *run) askModel(e askModel) {
 			account.HandOff(account)
 			return modelDone{request: e.request, entries: entries, err: err, account: account}
 		}))
-}
-
-func (r *run) prepareCall(e prepareCall) {
-	type prepared struct {
-		target  *messages.Target
-		verdict approval.Verdict
-	}
-	targets, shared, scope, id, policy := r.deps.Targets, r.caches, r.drive.Scope, r.drive.RunID, r.deps.Policy
-	key := r.cacheKey(e.tool.Public)
-	session := r.sessionName()
-	r.onStopWork(async.Go(r.work, prepareTimeout,
-		func(ctx context.Context) (done prepared, err error) {
-			if err := shared.check(key, e.tool, e.arguments); err != nil {
-				return prepared{}, err
-			}
-			if policy != nil {
-				done.verdict = approval.Judge(ctx, policy, e.forPolicy(scope, id))
-			}
-			if e.server != nil && done.verdict.Action != approval.Deny {
-				done.target, err = targets.Target(ctx, scope, *e.server, session)
-			}
-			return done, err
-		},
-		func(done prepared, err error) any { return targetDone{e.purpose, done.target, done.verdict, err} }))
-}
-
-func (e prepareCall) forPolicy(scope messages.Scope, runID string) approval.Call {
-	call := approval.Call{
-		Scope: scope, RunID: runID, CallID: e.purpose.callID, Name: e.tool.Public, Server: e.tool.Server,
-		Class: e.tool.Class, Arguments: slices.Clone(e.arguments),
-	}
-	if call.Server != "" {
-		call.Tool = e.tool.Name
-	}
-	return call
 }
 
 func (r *run) runHostTool(e runHostTool) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -139,11 +140,10 @@ func (w *world) restart() {
 	w.stopped, w.takenOver = false, false
 	w.machine = newMachine("run_1", w.definition, rules{
 		owner: "p", waitTimeout: waitTimeout, durable: w.durable, trustAnnotations: w.trustAnnotations,
-		tenant:    func(string) narrow.Grant { return narrow.All() },
-		describe:  func(string) string { return "" },
-		approvals: func() approval.Rules { return approval.Rules{Selectors: []string{"@destructive"}} },
-		hosts:     []offer.HostTool{{Name: "host", Class: narrow.ReadOnly}, {Name: "must", Class: narrow.ReadOnly, Uninterruptible: true}},
-		budget:    1000, jitter: func() float64 { return 1 },
+		tenant:   func(string) narrow.Grant { return narrow.All() },
+		describe: func(string) string { return "" },
+		hosts:    []offer.HostTool{{Name: "host", Class: narrow.ReadOnly}, {Name: "must", Class: narrow.ReadOnly, Uninterruptible: true}},
+		budget:   1000, jitter: func() float64 { return 1 },
 	})
 	w.pending, w.programs = nil, map[string]*fakeProgram{}
 	w.machine.journal.deadOwner, w.machine.client = journal.Owner(w.journal), w.client
@@ -298,9 +298,9 @@ func (w *world) complete(one effect) []effect {
 	case findTarget:
 		if e.purpose.callID != "" {
 			if w.tasks[e.purpose.callID] != taskNone && w.outage() {
-				return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errRuntimeFailure, w.now)
+				return w.machine.calls.onPrepared(e.purpose.callID, nil, checked{}, errRuntimeFailure, w.now)
 			}
-			return w.machine.calls.onPrepared(e.purpose.callID, target, approval.Verdict{}, nil, w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, target, checked{}, nil, w.now)
 		}
 		return w.machine.turn.onTarget(e.purpose.turn, e.purpose.index, target, nil, w.now)
 	case findTargetLater:
@@ -325,10 +325,10 @@ func (w *world) complete(one effect) []effect {
 		return w.machine.waits.onRetryDue(w.now)
 	case prepareCall:
 		if e.server != nil && w.outage() {
-			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, errRuntimeFailure, w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, nil, checked{}, errRuntimeFailure, w.now)
 		}
 		if rapid.IntRange(0, 4).Draw(w.t, "invalid") == 0 {
-			return w.machine.calls.onPrepared(e.purpose.callID, nil, approval.Verdict{}, failure.New(failure.KindInvalidArguments, "invalid", nil), w.now)
+			return w.machine.calls.onPrepared(e.purpose.callID, nil, checked{}, failure.New(failure.KindInvalidArguments, "invalid", nil), w.now)
 		}
 		if e.server == nil {
 			target = nil
@@ -337,7 +337,7 @@ func (w *world) complete(one effect) []effect {
 		if action == approval.Deny {
 			target = nil // a denied call has no target
 		}
-		return w.machine.calls.onPrepared(e.purpose.callID, target, approval.Verdict{Action: action}, nil, w.now)
+		return w.machine.calls.onPrepared(e.purpose.callID, target, w.verdict(e.purpose.callID, action), nil, w.now)
 	case sendCall:
 		return w.machine.calls.onCallDone(w.respondToCall(e), w.now)
 	case cancelTasks:
@@ -425,4 +425,16 @@ type unavailableModel struct{}
 
 func (unavailableModel) Generate(context.Context, model.Request, func(string)) (model.Response, error) {
 	return model.Response{}, &model.Unavailable{}
+}
+
+// holdDestructive is the gate's setting in these tests.
+var holdDestructive, _ = gate.Compile(approval.Rules{Selectors: []string{"@destructive"}})
+
+// verdict returns the gate's result for a call that is being prepared, if the application's policy gives action.
+func (w *world) verdict(callID string, action approval.Action) checked {
+	tool := w.machine.table.get(callID).route.Tool
+	return checked{Decision: gate.Rules{Process: holdDestructive}.Decide(gate.Call{
+		Tool: gate.NewTool(tool.Public, tool.Server, tool.Name, tool.Class), Arguments: []byte("{}"),
+		Policy: func() approval.Verdict { return approval.Verdict{Action: action} },
+	})}
 }

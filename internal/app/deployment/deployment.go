@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/approval"
+	_ "github.com/psych-systems/psych-go/approval/cel" // evaluates the conditions of rules
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
@@ -79,7 +79,7 @@ func (d *Deployment) Options() psych.Options {
 		Egress:           egress.Policy(c.Egress),
 		Proxy:            c.Proxy,
 		RootCAs:          d.roots,
-		Approvals:        approval.Rules{Selectors: c.Approvals.Selectors, Always: c.Approvals.Always, Never: c.Approvals.Never},
+		Approvals:        c.ApprovalRules(),
 		Patience:         c.Approvals.ExpireAfter,
 		TrustAnnotations: c.TrustAnnotations,
 		Sandbox:          d.Sandbox(),

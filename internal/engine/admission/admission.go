@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
@@ -38,6 +39,8 @@ type Admitter struct {
 	Planes   *policy.Planes
 	// Register checks that the runtime is open and can execute a Spec.
 	Register func(spec.Version) error
+	// Gate returns the rules for a tenant's calls.
+	Gate func(tenant string) gate.Rules
 	// Models holds the runtime's model endpoints by name. The default endpoint has the empty name.
 	Models map[string]model.Port
 	// HistoryLimit is the maximum size, in bytes, of a conversation that a Run continues.
@@ -135,12 +138,17 @@ func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) ([
 	if err != nil {
 		return nil, err
 	}
+	var session string
+	if r.Call != nil {
+		session = gate.SessionDigest(r.Call.Session)
+	}
 	traceParent, traceState := tracecontext.Caller(ctx, r.TraceParent, r.TraceState)
 	return []journal.Record{{RunID: r.ID, Seq: 1, At: time.Now().UTC(), Entry: journal.RunStarted{
 		Spec: r.Version.Name(), Version: r.Version.Hash(), Definition: r.Version.Canonical(), Scope: r.Scope, Owner: owner,
 		Input: r.Input, Attachments: r.Attachments, Metadata: r.Metadata, Key: r.Key, Client: r.Client,
 		Follows: r.Follows, Retries: r.retries, Conversation: conversation, History: history.Conversation, Compaction: history.Compaction,
 		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountRepeats),
+		Labels: history.Labels, Requires: a.Gate(r.Scope.Tenant).Requires(), ClientSession: session,
 	}}}, nil
 }
 

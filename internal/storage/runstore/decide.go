@@ -15,7 +15,7 @@ import (
 
 // Decide records a user's decision for a suspended Run: an approval, a denial, or an answer to an input
 // request.
-func Decide(ctx context.Context, store journal.Store, id string, decision approval.Decision) error {
+func Decide(ctx context.Context, store journal.Store, id string, decision approval.Decision, checks EditChecks) error {
 	if decision.By == "" {
 		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
 	}
@@ -29,6 +29,9 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 				return nil, err // calls are in flight; the Run's actor abandons it
 			}
 			return approval.Abandon(state, expired.Wait), err
+		}
+		if err == nil && len(resumed.Arguments) > 0 {
+			err = checks.check(ctx, state, &resumed)
 		}
 		if err == nil && resumed.Reason == journal.ReasonInput {
 			err = checkAnswer(&resumed, state.Call(resumed.CallID).Wait, state.Started.Client == "")

@@ -7,7 +7,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -62,6 +64,8 @@ type Tenant struct {
 	// DeleteRuns is who may delete a Run through the API: "owner", which is the default and includes
 	// admins, or "admin".
 	DeleteRuns string
+	// Rules allow, hold or deny the tenant's calls, in addition to those of Options.Approvals.
+	Rules []approval.Rule
 }
 
 // Policy holds the rules of all tenants. It is immutable.
@@ -93,6 +97,9 @@ type rules struct {
 	webhooks         map[string]journal.Webhook
 	retention        journal.Retention
 	onlyAdminsDelete bool
+	// custom is Tenant.Rules, and compiled is its compiled form.
+	custom   []approval.Rule
+	compiled *gate.List
 }
 
 // New validates and copies the tenants' settings. It fails with [failure.SpecInvalid].
@@ -153,6 +160,11 @@ func compile(tenant Tenant) (*rules, error) {
 	if err := cmp.Or(firstProblem("budget", BudgetProblems(tenant.Budget)), firstProblem("webhooks", WebhookProblems(tenant.Webhooks))); err != nil {
 		return nil, err
 	}
+	compiled, problems := gate.CompileList("$", tenant.Rules)
+	if err := gate.FirstError(problems); err != nil {
+		return nil, err
+	}
+	r.custom, r.compiled = slices.Clone(tenant.Rules), compiled
 	r.budget, r.webhooks = cloneBudget(tenant.Budget), cloneWebhooks(tenant.Webhooks)
 	r.settings, err = json.Marshal(tenant)
 	return r, cmp.Or(err, r.setLaunchers(tenant), r.setLifecycle(tenant))
@@ -183,3 +195,9 @@ func (r *rules) toolsOf(alias string) narrow.Grant {
 
 // Description returns a tenant's description of a server, or "".
 func (p *Policy) Description(tenant, alias string) string { return p.rulesOf(tenant).describe[alias] }
+
+// Gate returns the rules for a tenant's calls, given those of the process.
+func (p *Policy) Gate(process *gate.Settings, tenant string) gate.Rules {
+	r := p.rulesOf(tenant)
+	return gate.Rules{Process: process, Tenant: r.compiled, Denied: r.checkTenant(tenant)}
+}

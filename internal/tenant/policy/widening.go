@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -37,8 +39,32 @@ func widenings(old, now *rules) (c changes) {
 	c.removed("egress.deny_hosts", old.denyHosts, now.denyHosts)
 	c.budget(old.budget, now.budget)
 	c.webhooks(old.webhooks, now.webhooks)
+	c = append(c, RuleWidenings(old.custom, now.custom)...)
 	if old.onlyAdminsDelete && !now.onlyAdminsDelete {
 		c.add("delete_runs now lets owners delete their Runs")
+	}
+	return c
+}
+
+// RuleWidenings describes each rule that newly allows calls, and each restricting rule that was removed or
+// changed. Conditions cannot be compared, so any change to one counts.
+func RuleWidenings(old, now []approval.Rule) []string {
+	has := func(rules []approval.Rule, rule approval.Rule) bool {
+		return slices.ContainsFunc(rules, func(other approval.Rule) bool {
+			return other.Name == rule.Name && other.When == rule.When && slices.Equal(other.Tools, rule.Tools) &&
+				(other.Then == rule.Then || other.Then == journal.VerdictDeny && rule.Then == journal.VerdictAsk)
+		})
+	}
+	var c changes
+	for _, rule := range old {
+		if rule.Then != journal.VerdictAllow && !has(now, rule) {
+			c.add("rules: the %s rule %s was removed or changed", rule.Then, rule.Name)
+		}
+	}
+	for _, rule := range now {
+		if rule.Then == journal.VerdictAllow && !has(old, rule) {
+			c.add("rules: the allow rule %s is new or changed", rule.Name)
+		}
 	}
 	return c
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	_ "github.com/psych-systems/psych-go/approval/cel"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
@@ -30,8 +31,16 @@ var fields = map[string]struct {
 	"max_processes":     {`4`, []string{`3`}, []string{omitted, `0`, `5`}},
 	"budget":            {`{daily: {max_tokens: 0, max_cost: 0.0000005}}`, []string{`{daily: {max_tokens: 0, max_cost: 0}}`}, []string{omitted, `{daily: {max_cost: 0}}`, `{daily: {max_tokens: 0, max_cost: 1}}`}},
 	"retention":         {`{runs: 30d, gateway_calls: forever}`, nil, []string{omitted, `{runs: 90s, gateway_calls: forever}`, `{runs: 31d, gateway_calls: forever}`}},
-	"delete_runs":       {`admin`, nil, []string{omitted, `owner`}},
-	"webhooks":          {`{w: {url: "https://a.example", credential: sign}}`, nil, []string{omitted, `{w: {url: "https://a.example", credential: other}}`}},
+	"rules": {
+		`[{name: a, tools: [s__a], then: ask, reason: r}, {name: b, tools: [s__b], then: allow}]`,
+		[]string{`[{name: a, tools: [s__a], then: deny}]`, `[{name: c, then: deny}, {name: a, tools: [s__a], then: ask}]`},
+		[]string{
+			omitted, `[{name: a, tools: [s__c], then: ask}]`, `[{name: a, tools: [s__a], then: allow}]`, `[{name: a, tools: [s__a], when: "false", then: ask}]`,
+			`[{name: a, tools: [s__a], then: ask}, {name: b, then: allow}]`,
+		},
+	},
+	"delete_runs": {`admin`, nil, []string{omitted, `owner`}},
+	"webhooks":    {`{w: {url: "https://a.example", credential: sign}}`, nil, []string{omitted, `{w: {url: "https://a.example", credential: other}}`}},
 }
 
 // settingsWith parses a document with all fields, after applying changes.

@@ -24,7 +24,7 @@ func UpdatePolicy(current *policy.Policy, changed []journal.Resource, reset bool
 			}
 			if err != nil {
 				logger.Error("cannot read a stored policy; its tenant is denied", zap.String("tenant", resource.Tenant), zap.Error(err))
-				update.Deny(resource.Tenant, "has a policy that this release cannot read")
+				update.Deny(resource.Tenant, "has a policy that this process cannot read")
 			}
 		}
 	}

@@ -2,10 +2,12 @@ package registry
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -20,7 +22,10 @@ func ApprovalWidenings(old, now approval.Rules) []string {
 			changes = append(changes, "approvals.selectors no longer lists @"+string(class))
 		}
 	}
-	return changes
+	for _, name := range slices.Sorted(maps.Keys(old.Labels)) {
+		changes = append(changes, describeExtra("labels."+name+" no longer lists", old.Labels[name], now.Labels[name])...)
+	}
+	return append(changes, policy.RuleWidenings(old.Custom, now.Custom)...)
 }
 
 // EgressWidenings describes each change of the policy that permits more requests.

@@ -1,0 +1,159 @@
+package run
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/offer"
+)
+
+// The sizes in bytes up to which the journal keeps the arguments of a program's denied call, and the schema of a
+// call that waits for approval.
+const maxDeniedArguments, maxRecordedSchema = 16 << 10, 32 << 10
+
+// checked is the gate's result for a call. It is zero if only the call's target was looked up again.
+type checked struct {
+	gate.Decision
+	// seen holds the labels that the decision was based on, and brings those of the call's own result.
+	seen   []journal.Label
+	brings []string
+}
+
+// admit handles a call that has not started, whether a model, a client or a program made it. logged is its
+// recorded state, if any, and routeErr is why its tool cannot be called. admit rejects the call, completes it
+// immediately if the tool is built in, or passes it to the gate.
+func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, routeErr error) []effect {
+	route := &call.route
+	if routeErr == nil {
+		routeErr = c.turn.guards.check(route.Tool)
+	}
+	switch {
+	case routeErr != nil:
+		return c.stop(call, name, gate.Refusal(routeErr))
+	case route.Output != nil:
+		return c.readOutput(call)
+	case route.Program != nil:
+		call.program = &program{}
+		c.table.move(call, phasePreparing)
+		return []effect{checkSandbox{call.id}}
+	case route.BuiltIn:
+		return c.answerBuiltIn(call)
+	case logged.Decision == nil:
+	case !logged.Decision.Approved:
+		return c.stop(call, name, gate.Denial(name, *logged.Decision))
+	default:
+		call.lastWait = logged.Wait
+	}
+	if logged.Edit != nil {
+		route.Arguments = logged.Edit.Arguments
+	} else if call.lastWait != nil && logged.ParentCallID != "" {
+		route.Arguments = call.lastWait.Arguments // a replayed program may format them differently
+	}
+	return c.prepare(call, phasePreparing)
+}
+
+func (c *callRunner) prepare(call *toolCall, next phase) []effect {
+	c.table.move(call, next)
+	tool := call.route.Tool
+	return []effect{prepareCall{
+		purpose: forCall(call.id), tool: tool, arguments: call.route.Arguments, server: c.server(tool.Server),
+		labels: c.log.LabelsFor(c.parentOf(call.id)), approved: call.lastWait != nil,
+	}}
+}
+
+// onPrepared acts on the gate's decision. It records the call's start, or sends the call if its start is already
+// recorded.
+func (c *callRunner) onPrepared(callID string, target *messages.Target, result checked, err error, now time.Time) []effect {
+	call, active := c.table.find(callID, phasesActive)
+	if !active || c.ending != nil {
+		return nil
+	}
+	if call.task != nil && err != nil {
+		return c.onTaskResponse(call, &messages.CallDone{Failure: messages.FailureOf(err)}, now)
+	}
+	if effects, postponed := c.postpone(call, err, now); postponed {
+		return effects
+	}
+	if call.in(phasesStarted) {
+		return c.onRetryPrepared(call, target, result.Decision, err, now)
+	}
+	if c.handingOver && c.parentOf(callID) == "" {
+		c.table.drop(call)
+		return c.waits.handOver()
+	}
+	tool := call.route.Tool
+	if err != nil {
+		return c.refuse(call, tool.Public, err)
+	}
+	call.checked = result
+	switch {
+	case result.Verdict == journal.VerdictAllow:
+	case result.Verdict != journal.VerdictAsk:
+		return c.stop(call, tool.Public, result.Decision)
+	case call.lastWait != nil && matchesDefinition(call.lastWait, tool): // approved, and the tool is unchanged
+	case c.parentOf(callID) != "":
+		return c.programs.requireApproval(call, now)
+	case !c.waits.canWait(journal.ReasonApproval):
+		result.Err = c.cannotWaitForApproval(tool, result.Because)
+		return c.stop(call, tool.Public, result.Decision)
+	default:
+		c.waits.hold(c.newApproval(call, now))
+		return c.waits.suspend()
+	}
+	call.target = target
+	return c.start(call)
+}
+
+// onRetryPrepared sends a started call again. The original permission still applies, unless the gate now denies
+// the call or a tool that needs approval has changed.
+func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, decision gate.Decision, err error, now time.Time) []effect {
+	if err != nil {
+		return c.settle(call, call.startedAt, failed(err))
+	}
+	tool, wait := call.route.Tool, call.lastWait
+	if decision.Verdict == journal.VerdictAsk && wait != nil && wait.Definition != "" && !matchesDefinition(wait, tool) {
+		decision.Err = failure.New(failure.KindApprovalDenied, fmt.Sprintf(
+			"%s was changed by its server while the call waited, and %s requires approval: call it again", tool.Public, decision.Because), nil)
+	}
+	if decision.Err != nil {
+		finished := failed(decision.Err)
+		finished.Verdict, finished.Rule = decision.Verdict, decision.Rule
+		return c.settle(call, call.startedAt, finished)
+	}
+	call.target = target
+	return []effect{c.send(call)}
+}
+
+// newApproval returns the wait for a call that the gate holds.
+func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspended {
+	wait := c.waits.newWait(journal.ReasonApproval, call, call.checked.Because, now)
+	wait.Rule, wait.Labels = call.checked.Rule, call.checked.seen
+	if schema := call.route.Tool.InputSchema; len(schema) <= maxRecordedSchema && c.client == nil {
+		wait.InputSchema = schema
+	}
+	return wait
+}
+
+// stop records the outcome of a call that a check kept from starting.
+func (c *callRunner) stop(call *toolCall, name string, decision gate.Decision) []effect {
+	finished, tool := failed(decision.Err), call.route.Tool
+	finished.Outcome, finished.Verdict, finished.Rule = journal.OutcomeRefused, decision.Verdict, decision.Rule
+	finished.Server, finished.Tool, finished.Class = tool.Server, serverName(tool), string(tool.Class)
+	if c.parentOf(call.id) != "" && len(call.route.Arguments) <= maxDeniedArguments {
+		finished.Arguments = call.route.Arguments
+	}
+	return c.finish(call, name, finished)
+}
+
+func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) error {
+	reason := "which an in-memory run cannot wait for; configure a durable store, or set approvals.selectors: []"
+	if c.client != nil && c.rules.durable {
+		reason = "which needs the approver role and a client that supports elicitation; it was not called"
+	}
+	return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
+		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, because, reason), nil)
+}

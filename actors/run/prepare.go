@@ -1,0 +1,82 @@
+package run
+
+import (
+	"context"
+	"slices"
+
+	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// preparation holds what a worker needs to pass one call through the gate.
+type preparation struct {
+	prepareCall
+	deps    *Deps
+	runID   string
+	started *journal.RunStarted
+}
+
+func (r *run) prepareCall(e prepareCall) {
+	p := preparation{e, r.deps, r.drive.RunID, r.machine.log.Started}
+	shared, key, session := r.caches, r.cacheKey(e.tool.Public), r.sessionName()
+	r.onStopWork(async.Go(r.work, prepareTimeout,
+		func(ctx context.Context) (done targetDone, err error) {
+			done.checked, err = p.decide(ctx, shared.schema(key, e.tool.InputSchema))
+			if err == nil && e.server != nil && done.checked.Verdict != journal.VerdictDeny {
+				done.target, err = p.deps.Targets.Target(ctx, p.started.Scope, *e.server, session)
+			}
+			return done, err
+		},
+		func(done targetDone, err error) any {
+			done.purpose, done.err = e.purpose, err
+			return done
+		}))
+}
+
+// decide gathers the gate's inputs and calls it. For a client's call, it also loads and stores the labels that the
+// client's calls share.
+func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (checked, error) {
+	rules := p.deps.rulesFor(p.started)
+	call := gate.Call{
+		Scope: p.started.Scope, Metadata: p.started.Metadata, Arguments: p.arguments, Schema: schema, Labels: p.labels,
+		Tool: gate.NewTool(p.tool.Public, p.tool.Server, p.tool.Name, p.tool.Class),
+	}
+	if p.deps.Policy != nil {
+		call.Policy = func() approval.Verdict {
+			return approval.Judge(ctx, p.deps.Policy, approval.Call{
+				Scope: call.Scope, RunID: p.runID, CallID: p.purpose.callID, Name: p.tool.Public, Server: p.tool.Server,
+				Tool: serverName(p.tool), Class: p.tool.Class, Arguments: slices.Clone(p.arguments),
+			})
+		}
+	}
+	byClient := p.started.Client != ""
+	client := gate.ClientLabels{Notes: p.deps.Notes, Run: p.started, Now: p.deps.Clock()}
+	if byClient && rules.ReadsLabels(call.Tool) {
+		earlier, err := client.Load(ctx, rules.LabelNames())
+		if err != nil {
+			return checked{}, err
+		}
+		call.Labels = p.addLabels(earlier)
+	}
+	result := checked{Decision: rules.Decide(call), seen: call.Labels, brings: rules.LabelsOf(call.Tool)}
+	if byClient && (result.Verdict == journal.VerdictAllow || result.Verdict == journal.VerdictAsk && p.approved) {
+		for _, name := range result.brings {
+			if err := client.Add(ctx, journal.Label{Name: name, RunID: p.runID, CallID: p.purpose.callID, Tool: p.tool.Public}); err != nil {
+				return checked{}, err
+			}
+		}
+	}
+	return result, nil
+}
+
+// addLabels returns the Run's own labels and those of the client's other calls. It leaves out a label that this
+// very call brought in an earlier attempt.
+func (p preparation) addLabels(earlier []journal.Label) []journal.Label {
+	return append(slices.Clip(p.labels), slices.DeleteFunc(earlier, func(label journal.Label) bool {
+		return label.RunID == p.runID && label.CallID == p.purpose.callID ||
+			slices.ContainsFunc(p.labels, func(own journal.Label) bool { return own.Name == label.Name })
+	})...)
+}

@@ -1,0 +1,65 @@
+package runstore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// EditChecks holds what the gate needs to check the arguments that an approver has edited.
+type EditChecks struct {
+	Gate func(tenant string) gate.Rules
+	// Policy may be nil.
+	Policy approval.Policy
+}
+
+// check passes edited arguments through the gate. It removes them from the decision if they equal those of the
+// waiting call.
+func (e EditChecks) check(ctx context.Context, state *journal.State, resumed *journal.Resumed) error {
+	wait, started := state.Call(resumed.CallID).Wait, state.Started
+	var compact bytes.Buffer
+	switch {
+	case resumed.Reason != journal.ReasonApproval || !resumed.Approved:
+		return invalidEdit("only an approval can have them")
+	case len(resumed.Arguments) > gate.MaxArgumentBytes:
+		return invalidEdit(fmt.Sprintf("they exceed %d bytes", gate.MaxArgumentBytes))
+	case !rawjson.IsObject(resumed.Arguments) || json.Compact(&compact, resumed.Arguments) != nil:
+		return invalidEdit("they must be a JSON object")
+	case rawjson.CheckUnambiguous(compact.Bytes()) == nil && reflect.DeepEqual(rawjson.Decode(compact.Bytes()), rawjson.Decode(wait.Arguments)):
+		resumed.Arguments = nil
+		return nil
+	case started.Client != "":
+		return invalidEdit("a client made this call, and cannot be told of an edit; deny it instead")
+	}
+	resumed.Arguments = compact.Bytes()
+	call := gate.Call{
+		Scope: started.Scope, Metadata: started.Metadata, Arguments: resumed.Arguments, Labels: state.LabelsFor(wait.ParentCallID),
+		Tool: gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class)),
+	}
+	call.Schema, _ = schemacheck.Compile(wait.InputSchema) // without one, the Run validates them when it continues
+	call.Policy = func() approval.Verdict {
+		return approval.Judge(ctx, e.Policy, approval.Call{
+			Scope: started.Scope, RunID: state.RunID, CallID: wait.CallID, Name: wait.Name, Server: wait.Server, Tool: wait.Tool,
+			Class: call.Tool.Class, Arguments: slices.Clone(resumed.Arguments),
+		})
+	}
+	if denied := e.Gate(started.Scope.Tenant).Decide(call).Err; denied != nil {
+		return invalidEdit(denied.Error())
+	}
+	return nil
+}
+
+func invalidEdit(why string) error {
+	return failure.New(failure.KindInvalidArguments, "cannot use the edited arguments: "+why, nil)
+}
