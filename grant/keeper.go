@@ -90,6 +90,9 @@ type Token struct {
 	Tried             []string
 	Obtained, Expires time.Time
 	Renewable         bool
+	// Adopted reports that another owner obtained the token, and that it was read from the store instead of
+	// being requested.
+	Adopted bool
 }
 
 // Refusal is an MCP server's response that demands a token.
@@ -218,6 +221,13 @@ func (k *Keeper) setCurrent(r *record) Token {
 	}
 }
 
+// adopt makes a grant that another owner has stored the current one.
+func (k *Keeper) adopt(r *record) Token {
+	token := k.setCurrent(r)
+	token.Adopted = true
+	return token
+}
+
 func (k *Keeper) clearCurrent() { k.current.Store(nil) }
 
 // unsaved is a grant that has not been stored yet, and the grant that it replaces.
@@ -285,7 +295,7 @@ func (k *Keeper) resolveConflict(ctx context.Context, key tokenstore.Key, have u
 	case err != nil:
 		return Token{}, k.storeFailure(err)
 	case theirs != nil && theirs.version != have:
-		return k.setCurrent(theirs), nil
+		return k.adopt(theirs), nil
 	}
 	superseded := k.superseded(ctx)
 	k.revoke(ctx, ours)

@@ -85,7 +85,7 @@ func (k *Keeper) obtainAsClient(ctx context.Context, server oauth.Server, resour
 			return Token{}, err
 		}
 		if k.canAdopt(before, have, scopes) {
-			return k.setCurrent(before), nil
+			return k.adopt(before), nil
 		}
 		next := k.newRecord(server, client, registered, nil, resource.Resource, scopes)
 		if next.proofKey, err = k.proofKey(before); err != nil {

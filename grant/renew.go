@@ -41,7 +41,7 @@ func (k *Keeper) renew(ctx context.Context, have uint64, refusal Refusal) (Token
 		default:
 			stored, loadErr := k.load(ctx, keyOf(k.Key, current.server.Issuer))
 			if loadErr == nil && stored != nil && stored.version != have && !stored.expired(time.Now()) {
-				return k.setCurrent(stored), nil
+				return k.adopt(stored), nil
 			}
 			return token, err
 		}
@@ -66,7 +66,7 @@ func (k *Keeper) renewOnce(ctx context.Context, have uint64, refusal Refusal) (T
 	case k.unsaved != nil && k.unsaved.before.version == stored.version:
 		return k.save(ctx, k.unsaved.next, k.unsaved.before)
 	case stored.version != have && !stored.expired(time.Now()):
-		return k.setCurrent(stored), nil
+		return k.adopt(stored), nil
 	}
 	if refusal.Status == http.StatusUnauthorized {
 		if changed, issuer := k.issuerChanged(ctx, refusal, stored); changed {
@@ -144,7 +144,7 @@ func (k *Keeper) handleRefreshError(ctx context.Context, before *record, cause e
 	case err != nil:
 		return Token{}, k.storeFailure(err)
 	case stored != nil && stored.version != before.version:
-		return k.setCurrent(stored), nil
+		return k.adopt(stored), nil
 	case isForgotten && before.registered:
 		if err := k.Registrations.forget(ctx, k.Key.Scope().Tenant, before.server, k.registration(before.redirectURIs), before.client.ID); err != nil {
 			return Token{}, k.storeFailure(err)

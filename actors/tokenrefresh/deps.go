@@ -49,6 +49,9 @@ type Token struct {
 	Obtained, Expires time.Time
 	// Renewable reports whether the token can be replaced without the user.
 	Renewable bool
+	// Adopted reports that another process obtained the token, and that it was read from the store instead of
+	// being requested.
+	Adopted bool
 }
 
 // Deps holds the actor's dependencies.

@@ -26,9 +26,10 @@
 //
 // A token that has been used is refreshed before it expires, with jitter. The first refresh after the actor
 // starts, and the first after a failure, happens at a random time in the token's lifetime, because many actors
-// may start together. A rejected token is refreshed once; if its replacement is never accepted, the user must
-// authorize again. Additional scopes are requested at most once per operation and scope set, and the stored
-// grant remembers them.
+// may start together. A rejected token is refreshed once; adopting another process's token does not count. If
+// the replacement is never accepted either, the grant is reloaded once, and then the user must authorize again.
+// Additional scopes are requested at most once per operation and scope set, and the stored grant remembers
+// them.
 //
 // Consent is never requested for background work. A new consent changes the pool key,
 // which callers then derive again.

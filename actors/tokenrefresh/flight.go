@@ -93,7 +93,7 @@ func (m *machine) onFlightDone(number uint64, token Token, err error, now time.T
 	case err != nil:
 		return m.becomeFailed(*finished, err, now)
 	case token.Version == 0: // nothing was stored
-		m.state = None
+		m.state, m.token = None, Token{}
 		return m.resumeWaiters(number, now)
 	default:
 		return m.becomeValid(*finished, token, now)
@@ -124,10 +124,15 @@ func (m *machine) onFlightDue(number uint64) []effect {
 func (m *machine) becomeValid(finished flight, token Token, now time.Time) []effect {
 	m.state, m.why, m.token = Valid, nil, token
 	staggered := finished.kind == renew && m.failures == 0
-	if finished.kind != restore && finished.refusal.Status == unauthorized {
-		m.renewed = token.Version
-	} else {
+	switch {
+	case finished.refusal.Status != unauthorized:
 		m.failures = 0
+	case token.Adopted:
+		// The token may be old and revoked too, so its rejection would not show that refreshing is futile.
+	default:
+		// A token that rejectedAgain reloaded is not refreshed either. Otherwise two processes could take
+		// turns refreshing forever.
+		m.renewed, m.reloaded = token.Version, finished.kind == restore
 	}
 	return append(m.scheduleRefresh(staggered, now), m.resumeWaiters(finished.number, now)...)
 }

@@ -47,8 +47,10 @@ type machine struct {
 	state State
 	// token is the current token. Its Version is 0 if there is none.
 	token Token
-	// renewed is the version that replaced a rejected token.
-	renewed uint64
+	// renewed is the version that this process requested to replace a rejected token. reloaded is true once
+	// the store has been checked for a successor of that version.
+	renewed  uint64
+	reloaded bool
 	// flight is the active token operation that needs no user interaction, and consent is the one that waits
 	// for the user. Either may be nil. They are separate so that refreshes continue during a slow consent.
 	flight, consent *flight
@@ -189,8 +191,12 @@ func (m *machine) authorizationRequired() error {
 	return m.why
 }
 
-// rejectedAgain stops refreshing, because the server also rejected the replacement token.
+// rejectedAgain stops refreshing, because the server also rejected the replacement token. Before it involves
+// the user, it reloads the grant once, because a refresh by another process may have revoked that token.
 func (m *machine) rejectedAgain(one waiter) []effect {
+	if m.rules.interactive && !m.reloaded {
+		return m.beginFlight(&one, flight{kind: restore, refusal: one.need.refusal})
+	}
 	message := fmt.Sprintf("server %q rejects the tokens that %s issues for it", m.rules.server, m.token.Issuer)
 	if m.rules.interactive {
 		m.why = failure.New(failure.KindAuthorizationRequired, message+"; the user must authorize again", nil)
