@@ -20,3 +20,28 @@ func (x *httpExchange) standardStatus(status int, fields []string) int {
 	}
 	return 0
 }
+
+// correctStatus turns a response into a 401 if it challenges for a token with another status. Access proxies
+// attach the challenge to the redirect to their login page, and some servers reject a missing or invalid token
+// with 400. redirected is the challenge of the last redirect that had one, including a redirect that was
+// followed.
+func (x *httpExchange) correctStatus(response *http.Response, redirected []string) {
+	fields := redirected
+	if response.StatusCode == http.StatusBadRequest {
+		fields = oauth.ChallengeFields(response.Header)
+	}
+	if len(fields) == 0 {
+		return
+	}
+	challenge := oauth.TokenChallenge(fields)
+	needsToken := isRedirect(response.StatusCode)
+	switch response.StatusCode {
+	case http.StatusOK:
+		needsToken = mediaType(response.Header.Get(fieldContentType)) == "text/html" // the login page
+	case http.StatusBadRequest:
+		needsToken = challenge.Error() == "invalid_token" || x.wire.Granted && x.version == 0
+	}
+	if needsToken && challenge.Scheme != "" {
+		response.StatusCode, response.Header["Www-Authenticate"] = http.StatusUnauthorized, fields
+	}
+}

@@ -5,12 +5,14 @@ import (
 	"net/http"
 
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/oauth"
 )
 
 const maxRedirects = 10
 
 // roundTrip sends a request and follows redirects that keep the method and body and stay on the server's
 // origin, which alone may receive the credential. Any other redirect is returned as the response.
+// A response that demands a token with a nonstandard status is returned as a 401.
 //
 // It does not use [http.Client], which prepares for redirects on every request.
 func (x *httpExchange) roundTrip(request *http.Request) (*http.Response, error) {
@@ -18,7 +20,11 @@ func (x *httpExchange) roundTrip(request *http.Request) (*http.Response, error) 
 	if err != nil {
 		return nil, err
 	}
-	for hops := 0; response.StatusCode >= 301 && response.StatusCode <= 308 && hops < maxRedirects; hops++ {
+	var challenge []string
+	for hops := 0; isRedirect(response.StatusCode) && hops < maxRedirects; hops++ {
+		if fields := oauth.ChallengeFields(response.Header); len(fields) > 0 {
+			challenge = fields
+		}
 		next := x.wire.redirectRequest(request, response)
 		if next == nil {
 			break
@@ -30,7 +36,12 @@ func (x *httpExchange) roundTrip(request *http.Request) (*http.Response, error) 
 		}
 		request = next
 	}
+	x.correctStatus(response, challenge)
 	return response, nil
+}
+
+func isRedirect(status int) bool {
+	return status >= http.StatusMovedPermanently && status <= http.StatusPermanentRedirect
 }
 
 // redirectRequest returns the request that follows a redirect, or nil if it must not be followed.

@@ -84,8 +84,9 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 	}
 	if slices.Contains(r.Scopes, "offline_access") {
 		// Without prompt=consent the server ignores the scope and issues no refresh token (OpenID Connect Core
-		// 1.0 section 11).
-		query.Set("prompt", "consent")
+		// 1.0 section 11). The endpoint's own values stay, except "none", which cannot be combined with others.
+		prompts := slices.DeleteFunc(strings.Fields(query.Get("prompt")), func(value string) bool { return value == "none" || value == "consent" })
+		query.Set("prompt", strings.Join(append(prompts, "consent"), " "))
 	}
 	if resource := c.resource(r.Resource); resource != "" {
 		query.Set("resource", resource)

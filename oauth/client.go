@@ -6,13 +6,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
@@ -85,11 +85,7 @@ func (a reply) isHTML() bool {
 }
 
 func (a reply) retryAfter() time.Duration {
-	seconds, err := strconv.ParseUint(strings.TrimSpace(a.header.Get("Retry-After")), 10, 32)
-	if err != nil {
-		return 0
-	}
-	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
+	return min(backoff.RetryAfter(a.header, time.Now()), maxRetryAfter)
 }
 
 // get fetches a metadata document. Redirects are followed on the same origin.

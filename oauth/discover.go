@@ -18,7 +18,10 @@ func (c *Client) Discover(ctx context.Context, challenge Challenge, accept strin
 		return server, resource, nil
 	}
 	resource, absent, err := c.DiscoverResource(ctx, challenge)
-	if err != nil {
+	if c.canFallBackToIssuer(err) {
+		c.log().Debug("ignoring unusable resource metadata", zap.Error(err))
+		resource = ProtectedResource{Resource: c.Resource}
+	} else if err != nil {
 		return Server{}, resource, err
 	}
 	if absent {
@@ -33,7 +36,17 @@ func (c *Client) Discover(ctx context.Context, challenge Challenge, accept strin
 		return Server{}, resource, err
 	}
 	server, err := c.DiscoverServer(ctx, cmp.Or(issuer, c.Override.Issuer), accept)
+	if issuer != "" && issuer != c.Override.Issuer && c.canFallBackToIssuer(err) {
+		server, err = c.DiscoverServer(ctx, c.Override.Issuer, accept)
+	}
 	return server, resource, err
+}
+
+// canFallBackToIssuer reports whether discovery continues at the operator's issuer after err. It does not after
+// a transient error, because the grant would then depend on when it was obtained.
+func (c *Client) canFallBackToIssuer(err error) bool {
+	_, permanent := errors.AsType[*Unusable](err)
+	return permanent && c.Override.Issuer != ""
 }
 
 // confirmIssuer verifies authorization server metadata that came from the MCP server. If the metadata names

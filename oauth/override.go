@@ -17,10 +17,12 @@ type Override struct {
 	// AssumeS256 uses PKCE with S256 even if the metadata does not advertise it.
 	AssumeS256 bool
 	// Resource replaces the resource parameter (RFC 8707) verbatim. nil sends the
-	// metadata's value, and "" omits the parameter.
+	// metadata's value, and "" omits the parameter. Unless it is nil, the metadata may
+	// describe any resource.
 	Resource *string
 	// Issuer replaces the issuer in the authorization server's metadata, which may be a
-	// template. It is also used if the MCP server names no acceptable authorization server.
+	// template. It is also used if the MCP server's metadata is unusable, or names no
+	// authorization server that is acceptable and has usable metadata.
 	Issuer string
 	// AuthorizationEndpoint and TokenEndpoint replace the discovered endpoints.
 	AuthorizationEndpoint, TokenEndpoint string

@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -37,7 +38,8 @@ type registrationBody struct {
 }
 
 // Register registers a client. The response is authoritative (RFC 7591 section 3.2.1): a
-// client without a secret is public.
+// client without a secret is public. If the response names no authentication method, the
+// requested one applies.
 func (c *Client) Register(ctx context.Context, server Server, r Registration) (Identity, error) {
 	const what = "the registration endpoint"
 	if server.RegistrationEndpoint == "" {
@@ -67,7 +69,7 @@ func (c *Client) Register(ctx context.Context, server Server, r Registration) (I
 	if document, ok := decode(got.body); !got.ok() || ok && document.text("error") != "" {
 		return Identity{}, got.asError(what, server.RegistrationEndpoint, withoutGrant, nil)
 	}
-	return readRegistration(got, server)
+	return readRegistration(got, server, request.AuthMethod)
 }
 
 // methodToRequest returns the authentication method to register with. It returns "" if the server supports the
@@ -84,7 +86,17 @@ func methodToRequest(supported []string) string {
 	return ""
 }
 
-func readRegistration(got reply, server Server) (Identity, error) {
+// assumedMethod returns the authentication method of a client whose registration response has a secret but
+// names no method. That is the requested method if it uses a secret. Otherwise the server has replaced it, with
+// one that its metadata supports.
+func assumedMethod(requested string, supported []string) string {
+	if requested == methodBasic || requested == methodPost {
+		return requested
+	}
+	return cmp.Or(methodToRequest(supported), methodBasic)
+}
+
+func readRegistration(got reply, server Server, requestedMethod string) (Identity, error) {
 	const what = "the registration endpoint"
 	document, err := got.document(what, server.RegistrationEndpoint)
 	if err != nil {
@@ -98,12 +110,10 @@ func readRegistration(got reply, server Server) (Identity, error) {
 	if value == "" {
 		return identity, nil
 	}
-	method := document.text("token_endpoint_auth_method")
+	method := cmp.Or(document.text("token_endpoint_auth_method"), assumedMethod(requestedMethod, server.TokenEndpointAuthMethods))
 	switch method {
 	case methodNone:
 		return identity, nil
-	case "":
-		method = methodBasic
 	case methodBasic, methodPost:
 	default:
 		return Identity{}, unusable("%s at %s assigned the authentication method %s, which is not supported for dynamically registered clients",

@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -13,7 +14,11 @@ import (
 // maxServers limits how many of a resource's authorization servers are considered if the Spec names no issuer.
 const maxServers = 4
 
-const resourceWellKnown = "/.well-known/oauth-protected-resource"
+const (
+	resourceWellKnown = "/.well-known/oauth-protected-resource"
+	// resourceMetadata names the document in errors.
+	resourceMetadata = "the MCP server's resource metadata"
+)
 
 // ProtectedResource is an MCP server's validated metadata (RFC 9728).
 type ProtectedResource struct {
@@ -46,7 +51,7 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 		return ProtectedResource{}, false, unusable("cannot parse the MCP server's URL")
 	}
 	named := challenge.ResourceMetadata()
-	candidates := resourceCandidates(own)
+	candidates := c.resourceCandidates(own)
 	if named != "" {
 		if absolute, err := own.Parse(named); err == nil && strings.HasPrefix(named, "/") {
 			named = absolute.String()
@@ -56,21 +61,26 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 	}
 	var first error
 	for _, candidate := range candidates {
-		const what = "the MCP server's resource metadata"
-		if _, err := c.parseEndpoint(what, candidate.url); err != nil {
+		if _, err := c.parseEndpoint(resourceMetadata, candidate.url); err != nil {
 			return ProtectedResource{}, false, err
 		}
-		got, err := c.get(ctx, what, candidate.url, nil)
+		got, err := c.get(ctx, resourceMetadata, candidate.url, nil)
 		switch {
 		case err != nil:
 			return ProtectedResource{}, false, err
 		case got.ok():
 			resource, err = readResource(got, candidate, c.Resource)
+			if err != nil && c.Override.Resource != nil {
+				// The check keeps a server from obtaining a token for another resource. It cannot do that if
+				// the operator's value is sent instead of the document's.
+				resource, err = parseResource(got, candidate.url)
+				resource.Resource = cmp.Or(*c.Override.Resource, c.Resource)
+			}
 			return resource, false, err
 		case got.transient() || got.status < 400:
-			return ProtectedResource{}, false, got.statusError(what, candidate.url)
+			return ProtectedResource{}, false, got.statusError(resourceMetadata, candidate.url)
 		case !got.notFound() && first == nil:
-			first = got.statusError(what, candidate.url)
+			first = got.statusError(resourceMetadata, candidate.url)
 		}
 	}
 	if first == nil && named != "" {
@@ -80,44 +90,52 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 }
 
 // resourceCandidates returns the well-known locations, most specific first. A trailing slash is dropped only
-// if it is the whole path (RFC 9728 section 3.1).
-func resourceCandidates(own *url.URL) []resourceCandidate {
+// if it is the whole path (RFC 9728 section 3.1). If the operator has set the resource, the location without
+// the URL's query is tried too.
+func (c *Client) resourceCandidates(own *url.URL) []resourceCandidate {
 	origin := own.Scheme + "://" + own.Host
 	root := resourceCandidate{origin + resourceWellKnown, true}
 	path := own.EscapedPath()
 	if path == "/" {
 		path = ""
 	}
+	var candidates []resourceCandidate
 	if own.RawQuery != "" {
-		path += "?" + own.RawQuery
+		candidates = append(candidates, resourceCandidate{root.url + path + "?" + own.RawQuery, false})
 	}
-	if path == "" {
-		return []resourceCandidate{root}
+	if path != "" && (own.RawQuery == "" || c.Override.Resource != nil) {
+		candidates = append(candidates, resourceCandidate{root.url + path, false})
 	}
-	return []resourceCandidate{{origin + resourceWellKnown + path, false}, root}
+	return append(candidates, root)
 }
 
 // readResource parses resource metadata and checks that it describes the MCP server's URL (RFC 9728 section
 // 3.3). The root document may describe the whole origin instead.
 func readResource(got reply, candidate resourceCandidate, own string) (ProtectedResource, error) {
-	const what = "the MCP server's resource metadata"
-	document, err := got.document(what, candidate.url)
+	const advice = "; to use it anyway, set resource under authorization in the configuration"
+	resource, err := parseResource(got, candidate.url)
+	switch advertised := resource.Resource; {
+	case err != nil:
+		return ProtectedResource{}, err
+	case advertised == "":
+		return ProtectedResource{}, unusable("%s at %s has no resource field"+advice, resourceMetadata, displayRawURL(candidate.url))
+	case !sameResource(advertised, own) && !(candidate.root && sameResource(advertised, originOnly(own))):
+		return ProtectedResource{}, unusable("%s at %s describes %s, expected %s"+advice,
+			resourceMetadata, displayRawURL(candidate.url), identifier(advertised), identifier(own))
+	}
+	return resource, nil
+}
+
+func parseResource(got reply, from string) (ProtectedResource, error) {
+	document, err := got.document(resourceMetadata, from)
 	if err != nil {
 		return ProtectedResource{}, err
 	}
-	advertised := document.text("resource")
-	switch {
-	case advertised == "":
-		return ProtectedResource{}, unusable("%s at %s has no resource field", what, displayRawURL(candidate.url))
-	case !sameResource(advertised, own) && !(candidate.root && sameResource(advertised, originOnly(own))):
-		return ProtectedResource{}, unusable("%s at %s describes %s, expected %s",
-			what, displayRawURL(candidate.url), identifier(advertised), identifier(own))
-	}
 	return ProtectedResource{
-		Resource: advertised,
+		Resource: document.text("resource"),
 		Servers:  document.list("authorization_servers"),
 		Scopes:   scopeTokens(document.list("scopes_supported")),
-		From:     candidate.url,
+		From:     from,
 	}, nil
 }
 
