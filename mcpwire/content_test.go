@@ -35,7 +35,7 @@ func TestCallTool_RendersResults(t *testing.T) {
 		{"image", `{"content":[{"type":"image","data":"aGVsbG8=","mimeType":"image/PNG; x=y"}]}`, "[image, image/PNG; x=y, 5 bytes]", "", false},
 		{"an empty image", `{"content":[{"type":"image","data":"","mimeType":"image/png"}]}`, "[image, image/png, 0 bytes]", "", false},
 		{"audio", `{"content":[{"type":"audio","data":"aGVsbG8h","mimeType":"audio/wav"}]}`, "[audio, audio/wav, 6 bytes]", "", false},
-		{"a link", `{"content":[{"type":"resource_link","uri":"file:///etc/passwd","name":"x","mimeType":"text/plain"}]}`, "[link to a resource, text/plain, file:///etc/passwd]", "", false},
+		{"a link", `{"content":[{"type":"resource_link","uri":"file:///etc/passwd","name":"x","mimeType":"text/plain"}]}`, "[link to a resource, text/plain, file:///etc/passwd, name: x]", "", false},
 		{"an embedded text", `{"content":[{"type":"resource","resource":{"uri":"a:b","text":"inside"}}]}`, "inside", "", false},
 		{"an embedded blob", `{"content":[{"type":"resource","resource":{"uri":"a:b","mimeType":"application/pdf","blob":"aGVsbG8="}}]}`, "[embedded resource, application/pdf, 5 bytes, a:b]", "", false},
 		{"an embedded blob of text", `{"content":[{"type":"resource","resource":{"uri":"a:b","mimeType":"text/plain; charset=utf-8","blob":"aGVsbG8="}}]}`, "hello", "", false},

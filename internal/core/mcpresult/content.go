@@ -1,10 +1,15 @@
 package mcpresult
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -25,55 +30,74 @@ func markMistyped(result *messages.ToolResult, field string, value []byte) {
 }
 
 // render fills in a result from its content. Text contains the text blocks unchanged and a placeholder line
-// for each other block. If no block has text, the structured value is used.
-func render(content []byte, result *messages.ToolResult) {
+// for each other block. It reports whether the structured value adds information to the content.
+//
+// Such a value is appended to Text if no block has text, or if it had to be shortened because it repeats parts
+// of the content. Otherwise StructuredDiffers is set, and the reader appends the value if it needs it.
+func render(content []byte, result *messages.ToolResult) (structuredAdds bool) {
 	var parts []string
 	var binaries map[int]*messages.ContentPart
-	spoken, structured := false, result.GetStructured()
-	block := func(raw []byte) {
+	blocks, structured := splitBlocks(content), result.GetStructured()
+	seen := shown{blocks: blocks}
+	for _, raw := range blocks {
 		text, isText := renderBlock(raw)
-		if text == "" {
-			return
+		if isText && text != "" {
+			seen.texts = append(seen.texts, text)
 		}
-		if isText {
-			spoken = true
-		} else if binary := binaryPart(raw, text); binary != nil {
-			if binaries == nil {
-				binaries = map[int]*messages.ContentPart{}
+		if isText && len(blocks) > 1 {
+			text = withSource(raw, text)
+		}
+		if text == "" {
+			continue
+		}
+		if !isText {
+			if binary := binaryPart(raw, text); binary != nil {
+				if binaries == nil {
+					binaries = map[int]*messages.ContentPart{}
+				}
+				binaries[len(parts)] = binary
 			}
-			binaries[len(parts)] = binary
 		}
 		parts = append(parts, text)
 	}
-	switch rawjson.FirstByte(content) {
-	case '[':
-		_ = rawjson.EachElement(content, block)
-	case '"', '{':
-		block(content)
-	default:
-		if !rawjson.Absent(content) {
-			block(content)
+	hasText := len(seen.texts) > 0
+	structuredAdds = len(structured) > 0 && !(hasText && rawjson.Absent(structured)) && !seen.contains(structured)
+	if structuredAdds {
+		if rest, shortened := seen.withoutRepeats(structured); shortened || !hasText {
+			parts = append(parts, rawjson.ValidText(rest))
+		} else {
+			result.StructuredDiffers = true
 		}
 	}
-	if !spoken && len(structured) > 0 {
-		parts = append(parts, rawjson.ValidText(structured))
-	}
 	result.Text = strings.Join(parts, "\n")
-	result.StructuredDiffers = spoken && !rawjson.Absent(structured) && !containsJSON(parts, structured)
 	for i := 0; binaries != nil && i < len(parts); i++ {
 		result.Parts = append(result.Parts, cmp.Or(binaries[i], &messages.ContentPart{Text: parts[i]}))
 	}
+	return structuredAdds
+}
+
+// splitBlocks returns the blocks of a result's content. Any value other than an array counts as one block.
+func splitBlocks(content []byte) (blocks [][]byte) {
+	switch {
+	case rawjson.FirstByte(content) == '[':
+		_ = rawjson.EachElement(content, func(block []byte) { blocks = append(blocks, block) })
+	case !rawjson.Absent(content):
+		blocks = append(blocks, content)
+	}
+	return blocks
 }
 
 // contentBlock is a content block of any type.
 type contentBlock struct {
-	kind, text, data, blob, mimeType, uri, name string
-	hasText                                     bool
-	resource                                    []byte
+	kind, text, data, blob                  string
+	mimeType, uri, name, title, description string
+	// mistyped means that data or blob is not a string.
+	hasText, mistyped           bool
+	resource, annotations, size []byte
 }
 
 func readBlock(raw []byte) (b contentBlock, ok bool) {
-	return b, rawjson.EachMember(raw, func(name, value []byte) {
+	ok = rawjson.EachMember(raw, func(name, value []byte) {
 		switch string(name) {
 		case "type":
 			b.kind, _ = rawjson.String(value)
@@ -82,20 +106,48 @@ func readBlock(raw []byte) (b contentBlock, ok bool) {
 				b.text, b.hasText = rawjson.ValidText(value), true
 			}
 		case "data":
-			b.data, _ = rawjson.String(value)
+			b.data = b.readBase64(value)
 		case "blob":
-			b.blob, _ = rawjson.String(value)
+			b.blob = b.readBase64(value)
 		case "mimeType":
 			b.mimeType, _ = rawjson.String(value)
 		case "uri":
 			b.uri, _ = rawjson.String(value)
 		case "name":
 			b.name, _ = rawjson.String(value)
+		case "title":
+			b.title, _ = rawjson.String(value)
+		case "description":
+			b.description, _ = rawjson.String(value)
+		case "size":
+			b.size = value
+		case "annotations":
+			b.annotations = value
 		case "resource":
 			b.resource = value
 		}
 	}) == nil
+	return b, ok
 }
+
+func (b *contentBlock) readBase64(value []byte) string {
+	text, ok := rawjson.String(value)
+	b.mistyped = b.mistyped || !ok && !rawjson.Absent(value)
+	return text
+}
+
+// readResource reads the resource that a block embeds. Servers put its descriptive fields at either level.
+func readResource(outer contentBlock) (b contentBlock, ok bool) {
+	b, ok = readBlock(outer.resource)
+	b.name, b.title, b.description = cmp.Or(b.name, outer.name), cmp.Or(b.title, outer.title), cmp.Or(b.description, outer.description)
+	if b.annotations == nil {
+		b.annotations = outer.annotations
+	}
+	return b, ok
+}
+
+// encodedData matches what is probably base64 data, which a model cannot read.
+var encodedData = regexp.MustCompile(`;base64,|[A-Za-z0-9+/\\]{256}`)
 
 // renderBlock returns a block as text. isText is false if the text is a placeholder.
 func renderBlock(raw []byte) (text string, isText bool) {
@@ -127,55 +179,101 @@ func renderBlock(raw []byte) (text string, isText bool) {
 		}
 		return "[a text block without text]", false
 	case "image", "audio":
-		return placeholderLine(b.kind, b.mimeType, decodedSize(b.data), b.uri), false
+		if b.mistyped {
+			return b.describe(b.kind+" with invalid data", -1), false
+		}
+		return b.describe(b.kind, decodedSize(b.data)), false
 	case "resource_link":
-		return placeholderLine("link to a resource", b.mimeType, -1, cmp.Or(b.uri, b.name)), false
+		size, err := strconv.Atoi(string(b.size))
+		if err != nil {
+			size = -1
+		}
+		return b.describe("link to a resource", size), false
 	case "resource":
-		return renderResource(b.resource)
+		return renderResource(b)
 	default:
-		return placeholderLine(fmt.Sprintf("content of type %q", excerpt(b.kind)), b.mimeType, len(raw), b.uri), false
+		if b.data == "" && b.blob == "" && !encodedData.Match(raw) {
+			return rawjson.ValidText(raw), true
+		}
+		return strings.TrimSuffix(b.describe(fmt.Sprintf("content of type %q", excerpt(b.kind)), len(raw))+"\n"+b.text, "\n"), false
 	}
 }
 
 // renderResource returns the text of an embedded resource, or a placeholder.
-func renderResource(raw []byte) (text string, isText bool) {
-	if rawjson.Absent(raw) {
+func renderResource(outer contentBlock) (text string, isText bool) {
+	if rawjson.Absent(outer.resource) {
 		return "[an embedded resource without content]", false
 	}
-	b, ok := readBlock(raw)
-	if !ok {
-		return "[invalid embedded resource: " + excerpt(string(raw)) + "]", false
+	b, ok := readResource(outer)
+	if !ok || b.mistyped && !b.hasText {
+		return "[invalid embedded resource: " + excerpt(string(outer.resource)) + "]", false
 	}
 	if b.hasText {
 		return b.text, true
 	}
-	if strings.HasPrefix(strings.ToLower(strings.TrimSpace(b.mimeType)), "text/") {
+	if isTextual(b.mimeType) {
 		if decoded, err := base64.StdEncoding.DecodeString(b.blob); err == nil && len(decoded) > 0 && utf8.Valid(decoded) {
 			return string(decoded), true
 		}
 	}
-	return placeholderLine("embedded resource", b.mimeType, decodedSize(b.blob), b.uri), false
+	return b.describe("embedded resource", decodedSize(b.blob)), false
 }
 
-// placeholderLine describes omitted content by its kind, MIME type, size and URI. It never includes the
-// content.
-func placeholderLine(what, mimeType string, size int, uri string) string {
-	var line strings.Builder
-	line.WriteString("[" + what)
-	if media := excerpt(mimeType); media != "" {
-		line.WriteString(", " + media)
+// isTextual reports whether content of a MIME type is text that a model can read.
+func isTextual(mimeType string) bool {
+	media, _, _ := strings.Cut(strings.ToLower(mimeType), ";")
+	kind, subtype, _ := strings.Cut(strings.TrimSpace(media), "/")
+	syntax := subtype[strings.LastIndexByte(subtype, '+')+1:]
+	return kind == "text" || kind == "application" && slices.Contains([]string{"json", "x-ndjson", "xml", "yaml", "x-yaml"}, syntax)
+}
+
+// withSource precedes the text of an embedded resource with a line that identifies the resource, so that the
+// reader can tell it from the other blocks. It returns the text of any other block unchanged.
+func withSource(raw []byte, text string) string {
+	if !bytes.Contains(raw, []byte(`"resource"`)) {
+		return text
 	}
+	outer, _ := readBlock(raw)
+	b, _ := readResource(outer)
+	if outer.kind != "resource" || b.uri == "" && b.name == "" {
+		return text
+	}
+	return b.describe("embedded resource", len(text)) + "\n" + text
+}
+
+// describe returns one line with a block's kind, its size unless that is negative, and the fields that
+// identify it. It never includes the content.
+func (b contentBlock) describe(what string, size int) string {
+	fields := []string{what}
+	add := func(label, value string) {
+		if value != "" {
+			fields = append(fields, label+value)
+		}
+	}
+	add("", excerpt(b.mimeType))
 	if size >= 0 {
-		fmt.Fprintf(&line, ", %d bytes", size)
+		add("", strconv.Itoa(size)+" bytes")
 	}
-	if scheme, _, inline := strings.Cut(uri, ","); inline && strings.HasPrefix(strings.ToLower(uri), "data:") {
-		uri = scheme // a data URI is its content
+	if scheme, _, inline := strings.Cut(b.uri, ","); inline && strings.HasPrefix(strings.ToLower(scheme), "data:") {
+		b.uri = excerpt(scheme) // a data URI is its content
 	}
-	if uri = excerpt(uri); uri != "" {
-		line.WriteString(", " + uri)
-	}
-	line.WriteString("]")
-	return line.String()
+	add("", oneLine(b.uri))
+	add("name: ", oneLine(b.name))
+	add("title: ", oneLine(b.title))
+	add("description: ", oneLine(b.description))
+	modified, _ := rawjson.String(rawjson.Member(b.annotations, "lastModified"))
+	add("last modified: ", excerpt(modified))
+	return "[" + strings.Join(fields, ", ") + "]"
+}
+
+// oneLine replaces control characters with spaces. It does not truncate, because part of a URI is useless.
+func oneLine(text string) string {
+	return strings.TrimSpace(strings.Map(func(r rune) rune {
+		if unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp) {
+			return ' '
+		}
+		return r
+	}, text))
 }
 
 // decodedSize returns the decoded length of base64 text, in bytes.

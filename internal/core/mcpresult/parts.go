@@ -2,10 +2,7 @@ package mcpresult
 
 import (
 	"encoding/base64"
-	"encoding/json"
-	"maps"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -26,10 +23,7 @@ func binaryPart(raw []byte, placeholder string) *messages.ContentPart {
 	case block.kind != "image" && block.kind != "audio":
 		return nil
 	}
-	if _, encoded, isURI := strings.Cut(block.data, ";base64,"); isURI {
-		block.data = encoded
-	}
-	data, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(block.data, "=\r\n"))
+	data, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(withoutDataScheme(block.data), "=\r\n"))
 	if err != nil || len(data) == 0 {
 		return nil
 	}
@@ -37,32 +31,10 @@ func binaryPart(raw []byte, placeholder string) *messages.ContentPart {
 	return part
 }
 
-// containsJSON reports whether one of the texts is the given JSON value, in any formatting.
-func containsJSON(texts []string, encoded []byte) bool {
-	if slices.Contains(texts, string(encoded)) {
-		return true
+// withoutDataScheme returns the base64 data of a data URI, and any other text unchanged.
+func withoutDataScheme(text string) string {
+	if _, encoded, isURI := strings.Cut(text, ";base64,"); isURI {
+		return encoded
 	}
-	value := rawjson.Decode(encoded)
-	return slices.ContainsFunc(texts, func(text string) bool {
-		return value == text || json.Valid([]byte(text)) && equalJSON(rawjson.Decode([]byte(text)), value)
-	})
-}
-
-// equalJSON compares integers by their digits, because long IDs do not fit a float64.
-func equalJSON(a, b any) bool {
-	switch a := a.(type) {
-	case map[string]any:
-		b, ok := b.(map[string]any)
-		return ok && maps.EqualFunc(a, b, equalJSON)
-	case []any:
-		b, ok := b.([]any)
-		return ok && slices.EqualFunc(a, b, equalJSON)
-	case json.Number:
-		b, _ := b.(json.Number)
-		x, _ := a.Float64()
-		y, err := b.Float64()
-		return a == b || err == nil && x == y && strings.ContainsAny(string(a+b), ".eE")
-	default:
-		return a == b
-	}
+	return text
 }

@@ -69,6 +69,11 @@ func (f *Fields) Render() *messages.ToolResult {
 	return result
 }
 
+// StructuredAdds reports whether the structured value has information that the content lacks.
+func (f *Fields) StructuredAdds() bool {
+	return !rawjson.Absent(f.Structured) && render(f.Content, &messages.ToolResult{Structured: f.Structured})
+}
+
 // Verbatim returns the result as the raw JSON that the server sent. Text is set only for an error result, to
 // an excerpt of the error.
 func (f *Fields) Verbatim() *messages.ToolResult {

@@ -76,20 +76,20 @@ func appendWithType(out, result []byte) []byte {
 }
 
 // withObjectContent moves structuredContent that is not a JSON object into a text block, because clients older
-// than 2026-07-28 would reject the result. It adds no block if the result's text already contains that value.
+// than 2026-07-28 would reject the result. It adds no block if the value adds nothing to the content.
 func withObjectContent(result []byte) []byte {
 	fields, _ := mcpresult.Split(result)
 	if fields.Structured == nil || fields.Structured[0] == '{' {
 		return result
 	}
 	result = WithMember(result, "structuredContent", nil)
-	blocks, hasText := []byte{'['}, false
-	_ = rawjson.EachElement(fields.Content, func(block []byte) { // the content may be absent
-		blocks, hasText = append(append(blocks, block...), ','), hasText || rawjson.Member(block, "text") != nil
-	})
-	if rawjson.Absent(fields.Structured) || hasText && !fields.Render().GetStructuredDiffers() {
+	if !fields.StructuredAdds() {
 		return result
 	}
+	blocks := []byte{'['}
+	_ = rawjson.EachElement(fields.Content, func(block []byte) { // the content may be absent
+		blocks = append(append(blocks, block...), ',')
+	})
 	blocks = append(blocks, Object{"type": "text", "text": string(fields.Structured)}.Encode()...)
 	return WithMember(result, "content", append(blocks, ']'))
 }
