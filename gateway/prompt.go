@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -36,7 +37,7 @@ func newPrompt(runID string, seen int64, waits []journal.Suspended) *prompt {
 	for _, wait := range waits {
 		if wait.Input != nil {
 			_ = rawjson.EachMember(wait.Input.Requests, func(key, request []byte) { // validated before it was recorded
-				p.questions = append(p.questions, question{wait.CallID, string(key), rawjson.Member(request, "params")})
+				p.questions = append(p.questions, question{wait.CallID, string(key), withoutRelatedTask(rawjson.Member(request, "params"))})
 			})
 			continue
 		}
@@ -46,6 +47,16 @@ func newPrompt(runID string, seen int64, waits []journal.Suspended) *prompt {
 		}.Encode()})
 	}
 	return p
+}
+
+// withoutRelatedTask removes the reference to a server's task from a question's params. The gateway polls that
+// task itself, so its client does not know it.
+func withoutRelatedTask(params []byte) []byte {
+	meta := rawjson.Member(params, "_meta")
+	if rawjson.Member(meta, toolcall.RelatedTask) == nil {
+		return params
+	}
+	return mcpserver.WithMember(params, "_meta", mcpserver.WithMember(meta, toolcall.RelatedTask, nil))
 }
 
 func (p *prompt) supportedBy(client mcpserver.Client) bool {
@@ -78,16 +89,26 @@ func (p *prompt) answer(callID string, responses []byte) []byte {
 		if q.callID != callID {
 			continue
 		}
-		answer, content := mcpserver.Object{"action": actionOf(responses, q.key)}, []byte{'{'}
+		answer := mcpserver.Object{"action": actionOf(responses, q.key)}
 		if answer["action"] == "accept" && !q.isURL() {
-			_ = rawjson.EachMember(rawjson.Member(rawjson.Member(responses, q.key), "content"), func(name, value []byte) {
-				if !rawjson.Absent(value) {
-					content = rawjson.AppendMember(content, string(name), value)
-				}
-			})
-			answer["content"] = json.RawMessage(append(content, '}'))
+			answer["content"] = formContent(rawjson.Member(rawjson.Member(responses, q.key), "content"))
 		}
 		answers[q.key] = answer
 	}
 	return answers.Encode()
+}
+
+// formContent returns the content of an accepted form without its null values. Missing content counts as
+// empty. Content that is not an object is returned unchanged, so that the Run rejects it.
+func formContent(given []byte) json.RawMessage {
+	if !rawjson.Absent(given) && rawjson.FirstByte(given) != '{' {
+		return given
+	}
+	content := []byte{'{'}
+	_ = rawjson.EachMember(given, func(name, value []byte) {
+		if !rawjson.Absent(value) {
+			content = rawjson.AppendMember(content, string(name), value)
+		}
+	})
+	return append(content, '}')
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -96,7 +98,7 @@ func (s *Session) awaitHeld(ctx context.Context, held *heldCall) (Reply, *messag
 		case <-held.asked:
 		case <-held.done:
 		case <-working:
-			return Reply{}, &messages.Task{Id: held.taskID}, nil
+			return Reply{}, &messages.Task{Id: held.taskID, PollIntervalMs: s.openTasks.interval(held.taskID, 0)}, nil
 		case <-waiting.Done():
 			held.ctx.End(context.Cause(waiting))
 			<-held.done
@@ -149,8 +151,15 @@ func (s *Session) cancelHeld(ctx context.Context, held *heldCall) {
 	s.wire.inbox.drop(held)
 }
 
+// response returns the JSON-RPC response for a result, which must be a compact object without _meta. The
+// response to a task's question must name that task (2025-11-25, "Associating Task-Related Messages").
 func (q *question) response(result string) []byte {
-	return fmt.Appendf(nil, `{"jsonrpc":"2.0","id":%s,"result":%s}`, q.id, result)
+	members := []byte(result[:len(result)-1])
+	if q.taskID != "" {
+		meta := rawjson.AppendQuoted([]byte(`{"`+toolcall.RelatedTask+`":{"taskId":`), q.taskID)
+		members = rawjson.AppendMember(members, "_meta", append(meta, "}}"...))
+	}
+	return fmt.Appendf(nil, `{"jsonrpc":"2.0","id":%s,"result":%s}}`, q.id, members)
 }
 
 // findHeld returns the request that is held open for a call, or nil.

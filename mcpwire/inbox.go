@@ -57,6 +57,8 @@ type question struct {
 	// id is the request's JSON-RPC ID. requests holds the question encoded as an inputRequests object.
 	id, requests []byte
 	respond      responder
+	// taskID identifies the task that asks, or is "".
+	taskID string
 }
 
 // base gives a Session access to the wire of its transport.
@@ -127,12 +129,13 @@ func (b *inbox) onQuestion(m *inbound, call *heldCall, respond responder) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if taskID := gjson.GetBytes(m.params, `_meta.io\.modelcontextprotocol/related-task.taskId`).Str; taskID != "" || call == nil {
+	if taskID := gjson.GetBytes(m.params, "_meta."+gjson.Escape(toolcall.RelatedTask)+".taskId").Str; taskID != "" || call == nil {
 		call = b.addressee(taskID)
 	}
 	if call == nil || len(call.questions) == maxQuestions {
 		return false
 	}
+	asked.taskID = call.taskID
 	call.questions = append(call.questions, asked)
 	select {
 	case call.asked <- struct{}{}:

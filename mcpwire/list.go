@@ -2,6 +2,7 @@ package mcpwire
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -27,6 +29,9 @@ const maxPages = 1000
 // the definitions equal those of previousEtag, in any order or formatting, the listing is
 // marked unchanged and has no tools. Invalid tools are logged and skipped, app-only tools are
 // hidden, and equal duplicates count once.
+//
+// Some servers encode an empty list as null, so a missing tools array counts as empty. If that would remove
+// tools of previousEtag, it is an error instead, and so is a list in which no tool is valid.
 //
 // A tool that appears on two pages suggests that the list changed during pagination, so the
 // fetch is retried a few times.
@@ -61,6 +66,7 @@ func (s *Session) list(ctx context.Context, credential, previousEtag string) (li
 	if s.params.hasEtag(l.rawDigest() + previousEtag) { // the same bytes as last time need no parsing
 		return listing, false, nil
 	}
+	l.replaces = previousEtag
 	read, fault := s.readTools(l)
 	if fault != nil {
 		return nil, false, fault
@@ -79,6 +85,10 @@ type listing struct {
 	cacheScope string
 	ttl        *int64
 	size       int64
+	// hasGap means that a page had no tools array.
+	hasGap bool
+	// replaces is the etag of the previous list, or "".
+	replaces string
 }
 
 func newListing() *listing { return &listing{digest: sha256.New()} }
@@ -95,7 +105,7 @@ func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Faul
 			Method: methodListTools, Params: s.listParams(cursor), Credential: credential,
 		})
 		if fault != nil {
-			if fault.Server != nil && fault.Server.Code == codeMethodNotFound && !s.tools {
+			if fault.Server != nil && fault.Server.Code == codeMethodNotFound && !s.tools && cursor == nil {
 				return l, nil
 			}
 			return nil, fault
@@ -156,7 +166,7 @@ func (l *listing) add(o *Options, result []byte) (next []byte, fault *Fault) {
 		}
 	})
 	if err != nil || rawjson.FirstByte(tools) != '[' && !rawjson.Absent(tools) || tools == nil && unknown {
-		return nil, o.malformed("returned a tool list without a valid tools array", err)
+		return nil, o.malformed(noToolsArray, errors.Join(toolcall.ErrMalformedList, err))
 	}
 	if !rawjson.Absent(next) {
 		if cursor, ok := rawjson.String(next); !ok {
@@ -168,11 +178,40 @@ func (l *listing) add(o *Options, result []byte) (next []byte, fault *Fault) {
 	first := len(l.pages) == 0
 	l.mergeCacheHints(first, ttl, scope)
 	l.size += int64(len(result))
-	if !rawjson.Absent(tools) {
+	if rawjson.Absent(tools) {
+		l.hasGap = true
+	} else {
 		l.pages = append(l.pages, tools)
 		_, _ = l.digest.Write(tools)
 	}
 	return next, nil
+}
+
+const noToolsArray = "returned a tool list without a valid tools array"
+
+// emptyEtag identifies a list without tools.
+var emptyEtag = etagOf(nil)
+
+// acceptedList describes the last list that a session accepted.
+type acceptedList struct {
+	etag               string
+	hasGap, allInvalid bool
+}
+
+// checkReplacement returns a fault if a list that is only tolerated would replace a valid one, so that tools
+// do not disappear unnoticed.
+func (s *Session) checkReplacement(l *listing, list *toolList) *Fault {
+	last := cmp.Or(s.lastList.Load(), &acceptedList{})
+	switch {
+	case l.replaces == "" || l.replaces == emptyEtag || l.replaces == list.etag || last.allInvalid:
+		return nil
+	case l.hasGap && (!last.hasGap || len(list.tools) == 0): // a server may always end with an empty page
+		return s.options.malformed(noToolsArray, toolcall.ErrMalformedList)
+	case list.allInvalid():
+		return s.options.malformed("returned a tool list in which no tool is valid", toolcall.ErrMalformedList)
+	default:
+		return nil
+	}
 }
 
 // Values of cacheScope. Others are ignored.
@@ -228,6 +267,10 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 			return nil, fault
 		}
 	}
+	if fault = s.checkReplacement(l, list); fault != nil {
+		return nil, fault
+	}
+	s.lastList.Store(&acceptedList{etag: list.etag, hasGap: l.hasGap, allInvalid: list.allInvalid()})
 	var shared *toolList
 	if public {
 		list = s.options.Lists.loadOrStore(name, list)
@@ -269,6 +312,7 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 				bound, err = bind(tool.GetInputSchema())
 			}
 			if err != nil {
+				list.skipped = true
 				s.options.Logger.Warn("skipping invalid tool",
 					zap.String("server", s.options.Server), zap.String("tool", excerpt(tool.GetName())), zap.Error(err))
 				return
@@ -311,6 +355,9 @@ func (s *Session) refreshParams(ctx context.Context, credential string) *Fault {
 	l, fault := s.fetch(ctx, credential)
 	if fault != nil {
 		return fault
+	}
+	if last := s.lastList.Load(); last != nil {
+		l.replaces = last.etag
 	}
 	_, fault = s.readTools(l)
 	return fault

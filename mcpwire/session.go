@@ -53,6 +53,7 @@ type Session struct {
 	params       paramTable
 	watched      atomic.Bool   // a notification stream has opened at least once
 	listing      chan struct{} // semaphore: one refresh of params at a time
+	lastList     atomic.Pointer[acceptedList]
 
 	// wire is the exchanger's underlying wire, or nil if it has none.
 	wire *wire
@@ -60,6 +61,8 @@ type Session struct {
 	// execution.taskSupport once the tools have been listed.
 	tasks       bool
 	taskSupport atomic.Pointer[map[string]string]
+	// openTasks remembers what later polls of a task need to know.
+	openTasks taskTable
 	// runMeta is meta with the capabilities that only a Run's calls have.
 	runMeta []byte
 	// noInputMeta is runMeta for a gateway client that does not support elicitation.

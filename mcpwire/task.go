@@ -1,11 +1,12 @@
 package mcpwire
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"strings"
 	"time"
@@ -75,18 +76,26 @@ func (s *Session) readCallResult(ctx context.Context, call *messages.CallTool, r
 		return nil, s.options.malformed("created a task without a valid ID", nil)
 	}
 	s.saveTaskSession(ctx, call)
-	return workingResult(ctx, id, created), nil
+	s.openTasks.forget(id) // a server may reuse the IDs of abandoned tasks
+	return s.workingResult(ctx, id, created), nil
 }
 
 // workingResult returns the handle of an unfinished task, and reports its status as progress.
-func workingResult(ctx context.Context, id string, state gjson.Result) *messages.ToolResult {
-	interval, _ := milliseconds([]byte(state.Get("pollIntervalMs").Raw))
-	legacyInterval, _ := milliseconds([]byte(state.Get("pollInterval").Raw))
-	task := &messages.Task{Id: id, PollIntervalMs: max(interval, legacyInterval), StatusMessage: excerpt(state.Get("statusMessage").Str)}
+func (s *Session) workingResult(ctx context.Context, id string, state gjson.Result) *messages.ToolResult {
+	task := &messages.Task{
+		Id: id, PollIntervalMs: s.openTasks.interval(id, pollInterval(state)), StatusMessage: excerpt(state.Get("statusMessage").Str),
+	}
 	if report := toolcall.ReporterOf(ctx); report != nil && task.GetStatusMessage() != "" {
 		report(&messages.CallProgress{Message: task.GetStatusMessage()})
 	}
 	return &messages.ToolResult{Task: task}
+}
+
+// pollInterval returns the interval that a task's state specifies, in milliseconds, or 0.
+func pollInterval(state gjson.Result) int64 {
+	interval, _ := milliseconds([]byte(state.Get("pollIntervalMs").Raw))
+	legacyInterval, _ := milliseconds([]byte(state.Get("pollInterval").Raw))
+	return max(interval, legacyInterval)
 }
 
 // taskPoll is one poll or cancellation. Its methods return an error only if a retry may help.
@@ -118,6 +127,7 @@ func (s *Session) continueTask(ctx context.Context, call *messages.CallTool) (re
 	}
 	if finished := err == nil && (result.GetTask() == nil || result.GetTask().GetLost() != ""); p.id != "" && (finished || call.GetCancelTask()) {
 		s.persistence.track(call, time.Now().Add(collectedGrace))
+		s.openTasks.forget(p.id)
 	}
 	return result, err
 }
@@ -158,12 +168,13 @@ func (p *taskPoll) get(ctx context.Context) (*messages.ToolResult, error) {
 	message := excerpt(state.Get("statusMessage").Str)
 	switch status := state.Get("status").Str; {
 	case status == "working":
-		return workingResult(ctx, p.id, state), nil
+		return p.workingResult(ctx, p.id, state), nil
 	case status == "cancelled":
 		return toolError("The server cancelled the task; it may have taken partial effect. " + message), nil
 	case status != "completed" && status != "failed" && status != "input_required":
 		return p.lost(fmt.Sprintf("the task has the unknown status %q", excerpt(status))), nil
 	case !p.modern:
+		p.openTasks.interval(p.id, pollInterval(state))
 		return p.fetchResult(ctx, status, message)
 	case status == "completed":
 		return p.final(p.readResult([]byte(state.Get("result").Raw), p.call.GetVerbatim())), nil
@@ -217,30 +228,62 @@ func (p *taskPoll) resume(ctx context.Context, held *heldCall) (*messages.ToolRe
 	}
 }
 
-// provideInput sends the answers that the task still lacks, or else returns its input requests. Their keys are
-// unique within a task, so the caller can safely pass the same answer at every poll.
+// provideInput sends the answers that the task still lacks, or else returns its unanswered input requests.
+// Their keys are unique within a task, so the caller can safely pass the same answer at every poll. A server
+// may list a request for a while after it has acknowledged the answer.
 func (p *taskPoll) provideInput(ctx context.Context, state gjson.Result) (*messages.ToolResult, error) {
-	requests, result := state.Get("inputRequests"), workingResult(ctx, p.id, state)
-	open := requests.Map()
-	var answers map[string]json.RawMessage
-	_ = json.Unmarshal(p.call.GetInputResponse().GetResponses(), &answers) // empty before the first answer
-	maps.DeleteFunc(answers, func(key string, _ json.RawMessage) bool { return !open[key].Exists() })
-	switch {
-	case len(answers) > 0:
-		encoded, _ := json.Marshal(answers)
-		if _, fault := p.exchanger.Exchange(ctx, p.message(methodTaskUpdate, encoded)); fault != nil {
-			return p.failed(fault)
+	requests, result := []byte(state.Get("inputRequests").Raw), p.workingResult(ctx, p.id, state)
+	if rawjson.Absent(requests) {
+		result.Task.StatusMessage = cmp.Or(result.GetTask().GetStatusMessage(), "the task requires input but does not say which")
+		return result, nil
+	}
+	given := p.call.GetInputResponse().GetResponses()
+	var keys []string
+	answers, open := []byte{'{'}, []byte{'{'}
+	err := rawjson.EachMember(requests, func(name, request []byte) {
+		switch key := string(name); {
+		case p.openTasks.isAnswered(p.id, key):
+		case rawjson.Member(given, key) != nil:
+			keys, answers = append(keys, key), rawjson.AppendMember(answers, key, rawjson.Member(given, key))
+		default:
+			open = rawjson.AppendMember(open, key, request)
 		}
-	case len(open) > 0:
-		err := p.inputError([]byte(requests.Raw), nil)
+	})
+	switch {
+	case err != nil:
+		return p.abandon(ctx, p.invalidInputRequest("but its inputRequests is not an object", err)), nil
+	case len(keys) > 0:
+		return p.update(ctx, keys, append(answers, '}'), result)
+	case len(open) > 1:
+		err := p.inputError(append(open, '}'), nil)
 		needed, ok := errors.AsType[*messages.NeedsInput](err)
 		if !ok {
-			_ = p.cancel(ctx) // the task cannot continue either way
-			return toolError("The task was cancelled and may have taken partial effect: " + err.Error()), nil
+			return p.abandon(ctx, err), nil
 		}
 		result.Task.InputRequests = needed.GetRequests()
 	}
 	return result, nil
+}
+
+// update sends the answers to the requests with the given keys, and returns working if the server accepts them.
+func (p *taskPoll) update(ctx context.Context, keys []string, answers []byte, working *messages.ToolResult) (*messages.ToolResult, error) {
+	var compact bytes.Buffer // a stdio message must be one line
+	if err := json.Compact(&compact, answers); err != nil {
+		return p.abandon(ctx, err), nil
+	}
+	if _, fault := p.exchanger.Exchange(ctx, p.message(methodTaskUpdate, compact.Bytes())); fault != nil {
+		return p.failed(fault)
+	}
+	for _, key := range keys {
+		p.openTasks.markAnswered(p.id, key)
+	}
+	return working, nil
+}
+
+// abandon cancels a task whose request for input cannot be satisfied, and returns the call's result.
+func (p *taskPoll) abandon(ctx context.Context, why error) *messages.ToolResult {
+	_ = p.cancel(ctx) // the task cannot continue either way
+	return toolError("The task was cancelled and may have taken partial effect: " + why.Error())
 }
 
 // failed handles a fault of a poll. It reports the task as lost if the server rejected the request or the

@@ -33,7 +33,11 @@ type toolList struct {
 	taskSupport map[string]string
 	// moved means that an identical tool appeared on two pages.
 	moved bool
+	// skipped means that an invalid tool was omitted.
+	skipped bool
 }
+
+func (l *toolList) allInvalid() bool { return l.skipped && len(l.tools) == 0 }
 
 // find returns the shared list, or nil.
 func (l *ToolLists) find(name listKey) *toolList {

@@ -9,6 +9,9 @@ import (
 )
 
 const (
+	// RelatedTask is the _meta key by which a 2025-11-25 message names the task that it belongs to.
+	RelatedTask = "io.modelcontextprotocol/related-task"
+
 	// CancelTimeout limits the attempt to cancel a task.
 	CancelTimeout = 5 * time.Second
 	// PollTimeout limits one poll of a task that has a server-side ID.

@@ -1,0 +1,31 @@
+package toolcall
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+const (
+	// OptionalServerWait limits the wait for the tools of an optional server that no call needs yet.
+	OptionalServerWait = 3 * time.Second
+	// SlowServerWait replaces OptionalServerWait for a server that was unavailable the last time.
+	SlowServerWait = 100 * time.Millisecond
+)
+
+// Names reports whether a call names the server with the given alias: in the tool's name, in the "server"
+// argument of a discovery tool, or in a tool name inside a program.
+func Names(tool, arguments, alias string) bool {
+	if narrow.CanBeOf(tool, alias) {
+		return true
+	}
+	named, _ := rawjson.String(rawjson.Member([]byte(arguments), "server"))
+	return named == alias || strings.Contains(arguments, narrow.Prefix(alias))
+}
+
+// ErrMalformedList is the cause of a failed listing whose response did not say which tools the server has.
+// The previous list is then the best information available.
+var ErrMalformedList = errors.New("the tool list is malformed")
