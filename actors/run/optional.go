@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -12,16 +13,19 @@ import (
 // A turn waits optionalServerWait for the tools of an optional server, and only slowServerWait for one
 // that has timed out before. The request stays open, so connecting continues in the background.
 const (
-	optionalServerWait = 3 * time.Second
-	slowServerWait     = 100 * time.Millisecond
+	optionalServerWait = toolcall.OptionalServerWait
+	slowServerWait     = toolcall.SlowServerWait
 )
 
 // canSkip reports whether the turn can start without waiting long for a server. It cannot
-// if the model has already requested a call that may need the server.
+// if the client or the model has already requested a call that may need the server.
 func (t *turnRunner) canSkip(index int) bool {
 	server := t.spec.MCPServers[index]
-	if !server.Optional || t.client != nil {
+	if !server.Optional {
 		return false
+	}
+	if t.client != nil {
+		return !toolcall.Names(t.client.Tool, t.client.Arguments, server.Name)
 	}
 	return !slices.ContainsFunc(t.log.Calls, func(call journal.Call) bool {
 		return call.Finished == nil && call.Task == nil && index < len(t.log.Servers) && t.log.Servers[index].Reachable &&
