@@ -112,7 +112,7 @@ func (h *httpSSE) findEndpoint(events *eventstream.Reader) *Fault {
 
 // Exchange sends one request and waits for its reply on the stream.
 func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
-	id := h.ids.Add(1)
+	id := h.nextID(m)
 	waiting := make(chan outcome, 1)
 	if loss := h.expect(id, waiting); loss != nil {
 		return Reply{}, h.lost(loss, false)

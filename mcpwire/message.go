@@ -5,6 +5,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -70,6 +71,16 @@ type callParams struct {
 	held *heldCall
 	// session is tried before the current session; nil for none.
 	session *negotiated
+	// recorder, which may be nil, receives the request's ID together with revision.
+	recorder *toolcall.Recorder
+	revision string
+}
+
+// nextID returns the JSON-RPC ID for one attempt at sending m.
+func (w *wire) nextID(m *Message) int64 {
+	id := w.ids.Add(1)
+	m.Call.recorder.Record(id, m.Call.revision)
+	return id
 }
 
 // size estimates the encoded size in bytes.

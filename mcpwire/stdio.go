@@ -119,7 +119,7 @@ func (s *stdio) ping(ctx context.Context) {
 
 // request sends a request and waits for its response.
 func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
-	id, response := s.ids.Add(1), make(chan outcome, 1)
+	id, response := s.nextID(m), make(chan outcome, 1)
 	s.mu.Lock()
 	s.pending[id] = response
 	s.mu.Unlock()

@@ -81,7 +81,7 @@ func (s *streamable) beginIn(ctx context.Context, agreed *negotiated) *httpExcha
 
 // sendOnce sends a request without renewing the session.
 func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *negotiated) (Reply, *Fault) {
-	id := s.ids.Add(1)
+	id := s.nextID(m)
 	x := s.beginIn(ctx, agreed)
 	x.transport, x.sendBy = s.calls, m.Call.sendBy
 	reply, open, fault := s.sendAndRead(x, m, agreed, id)
