@@ -7,6 +7,8 @@ type Price struct {
 	Input, Output float64
 	// CacheRead and CacheWrite default to Input.
 	CacheRead, CacheWrite *float64
+	// CacheWrite1h is the price of writes to the one-hour cache. It defaults to CacheWrite.
+	CacheWrite1h *float64
 }
 
 // Prices holds the prices of one endpoint. A key is a model ID, or a prefix followed by "*".

@@ -151,6 +151,8 @@ type Usage struct {
 	CacheRead *int64 `json:"cache_read,omitempty"`
 	// CacheWrite counts input tokens that the provider stored in its cache.
 	CacheWrite *int64 `json:"cache_write,omitempty"`
+	// CacheWrite1h counts the tokens of CacheWrite that are stored for one hour.
+	CacheWrite1h *int64 `json:"cache_write_1h,omitempty"`
 	// Reasoning counts reasoning tokens, which are included in Output.
 	Reasoning *int64 `json:"reasoning,omitempty"`
 }
@@ -166,5 +168,6 @@ func (u Usage) Add(other Usage) Usage {
 	return Usage{
 		Input: sum(u.Input, other.Input), Output: sum(u.Output, other.Output), Reasoning: sum(u.Reasoning, other.Reasoning),
 		CacheRead: sum(u.CacheRead, other.CacheRead), CacheWrite: sum(u.CacheWrite, other.CacheWrite),
+		CacheWrite1h: sum(u.CacheWrite1h, other.CacheWrite1h),
 	}
 }

@@ -34,7 +34,7 @@ func New(options Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	api := &client.API{Name: "messages", Endpoint: target, Encode: encode, EncodeTool: encodeTool, Rules: rules}
+	api := &client.API{Name: "messages", Endpoint: target, Encode: encode, EncodeTool: encodeTool, Rules: rules, NativeCache: true}
 	return &Model{client.New(options, api, nil)}, nil
 }
 

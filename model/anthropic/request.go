@@ -15,9 +15,6 @@ import (
 
 var toolForm = endpoint.ToolForm{Schema: "input_schema", PlainProperties: true}
 
-// cacheMark ends a prefix that the provider may cache.
-const cacheMark = `"cache_control":{"type":"ephemeral"}`
-
 // blocks is a list of encoded JSON objects.
 type blocks []json.RawMessage
 
@@ -77,20 +74,21 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	var messages []client.Object
 	for i, t := range turns {
 		marked := t.role == model.RoleUser && (i == len(turns)-1 || i == len(turns)-3)
-		messages = append(messages, client.NewObject("role", t.role).With("content", t.content.list(marked)))
+		messages = append(messages, client.NewObject("role", t.role).With("content", t.content.list(marked, r.CacheControl)))
 	}
-	body := settings(r).Optional("tools", tools.list(system == nil)).Optional("system", system.list(true)).
+	body := settings(r).Optional("tools", tools.list(system == nil, r.CacheControl)).Optional("system", system.list(true, r.CacheControl)).
 		With("messages", messages).With("stream", true)
 	return body, func() client.Decoder {
 		return &responseDecoder{Ending: client.Ending{Resettable: r.OnReset != nil}, origin: p.origin(), byKey: map[blockKey]*openBlock{}}
 	}, nil
 }
 
-// list returns the blocks, with a cache mark on the last one if marked is set.
-func (b blocks) list(marked bool) (list []any) {
+// list returns the blocks, with a cache mark on the last one if marked is set and control is not nil.
+func (b blocks) list(marked bool, control client.Object) (list []any) {
 	for i, data := range b {
-		if marked && i == len(b)-1 {
-			data = slices.Concat(data[:len(data)-1], json.RawMessage(","+cacheMark+"}"))
+		if marked && control != nil && i == len(b)-1 {
+			mark, _ := control.MarshalJSON() // encoding strings cannot fail
+			data = slices.Concat(data[:len(data)-1], []byte(`,"cache_control":`), mark, []byte("}"))
 		}
 		list = append(list, data)
 	}

@@ -11,7 +11,10 @@ type usage struct {
 	Output     *int64 `json:"output_tokens"`
 	CacheRead  *int64 `json:"cache_read_input_tokens"`
 	CacheWrite *int64 `json:"cache_creation_input_tokens"`
-	OutputOf   struct {
+	WritesOf   struct {
+		OneHour *int64 `json:"ephemeral_1h_input_tokens"`
+	} `json:"cache_creation"`
+	OutputOf struct {
 		Thinking *int64 `json:"thinking_tokens"`
 	} `json:"output_tokens_details"`
 }
@@ -26,7 +29,7 @@ func (u *usage) update(total *model.Usage) {
 		into     **int64
 	}{
 		{u.Input, &total.Input}, {u.Output, &total.Output}, {u.CacheRead, &total.CacheRead},
-		{u.CacheWrite, &total.CacheWrite}, {u.OutputOf.Thinking, &total.Reasoning},
+		{u.CacheWrite, &total.CacheWrite}, {u.WritesOf.OneHour, &total.CacheWrite1h}, {u.OutputOf.Thinking, &total.Reasoning},
 	} {
 		if count.reported != nil && *count.reported >= 0 {
 			*count.into = count.reported

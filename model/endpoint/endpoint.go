@@ -41,6 +41,11 @@ type Options struct {
 	// replaced by placeholders if a model rejects them. If it is false, placeholders are always sent. If it is
 	// true, a rejection never stops later requests from including other images.
 	Images *bool
+	// CacheMarkers specifies whether requests have cache_control markers, without which Claude does not cache
+	// a prompt. If it is nil, the Messages API always gets them, and other APIs if the model ID names Claude.
+	CacheMarkers *bool
+	// CacheTTL is the cache lifetime that the markers request: 5 minutes or 1 hour. 0 means 5 minutes.
+	CacheTTL time.Duration
 	// FirstByte is the timeout for the first byte of the response body. 0 means Idle if
 	// that is set, and otherwise 10 minutes.
 	FirstByte time.Duration
@@ -110,6 +115,8 @@ func New(options Options, dialect Dialect) (*Endpoint, error) {
 		return nil, invalid("the query of the model's base URL must not be empty or contain spaces")
 	case options.FirstByte < 0:
 		return nil, invalid("the model's first-byte timeout must not be negative")
+	case options.CacheTTL != 0 && options.CacheTTL != 5*time.Minute && options.CacheTTL != time.Hour:
+		return nil, invalid("the model's cache lifetime must be 5m or 1h")
 	case options.Client == nil:
 		return nil, invalid("the model needs an HTTP client")
 	case options.Idle < 0:

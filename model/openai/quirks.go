@@ -22,6 +22,8 @@ const (
 	alternateRoles
 	noSystemRole
 	noEncryptedReasoning
+	// markWholeResult puts a cache marker on a tool message instead of its content (LiteLLM).
+	markWholeResult
 )
 
 var (
@@ -41,6 +43,7 @@ var (
 		client.NewRule(fillSignatures, "add missing thought signatures", `thought.?signature`, `missing|required`),
 		client.NewRule(alternateRoles, "alternate message roles", `after role|must alternate|successive|message.order`),
 		client.NewRule(noSystemRole, "send instructions as a user message", `system role not supported|not support 'system'|developer instruction is not enabled`),
+		client.NewRule(markWholeResult, "move cache markers to tool messages", `cache_control`, `tool_result`),
 		idRule, effortRule,
 		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details)?\b|extra_content`, client.Unsupported),
 	}

@@ -19,18 +19,23 @@ var toolForm = endpoint.ToolForm{Schema: "parameters", LongestDescription: 1024}
 // foreignSignature is the value that Gemini accepts for a call that it did not produce.
 const foreignSignature = "skip_thought_signature_validator"
 
+const roleSystem model.Role = "system"
+
 func chatTool(tool model.Tool) client.Object {
 	return client.Typed("function").With("function", client.Object{}.WithTool(toolForm, tool))
 }
 
 func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) {
 	r.Quirks |= knownQuirks(r.Model)
+	history := chatHistory(r)
 	var messages []client.Object
-	if r.System != "" && !r.Quirks.Has(noSystemRole) {
-		messages = append(messages, client.NewObject("role", "system").With("content", r.System))
-	}
-	for _, message := range chatHistory(r) {
+	for _, message := range history {
 		messages = append(messages, chatMessage(message, r.Quirks))
+	}
+	if r.CacheControl != nil {
+		for _, i := range cachePoints(history) {
+			messages[i] = markedMessage(history[i], r)
+		}
 	}
 	// max_tokens is the default because OpenAI rejects it clearly, while other servers
 	// silently ignore max_completion_tokens.
@@ -55,8 +60,12 @@ func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) 
 // text, so its media follow in a user message after the turn's last result.
 func chatHistory(r client.Request) []model.Message {
 	h := history{alternate: r.Quirks.Has(alternateRoles | noSystemRole)}
-	if r.System != "" && r.Quirks.Has(noSystemRole) {
+	switch {
+	case r.System == "":
+	case r.Quirks.Has(noSystemRole):
 		h.add(model.Message{Role: model.RoleUser, Text: r.System})
+	default:
+		h.add(model.Message{Role: roleSystem, Text: r.System})
 	}
 	var attachments []model.Part
 	for i, message := range r.Messages {
@@ -104,7 +113,12 @@ func (h *history) add(message model.Message) {
 }
 
 func chatMessage(message model.Message, quirks client.Quirk) client.Object {
-	object := client.NewObject("role", message.Role).With("content", chatContent(message))
+	return messageWith(message, chatContent(message), quirks)
+}
+
+// messageWith encodes a message with the given value of its content field.
+func messageWith(message model.Message, content any, quirks client.Quirk) client.Object {
+	object := client.NewObject("role", message.Role).With("content", content)
 	if message.Role == model.RoleTool {
 		return object.With("tool_call_id", callID(message.CallID, quirks))
 	}

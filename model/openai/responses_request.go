@@ -28,7 +28,7 @@ func encodeResponses(r client.Request) (client.Object, func() client.Decoder, er
 	}
 	body := client.NewObject("model", r.Model).Optional("instructions", r.System).With("input", input).Optional("tools", r.EncodedTools).
 		Optional("temperature", r.Temperature).Optional("top_p", r.TopP).Optional("max_output_tokens", r.MaxOutputTokens).
-		With("stream", true).With("store", false)
+		With("stream", true).With("store", false).Optional(fieldCacheControl, r.CacheControl)
 	if r.ReasoningEffort != "" {
 		body = body.With("reasoning", client.NewObject("effort", r.ReasoningEffort))
 	}

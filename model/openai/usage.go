@@ -29,7 +29,8 @@ func usageOf(raw json.RawMessage) (model.Usage, bool) {
 			"prompt_cache_hit_tokens", "cached_tokens", "num_cached_tokens", "cache_read_input_tokens"),
 		CacheWrite: count("prompt_tokens_details.cache_write_tokens", "input_tokens_details.cache_write_tokens",
 			"prompt_tokens_details.cache_creation_input_tokens", "cache_creation_input_tokens"),
-		Reasoning: count("completion_tokens_details.reasoning_tokens", "output_tokens_details.reasoning_tokens", "reasoning_tokens"),
+		CacheWrite1h: count("prompt_tokens_details.cache_creation_token_details.ephemeral_1h_input_tokens", "cache_creation.ephemeral_1h_input_tokens"),
+		Reasoning:    count("completion_tokens_details.reasoning_tokens", "output_tokens_details.reasoning_tokens", "reasoning_tokens"),
 	}
 	prompt, total := count("prompt_tokens", "input_tokens"), count("total_tokens")
 	cached, output := orZero(usage.CacheRead)+orZero(usage.CacheWrite), orZero(usage.Output)

@@ -16,7 +16,7 @@ func PriceProblem(pattern string, price model.Price) string {
 	if pattern == "" || strings.TrimSpace(pattern) != pattern || strings.Contains(strings.TrimSuffix(pattern, "*"), "*") {
 		return `must be listed under a model ID, or a prefix followed by "*"`
 	}
-	for _, rate := range []*float64{&price.Input, &price.Output, price.CacheRead, price.CacheWrite} {
+	for _, rate := range []*float64{&price.Input, &price.Output, price.CacheRead, price.CacheWrite, price.CacheWrite1h} {
 		if rate != nil && (*rate < 0 || *rate > maxPrice || math.IsNaN(*rate)) {
 			return "must be from 0 to 1e12 per million tokens"
 		}

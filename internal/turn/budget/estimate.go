@@ -37,14 +37,14 @@ func worstCase(request model.Request, price model.Price) journal.Spend {
 	usage := model.Usage{
 		Input: new(int64(requestBytes(request) + framingTokens)), Output: new(int64(cmp.Or(request.MaxOutputTokens, defaultOutputTokens))),
 	}
-	price.Input = max(price.Input, valueOr(price.CacheRead, 0), valueOr(price.CacheWrite, 0))
+	price.Input = max(price.Input, valueOr(price.CacheRead, 0), valueOr(price.CacheWrite, 0), valueOr(price.CacheWrite1h, 0))
 	return journal.Spend{Tokens: usage.Tokens(), Cost: costOf(price, usage)}
 }
 
 // chargeFor prices a request. It estimates the input or output if its count is missing, or is
 // zero although there was text.
 func chargeFor(request model.Request, price model.Price, usage model.Usage, outputBytes int) journal.ModelCallDiscarded {
-	for _, count := range []**int64{&usage.Input, &usage.Output, &usage.CacheRead, &usage.CacheWrite, &usage.Reasoning} {
+	for _, count := range []**int64{&usage.Input, &usage.Output, &usage.CacheRead, &usage.CacheWrite, &usage.CacheWrite1h, &usage.Reasoning} {
 		if *count != nil {
 			*count = new(min(max(**count, 0), maxCount))
 		}

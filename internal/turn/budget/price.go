@@ -37,6 +37,7 @@ func (e *Enforcer) SetPrices(prices map[string]model.Prices) error {
 				return failure.New(failure.KindSpecInvalid, fmt.Sprintf("model endpoint %q: the price of %q %s", endpoint, name, problem), nil)
 			}
 			price.CacheRead, price.CacheWrite = new(valueOr(price.CacheRead, price.Input)), new(valueOr(price.CacheWrite, price.Input))
+			price.CacheWrite1h = new(valueOr(price.CacheWrite1h, *price.CacheWrite))
 			copied[endpoint][name] = price
 		}
 	}
@@ -45,9 +46,11 @@ func (e *Enforcer) SetPrices(prices map[string]model.Prices) error {
 }
 
 func costOf(price model.Price, usage model.Usage) float64 {
+	writes, writePrice := valueOr(usage.CacheWrite, 0), valueOr(price.CacheWrite, price.Input)
+	oneHour := min(valueOr(usage.CacheWrite1h, 0), writes)
 	perMillion := float64(valueOr(usage.Input, 0))*price.Input + float64(valueOr(usage.Output, 0))*price.Output +
 		float64(valueOr(usage.CacheRead, 0))*valueOr(price.CacheRead, price.Input) +
-		float64(valueOr(usage.CacheWrite, 0))*valueOr(price.CacheWrite, price.Input)
+		float64(writes-oneHour)*writePrice + float64(oneHour)*valueOr(price.CacheWrite1h, writePrice)
 	return journal.Spend{}.Add(journal.Spend{Cost: perMillion / 1e6}).Cost
 }
 

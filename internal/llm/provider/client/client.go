@@ -13,6 +13,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -37,6 +38,8 @@ type API struct {
 	EncodeTool func(model.Tool) Object
 	// Rules are the adaptations that are specific to this API, in order of precedence.
 	Rules []Rule
+	// NativeCache specifies that cache markers are part of the API, and not a gateway's extension.
+	NativeCache bool
 }
 
 // Decoder assembles one response.
@@ -57,16 +60,19 @@ type Request struct {
 	Quirks       Quirk
 	// Origin is the prefix of Part.Origin for state from this endpoint, API and model.
 	Origin string
+	// CacheControl is the value of each prompt cache marker, or nil to send none.
+	CacheControl Object
 }
 
 // Client sends requests to one endpoint. It is safe for concurrent use.
 type Client struct {
-	primary, alternate *API
-	address            string
-	images             *bool
-	logger             *zap.Logger
-	fixes              fixCache
-	tools              toolCache
+	primary, alternate   *API
+	address              string
+	images, cacheMarkers *bool
+	cacheTTL             time.Duration
+	logger               *zap.Logger
+	fixes                fixCache
+	tools                toolCache
 }
 
 // New returns a client of the primary API. It uses alternate, which may be nil, for
@@ -75,7 +81,7 @@ func New(options endpoint.Options, primary, alternate *API) *Client {
 	address, _, _ := strings.Cut(options.BaseURL, "?")
 	return &Client{
 		primary: primary, alternate: alternate, address: strings.TrimSuffix(address, "/"),
-		images: options.Images, logger: cmp.Or(options.Logger, zap.NewNop()),
+		images: options.Images, cacheMarkers: options.CacheMarkers, cacheTTL: options.CacheTTL, logger: cmp.Or(options.Logger, zap.NewNop()),
 	}
 }
 

@@ -29,6 +29,8 @@ const (
 	noOutputSchema
 	noImages
 	noFiles
+	noCache
+	noCacheTTL
 	// FirstAPIQuirk is the lowest bit that an API may define.
 	FirstAPIQuirk
 )
@@ -63,6 +65,8 @@ func (r Rule) Shared() Rule { r.shared = true; return r }
 const Unsupported = `unsupported|not support|n't support|unrecognized|unknown (name|field|param)|not permitted|not allowed|deprecated`
 
 var commonRules = []Rule{
+	NewRule(noCacheTTL, "use the default cache lifetime", `\bttl\b`),
+	NewRule(noCache, "omit cache markers", `cache.?(control|point)|prompt.caching`),
 	NewRule(noTopP, "omit top_p", `top_p`, Unsupported+`|cannot both|thinking`),
 	NewRule(noTemperature, "omit temperature", `temperature`, Unsupported+`|thinking|only 1 is allowed`),
 	NewRule(noOutputSchema, "omit the native output schema", `response_format|json_schema|(output_config|output|text).format`),
@@ -112,7 +116,10 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 	// last resort.
 	withoutSchema := base.apply(Rule{quirk: noOutputSchema, change: "omit the native output schema"})
 	if rejection.Matches(mediaWording) {
-		return append(plans, mediaRemedy(rejected, rejection), withoutSchema)
+		plans = append(plans, mediaRemedy(rejected, rejection))
+	}
+	if !rejected.api.NativeCache {
+		plans = append(plans, base.apply(Rule{quirk: noCache, change: "omit cache markers"}))
 	}
 	return append(plans, withoutSchema, mediaRemedy(rejected, rejection))
 }

@@ -131,6 +131,7 @@ func (s *session) encode(p plan) (*encoded, error) {
 	}
 	orderResults(e.request.Messages)
 	s.selectMedia(e)
+	s.selectCache(e)
 	e.selectSettings()
 
 	body, newDecoder, err := e.api.Encode(e.request)
@@ -210,6 +211,7 @@ func (e *encoded) selectSettings() {
 // finish completes a decoded response.
 func (e *encoded) finish(response model.Response) model.Response {
 	response.RequestBytes, response.OmittedTools = e.body.length(), e.omitted
+	response.Usage.CacheWrite1h = e.oneHourWrites(response.Usage)
 	endpoint.GiveIDs(response.ToolCalls, endpoint.TakenIDs(e.request.Request))
 	hasState := false
 	for i, part := range response.Parts {

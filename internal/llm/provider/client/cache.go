@@ -1,0 +1,39 @@
+package client
+
+import (
+	"regexp"
+	"time"
+
+	"github.com/psych-systems/psych-go/model"
+)
+
+// claudeModel matches the IDs that gateways give Claude, which caches a prompt only on request.
+var claudeModel = regexp.MustCompile(`(?i)claude|\banthropic[./]`)
+
+// selectCache decides whether the request has prompt cache markers, and with which lifetime.
+func (s *session) selectCache(e *encoded) {
+	wanted := e.api.NativeCache || claudeModel.MatchString(s.request.Model)
+	if s.cacheMarkers != nil {
+		wanted = *s.cacheMarkers
+	}
+	if !wanted || e.request.Quirks.Has(noCache) {
+		return
+	}
+	e.request.CacheControl = Typed("ephemeral")
+	if s.cacheTTL == time.Hour && !e.request.Quirks.Has(noCacheTTL) {
+		e.request.CacheControl = e.request.CacheControl.With("ttl", "1h")
+	}
+}
+
+// oneHourWrites returns the value of [model.Usage.CacheWrite1h]. Most gateways report only the total of
+// cache writes, which then have the lifetime that the request specified.
+func (e *encoded) oneHourWrites(usage model.Usage) *int64 {
+	count := usage.CacheWrite1h
+	if count == nil && e.request.CacheControl.Has("ttl") {
+		count = usage.CacheWrite
+	}
+	if count == nil || usage.CacheWrite == nil || min(*count, *usage.CacheWrite) <= 0 {
+		return nil
+	}
+	return new(min(*count, *usage.CacheWrite))
+}
