@@ -45,6 +45,9 @@ func (s *Session) ListTools(ctx context.Context, credential, previousEtag string
 	for attempt := 1; ; attempt++ {
 		listing, moved, fault := s.list(ctx, credential, previousEtag)
 		if fault != nil {
+			if errors.Is(fault, toolcall.ErrMalformedList) {
+				s.options.Logger.Warn("ignoring a malformed tool list", zap.String("server", s.options.Server), zap.Error(fault))
+			}
 			return nil, fault
 		}
 		if !moved || attempt == maxFetches {
