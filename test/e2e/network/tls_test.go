@@ -2,9 +2,13 @@ package network_test
 
 import (
 	"cmp"
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
@@ -69,6 +74,29 @@ func TestClientCertificate_ConnectionBelongsToOnePoolKey(t *testing.T) {
 		err := probe(t, runtime, spec.Server{URL: front.URL, ClientCertificate: "garbage"})
 		if got := fmt.Sprint(err); !strings.Contains(got, "must be PEM") || strings.Contains(got, "acme:garbage") {
 			t.Errorf("error = %s", got)
+		}
+	}
+}
+
+// The other tests use ECDSA keys.
+func TestClientCertificate_AcceptsEd25519Key(t *testing.T) {
+	t.Parallel()
+	public, private, _ := ed25519.GenerateKey(nil) // the default random source never fails
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "edwards"}, NotAfter: time.Now().Add(time.Hour)}
+	certificate, certificateErr := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	key, keyErr := x509.MarshalPKCS8PrivateKey(private)
+	if err := errors.Join(certificateErr, keyErr); err != nil {
+		t.Fatal(err)
+	}
+	for _, http2 := range []bool{false, true} {
+		server, secrets := newServer(t), &vault{}
+		secrets.set("acme", "crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})))
+		secrets.set("acme", "private", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+		front, roots := mutualTLS(t, server, tls.RequireAnyClientCert, http2)
+		runtime := harness.Start(t, psych.Options{Model: harness.ByInput(), RootCAs: roots, MCP: &psych.MCP{Secrets: secrets}})
+		call(t, runtime, "acme", spec.Server{Name: "crm", URL: front.URL + "/mcp", ClientCertificate: "crt", ClientKey: "private"})
+		if got := lastCall(server).Header.Get("X-Client"); got != "edwards" {
+			t.Errorf("HTTP/2 %v: the server saw the certificate %q", http2, got)
 		}
 	}
 }
