@@ -40,7 +40,19 @@ type arguments struct {
 // request is a tools/call request that reached a server, even if the server rejected it.
 type request struct {
 	arguments
+	// tokenOwner is "" if the request had no token.
 	tokenOwner string
+	at         time.Time
+	// oauth is true for the server that requires OAuth.
+	oauth bool
+}
+
+// lostGrant is a period that starts when a caller loses its OAuth grant and ends with the runtime.
+// The session of that grant stays open without a token. Its requests are sent regardless, because the
+// server's challenge starts the next consent.
+type lostGrant struct {
+	caller      string
+	from, until time.Time
 }
 
 // history is what the journal, the servers and the approver saw.
@@ -49,6 +61,7 @@ type history struct {
 	requests   []request
 	executions map[string]int  // by arguments.ID
 	approved   map[string]bool // by arguments.ID
+	lostGrants []lostGrant
 	// calm holds the periods in which bad responses were the only faults.
 	calm [][2]time.Time
 }
@@ -87,7 +100,7 @@ func callsOf(records []journal.Record) map[string]*call {
 // violations returns a message for each broken guarantee.
 func (h *history) violations() (found []string) {
 	for _, r := range h.requests {
-		if r.tokenOwner != r.Caller {
+		if r.tokenOwner != r.Caller && !h.isAfterLostGrant(r) {
 			found = append(found, fmt.Sprintf("%s: call %s of %s carried the token of %q", ownToken, r.ID, r.Caller, r.tokenOwner))
 		}
 	}
@@ -111,6 +124,13 @@ func (h *history) violations() (found []string) {
 		}
 	}
 	return found
+}
+
+// isAfterLostGrant reports whether r has no token because its caller has lost its grant.
+func (h *history) isAfterLostGrant(r request) bool {
+	return r.oauth && r.tokenOwner == "" && slices.ContainsFunc(h.lostGrants, func(lost lostGrant) bool {
+		return lost.caller == r.Caller && !r.at.Before(lost.from) && !r.at.After(lost.until)
+	})
 }
 
 // checkCall returns the first guarantee that c breaks, or "".
@@ -182,13 +202,35 @@ func TestChecker_RejectsBrokenHistories(t *testing.T) {
 		for _, outcome := range tc.outcomes {
 			records = append(records, journal.Record{Entry: journal.ToolCallFinished{CallID: "c", Outcome: outcome, Result: args.ID}})
 		}
-		h := history{runs: [][]journal.Record{records}, requests: []request{{args, tc.tokenOwner}}, executions: map[string]int{args.ID: tc.executions}}
+		h := history{runs: [][]journal.Record{records}, requests: []request{{arguments: args, tokenOwner: tc.tokenOwner}}, executions: map[string]int{args.ID: tc.executions}}
 		if tc.calm {
 			h.calm = [][2]time.Time{{{}, time.Now()}}
 		}
 		got := h.violations()
 		if broken, _, _ := strings.Cut(strings.Join(got, "\n"), ":"); broken != tc.want || len(got) > 1 {
 			t.Errorf("%s: violations = %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
+func TestChecker_AllowsNoTokenOnlyAfterLostGrant(t *testing.T) {
+	t.Parallel()
+	from := time.Unix(100, 0)
+	ann, bob := arguments{Caller: "a/ann"}, arguments{Caller: "a/bob"}
+	for name, tc := range map[string]struct {
+		request    request
+		violations int
+	}{
+		"after the loss":     {request{ann, "", from, true}, 0},
+		"before the loss":    {request{ann, "", from.Add(-time.Second), true}, 1},
+		"a later runtime":    {request{ann, "", from.Add(time.Hour), true}, 1},
+		"another caller":     {request{bob, "", from, true}, 1},
+		"a server with keys": {request{ann, "", from, false}, 1},
+		"a foreign token":    {request{ann, "b/ann", from, true}, 1},
+	} {
+		h := history{requests: []request{tc.request}, lostGrants: []lostGrant{{ann.Caller, from, from.Add(time.Minute)}}}
+		if got := h.violations(); len(got) != tc.violations {
+			t.Errorf("%s: violations = %q, want %d", name, got, tc.violations)
 		}
 	}
 }

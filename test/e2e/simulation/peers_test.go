@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -51,6 +53,7 @@ func (s *simulation) startPeers() {
 		})
 	}
 	s.authority = mcptest.NewAuthorizationServer(s.t, mcptest.Authority{Lifetime: tokenLifetime})
+	s.authority.On(mcptest.TokenEndpoint, mcptest.Do("track grants", s.trackGrants))
 	s.crm = mcptest.NewServer(s.t, mcptest.Tools(tools...), mcptest.Protected(s.authority, mcptest.Protection{}))
 	s.old = mcptest.NewServer(s.t, mcptest.Tools(tools...), mcptest.Legacy(mcptest.Version20251125))
 	s.sdk = mcptest.NewHost(s.t, mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return sdk }, &mcp.StreamableHTTPOptions{Stateless: true}))
@@ -85,11 +88,30 @@ func (s *simulation) execute(ctx context.Context, raw json.RawMessage) string {
 	return args.ID
 }
 
+// trackGrants serves a token request and records the loss of a grant: its refresh token is rejected, or another
+// consent replaces it.
+func (s *simulation) trackGrants(x *mcptest.Exchange) {
+	form, reply := x.Request.Form(), gjson.Parse(x.Reply())
+	owner, issued := s.authority.Owner(reply.Get("access_token").String())
+	s.mu.Lock()
+	switch {
+	case issued:
+		if form.Has("code") && slices.Contains(slices.Collect(maps.Values(s.refreshOwners)), owner.Subject) {
+			s.lostGrants = append(s.lostGrants, lostGrant{caller: owner.Subject, from: time.Now()})
+		}
+		s.refreshOwners[reply.Get("refresh_token").String()] = owner.Subject
+	case form.Has("refresh_token"):
+		s.lostGrants = append(s.lostGrants, lostGrant{caller: s.refreshOwners[form.Get("refresh_token")], from: time.Now()})
+	}
+	s.mu.Unlock()
+	x.Ordinary()
+}
+
 // requests returns the tools/call requests that the servers received.
 func (s *simulation) requests() (all []request) {
-	// An OAuth client that has no token sends the request without one, to get the server's challenge.
-	protected := slices.DeleteFunc(s.crm.Requests(mcptest.Any), func(r mcptest.Request) bool { return r.Token() == "" })
-	for _, log := range [][]mcptest.Request{protected, s.old.Requests(mcptest.Any), s.sdk.Requests()} {
+	for name, log := range map[string][]mcptest.Request{
+		"crm": s.crm.Requests(mcptest.Any), "old": s.old.Requests(mcptest.Any), "sdk": s.sdk.Requests(),
+	} {
 		for _, r := range log {
 			if r.Method != "tools/call" {
 				continue
@@ -100,7 +122,7 @@ func (s *simulation) requests() (all []request) {
 			if issued, ok := s.authority.Owner(r.Token()); ok {
 				owner = issued.Subject
 			}
-			all = append(all, request{params.Arguments, owner})
+			all = append(all, request{params.Arguments, owner, r.At, name == "crm"})
 		}
 	}
 	return all

@@ -58,8 +58,12 @@ type simulation struct {
 	sdk       *mcptest.Host
 	peers     map[string]peer
 
-	mu      sync.Mutex // guards history.executions
+	mu      sync.Mutex // guards history.executions, refreshOwners and lostGrants
 	history history
+	// refreshOwners maps each refresh token to its caller.
+	refreshOwners map[string]string
+	// lostGrants holds the losses of the current episode.
+	lostGrants []lostGrant
 }
 
 // The seed determines the workload and the fault schedule, but not the order in which goroutines
@@ -80,7 +84,7 @@ func TestSimulation_KeepsGuarantees(t *testing.T) {
 
 func newSimulation(t testing.TB, seed uint64) *simulation {
 	s := &simulation{
-		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{},
+		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{}, refreshOwners: map[string]string{},
 		history: history{executions: map[string]int{}, approved: map[string]bool{}},
 	}
 	t.Cleanup(func() {
@@ -143,6 +147,13 @@ func (s *simulation) runEpisode(faulty, last bool) {
 	stopServing()
 	serving.Wait()
 	s.must(runtime.Close(s.t.Context()))
+	s.mu.Lock()
+	for _, lost := range s.lostGrants {
+		s.history.lostGrants = append(s.history.lostGrants, lostGrant{lost.caller, lost.from, time.Now()})
+	}
+	s.counts["lost grants"] += len(s.lostGrants)
+	s.lostGrants = nil
+	s.mu.Unlock()
 	if faulty {
 		for _, hit := range options.Faults.Hits() {
 			s.counts["faults in "+hit.Fault.Where]++
