@@ -27,7 +27,7 @@ func TestFile_DetectsChangeWithSameSizeAndModTime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(timestampResolution + 50*time.Millisecond) // the change time cannot be set
+	time.Sleep(timestampResolution + 50*time.Millisecond) // the kernel sets the change time from the real clock
 	for name, change := range changes {
 		path := filepath.Join(dir, name)
 		file := NewFile(path, "the file", func(_ string, data []byte) (string, error) { return string(data), nil })

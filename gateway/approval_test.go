@@ -12,6 +12,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -104,43 +105,45 @@ func (a *flakyStore) Read(ctx context.Context, runID string, after int64) ([]jou
 
 // An answer may be repeated concurrently or after a store outage. Each repeat gets the result of the one call.
 func TestApproval_RepeatedAnswerMakesOneCall(t *testing.T) {
-	store := &flakyStore{}
-	tools := shopTools()
-	drop := tools[1].Call
-	tools[1].Call = func(ctx context.Context, call mcptest.Call) mcptest.Result {
-		time.Sleep(200 * time.Millisecond)
-		return drop(ctx, call)
-	}
-	s := newFixture(t, tools, func(options *psych.Options, _ *spec.Spec) {
-		store.Store = options.Store
-		options.Store = store
-	})
-	cho := connect(t, s.url+"/mcp/support", "token-of-cho", "2026-07-28", manualInput)
-	held, err := cho.CallTool(t.Context(), &mcp.CallToolParams{Name: "shop__drop"})
-	if err != nil || held.RequestState == "" {
-		t.Fatalf("%+v, %v", held, err)
-	}
-	answer := func() (string, error) {
-		result, err := cho.CallTool(t.Context(), &mcp.CallToolParams{Name: "shop__drop", RequestState: held.RequestState, InputResponses: yes})
-		return asJSON(result).Get("content.0.text").String(), err
-	}
-	store.down.Store(true)
-	if said, err := answer(); err != nil || !strings.Contains(said, "the store is down") {
-		t.Errorf("while the store is down: %q, %v", said, err)
-	}
-	store.down.Store(false)
-	var answering sync.WaitGroup
-	for range 8 {
-		answering.Go(func() {
-			if said, err := answer(); err != nil || said != "dropped by acme" {
-				t.Errorf("%q, %v", said, err)
-			}
+	nettest.Virtual(t, func(t testing.TB) {
+		store := &flakyStore{}
+		tools := shopTools()
+		drop := tools[1].Call
+		tools[1].Call = func(ctx context.Context, call mcptest.Call) mcptest.Result {
+			time.Sleep(200 * time.Millisecond)
+			return drop(ctx, call)
+		}
+		s := newFixture(t, tools, func(options *psych.Options, _ *spec.Spec) {
+			store.Store = options.Store
+			options.Store = store
 		})
-	}
-	answering.Wait()
-	if made := s.server.Requests(mcptest.CallOf("drop")); len(made) != 1 {
-		t.Errorf("%d calls were made", len(made))
-	}
+		cho := connect(t, s.url+"/mcp/support", "token-of-cho", "2026-07-28", manualInput)
+		held, err := cho.CallTool(t.Context(), &mcp.CallToolParams{Name: "shop__drop"})
+		if err != nil || held.RequestState == "" {
+			t.Fatalf("%+v, %v", held, err)
+		}
+		answer := func() (string, error) {
+			result, err := cho.CallTool(t.Context(), &mcp.CallToolParams{Name: "shop__drop", RequestState: held.RequestState, InputResponses: yes})
+			return asJSON(result).Get("content.0.text").String(), err
+		}
+		store.down.Store(true)
+		if said, err := answer(); err != nil || !strings.Contains(said, "the store is down") {
+			t.Errorf("while the store is down: %q, %v", said, err)
+		}
+		store.down.Store(false)
+		var answering sync.WaitGroup
+		for range 8 {
+			answering.Go(func() {
+				if said, err := answer(); err != nil || said != "dropped by acme" {
+					t.Errorf("%q, %v", said, err)
+				}
+			})
+		}
+		answering.Wait()
+		if made := s.server.Requests(mcptest.CallOf("drop")); len(made) != 1 {
+			t.Errorf("%d calls were made", len(made))
+		}
+	})
 }
 
 // A requestState that was forged or issued to another caller cannot approve or deny a call.

@@ -20,6 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -100,6 +102,9 @@ func newFixture(t testing.TB, tools []mcptest.Tool, change ...func(*psych.Option
 	for _, one := range change {
 		one(&options, &definition)
 	}
+	if network := nettest.NetworkOf(t); network != nil {
+		options = testhook.With(options, testhook.Settings{Dial: network.Dial})
+	}
 	if s.runtime, err = psych.New(options); err != nil {
 		t.Fatal(err)
 	}
@@ -115,11 +120,7 @@ func (s *fixture) serve(specs func() map[string]spec.Version) {
 	clients := gateway.New(gateway.Options{Runtime: s.runtime, Door: api, Specs: specs, Issuer: "https://id.example.com"})
 	api.Mount(gateway.Path, clients)
 	api.Mount(gateway.Metadata, clients)
-	listening, err := api.Listen(s.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
-	if err != nil {
-		s.Fatal(err)
-	}
-	s.url = "http://" + listening.Address()
+	closeServer := s.listen(api)
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.runtime.Serve(ctx) }()
@@ -134,12 +135,27 @@ func (s *fixture) serve(specs func() map[string]spec.Version) {
 			s.Error(err)
 		}
 		clients.EndListening()
-		listening.Close(ending)
+		closeServer(ending)
 		http.DefaultClient.CloseIdleConnections()
 		if err := s.store.Close(); err != nil {
 			s.Error(err)
 		}
 	})
+}
+
+// listen serves api and sets s.url. In a virtual test it uses the in-memory network instead of a socket.
+func (s *fixture) listen(api *httpapi.API) (closeServer func(context.Context)) {
+	if nettest.NetworkOf(s.TB) != nil {
+		server := nettest.NewServer(s.TB, api)
+		s.url = server.URL
+		return func(context.Context) { api.EndStreams(); server.Close() }
+	}
+	listening, err := api.Listen(s.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.url = "http://" + listening.Address()
+	return listening.Close
 }
 
 func (s *fixture) lastRecords() []journal.Record {

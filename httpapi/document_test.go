@@ -40,7 +40,7 @@ type bodySchema struct {
 	} `json:"content"`
 }
 
-func readDocument(t *testing.T) apiDocument {
+func readDocument(t testing.TB) apiDocument {
 	t.Helper()
 	text, err := yaml.YAMLToJSON(httpapi.Document)
 	if err != nil {
@@ -53,7 +53,7 @@ func readDocument(t *testing.T) apiDocument {
 	return document
 }
 
-func (d apiDocument) find(t *testing.T, method, path string) operation {
+func (d apiDocument) find(t testing.TB, method, path string) operation {
 	t.Helper()
 	for template, methods := range d.Paths {
 		pattern := regexp.MustCompile(`\{[a-z]+\}`).ReplaceAllString(template, `[^/]+`)
@@ -109,7 +109,7 @@ func compile(text string) (*jsonschema.Resolved, error) {
 }
 
 // check validates a request and its response against the document.
-func (d apiDocument) check(t *testing.T, request *http.Request, sent []byte, response *http.Response, got []byte) {
+func (d apiDocument) check(t testing.TB, request *http.Request, sent []byte, response *http.Response, got []byte) {
 	t.Helper()
 	operation := d.find(t, request.Method, request.URL.Path)
 	schema, own := operation.Responses[strconv.Itoa(response.StatusCode)]

@@ -22,6 +22,8 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -43,7 +45,8 @@ var callers = access.Known{
 
 // fixture is a serving runtime behind the HTTP API.
 type fixture struct {
-	t        *testing.T
+	t        testing.TB
+	client   *http.Client
 	url      string
 	document apiDocument
 	server   *mcptest.Server
@@ -58,9 +61,9 @@ type fixture struct {
 
 // newFixture starts a server with the read-only tool find and the destructive tool drop. Its model calls the
 // tool that the input names and then repeats the result.
-func newFixture(t *testing.T, change ...func(*httpapi.Options)) *fixture {
+func newFixture(t testing.TB, change ...func(*httpapi.Options)) *fixture {
 	t.Helper()
-	s := &fixture{t: t, document: readDocument(t), server: mcptest.NewServer(t, mcptest.Tools(
+	s := &fixture{t: t, client: http.DefaultClient, document: readDocument(t), server: mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "find", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text("a teapot") }},
 		mcptest.Tool{Name: "drop", Annotations: `{"destructiveHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text("dropped") }},
 	)), model: mcptest.NewModel(t), authority: mcptest.NewAuthorizationServer(t, mcptest.Authority{})}
@@ -88,10 +91,14 @@ func newFixture(t *testing.T, change ...func(*httpapi.Options)) *fixture {
 	}
 	s.store = store
 	consents := &browser.Redirect{Store: memory.New(), Back: "https://agents.example.com/console/"}
-	s.runtime, err = psych.New(psych.Options{
+	var hooks testhook.Settings
+	if network := nettest.NetworkOf(t); network != nil {
+		hooks.Dial, s.client = network.Dial, &http.Client{Transport: nettest.Transport(t)}
+	}
+	s.runtime, err = psych.New(testhook.With(psych.Options{
 		Model: psych.OpenAI(s.model.URL(), nil), MCP: &psych.MCP{TokenStore: consents.Store, Redirect: consents}, Store: store, Approvals: approval.Rules{}, Logger: zap.New(core),
 		Egress: egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, AllowHTTP: true},
-	})
+	}, hooks))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,11 +119,7 @@ func newFixture(t *testing.T, change ...func(*httpapi.Options)) *fixture {
 	for _, one := range change {
 		one(&options)
 	}
-	listening, err := httpapi.New(options).Listen(t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.url = "http://" + listening.Address()
+	closeServer := s.listen(httpapi.New(options))
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.runtime.Serve(ctx) }()
@@ -130,13 +133,28 @@ func newFixture(t *testing.T, change ...func(*httpapi.Options)) *fixture {
 		if err := s.runtime.Close(ending); err != nil {
 			t.Error(err)
 		}
-		listening.Close(ending)
+		closeServer(ending)
 		http.DefaultClient.CloseIdleConnections()
 		if err := store.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	return s
+}
+
+// listen serves api and sets s.url. In a virtual test it uses the in-memory network instead of a socket.
+func (s *fixture) listen(api *httpapi.API) (closeServer func(context.Context)) {
+	if nettest.NetworkOf(s.t) != nil {
+		server := nettest.NewServer(s.t, api)
+		s.url = server.URL
+		return func(context.Context) { api.EndStreams(); server.Close() }
+	}
+	listening, err := api.Listen(s.t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.url = "http://" + listening.Address()
+	return listening.Close
 }
 
 // apiResponse is a response with its body parsed as JSON.
@@ -166,7 +184,7 @@ func (s *fixture) do(who, method, path string, body any, change ...func(*http.Re
 	for _, one := range change {
 		one(request)
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := s.client.Do(request)
 	if err != nil {
 		s.t.Fatal(err)
 	}

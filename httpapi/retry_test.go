@@ -10,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -88,25 +89,27 @@ func TestRetry_EnforcesRolesAndTenantPolicy(t *testing.T) {
 }
 
 func TestRun_ReportsScheduledRetryWhileModelIsBusy(t *testing.T) {
-	s := newFixture(t)
-	s.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.ModelBusy(120) })
-	id := s.start("ann", "hello")
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		listed := s.do("ann", "GET", "/v1/runs", nil).Get("runs.0")
-		if listed.Get("waits_for").String() == "model" && listed.Get("retry_at").Time().After(time.Now()) {
-			break
+	nettest.Virtual(t, func(t testing.TB) {
+		s := newFixture(t)
+		s.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.ModelBusy(120) })
+		id := s.start("ann", "hello")
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+			listed := s.do("ann", "GET", "/v1/runs", nil).Get("runs.0")
+			if listed.Get("waits_for").String() == "model" && listed.Get("retry_at").Time().After(time.Now()) {
+				break
+			}
+			if time.Now().After(deadline) || listed.Get("status").String() != "running" {
+				t.Fatalf("the Run does not wait for the model: %s", listed.Raw)
+			}
 		}
-		if time.Now().After(deadline) || listed.Get("status").String() != "running" {
-			t.Fatalf("the Run does not wait for the model: %s", listed.Raw)
+		if run := s.do("ann", "GET", "/v1/runs/"+id, nil); run.Get("retry.attempt").Int() != 1 || run.Get("retry.because").String() == "" {
+			t.Errorf("got %s", run.Raw)
 		}
-	}
-	if run := s.do("ann", "GET", "/v1/runs/"+id, nil); run.Get("retry.attempt").Int() != 1 || run.Get("retry.because").String() == "" {
-		t.Errorf("got %s", run.Raw)
-	}
-	if records := s.do("ann", "GET", "/v1/runs/"+id+"/records", nil); !strings.Contains(records.Raw, `"retry_scheduled"`) {
-		t.Errorf("got %s", records.Raw)
-	}
-	if run := s.do("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); run.Get("retry").Exists() || run.Get("waits_for").Exists() {
-		t.Errorf("a cancelled Run still waits: %s", run.Raw)
-	}
+		if records := s.do("ann", "GET", "/v1/runs/"+id+"/records", nil); !strings.Contains(records.Raw, `"retry_scheduled"`) {
+			t.Errorf("got %s", records.Raw)
+		}
+		if run := s.do("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); run.Get("retry").Exists() || run.Get("waits_for").Exists() {
+			t.Errorf("a cancelled Run still waits: %s", run.Raw)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -53,32 +54,35 @@ func TestServer_TimesOutSlowRequest(t *testing.T) {
 // A client that does not read its stream is disconnected, which frees its stream slot.
 func TestServer_DisconnectsSlowReader(t *testing.T) {
 	httpapi.SetMaxStreams(t, 1)
-	httpapi.SetTimeouts(t, time.Second)
-	s := newFixture(t)
-	large := strings.Repeat("x", 6<<20) // more than the socket buffers hold
-	s.server.SetTools(mcptest.Tool{
-		Name: "find", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text(large) },
-	})
-	id := s.start("ann", "find")
-	s.awaitStatus("ann", id, "completed")
-	slow := s.dial()
-	if err := slow.SetReadBuffer(4 << 10); err != nil {
-		t.Fatal(err)
-	}
-	fmt.Fprintf(slow, "GET /v1/runs/%s/records HTTP/1.1\r\nHost: psych\r\nAuthorization: Bearer ann\r\nAccept: text/event-stream\r\n\r\n", id)
-	if _, err := io.ReadFull(slow, make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(300 * time.Millisecond) // let the socket buffers fill
-	second := func() int {
-		return s.do("ann", "GET", "/v1/runs/"+id+"/records?after=1000", nil, func(r *http.Request) { r.Header.Set("Accept", "text/event-stream") }).status
-	}
-	if status := second(); status != http.StatusTooManyRequests {
-		t.Errorf("a second stream got %d", status)
-	}
-	for deadline := time.Now().Add(time.Minute); second() != http.StatusOK; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the slow reader keeps its stream")
+	const timeout = time.Second
+	httpapi.SetTimeouts(t, timeout)
+	nettest.Virtual(t, func(t testing.TB) {
+		s := newFixture(t)
+		large := strings.Repeat("x", 1<<20) // more than the connection buffers
+		s.server.SetTools(mcptest.Tool{
+			Name: "find", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text(large) },
+		})
+		id := s.start("ann", "find")
+		s.awaitStatus("ann", id, "completed")
+		slow, err := nettest.Dialer(t)(t.Context(), "tcp", strings.TrimPrefix(s.url, "http://"))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		defer slow.Close()
+		fmt.Fprintf(slow, "GET /v1/runs/%s/records HTTP/1.1\r\nHost: psych\r\nAuthorization: Bearer ann\r\nAccept: text/event-stream\r\n\r\n", id)
+		if _, err := io.ReadFull(slow, make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(timeout / 2)
+		second := func() int {
+			return s.do("ann", "GET", "/v1/runs/"+id+"/records?after=1000", nil, func(r *http.Request) { r.Header.Set("Accept", "text/event-stream") }).status
+		}
+		if status := second(); status != http.StatusTooManyRequests {
+			t.Errorf("a second stream got %d", status)
+		}
+		time.Sleep(timeout)
+		if status := second(); status != http.StatusOK {
+			t.Errorf("a second stream got %d after the slow reader's timeout", status)
+		}
+	})
 }

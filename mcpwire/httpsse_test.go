@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -34,9 +35,9 @@ type ssePeer struct {
 	seen []string // POSTed methods and tools
 }
 
-func newSSEPeer(t *testing.T) *ssePeer {
+func newSSEPeer(t testing.TB) *ssePeer {
 	p := &ssePeer{endpoint: "/messages?session=1", outbox: make(chan *string, 100), on: make(map[string]func(string) string)}
-	p.Server = httptest.NewServer(p)
+	p.Server = nettest.NewServer(t, p)
 	t.Cleanup(p.Server.Close)
 	t.Cleanup(p.Server.CloseClientConnections)
 	return p
@@ -110,7 +111,7 @@ func (p *ssePeer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func connectSSE(t *testing.T, p *ssePeer, change ...func(*mcpwire.Options)) *mcpwire.Session {
+func connectSSE(t testing.TB, p *ssePeer, change ...func(*mcpwire.Options)) *mcpwire.Session {
 	t.Helper()
 	o := options(t, p.URL+"/sse?key=hush")
 	o.Transport = messages.TransportSSE
@@ -188,58 +189,60 @@ func TestSSE_BadReplyFailsOnlyItsCall(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			p := newSSEPeer(t)
-			release := make(chan struct{})
-			p.on["bad"] = c.on
-			p.on["slow"] = func(id string) string {
-				go func() { <-release; p.result(id, `{"content":[{"type":"text","text":"`+id+`"}]}`) }()
-				return ""
-			}
-			p.post = func(w http.ResponseWriter, what string) bool {
-				if what != "tools/callbad" || c.on != nil {
-					return false
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newSSEPeer(t)
+				release := make(chan struct{})
+				p.on["bad"] = c.on
+				p.on["slow"] = func(id string) string {
+					go func() { <-release; p.result(id, `{"content":[{"type":"text","text":"`+id+`"}]}`) }()
+					return ""
 				}
-				switch c.name {
-				case "400":
-					w.WriteHeader(http.StatusBadRequest)
-				case "500":
-					w.WriteHeader(http.StatusInternalServerError)
-				case "a reset":
-					writeAndReset(w, "")
-				default:
-					time.Sleep(400 * time.Millisecond)
+				p.post = func(w http.ResponseWriter, what string) bool {
+					if what != "tools/callbad" || c.on != nil {
+						return false
+					}
+					switch c.name {
+					case "400":
+						w.WriteHeader(http.StatusBadRequest)
+					case "500":
+						w.WriteHeader(http.StatusInternalServerError)
+					case "a reset":
+						writeAndReset(w, "")
+					default:
+						time.Sleep(400 * time.Millisecond)
+					}
+					return c.name != "a POST that is answered late"
 				}
-				return c.name != "a POST that is answered late"
-			}
-			s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return sizeLimit } })
-			results := make(chan error, 8)
-			for range cap(results) {
-				go func() { _, err := call(t.Context(), s, "slow"); results <- err }()
-			}
-			eventually(t, "the other calls are in flight", func() bool { return p.count("tools/callslow") == cap(results) })
-			timeout := 10 * time.Second
-			if c.deadline {
-				timeout = time.Second
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), timeout)
-			defer cancel()
-			text, err := call(ctx, s, "bad")
-			checkOutcome(t, c.fault, text, err)
-			close(release)
-			for range cap(results) {
-				if err := <-results; err != nil {
-					t.Errorf("a concurrent call failed: %v", err)
+				s := connectSSE(t, p, func(o *mcpwire.Options) { o.MaxResponseBytes = func() int64 { return sizeLimit } })
+				results := make(chan error, 8)
+				for range cap(results) {
+					go func() { _, err := call(t.Context(), s, "slow"); results <- err }()
 				}
-			}
-			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
-				t.Errorf("the next call: %q, %v", text, err)
-			}
-			if c.deadline {
-				eventually(t, "the server is notified", func() bool { return p.count("notifications/cancelled") == 1 })
-			}
-			if n := p.count("tools/callbad"); n != 1 {
-				t.Errorf("sent %d times", n)
-			}
+				eventually(t, "the other calls are in flight", func() bool { return p.count("tools/callslow") == cap(results) })
+				timeout := 10 * time.Second
+				if c.deadline {
+					timeout = time.Second
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				text, err := call(ctx, s, "bad")
+				checkOutcome(t, c.fault, text, err)
+				close(release)
+				for range cap(results) {
+					if err := <-results; err != nil {
+						t.Errorf("a concurrent call failed: %v", err)
+					}
+				}
+				if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
+					t.Errorf("the next call: %q, %v", text, err)
+				}
+				if c.deadline {
+					eventually(t, "the server is notified", func() bool { return p.count("notifications/cancelled") == 1 })
+				}
+				if n := p.count("tools/callbad"); n != 1 {
+					t.Errorf("sent %d times", n)
+				}
+			})
 		})
 	}
 }
@@ -325,21 +328,22 @@ func TestSSE_SkipsKeepAlivesBeforeEndpoint(t *testing.T) {
 
 // The POST usually ends before the reply arrives, and the call must then not wait for it.
 func TestSSE_ReplyIsNotDelayed(t *testing.T) {
-	p := newSSEPeer(t)
-	release := make(chan string)
-	p.on["late"] = func(id string) string { go func() { p.result(<-release, okResult) }(); release <- id; return "" }
-	s := connectSSE(t, p)
-	started := time.Now()
-	const calls = 40
-	for range calls {
-		time.Sleep(time.Millisecond)
+	nettest.Virtual(t, func(t testing.TB) {
+		const latency = time.Millisecond
+		p := newSSEPeer(t)
+		p.on["late"] = func(id string) string {
+			time.AfterFunc(latency, func() { p.result(id, okResult) })
+			return ""
+		}
+		s := connectSSE(t, p)
+		started := time.Now()
 		if _, err := call(t.Context(), s, "late"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if waited := time.Since(started); waited > calls*100*time.Millisecond {
-		t.Errorf("%d calls took %s", calls, waited)
-	}
+		if waited := time.Since(started); waited != latency {
+			t.Errorf("the call took %s, want %s", waited, latency)
+		}
+	})
 }
 
 // An endpoint on another origin fails the connection and receives no request.

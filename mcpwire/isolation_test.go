@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -190,6 +191,9 @@ func writeAndReset(w http.ResponseWriter, text string) {
 	if tcp, ok := conn.(*net.TCPConn); ok && text == "" {
 		_ = tcp.SetLinger(0)
 	}
+	if virtual, ok := conn.(*nettest.Conn); ok && text == "" {
+		virtual.ResetOnClose()
+	}
 	_ = conn.Close()
 }
 
@@ -230,7 +234,7 @@ func TestCallTool_BadResponseFailsOnlyItsCall(t *testing.T) {
 	}
 }
 
-func checkOutcome(t *testing.T, f fault, text string, err error) {
+func checkOutcome(t testing.TB, f fault, text string, err error) {
 	t.Helper()
 	if f.kind == "" {
 		if err != nil || text != f.text {
@@ -251,7 +255,7 @@ func checkOutcome(t *testing.T, f fault, text string, err error) {
 }
 
 // checkErrorText checks that an error message is fit to show to a user.
-func checkErrorText(t *testing.T, err error) {
+func checkErrorText(t testing.TB, err error) {
 	t.Helper()
 	text := err.Error()
 	if !strings.HasPrefix(text, `the server "peer" `) || strings.HasSuffix(text, ":") || strings.TrimSpace(text) != text ||
@@ -280,14 +284,16 @@ func TestCallTool_TimesOutWithoutDeadline(t *testing.T) {
 		for _, version := range []string{modern, legacy} {
 			t.Run(name+" "+version, func(t *testing.T) {
 				t.Parallel()
-				p := newPeer(t, version)
-				p.handle("bad", c.peer)
-				s := connect(t, p, func(o *mcpwire.Options) { o.RequestTimeout, o.IdleTimeout = c.request, c.idle })
-				_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "bad"})
-				checkOutcome(t, fault{kind: failure.KindMcpServerUnreachable, ran: true}, "", err)
-				if name != "half an error" && !strings.Contains(err.Error(), "the connection timed out") {
-					t.Error(err)
-				}
+				nettest.Virtual(t, func(t testing.TB) {
+					p := newPeer(t, version)
+					p.handle("bad", c.peer)
+					s := connect(t, p, func(o *mcpwire.Options) { o.RequestTimeout, o.IdleTimeout = c.request, c.idle })
+					_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "bad"})
+					checkOutcome(t, fault{kind: failure.KindMcpServerUnreachable, ran: true}, "", err)
+					if name != "half an error" && !strings.Contains(err.Error(), "the connection timed out") {
+						t.Error(err)
+					}
+				})
 			})
 		}
 	}

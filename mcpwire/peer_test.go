@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/internal/net/httppool"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -60,7 +60,7 @@ func (r *request) key() string {
 
 type behaviour func(w http.ResponseWriter, r *request)
 
-// peer is a scriptable MCP server on loopback. Before 2026-07-28 its sessions are s1, s2 and so on, and only
+// peer is a scriptable MCP server. Before 2026-07-28 its sessions are s1, s2 and so on, and only
 // the newest is valid.
 type peer struct {
 	*httptest.Server
@@ -73,10 +73,10 @@ type peer struct {
 	sessions int
 }
 
-func newPeer(t *testing.T, version string) *peer {
+func newPeer(t testing.TB, version string) *peer {
 	t.Helper()
 	p := &peer{version: version, release: make(chan struct{}), on: make(map[string]behaviour)}
-	p.Server = httptest.NewServer(p)
+	p.Server = nettest.NewServer(t, p)
 	t.Cleanup(p.Server.Close)
 	t.Cleanup(func() { p.Server.CloseClientConnections() })
 	return p
@@ -193,23 +193,21 @@ func events(text string) behaviour { return raw(http.StatusOK, "text/event-strea
 func hangs(_ http.ResponseWriter, r *request) { <-r.Context().Done() }
 
 // newClient returns a client whose idle connections close with the test.
-func newClient(t *testing.T) *http.Client {
+func newClient(t testing.TB) *http.Client {
 	t.Helper()
-	transport := &http.Transport{}
-	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport}
+	return &http.Client{Transport: nettest.Transport(t)}
 }
 
-func options(t *testing.T, url string) mcpwire.Options {
+func options(t testing.TB, url string) mcpwire.Options {
 	client := newClient(t)
-	calls := httppool.New(&http.Transport{DialContext: new(net.Dialer).DialContext, MaxIdleConnsPerHost: 8, IdleConnTimeout: time.Minute})
+	calls := httppool.New(&http.Transport{DialContext: nettest.Dialer(t), MaxIdleConnsPerHost: 8, IdleConnTimeout: time.Minute})
 	t.Cleanup(calls.CloseIdleConnections)
 	return mcpwire.Options{
 		URL: url, Client: client, Calls: &http.Client{Transport: calls}, Server: "peer", CourtesyTimeout: time.Second,
 	}
 }
 
-func connect(t *testing.T, p *peer, change ...func(*mcpwire.Options)) *mcpwire.Session {
+func connect(t testing.TB, p *peer, change ...func(*mcpwire.Options)) *mcpwire.Session {
 	t.Helper()
 	o := options(t, p.URL)
 	client := o.Client
@@ -270,7 +268,7 @@ func startOtherCalls(t *testing.T, p *peer, s *mcpwire.Session) (finish func()) 
 	}
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
+func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(5 * time.Second); !holds(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(deadline) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
@@ -96,25 +97,27 @@ func TestRenewal_ReopensLostSession(t *testing.T) {
 }
 
 func TestRenewal_SharedByConcurrentCalls(t *testing.T) {
-	p := newPeer(t, legacy)
-	s := connect(t, p)
-	p.loseSession(raw(404, "-", ""))
-	p.handle("initialize", func(w http.ResponseWriter, r *request) {
-		time.Sleep(20 * time.Millisecond)
-		p.standard(w, r)
-	})
-	var calls sync.WaitGroup
-	for range 32 {
-		calls.Go(func() {
-			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
-				t.Errorf("%q, %v", text, err)
-			}
+	nettest.Virtual(t, func(t testing.TB) {
+		p := newPeer(t, legacy)
+		s := connect(t, p)
+		p.loseSession(raw(404, "-", ""))
+		p.handle("initialize", func(w http.ResponseWriter, r *request) {
+			time.Sleep(20 * time.Millisecond)
+			p.standard(w, r)
 		})
-	}
-	calls.Wait()
-	if n := len(p.seen("initialize")); n != 2 {
-		t.Errorf("%d sessions were opened", n)
-	}
+		var calls sync.WaitGroup
+		for range 32 {
+			calls.Go(func() {
+				if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
+					t.Errorf("%q, %v", text, err)
+				}
+			})
+		}
+		calls.Wait()
+		if n := len(p.seen("initialize")); n != 2 {
+			t.Errorf("%d sessions were opened", n)
+		}
+	})
 }
 
 // Two consecutive losses do not make the client ignore 404: later losses fail no call.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
@@ -105,18 +106,20 @@ func TestResumption_NotUsedInModernRevision(t *testing.T) {
 
 // A tool may be silent for a long time after its stream opens. Only the caller's deadline applies.
 func TestCallTool_NoIdleTimeoutWithDeadline(t *testing.T) {
-	for _, version := range []string{modern, legacy} {
-		p := newPeer(t, version)
-		p.handle("long", func(w http.ResponseWriter, r *request) {
-			events(": begun\n\n")(w, r)
-			time.Sleep(200 * time.Millisecond)
-			_, _ = io.WriteString(w, `data: {"jsonrpc":"2.0","id":`+id(r)+`,"result":`+okResult+"}\n\n")
-		})
-		s := connect(t, p, func(o *mcpwire.Options) { o.IdleTimeout = 20 * time.Millisecond })
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		if text, err := call(ctx, s, "long"); err != nil || text != "ok" {
-			t.Errorf("%s: %q, %v", version, text, err)
+	nettest.Virtual(t, func(t testing.TB) {
+		for _, version := range []string{modern, legacy} {
+			p := newPeer(t, version)
+			p.handle("long", func(w http.ResponseWriter, r *request) {
+				events(": begun\n\n")(w, r)
+				time.Sleep(200 * time.Millisecond)
+				_, _ = io.WriteString(w, `data: {"jsonrpc":"2.0","id":`+id(r)+`,"result":`+okResult+"}\n\n")
+			})
+			s := connect(t, p, func(o *mcpwire.Options) { o.IdleTimeout = 20 * time.Millisecond })
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if text, err := call(ctx, s, "long"); err != nil || text != "ok" {
+				t.Errorf("%s: %q, %v", version, text, err)
+			}
+			cancel()
 		}
-		cancel()
-	}
+	})
 }

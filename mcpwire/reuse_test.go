@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
@@ -31,18 +32,20 @@ func TestCallTool_ReusesConnection(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPeer(t, modern)
-			p.handle("x", b)
-			s := connect(t, p)
-			for range 10 {
-				ctx, cancel := context.WithCancel(t.Context())
-				_, _ = call(ctx, s, "x")
-				cancel()
-				time.Sleep(5 * time.Millisecond) // the rest of a response is drained in the background
-			}
-			if n := p.connections(); n > 5 { // on a busy machine, some calls start before the drain ends
-				t.Errorf("10 calls took %d connections", n)
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, modern)
+				p.handle("x", b)
+				s := connect(t, p)
+				for range 10 {
+					ctx, cancel := context.WithCancel(t.Context())
+					_, _ = call(ctx, s, "x")
+					cancel()
+					time.Sleep(5 * time.Millisecond) // the rest of a response is drained in the background
+				}
+				if n := p.connections(); n > 2 { // one for negotiation and one for calls
+					t.Errorf("10 calls took %d connections", n)
+				}
+			})
 		})
 	}
 }

@@ -25,6 +25,7 @@ func TestToolLists_ReleasesUnusedList(t *testing.T) {
 		defer lists.mu.Unlock()
 		return len(lists.known)
 	}
+	// The garbage collector runs the cleanup, so virtual time cannot replace this poll.
 	for deadline := time.Now().Add(30 * time.Second); count() != 0; time.Sleep(time.Millisecond) {
 		if runtime.GC(); time.Now().After(deadline) {
 			t.Fatal("an unused list is retained")

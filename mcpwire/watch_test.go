@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
@@ -97,19 +98,21 @@ func TestWatch_ReportsChangesAndWhetherToRetry(t *testing.T) {
 }
 
 func TestWatch_NonStreamResponseTimesOut(t *testing.T) {
-	p := newPeer(t, modern)
-	p.handle("subscriptions/listen", func(w http.ResponseWriter, r *request) {
-		w.Header().Set("Content-Type", "application/json")
-		for r.Context().Err() == nil {
-			_, _ = io.WriteString(w, " ")
-			_ = http.NewResponseController(w).Flush()
-			time.Sleep(20 * time.Millisecond)
+	nettest.Virtual(t, func(t testing.TB) {
+		p := newPeer(t, modern)
+		p.handle("subscriptions/listen", func(w http.ResponseWriter, r *request) {
+			w.Header().Set("Content-Type", "application/json")
+			for r.Context().Err() == nil {
+				_, _ = io.WriteString(w, " ")
+				_ = http.NewResponseController(w).Flush()
+				time.Sleep(20 * time.Millisecond)
+			}
+		})
+		s := connect(t, p, func(o *mcpwire.Options) { o.RequestTimeout = 300 * time.Millisecond })
+		if again, err := s.Watch(t.Context(), "", func() {}, func() {}); !again || err == nil {
+			t.Errorf("again %v, %v", again, err)
 		}
 	})
-	s := connect(t, p, func(o *mcpwire.Options) { o.RequestTimeout = 300 * time.Millisecond })
-	if again, err := s.Watch(t.Context(), "", func() {}, func() {}); !again || err == nil {
-		t.Errorf("again %v, %v", again, err)
-	}
 }
 
 // A stream that has opened before is retried after almost any error, and a lost session is reopened.
@@ -159,32 +162,34 @@ func TestWatch_SkipsServerWithoutListChanged(t *testing.T) {
 func TestWatch_IdleStreamStaysOpen(t *testing.T) {
 	for _, version := range []string{modern, legacy} {
 		t.Run(version, func(t *testing.T) {
-			p := newPeer(t, version)
-			more := make(chan struct{})
-			p.handle(stream(version), func(w http.ResponseWriter, r *request) {
-				events(acknowledged)(w, r)
-				<-more
-				_, _ = io.WriteString(w, changedOnce)
-				_ = http.NewResponseController(w).Flush()
-				hangs(w, r)
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, version)
+				more := make(chan struct{})
+				p.handle(stream(version), func(w http.ResponseWriter, r *request) {
+					events(acknowledged)(w, r)
+					<-more
+					_, _ = io.WriteString(w, changedOnce)
+					_ = http.NewResponseController(w).Flush()
+					hangs(w, r)
+				})
+				s := connect(t, p, func(o *mcpwire.Options) {
+					o.IdleTimeout, o.WatchHeaderTimeout, o.RequestTimeout = 20*time.Millisecond, time.Minute, 30*time.Millisecond
+				})
+				ctx, cancel := context.WithCancel(t.Context())
+				opened, changed, done := make(chan struct{}), make(chan struct{}, 1), make(chan bool)
+				go func() {
+					again, _ := s.Watch(ctx, "", func() { close(opened) }, func() { changed <- struct{}{} })
+					done <- again
+				}()
+				<-opened
+				time.Sleep(60 * time.Millisecond)
+				close(more)
+				<-changed
+				cancel()
+				if again := <-done; !again {
+					t.Error("again = false after cancellation")
+				}
 			})
-			s := connect(t, p, func(o *mcpwire.Options) {
-				o.IdleTimeout, o.WatchHeaderTimeout, o.RequestTimeout = 20*time.Millisecond, time.Minute, 30*time.Millisecond
-			})
-			ctx, cancel := context.WithCancel(t.Context())
-			opened, changed, done := make(chan struct{}), make(chan struct{}, 1), make(chan bool)
-			go func() {
-				again, _ := s.Watch(ctx, "", func() { close(opened) }, func() { changed <- struct{}{} })
-				done <- again
-			}()
-			<-opened
-			time.Sleep(60 * time.Millisecond)
-			close(more)
-			<-changed
-			cancel()
-			if again := <-done; !again {
-				t.Error("again = false after cancellation")
-			}
 		})
 	}
 }

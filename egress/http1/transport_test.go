@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/egress/http1"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -312,26 +313,21 @@ func TestTransport_LimitsHeaderSize(t *testing.T) {
 }
 
 func TestTransport_ClosesIdleConnections(t *testing.T) {
-	var open atomic.Int32
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
-		switch state { //nolint:exhaustive // the others change no count
-		case http.StateNew:
-			open.Add(1)
-		case http.StateClosed:
-			open.Add(-1)
+	closed := make(chan struct{})
+	server := nettest.NewServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), func(server *http.Server) {
+		server.ConnState = func(_ net.Conn, state http.ConnState) {
+			if state == http.StateClosed {
+				close(closed)
+			}
 		}
-	}
-	server.Start()
+	})
 	defer server.Close()
 	transport := newTransport(t)
 	transport.IdleTimeout = 20 * time.Millisecond
 	if _, err := send(t, transport, http.MethodPost, server.URL); err != nil {
 		t.Fatal(err)
 	}
-	for open.Load() > 0 {
-		time.Sleep(time.Millisecond)
-	}
+	<-closed
 }
 
 func TestTransport_HTTP2OnlyServerFailsHandshake(t *testing.T) {

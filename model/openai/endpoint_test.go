@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -28,10 +29,10 @@ type peer struct {
 	bodies   []string
 }
 
-func serve(t *testing.T, answers ...http.HandlerFunc) *peer {
+func serve(t testing.TB, answers ...http.HandlerFunc) *peer {
 	t.Helper()
 	e := &peer{}
-	e.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	e.Server = nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		e.mu.Lock()
 		e.requests = append(e.requests, r)
@@ -51,11 +52,9 @@ func (e *peer) requestCount() int {
 }
 
 // model returns a client of the endpoint, with negligible backoff.
-func (e *peer) model(t *testing.T, change ...func(*Options)) *Model {
+func (e *peer) model(t testing.TB, change ...func(*Options)) *Model {
 	t.Helper()
-	transport := &http.Transport{}
-	t.Cleanup(transport.CloseIdleConnections)
-	options := Options{BaseURL: e.URL + "/v1", Client: &http.Client{Transport: transport}, Backoff: time.Millisecond}
+	options := Options{BaseURL: e.URL + "/v1", Client: &http.Client{Transport: nettest.Transport(t)}, Backoff: time.Millisecond}
 	for _, each := range change {
 		each(&options)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
 // breaks drops the connection after sending events.
@@ -106,11 +107,13 @@ func TestGenerate_DoesNotRetryAfterDeliveringText(t *testing.T) {
 }
 
 func TestGenerate_SlowCallbackDoesNotTimeOut(t *testing.T) {
-	e := serve(t, respondText("fine"))
-	answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, func(string) { time.Sleep(120 * time.Millisecond) })
-	if err != nil || answer.Text != "fine" {
-		t.Errorf("got %q, %v", answer.Text, err)
-	}
+	nettest.Virtual(t, func(t testing.TB) {
+		e := serve(t, respondText("fine"))
+		answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, func(string) { time.Sleep(120 * time.Millisecond) })
+		if err != nil || answer.Text != "fine" {
+			t.Errorf("got %q, %v", answer.Text, err)
+		}
+	})
 }
 
 func TestGenerate_ReturnsOnceResponseIsComplete(t *testing.T) {

@@ -180,7 +180,7 @@ func TestStore_LockBlocksOnlyWritesUntilContextIsDone(t *testing.T) {
 		_, err := store.Swap(t.Context(), grant, version, []byte("three"))
 		patient <- err
 	}()
-	time.Sleep(150 * time.Millisecond) // longer than SQLite's own wait
+	time.Sleep(150 * time.Millisecond) // longer than SQLite's busy timeout, which uses the real clock
 	unlock()
 	if err := <-patient; err != nil {
 		t.Errorf("write after unlock: %v", err)

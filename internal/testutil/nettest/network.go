@@ -18,6 +18,8 @@ type Network struct {
 	listeners map[netip.AddrPort]*listener
 	ports     uint16 // number of ports assigned
 	dialed    []*Conn
+	// clientPorts counts dials, so that a server can tell connections apart by their remote address.
+	clientPorts uint16
 }
 
 type networkTB struct {
@@ -66,11 +68,13 @@ func (n *Network) Dial(ctx context.Context, _, address string) (net.Conn, error)
 	}
 	n.mu.Lock()
 	l := n.listeners[at]
+	n.clientPorts++
+	from := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(n.clientPorts)}
 	n.mu.Unlock()
 	if l == nil {
 		return nil, opError("dial", syscall.ECONNREFUSED)
 	}
-	client, server := newConnPair(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, l.Addr())
+	client, server := newConnPair(from, l.Addr())
 	select {
 	case l.incoming <- server:
 		n.mu.Lock()

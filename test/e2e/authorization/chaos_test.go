@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"net/url"
-	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +15,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -28,40 +26,17 @@ import (
 )
 
 // consentingUsers consents to every request, as a user named after the tenant.
-type consentingUsers struct{ requests atomic.Int64 }
+type consentingUsers struct {
+	consent  harness.Consent
+	requests atomic.Int64
+}
 
 // Begin implements [psych.AuthorizationRedirect].
-func (p *consentingUsers) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
+func (p *consentingUsers) Begin(ctx context.Context, about psych.Authorization) (psych.Redirection, error) {
 	p.requests.Add(1)
-	return &browserFlow{person: mcptest.Person{Name: about.Scope.Tenant}, back: make(chan url.Values, 1)}, nil
+	about.Scope.Principal = about.Scope.Tenant
+	return p.consent.Begin(ctx, about)
 }
-
-// browserFlow is one flow in a user's browser.
-type browserFlow struct {
-	person mcptest.Person
-	back   chan url.Values
-}
-
-func (*browserFlow) RedirectURI() string { return "http://127.0.0.1:7777/callback" }
-
-func (v *browserFlow) Visit(ctx context.Context, authorizationURL string) error {
-	callback, err := v.person.Visit(ctx, authorizationURL)
-	if err == nil {
-		v.back <- callback
-	}
-	return err
-}
-
-func (v *browserFlow) Callback(ctx context.Context) (url.Values, error) {
-	select {
-	case callback := <-v.back:
-		return callback, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
-func (*browserFlow) Finish(error) {}
 
 // parallelCallModel makes four parallel calls with the Run's input as the argument, and then finishes.
 type parallelCallModel struct{}
@@ -98,8 +73,9 @@ type chaos struct {
 	// failing is the number of upcoming token requests that get 503.
 	failing atomic.Int64
 
-	// mu is read-locked while a Run starts, so the runtime may close during a Run but not during its start.
-	mu      sync.RWMutex
+	// lock is held while a Run starts, so the runtime may close during a Run but not during its start. It is a
+	// channel, because waiting for a mutex stops the virtual clock.
+	lock    chan struct{}
 	runtime *psych.Runtime
 
 	// busy holds the clients that have a token request in flight.
@@ -117,9 +93,10 @@ func interactive(tenant int) bool { return tenant%2 == 0 }
 
 func nameOf(tenant int) string { return fmt.Sprintf("tenant%02d", tenant) }
 
-func newChaos(t *testing.T) *chaos {
+func newChaos(t testing.TB) *chaos {
 	t.Helper()
-	w := &chaos{tb: t, versions: map[string]spec.Version{}}
+	w := &chaos{tb: t, lock: make(chan struct{}, 1), versions: map[string]spec.Version{}}
+	w.users.consent.Network = nettest.NetworkOf(t)
 	var clients []mcptest.Client
 	held := harness.Secrets{}
 	for tenant := range chaosTenants {
@@ -131,6 +108,7 @@ func newChaos(t *testing.T) *chaos {
 	w.as = mcptest.NewAuthorizationServer(t, mcptest.Authority{Clients: clients, Lifetime: time.Second})
 	w.as.On(mcptest.TokenEndpoint, mcptest.Do("flaky token endpoint", w.serveToken))
 	w.server = mcptest.NewServer(t, mcptest.Tools(harness.Tool("whoami", func(c mcptest.Call) mcptest.Result {
+		time.Sleep(rand.N(20 * time.Millisecond)) // so that faults occur while calls are in flight
 		return mcptest.Text(fmt.Sprintf("%x", c.Token))
 	})), mcptest.Protected(w.as, mcptest.Protection{}))
 	for tenant := range chaosTenants {
@@ -144,7 +122,7 @@ func newChaos(t *testing.T) *chaos {
 	w.options = testhook.With(psych.Options{
 		Egress: harness.Loopback, Model: psych.UseModel(parallelCallModel{}),
 		MCP: &psych.MCP{Secrets: held, Redirect: &w.users, TokenStore: store},
-	}, testhook.Settings{Middleware: testhook.Middleware{Connection: w.crashes(), TokenRefresh: w.crashes()}})
+	}, testhook.Settings{Dial: nettest.Dialer(t), Middleware: testhook.Middleware{Connection: w.crashes(), TokenRefresh: w.crashes()}})
 
 	w.open()
 	t.Cleanup(w.close)
@@ -165,6 +143,13 @@ func (w *chaos) close() {
 	if err := w.runtime.Close(ctx); err != nil {
 		w.tb.Errorf("the runtime does not close: %v", err)
 	}
+}
+
+func (w *chaos) restart() {
+	w.lock <- struct{}{}
+	defer func() { <-w.lock }()
+	w.close()
+	w.open()
 }
 
 // serveToken handles a token request and counts concurrent requests from one client.
@@ -205,9 +190,9 @@ func (w *chaos) crashes() []actor.ReceiverMiddleware {
 // carried the tenant's own token.
 func (w *chaos) run(tenant int) (good int, why string) {
 	name := nameOf(tenant)
-	w.mu.RLock()
+	w.lock <- struct{}{}
 	run, err := w.runtime.Start(w.tb.Context(), messages.Scope{Tenant: name, Principal: "p"}, w.versions[name], name)
-	w.mu.RUnlock()
+	<-w.lock
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -230,10 +215,7 @@ func (w *chaos) run(tenant int) (good int, why string) {
 func (w *chaos) injectFault(random *rand.Rand) {
 	switch random.IntN(12) {
 	case 0:
-		w.mu.Lock()
-		w.close()
-		w.open()
-		w.mu.Unlock()
+		w.restart()
 	case 1, 2, 3:
 		// Revoke only tokens that have been accepted. Rejecting a new token would require another consent.
 		var taken []string
@@ -260,62 +242,57 @@ func TestGrants_SurviveRandomFaults(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes several seconds")
 	}
-	seed := rand.Uint64()
-	if given := os.Getenv(harness.ChaosSeed); given != "" {
-		seed, _ = strconv.ParseUint(given, 10, 64)
-	}
-	t.Logf("%s=%d", harness.ChaosSeed, seed)
-	w := newChaos(t)
-	calm := func(when string) {
+	seed := harness.Seed(t)
+	harness.Virtual(t, func(t testing.TB) {
+		w := newChaos(t)
+		calm := func(when string) {
+			for tenant := range chaosTenants {
+				if good, why := w.run(tenant); good != 4 {
+					t.Errorf("%s: %d calls of %s succeeded: %s", when, good, nameOf(tenant), why)
+				}
+			}
+		}
+		calm("before")
+		w.faultsEnabled.Store(true)
+		var running sync.WaitGroup
+		var came, lost atomic.Int64
 		for tenant := range chaosTenants {
-			if good, why := w.run(tenant); good != 4 {
-				t.Errorf("%s: %d calls of %s succeeded: %s", when, good, nameOf(tenant), why)
+			running.Go(func() {
+				for w.faultsEnabled.Load() {
+					good, _ := w.run(tenant)
+					came.Add(int64(good))
+					lost.Add(int64(4 - good))
+					time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // limits the CPU time of the test
+				}
+			})
+		}
+		random := rand.New(rand.NewPCG(seed, 0))
+		for end := time.Now().Add(12 * time.Second); time.Now().Before(end) && !t.Failed(); {
+			w.injectFault(random)
+			time.Sleep(time.Duration(random.Int64N(int64(120 * time.Millisecond))))
+		}
+		w.faultsEnabled.Store(false)
+		running.Wait()
+		w.restart()
+		calm("after")
+		if overlap := w.overlap.Load(); overlap > 0 {
+			t.Errorf("%d token requests overlapped with another of the same client", overlap)
+		}
+		if asked := w.users.requests.Load(); asked != chaosTenants/2 {
+			t.Errorf("%d consents were requested, want one for each of %d users", asked, chaosTenants/2)
+		}
+		if refused := w.refused.Load(); refused > 0 {
+			t.Errorf("%d token requests were refused", refused)
+		}
+		if came.Load() == 0 || w.served.Load() < 2*chaosTenants {
+			t.Errorf("only %d calls succeeded and %d tokens were issued; the test exercised too little", came.Load(), w.served.Load())
+		}
+		t.Logf("%d calls succeeded, %d failed; %d token requests", came.Load(), lost.Load(), w.served.Load())
+		for _, request := range w.server.Requests(mcptest.CallOf("whoami")) {
+			owner, _ := w.as.Owner(request.Token())
+			if token := request.Token(); token != "" && !strings.Contains(string(request.Params), owner.Subject) {
+				t.Errorf("a token of %q was sent with %s", owner.Subject, request.Params)
 			}
 		}
-	}
-	calm("before")
-	w.faultsEnabled.Store(true)
-	var running sync.WaitGroup
-	var came, lost atomic.Int64
-	for tenant := range chaosTenants {
-		running.Go(func() {
-			for w.faultsEnabled.Load() {
-				good, _ := w.run(tenant)
-				came.Add(int64(good))
-				lost.Add(int64(4 - good))
-				time.Sleep(5 * time.Millisecond)
-			}
-		})
-	}
-	random := rand.New(rand.NewPCG(seed, 0))
-	for end := time.Now().Add(12 * time.Second); time.Now().Before(end) && !t.Failed(); {
-		w.injectFault(random)
-		time.Sleep(time.Duration(random.Int64N(int64(120 * time.Millisecond))))
-	}
-	w.faultsEnabled.Store(false)
-	running.Wait()
-	w.mu.Lock()
-	w.close()
-	w.open()
-	w.mu.Unlock()
-	calm("after")
-	if overlap := w.overlap.Load(); overlap > 0 {
-		t.Errorf("%d token requests overlapped with another of the same client", overlap)
-	}
-	if asked := w.users.requests.Load(); asked != chaosTenants/2 {
-		t.Errorf("%d consents were requested, want one for each of %d users", asked, chaosTenants/2)
-	}
-	if refused := w.refused.Load(); refused > 0 {
-		t.Errorf("%d token requests were refused", refused)
-	}
-	if came.Load() == 0 || w.served.Load() < 2*chaosTenants {
-		t.Errorf("only %d calls succeeded and %d tokens were issued; the test exercised too little", came.Load(), w.served.Load())
-	}
-	t.Logf("%d calls succeeded, %d failed; %d token requests", came.Load(), lost.Load(), w.served.Load())
-	for _, request := range w.server.Requests(mcptest.CallOf("whoami")) {
-		owner, _ := w.as.Owner(request.Token())
-		if token := request.Token(); token != "" && !strings.Contains(string(request.Params), owner.Subject) {
-			t.Errorf("a token of %q was sent with %s", owner.Subject, request.Params)
-		}
-	}
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -280,97 +281,99 @@ func only(holds bool, behaviour mcptest.Behaviour) []mcptest.Behaviour {
 // share nothing, and equivalent spellings share a connection.
 func TestConnection_IsNotSharedBetweenGrants(t *testing.T) {
 	t.Parallel()
-	as := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
-	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Protected(as, mcptest.Protection{}),
-		mcptest.Cache(time.Hour, "public"), mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) {
-			owner, known := as.Owner(token)
-			return []mcptest.Tool{harness.Tool("of_"+owner.Subject, nil)}, known
-		}))
-	redirect := &harness.Consent{}
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
-	sees := func(scope messages.Scope, where string, grant *spec.OAuth) string {
-		t.Helper()
-		report, err := runtime.Probe(t.Context(), scope, psych.ProbeTarget{URL: where, OAuth: grant})
-		if err != nil || len(report.Tools) != 1 {
-			t.Fatalf("%s sees %+v (%v)", scope, report, err)
+	harness.Virtual(t, func(t testing.TB) {
+		as := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
+		server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Protected(as, mcptest.Protection{}),
+			mcptest.Cache(time.Hour, "public"), mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) {
+				owner, known := as.Owner(token)
+				return []mcptest.Tool{harness.Tool("of_"+owner.Subject, nil)}, known
+			}))
+		redirect := &harness.Consent{Network: nettest.NetworkOf(t)}
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
+		sees := func(scope messages.Scope, where string, grant *spec.OAuth) string {
+			t.Helper()
+			report, err := runtime.Probe(t.Context(), scope, psych.ProbeTarget{URL: where, OAuth: grant})
+			if err != nil || len(report.Tools) != 1 {
+				t.Fatalf("%s sees %+v (%v)", scope, report, err)
+			}
+			return strings.TrimPrefix(report.Tools[0].GetName(), "of_")
 		}
-		return strings.TrimPrefix(report.Tools[0].GetName(), "of_")
-	}
-	ids := func() map[string]bool {
-		all := map[string]bool{}
-		connections, err := runtime.Connections(t.Context(), "")
-		if err != nil {
+		ids := func() map[string]bool {
+			all := map[string]bool{}
+			connections, err := runtime.Connections(t.Context(), "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, one := range connections {
+				all[one.ID] = true
+			}
+			return all
+		}
+		// The connection that obtained a consent closes shortly afterwards.
+		come := func(count int) map[string]bool {
+			t.Helper()
+			all := ids()
+			for deadline := time.Now().Add(10 * time.Second); len(all) != count && time.Now().Before(deadline); all = ids() {
+				time.Sleep(time.Millisecond)
+			}
+			if len(all) != count {
+				t.Errorf("there are %d connections, want %d", len(all), count)
+			}
+			return all
+		}
+		ann, bob, gus := harness.Acme, messages.Scope{Tenant: "acme", Principal: "bob"}, messages.Scope{Tenant: "globex", Principal: "gus"}
+		for _, scope := range []messages.Scope{ann, bob, gus} {
+			if got := sees(scope, server.URL(), harness.UserGrant); got != scope.Principal {
+				t.Errorf("%s sees the tools of %s", scope, got)
+			}
+		}
+		before := come(3)
+		// A refresh keeps the connection.
+		as.RevokeTokens()
+		sees(ann, server.URL(), harness.UserGrant)
+		if after := ids(); fmt.Sprint(after) != fmt.Sprint(before) {
+			t.Errorf("a refresh made other connections: %v, then %v", before, after)
+		}
+		// Equivalent spellings of the URL share the connection.
+		consents, _, _ := redirect.Told()
+		port := server.URL()[strings.LastIndexByte(server.URL(), ':'):]
+		for _, spelling := range []string{"HTTP://127.0.0.1" + port, "http://127.0.0.1" + strings.Replace(port, "mcp", "%6Dcp", 1)} {
+			if got := sees(ann, spelling, harness.UserGrant); got != "ann" {
+				t.Errorf("at %s ann sees the tools of %s", spelling, got)
+			}
+		}
+		if again, _, _ := redirect.Told(); len(again) != len(consents) || fmt.Sprint(ids()) != fmt.Sprint(before) {
+			t.Errorf("other spellings of a URL requested %d consents", len(again)-len(consents))
+		}
+		// Different settings need a separate grant.
+		wider := &spec.OAuth{Grant: spec.GrantAuthorizationCode, Scopes: []string{"write"}}
+		sees(ann, server.URL(), wider)
+		come(4)
+		if got := sees(ann, server.URL(), harness.ClientGrant); got == "ann" {
+			t.Errorf("the client's own grant sees the tools of %s", got)
+		}
+		come(5)
+		// A new login gets a new connection, and other users keep theirs.
+		opened := len(server.Requests("initialize"))
+		if _, err := runtime.Disconnect(t.Context(), ann, ""); err != nil {
 			t.Fatal(err)
 		}
-		for _, one := range connections {
-			all[one.ID] = true
+		for _, scope := range []messages.Scope{bob, gus} {
+			sees(scope, server.URL(), harness.UserGrant)
 		}
-		return all
-	}
-	// The connection that obtained a consent closes shortly afterwards.
-	come := func(count int) map[string]bool {
-		t.Helper()
-		all := ids()
-		for deadline := time.Now().Add(10 * time.Second); len(all) != count && time.Now().Before(deadline); all = ids() {
-			time.Sleep(time.Millisecond)
+		if again := len(server.Requests("initialize")); again != opened {
+			t.Errorf("disconnecting ann reopened %d sessions of other users", again-opened)
 		}
-		if len(all) != count {
-			t.Errorf("there are %d connections, want %d", len(all), count)
+		sees(ann, server.URL(), harness.UserGrant)
+		for id := range ids() {
+			if before[id] {
+				delete(before, id)
+			}
 		}
-		return all
-	}
-	ann, bob, gus := harness.Acme, messages.Scope{Tenant: "acme", Principal: "bob"}, messages.Scope{Tenant: "globex", Principal: "gus"}
-	for _, scope := range []messages.Scope{ann, bob, gus} {
-		if got := sees(scope, server.URL(), harness.UserGrant); got != scope.Principal {
-			t.Errorf("%s sees the tools of %s", scope, got)
+		if len(before) != 1 {
+			t.Errorf("after ann's new login %d of the former connections are gone, want hers", len(before))
 		}
-	}
-	before := come(3)
-	// A refresh keeps the connection.
-	as.RevokeTokens()
-	sees(ann, server.URL(), harness.UserGrant)
-	if after := ids(); fmt.Sprint(after) != fmt.Sprint(before) {
-		t.Errorf("a refresh made other connections: %v, then %v", before, after)
-	}
-	// Equivalent spellings of the URL share the connection.
-	consents, _, _ := redirect.Told()
-	port := server.URL()[strings.LastIndexByte(server.URL(), ':'):]
-	for _, spelling := range []string{"HTTP://127.0.0.1" + port, "http://127.0.0.1" + strings.Replace(port, "mcp", "%6Dcp", 1)} {
-		if got := sees(ann, spelling, harness.UserGrant); got != "ann" {
-			t.Errorf("at %s ann sees the tools of %s", spelling, got)
-		}
-	}
-	if again, _, _ := redirect.Told(); len(again) != len(consents) || fmt.Sprint(ids()) != fmt.Sprint(before) {
-		t.Errorf("other spellings of a URL requested %d consents", len(again)-len(consents))
-	}
-	// Different settings need a separate grant.
-	wider := &spec.OAuth{Grant: spec.GrantAuthorizationCode, Scopes: []string{"write"}}
-	sees(ann, server.URL(), wider)
-	come(4)
-	if got := sees(ann, server.URL(), harness.ClientGrant); got == "ann" {
-		t.Errorf("the client's own grant sees the tools of %s", got)
-	}
-	come(5)
-	// A new login gets a new connection, and other users keep theirs.
-	opened := len(server.Requests("initialize"))
-	if _, err := runtime.Disconnect(t.Context(), ann, ""); err != nil {
-		t.Fatal(err)
-	}
-	for _, scope := range []messages.Scope{bob, gus} {
-		sees(scope, server.URL(), harness.UserGrant)
-	}
-	if again := len(server.Requests("initialize")); again != opened {
-		t.Errorf("disconnecting ann reopened %d sessions of other users", again-opened)
-	}
-	sees(ann, server.URL(), harness.UserGrant)
-	for id := range ids() {
-		if before[id] {
-			delete(before, id)
-		}
-	}
-	if len(before) != 1 {
-		t.Errorf("after ann's new login %d of the former connections are gone, want hers", len(before))
-	}
+	})
 }
 
 func TestConnection_IsNotSharedByScopesWithEqualTokens(t *testing.T) {

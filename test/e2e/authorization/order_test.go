@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
@@ -47,11 +48,15 @@ func TestGrants_InvariantsHoldForAnyEventOrder(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs many cases")
 	}
-	// One case takes about a second.
+	// Each case starts several runtimes, so run fewer than the default.
 	if checks := flag.Lookup("rapid.checks"); checks.Value.String() == checks.DefValue {
 		_ = flag.Set("rapid.checks", "12")
 		t.Cleanup(func() { _ = flag.Set("rapid.checks", checks.DefValue) })
 	}
+	harness.Virtual(t, checkEventOrders)
+}
+
+func checkEventOrders(t testing.TB) {
 	owner, connection := &harness.PanicInjector{}, &harness.PanicInjector{}
 	w := newChaos(t)
 	w.close()
@@ -61,6 +66,7 @@ func TestGrants_InvariantsHoldForAnyEventOrder(t *testing.T) {
 		mcp.TokenStore = memory.New()
 		w.options.MCP = &mcp
 		w.options = testhook.With(w.options, testhook.Settings{
+			Dial:       nettest.Dialer(t),
 			Middleware: testhook.Middleware{Connection: connection.Middleware(), TokenRefresh: owner.Middleware()},
 		})
 		w.failing.Store(0)
@@ -140,10 +146,7 @@ func (w *chaos) runRound(h round, owner, connection *harness.PanicInjector) {
 		running.Wait()
 		fallthrough
 	case "a restart in the middle":
-		w.mu.Lock()
-		w.close()
-		w.open()
-		w.mu.Unlock()
+		w.restart()
 	}
 	running.Wait()
 }

@@ -228,7 +228,7 @@ func TestSharedGrant_KilledOwnerFailsNoCallOfTheOther(t *testing.T) {
 			as.RevokeTokens()
 			as.WaitFor("refresh_token", before+1)
 		}
-		time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond) // any point in an exchange
+		time.Sleep(time.Duration(random.IntN(60)) * time.Millisecond) // real time, so that the kill hits the process at any point in an exchange
 		victim := random.IntN(2)
 		pair[victim].kill()
 		pair[1-victim].awaitCalls(t, fmt.Sprintf("the one that is left after kill %d", round), 20)

@@ -125,10 +125,7 @@ func pending(t *testing.T, store journal.Store, scope messages.Scope) []journal.
 }
 
 func awaitDelivery(t *testing.T, store journal.Store) {
-	harness.Eventually(t, "the outbox is empty", func() bool {
-		time.Sleep(50 * time.Millisecond)
-		return len(pending(t, store, acme)) == 0
-	})
+	harness.Eventually(t, "the outbox is empty", func() bool { return len(pending(t, store, acme)) == 0 })
 }
 
 // testSharedDelivery has two runtimes deliver the events of a third, which has exited.

@@ -33,7 +33,7 @@ func TestApproval_AcceptsDecisionsWhileRunExecutes(t *testing.T) {
 		for range rounds {
 			id, _ := startSuspended(t, starting, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
 			for _, i := range rand.Perm(calls) {
-				time.Sleep(rand.N(30 * time.Millisecond))
+				time.Sleep(rand.N(30 * time.Millisecond)) // real time, so that approvals race with commits in progress
 				if err := approver.Approve(t.Context(), id, fmt.Sprint("w", i), "ann"); err != nil {
 					t.Error(err)
 				}

@@ -66,7 +66,7 @@ func TestBudget_WaitForMemoryDoesNotTimeOutCallOrBlockOtherTenants(t *testing.T)
 			wantNothingCharged(t, runtime)
 		})
 	}
-	time.Sleep(callTimeout + 6*time.Second)
+	time.Sleep(callTimeout + 6*time.Second) // real time, because the stdio and TLS cases cannot run in a bubble
 	for _, one := range finish {
 		one()
 	}

@@ -127,7 +127,9 @@ func TestCall_SucceedsAfterIdleConnectionCloses(t *testing.T) {
 					t.Fatalf("call %d ended %+v and the tool ran %d times", n+1, outcome, writes.Load())
 				}
 				test.before(server)
-				time.Sleep(100 * time.Millisecond) // let the close arrive while the connection is idle
+				// Let the close arrive while the connection is idle. This test is about real sockets and HTTP/2, and
+				// the client has no event for noticing the close.
+				time.Sleep(100 * time.Millisecond)
 			}
 			if connections := len(connectionsOf(server, "tools/call")); connections < 2 {
 				t.Errorf("all calls came on %d connection", connections)

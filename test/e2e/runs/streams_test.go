@@ -232,36 +232,38 @@ func TestRun_OffersToolsAddedByCallInNextTurn(t *testing.T) {
 	for name, w := range notificationStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var server *mcptest.Server
-			bootstrap := harness.Tool("bootstrap", func(c mcptest.Call) mcptest.Result {
-				var all []mcptest.Tool
-				for i := range 80 {
-					all = append(all, harness.Tool("made"+strings.Repeat("x", i), func(mcptest.Call) mcptest.Result { return mcptest.Text("made") }))
-				}
-				server.SetTools(append(all, harness.Tool("bootstrap", nil))...)
-				if w.what == mcptest.Get {
-					c.Notify("notifications/tools/list_changed", "{}") // ahead of the reply, on its own stream
+			harness.Virtual(t, func(t testing.TB) {
+				var server *mcptest.Server
+				bootstrap := harness.Tool("bootstrap", func(c mcptest.Call) mcptest.Result {
+					var all []mcptest.Tool
+					for i := range 80 {
+						all = append(all, harness.Tool("made"+strings.Repeat("x", i), func(mcptest.Call) mcptest.Result { return mcptest.Text("made") }))
+					}
+					server.SetTools(append(all, harness.Tool("bootstrap", nil))...)
+					if w.what == mcptest.Get {
+						c.Notify("notifications/tools/list_changed", "{}") // ahead of the reply, on its own stream
+						return mcptest.Text("ready")
+					}
+					lists := len(server.Requests("tools/list"))
+					server.NotifyToolsChanged()
+					for len(server.Requests("tools/list")) == lists {
+						time.Sleep(time.Millisecond)
+					}
 					return mcptest.Text("ready")
+				})
+				server = mcptest.NewServer(t, w.revision, mcptest.Tools(bootstrap), mcptest.Cache(time.Hour, "private"))
+				port := harness.Play(harness.Ask(harness.Call("a", "crm__bootstrap", `{}`)), harness.Ask(harness.Call("b", "crm__madexxx", `{}`)), harness.Say("done"))
+				port.Before = func(turn int) {
+					if turn == 0 {
+						server.WaitStreams(1)
+					}
 				}
-				lists := len(server.Requests("tools/list"))
-				server.NotifyToolsChanged()
-				for len(server.Requests("tools/list")) == lists {
-					time.Sleep(time.Millisecond)
+				runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{BudgetChars: 1 << 20, CatalogueTTL: time.Hour}})
+				got := harness.RunAgent(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server)))
+				if len(got.Turns) < 2 || len(got.Turns[0].Tools) != 1 || len(got.Turns[1].Tools) != 81 || got.Finished["b"].Result != "made" {
+					t.Errorf("the Run had the turns %d and the call %+v", len(got.Turns), got.Finished["b"])
 				}
-				return mcptest.Text("ready")
 			})
-			server = mcptest.NewServer(t, w.revision, mcptest.Tools(bootstrap), mcptest.Cache(time.Hour, "private"))
-			port := harness.Play(harness.Ask(harness.Call("a", "crm__bootstrap", `{}`)), harness.Ask(harness.Call("b", "crm__madexxx", `{}`)), harness.Say("done"))
-			port.Before = func(turn int) {
-				if turn == 0 {
-					server.WaitStreams(1)
-				}
-			}
-			runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{BudgetChars: 1 << 20, CatalogueTTL: time.Hour}})
-			got := harness.RunAgent(t, runtime, harness.Agent(t, nil, harness.ServerSpec(server)))
-			if len(got.Turns) < 2 || len(got.Turns[0].Tools) != 1 || len(got.Turns[1].Tools) != 81 || got.Finished["b"].Result != "made" {
-				t.Errorf("the Run had the turns %d and the call %+v", len(got.Turns), got.Finished["b"])
-			}
 		})
 	}
 }

@@ -2,8 +2,6 @@ package harness
 
 import (
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
@@ -16,8 +14,5 @@ import (
 // for the whole process.
 func Virtual(t *testing.T, test func(t testing.TB)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets goroutines in a backoff finish
-		test(nettest.WithNetwork(t, new(nettest.Network)))
-	})
+	nettest.Virtual(t, test)
 }
