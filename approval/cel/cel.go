@@ -8,7 +8,6 @@
 package cel
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -16,7 +15,6 @@ import (
 	celgo "cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
-	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -24,23 +22,7 @@ import (
 
 func init() { gate.CompileCondition = compile }
 
-const (
-	maxExpressionLength = 4096
-	// maxRuleCost limits one condition, and maxCallCost all conditions of one call. The unit is CEL's: about one
-	// operation, or ten bytes of a string.
-	maxRuleCost, maxCallCost = 500_000, 1_000_000
-	// smallArguments is the size in bytes up to which a condition of only cheapFunctions is not metered.
-	// Metering costs several times as much as such a condition.
-	smallArguments = 16 << 10
-)
-
-// cheapFunctions take at most one pass over their operands, and return nothing larger.
-var cheapFunctions = map[string]bool{
-	operators.LogicalAnd: true, operators.LogicalOr: true, operators.LogicalNot: true, operators.Conditional: true,
-	operators.Equals: true, operators.NotEquals: true, operators.Less: true, operators.LessEquals: true,
-	operators.Greater: true, operators.GreaterEquals: true, operators.In: true, operators.Index: true,
-	overloads.StartsWith: true, overloads.EndsWith: true, overloads.Size: true,
-}
+const maxExpressionLength = 4096
 
 var environment = sync.OnceValues(func() (*celgo.Env, error) {
 	options := []celgo.EnvOption{
@@ -54,14 +36,12 @@ var environment = sync.OnceValues(func() (*celgo.Env, error) {
 	for _, name := range []string{"tool", "tool.name", "tool.server", "tool.class", "scope.tenant", "scope.principal"} {
 		options = append(options, celgo.Variable(name, celgo.StringType))
 	}
-	return celgo.NewEnv(options...)
+	return celgo.NewEnv(append(options, meterFunctions()...)...)
 })
 
 // condition implements [gate.Condition].
 type condition struct {
-	metered celgo.Program
-	// unmetered is nil unless the expression uses only cheapFunctions.
-	unmetered   celgo.Program
+	program     celgo.Program
 	labels      []string
 	readsLabels bool
 }
@@ -79,10 +59,11 @@ func compile(expression string) (gate.Condition, error) {
 		return nil, fmt.Errorf("when must be true or false, but its type is %s", result)
 	}
 	c := &condition{}
-	cheap := c.inspect(checked.NativeRep().Expr())
-	if c.metered, err = env.Program(checked, celgo.EvalOptions(celgo.OptOptimize), celgo.CostLimit(maxRuleCost)); err == nil && cheap {
-		c.unmetered, err = env.Program(checked, celgo.EvalOptions(celgo.OptOptimize))
+	c.findLabels(checked.NativeRep().Expr())
+	if err := addMeter(checked.NativeRep()); err != nil {
+		return nil, err
 	}
+	c.program, err = env.Program(checked, celgo.EvalOptions(celgo.OptOptimize))
 	return c, err
 }
 
@@ -97,46 +78,32 @@ func describe(issue *celgo.Error) error {
 	return fmt.Errorf("when is invalid at column %d: %s", issue.Location.Column()+1, message)
 }
 
-// inspect notes how an expression uses labels, and reports whether it uses only cheapFunctions.
-func (c *condition) inspect(root ast.Expr) (cheap bool) {
-	cheap = true
+// findLabels notes how an expression uses labels.
+func (c *condition) findLabels(root ast.Expr) {
+	// A leading dot selects the variable even where a loop's variable has the same name.
+	isLabels := func(e ast.Expr) bool { return strings.TrimPrefix(e.AsIdent(), ".") == "labels" }
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		c.readsLabels = c.readsLabels || e.AsIdent() == "labels"
-		if e.Kind() != ast.CallKind {
-			cheap = cheap && e.Kind() != ast.ComprehensionKind
-			return
-		}
-		call := e.AsCall()
-		cheap = cheap && cheapFunctions[call.FunctionName()]
-		if call.FunctionName() == operators.In && call.Args()[1].AsIdent() == "labels" {
+		c.readsLabels = c.readsLabels || isLabels(e)
+		if call := e.AsCall(); call.FunctionName() == operators.In && isLabels(call.Args()[1]) {
 			if name, ok := call.Args()[0].AsLiteral().(types.String); ok {
 				c.labels = append(c.labels, string(name))
 			}
 		}
 	}))
-	return cheap
 }
 
 func (c *condition) Labels() ([]string, bool) { return c.labels, c.readsLabels }
 
-var errTooCostly = errors.New("the conditions of this call exceed their cost limit")
-
 func (c *condition) Holds(facts *gate.Facts) (bool, error) {
 	input, ok := facts.Shared.(*variables)
 	if !ok {
-		input = &variables{call: &facts.Call}
+		input = &variables{call: &facts.Call, meter: meter{Val: types.NullValue}}
 		facts.Shared = input
 	}
-	program := c.unmetered
-	if program == nil || len(facts.Arguments) > smallArguments {
-		if program = c.metered; input.cost > maxCallCost {
-			return false, errTooCostly
-		}
-	}
-	result, details, err := program.Eval(input)
-	if cost := details.ActualCost(); cost != nil {
-		input.cost += *cost
-	}
+	allowance := min(maxRuleCost, maxCallCost-input.cost)
+	input.meter.left = allowance
+	result, _, err := c.program.Eval(input)
+	input.cost += allowance - max(input.meter.left, 0)
 	if err != nil {
 		return false, err
 	}

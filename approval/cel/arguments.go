@@ -1,0 +1,110 @@
+package cel
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+// arguments returns a call's arguments as a CEL map, or as an error value.
+func arguments(encoded []byte) ref.Val {
+	members, ok := rawjson.Decode(encoded).(map[string]any)
+	if !ok {
+		return types.NewErr("the arguments are not an object")
+	}
+	value, err := convert(members)
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	return value
+}
+
+// convert returns decoded JSON as a CEL value. It rejects names that differ only in case, because some decoders,
+// such as Go's, would give the tool the other one's value.
+func convert(value any) (_ ref.Val, err error) {
+	switch value := value.(type) {
+	case json.Number:
+		return number(string(value)), nil
+	case []any:
+		elements := make([]ref.Val, len(value))
+		for i := 0; i < len(value) && err == nil; i++ {
+			elements[i], err = convert(value[i])
+		}
+		return types.NewRefValList(types.DefaultTypeAdapter, elements), err
+	case map[string]any:
+		spellings := make(map[string]string, len(value))
+		for name, member := range value {
+			key := fold(name)
+			if _, taken := spellings[key]; taken {
+				return nil, fmt.Errorf("two names in one object differ from %.80q only in case", key)
+			}
+			spellings[key] = name
+			if value[name], err = convert(member); err != nil {
+				return nil, err
+			}
+		}
+		return &object{types.NewStringInterfaceMap(types.DefaultTypeAdapter, value), spellings}, nil
+	default:
+		return types.DefaultTypeAdapter.NativeToValue(value), nil
+	}
+}
+
+func fold(name string) string { return strings.ToLower(strings.ToUpper(name)) }
+
+// object is a JSON object in which it is an error to look up a name that is present only in another case.
+// Otherwise has(args.cc) would be false for "CC", which the tool may read as cc.
+type object struct {
+	traits.Mapper
+	// spellings holds the names by their folded form.
+	spellings map[string]string
+}
+
+func (o *object) Find(key ref.Val) (ref.Val, bool) {
+	value, found := o.Mapper.Find(key)
+	if name, ok := key.(types.String); ok && !found {
+		if other, present := o.spellings[fold(string(name))]; present {
+			return types.NewErr("the name %.80q differs from %.80q only in case", other, string(name)), true
+		}
+	}
+	return value, found
+}
+
+func (o *object) Contains(key ref.Val) ref.Val {
+	value, found := o.Find(key)
+	if types.IsError(value) {
+		return value
+	}
+	return types.Bool(found)
+}
+
+// number returns an integer for a whole number, however it is written, and otherwise a double. It returns an
+// error value if that double would equal several integers.
+func number(text string) ref.Val {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return types.Int(n)
+	}
+	const maxExactLength = 100
+	n, _ := strconv.ParseFloat(text, 64) // the gate has rejected numbers that are out of range
+	switch {
+	case n != math.Trunc(n), n > 1<<64, n < -1<<63:
+		return types.Double(n)
+	case math.Abs(n) < 1<<53:
+		return types.Int(n)
+	case len(text) <= maxExactLength:
+		if exact, ok := new(big.Rat).SetString(text); ok && exact.IsInt() && exact.Num().IsInt64() {
+			return types.Int(exact.Num().Int64())
+		} else if ok && exact.IsInt() && exact.Num().IsUint64() {
+			return types.Uint(exact.Num().Uint64())
+		}
+	}
+	return types.NewErr("the number %.40s cannot be compared exactly", text)
+}
