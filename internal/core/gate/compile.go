@@ -32,7 +32,14 @@ func Compile(settings approval.Rules) (*Settings, error) {
 	if err := FirstError(append(problems, LabelProblems(settings.Labels)...)); err != nil {
 		return nil, failure.New(failure.KindSpecInvalid, err.Error(), err)
 	}
-	settings.Labels = maps.Clone(settings.Labels)
+	settings.Selectors, settings.Always, settings.Never = slices.Clone(settings.Selectors), slices.Clone(settings.Always), slices.Clone(settings.Never)
+	settings.Custom, settings.Labels = slices.Clone(settings.Custom), maps.Clone(settings.Labels)
+	for i := range settings.Custom {
+		settings.Custom[i].Tools = slices.Clone(settings.Custom[i].Tools)
+	}
+	for name, patterns := range settings.Labels {
+		settings.Labels[name] = slices.Clone(patterns)
+	}
 	return &Settings{settings: settings, custom: custom, labels: slices.Sorted(maps.Keys(settings.Labels))}, nil
 }
 

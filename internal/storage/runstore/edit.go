@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
@@ -16,6 +17,9 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
+
+// policyTimeout is the timeout that [approval.Policy] documents.
+const policyTimeout = 30 * time.Second
 
 // EditChecks holds what the gate needs to check the arguments that an approver has edited.
 type EditChecks struct {
@@ -49,6 +53,8 @@ func (e EditChecks) check(ctx context.Context, state *journal.State, resumed *jo
 	}
 	call.Schema, _ = schemacheck.Compile(wait.InputSchema) // without one, the Run validates them when it continues
 	call.Policy = func() approval.Verdict {
+		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
+		defer cancel()
 		return approval.Judge(ctx, e.Policy, approval.Call{
 			Scope: started.Scope, RunID: state.RunID, CallID: wait.CallID, Name: wait.Name, Server: wait.Server, Tool: wait.Tool,
 			Class: call.Tool.Class, Arguments: slices.Clone(resumed.Arguments),
