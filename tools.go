@@ -40,7 +40,7 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 	if err := r.planes.AdmitSpec(scope.Tenant, version.Spec().Name); err != nil {
 		return Tools{}, err
 	}
-	servers := r.servers(ctx, scope, version.Spec(), "")
+	servers := r.servers(ctx, scope, version.Spec(), "", listOptions{})
 	for _, server := range servers {
 		if server.Unreachable != nil && failure.KindOf(server.Unreachable) != failure.KindMcpServerUnreachable {
 			return Tools{}, server.Unreachable
@@ -69,7 +69,7 @@ func (r *Runtime) Offer(ctx context.Context, scope messages.Scope, version spec.
 		return nil, err
 	}
 	definition.MCPServers = call.Needs(definition.MCPServers)
-	return r.offer(previous, r.servers(ctx, scope, definition, toolcall.ClientSession(definition.Name, call.Session)), definition)
+	return r.offer(previous, r.servers(ctx, scope, definition, toolcall.ClientSession(definition.Name, call.Session), listOptions{}), definition)
 }
 
 // EndSession closes the server sessions that [ByClient] calls with the given Client.Session share,
@@ -96,12 +96,12 @@ func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definitio
 }
 
 // servers lists the tools of a Spec's servers concurrently.
-func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition spec.Spec, session string) []offer.Server {
+func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition spec.Spec, session string, how listOptions) []offer.Server {
 	servers := make([]offer.Server, len(definition.MCPServers))
 	var listing sync.WaitGroup
 	for i, server := range definition.MCPServers {
 		listing.Go(func() {
-			snapshot, err := r.snapshot(ctx, scope, server, session)
+			snapshot, err := r.snapshot(ctx, scope, server, session, how)
 			servers[i] = offer.Server{
 				Alias: server.Name, Snapshot: snapshot, Unreachable: err,
 				Tenant: r.planes.Grant(scope.Tenant, server.Name), Spec: server.Grant(),
@@ -120,8 +120,8 @@ func (r *Runtime) budget() int {
 	return r.options.MCP.BudgetChars
 }
 
-func (r *Runtime) snapshot(ctx context.Context, scope messages.Scope, server spec.Server, session string) (*messages.Snapshot, error) {
-	snapshot, err := r.catalogueAt(ctx, false, func() (*messages.Target, error) {
+func (r *Runtime) snapshot(ctx context.Context, scope messages.Scope, server spec.Server, session string, how listOptions) (*messages.Snapshot, error) {
+	snapshot, err := r.catalogueAt(ctx, how, func() (*messages.Target, error) {
 		return r.targets.Target(ctx, scope, server, session)
 	})
 	if errors.Is(err, policy.ErrServerClosed) {
@@ -130,15 +130,18 @@ func (r *Runtime) snapshot(ctx context.Context, scope messages.Scope, server spe
 	return snapshot, err
 }
 
+// listOptions holds the flags of a [messages.GetCatalogue].
+type listOptions struct{ authorize, fresh, unreviewed bool }
+
 // catalogueAt returns the tool list of the target that find resolves. It resolves the target again if its pool
 // key is stale, because the credential was rotated or the user gave consent.
-func (r *Runtime) catalogueAt(ctx context.Context, authorize bool, find func() (*messages.Target, error)) (*messages.Snapshot, error) {
+func (r *Runtime) catalogueAt(ctx context.Context, how listOptions, find func() (*messages.Target, error)) (*messages.Snapshot, error) {
 	for rekeyed := 0; ; rekeyed++ {
 		target, err := find()
 		if err != nil {
 			return nil, err
 		}
-		snapshot, err := r.catalogue(ctx, target, authorize)
+		snapshot, err := r.catalogue(ctx, target, how)
 		if !errors.Is(err, messages.ErrStaleKey) || rekeyed == messages.MaxRekeys {
 			return snapshot, err
 		}
@@ -146,8 +149,8 @@ func (r *Runtime) catalogueAt(ctx context.Context, authorize bool, find func() (
 }
 
 // catalogue requests the tool list from a target's connection.
-func (r *Runtime) catalogue(ctx context.Context, target *messages.Target, authorize bool) (*messages.Snapshot, error) {
-	request := &messages.GetCatalogue{RequestId: newRequestID(), Target: target, Authorize: authorize}
+func (r *Runtime) catalogue(ctx context.Context, target *messages.Target, how listOptions) (*messages.Snapshot, error) {
+	request := &messages.GetCatalogue{RequestId: newRequestID(), Target: target, Authorize: how.authorize, Fresh: how.fresh, Unreviewed: how.unreviewed}
 	if deadline, ok := ctx.Deadline(); ok {
 		request.DeadlineUnixMs = deadline.UnixMilli()
 	}
@@ -204,7 +207,8 @@ type ProbeReport struct {
 	Grant *Grant
 }
 
-// Probe connects to a server as a Run in that scope would, and lists its tools.
+// Probe connects to a server as a Run in that scope would, and lists its tools. It never returns a
+// cached list, and the list that it fetches replaces the cached one. [Options.Pins] do not apply to the report.
 //
 // Some servers require a token only for calls, so Probe also obtains a missing OAuth grant
 // after a successful listing. If that fails, it reports why in the Grant and returns no error.
@@ -222,11 +226,13 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		found, err = r.targets.Target(ctx, scope, server, "")
 		return found, err
 	}
-	snapshot, err := r.catalogueAt(ctx, false, find)
+	how := listOptions{fresh: true, unreviewed: true}
+	snapshot, err := r.catalogueAt(ctx, how, find)
 	if err == nil && target.OAuth != nil && !target.ListOnly {
 		// The tools were first listed without requesting a token, so that the server's authentication
 		// challenge, if any, selects the OAuth metadata and scopes.
-		if authorized, err := r.catalogueAt(ctx, true, find); err == nil {
+		how.authorize = true
+		if authorized, err := r.catalogueAt(ctx, how, find); err == nil {
 			snapshot = authorized
 		} else if ctx.Err() != nil {
 			return ProbeReport{}, err

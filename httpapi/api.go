@@ -51,6 +51,8 @@ type API struct {
 	mux    *http.ServeMux
 	routes []string
 	limits *limits
+	// listings limits the requests that make a server list its tools again.
+	listings *limits
 	// authority admits requests, and ends them when their caller loses access.
 	authority accesswatch.Authority
 	// Readiness is cached separately with and without the model check, so that a slow model does not delay
@@ -85,6 +87,7 @@ var operations = map[string]operation{
 	"POST /v1/runs/{run}/cancel":                        (*API).cancel,
 	"GET /v1/connections":                               (*API).listConnections,
 	"POST /v1/connections/{connection}/reconnect":       (*API).reconnect,
+	"POST /v1/connections/{connection}/refresh":         (*API).refresh,
 	"POST /v1/connections/{connection}/disconnect":      (*API).disconnect,
 	"GET /v1/usage":                                     (*API).readUsage,
 	"GET /v1/grants":                                    (*API).listGrants,
@@ -130,6 +133,7 @@ func New(options Options) *API {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}
 	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), streamsDone: make(chan struct{})}
+	a.listings = newLimits(listingRate, listingBurst)
 	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
 	if stored, ok := options.Access.(registry.Authenticator); ok {
 		a.authority.Erasures = stored.Registry

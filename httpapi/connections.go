@@ -2,9 +2,11 @@ package httpapi
 
 import (
 	"context"
+	"net/http"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/report"
 )
@@ -38,28 +40,34 @@ func (a *API) reconnect(r request) (response, error) { return a.closeByID(r, a.R
 
 func (a *API) disconnect(r request) (response, error) { return a.closeByID(r, a.Runtime.Disconnect) }
 
-// closeByID closes one of the caller's connections, or any connection for an operator.
-func (a *API) closeByID(r request, by func(context.Context, messages.Scope, string) (int, error)) (response, error) {
+// ownConnection returns the connection that a request names: one of the caller's, or any for an operator. verb
+// names the action in an error message.
+func (a *API) ownConnection(r request, verb string) (psych.Connection, error) {
 	if err := r.read(&struct{}{}); err != nil {
-		return response{}, err
+		return psych.Connection{}, err
 	}
 	tenant, _ := r.restrict("", "")
 	connections, err := a.Runtime.Connections(r.Context(), tenant)
 	if err != nil {
-		return response{}, err
+		return psych.Connection{}, err
 	}
 	id := r.PathValue("connection")
 	for _, one := range connections {
-		if one.ID == id && r.caller.Sees(one.Scope) {
-			return a.closeConnection(r, one, by)
+		switch {
+		case one.ID != id || !r.caller.Sees(one.Scope):
+		case one.Scope != r.caller.Scope && !r.caller.Is(access.Operator):
+			return psych.Connection{}, forbidden("only an operator may " + verb + " the connections of others")
+		default:
+			return one, nil
 		}
 	}
-	return response{}, notFound("there is no connection " + id)
+	return psych.Connection{}, notFound("there is no connection " + id)
 }
 
-func (a *API) closeConnection(r request, one psych.Connection, by func(context.Context, messages.Scope, string) (int, error)) (response, error) {
-	if one.Scope != r.caller.Scope && !r.caller.Is(access.Operator) {
-		return response{}, forbidden("only an operator may close the connections of others")
+func (a *API) closeByID(r request, by func(context.Context, messages.Scope, string) (int, error)) (response, error) {
+	one, err := a.ownConnection(r, "close")
+	if err != nil {
+		return response{}, err
 	}
 	if one.Scope.Principal == "" {
 		// The runtime treats an empty principal as all principals, and would delete all their grants.
@@ -69,4 +77,39 @@ func (a *API) closeConnection(r request, one psych.Connection, by func(context.C
 	return response{body: struct {
 		Closed int `json:"closed"`
 	}{count}}, err
+}
+
+// A tenant's probes and refreshes share a limit, in requests per second, because each one can make a server send
+// megabytes of tool definitions.
+const (
+	listingRate  = 1
+	listingBurst = 30
+)
+
+// admitListing counts a request that bypasses the cache of tool lists.
+func (a *API) admitListing(r request) error {
+	if a.listings.admit(r.caller.Scope.Tenant) == nil {
+		return nil
+	}
+	return &httpError{
+		status: http.StatusTooManyRequests, kind: failure.KindBusy, retryAfter: 1,
+		message: "the tenant has probed or refreshed servers too often; try again later",
+	}
+}
+
+// refresh fetches a connection's tool list again.
+func (a *API) refresh(r request) (response, error) {
+	one, err := a.ownConnection(r, "refresh")
+	if err == nil {
+		err = a.admitListing(r)
+	}
+	if err != nil {
+		return response{}, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
+	defer cancel()
+	tools, err := a.Runtime.RefreshConnection(ctx, one)
+	return response{body: struct {
+		Tools int `json:"tools"`
+	}{tools}}, err
 }

@@ -667,7 +667,9 @@ type GetCatalogue struct {
 	// tools, and the caller applies it again.
 	View *View `protobuf:"bytes,5,opt,name=view,proto3" json:"view,omitempty"`
 	// Obtain a token first if the grant has none, even if the server lists tools without one.
-	Authorize     bool `protobuf:"varint,20,opt,name=authorize,proto3" json:"authorize,omitempty"`
+	Authorize bool `protobuf:"varint,20,opt,name=authorize,proto3" json:"authorize,omitempty"`
+	// Return the list as the server sent it, without applying pins. It must not reach a model.
+	Unreviewed    bool `protobuf:"varint,21,opt,name=unreviewed,proto3" json:"unreviewed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -740,6 +742,13 @@ func (x *GetCatalogue) GetView() *View {
 func (x *GetCatalogue) GetAuthorize() bool {
 	if x != nil {
 		return x.Authorize
+	}
+	return false
+}
+
+func (x *GetCatalogue) GetUnreviewed() bool {
+	if x != nil {
+		return x.Unreviewed
 	}
 	return false
 }
@@ -1032,11 +1041,13 @@ type Tool struct {
 	Idempotent bool `protobuf:"varint,5,opt,name=idempotent,proto3" json:"idempotent,omitempty"`
 	// The number of characters in name, description and input schema.
 	Chars int64 `protobuf:"varint,6,opt,name=chars,proto3" json:"chars,omitempty"`
-	// The caller's view excludes the tool, so only name and class are set.
+	// The caller's view or the pins exclude the tool, so its definition is omitted.
 	Narrowed bool `protobuf:"varint,7,opt,name=narrowed,proto3" json:"narrowed,omitempty"`
 	// A JSON object with every member of the definition that name, description and
 	// input_schema do not hold. An older node leaves it empty.
-	OtherMembers  []byte `protobuf:"bytes,8,opt,name=other_members,json=otherMembers,proto3" json:"other_members,omitempty"`
+	OtherMembers []byte `protobuf:"bytes,8,opt,name=other_members,json=otherMembers,proto3" json:"other_members,omitempty"`
+	// How the tool differs from its server's pins; "" if it does not. Such a tool is also narrowed.
+	Unpinned      string `protobuf:"bytes,9,opt,name=unpinned,proto3" json:"unpinned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,6 +1136,13 @@ func (x *Tool) GetOtherMembers() []byte {
 		return x.OtherMembers
 	}
 	return nil
+}
+
+func (x *Tool) GetUnpinned() string {
+	if x != nil {
+		return x.Unpinned
+	}
+	return ""
 }
 
 // Listing is one complete fetch of a server's tools, all pages in order.
@@ -2300,9 +2318,11 @@ func (x *ReleaseSession) GetTarget() *Target {
 
 // ListConnections asks the pool for the connections of a tenant ("" = all).
 type ListConnections struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RequestId     string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	Tenant    string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Set ConnectionStatus.target.
+	WithTargets   bool `protobuf:"varint,3,opt,name=with_targets,json=withTargets,proto3" json:"with_targets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2349,6 +2369,13 @@ func (x *ListConnections) GetTenant() string {
 		return x.Tenant
 	}
 	return ""
+}
+
+func (x *ListConnections) GetWithTargets() bool {
+	if x != nil {
+		return x.WithTargets
+	}
+	return false
 }
 
 // Connections is the response to ListConnections.
@@ -2445,7 +2472,9 @@ type ConnectionStatus struct {
 	// A Run has its own session, in which the server may keep state.
 	OwnSession bool `protobuf:"varint,19,opt,name=own_session,json=ownSession,proto3" json:"own_session,omitempty"`
 	// The cluster node that holds the connection. The node that collects the list sets it.
-	Node          string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
+	// A target that the connection has served, if ListConnections asked for it. An older node omits it.
+	Target        *Target `protobuf:"bytes,21,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2618,6 +2647,13 @@ func (x *ConnectionStatus) GetNode() string {
 		return x.Node
 	}
 	return ""
+}
+
+func (x *ConnectionStatus) GetTarget() *Target {
+	if x != nil {
+		return x.Target
+	}
+	return nil
 }
 
 // Disconnect asks the pool to close connections of a scope; an empty principal
@@ -3152,7 +3188,7 @@ const file_messages_proto_rawDesc = "" +
 	"\x0eretry_after_ms\x18\x06 \x01(\x03R\fretryAfterMs\x12#\n" +
 	"\rlease_expired\x18\a \x01(\bR\fleaseExpired\x12/\n" +
 	"\x13secrets_unavailable\x18\b \x01(\bR\x12secretsUnavailable\x126\n" +
-	"\x17token_store_unavailable\x18\f \x01(\bR\x15tokenStoreUnavailable\"\xeb\x01\n" +
+	"\x17token_store_unavailable\x18\f \x01(\bR\x15tokenStoreUnavailable\"\x8b\x02\n" +
 	"\fGetCatalogue\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x121\n" +
@@ -3160,7 +3196,10 @@ const file_messages_proto_rawDesc = "" +
 	"\x05fresh\x18\x03 \x01(\bR\x05fresh\x12(\n" +
 	"\x10deadline_unix_ms\x18\x04 \x01(\x03R\x0edeadlineUnixMs\x12+\n" +
 	"\x04view\x18\x05 \x01(\v2\x17.psych.messages.v1.ViewR\x04view\x12\x1c\n" +
-	"\tauthorize\x18\x14 \x01(\bR\tauthorize\"f\n" +
+	"\tauthorize\x18\x14 \x01(\bR\tauthorize\x12\x1e\n" +
+	"\n" +
+	"unreviewed\x18\x15 \x01(\bR\n" +
+	"unreviewed\"f\n" +
 	"\x04View\x120\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x18.psych.messages.v1.NamesR\x06tenant\x12,\n" +
 	"\x04spec\x18\x02 \x01(\v2\x18.psych.messages.v1.NamesR\x04spec\"5\n" +
@@ -3181,7 +3220,7 @@ const file_messages_proto_rawDesc = "" +
 	"\x06ttl_ms\x18\x05 \x01(\x03R\x05ttlMs\x12&\n" +
 	"\x0ffetched_unix_ms\x18\x06 \x01(\x03R\rfetchedUnixMs\x12)\n" +
 	"\x10protocol_version\x18\a \x01(\tR\x0fprotocolVersion\x12\"\n" +
-	"\finstructions\x18\b \x01(\tR\finstructions\"\xec\x01\n" +
+	"\finstructions\x18\b \x01(\tR\finstructions\"\x88\x02\n" +
 	"\x04Tool\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12!\n" +
@@ -3192,7 +3231,8 @@ const file_messages_proto_rawDesc = "" +
 	"idempotent\x12\x14\n" +
 	"\x05chars\x18\x06 \x01(\x03R\x05chars\x12\x1a\n" +
 	"\bnarrowed\x18\a \x01(\bR\bnarrowed\x12#\n" +
-	"\rother_members\x18\b \x01(\fR\fotherMembers\"\xb2\x01\n" +
+	"\rother_members\x18\b \x01(\fR\fotherMembers\x12\x1a\n" +
+	"\bunpinned\x18\t \x01(\tR\bunpinned\"\xb2\x01\n" +
 	"\aListing\x12-\n" +
 	"\x05tools\x18\x01 \x03(\v2\x17.psych.messages.v1.ToolR\x05tools\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12\x1f\n" +
@@ -3299,16 +3339,17 @@ const file_messages_proto_rawDesc = "" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x121\n" +
 	"\x06target\x18\x02 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\"C\n" +
 	"\x0eReleaseSession\x121\n" +
-	"\x06target\x18\x01 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\"H\n" +
+	"\x06target\x18\x01 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\"k\n" +
 	"\x0fListConnections\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x16\n" +
-	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"\xa9\x01\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12!\n" +
+	"\fwith_targets\x18\x03 \x01(\bR\vwithTargets\"\xa9\x01\n" +
 	"\vConnections\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12E\n" +
 	"\vconnections\x18\x02 \x03(\v2#.psych.messages.v1.ConnectionStatusR\vconnections\x124\n" +
-	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\xba\x05\n" +
+	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\xed\x05\n" +
 	"\x10ConnectionStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x03key\x18\x02 \x01(\v2\x16.psych.messages.v1.KeyR\x03key\x12\x14\n" +
@@ -3333,7 +3374,8 @@ const file_messages_proto_rawDesc = "" +
 	"\alisting\x18\x12 \x01(\bR\alisting\x12\x1f\n" +
 	"\vown_session\x18\x13 \x01(\bR\n" +
 	"ownSession\x12\x12\n" +
-	"\x04node\x18\x14 \x01(\tR\x04node\"s\n" +
+	"\x04node\x18\x14 \x01(\tR\x04node\x121\n" +
+	"\x06target\x18\x15 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\"s\n" +
 	"\n" +
 	"Disconnect\x12\x1d\n" +
 	"\n" +
@@ -3445,15 +3487,16 @@ var file_messages_proto_depIdxs = []int32{
 	5,  // 25: psych.messages.v1.Connections.failure:type_name -> psych.messages.v1.Failure
 	0,  // 26: psych.messages.v1.ConnectionStatus.key:type_name -> psych.messages.v1.Key
 	23, // 27: psych.messages.v1.ConnectionStatus.grant:type_name -> psych.messages.v1.GrantStatus
-	5,  // 28: psych.messages.v1.Disconnected.failure:type_name -> psych.messages.v1.Failure
-	5,  // 29: psych.messages.v1.SessionClosed.failure:type_name -> psych.messages.v1.Failure
-	10, // 30: psych.messages.v1.CataloguePublished.snapshot:type_name -> psych.messages.v1.Snapshot
-	5,  // 31: psych.messages.v1.CatalogueFailed.failure:type_name -> psych.messages.v1.Failure
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	1,  // 28: psych.messages.v1.ConnectionStatus.target:type_name -> psych.messages.v1.Target
+	5,  // 29: psych.messages.v1.Disconnected.failure:type_name -> psych.messages.v1.Failure
+	5,  // 30: psych.messages.v1.SessionClosed.failure:type_name -> psych.messages.v1.Failure
+	10, // 31: psych.messages.v1.CataloguePublished.snapshot:type_name -> psych.messages.v1.Snapshot
+	5,  // 32: psych.messages.v1.CatalogueFailed.failure:type_name -> psych.messages.v1.Failure
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_messages_proto_init() }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
@@ -232,8 +233,27 @@ func (c *connection) getCatalogue(ctx actor.Context, request *messages.GetCatalo
 }
 
 func (c *connection) list(ctx actor.Context, asked supervision.Asked, request *messages.GetCatalogue) {
-	c.slot(request.GetTarget().GetSession()).holder.target.Store(request.GetTarget())
+	s := c.slot(request.GetTarget().GetSession())
+	s.holder.target.Store(request.GetTarget())
+	if request.GetFresh() {
+		c.refresh(ctx, asked, request, s)
+	}
 	c.applyAll(ctx, c.machine.onGetCatalogue(asked, request, c.active))
+}
+
+// refresh prepares a request for a fresh list. The lists of the other sessions become stale too, because the
+// caller suspects a change that the server has not announced.
+func (c *connection) refresh(ctx actor.Context, asked supervision.Asked, request *messages.GetCatalogue, requested *openedSlot) {
+	for _, s := range c.slots {
+		if s != requested && s.catalog != nil {
+			ctx.Send(s.catalog, &messages.CatalogueWanted{Reason: "a caller requested a fresh list"})
+		}
+	}
+	if requested.holder.current.Load() == nil { // the first list of a session that has yet to open is fresh
+		first := proto.CloneOf(request)
+		first.Fresh = false
+		c.ledger.Amend(asked, first)
+	}
 }
 
 func (c *connection) callTool(ctx actor.Context, request *messages.CallTool) {

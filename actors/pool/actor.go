@@ -60,9 +60,11 @@ func (p *pool) Receive(ctx actor.Context) {
 	case *messages.ReleaseSession:
 		p.routeNotice(ctx, message, message.GetTarget())
 	case *messages.ListConnections:
-		p.ledger.Answer(ctx, supervision.NameOf(ctx.Sender(), message), &messages.Connections{
-			RequestId: message.GetRequestId(), Connections: p.machine.list(message.GetTenant()),
-		})
+		statuses := p.machine.list(message.GetTenant())
+		if message.GetWithTargets() {
+			p.machine.addTargets(statuses)
+		}
+		p.ledger.Answer(ctx, supervision.NameOf(ctx.Sender(), message), &messages.Connections{RequestId: message.GetRequestId(), Connections: statuses})
 	case *messages.Disconnect:
 		p.apply(ctx, p.machine.onDisconnect(supervision.NameOf(ctx.Sender(), message), message))
 	case *messages.Retire:

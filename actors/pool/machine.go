@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
@@ -338,4 +340,14 @@ func (m *machine) list(tenant string) []*messages.ConnectionStatus {
 	}
 	slices.SortFunc(statuses, func(a, b *messages.ConnectionStatus) int { return strings.Compare(a.GetId(), b.GetId()) })
 	return statuses
+}
+
+// addTargets replaces the status of each open connection with a copy that has one of its targets.
+func (m *machine) addTargets(statuses []*messages.ConnectionStatus) {
+	for i, status := range statuses {
+		if one, known := m.byID[status.GetId()]; known && len(one.targets) > 0 {
+			statuses[i] = proto.CloneOf(status)
+			statuses[i].Target = one.targets[len(one.targets)-1]
+		}
+	}
 }

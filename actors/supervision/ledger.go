@@ -42,6 +42,13 @@ func (l *Ledger) Answer(ctx actor.Context, asked Asked, answer any) {
 	}
 }
 
+// Amend replaces a pending request with another version of it, which [Ledger.Forward] then passes on.
+func (l *Ledger) Amend(asked Asked, request messages.Question) {
+	if pending, ok := l.pending[asked]; ok {
+		l.pending[asked] = pendingRequest{pending.sender, request}
+	}
+}
+
 // Forward passes a pending request to another actor, which must then respond to it.
 func (l *Ledger) Forward(ctx actor.Context, asked Asked, to *actor.PID) {
 	if pending, ok := l.pending[asked]; ok {

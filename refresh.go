@@ -1,0 +1,99 @@
+package psych
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// maxConcurrentRefreshes limits the fetches that one call of [Runtime.Refresh] has in flight.
+const maxConcurrentRefreshes = 8
+
+// Refresh fetches the tool lists of a scope's connections to a server again, on any node of a cluster, and returns
+// how many it fetched. An empty URL matches all servers, and an empty principal all of the tenant's principals.
+// Sessions and calls in flight are not affected, and Runs use the new lists from their next turn. If some fetches
+// fail, Refresh completes the others and returns one of the errors.
+func (r *Runtime) Refresh(ctx context.Context, scope messages.Scope, serverURL string) (refreshed int, err error) {
+	if serverURL != "" {
+		if serverURL, err = messages.CanonicalAddress(serverURL); err != nil {
+			return 0, err
+		}
+	}
+	statuses, err := r.refreshable(ctx, scope.Tenant)
+	var (
+		fetching sync.WaitGroup
+		mu       sync.Mutex // guards refreshed and err
+		slots    = make(chan struct{}, maxConcurrentRefreshes)
+	)
+	for _, status := range statuses {
+		key := status.GetKey()
+		if scope.Principal != "" && key.GetPrincipal() != scope.Principal || serverURL != "" && key.GetUrl() != serverURL {
+			continue
+		}
+		slots <- struct{}{}
+		fetching.Go(func() {
+			defer func() { <-slots }()
+			_, failed := r.refresh(ctx, status)
+			mu.Lock()
+			defer mu.Unlock()
+			if failed == nil {
+				refreshed++
+			} else if !errors.Is(failed, errConnectionGone) {
+				err = cmp.Or(err, failed)
+			}
+		})
+	}
+	fetching.Wait()
+	return refreshed, err
+}
+
+// RefreshConnection is [Runtime.Refresh] for one connection that [Runtime.Connections] returned. It returns the
+// number of tools that the server lists.
+func (r *Runtime) RefreshConnection(ctx context.Context, connection Connection) (tools int, err error) {
+	statuses, err := r.refreshable(ctx, connection.Scope.Tenant)
+	at := slices.IndexFunc(statuses, func(status *messages.ConnectionStatus) bool { return status.GetId() == connection.ID })
+	if at < 0 {
+		return 0, cmp.Or(err, errConnectionGone)
+	}
+	snapshot, err := r.refresh(ctx, statuses[at])
+	return len(snapshot.GetTools()), err
+}
+
+// refreshable returns the statuses of a tenant's connections, with their targets. If a node does not respond, it
+// returns an error and the connections of the other nodes.
+func (r *Runtime) refreshable(ctx context.Context, tenant string) ([]*messages.ConnectionStatus, error) {
+	if tenant == "" {
+		return nil, failure.New(failure.KindInvalidArguments, "cannot refresh tool lists without a tenant", nil)
+	}
+	response, err := ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant, WithTargets: true})
+	return response.GetConnections(), cmp.Or(err, response.GetFailure().Err())
+}
+
+var errConnectionGone error = failure.New(failure.KindMcpServerUnreachable,
+	"the connection is closed or its credential has changed; the next use opens a new one and lists the tools", nil)
+
+// refresh fetches the tool list of a connection's shared session, which also makes the lists of its per-Run
+// sessions stale.
+func (r *Runtime) refresh(ctx context.Context, status *messages.ConnectionStatus) (*messages.Snapshot, error) {
+	switch {
+	case status.GetState() == "closed":
+		return nil, errConnectionGone
+	case status.GetTarget() == nil:
+		return nil, failure.New(failure.KindMcpServerUnreachable,
+			"node "+status.GetNode()+" runs an older release, which cannot refresh a connection; probe the server or reconnect instead", nil)
+	}
+	target := proto.CloneOf(status.GetTarget())
+	target.Session = ""
+	snapshot, err := r.catalogue(ctx, target, listOptions{fresh: true, unreviewed: true})
+	if errors.Is(err, messages.ErrStaleKey) {
+		return nil, errConnectionGone
+	}
+	return snapshot, err
+}
