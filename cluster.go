@@ -72,10 +72,14 @@ func checkCluster(options Options) error {
 }
 
 func (r *Runtime) join(c Cluster) (*clusternode.Node, error) {
-	return clusternode.Join(r.system, c.Join, cluster.Options{
+	node, err := clusternode.Join(r.system, c.Join, cluster.Options{
 		Node: c.Node, Listen: c.Listen, Advertise: c.Advertise, Control: c.Control,
 		TLS: c.TLS, Leases: c.Leases, Lease: cmp.Or(c.Lease, cluster.DefaultLease), Logger: r.options.Logger,
 	})
+	if err == nil {
+		node.Review = r.targets.Pins.Review
+	}
+	return node, err
 }
 
 // fenced returns an error on a cluster node whose membership is not currently valid.

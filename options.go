@@ -63,6 +63,9 @@ type Options struct {
 	// destructive tools. Such a call suspends its Run until a user decides. Without a durable
 	// store, the call is rejected. Approvals also holds the custom rules and labels; see docs/policy.md.
 	Approvals approval.Rules
+	// Pins limits each pinned server to the tool definitions and instructions that were reviewed; see [ParsePins]
+	// and docs/pins.md. [Runtime.SetPins] replaces them.
+	Pins Pins
 	// Policy, if set, is consulted for each call in addition to Approvals.
 	Policy approval.Policy
 	// Patience is how long a suspended Run waits for a decision before it is abandoned; 0

@@ -1,6 +1,7 @@
 package psych
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -33,6 +34,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/tenant/relabel"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
@@ -150,6 +152,7 @@ func New(options Options) (*Runtime, error) {
 		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory, ExchangeTimeout: r.hooks.ExchangeTimeout,
 		Elicitation: mcp.Elicitation, Fenced: r.fenced,
 		TokenStore: mcp.TokenStore, Redirect: mcp.Redirect, Overrides: mcp.AuthorizationOverrides, Launchers: options.Launchers,
+		Pins: options.Pins.set, Classes: relabel.New(cmp.Or(options.AdminStore, r.store), r.keepsData, options.Logger),
 	})
 	if err != nil {
 		r.egress.Close()

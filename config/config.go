@@ -48,6 +48,8 @@ type Config struct {
 	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
 	// these tools.
 	Labels map[string][]string
+	// Pins is the file of reviewed tool definitions that "runtime pin" writes. If it is set, the file must exist.
+	Pins string
 	// Elicitation lets servers request user input during a call. It requires a durable store.
 	Elicitation bool
 	// TrustAnnotations retries an interrupted call once if its tool is annotated as read-only or

@@ -41,6 +41,7 @@ type written struct {
 	Approvals        Approvals                  `yaml:"approvals"`
 	Rules            []approval.Rule            `yaml:"rules"`
 	Labels           map[string][]string        `yaml:"labels"`
+	Pins             string                     `yaml:"pins,nonnull"`
 	TrustAnnotations bool                       `yaml:"trust_annotations"`
 	Elicitation      bool                       `yaml:"elicitation"`
 	Catalogue        Catalogue                  `yaml:"catalogue"`
@@ -134,7 +135,7 @@ func Parse(file string, data []byte) (Config, error) {
 	}
 	config.Authorization, config.Timeouts = in.Authorization, in.Timeouts
 	config.Tenants, config.Approvals, config.Catalogue = in.Tenants, in.Approvals, in.Catalogue
-	config.Rules, config.Labels = in.Rules, in.Labels
+	config.Rules, config.Labels, config.Pins = in.Rules, in.Labels, resolvePath(file, in.Pins)
 	if in.Cluster != nil {
 		config.Cluster = in.Cluster
 		config.Cluster.fillDefaults(file)

@@ -117,6 +117,7 @@ paths:
     post:
       operationId: probe
       summary: Connect to a server with the caller's credentials and list its tools
+      description: The list is never a cached one, and replaces the cached one. The limit of the refresh operation applies.
       responses:
         "200":
           description: The probe result. A failed connection also returns 200, with ok set to false
@@ -347,9 +348,15 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              properties: {call_id: {$ref: "#/components/schemas/CallID"}, seen: {$ref: "#/components/schemas/Seen"}}
+              properties:
+                call_id: {$ref: "#/components/schemas/CallID"}
+                seen: {$ref: "#/components/schemas/Seen"}
+                arguments: {description: "A JSON object that replaces all of the call's arguments. They pass the gate again, and the model is told of the edit"}
       responses:
         "200": {$ref: "#/components/responses/Run"}
+        "400":
+          description: The edited arguments are invalid or denied by a rule, or the call is a gateway client's. The call still waits
+          content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/deny:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -514,6 +521,20 @@ paths:
       requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/connections/{connection}/refresh:
+    parameters: [{$ref: "#/components/parameters/Connection"}]
+    post:
+      operationId: refresh
+      summary: Fetch a connection's tool list again (its owner or an operator)
+      description: A tenant's refreshes and probes share a limit of 30 at a time and one per second. Beyond it they get 429.
+      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      responses:
+        "200":
+          description: How many tools the server lists now
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: false, required: [tools], properties: {tools: {type: integer}}}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/disconnect:
     parameters: [{$ref: "#/components/parameters/Connection"}]
@@ -1092,9 +1113,18 @@ components:
         tool: {type: string}
         class: {enum: [read-only, write, destructive]}
         arguments: {}
-        because: {type: string}
+        because: {type: string, description: "What requires the decision, with the rule's reason"}
+        rule: {type: string, description: "The rule that requires approval: its name, or a built-in check such as @selectors"}
+        labels: {type: array, items: {$ref: "#/components/schemas/Label"}, description: The labels that the rule saw}
+        input_schema: {description: "The tool's input schema, unless it exceeds 32 KiB"}
         input: {type: object}
         expires_at: {type: string, format: date-time}
+    Label:
+      type: object
+      description: A label of a conversation, and the first call that brought it
+      additionalProperties: false
+      required: [name, run_id, call_id, tool]
+      properties: {name: {type: string}, run_id: {type: string}, call_id: {type: string}, tool: {type: string}}
     UsageTotal:
       type: object
       additionalProperties: false
@@ -1128,6 +1158,13 @@ components:
         endpoint: {type: string, description: The model endpoint that responded; absent for the default one}
         model: {type: string, description: The model that responded}
         usage: {$ref: "#/components/schemas/Usage"}
+        verdict: {enum: [allow, ask, deny], description: "The gate's decision, in tool_call_started, or in tool_call_finished if it stopped the call"}
+        rule: {type: string, description: "The rule that gave the verdict: its name, or a built-in check such as @selectors"}
+        labels:
+          type: array
+          description: In tool_call_started, the names of the labels that the result brings. In run_started and suspended, the conversation's labels
+          items: {anyOf: [{type: string}, {$ref: "#/components/schemas/Label"}]}
+        arguments: {description: "In suspended, as requested. In resumed, the approver's edit, if any. In tool_call_started, as sent"}
         omitted_tools:
           type: array
           description: Tools that the endpoint could not be offered
@@ -1151,9 +1188,22 @@ components:
               class: {type: string}
               deferred: {type: boolean}
               callable: {type: boolean}
-              excluded_by: {enum: ["", tenant, spec, unreachable, withheld]}
+              excluded_by: {enum: ["", tenant, spec, pins, unreachable, withheld]}
+              why: {type: string, description: How a tool that the pins exclude differs from them}
               description: {type: string, description: Absent for a tool that is not callable}
               input_schema: {description: The JSON Schema of a callable tool's arguments}
+        pin_changes:
+          type: array
+          description: For operators, how the Spec's pinned servers differ from the pins. Absent if nothing differs
+          items:
+            type: object
+            additionalProperties: false
+            required: [server, tool, kind, diff]
+            properties:
+              server: {type: string, description: The server's name in the Spec}
+              tool: {type: string, description: The server's name for the tool; empty for instructions}
+              kind: {enum: [new, changed, removed, instructions]}
+              diff: {type: string, description: "Lines of the pins file, each prefixed with - (pinned), + (listed now) or a space"}
     Probe:
       type: object
       additionalProperties: false

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/report"
 	"github.com/psych-systems/psych-go/spec"
@@ -56,7 +57,11 @@ func (a *API) listTools(r request) (response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	tools, err := a.Runtime.Tools(ctx, r.caller.Scope, version)
-	return response{body: describeTools(tools)}, err
+	list := describeTools(tools)
+	if err == nil && r.caller.Is(access.Operator) { // pins may hold definitions that were listed for another tenant
+		list.PinChanges, err = a.Runtime.PinChanges(ctx, r.caller.Scope, version)
+	}
+	return response{body: list}, err
 }
 
 func (a *API) server(r request) (spec.Server, error) {
@@ -76,6 +81,9 @@ func (a *API) server(r request) (spec.Server, error) {
 // successful response.
 func (a *API) probe(r request) (response, error) {
 	server, err := a.server(r)
+	if err == nil {
+		err = a.admitListing(r)
+	}
 	if err != nil {
 		return response{}, err
 	}

@@ -11,6 +11,8 @@ import (
 type toolList struct {
 	Servers []journal.OfferedServer `json:"servers"`
 	Tools   []describedTool         `json:"tools"`
+	// PinChanges is set only for an operator.
+	PinChanges []psych.PinChange `json:"pin_changes,omitempty"`
 }
 
 // describedTool has a description and a schema only if the caller may call the tool.

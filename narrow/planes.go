@@ -7,6 +7,7 @@ type Plane string
 const (
 	PlaneTenant      Plane = "tenant"
 	PlaneSpec        Plane = "spec"
+	PlanePins        Plane = "pins"
 	PlaneUnreachable Plane = "unreachable"
 	PlaneWithheld    Plane = "withheld"
 )
@@ -17,6 +18,9 @@ type Planes struct {
 	Tenant Grant
 	// Spec is what the Spec grants; a Spec that lists nothing grants [All].
 	Spec Grant
+	// Unpinned holds the tools that differ from the server's pinned definitions. It maps each name to a
+	// description of the difference.
+	Unpinned map[string]string
 	// Reachable reports whether the server is currently available.
 	Reachable bool
 	// Withheld is the set of tools that are temporarily disabled.
@@ -24,13 +28,15 @@ type Planes struct {
 }
 
 // Callable reports whether the tool with this server-side name may be called. If not, it also returns the
-// first plane that denies the tool, in the order tenant, Spec, unreachable, withheld.
+// first plane that denies the tool, in the order tenant, Spec, pins, unreachable, withheld.
 func Callable(tool string, planes Planes) (bool, Plane) {
 	switch {
 	case !planes.Tenant.Permits(tool):
 		return false, PlaneTenant
 	case !planes.Spec.Permits(tool):
 		return false, PlaneSpec
+	case planes.Unpinned[tool] != "":
+		return false, PlanePins
 	case !planes.Reachable:
 		return false, PlaneUnreachable
 	case planes.Withheld.Permits(tool):

@@ -16,6 +16,8 @@ type Explained struct {
 	Callable bool   `json:"callable"`
 	// ExcludedBy is the access layer that removed the tool; empty if it is callable.
 	ExcludedBy narrow.Plane `json:"excluded_by"`
+	// Why describes how a tool that the pins exclude differs from them.
+	Why string `json:"why,omitempty"`
 }
 
 // Explain lists the callable tools in the order that the model sees them, then the excluded tools, each with
@@ -46,10 +48,11 @@ func explainExcluded(server Server) []Explained {
 	var rows []Explained
 	add := func(name, class string) {
 		if ok, plane := narrow.Callable(name, server.planes()); !ok {
-			rows = append(rows, Explained{
-				Name: narrow.PublicName(server.Alias, name), Server: server.Alias, Tool: name,
-				Class: class, ExcludedBy: plane,
-			})
+			row := Explained{Name: narrow.PublicName(server.Alias, name), Server: server.Alias, Tool: name, Class: class, ExcludedBy: plane}
+			if plane == narrow.PlanePins {
+				row.Why = server.unpinned[name]
+			}
+			rows = append(rows, row)
 		}
 	}
 	for _, tool := range server.Snapshot.GetTools() {

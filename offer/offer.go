@@ -29,10 +29,26 @@ type Server struct {
 	// Description is the configured description for this scope and server. If it is empty, the server's own
 	// instructions are used.
 	Description string
+
+	// unpinned is [narrow.Planes.Unpinned] for Snapshot. Resolve sets it.
+	unpinned map[string]string
 }
 
 func (s Server) planes() narrow.Planes {
-	return narrow.Planes{Tenant: s.Tenant, Spec: s.Spec, Reachable: s.Snapshot != nil}
+	return narrow.Planes{Tenant: s.Tenant, Spec: s.Spec, Unpinned: s.unpinned, Reachable: s.Snapshot != nil}
+}
+
+// unpinnedIn returns the tools that were withheld from a list because they differ from the server's pins.
+func unpinnedIn(snapshot *messages.Snapshot) (unpinned map[string]string) {
+	for _, tool := range snapshot.GetTools() {
+		if why := tool.GetUnpinned(); why != "" {
+			if unpinned == nil {
+				unpinned = map[string]string{}
+			}
+			unpinned[tool.GetName()] = why
+		}
+	}
+	return unpinned
 }
 
 // HostTool is a tool of the embedding program.
@@ -99,8 +115,9 @@ func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*
 	o := &Offer{servers: slices.Clone(servers), hosts: hosts, budget: budget}
 	callable := make([][]Tool, len(o.servers))
 	o.Servers = make([]journal.OfferedServer, len(o.servers))
-	for i, server := range o.servers {
-		o.Servers[i], callable[i] = resolveServer(server, budget)
+	for i := range o.servers {
+		o.servers[i].unpinned = unpinnedIn(o.servers[i].Snapshot)
+		o.Servers[i], callable[i] = resolveServer(o.servers[i], budget)
 	}
 	o.deferMore(callable, len(hosts))
 	var tools []Tool

@@ -201,6 +201,7 @@ func denied(public string, plane narrow.Plane) error {
 	why := map[narrow.Plane]string{
 		narrow.PlaneTenant:      "the tenant does not permit it",
 		narrow.PlaneSpec:        "the Spec does not grant it",
+		narrow.PlanePins:        "it is new or has changed since its server was pinned, and an operator must review it",
 		narrow.PlaneUnreachable: "its server cannot be reached",
 		narrow.PlaneWithheld:    "it is withheld for now",
 	}[plane]

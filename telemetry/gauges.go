@@ -30,6 +30,7 @@ type collection struct {
 // Handler serves the metrics in the Prometheus text format. It omits gauges that cannot be
 // collected in time.
 func (t *Telemetry) Handler(runtime *psych.Runtime) http.Handler {
+	t.metrics.runtime.Store(runtime)
 	exposition := promhttp.HandlerFor(t.metrics.registry, promhttp.HandlerOpts{})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t.metrics.collect(r.Context(), runtime)

@@ -1,6 +1,8 @@
 package telemetry
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -29,6 +31,8 @@ type metrics struct {
 	waiting, nextRetry                               *prometheus.GaugeVec
 
 	collection collection
+	// runtime supplies the counters that no record or event shows. It is nil until a handler is created.
+	runtime atomic.Pointer[psych.Runtime]
 }
 
 // The values of labels. Any other value is reported as "other".
@@ -96,6 +100,17 @@ func newMetrics() *metrics {
 		memoryWaiting:   gauges("psych_memory_waiting", "Responses, requests and reads that wait for memory."),
 		nextRetry:       gauges("psych_next_retry_timestamp_seconds", "Unix time of the earliest scheduled retry, or 0 if there is none.", "dependency"),
 	}
+	toolChanges := func(name, help string, count func(psych.ToolChanges) int64) {
+		with.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 {
+			if runtime := m.runtime.Load(); runtime != nil {
+				return float64(count(runtime.ToolChanges()))
+			}
+			return 0
+		})
+	}
+	toolChanges("psych_pins_withheld_total", "Tools and server instructions withheld because they differ from the pins, counted per use of a tool list.",
+		func(c psych.ToolChanges) int64 { return c.Withheld })
+	toolChanges("psych_tools_relabeled_total", "Tools that their server gave a less dangerous class.", func(c psych.ToolChanges) int64 { return c.Relabeled })
 	m.initSeries()
 	return m
 }

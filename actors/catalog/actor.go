@@ -37,6 +37,10 @@ type catalog struct {
 	work     *async.Group
 	// deadlineTimers has the function that stops the deadline timer of each waiting request.
 	deadlineTimers map[supervision.Asked]func()
+	// requests holds the requests that have no response yet.
+	requests map[supervision.Asked]*messages.GetCatalogue
+	// inspected is the ETag of the latest list for which Deps.Inspect returned true.
+	inspected string
 	// stopFetch and stopWatch cancel the latest fetch and change stream. They are nil before the first.
 	stopFetch, stopWatch           func()
 	stopFetchTimer, stopSweepTimer func()
@@ -52,6 +56,8 @@ type (
 		snapshot *messages.Snapshot
 		ttl      *time.Duration
 		err      error
+		// inspected is true if Deps.Inspect was called and returned true.
+		inspected bool
 	}
 	fetchDue     struct{}
 	sweepDue     struct{ number uint64 }
@@ -89,6 +95,9 @@ func (c *catalog) Receive(ctx actor.Context) {
 func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case fetched:
+		if message.inspected {
+			c.inspected = message.snapshot.GetEtag()
+		}
 		c.apply(ctx, c.machine.onFetched(message.number, message.snapshot, message.ttl, message.err, time.Now()))
 	case fetchDue:
 		c.apply(ctx, c.machine.onDue(time.Now()))
@@ -117,6 +126,7 @@ func (c *catalog) start(ctx actor.Context) {
 	c.machine.closed = failure.New(failure.KindMcpServerUnreachable, "the connection is not open", nil)
 	c.work = async.NewGroup(ctx, workers)
 	c.deadlineTimers = map[supervision.Asked]func(){}
+	c.requests = map[supervision.Asked]*messages.GetCatalogue{}
 	c.changePending, c.stopFetchTimer, c.stopSweepTimer = &atomic.Bool{}, func() {}, func() {}
 	if epoch, open := c.deps.Source.Epoch(); open {
 		c.apply(ctx, c.machine.onSessionOpened(epoch, time.Now()))
@@ -135,6 +145,7 @@ func (c *catalog) onRequest(ctx actor.Context, request *messages.GetCatalogue) {
 	if c.machine.waits(asked) {
 		return
 	}
+	c.requests[asked] = request
 	c.apply(ctx, c.machine.onRequest(asked, request.GetFresh(), time.Now()))
 	if deadline := request.GetDeadlineUnixMs(); deadline > 0 && c.machine.waits(asked) {
 		c.deadlineTimers[asked] = c.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
@@ -145,10 +156,12 @@ func (c *catalog) apply(ctx actor.Context, effects []effect) {
 	for _, one := range effects {
 		switch e := one.(type) {
 		case respondSnapshot:
-			c.stopDeadline(e.asked)
+			if request := c.finish(e.asked); !request.GetUnreviewed() {
+				e.snapshot = c.deps.Review(request.GetTarget(), e.snapshot)
+			}
 			c.ledger.Answer(ctx, e.asked, &messages.Catalogue{RequestId: e.asked.ID, Snapshot: e.snapshot})
 		case respondFailure:
-			c.stopDeadline(e.asked)
+			c.finish(e.asked)
 			c.ledger.Fail(ctx, e.asked, e.why)
 		case fetch:
 			c.fetch(e)
@@ -174,9 +187,13 @@ func (c *catalog) apply(ctx actor.Context, effects []effect) {
 	}
 }
 
-func (c *catalog) stopDeadline(asked supervision.Asked) {
+// finish stops tracking a request, and returns it.
+func (c *catalog) finish(asked supervision.Asked) *messages.GetCatalogue {
 	if stop, set := c.deadlineTimers[asked]; set {
 		stop()
 		delete(c.deadlineTimers, asked)
 	}
+	request := c.requests[asked]
+	delete(c.requests, asked)
+	return request
 }

@@ -37,7 +37,13 @@ type Deps struct {
 	// Spread returns the maximum random delay of a background fetch, which keeps catalogs from fetching all at
 	// the same time. Nil means no delay.
 	Spread func() time.Duration
-	Logger *zap.Logger
+	// Review returns the part of a list that a target's caller may use. It is called for each response, unless the
+	// request is for the unreviewed list, and must not block. Nil returns the whole list.
+	Review func(*messages.Target, *messages.Snapshot) *messages.Snapshot
+	// Inspect is called on a worker with each new list, before the list is served. If it returns false, it is called
+	// again after the next fetch. It may be nil.
+	Inspect func(context.Context, *messages.Snapshot) (done bool)
+	Logger  *zap.Logger
 	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
 	// Delivery wraps message delivery. A message that it drops counts as never received.
@@ -50,6 +56,9 @@ func (d Deps) withDefaults() Deps {
 	}
 	if d.Spread == nil {
 		d.Spread = func() time.Duration { return 0 }
+	}
+	if d.Review == nil {
+		d.Review = func(_ *messages.Target, snapshot *messages.Snapshot) *messages.Snapshot { return snapshot }
 	}
 	return d
 }

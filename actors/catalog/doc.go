@@ -41,6 +41,11 @@
 // A request with Fresh set gets a list whose fetch started after the request. Any other request gets a list
 // that no notification had made stale when the request arrived.
 //
+// # Review
+//
+// The cache holds the list as the server sent it. [Deps.Review] is applied to each response, so a change of the
+// pins needs no fetch.
+//
 // # When a fetch fails
 //
 // The waiting callers get the error. The previous list is served until its TTL expires, unless a change was

@@ -16,14 +16,19 @@ var watchBackoff = supervision.Backoff{Base: time.Second, Cap: time.Minute}
 
 // fetch lists the tools on a worker.
 func (c *catalog) fetch(wanted fetch) {
-	source := c.deps.Source
+	source, inspect, inspected, cached := c.deps.Source, c.deps.Inspect, c.inspected, c.machine.snapshot
 	c.stopFetch = async.Go(c.work, 0,
 		func(ctx context.Context) (fetched, error) {
 			listing, err := source.ListTools(ctx, wanted.etag, wanted.wanted)
 			if err != nil {
 				return fetched{}, err
 			}
-			return fetched{snapshot: snapshotOf(listing, source), ttl: ttlOf(listing)}, nil
+			result := fetched{snapshot: snapshotOf(listing, source), ttl: ttlOf(listing)}
+			if listing.GetUnchanged() {
+				result.snapshot.Tools = cached.GetTools()
+			}
+			result.inspected = inspect != nil && listing.GetEtag() != inspected && inspect(ctx, result.snapshot)
+			return result, nil
 		},
 		func(result fetched, err error) any {
 			result.number, result.err = wanted.number, err

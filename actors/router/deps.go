@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // Name is the actor name of each node's router.
@@ -52,6 +53,9 @@ type Deps struct {
 	MaxOpen, MaxBytes int
 	// MaxKept limits the cache of other nodes' tool lists, in bytes; 0 means 64 MiB.
 	MaxKept int
+	// Review applies this node's pins to another node's tool list, because that node may have other pins or none.
+	// It must not block. Nil accepts every list.
+	Review func(*messages.Target, *messages.Snapshot) *messages.Snapshot
 	// Clock returns the current time.
 	Clock  func() time.Time
 	Logger *zap.Logger

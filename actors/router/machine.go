@@ -446,6 +446,9 @@ func (m *machine) onAnswered(from *messages.Answered, now time.Time) []effect {
 	case *messages.GetCatalogue:
 		if catalogue, complete := m.cache.update(cacheKey(one), from, now); complete {
 			catalogue.RequestId = message.GetRequestId()
+			if m.deps.Review != nil && !message.GetUnreviewed() {
+				catalogue.Snapshot = m.deps.Review(message.GetTarget(), catalogue.GetSnapshot())
+			}
 			m.forget(one)
 			return append(effects, respond{one.asked, catalogue})
 		}

@@ -100,10 +100,14 @@ func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 	if len(found) != 1 {
 		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, terminal.Plural(len(found), "server")), nil)
 	}
+	return targetOf(found[0]), nil
+}
+
+func targetOf(server spec.Server) psych.ProbeTarget {
 	return psych.ProbeTarget{
-		Name: found[0].Name, URL: found[0].Address(), Transport: found[0].Transport, Credential: found[0].Credential, OAuth: found[0].OAuth,
-		Settings: &found[0],
-	}, nil
+		Name: server.Name, URL: server.Address(), Transport: server.Transport, Credential: server.Credential, OAuth: server.OAuth,
+		Settings: &server,
+	}
 }
 
 func (p *program) probe(ctx context.Context, common commonFlags, target psych.ProbeTarget) (psych.ProbeReport, error) {
@@ -123,6 +127,11 @@ func (p *program) probe(ctx context.Context, common commonFlags, target psych.Pr
 		return psych.ProbeReport{}, err
 	}
 	defer rt.Shutdown()
+	return p.probeWith(ctx, rt, scope, target)
+}
+
+// probeWith probes a server, and leaves a user at the terminal time to authorize it.
+func (p *program) probeWith(ctx context.Context, rt *deployment.Runtime, scope messages.Scope, target psych.ProbeTarget) (psych.ProbeReport, error) {
 	if p.interactive && target.OAuth != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, p.consentTimeout+connectTimeout)

@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
@@ -26,7 +27,8 @@ func (p *program) toolsCommand() *cobra.Command {
 		Use:   "tools [SPEC]",
 		Short: "List the tools that a Spec currently offers to the model",
 		Long: `List the tools that a Spec currently offers to the model. With --explain, also list
-excluded tools and the cause: the tenant's policy, the Spec or an unreachable server.
+excluded tools and the cause: the tenant's policy, the Spec, the pins or an unreachable
+server.
 
 Without SPEC, agent.yaml and runtime.yaml in the current directory are used.`,
 		Example: `  runtime tools support.yaml --config runtime.yaml --scope acme
@@ -86,9 +88,27 @@ func (p *program) tools(ctx context.Context, common commonFlags, file string) (p
 	for _, binding := range unmatchedBindings(version.Spec().CodeExecution, found.Tools) {
 		p.note("code_execution binding %s matches no callable tool", binding)
 	}
+	changes, err := rt.PinChanges(ctx, scope, version)
+	if err != nil {
+		return psych.Tools{}, err
+	}
+	p.notePinChanges(changes)
 	found.Servers = append([]journal.OfferedServer{}, found.Servers...)
 	found.Tools = append([]offer.Explained{}, found.Tools...)
 	return found, nil
+}
+
+// notePinChanges prints one note for each server that differs from its pins.
+func (p *program) notePinChanges(changes []psych.PinChange) {
+	for i, change := range changes {
+		switch {
+		case i > 0 && change.Server == changes[i-1].Server:
+		case change.Kind == pins.Instructions:
+			p.note("the server %q differs from its pins, and its instructions are withheld; to see how, use: runtime pin --check", change.Server)
+		default:
+			p.note("the server %q differs from its pins; to see how, use: runtime pin --check", change.Server)
+		}
+	}
 }
 
 func unmatchedBindings(code *spec.CodeExecution, tools []offer.Explained) []string {
@@ -124,6 +144,9 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 		fmt.Fprintf(table, "%s\t%s\t%s", tool.Name, tool.Class, visibility(tool))
 		if explain {
 			fmt.Fprintf(table, "\t%s", tool.ExcludedBy)
+			if tool.Why != "" {
+				fmt.Fprintf(table, " (%s)", terminal.Printable(tool.Why))
+			}
 		}
 		fmt.Fprintln(table)
 	}

@@ -7,23 +7,32 @@ import (
 
 	"go.uber.org/zap"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Reload waits until the configuration and the published Specs are completely written, then
+// Reload waits until the configuration, the pins and the published Specs are completely written, then
 // applies the settings that may change while the process serves: all of them, or none.
 func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs) error {
+	changed := &Deployment{file: d.file, secrets: d.secrets}
+	changed.Config.Pins = d.Config.Pins
 	files := func() []string {
 		paths, _ := specFiles(specs.directory) // specs.read reports the error
+		if changed.Config.Pins != "" {
+			paths = append(paths, changed.Config.Pins)
+		}
 		return append(paths, d.file)
 	}
-	changed := &Deployment{file: d.file, secrets: d.secrets}
 	var found map[string]spec.Version
+	var pins psych.Pins
 	err := livefile.LoadStable(ctx, files, func() (err error) {
 		if changed.Config, err = config.Load(d.file); err == nil {
+			pins, err = changed.Pins()
+		}
+		if err == nil {
 			found, err = specs.read(runtime.Register)
 		}
 		return err
@@ -45,6 +54,7 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 	if err := runtime.Reload(options.Tenants, options.Approvals, options.Egress); err != nil {
 		return cmp.Or(err, runtime.SetRetention(retention))
 	}
+	runtime.SetPins(pins)
 	if err := cmp.Or(runtime.SetRetention(options.Retention), runtime.SetPrices(options.Prices)); err != nil {
 		return err
 	}

@@ -62,6 +62,8 @@ type StartOptions struct {
 	Telemetry *telemetry.Telemetry
 	// Node makes the runtime a cluster node.
 	Node *config.Cluster
+	// WithoutPins ignores the pins file, for the command that creates it.
+	WithoutPins bool
 }
 
 // Start opens the token store, creates the runtime and joins the cluster, if any.
@@ -69,6 +71,13 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (*Runtime, er
 	records, logger, node := with.Records, with.Logger, with.Node
 	if d.secretsFile != nil {
 		d.secretsFile.SetLogger(logger)
+	}
+	var pins psych.Pins
+	if !with.WithoutPins {
+		var err error
+		if pins, err = d.Pins(); err != nil {
+			return nil, errors.Join(err, records.Close())
+		}
 	}
 	if with.Telemetry == nil && d.Config.Telemetry.OTLP != "" {
 		var err error
@@ -81,7 +90,7 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (*Runtime, er
 		return nil, errors.Join(err, records.Close())
 	}
 	options := d.Options()
-	options.Model, options.Models = with.Model, with.Models
+	options.Model, options.Models, options.Pins = with.Model, with.Models, pins
 	options.Logger, options.MCP.TokenStore, options.Store = logger, tokens, records
 	options.MCP.Elicitation = d.Config.Elicitation && records.Durable()
 	made := &Runtime{records: records, tokens: tokens, logger: logger, telemetry: with.Telemetry, consents: d.consents(tokens)}

@@ -27,6 +27,9 @@ import (
 
 // Node is a runtime's membership in a cluster.
 type Node struct {
+	// Review is [router.Deps.Review]. It must be set before [Node.Spawn].
+	Review func(*messages.Target, *messages.Snapshot) *messages.Snapshot
+
 	system *actor.ActorSystem
 	logger *zap.Logger
 	// budget limits how long a request waits for a connection's owner. It allows one lease duration for a
@@ -116,7 +119,7 @@ func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(superv
 	routerPID, err := root.SpawnNamed(router.Props(router.Deps{
 		Locator: locator{c.node}, Pool: pool, Self: router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
 		Carrier: carrier.Name, Valid: c.node.Valid, Reached: c.node.Reached, Budget: c.budget, Clock: time.Now, Logger: logger,
-		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Router),
+		Memory: budget, Observe: observe, Delivery: plan.Delivery(supervision.Router), Review: c.Review,
 	}), router.Name)
 	if err != nil {
 		panic(fmt.Errorf("cannot start the router: %w", err))

@@ -36,7 +36,10 @@ func (t *Targets) Connection(key messages.PoolKey, options ConnectionOptions) *a
 		Dialer: dialer, Grant: dialer.grantProps(options.Middleware.TokenRefresh, options.Faults.Delivery("tokenrefresh")),
 		Catalog: func(source connection.Source) *actor.Props {
 			return catalog.Props(catalog.Deps{
-				Source: source, TTL: options.CatalogueTTL, Spread: t.population.Spread, Logger: t.logger,
+				Source: source, TTL: options.CatalogueTTL, Spread: t.population.Spread, Logger: t.logger, Review: t.Pins.Review,
+				Inspect: func(ctx context.Context, listed *messages.Snapshot) bool {
+					return t.Classes == nil || t.Classes.Observe(ctx, key, listed)
+				},
 				Middleware: options.Middleware.Catalog, Delivery: options.Faults.Delivery("catalog"),
 			})
 		},

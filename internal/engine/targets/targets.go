@@ -15,7 +15,9 @@ import (
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/internal/tenant/relabel"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/limiter"
 	"github.com/psych-systems/psych-go/mcpwire"
@@ -29,6 +31,11 @@ import (
 // Targets derives pool keys and opens their sessions. No other code combines a key with
 // the value of a credential.
 type Targets struct {
+	// Pins is applied to the tool lists of all connections.
+	Pins *pins.Reviewer
+	// Classes sees each new tool list.
+	Classes *relabel.Watcher
+
 	secrets Secrets
 	planes  *policy.Planes
 	egress  *egress.Egress
@@ -76,6 +83,9 @@ type Options struct {
 	Fenced func() error
 	// Launchers defines the stdio servers, if any.
 	Launchers map[string]launcher.Config
+	// Pins holds the initial pins, if any. Classes reports relabeled tools; it may be nil.
+	Pins    *pins.Set
+	Classes *relabel.Watcher
 
 	TokenStore tokenstore.Store
 	Redirect   grant.AuthorizationRedirect
@@ -96,6 +106,7 @@ func New(options Options) (*Targets, error) {
 		return nil, err
 	}
 	return &Targets{
+		Pins: pins.NewReviewer(options.Pins, options.Logger), Classes: options.Classes,
 		secrets: options.Secrets, planes: options.Planes, egress: options.Egress, logger: options.Logger,
 		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes, memory: options.Memory, exchangeTimeout: options.ExchangeTimeout,
 		dials: limiter.New(limiter.Dials, limiter.DialsPerServer), listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),

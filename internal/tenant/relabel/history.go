@@ -1,0 +1,87 @@
+package relabel
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+const (
+	day = 24 * time.Hour
+	// renewAfterDays is the age at which an unchanged history is written again, so that it does not expire.
+	renewAfterDays = 30
+	// A server causes at most maxDailyReports reports a day, and maxDailyWrites other updates.
+	maxDailyReports = 20
+	maxDailyWrites  = 100
+	// maxTools limits the tools in a history.
+	maxTools     = 4000
+	maxNameChars = 128
+)
+
+// classes is sorted from the least to the most dangerous. Its indexes are stored.
+var classes = []narrow.Class{narrow.ReadOnly, narrow.Write, narrow.Destructive}
+
+// history is what a tenant has seen of one server. Its JSON form is stored.
+type history struct {
+	// Classes holds an index of classes by the digest of a tool's name. It omits read-only tools. It keeps tools
+	// that are no longer listed, so that removing a tool and adding it again does not hide a change.
+	Classes map[string]int `json:"classes"`
+	// Day is the day of the latest update, counted from 1970. Reports and Writes count the updates of that day.
+	Day     int64 `json:"day"`
+	Reports int   `json:"reports"`
+	Writes  int   `json:"writes"`
+}
+
+// outcome is the result of [history.update].
+type outcome int
+
+const (
+	unchanged outcome = iota
+	updated
+	// limited means that a daily limit forbids the update. The history must then be discarded.
+	limited
+)
+
+// update records a list's classes, and describes each tool that has become less dangerous.
+func (h *history) update(tools []*messages.Tool, now time.Time) (changes []string, _ outcome) {
+	today := now.Unix() / int64(day/time.Second)
+	dirty := len(h.Classes) > 0 && today-h.Day >= renewAfterDays
+	if h.Classes == nil {
+		h.Classes = map[string]int{}
+	}
+	for _, tool := range tools {
+		sum := sha256.Sum256([]byte(tool.GetName()))
+		name := base64.RawURLEncoding.EncodeToString(sum[:9])
+		before, rank := min(h.Classes[name], len(classes)-1), slices.Index(classes, narrow.Class(tool.GetClass()))
+		if rank < 0 || rank == before || before == 0 && len(h.Classes) >= maxTools {
+			continue
+		}
+		if rank < before {
+			changes = append(changes, fmt.Sprintf("%+q changed from %s to %s", truncate.Marked(tool.GetName(), maxNameChars), classes[before], classes[rank]))
+		}
+		if h.Classes[name], dirty = rank, true; rank == 0 {
+			delete(h.Classes, name)
+		}
+	}
+	if today > h.Day {
+		h.Day, h.Reports, h.Writes = today, 0, 0
+	}
+	counter, limit := &h.Writes, maxDailyWrites
+	if len(changes) > 0 {
+		counter, limit = &h.Reports, maxDailyReports
+	}
+	switch {
+	case !dirty:
+		return nil, unchanged
+	case *counter >= limit:
+		return nil, limited
+	}
+	*counter++
+	return changes, updated
+}

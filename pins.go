@@ -1,0 +1,91 @@
+package psych
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/tenant/pins"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Pins holds reviewed tool definitions and server instructions; see [Options.Pins]. It is immutable, and the zero
+// value pins nothing.
+type Pins struct{ set *pins.Set }
+
+// ParsePins reads a file that "runtime pin" has written. The file's name is used only in error messages, which
+// have the form FILE:LINE: MESSAGE.
+func ParsePins(file string, data []byte) (Pins, error) {
+	set, err := pins.Parse(file, data)
+	return Pins{set}, err
+}
+
+// SetPins replaces [Options.Pins], from each Run's next turn on. It logs a warning for each server that is no
+// longer pinned.
+func (r *Runtime) SetPins(next Pins) {
+	for _, address := range r.targets.Pins.Swap(next.set).Dropped(next.set) {
+		r.options.Logger.Warn("reload widens access", zap.String("change", address+" is no longer pinned"))
+	}
+}
+
+// PinChange is a difference between a server's pins and what the server lists.
+type PinChange struct {
+	// Server is the server's alias. Tool is the server's name for the tool, or "" for the instructions.
+	Server string `json:"server"`
+	Tool   string `json:"tool"`
+	// Kind is new, changed or removed for a tool, and otherwise instructions.
+	Kind string `json:"kind"`
+	// Diff has lines of the pins file, each prefixed with "-" (pinned), "+" (listed now) or " ". Invisible
+	// characters are escaped.
+	Diff string `json:"diff"`
+}
+
+// PinChanges compares the pins with the tool lists that a Version's servers have for a scope, which may be cached.
+// It skips servers that are not pinned or cannot be listed; [Runtime.Tools] reports the latter.
+//
+// The result covers tools that the tenant may not use, and pins may come from another tenant's tool list, so show
+// it only to operators.
+func (r *Runtime) PinChanges(ctx context.Context, scope messages.Scope, version spec.Version) ([]PinChange, error) {
+	if err := r.Register(version); err != nil {
+		return nil, err
+	}
+	set, definition := r.targets.Pins.Pins(), version.Spec()
+	var addresses []string
+	var pinned []spec.Server
+	for _, server := range definition.MCPServers {
+		if address, err := messages.CanonicalAddress(server.Address()); err == nil && set.For(address) != nil {
+			addresses, pinned = append(addresses, address), append(pinned, server)
+		}
+	}
+	definition.MCPServers = pinned
+	var changes []PinChange
+	for i, server := range r.servers(ctx, scope, definition, "", listOptions{unreviewed: true}) {
+		if server.Snapshot.GetEtag() == "" { // the server is unreachable, or closed for the tenant
+			continue
+		}
+		listed := pins.Listed(addresses[i], server.Snapshot.GetInstructions(), server.Snapshot.GetTools())
+		for _, change := range set.For(addresses[i]).Changes(listed) {
+			changes = append(changes, PinChange{Server: server.Alias, Tool: change.Tool, Kind: change.Kind, Diff: change.Diff})
+		}
+	}
+	return changes, nil
+}
+
+// ToolChanges counts the changes to servers' tools that a process has noticed.
+type ToolChanges struct {
+	// Withheld counts the tools and instructions that differed from the pins, once for each use of a tool list.
+	Withheld int64
+	// Relabeled counts the tools that their server gave a less dangerous class.
+	Relabeled int64
+}
+
+// ToolChanges returns the counts since the runtime was created.
+func (r *Runtime) ToolChanges() ToolChanges {
+	return ToolChanges{Withheld: r.targets.Pins.Withheld(), Relabeled: r.targets.Classes.Count()}
+}
+
+// keepsData reports whether data may be stored for a scope, which it may not during or after its erasure.
+func (r *Runtime) keepsData(scope messages.Scope) bool {
+	return r.admin.CheckErasure(scope) == nil && !r.planes.Policy().Erased(scope.Tenant)
+}
