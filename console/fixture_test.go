@@ -35,8 +35,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var (
-	ann = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}}
-	cho = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}}
+	ann      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}}
+	cho      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}}
+	operator = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "root"}, Roles: []access.Role{access.Operator}}
 )
 
 // markup is a tool result that tries to inject HTML into the page.
@@ -135,7 +136,7 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	publish("sales", nil, spec.Server{Name: "crm", URL: s.crm.URL(), OAuth: &spec.OAuth{Grant: spec.GrantAuthorizationCode}})
 	publish("archive", nil, spec.Server{Name: "shop", URL: s.shop.URL(), Allow: []string{"find"}}, spec.Server{Name: "old", URL: gone.URL(), Optional: true})
 	api := httpapi.New(httpapi.Options{
-		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho}, Consents: consents, Specs: func() map[string]spec.Version { return specs },
+		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "root": operator}, Consents: consents, Specs: func() map[string]spec.Version { return specs },
 	})
 	api.Mount("GET "+console.Path, console.Pages())
 	listening, err := api.Listen(t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})

@@ -30,9 +30,11 @@ interface Run extends Summary {
   attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>;
 }
 
+interface Label { name: string; run_id: string; call_id: string; tool: string }
+
 interface Wait {
   reason: "approval" | "input" | "authorization"; call_id: string; expires_at: string;
-  name?: string; server?: string; class?: string; arguments?: string; because?: string;
+  name?: string; server?: string; class?: string; arguments?: string; because?: string; labels?: Label[];
   input?: { requests: Record<string, { params: InputRequest }> };
 }
 
@@ -58,10 +60,10 @@ interface Entries {
     cost?: number; cut?: string; parts?: Part[]; endpoint?: string; model?: string; omitted_tools?: { name: string; reason: string }[];
   };
   model_call_discarded: { usage: Usage; cost?: number; usage_estimated?: boolean };
-  tool_call_started: CallRef & { arguments: string };
-  tool_call_finished: CallRef & { outcome: string; result: string; parts?: Part[]; error: Failure | null };
+  tool_call_started: CallRef & { arguments: string; rule?: string; labels?: string[] };
+  tool_call_finished: CallRef & { outcome: string; result: string; parts?: Part[]; error: Failure | null; rule?: string; arguments?: string };
   suspended: Wait;
-  resumed: { reason: string; call_id: string; approved: boolean; by: string; why?: string };
+  resumed: { reason: string; call_id: string; approved: boolean; by: string; why?: string; arguments?: string };
   retry_scheduled: { dependency: string; name?: string; because: string; attempt: number; retry_at: string };
   run_continued: { owner: string };
   takeover_started: { owner: string; attempt: number };
@@ -87,7 +89,9 @@ interface Connection {
   tools: number; catalogue_age_ms: number; calls_in_flight: number; calls_waiting: number; restarts: number; grant: Grant | null;
 }
 
-interface Tool { name: string; class: string; deferred: boolean; callable: boolean; excluded_by: string; description?: string; input_schema?: Schema }
+interface Tool { name: string; class: string; deferred: boolean; callable: boolean; excluded_by: string; why?: string; description?: string; input_schema?: Schema }
+
+interface PinChange { server: string; tool: string; kind: "new" | "changed" | "removed" | "instructions"; diff: string }
 
 interface Schema {
   type?: string | string[]; title?: string; description?: string; format?: string; default?: unknown; const?: unknown;

@@ -65,7 +65,7 @@ export async function request(method, route, { body, headers, signal } = {}) {
 /** @type {<T>(route: string, signal?: AbortSignal) => Promise<T>} */
 export const get = async (route, signal) => (await request("GET", route, { signal })).json();
 
-/** @type {<T>(route: string, body?: object, headers?: Options["headers"]) => Promise<T>} */
+/** @type {<T>(route: string, body?: Options["body"], headers?: Options["headers"]) => Promise<T>} */
 export const post = async (route, body = {}, headers = {}) => (await request("POST", route, { body, headers })).json();
 
 /** @type {(id: string, signal?: AbortSignal) => Promise<Run>} */

@@ -2,14 +2,14 @@
 import { none, scopeName } from "../format.js";
 import { h } from "../lib/preact.js";
 import { Page, empty, table } from "../ui/layout.js";
-import { code, text, time } from "../ui/text.js";
+import { code, plain, text, time } from "../ui/text.js";
 import { useList } from "./shared.js";
 
 const shortenHashes = (detail = "") => detail.replace(/\b([0-9a-f]{12})[0-9a-f]{52}\b/g, "$1");
 
 /** @param {ViewProps} props */
 export function Audit({ params: { tenant, before } }) {
-  return h(Page, { title: "Audit log", subtitle: "Administrative changes, newest first." },
+  return h(Page, { title: "Audit log", subtitle: "Administrative changes and relabeled tools, newest first." },
     useList("/audit", "records", { tenant, before }, empty("No changes are recorded."), (/** @type {AuditRecord[]} */ records) =>
       table("Audit log", records, (record) => String(record.id), [
         ["Time", (record) => time(record.at)],
@@ -17,6 +17,6 @@ export function Audit({ params: { tenant, before } }) {
         ["Action", (record) => code(record.action)],
         ["Tenant", (record) => (record.tenant === "*" ? "all" : text(record.tenant))],
         ["Target", (record) => text(record.target || none)],
-        ["Detail", (record) => h("span", { class: "muted", title: record.detail }, text(shortenHashes(record.detail))), "main"],
+        ["Detail", (record) => h("span", { class: "muted", title: plain(record.detail ?? "") }, text(shortenHashes(record.detail))), "main"],
       ])));
 }

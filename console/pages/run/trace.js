@@ -10,6 +10,8 @@ import { totalTokens } from "../format.js";
  * @property {string} [outcome]
  * @property {string} [callID]
  * @property {string} [arguments]
+ * @property {string} [rule] The check that let the call start, or stopped it.
+ * @property {string[]} [labels] The labels that the call's result brings.
  * @property {RunRecord[]} records
  * @property {Span[]} children The calls that a program made.
  */
@@ -48,7 +50,7 @@ export class Trace {
         this.#finishModel(record);
         break;
       case "tool_call_started":
-        this.#call(record).arguments = record.arguments;
+        Object.assign(this.#call(record), { arguments: record.arguments, labels: record.labels });
         break;
       case "tool_call_finished":
         this.#call(record);
@@ -61,6 +63,7 @@ export class Trace {
         this.#span("wait " + record.call_id, "wait", `Waiting for ${record.reason}`, record).records = [record];
         break;
       case "resumed":
+        if (record.arguments) this.#requested.set(record.call_id, record.arguments);
         this.#open.get("wait " + record.call_id)?.records.push(record);
         this.#close("wait " + record.call_id, record, record.approved ? "ok" : "denied");
         break;
@@ -137,7 +140,8 @@ export class Trace {
   #call(record) {
     const span = this.#span("call " + record.call_id, "tool", record.name, record, this.#open.get("call " + record.parent_call_id)?.children);
     span.callID = record.call_id;
-    span.arguments ??= this.#requested.get(record.call_id);
+    span.arguments ??= record.arguments ?? this.#requested.get(record.call_id);
+    span.rule = record.rule ?? span.rule;
     span.records = [record];
     return span;
   }

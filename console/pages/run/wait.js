@@ -5,14 +5,14 @@ import { scopeName } from "../format.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { runLink } from "../router.js";
-import { Button, notify, valueOf } from "../ui/controls.js";
+import { Button, Form, field, notify, valueOf } from "../ui/controls.js";
 import { focusTitle } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
-import { RelativeTime, block, code, facts, text } from "../ui/text.js";
+import { RelativeTime, block, code, escapeJSON, exact, facts, text } from "../ui/text.js";
 import { answerForm } from "./elicitation.js";
 import { attachments } from "./parts.js";
 
-/** @typedef {(operation: string, body: object, confirmation: string) => Promise<void>} Decide */
+/** @typedef {(operation: string, body: object, confirmation: string, edited?: string) => Promise<void>} Decide */
 /** @typedef {{run: Run, wait: Wait, caller: Caller}} Props */
 
 /** @param {{scope: Scope}} resource @param {Caller} caller */
@@ -44,9 +44,11 @@ function WaitCard({ run, wait, caller }) {
     };
   }, []);
   /** @type {Decide} */
-  async function decide(operation, body, confirmation) {
+  async function decide(operation, body, confirmation, edited) {
+    const json = JSON.stringify({ call_id: wait.call_id, seen: run.seq, ...body });
     try {
-      await post(path`/runs/${run.run_id}/${operation}`, { call_id: wait.call_id, seen: run.seq, ...body });
+      // Edited arguments are sent as typed, because parsing them would round large numbers.
+      await post(path`/runs/${run.run_id}/${operation}`, edited ? `${json.slice(0, -1)},"arguments":${edited}}` : json);
       notify(confirmation);
     } catch (error) {
       if (![404, 409].includes(statusOf(error))) throw error;
@@ -71,16 +73,53 @@ function WaitCard({ run, wait, caller }) {
 /** @param {{wait: Wait, caller: Caller, decide: Decide}} props */
 function Approval({ wait, caller, decide }) {
   const [why, setWhy] = useState("");
+  const [editing, setEditing] = useState(false);
   const approver = caller.roles.includes("approver");
   const label = "Reason to deny (shown to the model)";
   return h("div", { class: "stack" },
-    h("h3", { class: "label" }, "Arguments"), block(wait.arguments ?? "{}", `Arguments of ${wait.name}`),
-    h("p", { class: "muted" }, wait.because && ["Held by ", text(wait.because), ". "],
-      !approver && "Only an approver can approve this call. You can deny it."),
-    h("div", { class: "row" },
+    h("h3", { class: "label" }, "Arguments"), block(wait.arguments ?? "{}", `Arguments of ${wait.name}`, exact),
+    whyHeld(wait),
+    !approver && h("p", { class: "muted" }, "Only an approver can approve this call. You can deny it."),
+    editing ? h(Editor, { wait, decide, close: () => setEditing(false) }) : h("div", { class: "row" },
       approver && h(Button, { class: "primary", action: () => decide("approve", {}, `${wait.name} is approved.`) }, "Approve"),
+      approver && h("button", { type: "button", onClick: () => setEditing(true) }, "Edit"),
       h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
       h(Button, { action: () => decide("deny", { why }, `${wait.name} is denied.`) }, "Deny")));
+}
+
+/**
+ * Returns the rule that holds a call, with its reason, and the call that brought each of the conversation's labels.
+ * @param {Wait} wait
+ */
+export function whyHeld({ because, labels = [] }) {
+  return [
+    because && h("p", null, "Held by ", exact(because), /[.!?]$/.test(because) ? "" : "."),
+    labels.length > 0 && h("ul", { class: "stack labels", "aria-label": "Labels" }, labels.map((label) => h("li", { key: label.name },
+      badge(exact(label.name), "warn"), " from ", h("a", { href: runLink(label.run_id) }, code(label.tool)),
+      h("span", { class: "muted" }, " (call ", exact(label.call_id), ")")))),
+  ];
+}
+
+/** @param {{wait: Wait, decide: Decide, close: () => void}} props */
+function Editor({ wait, decide, close }) {
+  const ref = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
+  useLayoutEffect(() => ref.current?.focus(), []);
+  const original = escapeJSON(wait.arguments ?? "{}");
+  /** @param {Record<string, string>} values */
+  async function submit({ edited }) {
+    try {
+      JSON.parse(edited);
+    } catch (error) {
+      throw new Error(`The arguments are not valid JSON: ${messageOf(error)}`, { cause: error });
+    }
+    if (!edited.trim().startsWith("{")) throw new Error("The arguments must be a JSON object.");
+    if (edited === original) await decide("approve", {}, `${wait.name} is approved.`);
+    else await decide("approve", {}, `${wait.name} is approved with your edit.`, edited);
+  }
+  return h(Form, { submit, label: "Approve with these arguments", extra: h("button", { type: "button", onClick: close }, "Cancel") },
+    field("Edited arguments", h("textarea", {
+      ref, name: "edited", class: "code", spellcheck: false, rows: Math.min(original.split("\n").length + 1, 16), defaultValue: original,
+    }), "They are checked again, and the model is told of the edit."));
 }
 
 /** @param {Props} props */

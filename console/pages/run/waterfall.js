@@ -6,8 +6,9 @@ import { h, useState } from "../lib/preact.js";
 import { empty, icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
 import { dependency, nextAttempt, statusBadge } from "../ui/status.js";
-import { block, code, facts, text } from "../ui/text.js";
+import { block, code, exact, facts, plain, text } from "../ui/text.js";
 import { attachments } from "./parts.js";
+import { whyHeld } from "./wait.js";
 
 /** @import { Span, Trace } from "./trace.js" */
 /** @typedef {{start: number, end: number, progress: Map<string, Progress>}} Axis */
@@ -37,19 +38,20 @@ function Row({ span, axis, expanded = false }) {
   const progress = !span.end && axis.progress.get(span.callID ?? "");
   return h("li", { "data-kind": span.kind, "data-failed": Boolean(problem), "data-running": !span.end },
     h("button", { class: "span", "aria-expanded": open, onClick: () => setOpen(!open) },
-      h("span", { class: "name", title: span.name }, icon(icons[span.kind]), text(span.name), problem && statusBadge(problem)),
+      h("span", { class: "name", title: plain(span.name) }, icon(icons[span.kind]), exact(span.name), problem && statusBadge(problem)),
       h("span", { class: "track" }, h("i", { style: { left: percent(span.start - axis.start), width: percent(length) } })),
       h("span", { class: "number muted" }, span.kind !== "event" && duration(length))),
     h("div", { class: "note" }, note(span), progress && h("p", { class: "row" },
       h("progress", { "aria-label": "Progress", ...(progress.total && { max: progress.total, value: progress.progress }) }), text(progress.message))),
     open && h("div", { class: "detail stack" },
       facts(timestamp(span.start), `${duration(span.start - axis.start)} after the start`),
-      span.arguments && section("Arguments", span.name, span.arguments), span.records.map(details)),
+      span.rule && facts(["decided by ", code(span.rule)], span.labels?.length && ["brings the labels ", code(span.labels.join(", "))]),
+      span.arguments && section("Arguments", span.name, span.arguments, exact), span.records.map(details)),
     open && span.children.length > 0 && h("ol", null, span.children.map((child) => h(Row, { span: child, axis }))));
 }
 
-/** @param {string} title @param {string} name @param {string} value */
-const section = (title, name, value) => [h("h3", { class: "label" }, title), block(prettyJSON(value), `${title} of ${name}`)];
+/** @param {string} title @param {string} name @param {string} value @param {(value: string) => Children} [show] */
+const section = (title, name, value, show) => [h("h3", { class: "label" }, title), block(prettyJSON(value), `${title} of ${name}`, show)];
 
 /**
  * Returns what is shown without expanding the row.
@@ -70,7 +72,7 @@ function note({ kind, records, children }) {
       ];
     case "resumed": {
       const [yes, no] = last.reason === "input" ? ["answered", "declined"] : ["approved", "denied"];
-      return h("p", null, text(last.by), ` ${last.approved ? yes : no} `, subject, last.why && [": ", text(last.why)]);
+      return h("p", null, text(last.by), ` ${last.approved ? yes : no} `, subject, last.arguments && " with edited arguments", last.why && [": ", exact(last.why)]);
     }
     case "retry_scheduled":
       return text(last.because);
@@ -102,7 +104,12 @@ function details(record) {
     case "tool_call_finished":
       return [record.result && h(Result, { record }), attachments(record.run_id, record.parts)];
     case "suspended":
-      return [h("p", null, text(record.because)), record.arguments && section("Arguments", record.name ?? "the call", record.arguments)];
+      return [
+        record.reason === "approval" ? whyHeld(record) : h("p", null, text(record.because)),
+        record.arguments && section("Requested arguments", record.name ?? "the call", record.arguments, exact),
+      ];
+    case "resumed":
+      return record.arguments && section("Edited arguments", "the call", record.arguments, exact);
     case "retry_scheduled":
       return facts(`waiting for ${dependency(record.dependency)}`, record.name && text(record.name), `retry ${record.attempt}`, nextAttempt(record));
     case "model_call_discarded":

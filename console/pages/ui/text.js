@@ -3,16 +3,35 @@ import { relative, timestamp } from "../format.js";
 import { useNow } from "../hooks.js";
 import { h } from "../lib/preact.js";
 
-// Tabs, newlines and the joiners that scripts and emoji need are left alone.
-const invisible = /((?!\t|\n|\u200c|\u200d)[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}])/gu;
+// In prose, a character outside ASCII may be followed by the joiners and selectors that scripts and emoji need.
+const invisible = /((?!\t|\n|(?<=[^\p{ASCII}])(?:\u200c|\u200d|\ufe0f))[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\p{Default_Ignorable_Code_Point}])/gu;
+
+// In names and arguments, only tabs, newlines and ordinary spaces are left alone.
+const inexact = /((?![\t\n ])[\p{Cc}\p{Cf}\p{Cs}\p{Co}\p{Z}\p{Default_Ignorable_Code_Point}\u2800])/gu;
 
 /** @param {string} character */
 const codePoint = (character) => "U+" + (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
 
+/** @param {string} value @param {RegExp} hidden */
+function reveal(value, hidden) {
+  return h("bdi", null, value.split(hidden).map((part, i) => (i % 2 ? h("span", { class: "invisible" }, codePoint(part)) : part)));
+}
+
 /** @param {string} [value] */
-export function text(value = "") {
-  const parts = String(value).replaceAll("\r\n", "\n").split(invisible);
-  return h("bdi", null, parts.map((part, i) => (i % 2 ? h("span", { class: "invisible" }, codePoint(part)) : part)));
+export const text = (value = "") => reveal(String(value).replaceAll("\r\n", "\n"), invisible);
+
+/**
+ * Is like text, for values in which every character matters.
+ * @param {string} [value]
+ */
+export const exact = (value = "") => reveal(String(value), inexact);
+
+/**
+ * Escapes the invisible characters in the strings of JSON text, for an editor.
+ * @param {string} json
+ */
+export function escapeJSON(json) {
+  return json.replace(inexact, (character) => character.split("").map((unit) => "\\u" + unit.charCodeAt(0).toString(16).padStart(4, "0")).join(""));
 }
 
 /**
@@ -22,13 +41,13 @@ export function text(value = "") {
 export const plain = (value) => String(value).replace(invisible, (character) => `[${codePoint(character)}]`);
 
 /** @param {string} [value] */
-export const code = (value) => h("code", null, text(value));
+export const code = (value) => h("code", null, exact(value));
 
 /**
  * Returns preformatted text that the keyboard can scroll.
- * @param {string} value @param {string} label
+ * @param {string} value @param {string} label @param {(value: string) => Children} [show]
  */
-export const block = (value, label) => h("pre", { class: "block", tabIndex: 0, role: "group", "aria-label": label }, text(value));
+export const block = (value, label, show = text) => h("pre", { class: "block", tabIndex: 0, role: "group", "aria-label": plain(label) }, show(value));
 
 /**
  * Returns a line of short facts, without the absent ones.

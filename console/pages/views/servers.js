@@ -43,6 +43,11 @@ function ServerRow({ spec, server, connection }) {
     if (probe.error) throw new Error(probe.error.message);
     return `The server is reachable and has ${plural(probe.tool_count, "tool")}.`;
   }
+  async function refreshTools() {
+    /** @type {{tools: number}} */
+    const { tools } = await post(path`/connections/${connection?.id ?? ""}/refresh`);
+    return `The server now lists ${plural(tools, "tool")}.`;
+  }
   async function disconnect() {
     await post(path`/connections/${connection?.id ?? ""}/disconnect`);
     notify(`${server.name} is disconnected, and its authorization is deleted.`);
@@ -59,7 +64,8 @@ function ServerRow({ spec, server, connection }) {
         grant?.state === "valid" && facts("authorized", grant.issuer && text(grant.issuer), grant.scopes.length && text(grant.scopes.join(" ")),
           grant.valid_until && ["token expires ", h(RelativeTime, { at: grant.valid_until })])),
       h("div", { class: "row" },
-        server.person && grant?.state !== "valid" && button("Authorize", consent, "primary"), button("Test", test), grant && button("Disconnect", disconnect))),
+        server.person && grant?.state !== "valid" && button("Authorize", consent, "primary"), button("Test", test),
+        connection?.state === "ready" && button("Refresh", refreshTools), grant && button("Disconnect", disconnect))),
     problem && h("p", { class: "problem" }, text(problem)),
     h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? result));
 }

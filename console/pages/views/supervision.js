@@ -1,14 +1,14 @@
 // The live tree of nodes, tenants and connections.
 import { listConnections, path, post } from "../api.js";
 import { duration, none, number, plural, scopeName, sum } from "../format.js";
-import { useQuery } from "../hooks.js";
+import { refresh, useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { setParams } from "../router.js";
 import { isOwn } from "../run/wait.js";
-import { Search, confirmButton, select } from "../ui/controls.js";
+import { Button, Search, confirmButton, notify, select } from "../ui/controls.js";
 import { Page, definitions, empty, icon, loaded } from "../ui/layout.js";
 import { badge, connectionBadge, isFailing } from "../ui/status.js";
-import { RelativeTime, code, facts, text } from "../ui/text.js";
+import { RelativeTime, code, facts, plain, text } from "../ui/text.js";
 
 const maxShown = 200;
 
@@ -56,7 +56,14 @@ function branches(connections, symbol, nameOf, children) {
 /** @param {Connection} one @param {Caller} caller */
 function leaf(one, caller) {
   const { grant, scope } = one;
-  const canReconnect = scope.principal && (isOwn(one, caller) || caller.roles.includes("operator"));
+  const canManage = isOwn(one, caller) || caller.roles.includes("operator");
+  const subject = `${one.server} for ${scopeName(scope)}`;
+  async function refreshTools() {
+    /** @type {{tools: number}} */
+    const { tools } = await post(path`/connections/${one.id}/refresh`);
+    notify(`${subject} now lists ${plural(tools, "tool")}.`);
+    refresh();
+  }
   const problem = grant?.why || one.last_error;
   return h("li", { key: one.id, class: "connection" },
     h("div", null,
@@ -70,8 +77,10 @@ function leaf(one, caller) {
       ["Catalogue age", one.catalogue_age_ms ? duration(one.catalogue_age_ms) : none],
       ["Token expiry", grant?.valid_until ? h(RelativeTime, { at: grant.valid_until }) : none],
     ]),
-    h("div", null, canReconnect && confirmButton("Reconnect", `${one.server} for ${scopeName(scope)}`,
-      "This closes the connection and interrupts its calls in flight. The next call opens a new one.",
-      () => post(path`/connections/${one.id}/reconnect`))),
+    h("div", { class: "row" },
+      canManage && h(Button, { class: "small", "aria-label": plain(`Refresh the tools of ${subject}`), action: refreshTools }, "Refresh"),
+      canManage && scope.principal && confirmButton("Reconnect", subject,
+        "This closes the connection and interrupts its calls in flight. The next call opens a new one.",
+        () => post(path`/connections/${one.id}/reconnect`))),
     problem && h("p", { class: "problem" }, text(problem)));
 }

@@ -7,7 +7,7 @@ import { link } from "../router.js";
 import { Search, select } from "../ui/controls.js";
 import { Page, Panel, empty, errorBox, loaded, noSpecs, table } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
-import { block, code, text } from "../ui/text.js";
+import { block, code, exact, text } from "../ui/text.js";
 
 /** @type {Record<string, string>} */
 const exclusions = {
@@ -30,21 +30,39 @@ export function Tools({ id, params: { q = "" } }) {
 
 /** @param {{spec: string, filter: string}} props */
 function ToolList({ spec, filter }) {
-  /** @type {Query<{servers: OfferedServer[], tools: Tool[]}>} */
+  /** @type {Query<{servers: OfferedServer[], tools: Tool[], pin_changes?: PinChange[]}>} */
   const offer = useQuery((signal) => get(path`/specs/${spec}/tools`, signal), [spec]);
-  return h(Fragment, null, loaded(offer, ({ servers, tools }) => {
+  return h(Fragment, null, loaded(offer, ({ servers, tools, pin_changes: changes = [] }) => {
     const found = tools.filter((tool) => `${tool.name} ${tool.description ?? ""}`.toLowerCase().includes(filter));
     const offered = found.filter((tool) => tool.callable);
     const excluded = found.filter((tool) => !tool.callable);
     return [
       servers.map((server) => !server.reachable && errorBox(server.reason)),
+      changes.length > 0 && h(Panel, {
+        title: `${plural(changes.length, "difference")} from the pins`,
+        aside: h("span", { class: "muted" }, "Whatever is new or changed is withheld until you accept it with ", code("runtime pin")),
+      }, changes.map(pinChange)),
       h(Panel, { title: `${plural(offered.length, "tool")} offered` },
         offered.length === 0 && empty(filter ? "No tools match." : "This Spec offers you no tools."),
         offered.map((tool) => h(ToolRow, { key: tool.name, tool }))),
       excluded.length > 0 && h(Panel, { title: `${plural(excluded.length, "tool")} excluded` }, h("ul", { class: "list" },
-        excluded.map((tool) => h("li", { class: "row spread" }, code(tool.name), h("span", { class: "muted" }, exclusions[tool.excluded_by]))))),
+        excluded.map((tool) => h("li", { class: "row spread" }, code(tool.name), h("span", { class: "muted" }, tool.why ? text(`Withheld: ${tool.why}.`) : exclusions[tool.excluded_by]))))),
     ];
   }));
+}
+
+/** @type {Record<string, string>} */
+const diffStyles = { "+": "added", "-": "removed" };
+
+/** @param {string} diff */
+const diffLines = (diff) => diff.trimEnd().split("\n").map((line) => h("span", { class: `diff-line ${diffStyles[line[0]] ?? ""}` }, exact(line)));
+
+/** @param {PinChange} change */
+function pinChange({ server, tool, kind, diff }) {
+  const subject = kind === "instructions" ? `Instructions of ${server}` : `${server}: ${tool}`;
+  return h("details", { class: "tool", open: kind !== "removed" },
+    h("summary", null, h("span", { class: "grow" }, code(subject)), badge(kind === "instructions" ? "changed" : kind, kind === "removed" ? "neutral" : "warn")),
+    h("div", { class: "padded" }, block(diff, `Difference in ${subject}`, diffLines)));
 }
 
 /**
