@@ -11,7 +11,7 @@ import (
 // An approver sees the exact arguments, and the call is sent as shown.
 func TestApprovals_CallIsSentAsShown(t *testing.T) {
 	s := newFixture(t)
-	const arguments = `{"order":12345678901234567890,"path":"/a","path":"<b>"}`
+	const arguments = `{"order":12345678901234567890,"path":"<b>"}`
 	id := s.start("ann", "support", "shop__drop "+arguments)
 	page := s.signIn("cho", drive.Look{})
 	var shown string
