@@ -1,0 +1,101 @@
+// Package backtest implements "runtime policy test". It passes recorded calls through the gate again, with other
+// rules, and reports those that get another verdict. It only reads the journal.
+//
+// The test assumes that each conversation took its recorded course: a call brings its labels even if the new
+// rules would have stopped it.
+package backtest
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Options selects the calls to test, and the rules to test them with.
+type Options struct {
+	// Store must be a [journal.Searcher].
+	Store journal.Store
+	// Gate returns the new rules for a tenant.
+	Gate func(tenant string) gate.Rules
+	// Since is the time of the earliest call to test. Its Run may have started before.
+	Since time.Time
+	// Tenant selects one tenant; "" selects all.
+	Tenant string
+	// Examples limits the calls that each group of the report lists.
+	Examples int
+}
+
+type tester struct {
+	Options
+
+	report Report
+	// hasLabels reports whether the new rules define any label.
+	hasLabels bool
+	// finalLabels caches the labels at the end of recently read Runs, for their follow-ups and retries.
+	finalLabels map[string]inherited
+	clients     clientNotes
+}
+
+// Run tests the recorded calls. It holds one page of Runs and one page of records in memory at a time.
+func Run(ctx context.Context, options Options) (Report, error) {
+	searcher := storeext.Find[journal.Searcher](options.Store)
+	if searcher == nil {
+		return Report{}, storeext.Unsupported("search")
+	}
+	t := &tester{
+		Options: options, report: newReport(options.Since), finalLabels: map[string]inherited{},
+		hasLabels: len(options.Gate(options.Tenant).LabelNames()) > 0,
+	}
+	for _, kind := range []journal.Kind{journal.KindAgent, journal.KindGateway} {
+		filter := journal.Filter{Query: journal.Query{Tenant: t.Tenant}, Kind: kind}
+		for run, err := range oldestFirst(ctx, searcher, filter, t.needs) {
+			if err == nil {
+				err = t.test(ctx, run)
+			}
+			if err != nil {
+				return Report{}, err
+			}
+		}
+	}
+	t.report.sort()
+	return t.report, nil
+}
+
+// active reports whether a Run may have calls in the tested period.
+func (t *tester) active(run journal.RunInfo) bool {
+	return !run.Status.Ended() || !run.ChangedAt.Before(t.Since)
+}
+
+// needs reports whether a Run must be read: for its calls, or for a label that its client may still have.
+func (t *tester) needs(run journal.RunInfo) bool {
+	return t.active(run) || run.Kind == journal.KindGateway && t.hasLabels &&
+		run.ChangedAt.After(t.Since.Add(-2*gate.SessionPeriod)) && mayBringLabel(t.Gate(run.Scope.Tenant), run.InputPreview)
+}
+
+func (t *tester) test(ctx context.Context, run journal.RunInfo) error {
+	r := replay{tester: t, decides: t.active(run), notifiesClient: true}
+	err := r.read(ctx, run.RunID, func(started journal.RunStarted) (inherited, error) { return t.inherit(ctx, started) })
+	switch {
+	case isUnreadable(err):
+		t.report.UnreadableRuns++
+	case !isDeleted(err, run.RunID):
+		return err
+	}
+	return nil
+}
+
+// isUnreadable reports whether an error concerns one Run's records rather than the store.
+func isUnreadable(err error) bool {
+	_, corrupt := errors.AsType[*journal.Contradiction](err)
+	_, newer := errors.AsType[*journal.NewerFormat](err)
+	return corrupt || newer
+}
+
+func isDeleted(err error, id string) bool {
+	return err != nil && err.Error() == runlog.UnknownRun(id).Error()
+}

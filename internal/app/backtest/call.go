@@ -1,0 +1,199 @@
+package backtest
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// call is what the journal knows of one tool call.
+type call struct {
+	id string
+	// at is when the call last reached the gate or was approved.
+	at   time.Time
+	tool journal.OfferedTool
+	// arguments is nil if they were not recorded.
+	arguments []byte
+	labels    []journal.Label
+	// old has no verdict if the call did not reach the gate, and no rule if an older release recorded it.
+	old Decision
+
+	// An approved call passes the gate again, with the labels of that time and the approver's edit, if any.
+	approved    bool
+	laterLabels []journal.Label
+	edit        []byte
+}
+
+func heldCall(entry journal.Suspended) call {
+	return call{
+		id: entry.CallID, arguments: entry.Arguments, old: Decision{journal.VerdictAsk, entry.Rule},
+		tool: journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
+	}
+}
+
+func startedCall(entry journal.ToolCallStarted) call {
+	return call{
+		id: entry.CallID, arguments: entry.Arguments, old: Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
+		tool: journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
+	}
+}
+
+// stoppedCall describes a call that never started. logged is nil for a program's call without earlier records.
+func stoppedCall(entry journal.ToolCallFinished, logged *journal.Call) call {
+	c := call{
+		id: entry.CallID, arguments: entry.Arguments, old: Decision{entry.Verdict, entry.Rule},
+		tool: journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
+	}
+	if entry.Verdict == "" && entry.Error != nil {
+		c.old = inferDecision(*entry.Error)
+	}
+	if logged == nil || logged.ParentCallID != "" {
+		return c
+	}
+	arguments := logged.Arguments
+	if logged.Name == narrow.CallTool {
+		var target struct {
+			Server, Tool string
+			Arguments    json.RawMessage
+		}
+		if json.Unmarshal([]byte(arguments), &target) != nil {
+			return c
+		}
+		c.tool.Server, c.tool.Tool, arguments = target.Server, target.Tool, string(target.Arguments)
+	}
+	c.arguments = []byte(cmp.Or(strings.TrimSpace(arguments), "{}"))
+	return c
+}
+
+// inferDecision derives the verdict from the error of a call that a release without verdicts stopped.
+func inferDecision(stopped journal.Error) Decision {
+	switch stopped.Kind {
+	case failure.KindApprovalRequiredInProgram:
+		return Decision{Verdict: journal.VerdictAsk}
+	case failure.KindApprovalDenied:
+		if strings.Contains(stopped.Message, " requires approval, which ") {
+			return Decision{Verdict: journal.VerdictAsk}
+		}
+		return Decision{journal.VerdictDeny, gate.ByPolicy}
+	case failure.KindInvalidArguments:
+		return Decision{journal.VerdictDeny, gate.ByArguments}
+	case failure.KindAccessDenied, failure.KindUnknownTool:
+		return Decision{journal.VerdictDeny, gate.ByAccess}
+	default:
+		return Decision{}
+	}
+}
+
+// complete adds a call's time and labels, and what an older release did not record about its tool.
+func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
+	c.at, c.labels, c.laterLabels = at, labels, labels
+	if c.tool.Class != "" && (c.tool.Server == "" || c.tool.Tool != "") {
+		return &c
+	}
+	if i := slices.IndexFunc(r.offered, func(tool journal.OfferedTool) bool { return tool.Name == c.tool.Name }); i >= 0 {
+		c.tool = r.offered[i]
+	} else if server, name, found := strings.Cut(c.tool.Name, "__"); found && c.tool.Tool == "" {
+		c.tool.Server, c.tool.Tool = cmp.Or(c.tool.Server, server), name // exact unless the public name was altered
+	}
+	return &c
+}
+
+// conclude decides a call with the new rules, and adds the result to the report.
+func (r *replay) conclude(c *call) {
+	if c.at.Before(r.Since) {
+		return
+	}
+	if reason := r.whyNotDecidable(c); reason != "" {
+		r.report.skip(reason)
+		return
+	}
+	// Without a recorded class, the verdict is certain only if it is the same for every class.
+	classes := []narrow.Class{narrow.Class(c.tool.Class)}
+	if c.tool.Class == "" {
+		classes = []narrow.Class{narrow.Destructive, narrow.Write, narrow.ReadOnly}
+	}
+	example := r.decide(c, classes[0])
+	for _, class := range classes[1:] {
+		if r.decide(c, class).New.Verdict != example.New.Verdict {
+			r.report.skip(SkipClass)
+			return
+		}
+	}
+	r.report.Checked++
+	if c.old.Rule == gate.ByPolicy {
+		r.report.PolicyAssumed++
+	}
+	if r.incomplete {
+		r.report.LabelsIncomplete++
+	}
+	if example.New.Verdict != c.old.Verdict {
+		r.report.add(example, r.Examples)
+	}
+}
+
+func (r *replay) whyNotDecidable(c *call) Skip {
+	switch {
+	case r.rules.Denied != nil:
+		return SkipTenant
+	case c.old.Rule == gate.ByAccess:
+		return SkipAccess
+	case c.old.Rule == gate.ByArguments:
+		return SkipArguments
+	case c.old.Verdict == "":
+		return SkipUndecided
+	case !rawjson.IsObject(c.arguments):
+		return SkipUnrecorded
+	default:
+		return ""
+	}
+}
+
+// maxExampleArguments limits the arguments of an example, in characters.
+const maxExampleArguments = 200
+
+var policyActions = map[journal.Verdict]approval.Action{
+	journal.VerdictAllow: approval.Allow, journal.VerdictAsk: approval.Ask, journal.VerdictDeny: approval.Deny,
+}
+
+// decide passes a call through the gate without a schema, which its arguments matched when it was recorded.
+func (r *replay) decide(c *call, class narrow.Class) Example {
+	started := r.state.Started
+	input := gate.Call{
+		Scope: started.Scope, Metadata: started.Metadata, Arguments: c.arguments, Labels: c.labels,
+		Tool: gate.NewTool(c.tool.Name, c.tool.Server, c.tool.Tool, class),
+	}
+	if c.old.Rule == gate.ByPolicy {
+		input.Policy = func() approval.Verdict { return approval.Verdict{Action: policyActions[c.old.Verdict]} }
+	}
+	decision, edited := r.rules.Decide(input), false
+	if decision.Verdict == journal.VerdictAsk && c.approved {
+		// After an approval, only a denial changes what happens.
+		again := input
+		if again.Labels = c.laterLabels; c.edit != nil {
+			again.Arguments = c.edit
+		}
+		if second := r.rules.Decide(again); second.Verdict == journal.VerdictDeny {
+			decision, input, edited = second, again, c.edit != nil
+		}
+	}
+	example := Example{
+		RunID: r.state.RunID, CallID: c.id, Scope: started.Scope, At: c.at, Tool: input.Tool.Full, Edited: edited,
+		Old: c.old, New: Decision{decision.Verdict, decision.Rule},
+		Arguments: strings.Clone(truncate.Fit(visible.Arguments(input.Arguments), maxExampleArguments)),
+	}
+	for _, label := range input.Labels {
+		example.Labels = append(example.Labels, label.Name)
+	}
+	return example
+}
