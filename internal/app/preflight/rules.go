@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
@@ -33,7 +34,7 @@ func (c *checker) warnAboutSpec(path string, s spec.Spec) {
 	}
 	if s.CodeExecution != nil {
 		c.warnUnmatched(path+": code_execution.bindings", s.CodeExecution.Bindings, "tool of the Spec",
-			func(pattern string) bool { return canMatchTool(pattern, s) })
+			func(pattern string) bool { return canMatchTool(pattern, s, matchesPublicName) })
 	}
 }
 
@@ -56,6 +57,7 @@ func (c *checker) warnAboutRules(deployed config.Config) {
 	for _, name := range keys(deployed.Tenants) {
 		c.warnUnmatched("tenants."+name+".models", deployed.Tenants[name].Models, "model endpoint", matchesAny(endpoints))
 	}
+	c.warnAboutGate(deployed)
 	if len(c.specs) > 0 {
 		c.warnAboutUnusedRules(deployed)
 	}
@@ -72,16 +74,13 @@ func (c *checker) warnAboutUnusedRules(deployed config.Config) {
 			}
 		}
 	}
-	isTool := func(pattern string) bool {
-		return slices.ContainsFunc(c.specs, func(v spec.Version) bool { return canMatchTool(pattern, v.Spec()) })
-	}
 	isCredential := func(name string) bool {
 		return slices.Contains(launcherSecrets, name) ||
 			slices.ContainsFunc(c.specs, func(v spec.Version) bool { return bytes.Contains(v.Canonical(), []byte(strconv.Quote(name))) })
 	}
-	const tool, server = "tool of the checked Specs", "server of the checked Specs"
-	c.warnUnmatched("approvals.always", deployed.Approvals.Always, tool, isTool)
-	c.warnUnmatched("approvals.never", deployed.Approvals.Never, tool, isTool)
+	const server = "server of the checked Specs"
+	c.warnUnmatchedTools("approvals.always", deployed.Approvals.Always, gate.Tool.MayBe)
+	c.warnUnmatchedTools("approvals.never", deployed.Approvals.Never, gate.Tool.Is)
 	c.warnUnmatched("authorization", keys(deployed.Authorization), server, func(url string) bool { return slices.Contains(urls, canonical(url)) })
 	for _, name := range keys(deployed.Tenants) {
 		field, tenant := "tenants."+name, deployed.Tenants[name]
@@ -104,9 +103,13 @@ func matchesAny(names []string) func(pattern string) bool {
 	return func(pattern string) bool { return slices.ContainsFunc(names, narrow.Of(pattern).Permits) }
 }
 
-// canMatchTool reports whether a pattern of public names could match a tool that the Spec
-// permits, whatever tools its servers have.
-func canMatchTool(pattern string, s spec.Spec) bool {
+func matchesPublicName(tool gate.Tool, pattern string) bool {
+	return narrow.Match(pattern, tool.Public)
+}
+
+// canMatchTool reports whether a pattern of public or full names could match a tool that the Spec permits, whatever
+// tools its servers have.
+func canMatchTool(pattern string, s spec.Spec, matches matcher) bool {
 	if narrow.Reserved(pattern) || matchesAny(s.Tools)(pattern) {
 		return true
 	}
@@ -118,10 +121,11 @@ func canMatchTool(pattern string, s spec.Spec) bool {
 		return slices.ContainsFunc(server.Allow, func(allowed string) bool {
 			stem, open := strings.CutSuffix(allowed, "*")
 			if !open {
-				return narrow.Match(pattern, narrow.PublicName(server.Name, allowed))
+				return matches(gate.NewTool(narrow.PublicName(server.Name, allowed), server.Name, allowed, ""), pattern)
 			}
 			stem = prefix + strings.TrimSuffix(narrow.Prefix(stem), "__") // with illegal characters replaced
-			return strings.HasPrefix(pattern, stem) || narrow.Match(pattern, stem)
+			shortened := narrow.CanBeOf(pattern, server.Name) && !strings.HasPrefix(pattern, prefix)
+			return strings.HasPrefix(pattern, stem) || narrow.Match(pattern, stem) || shortened
 		})
 	})
 }
