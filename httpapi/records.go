@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -55,7 +56,7 @@ func (a *API) listRecords(w http.ResponseWriter, r request, id string, after int
 		if err == nil {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // not every writer supports it
 			_, _ = io.WriteString(w, prefix)
-			_, err = w.Write(data)
+			_, err = w.Write(visible.JSON(data))
 		}
 		if err != nil {
 			panic(http.ErrAbortHandler) // so that the client sees a failed transfer

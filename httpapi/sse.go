@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -73,7 +74,7 @@ func (s *sseWriter) event(idLine string, name journal.Type, value any) {
 		s.printf(": cannot encode an event\n\n")
 		return
 	}
-	s.printf("%sevent: %s\ndata: %s\n\n", idLine, name, data)
+	s.printf("%sevent: %s\ndata: %s\n\n", idLine, name, visible.JSON(data))
 }
 
 func (s *sseWriter) printf(format string, arguments ...any) {

@@ -3,12 +3,18 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 // decision holds the flags shared by approve, deny, answer and cancel.
@@ -41,6 +47,9 @@ func (p *program) decide(ctx context.Context, d decision, confirmation string, d
 	}
 	return withRuns(ctx, d.common.config, func(runs psych.Runs) error {
 		if err := decide(runs); err != nil {
+			if runstore.IsInvalidEdit(err) {
+				return usageError(visible.Line(err.Error()), nil)
+			}
 			return &workError{err}
 		}
 		p.note("%s", confirmation)
@@ -50,17 +59,54 @@ func (p *program) decide(ctx context.Context, d decision, confirmation string, d
 
 func (p *program) approveCommand() *cobra.Command {
 	var d decision
+	var arguments string
 	cmd := &cobra.Command{
 		Use:   "approve ID --by NAME",
 		Short: "Approve a held call",
-		Args:  exactlyOne("ID"),
+		Long: `Approve a held call; "runs show" prints it. --arguments replaces all of its arguments.
+They must match the tool's schema and must not be denied by a rule of the configuration
+or of the tenant. Otherwise the command exits with 2, and the call keeps waiting.`,
+		Example: `  runtime runs approve run_4kq… --by ann --config runtime.yaml
+  runtime runs approve run_4kq… --by ann --arguments '{"order": 1043, "amount": 50}'`,
+		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.decide(cmd.Context(), d, "approved; a serving process will continue the run, or use: runtime runs resume "+args[0]+configSuffix(d.common.config),
-				func(runs psych.Runs) error { return runs.Approve(cmd.Context(), args[0], d.call, d.by, d.options()...) })
+			ctx, id := cmd.Context(), args[0]
+			approve := func(runs psych.Runs) error { return runs.Approve(ctx, id, d.call, d.by, d.options()...) }
+			if cmd.Flags().Changed("arguments") {
+				var err error
+				if approve, err = p.approveEdited(ctx, id, d, arguments); err != nil {
+					return err
+				}
+			}
+			return p.decide(ctx, d, "approved; a serving process will continue the run, or use: runtime runs resume "+id+configSuffix(d.common.config), approve)
 		},
 	}
 	d.flags(cmd)
+	cmd.Flags().StringVar(&arguments, "arguments", "", "replace the call's arguments with this `JSON` object; - reads standard input")
 	return cmd
+}
+
+// approveEdited reads edited arguments and returns a function that approves a call with them. It applies the rules
+// of the configuration that "runs resume" would use.
+func (p *program) approveEdited(ctx context.Context, id string, d decision, arguments string) (func(psych.Runs) error, error) {
+	arguments, err := p.inputOf(ctx, arguments)
+	if err != nil {
+		return nil, fmt.Errorf("--arguments: %w", err)
+	}
+	deployed, options, err := p.load(configOrDefault(d.common.config))
+	if err != nil {
+		return nil, err
+	}
+	return func(runs psych.Runs) error {
+		rules, err := deployed.Gate(ctx, runs.Store(), options.Logger)
+		if err != nil {
+			return err
+		}
+		return runstore.Decide(ctx, runs.Store(), id, approval.Decision{
+			Reason: journal.ReasonApproval, CallID: d.call, By: d.by, Approved: true, Seen: d.seen,
+			Arguments: json.RawMessage(strings.TrimPrefix(arguments, "\ufeff")),
+		}, runstore.EditChecks{Gate: rules})
+	}, nil
 }
 
 func (p *program) denyCommand() *cobra.Command {

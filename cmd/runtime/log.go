@@ -7,6 +7,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/psych-systems/psych-go/internal/base/visible"
 )
 
 // logLevels lists the values of --log-level, least verbose first.
@@ -26,6 +28,6 @@ func (p *program) logger() (*zap.Logger, error) {
 	if p.logJSON {
 		encoder = zapcore.NewJSONEncoder(settings)
 	}
-	sink := zapcore.Lock(zapcore.AddSync(p.err))
+	sink := zapcore.Lock(zapcore.AddSync(visible.JSONWriter{To: p.err}))
 	return zap.New(zapcore.NewCore(encoder, sink, level)), nil
 }

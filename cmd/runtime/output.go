@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 )
 
 // output wraps standard output and remembers write errors. A command whose output could not be written has
@@ -40,15 +41,14 @@ func (o *output) check(err error) error {
 	return err
 }
 
-// printJSON writes a value as one line of JSON to standard output, with control and bidirectional characters
-// escaped.
+// printJSON writes a value as one line of JSON to standard output, with invisible characters escaped.
 func (p *program) printJSON(value any) error {
 	var line bytes.Buffer
 	encoder := json.NewEncoder(&line)
 	encoder.SetEscapeHTML(false)
 	err := encoder.Encode(value)
 	if err == nil {
-		_, err = p.out.Write(terminal.EscapeJSON(line.Bytes()))
+		_, err = p.out.Write(visible.JSON(line.Bytes()))
 	}
 	if err != nil {
 		return failure.New(failure.KindInternal, "cannot write to standard output", err)

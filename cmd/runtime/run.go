@@ -14,6 +14,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -111,7 +112,7 @@ func (p *program) runToCompletion(asJSON bool, config string, start func(options
 	case err != nil:
 		return &workError{err}
 	case result.State == psych.StateSuspended:
-		return &suspendedError{suspendedMessage(started.ID(), result, config)}
+		return &suspendedError{visible.Line(suspendedMessage(started.ID(), result, config))}
 	case asJSON:
 		return nil
 	default:

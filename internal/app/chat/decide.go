@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -62,7 +62,7 @@ func needsAuthorization(wait journal.Suspended) error {
 
 func (s *Session) approve(ctx context.Context, wait journal.Suspended, seen psych.DecisionOption) error {
 	for {
-		line, err := s.readDecision(ctx, "Approve "+terminal.Printable(wait.Name)+"? [y/N] ")
+		line, err := s.readDecision(ctx, "Approve "+visible.Line(wait.Name)+"? [y/N] (e to edit) ")
 		if err != nil {
 			return err
 		}
@@ -72,11 +72,32 @@ func (s *Session) approve(ctx context.Context, wait journal.Suspended, seen psyc
 			if rest == "" { // "yes, but only half" is not an approval of this call
 				return s.Runtime.Runs().Approve(ctx, s.LastRun, wait.CallID, s.By, seen)
 			}
+		case "e", "edit":
+			if decided, err := s.approveEdited(ctx, wait, rest, seen); decided {
+				return err
+			}
+			continue
 		case "", "n", "no":
 			return s.Runtime.Runs().Deny(ctx, s.LastRun, wait.CallID, s.By, rest, seen)
 		}
-		s.Screen.note("type y to approve, or n and an optional reason to deny")
+		s.Screen.note("type y to approve, e to edit the arguments, or n and an optional reason to deny")
 	}
+}
+
+// approveEdited approves a call with other arguments, and prompts for them if they are empty. It returns false if
+// the user must be asked again, because the arguments are missing or invalid.
+func (s *Session) approveEdited(ctx context.Context, wait journal.Suspended, arguments string, seen psych.DecisionOption) (decided bool, err error) {
+	if arguments == "" {
+		if arguments, err = s.readDecision(ctx, "Approve with these arguments instead (JSON; empty to go back): "); arguments == "" || err != nil {
+			return err != nil, err
+		}
+	}
+	err = s.Runtime.Runs().Approve(ctx, s.LastRun, wait.CallID, s.By, seen, psych.WithArguments(json.RawMessage(arguments)))
+	if runstore.IsInvalidEdit(err) {
+		s.Screen.note(visible.Line(err.Error()))
+		return false, nil
+	}
+	return true, err
 }
 
 func (s *Session) answer(ctx context.Context, wait journal.Suspended, seen psych.DecisionOption) error {

@@ -65,9 +65,13 @@ func (v *view) showRecord(record journal.Record) {
 	v.pause()
 	v.activity.Record(record, time.Now())
 	lines := v.transcript.Lines(record) // the transcript must see every record
-	switch record.Entry.(type) {
+	switch entry := record.Entry.(type) {
 	case journal.ToolCallStarted, journal.ToolCallFinished, journal.RetryScheduled, journal.ContextCompacted, journal.OutputRejected:
 		v.print(lines)
+	case journal.Resumed:
+		if len(entry.Arguments) > 0 {
+			v.print(lines)
+		}
 	}
 	if v.Status != nil {
 		v.Status.Follow(v.activity.Describe)

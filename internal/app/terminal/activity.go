@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -49,7 +50,7 @@ func (a *Activity) Record(record journal.Record, now time.Time) {
 			a.begin("listing tools", now)
 		}
 	case journal.ToolCallStarted:
-		a.calls = append(a.calls, runningCall{id: entry.CallID, name: entry.Name, since: now})
+		a.calls = append(a.calls, runningCall{id: entry.CallID, name: visible.Line(entry.Name), since: now})
 	case journal.ToolCallFinished:
 		for i, call := range a.calls {
 			if call.id == entry.CallID {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -28,7 +29,7 @@ func (s *Transcript) inputRequests(wait journal.Suspended) []string {
 		}
 	}
 	// The example is not wrapped, so that it can be copied exactly.
-	return append(lines, s.label(s.paint.dim, "answer")+"for example", indent+string(EscapeJSON([]byte(exampleAnswer(requests)))))
+	return append(lines, s.label(s.paint.dim, "answer")+"for example", indent+visible.Line(exampleAnswer(requests)))
 }
 
 // urlRequest formats the URL that a request asks the user to visit, and shows its host separately.

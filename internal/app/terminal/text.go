@@ -1,13 +1,15 @@
 // Package terminal renders Runs for the command line, as a transcript and a live status
-// line. It strips control characters from the text of servers, models and files.
+// line. It escapes invisible characters in a call's arguments and in the names and reasons
+// beside them, and strips control characters from other text of servers, models and files.
 package terminal
 
 import (
 	"fmt"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/internal/base/visible"
 )
 
 // Printable reduces untrusted text to one line. It removes control, bidirectional and
@@ -24,6 +26,11 @@ func Printable(text string) string {
 		}
 	}, text)
 	return strings.Join(strings.Fields(cleaned), " ")
+}
+
+// escaped is like [Printable], but escapes invisible characters instead of removing them.
+func escaped(text string) string {
+	return strings.Join(strings.Fields(visible.Lines(strings.ReplaceAll(text, "\r\n", "\n"))), " ")
 }
 
 // PrintableLines is like [Printable], but preserves newlines, tabs and spaces.
@@ -49,11 +56,11 @@ func lastChars(line string, limit int) string {
 	return "…" + string(runes[len(runes)-max(limit-1, 0):])
 }
 
-// wrap breaks a line between words into lines of at most width characters. A longer word gets its own line.
-func wrap(line string, width int) []string {
+// wrap joins words into lines of at most width characters. A longer word gets its own line.
+func wrap(words []string, width int) []string {
 	var lines []string
 	current := ""
-	for _, word := range strings.Fields(line) {
+	for _, word := range words {
 		switch {
 		case current == "":
 			current = word
@@ -65,21 +72,6 @@ func wrap(line string, width int) []string {
 		}
 	}
 	return append(lines, current)
-}
-
-// EscapeJSON replaces unprintable characters in a line of JSON with Unicode escapes.
-func EscapeJSON(line []byte) []byte {
-	var b []byte
-	for _, r := range string(line) {
-		if r == '\n' || r != utf8.RuneError && !unicode.In(r, unicode.C) {
-			b = utf8.AppendRune(b, r)
-			continue
-		}
-		for _, unit := range utf16.Encode([]rune{r}) {
-			b = fmt.Appendf(b, `\u%04x`, unit)
-		}
-	}
-	return b
 }
 
 // Plural formats a count with a noun that has a regular plural.

@@ -40,10 +40,10 @@ func TestText_TruncatesAndWrapsByRune(t *testing.T) {
 	if got := truncate.Fit("größe", 4) + " " + truncate.Fit("größe", 5) + " " + lastChars("größe", 3); got != "grö… größe …ße" {
 		t.Errorf("got %q", got)
 	}
-	if got := wrap("one two three incomprehensibilities x", 9); !slices.Equal(got, []string{"one two", "three", "incomprehensibilities", "x"}) {
+	if got := wrap(strings.Fields("one two three incomprehensibilities x"), 9); !slices.Equal(got, []string{"one two", "three", "incomprehensibilities", "x"}) {
 		t.Errorf("got %q", got)
 	}
-	if got := wrap("", 9); !slices.Equal(got, []string{""}) {
+	if got := wrap(nil, 9); !slices.Equal(got, []string{""}) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
@@ -24,6 +25,7 @@ type Transcript struct {
 
 	// client names the gateway client that makes the Run's call, or is "" if a model does.
 	client    string
+	runID     string
 	startedAt time.Time
 	turns     int
 	calls     int
@@ -35,6 +37,9 @@ type Transcript struct {
 	// offered holds the names of the previous turn's tools, or nil before the first turn.
 	offered   []string
 	arguments map[string]string
+	// brings holds the labels of the calls in flight, by call ID, and announced the names of those shown.
+	brings    map[string][]journal.Label
+	announced []string
 }
 
 const (
@@ -52,7 +57,7 @@ const (
 
 // NewTranscript returns a transcript for one Run, with lines of the given width.
 func NewTranscript(paint Color, width int) *Transcript {
-	return &Transcript{paint: paint, width: max(width, 40), arguments: map[string]string{}}
+	return &Transcript{paint: paint, width: max(width, 40), arguments: map[string]string{}, brings: map[string][]journal.Label{}}
 }
 
 // Lines formats one record. Records must be passed in order.
@@ -77,9 +82,13 @@ func (s *Transcript) Lines(record journal.Record) []string {
 			return s.program(entry)
 		}
 		s.arguments[entry.CallID] = string(entry.Arguments)
+		for _, name := range entry.Labels {
+			s.brings[entry.CallID] = append(s.brings[entry.CallID], journal.Label{Name: name, RunID: s.runID, CallID: entry.CallID, Tool: entry.Name})
+		}
 		return nil
 	case journal.ToolCallFinished:
-		return append(s.call(entry), s.files(entry.Parts)...)
+		defer delete(s.brings, entry.CallID)
+		return slices.Concat(s.call(entry), s.files(entry.Parts), s.newLabels(s.brings[entry.CallID]))
 	case journal.RunFinished:
 		return s.end(record.At, entry)
 	default:
@@ -88,7 +97,9 @@ func (s *Transcript) Lines(record journal.Record) []string {
 }
 
 // Answer formats a Run's final response, wrapped to the transcript's width.
-func (s *Transcript) Answer(text string) []string { return s.labelled(s.paint.Head, "answer", text) }
+func (s *Transcript) Answer(text string) []string {
+	return s.labelled(s.paint.Head, "answer", Printable(text))
+}
 
 // DecisionHint returns a line that advises the user to pass --seen with a decision. seq is the sequence number
 // of the suspended Run's last record.
@@ -97,7 +108,7 @@ func (s *Transcript) DecisionHint(seq int64) string {
 }
 
 func (s *Transcript) start(record journal.Record, entry journal.RunStarted) []string {
-	s.startedAt, s.client = record.At, Printable(entry.Client)
+	s.runID, s.startedAt, s.client = record.RunID, record.At, escaped(entry.Client)
 	lines := s.labelled(s.paint.Head, "run", fmt.Sprintf("%s of %s, version %.12s, for %s",
 		record.RunID, entry.Spec, entry.Version, entry.Scope))
 	if entry.Retries != "" {
@@ -106,7 +117,7 @@ func (s *Transcript) start(record journal.Record, entry journal.RunStarted) []st
 	if s.Whole {
 		lines = append(lines, s.labelled(s.paint.dim, "input", truncate.Fit(Printable(entry.Input), maxReason))...)
 	}
-	return append(lines, s.files(entry.Attachments)...)
+	return slices.Concat(lines, s.files(entry.Attachments), s.newLabels(entry.Labels))
 }
 
 // files lists the images and files among parts.
@@ -150,37 +161,9 @@ func dependencyName(wait journal.RetryScheduled) string {
 func (s *Transcript) wait(record journal.Record) []string {
 	switch entry := record.Entry.(type) {
 	case journal.Suspended:
-		text := fmt.Sprintf("for %s of %s", entry.Reason, entry.Name)
-		if entry.CallID == "" {
-			text = fmt.Sprintf("for %s of the server %s", entry.Reason, entry.Server)
-		} else {
-			text += fmt.Sprintf(" (%s, call %s%s)", entry.Class, entry.CallID, ofProgram(entry))
-		}
-		if arguments := Printable(string(entry.Arguments)); arguments != "" && arguments != "{}" {
-			text += " " + arguments
-		}
-		if entry.Because != "" {
-			text += ", because of " + entry.Because
-		}
-		if s.Whole && !entry.ExpiresAt.IsZero() {
-			text += ", until " + entry.ExpiresAt.Local().Format(time.DateTime)
-		}
-		return append(s.labelled(s.paint.warning, "waits", text), s.inputRequests(entry)...)
+		return s.suspension(entry)
 	case journal.Resumed:
-		label, colour := "denied", s.paint.bad
-		switch {
-		case entry.Approved && entry.Reason == journal.ReasonInput:
-			label, colour = "answered", s.paint.Good
-		case entry.Approved:
-			label, colour = "approved", s.paint.Good
-		case entry.Reason == journal.ReasonInput:
-			label = "declined"
-		}
-		text := fmt.Sprintf("call %s, by %s", entry.CallID, entry.By)
-		if entry.Why != "" {
-			text += ": " + entry.Why
-		}
-		return s.labelled(colour, label, text)
+		return s.decision(entry)
 	case journal.RetryScheduled:
 		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
 			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(entry.Because, maxReason)))
@@ -193,13 +176,6 @@ func (s *Transcript) wait(record journal.Record) []string {
 	default:
 		return nil
 	}
-}
-
-func ofProgram(wait journal.Suspended) string {
-	if wait.ParentCallID == "" {
-		return ""
-	}
-	return " of a program"
 }
 
 func orOwner(by string) string {
@@ -312,25 +288,25 @@ func (s *Transcript) call(entry journal.ToolCallFinished) []string {
 	if colour == nil {
 		colour = s.paint.bad
 	}
-	text, result, inner := entry.Name, Printable(entry.Result), ""
-	if arguments := Printable(s.arguments[entry.CallID]); arguments != "" && arguments != "{}" {
+	text, result, inner := visible.Line(entry.Name), Printable(entry.Result), ""
+	if arguments := visible.Arguments([]byte(cmp.Or(string(entry.Arguments), s.arguments[entry.CallID]))); arguments != "" && arguments != "{}" {
 		text += " " + arguments
 	}
 	if entry.ParentCallID != "" {
 		inner = nested
 		if entry.Error == nil { // a program makes many, so each has one line
-			text, result = text+": "+result, ""
+			text, result = strings.TrimSpace(text+": "+result), ""
 		}
 	}
 	line := s.label(colour, string(entry.Outcome)) + inner
 	if entry.Outcome == journal.OutcomeRefused {
-		line += truncate.Fit(Printable(text), s.textWidth()-len(inner))
+		line += truncate.Fit(text, s.textWidth()-len(inner))
 	} else {
-		line += truncate.Fit(Printable(text), s.textWidth()-durationWidth-len(inner)) + "  " + s.paint.dim(elapsed(entry.DurationMS))
+		line += truncate.Fit(text, s.textWidth()-durationWidth-len(inner)) + "  " + s.paint.dim(elapsed(entry.DurationMS))
 	}
 	lines := []string{line}
 	if entry.Error != nil {
-		for _, because := range s.indented(truncate.Fit(Printable(entry.Error.Message), maxReason)) {
+		for _, because := range s.failure(entry) {
 			lines = append(lines, inner+because)
 		}
 		return lines
@@ -348,6 +324,7 @@ func (s *Transcript) program(entry journal.ToolCallStarted) []string {
 		return nil
 	}
 	delete(s.arguments, entry.CallID)
+	input.Code = visible.Lines(strings.ReplaceAll(input.Code, "\r\n", "\n"))
 	if s.Whole {
 		return s.block(s.paint.Head, "program", input.Code)
 	}
@@ -395,7 +372,11 @@ func (s *Transcript) block(colour func(string) string, label, text string) []str
 
 // labelled formats text after a label, wrapped to the transcript's width.
 func (s *Transcript) labelled(colour func(string) string, label, text string) []string {
-	lines := s.indented(text)
+	return s.withLabel(colour, label, s.indented(text))
+}
+
+// withLabel puts a label in place of the first line's indent.
+func (s *Transcript) withLabel(colour func(string) string, label string, lines []string) []string {
 	lines[0] = s.label(colour, label) + strings.TrimPrefix(lines[0], indent)
 	return lines
 }
@@ -406,7 +387,11 @@ func (s *Transcript) label(colour func(string) string, label string) string {
 
 // indented formats wrapped text without a label.
 func (s *Transcript) indented(text string) []string {
-	lines := wrap(Printable(text), s.textWidth())
+	return s.indentedWords(strings.Fields(escaped(text)))
+}
+
+func (s *Transcript) indentedWords(words []string) []string {
+	lines := wrap(words, s.textWidth())
 	for i := range lines {
 		lines[i] = indent + lines[i]
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -63,6 +64,7 @@ func (d *Dispatcher) signedRequest(ctx context.Context, webhook journal.Webhook,
 	if err != nil {
 		return nil, err
 	}
+	body = visible.JSON(body)
 	signers, err := Signers(ctx, d.Secrets, delivery.Tenant, webhook)
 	if err != nil {
 		return nil, err

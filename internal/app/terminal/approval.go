@@ -1,0 +1,103 @@
+package terminal
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// suspension formats a wait. The arguments are complete and never wrapped, because an approver decides on them.
+func (s *Transcript) suspension(wait journal.Suspended) []string {
+	head := fmt.Sprintf("for %s of the server %s", wait.Reason, wait.Server)
+	if wait.CallID != "" {
+		head = fmt.Sprintf("for %s of %s (%s, call %s%s)", wait.Reason, wait.Name, wait.Class, wait.CallID, ofProgram(wait))
+		s.arguments[wait.CallID] = string(wait.Arguments)
+	}
+	words := strings.Fields(visible.Line(head))
+	if arguments := visible.Arguments(wait.Arguments); arguments != "" && arguments != "{}" {
+		words = append(words, arguments)
+	}
+	addClause := func(text string) {
+		words[len(words)-1] += ","
+		words = append(words, strings.Fields(escaped(text))...)
+	}
+	if wait.Because != "" {
+		addClause("because of " + wait.Because + ruleSuffix(wait.Rule))
+	}
+	if s.Whole && !wait.ExpiresAt.IsZero() {
+		addClause("until " + wait.ExpiresAt.Local().Format(time.DateTime))
+	}
+	lines := s.withLabel(s.paint.warning, "waits", s.indentedWords(words))
+	for _, label := range wait.Labels {
+		lines = append(lines, s.conversationLabel(label)...)
+	}
+	return append(lines, s.inputRequests(wait)...)
+}
+
+func ofProgram(wait journal.Suspended) string {
+	if wait.ParentCallID == "" {
+		return ""
+	}
+	return " of a program"
+}
+
+// ruleSuffix names a check whose messages do not identify it.
+func ruleSuffix(rule string) string {
+	if rule == gate.ByAccess || rule == gate.ByArguments || rule == gate.ByPolicy {
+		return " (rule " + rule + ")"
+	}
+	return ""
+}
+
+// decision formats a user's decision, with both versions of edited arguments.
+func (s *Transcript) decision(entry journal.Resumed) []string {
+	label, colour := "denied", s.paint.bad
+	switch {
+	case entry.Approved && entry.Reason == journal.ReasonInput:
+		label, colour = "answered", s.paint.Good
+	case entry.Approved:
+		label, colour = "approved", s.paint.Good
+	case entry.Reason == journal.ReasonInput:
+		label = "declined"
+	}
+	text := fmt.Sprintf("call %s, by %s", entry.CallID, entry.By)
+	var edit []string
+	if len(entry.Arguments) > 0 {
+		text += ", with edited arguments"
+		edit = []string{
+			s.label(s.paint.dim, "before") + visible.Arguments([]byte(s.arguments[entry.CallID])),
+			s.label(s.paint.warning, "after") + visible.Arguments(entry.Arguments),
+		}
+		s.arguments[entry.CallID] = string(entry.Arguments)
+	}
+	if entry.Why != "" {
+		text += ": " + entry.Why
+	}
+	return append(s.labelled(colour, label, text), edit...)
+}
+
+// newLabels formats those of the labels that the transcript has not announced yet.
+func (s *Transcript) newLabels(labels []journal.Label) (lines []string) {
+	for _, label := range labels {
+		if !slices.Contains(s.announced, label.Name) {
+			s.announced = append(s.announced, label.Name)
+			lines = append(lines, s.conversationLabel(label)...)
+		}
+	}
+	return lines
+}
+
+func (s *Transcript) conversationLabel(label journal.Label) []string {
+	return s.labelled(s.paint.dim, "label", gate.DescribeLabel(label, s.runID))
+}
+
+// failure formats why a call failed or was stopped.
+func (s *Transcript) failure(entry journal.ToolCallFinished) []string {
+	return s.indented(truncate.Fit(escaped(entry.Error.Message), maxReason) + ruleSuffix(entry.Rule))
+}

@@ -1,0 +1,20 @@
+package gate
+
+import (
+	"fmt"
+
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// DescribeLabel names a label and the call that brought it, for the approver of a call of the given Run. The
+// result is not escaped.
+func DescribeLabel(label journal.Label, runID string) string {
+	switch {
+	case label.Tool == "":
+		return label.Name
+	case label.RunID == runID:
+		return fmt.Sprintf("%s, from %s (call %s)", label.Name, label.Tool, label.CallID)
+	default:
+		return fmt.Sprintf("%s, from %s (call %s of %s)", label.Name, label.Tool, label.CallID, label.RunID)
+	}
+}
