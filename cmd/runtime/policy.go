@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/internal/app/backtest"
+	"github.com/psych-systems/psych-go/internal/app/policyreplay"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
@@ -55,7 +55,7 @@ its exit code.`,
 			case common.config == "":
 				return usageError("--config is missing: give the configuration file with the new rules", nil)
 			}
-			return p.testPolicy(cmd.Context(), common.config, backtest.Options{Since: filter.Since, Tenant: tenant, Examples: limit}, asJSON)
+			return p.testPolicy(cmd.Context(), common.config, policyreplay.Options{Since: filter.Since, Tenant: tenant, Examples: limit}, asJSON)
 		},
 	}
 	flags := cmd.Flags()
@@ -67,7 +67,7 @@ its exit code.`,
 	return cmd
 }
 
-func (p *program) testPolicy(ctx context.Context, file string, options backtest.Options, asJSON bool) error {
+func (p *program) testPolicy(ctx context.Context, file string, options policyreplay.Options, asJSON bool) error {
 	deployed, start, err := p.load(file)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (p *program) testPolicy(ctx context.Context, file string, options backtest.
 	if options.Gate, err = deployed.Gate(ctx, options.Store, start.Logger); err != nil {
 		return err
 	}
-	report, err := backtest.Run(ctx, options)
+	report, err := policyreplay.Run(ctx, options)
 	switch {
 	case err != nil:
 		return &workError{err}

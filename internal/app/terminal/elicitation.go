@@ -22,7 +22,7 @@ func (s *Transcript) inputRequests(wait journal.Suspended) []string {
 	}
 	var lines []string
 	for _, request := range requests {
-		lines = append(lines, s.labelled(s.paint.warning, "asks", fmt.Sprintf("%q, for the server %s: %s", request.Key, wait.Server, request.Message))...)
+		lines = append(lines, s.labelled(s.paint.warning, "asks", fmt.Sprintf("%q, for the server %s: %s", request.Key, wait.Server, Printable(request.Message)))...)
 		lines = append(lines, s.urlRequest(request)...)
 		for _, field := range request.Fields {
 			lines = append(lines, s.indented("- "+describe(field))...)

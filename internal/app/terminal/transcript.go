@@ -166,7 +166,7 @@ func (s *Transcript) wait(record journal.Record) []string {
 		return s.decision(entry)
 	case journal.RetryScheduled:
 		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
-			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(entry.Because, maxReason)))
+			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(Printable(entry.Because), maxReason)))
 	case journal.CancelRequested:
 		return s.labelled(s.paint.bad, "cancel", "requested by "+orOwner(entry.By))
 	case journal.TakeoverStarted:

@@ -1,6 +1,7 @@
-package backtest
+package policyreplay
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,8 @@ func TestRun_RecomputesLabelsFromBeforeThePeriod(t *testing.T) {
 	record := func(id string, age time.Duration, started journal.RunStarted, server string) {
 		name := server + "__use"
 		started.Spec, started.Scope, started.Input = "support", messages.Scope{Tenant: "acme"}, name
+		started.Definition = []byte(`{"name":"support"}`)
+		started.Version = fmt.Sprintf("%x", sha256.Sum256(started.Definition))
 		var records []journal.Record
 		for i, entry := range []journal.Entry{
 			started, journal.TurnStarted{Turn: 1},
@@ -37,6 +40,9 @@ func TestRun_RecomputesLabelsFromBeforeThePeriod(t *testing.T) {
 			records = append(records, journal.Record{RunID: id, Seq: int64(i + 1), At: now.Add(-age), Entry: entry})
 		}
 		if err := store.Append(t.Context(), id, 0, records); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := store.Read(t.Context(), id, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

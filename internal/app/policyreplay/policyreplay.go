@@ -1,9 +1,9 @@
-// Package backtest implements "runtime policy test". It passes recorded calls through the gate again, with other
+// Package policyreplay implements "runtime policy test". It passes recorded calls through the gate again, with other
 // rules, and reports those that get another verdict. It only reads the journal.
 //
 // The test assumes that each conversation took its recorded course: a call brings its labels even if the new
 // rules would have stopped it.
-package backtest
+package policyreplay
 
 import (
 	"context"
