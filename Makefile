@@ -42,14 +42,14 @@ dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORM
 .PHONY: test
 test: ## run the tests that need only Go (PACKAGES=./spec, TESTFLAGS=-v)
 	$(GOTEST) -short -p $$(($(CORES) + 2)) -parallel 8 $(PACKAGES)
-	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, a browser, bwrap or root.'
+	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, a model server, a browser, bwrap or root.'
 	@echo '"make test TESTFLAGS=-v" names each one; "make test-all" runs them.'
 
 # The cluster test mostly waits for leases to expire, so the static checks run beside it.
 .PHONY: test-all
 test-all: peers ## run every test and check; as root on Debian, installs the programs they need
 	@$(MAKE) -j2 test-cluster static
-	@$(MAKE) test-race test-memory test-bench
+	@$(MAKE) test-race test-memory test-models test-bench
 
 .PHONY: static
 static:
@@ -68,6 +68,12 @@ test-cluster: peers ## inject faults into a three-node cluster; needs root (FORM
 .PHONY: test-memory
 test-memory: ## measure runtime serve under memory caps; needs a writable memory cgroup
 	$(GOTEST) -count=1 -v -parallel 8 ./test/memory
+
+# No race detector: the clients have it in other tests, and this package would cost another link.
+.PHONY: test-models
+test-models: ## run agents on real Ollama and llama.cpp servers; installs them with micromamba
+	@tools/need-model-servers
+	$(GOTEST) -count=1 -v ./test/modelservers
 
 .PHONY: test-bench
 test-bench: peers ## check the benchmarks' responses and counts on small inputs
