@@ -1,0 +1,119 @@
+package bedrock
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/aws/smithy-go/eventstream"
+
+	"github.com/psych-systems/psych-go/internal/llm/cloud"
+)
+
+// maxFrameBytes limits one frame of an event stream.
+const maxFrameBytes = 16 << 20
+
+// modelID matches the ID or ARN of a model or an inference profile.
+var modelID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:/-]*$`)
+
+// invoke converts a Messages request to InvokeModelWithResponseStream, which has the model in its path, and the
+// API version and beta features in its body.
+func invoke(request *http.Request, base *url.URL) error {
+	body, err := cloud.EditBody(request, "model", "stream", "anthropic_version", "anthropic_beta")
+	if err != nil {
+		return err
+	}
+	id, err := body.ModelID("Bedrock", modelID)
+	if err != nil {
+		return err
+	}
+	added := map[string]any{"anthropic_version": "bedrock-2023-05-31"}
+	var betas []string
+	if given := body.Removed["anthropic_beta"]; given != nil && json.Unmarshal(given, &betas) != nil {
+		added["anthropic_beta"] = given // Bedrock reports what is wrong with it
+	} else {
+		betas = append(betas, strings.Fields(strings.ReplaceAll(strings.Join(request.Header.Values("Anthropic-Beta"), " "), ",", " "))...)
+		if slices.Sort(betas); len(betas) > 0 {
+			added["anthropic_beta"] = slices.Compact(betas)
+		}
+	}
+	request.Header.Del("Anthropic-Beta")
+	request.Header.Set("Accept", "application/json")
+	if err := body.Apply(added); err != nil {
+		return err
+	}
+	return cloud.Reroute(request, base, "/model/"+url.QueryEscape(id)+"/invoke-with-response-stream")
+}
+
+// translateStream converts AWS's binary event stream to the server-sent events of the Messages API.
+func translateStream(response *http.Response) {
+	media, _, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
+	if response.StatusCode/100 == 2 && media == "application/vnd.amazon.eventstream" {
+		response.Header.Set("Content-Type", "text/event-stream")
+		response.Body, response.ContentLength = &streamBody{ReadCloser: response.Body, decoder: eventstream.NewDecoder()}, -1
+	}
+}
+
+// streamBody reads frames and yields server-sent events.
+type streamBody struct {
+	io.ReadCloser
+	decoder *eventstream.Decoder
+	pending bytes.Buffer
+}
+
+func (b *streamBody) Read(p []byte) (int, error) {
+	for b.pending.Len() == 0 {
+		frame, err := b.decoder.Decode(io.LimitReader(b.ReadCloser, maxFrameBytes), nil)
+		if err != nil {
+			return 0, err
+		}
+		event, err := eventOf(frame)
+		if err != nil {
+			return 0, fmt.Errorf("invalid Bedrock event: %w", err)
+		}
+		if len(event) > 0 {
+			// A line break in JSON is only white space, but it would end the event's data.
+			event = bytes.ReplaceAll(bytes.ReplaceAll(event, []byte("\n"), []byte(" ")), []byte("\r"), []byte(" "))
+			fmt.Fprintf(&b.pending, "data: %s\n\n", event)
+		}
+	}
+	return b.pending.Read(p)
+}
+
+// eventOf returns the Messages event in a frame, or nothing for a frame of an unknown type.
+func eventOf(frame eventstream.Message) ([]byte, error) {
+	header := func(name string) string {
+		if value := frame.Headers.Get(name); value != nil {
+			return value.String()
+		}
+		return ""
+	}
+	var payload struct {
+		Bytes   []byte `json:"bytes"`
+		Message string `json:"message"`
+	}
+	switch header(":message-type") {
+	case "event":
+		if header(":event-type") == "chunk" {
+			err := json.Unmarshal(frame.Payload, &payload)
+			return payload.Bytes, err
+		}
+	case "exception":
+		_ = json.Unmarshal(frame.Payload, &payload) // the exception's type is enough
+		return errorEvent(header(":exception-type"), payload.Message)
+	case "error":
+		return errorEvent(header(":error-code"), header(":error-message"))
+	}
+	return nil, nil
+}
+
+func errorEvent(kind, message string) ([]byte, error) {
+	return json.Marshal(map[string]any{"type": "error", "error": map[string]string{"type": kind, "message": message}})
+}
