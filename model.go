@@ -13,7 +13,9 @@ import (
 
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/cloud"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/internal/llm/route"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/anthropic"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -60,14 +62,20 @@ func UseModel(port model.Port) Model {
 	return func(*egress.Egress, *zap.Logger) (model.Port, error) { return port, nil }
 }
 
+// CloudIdentity authenticates an [Endpoint] with a cloud vendor's credentials. The packages model/bedrock,
+// model/vertex and model/azure create one.
+type CloudIdentity = cloud.Identity
+
 // Endpoint describes a model provider's HTTP endpoint. Its methods select the API.
 type Endpoint struct {
-	// BaseURL is the URL to which the API's path is appended; its query string is preserved. The egress policy
-	// allows its address for model requests only.
+	// BaseURL is the URL to which the API's path is appended, unless it ends in that path. Its query string is
+	// preserved. The egress policy allows its address for model requests only.
 	BaseURL string
 	// Key returns the API key for each request; nil sends none. It is not called for a
 	// tenant that has its own key in [Tenant.ModelCredentials].
 	Key func(ctx context.Context) (secret.Text, error)
+	// Auth, if not nil, authenticates requests instead of Key. It is not used for a tenant that has its own key.
+	Auth *CloudIdentity
 	// CredentialHeader is the header that carries the key. If it is empty, the API's standard header is used.
 	CredentialHeader string
 	// Headers are added to the requests of all tenants.
@@ -83,19 +91,25 @@ type Endpoint struct {
 	// Images specifies whether the endpoint's models accept images. If it is nil, images
 	// are sent until a model rejects them.
 	Images *bool
+	// CacheMarkers specifies whether requests have cache_control markers, without which Claude does not cache
+	// a prompt. If it is nil, the Messages API always gets them, and other APIs if the model ID names Claude.
+	CacheMarkers *bool
+	// CacheTTL is the lifetime of cached prompts that the markers request: 5 minutes or 1 hour. 0 means 5 minutes.
+	CacheTTL time.Duration
 }
 
 // OpenAI returns a model that posts to /chat/completions. It switches to /responses for a
 // model that supports tools only there.
-func (e Endpoint) OpenAI() Model { return httpModel(e, openai.New) }
+func (e Endpoint) OpenAI() Model { return httpModel(e, false, openai.New) }
 
 // OpenAIResponses returns a model that posts to /responses.
-func (e Endpoint) OpenAIResponses() Model { return httpModel(e, openai.NewResponses) }
+func (e Endpoint) OpenAIResponses() Model { return httpModel(e, false, openai.NewResponses) }
 
 // Anthropic returns a model that posts to /v1/messages.
-func (e Endpoint) Anthropic() Model { return httpModel(e, anthropic.New) }
+func (e Endpoint) Anthropic() Model { return httpModel(e, true, anthropic.New) }
 
-func httpModel[P model.Port](e Endpoint, newPort func(endpoint.Options) (P, error)) Model {
+// httpModel connects to an endpoint. The messages parameter is true for the Messages API.
+func httpModel[P model.Port](e Endpoint, messages bool, newPort func(endpoint.Options) (P, error)) Model {
 	return func(out *egress.Egress, logger *zap.Logger) (model.Port, error) {
 		client, err := out.ModelClient(e.BaseURL)
 		if err != nil {
@@ -104,11 +118,22 @@ func httpModel[P model.Port](e Endpoint, newPort func(endpoint.Options) (P, erro
 		if e.ClientCertificate != nil {
 			client = out.NewIdentity(e.ClientCertificate).Client(client)
 		}
-		return newPort(endpoint.Options{
+		options := endpoint.Options{
 			BaseURL: e.BaseURL, Client: client, Key: e.Key, Logger: logger,
 			CredentialHeader: e.CredentialHeader, Headers: e.Headers,
 			FirstByte: cmp.Or(e.FirstByteTimeout, defaultFirstByteTimeout), Idle: e.IdleTimeout, Images: e.Images,
-		})
+			CacheMarkers: e.CacheMarkers, CacheTTL: e.CacheTTL,
+		}
+		unversioned := route.Trim(&options.BaseURL, messages)
+		if e.Auth != nil {
+			if err := cloud.Attach(e.Auth, &options, messages, out); err != nil {
+				return nil, err
+			}
+		}
+		if unversioned {
+			options.Client = route.WithoutVersion(options.Client)
+		}
+		return newPort(options)
 	}
 }
 

@@ -15,6 +15,8 @@ type Price struct {
 	// CacheRead and CacheWrite are the prices of cached input. They default to Input.
 	CacheRead  *float64 `yaml:"cache_read"`
 	CacheWrite *float64 `yaml:"cache_write"`
+	// CacheWrite1h is the price of writes to the one-hour cache. It defaults to CacheWrite.
+	CacheWrite1h *float64 `yaml:"cache_write_1h"`
 }
 
 // Prices returns the prices of all endpoints, by endpoint name.
@@ -37,7 +39,7 @@ func (m Model) prices() model.Prices {
 	prices := model.Prices{}
 	for name, p := range *m.Prices {
 		if p.Input != nil && p.Output != nil {
-			prices[name] = model.Price{Input: *p.Input, Output: *p.Output, CacheRead: p.CacheRead, CacheWrite: p.CacheWrite}
+			prices[name] = model.Price{Input: *p.Input, Output: *p.Output, CacheRead: p.CacheRead, CacheWrite: p.CacheWrite, CacheWrite1h: p.CacheWrite1h}
 		}
 	}
 	return prices

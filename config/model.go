@@ -28,9 +28,19 @@ const (
 	APIScripted = "scripted"
 )
 
+// The values of [Model.Auth].
+const (
+	// AuthAWS signs requests with AWS credentials, for Amazon Bedrock.
+	AuthAWS = "aws"
+	// AuthGoogle sends a Google access token, for Vertex AI.
+	AuthGoogle = "google"
+	// AuthAzure sends a Microsoft Entra ID token, for Azure OpenAI and Microsoft Foundry.
+	AuthAzure = "azure"
+)
+
 // Model is a model endpoint.
 type Model struct {
-	// API is the protocol, by default openai.
+	// API is the protocol. The default is openai, unless base_url ends in /responses or /messages.
 	API string `yaml:"api"`
 	// BaseURL is an absolute http or https URL. The default is the API's public endpoint.
 	BaseURL string `yaml:"base_url"`
@@ -58,6 +68,18 @@ type Model struct {
 	Images *bool `yaml:"images"`
 	// Prices holds prices per million tokens, by model ID or by a prefix followed by "*".
 	Prices *map[string]Price `yaml:"prices"`
+	// CacheMarkers specifies whether requests have cache_control markers, which Claude needs to cache a prompt.
+	// By default the anthropic API always gets them, and the others if the model ID names Claude.
+	CacheMarkers *bool `yaml:"cache_markers"`
+	// CacheTTL is the lifetime of Claude's prompt cache: 5m, which is the default, or 1h.
+	CacheTTL time.Duration `yaml:"cache_ttl"`
+	// Auth is the cloud identity to use instead of an API key: aws, google or azure.
+	Auth string `yaml:"auth"`
+	// AuthCredential names the process-wide secret that holds the identity as JSON. The default is the
+	// vendor's credential chain.
+	AuthCredential string `yaml:"auth_credential"`
+	// Region is the AWS signing region. The default is the region in base_url, or else AWS_REGION.
+	Region string `yaml:"region"`
 }
 
 var publicEndpoints = map[string]string{
@@ -82,7 +104,15 @@ func (Model) WhyNot(field string) string {
 
 func (m *Model) fillDefaults() {
 	if m.API == "" {
-		m.API = APIOpenAI
+		address, err := url.Parse(m.BaseURL)
+		switch {
+		case err == nil && strings.HasSuffix(strings.TrimSuffix(address.Path, "/"), "/responses"):
+			m.API = APIOpenAIResponses
+		case err == nil && strings.HasSuffix(strings.TrimSuffix(address.Path, "/"), "/messages"):
+			m.API = APIAnthropic
+		default:
+			m.API = APIOpenAI
+		}
 	}
 	if m.BaseURL == "" {
 		m.BaseURL = publicEndpoints[m.API]
@@ -133,6 +163,8 @@ func (m Model) validateScripted(path string, found *document.Problems) {
 		"headers": m.Headers != nil, "credential_header": m.CredentialHeader != "", "images": m.Images != nil,
 		"first_byte_timeout": m.FirstByteTimeout != 0, "idle_timeout": m.IdleTimeout != 0,
 		"client_certificate": m.ClientCertificate != "", "client_key": m.ClientKey != "",
+		"auth": m.Auth != "", "auth_credential": m.AuthCredential != "", "region": m.Region != "",
+		"cache_markers": m.CacheMarkers != nil, "cache_ttl": m.CacheTTL != 0,
 	} {
 		if set {
 			found.Add(path+"."+field, "%s does not apply to the scripted model", field)
@@ -159,14 +191,50 @@ func (m Model) validateHTTP(path string, found *document.Problems) {
 		report("credential_header", headerNameProblem(m.CredentialHeader))
 	}
 	m.validateCertificate(report)
+	m.validateAuth(report)
 	if m.FirstByteTimeout < 0 {
 		report("first_byte_timeout", "must not be negative")
 	}
 	if m.IdleTimeout < 0 {
 		report("idle_timeout", "must not be negative")
 	}
+	switch {
+	case m.CacheTTL == 0:
+	case m.CacheTTL != 5*time.Minute && m.CacheTTL != time.Hour:
+		report("cache_ttl", "must be 5m or 1h")
+	case m.CacheMarkers != nil && !*m.CacheMarkers:
+		report("cache_ttl", "has no effect with cache_markers: false")
+	}
 	if m.Headers != nil {
 		m.validateHeaders(path+".headers", found)
+	}
+}
+
+var awsRegion = regexp.MustCompile(`^[a-z]+(-[a-z]+)+-\d+$`)
+
+func (m Model) validateAuth(report func(field, problem string)) {
+	switch {
+	case m.Auth == "":
+	case m.Auth != AuthAWS && m.Auth != AuthGoogle && m.Auth != AuthAzure:
+		report("auth", "must be aws, google or azure; for an API key, use credential")
+	case m.Credential != "":
+		report("credential", "cannot be combined with auth; to read the cloud identity from a secret, use auth_credential")
+	case m.BaseURL == "": // the default would send the cloud's credential to another company
+		report("auth", "requires base_url, the address of the cloud's endpoint")
+	}
+	switch {
+	case m.AuthCredential == "":
+	case m.Auth == "":
+		report("auth_credential", "requires auth")
+	default:
+		report("auth_credential", spec.CredentialFault(m.AuthCredential))
+	}
+	switch {
+	case m.Region == "":
+	case m.Auth != AuthAWS:
+		report("region", "requires auth: aws; other endpoints have their region in base_url")
+	case !awsRegion.MatchString(m.Region):
+		report("region", "must be an AWS region such as us-east-1")
 	}
 }
 

@@ -10,7 +10,10 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/model/azure"
+	"github.com/psych-systems/psych-go/model/bedrock"
 	"github.com/psych-systems/psych-go/model/scripted"
+	"github.com/psych-systems/psych-go/model/vertex"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -51,6 +54,7 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 	e := psych.Endpoint{
 		BaseURL: c.BaseURL, CredentialHeader: c.CredentialHeader, Images: c.Images,
 		FirstByteTimeout: c.FirstByteTimeout, IdleTimeout: c.IdleTimeout,
+		CacheMarkers: c.CacheMarkers, CacheTTL: c.CacheTTL,
 	}
 	if c.Headers != nil {
 		e.Headers = *c.Headers
@@ -61,6 +65,12 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 		}
 		e.Key = func(context.Context) (secret.Text, error) { return d.processSecret(c.Credential) }
 	}
+	if c.AuthCredential != "" {
+		if _, err := d.processSecret(c.AuthCredential); err != nil {
+			return nil, d.Errorf("%s.auth_credential cannot be used: %v", field, err)
+		}
+	}
+	e.Auth = d.cloudIdentity(c)
 	if c.ClientCertificate != "" {
 		e.ClientCertificate = d.modelCertificate(c)
 		if _, err := e.ClientCertificate(context.Background()); err != nil {
@@ -74,6 +84,24 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 		return e.OpenAIResponses(), nil
 	default:
 		return e.OpenAI(), nil
+	}
+}
+
+// cloudIdentity returns an endpoint's cloud identity, or nil if it has none.
+func (d *Deployment) cloudIdentity(c config.Model) *psych.CloudIdentity {
+	var stored func(context.Context) (secret.Text, error)
+	if c.AuthCredential != "" {
+		stored = func(context.Context) (secret.Text, error) { return d.processSecret(c.AuthCredential) }
+	}
+	switch c.Auth {
+	case config.AuthAWS:
+		return bedrock.Identity(bedrock.Options{Region: c.Region, Secret: stored})
+	case config.AuthGoogle:
+		return vertex.Identity(vertex.Options{Secret: stored})
+	case config.AuthAzure:
+		return azure.Identity(azure.Options{Secret: stored})
+	default:
+		return nil
 	}
 }
 
