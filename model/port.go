@@ -130,6 +130,14 @@ type Response struct {
 	// Cut is the reason why the endpoint truncated the response, such as a length limit or
 	// content filter; "" if the response is complete.
 	Cut string
+	// Refusal is the reason why the model or the provider's filter declined the request; "" if neither did.
+	// Cut is also set if the refusal interrupted the response.
+	Refusal string
+	// Warnings describes problems that did not prevent the response, such as a truncated prompt.
+	Warnings []string
+	// ExtraUsage is the usage of the port's other requests for this response, such as one that the endpoint
+	// paused. Usage does not include it. A port may also set it when it returns an error.
+	ExtraUsage Usage
 	// Parts is as in [Message].
 	Parts []Part
 	// OmittedTools lists the request's tools that the endpoint could not be offered.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -67,7 +69,7 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	if strings.TrimSpace(r.System) != "" {
 		system = p.add(system, client.Typed("text").With("text", r.System))
 	}
-	turns := p.addMessages(r.Messages, r.Quirks.Has(boundThinking) || bindingModel.MatchString(r.Model))
+	turns := p.addMessages(r.Quirks.Alternate(r.Messages), r.Quirks.Has(boundThinking) || bindingModel.MatchString(r.Model))
 	if p.err != nil {
 		return nil, nil, p.err
 	}
@@ -141,7 +143,7 @@ func contentBlocks(items []client.Item) (content []client.Object) {
 			// Decoding makes the prefix hash independent of how a store formats JSON.
 			var stored block
 			if json.Unmarshal(item.State, &stored) == nil {
-				content = append(content, stored.thinkingBlock())
+				content = append(content, stored.stateBlock())
 			}
 		}
 	}
@@ -150,6 +152,17 @@ func contentBlocks(items []client.Item) (content []client.Object) {
 
 func mediaBlock(kind string, part model.Part) client.Object {
 	return client.Typed(kind).With("source", client.Typed("base64").With("media_type", part.MediaType).With("data", client.Base64{Data: part.Data}))
+}
+
+// stateBlock returns a block that was stored as provider state.
+func (b block) stateBlock() (object client.Object) {
+	if b.hosted == nil {
+		return b.thinkingBlock()
+	}
+	for name, value := range gjson.ParseBytes(b.hosted).ForEach {
+		object = object.With(name.Str, json.RawMessage(value.Raw))
+	}
+	return object
 }
 
 func (b block) thinkingBlock() client.Object {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -42,6 +44,19 @@ type block struct {
 	Thinking  string `json:"thinking"`
 	Signature string `json:"signature"`
 	Data      string `json:"data"`
+
+	// hosted is the whole block, if it is the call or the result of a tool that the provider runs.
+	hosted json.RawMessage
+}
+
+// UnmarshalJSON decodes the fields, and keeps a hosted tool's block as it is.
+func (b *block) UnmarshalJSON(data []byte) error {
+	type fields block
+	err := json.Unmarshal(data, (*fields)(b))
+	if strings.HasSuffix(b.Type, "_tool_use") || strings.HasSuffix(b.Type, "_tool_result") {
+		b.hosted = bytes.Clone(data)
+	}
+	return err
 }
 
 type delta struct {
@@ -124,13 +139,13 @@ func (a *responseDecoder) decode(data []byte, onText func(string)) (over bool, f
 		a.addDelta(string(next.Index), next.Delta, onText)
 	case "message_delta":
 		a.addUsage(next.Usage)
-		return false, a.End(next.Delta.StopReason)
+		return false, a.stop(next.Delta.StopReason, gjson.GetBytes(data, "delta.stop_details"))
 	case "message":
 		for _, whole := range next.Content {
 			a.startBlock("", whole, onText)
 		}
 		a.addUsage(next.Usage)
-		return false, a.End(next.StopReason)
+		return false, a.stop(next.StopReason, gjson.GetBytes(data, "stop_details"))
 	default:
 		if next.Type == "error" || len(next.Error) > 0 && string(next.Error) != "null" {
 			return false, client.StreamError(data)
@@ -139,12 +154,24 @@ func (a *responseDecoder) decode(data []byte, onText func(string)) (over bool, f
 	return false, nil
 }
 
+// stop records a stop reason. The details of a refusal may have a category and an explanation.
+func (a *responseDecoder) stop(reason string, details gjson.Result) *endpoint.Fault {
+	if reason == "refusal" {
+		category, explanation := details.Get("category").Str, details.Get("explanation").Str
+		a.Refuse(strings.Trim(category+": "+explanation, ": "))
+	}
+	return a.End(reason)
+}
+
 func (a *responseDecoder) startBlock(index string, start block, onText func(string)) *openBlock {
 	a.AddItem(len(index) + len(start.Type) + len(start.Text) + len(start.ID) + len(start.Name) + len(start.Input) +
-		len(start.Thinking) + len(start.Signature) + len(start.Data))
+		len(start.Thinking) + len(start.Signature) + len(start.Data) + len(start.hosted))
 	b := &openBlock{block: start}
 	a.blocks, a.closed = append(a.blocks, b), false
 	a.byKey[blockKey{index, start.Type}] = b
+	if start.hosted != nil {
+		a.byKey[blockKey{index, "tool_use"}] = b // it receives input deltas too
+	}
 	if start.Type == "text" {
 		a.addText(b, start.Text, onText)
 	}
@@ -191,7 +218,7 @@ func (a *responseDecoder) addUsage(raw json.RawMessage) {
 
 // Response implements [client.Decoder].
 func (a *responseDecoder) Response() model.Response {
-	response := model.Response{Text: a.text.String(), Usage: a.usage, Cut: a.Cut}
+	response := model.Response{Text: a.text.String(), Usage: a.usage, Cut: a.Cut, Refusal: a.Refusal}
 	for _, b := range a.blocks {
 		switch b.Type {
 		case "text":
@@ -204,9 +231,24 @@ func (a *responseDecoder) Response() model.Response {
 			b.Signature = cmp.Or(b.signature.String(), b.Signature)
 			state, _ := b.thinkingBlock().MarshalJSON() // encoding strings cannot fail
 			response.Parts = append(response.Parts, model.Part{Type: model.PartState, Name: b.Type, State: state, Origin: a.origin})
+		default:
+			if b.hosted != nil && a.Paused() {
+				response.Parts = append(response.Parts, model.Part{Type: model.PartState, Name: client.PartPaused, State: b.hostedBlock(), Origin: a.origin})
+			}
 		}
 	}
 	return response
+}
+
+// hostedBlock returns a hosted tool's block with the input that was streamed.
+func (b *openBlock) hostedBlock() json.RawMessage {
+	var members map[string]json.RawMessage
+	if input := []byte(b.content.String()); json.Valid(input) && json.Unmarshal(b.hosted, &members) == nil {
+		members["input"] = input
+		whole, _ := json.Marshal(members) // every member is valid
+		return whole
+	}
+	return b.hosted
 }
 
 func (b *openBlock) call() model.ToolCall {

@@ -86,7 +86,6 @@ func TestGenerate_DecodesTextAndStopReason(t *testing.T) {
 		"too long":           {streams(begun, textDelta("a"), stopEvent("max_tokens"), stopped), []string{"a"}, "length limit"},
 		"a full context":     {streams(begun, textDelta("a"), stopEvent("model_context_window_exceeded"), stopped), []string{"a"}, "context window"},
 		"a refusal":          {streams(begun, stopEvent("refusal"), stopped), nil, "refuses"},
-		"a pause":            {streams(begun, textDelta("a"), stopEvent("pause_turn"), stopped), []string{"a"}, "paused"},
 		"no message_stop":    {streams(begun, textDelta("a"), stopEvent("end_turn")), []string{"a"}, ""},
 		"junk after the end": {streams(begun, textDelta("a"), stopEvent("end_turn"), "{no"), []string{"a"}, ""},
 		"what is not known": {streams(`{"type":"ping"}`, begun, `{"type":"news","index":"x","delta":7}`,

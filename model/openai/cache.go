@@ -2,7 +2,6 @@ package openai
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
@@ -16,7 +15,7 @@ func cachePoints(messages []model.Message) (points []int) {
 	wanted := true
 	for i, message := range slices.Backward(messages) {
 		switch {
-		case !client.HasMedia(message) && len(message.ToolCalls) == 0 && strings.TrimSpace(client.Text(message)) == "":
+		case len(message.ToolCalls) == 0 && client.IsBlank(message):
 			// Claude rejects a marker on blank text.
 		case message.Role == roleSystem:
 			points = append(points, i)

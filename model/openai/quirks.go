@@ -18,12 +18,13 @@ const (
 	fillDetails
 	// shortIDs makes call IDs nine letters or digits (Mistral).
 	shortIDs
-	// alternateRoles allows a user message only first or after an assistant message.
-	alternateRoles
-	noSystemRole
 	noEncryptedReasoning
 	// markWholeResult puts a cache marker on a tool message instead of its content (LiteLLM).
 	markWholeResult
+	// noNullContent gives an assistant message without text the content "".
+	noNullContent
+	// nameResults repeats the tool's name in a tool message (Gemini).
+	nameResults
 )
 
 var (
@@ -41,8 +42,8 @@ var (
 		client.NewRule(fillReasoning, "add missing reasoning_content", `reasoning.content`, `missing|passed back|required`),
 		client.NewRule(fillDetails, "add missing reasoning_details", `reasoning details to be preserved`),
 		client.NewRule(fillSignatures, "add missing thought signatures", `thought.?signature`, `missing|required`),
-		client.NewRule(alternateRoles, "alternate message roles", `after role|must alternate|successive|message.order`),
-		client.NewRule(noSystemRole, "send instructions as a user message", `system role not supported|not support 'system'|developer instruction is not enabled`),
+		client.NewRule(noNullContent, "send empty content instead of null", `content`, `null|\bnil\b|nonetype|valid string|be a string|required|missing`),
+		client.NewRule(nameResults, "name the tool in its result", `\bname\b`, `function_response|\btool\b`, `empty|required|missing`),
 		client.NewRule(markWholeResult, "move cache markers to tool messages", `cache_control`, `tool_result`),
 		idRule, effortRule,
 		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details)?\b|extra_content`, client.Unsupported),
@@ -63,7 +64,7 @@ var (
 func knownQuirks(id string) client.Quirk {
 	switch {
 	case mistralModel.MatchString(id):
-		return shortIDs | alternateRoles
+		return shortIDs | client.AlternateRoles
 	case signingModel.MatchString(id):
 		return fillSignatures
 	}

@@ -37,6 +37,9 @@ func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) 
 			messages[i] = markedMessage(history[i], r)
 		}
 	}
+	if r.Quirks.Has(nameResults) {
+		addResultNames(history, messages)
+	}
 	// max_tokens is the default because OpenAI rejects it clearly, while other servers
 	// silently ignore max_completion_tokens.
 	limitField := "max_tokens"
@@ -59,13 +62,9 @@ func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) 
 // chatHistory arranges messages as chat endpoints require. A tool message can hold only
 // text, so its media follow in a user message after the turn's last result.
 func chatHistory(r client.Request) []model.Message {
-	h := history{alternate: r.Quirks.Has(alternateRoles | noSystemRole)}
-	switch {
-	case r.System == "":
-	case r.Quirks.Has(noSystemRole):
-		h.add(model.Message{Role: model.RoleUser, Text: r.System})
-	default:
-		h.add(model.Message{Role: roleSystem, Text: r.System})
+	var history []model.Message
+	if r.System != "" {
+		history = append(history, model.Message{Role: roleSystem, Text: r.System})
 	}
 	var attachments []model.Part
 	for i, message := range r.Messages {
@@ -80,36 +79,27 @@ func chatHistory(r client.Request) []model.Message {
 			message.Text, message.Parts = strings.TrimLeft(client.Text(message)+"\n[Attachments follow.]", "\n"), nil
 		}
 		if !client.IsEmptyReply(message) {
-			h.add(message)
+			history = append(history, message)
 		}
 		if attachments != nil && (i+1 == len(r.Messages) || r.Messages[i+1].Role != model.RoleTool) {
-			h.add(model.Message{Role: model.RoleUser, Parts: attachments})
+			history = append(history, model.Message{Role: model.RoleUser, Parts: attachments})
 			attachments = nil
 		}
 	}
-	return h.messages
+	return r.Quirks.Alternate(history)
 }
 
-type history struct {
-	messages  []model.Message
-	alternate bool
-}
-
-func (h *history) add(message model.Message) {
-	if h.alternate && message.Role == model.RoleUser && len(h.messages) > 0 {
-		switch last := &h.messages[len(h.messages)-1]; last.Role {
-		case model.RoleTool:
-			h.messages = append(h.messages, model.Message{Role: model.RoleAssistant, Text: "I have received the tool results."})
-		case model.RoleUser:
-			merged := model.Message{Role: model.RoleUser}
-			for _, item := range slices.Concat(client.Content(*last), client.Content(message)) {
-				merged.Parts = append(merged.Parts, item.Part)
-			}
-			*last = merged
-			return
+// addResultNames adds the name of the tool to each tool message. messages is the encoding of history.
+func addResultNames(history []model.Message, messages []client.Object) {
+	names := map[string]string{}
+	for i, message := range history {
+		for _, call := range message.ToolCalls {
+			names[call.ID] = call.Name
+		}
+		if message.Role == model.RoleTool {
+			messages[i] = messages[i].With("name", endpoint.PlainName(names[message.CallID]))
 		}
 	}
-	h.messages = append(h.messages, message)
 }
 
 func chatMessage(message model.Message, quirks client.Quirk) client.Object {
@@ -118,6 +108,12 @@ func chatMessage(message model.Message, quirks client.Quirk) client.Object {
 
 // messageWith encodes a message with the given value of its content field.
 func messageWith(message model.Message, content any, quirks client.Quirk) client.Object {
+	if len(message.ToolCalls) > 0 && quirks.Has(client.NoTextWithCalls) {
+		content = nil // Mistral's reasoning is content too
+	}
+	if content == nil && quirks.Has(noNullContent) {
+		content = ""
+	}
 	object := client.NewObject("role", message.Role).With("content", content)
 	if message.Role == model.RoleTool {
 		return object.With("tool_call_id", callID(message.CallID, quirks))

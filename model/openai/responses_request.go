@@ -15,7 +15,7 @@ func responsesTool(tool model.Tool) client.Object {
 
 func encodeResponses(r client.Request) (client.Object, func() client.Decoder, error) {
 	input := []any{}
-	for _, message := range r.Messages {
+	for _, message := range r.Quirks.Alternate(r.Messages) {
 		switch {
 		case message.Role == model.RoleTool:
 			input = append(input, client.Typed("function_call_output").

@@ -33,6 +33,8 @@ type outputItem struct {
 	// value is the latest version of the item, which is final if done is set.
 	value gjson.Result
 	done  bool
+	// refused marks a message that is a refusal.
+	refused bool
 	// streamed is the text of a message or the arguments of a call.
 	streamed strings.Builder
 	// size is what the item has added to the meter.
@@ -98,7 +100,9 @@ func isDelta(kind string) bool { return strings.HasSuffix(kind, ".delta") }
 func (d *responseDecoder) addDelta(event responseDelta, onText func(string)) {
 	switch event.kind {
 	case "response.output_text.delta", "response.refusal.delta":
-		d.addText(d.item(event.index, "message"), event.text, onText)
+		item := d.item(event.index, "message")
+		item.refused = item.refused || event.kind == "response.refusal.delta"
+		d.addText(item, event.text, onText)
 	case "response.function_call_arguments.delta":
 		item := d.item(event.index, "function_call")
 		item.streamed.WriteString(event.text)
@@ -143,6 +147,7 @@ func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText 
 	}
 	var text strings.Builder
 	for _, part := range value.Get("content").Array() {
+		item.refused = item.refused || part.Get("refusal").Str != ""
 		text.WriteString(cmp.Or(part.Get("text").Str, part.Get("refusal").Str))
 	}
 	if rest, ok := strings.CutPrefix(text.String(), item.streamed.String()); ok {
@@ -196,6 +201,9 @@ func (d *responseDecoder) Response() model.Response {
 		case item.kind == "reasoning" && item.replayable():
 			response.Parts = append(response.Parts, statePart(fieldReasoning, json.RawMessage(item.value.Raw)))
 		case item.kind == "message" && item.streamed.Len() > 0:
+			if item.refused {
+				d.Refuse(item.streamed.String())
+			}
 			if phase := item.value.Get(partPhase).Str; phase != "" {
 				response.Parts = append(response.Parts, statePart(partPhase, phase))
 			}
@@ -208,5 +216,6 @@ func (d *responseDecoder) Response() model.Response {
 			})
 		}
 	}
+	response.Refusal = d.Refusal
 	return response
 }

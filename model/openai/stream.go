@@ -113,10 +113,11 @@ func (c *content) UnmarshalJSON(data []byte) error {
 type chatDecoder struct {
 	client.Ending
 	client.Meter
-	text      strings.Builder
-	calls     calls
-	reasoning reasoning
-	usage     model.Usage
+	// text includes refusal.
+	text, refusal strings.Builder
+	calls         calls
+	reasoning     reasoning
+	usage         model.Usage
 }
 
 // Take implements [endpoint.Answer].
@@ -202,6 +203,7 @@ func (a *chatDecoder) addDelta(d *delta, onText func(string)) {
 		a.text.WriteString(text)
 		onText(text)
 	}
+	a.refusal.WriteString(string(d.Refusal))
 	for _, piece := range d.ToolCalls {
 		a.calls.add(piece, &a.Meter)
 	}
@@ -212,7 +214,8 @@ func present(raw json.RawMessage) bool { return len(raw) > 0 && string(raw) != "
 
 // Response implements [client.Decoder].
 func (a *chatDecoder) Response() model.Response {
-	response := model.Response{Text: a.text.String(), Usage: a.usage, Cut: a.Cut, Parts: a.reasoning.parts()}
+	a.Refuse(a.refusal.String())
+	response := model.Response{Text: a.text.String(), Usage: a.usage, Cut: a.Cut, Refusal: a.Refusal, Parts: a.reasoning.parts()}
 	if response.Text != "" {
 		response.Parts = append(response.Parts, model.Part{Type: model.PartText, Text: response.Text})
 	}

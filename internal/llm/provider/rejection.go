@@ -40,6 +40,7 @@ type Rejection struct {
 	// RetryAfter is the delay that the error's body requests.
 	RetryAfter time.Duration
 
+	status   int
 	overflow model.ContextOverflow
 }
 
@@ -57,6 +58,11 @@ func (r *Rejection) Unwrap() error {
 // Retryable reports whether the same request may succeed.
 func (r *Rejection) Retryable() bool { return r.Class == Transient || r.Class == Malformed }
 
+// IsBadRequest reports whether the error is about the request's body, unlike a redirect or a wrong address.
+func (r *Rejection) IsBadRequest() bool {
+	return r.Class == Invalid && slices.Contains([]int{0, http.StatusBadRequest, http.StatusUnprocessableEntity, http.StatusInternalServerError}, r.status)
+}
+
 // Matches reports whether pattern occurs in the lower-case message or parameter name.
 func (r *Rejection) Matches(pattern *regexp.Regexp) bool {
 	return pattern.MatchString(strings.ToLower(r.Message + " " + r.Param))
@@ -73,7 +79,8 @@ var (
 	malformed    = regexp.MustCompile(`tool_use_failed|output_parse_failed|json_validate_failed|malformed_function_call|error parsing tool call`)
 	invalid      = regexp.MustCompile(`invalid|not_?found|bad_?request|validation|unsupported|content_(filter|policy)|_policy|image_`)
 	// Local servers report these request errors with status 500.
-	misreported = regexp.MustCompile(`image input|roles must alternate|requires --jinja|failed to (load|decode|process).{0,20}image`)
+	misreported = regexp.MustCompile(`image input|roles must alternate|requires --jinja|failed to (load|decode|process).{0,20}image|` +
+		`schema conversion failed|unrecognized schema|failed to parse grammar`)
 )
 
 // TransientStatus reports whether an HTTP status indicates an outage or a rate limit.
@@ -96,7 +103,7 @@ func ParseRejection(status int, body []byte) *Rejection {
 	} else if text := bytes.TrimSpace(body); len(text) > 0 && text[0] != '<' {
 		doc.messages = []string{string(text)}
 	}
-	r := &Rejection{Message: strings.Join(doc.messages, ": "), Param: doc.param, RetryAfter: doc.retryAfter}
+	r := &Rejection{Message: strings.Join(doc.messages, ": "), Param: doc.param, RetryAfter: doc.retryAfter, status: doc.status}
 	codes := strings.ToLower(strings.Join(doc.codes, " "))
 	text := strings.ToLower(r.Message) + " " + codes
 	if r.Message == "" {

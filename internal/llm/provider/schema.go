@@ -5,6 +5,16 @@ import (
 	"slices"
 )
 
+// The keywords whose value is an object of subschemas, and those whose value is a subschema or a list of them.
+var (
+	namedSubschemas = map[string]bool{"properties": true, "patternProperties": true, "dependentSchemas": true, "$defs": true, "definitions": true}
+	subschemas      = map[string]bool{
+		"items": true, "prefixItems": true, "contains": true, "additionalProperties": true, "propertyNames": true, "unevaluatedItems": true,
+		"unevaluatedProperties": true, "allOf": true, "anyOf": true, "oneOf": true, "not": true, "if": true, "then": true, "else": true,
+		"contentSchema": true,
+	}
+)
+
 // UpgradeSchema rewrites a decoded JSON Schema in place so that providers accept it, and
 // reports whether anything changed. Keywords of older drafts get their 2020-12 form, which
 // Claude requires, and every array gets "items", which OpenAI requires.
@@ -19,14 +29,13 @@ func UpgradeSchema(schema any) (changed bool) {
 			changed = upgrade(node) || changed
 		}
 		for keyword, child := range node {
-			switch keyword {
-			case "properties", "patternProperties", "dependentSchemas", "$defs", "definitions":
+			switch {
+			case namedSubschemas[keyword]:
 				named, _ := child.(map[string]any)
 				for _, item := range named {
 					changed = UpgradeSchema(item) || changed
 				}
-			case "items", "prefixItems", "contains", "additionalProperties", "propertyNames", "unevaluatedItems",
-				"unevaluatedProperties", "allOf", "anyOf", "oneOf", "not", "if", "then", "else", "contentSchema":
+			case subschemas[keyword]:
 				changed = UpgradeSchema(child) || changed
 			}
 		}

@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -24,7 +25,7 @@ import (
 
 // maxAdaptations limits how often a rejected request is changed and sent again. The limit is raised by one for
 // each tool in the request.
-const maxAdaptations = 16
+const maxAdaptations = 24
 
 // API is one wire format at one endpoint.
 type API struct {
@@ -47,6 +48,8 @@ type Decoder interface {
 	endpoint.Answer
 	// ContentBytes is provided by [Meter].
 	ContentBytes() int
+	// Paused is provided by [Ending].
+	Paused() bool
 	// Response returns the finished response.
 	Response() model.Response
 }
@@ -73,6 +76,7 @@ type Client struct {
 	logger               *zap.Logger
 	fixes                fixCache
 	tools                toolCache
+	scaled               sizedCache[key, scaledImage]
 }
 
 // New returns a client of the primary API. It uses alternate, which may be nil, for
@@ -91,43 +95,79 @@ func (c *Client) Reach(ctx context.Context) error { return c.primary.Endpoint.Re
 // Generate implements [model.Port].
 func (c *Client) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	s := c.newSession(request, provider.KeyFrom(ctx) != nil)
-	current, err := s.encode(s.firstPlan())
-	if err != nil {
-		return model.Response{}, err
-	}
-	var decoder Decoder
-	call := &endpoint.Call{
-		Begin:  func() endpoint.Answer { decoder = current.newDecoder(); return decoder },
-		OnText: onText, OnReset: request.OnReset, Attempts: request.Attempts,
-	}
-	for remaining := maxAdaptations + len(request.Tools); ; remaining-- {
-		if call.Body, call.Open = current.body.text, nil; len(current.body.splices) > 0 {
-			call.Open, call.Length = current.body.open, current.body.length()
-		}
-		err := current.api.Endpoint.Send(ctx, call)
-		if err == nil {
-			s.remember(current.plan)
-			return current.finish(decoder.Response()), nil
-		}
-		rejection, ok := errors.AsType[*provider.Rejection](err)
-		if !ok || rejection.Class != provider.Invalid || remaining == 0 {
-			return model.Response{}, err
-		}
-		if current = s.adapt(current, rejection); current == nil || !call.Reset() {
-			return model.Response{}, err
-		}
-		c.logger.Warn("model endpoint rejected a request; retrying with a change", zap.String("tenant", request.Tenant),
-			zap.String("model", request.Model), zap.String("change", current.plan.change))
-	}
+	response, err := s.generate(ctx, onText)
+	response.ExtraUsage = s.extra
+	return response, err
 }
 
-// adapt tries the remedies for a rejection in order, and returns the first resulting request whose body
-// differs from the rejected one. It returns nil if there is none.
-func (s *session) adapt(rejected *encoded, rejection *provider.Rejection) *encoded {
-	for _, remedy := range s.retryPlans(rejected, rejection) {
-		if next, err := s.encode(remedy); err == nil && !bytes.Equal(next.body.text, rejected.body.text) {
-			return next
+// respond sends the session's request, and adapts it until the endpoint accepts it.
+func (s *session) respond(ctx context.Context, onText func(string)) (response model.Response, paused bool, err error) {
+	current, err := s.encode(ctx, s.firstPlan())
+	call := s.newCall(onText)
+	for remaining := maxAdaptations + len(s.request.Tools); err == nil; remaining-- {
+		if response, paused, err = current.send(ctx, call); err == nil {
+			s.remember(current.plan)
+			if warning := current.truncationWarning(response.Usage); warning != "" {
+				response.Warnings = append(response.Warnings, warning)
+				s.warn(warning)
+			}
+			break
+		}
+		if remaining > 0 {
+			current, err = s.adapt(ctx, current, err, call)
 		}
 	}
-	return nil
+	return response, paused, err
+}
+
+func (s *session) newCall(onText func(string)) *endpoint.Call {
+	return &endpoint.Call{OnText: onText, OnReset: s.request.OnReset, Attempts: s.request.Attempts}
+}
+
+// send sends the request without adapting it.
+func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response model.Response, paused bool, err error) {
+	var decoder Decoder
+	call.Begin = func() endpoint.Answer { decoder = e.newDecoder(); return decoder }
+	if call.Body, call.Open = e.body.text, nil; len(e.body.splices) > 0 {
+		call.Open, call.Length = e.body.open, e.body.length()
+	}
+	if err := e.api.Endpoint.Send(ctx, call); err != nil {
+		return model.Response{}, false, err
+	}
+	return e.finish(decoder.Response()), decoder.Paused(), nil
+}
+
+// adapt returns the request to send after one that failed with cause. It tries the remedies in order, and takes
+// the first that changes the body. If there is none, it returns cause.
+func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, call *endpoint.Call) (*encoded, error) {
+	rejection, ok := errors.AsType[*provider.Rejection](cause)
+	if !ok || rejection.Class != provider.Invalid || !call.Reset() {
+		return nil, cause
+	}
+	for _, remedy := range s.retryPlans(rejected, rejection) {
+		next, err := s.encode(ctx, remedy)
+		if ctx.Err() != nil {
+			return nil, interrupted(ctx.Err())
+		}
+		if err == nil && (!bytes.Equal(next.body.text, rejected.body.text) || next.body.length() != rejected.body.length()) {
+			s.warn("model endpoint rejected a request; retrying with a change", zap.String("change", remedy.change))
+			return next, nil
+		}
+	}
+	if found, err := s.omitRejectedTools(ctx, rejected, rejection); !found {
+		return nil, cmp.Or(err, cause)
+	}
+	return s.encode(ctx, s.firstPlan()) // without the changes that did not help
+}
+
+func (s *session) warn(message string, fields ...zap.Field) {
+	s.logger.Warn(message, append([]zap.Field{zap.String("tenant", s.request.Tenant), zap.String("model", s.request.Model)}, fields...)...)
+}
+
+// interrupted converts the error of a context that ended while a request was prepared.
+func interrupted(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return failure.New(failure.KindDeadlineExceeded, "the deadline passed before the request to the model was sent", err)
+	}
+	return failure.New(failure.KindCancelled, "the request to the model was cancelled", err)
 }

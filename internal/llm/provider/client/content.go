@@ -66,7 +66,8 @@ func Text(message model.Message) string {
 // IsEmptyReply reports whether message is an assistant message without text or calls.
 // Providers reject those, even if they hold reasoning.
 func IsEmptyReply(message model.Message) bool {
-	return message.Role == model.RoleAssistant && len(message.ToolCalls) == 0 && strings.TrimSpace(Text(message)) == ""
+	return message.Role == model.RoleAssistant && len(message.ToolCalls) == 0 && strings.TrimSpace(Text(message)) == "" &&
+		!slices.ContainsFunc(message.Parts, isPausedPart)
 }
 
 // Arguments returns the arguments of an earlier call as a JSON object.

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -31,7 +33,21 @@ type Ending struct {
 	Done bool
 	// Cut is the reason why the response was truncated, or "" if it is complete.
 	Cut string
+	// Refusal is the reason why the model or a filter declined the request, or "".
+	Refusal string
+	paused  bool
 }
+
+// maxRefusalRunes limits the provider's text in the reason for a refusal.
+const maxRefusalRunes = 500
+
+// Refuse records the provider's explanation of a refusal. It ignores a blank one.
+func (e *Ending) Refuse(explanation string) {
+	e.Refusal = cmp.Or(truncate.Line(explanation, maxRefusalRunes), e.Refusal)
+}
+
+// Paused reports whether the endpoint continues the response if it is sent back.
+func (e *Ending) Paused() bool { return e.paused }
 
 // Finished implements [endpoint.Answer].
 func (e *Ending) Finished() bool { return e.Done }
@@ -57,16 +73,18 @@ func (e *Ending) End(reason string) *endpoint.Fault {
 		if e.Resettable {
 			return discard(provider.Overflow)
 		}
-		e.Cut = "the response was cut off because the model's context window is full"
+		e.Cut = provider.CutWindow
 	case "length", "max_tokens", "max_output_tokens", "token_limit":
-		e.Cut = "the response was cut off because it reached the model's length limit"
+		e.Cut = provider.CutLength
 	case "content_filter", "content_filtered", "safety", "recitation", "blocklist", "prohibited_content", "spii", "sensitive",
 		"guardrail_intervened", "error_toxic":
 		e.Cut = "the response was cut off by the endpoint's content filter"
+		e.Refusal = cmp.Or(e.Refusal, "the endpoint's content filter stopped the response ("+truncate.Line(reason, maxRefusalRunes)+")")
 	case "refusal":
 		e.Cut = "the response was cut off because the model refuses to continue"
+		e.Refusal = cmp.Or(e.Refusal, "the model declined to respond")
 	case "pause_turn":
-		e.Cut = "the response was cut off because the endpoint paused it"
+		e.Cut, e.paused = "the response was cut off because the endpoint paused it too often", true
 	}
 	e.Done = true
 	return nil

@@ -32,7 +32,9 @@ func (k key) with(fields ...string) key {
 type learnedFixes struct {
 	quirks      Quirk
 	outputLimit int
-	reason      string
+	// imageEdge limits the sides of images, and maxMedia the number of images and files; 0 is no limit.
+	imageEdge, maxMedia int
+	reason              string
 }
 
 type entry struct {

@@ -26,6 +26,7 @@ var mediaTypes = map[string]model.PartType{
 var (
 	mediaWording = regexp.MustCompile(`image|\bfile|pdf|document|media|mime|base64`)
 	tooManyMedia = regexp.MustCompile(`too (many|much) (images|media)|(at most|up to|maximum of) \d+ image|number of images|many-image`)
+	statedCount  = regexp.MustCompile(`(?:at most|up to|maximum(?: allowed)?(?: of| is|:)|\d >) (\d+)`)
 )
 
 type mediaPart struct {
@@ -70,6 +71,9 @@ func (s *session) selectMedia(e *encoded) {
 				e.media = nil
 			}
 		}
+	}
+	if limit := e.plan.maxMedia; limit > 0 {
+		e.plan.media.oldest = max(e.plan.media.oldest, len(e.media)-limit)
 	}
 	for i, media := range e.media {
 		switch p := e.plan.media; {
@@ -128,7 +132,11 @@ func mediaRemedy(rejected *encoded, rejection *provider.Rejection) plan {
 	case len(suspects) == 0 || !rejection.Matches(mediaWording):
 		p.media.oldest = len(media)
 	case rejection.Matches(tooManyMedia):
-		p.media.oldest += (len(media) - p.media.oldest + 1) / 2
+		if limit := statedNumber(statedCount, rejection); limit > 0 && limit < len(media)-p.media.oldest {
+			p.maxMedia = limit
+		} else {
+			p.media.oldest += (len(media) - p.media.oldest + 1) / 2
+		}
 	case p.media.tried < len(suspects):
 		p.media.suspect = suspects[p.media.tried]
 		p.media.tried++

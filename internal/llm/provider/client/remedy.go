@@ -1,18 +1,20 @@
 package client
 
 import (
+	"bytes"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
 // Quirk is a set of deviations from an API's usual request.
-type Quirk uint32
+type Quirk uint64
 
 // The quirks that all APIs share.
 const (
@@ -31,6 +33,17 @@ const (
 	noFiles
 	noCache
 	noCacheTTL
+	// simpleSchemas applies [provider.SimplifySchema] to every tool.
+	simpleSchemas
+	// AlternateRoles allows a user message only first or after an assistant message.
+	AlternateRoles
+	noSystemRole
+	// NoTextWithCalls omits the text of an assistant message that has tool calls (Mistral).
+	NoTextWithCalls
+	// noBlankContent fills blank user messages and tool results.
+	noBlankContent
+	// endWithUser adds a user message after a paused response.
+	endWithUser
 	// FirstAPIQuirk is the lowest bit that an API may define.
 	FirstAPIQuirk
 )
@@ -66,22 +79,36 @@ const Unsupported = `unsupported|not support|n't support|unrecognized|unknown (n
 
 var commonRules = []Rule{
 	NewRule(noCacheTTL, "use the default cache lifetime", `\bttl\b`),
-	NewRule(noCache, "omit cache markers", `cache.?(control|point)|prompt.caching`),
+	NewRule(noCache, omitCache.change, `cache.?(control|point)|prompt.caching`),
 	NewRule(noTopP, "omit top_p", `top_p`, Unsupported+`|cannot both|thinking`),
 	NewRule(noTemperature, "omit temperature", `temperature`, Unsupported+`|thinking|only 1 is allowed`),
-	NewRule(noOutputSchema, "omit the native output schema", `response_format|json_schema|(output_config|output|text).format`),
+	NewRule(noOutputSchema, omitSchema.change, `response_format|json_schema|(output_config|output|text).format`),
 	NewRule(noImages, "replace images with placeholders",
 		`image_url.? is only supported|unknown variant .image|(not|n't|that) support (image(s|_url| input| content)|vision|multi-?modal)|`+
 			`not a (multi-?modal|vision|vlm)|(image inputs?|^images|vision) (is|are) not (supported|enabled)|required for image input|content.{0,3} must be a string`),
 	NewRule(noFiles, "replace files with placeholders",
 		`(unknown variant|invalid value:|part type:) .?(file|document)|(not|n't|that) support (file|pdf|document)|content.{0,3} must be a string`),
+	NewRule(AlternateRoles, "alternate message roles", `after role|must alternate|successive|message.order`),
+	NewRule(noSystemRole|AlternateRoles, "send instructions as a user message",
+		`system role not supported|not support 'system'|developer instruction is not enabled|system messages are not allowed`),
+	NewRule(NoTextWithCalls, "omit the text beside tool calls",
+		`either content or tool.calls|(content and tool.calls|tool.calls and content).{0,40}(same|both)|both content and tool.calls|^(unprocessable \w+)? *$`),
+	NewRule(noBlankContent, "fill empty messages", `content|text|output|message`, `empty|blank|non-whitespace|at least 1 char|missing|required`),
+	NewRule(endWithUser, "end with a user message", `prefill|last (role|message)|end with a user|final assistant`),
 }
 
+// Some gateways do not name the cause of a rejection, so these changes are tried if no rule helps.
 var (
-	stateWording = regexp.MustCompile(`signature|thinking|reasoning|encrypted|extra_content|\brs_|phase`)
+	simplifySchemas = NewRule(simpleSchemas, "simplify tool schemas")
+	omitSchema      = NewRule(noOutputSchema, "omit the native output schema")
+	omitCache       = NewRule(noCache, "omit cache markers")
+)
+
+var (
+	stateWording = regexp.MustCompile(`signature|thinking|reasoning|encrypted|extra_content|\brs_|phase|server_tool|_tool_result`)
 	outputField  = regexp.MustCompile(`max_(completion_|output_)?tokens`)
 	outputLimit  = regexp.MustCompile("(?:\\d > |at most |less than or equal to `?|\\[1, |<= )(\\d+)")
-	toolWording  = regexp.MustCompile(`schema|parameters`)
+	toolWording  = regexp.MustCompile(`schema|parameters|grammar`)
 	toolName     = regexp.MustCompile("(?i)(?:function|tool) ['\"`]([\\w-]+)")
 	toolIndexes  = []*regexp.Regexp{regexp.MustCompile(`function_declarations\[(\d+)`), regexp.MustCompile(`tools[.\[](\d+)`)}
 )
@@ -94,34 +121,52 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 	base := rejected.plan
 	// Schema errors come first: they quote property names, which can match any other rule.
 	if tool, ok := rejectedTool(rejected.request.Tools, rejection); ok {
-		reason := strings.ToValidUTF8(rejection.Message[:min(len(rejection.Message), maxReason)], "")
-		return []plan{base.exclude("omit the tool "+tool.Name, "the model endpoint rejected its schema: "+reason, s.toolKey(tool))}
-	}
-	if match := outputLimit.FindStringSubmatch(rejection.Message); match != nil && rejection.Matches(outputField) {
-		if limit, err := strconv.Atoi(match[1]); err == nil {
-			next := base
-			next.outputLimit, next.change = limit, "lower the output limit to "+match[1]
-			plans = append(plans, next)
+		if !bytes.Equal(provider.SimplifySchema(tool.InputSchema), tool.InputSchema) {
+			plans = append(plans, base.apply(simplifySchemas))
 		}
+		return append(plans, base.exclude("omit the tool "+tool.Name, omissionReason(rejection), s.toolKey(tool)))
+	}
+	if limit := statedNumber(outputLimit, rejection); limit > 0 && rejection.Matches(outputField) {
+		next := base
+		next.outputLimit, next.change = limit, "lower the output limit to "+strconv.Itoa(limit)
+		plans = append(plans, next)
 	}
 	for _, rule := range slices.Concat(rejected.api.Rules, commonRules) {
 		if !slices.ContainsFunc(rule.patterns, func(pattern *regexp.Regexp) bool { return !rejection.Matches(pattern) }) {
 			plans = append(plans, base.apply(rule))
 		}
 	}
+	if rejection.Matches(toolWording) {
+		plans = append(plans, base.apply(simplifySchemas))
+	}
 	if rejection.Matches(stateWording) {
 		plans = append(plans, base.exclude("omit earlier reasoning", "rejected state", rejected.state...))
 	}
-	// Some gateways do not name the cause, so omitting the output schema or the media is always tried as a
-	// last resort.
-	withoutSchema := base.apply(Rule{quirk: noOutputSchema, change: "omit the native output schema"})
+	if rejection.Matches(imageSizeWording) {
+		plans = append(plans, smallerImages(base, rejection))
+	}
 	if rejection.Matches(mediaWording) {
 		plans = append(plans, mediaRemedy(rejected, rejection))
 	}
+	plans = append(plans, base.apply(omitSchema), base.apply(simplifySchemas), mediaRemedy(rejected, rejection))
 	if !rejected.api.NativeCache {
-		plans = append(plans, base.apply(Rule{quirk: noCache, change: "omit cache markers"}))
+		plans = append(plans, base.apply(omitCache))
 	}
-	return append(plans, withoutSchema, mediaRemedy(rejected, rejection))
+	return plans
+}
+
+// statedNumber returns the number that the first group of pattern matches in a rejection, or 0.
+func statedNumber(pattern *regexp.Regexp, rejection *provider.Rejection) int {
+	if match := pattern.FindStringSubmatch(strings.ToLower(rejection.Message)); match != nil {
+		if number, err := strconv.Atoi(match[1]); err == nil {
+			return number
+		}
+	}
+	return 0
+}
+
+func omissionReason(rejection *provider.Rejection) string {
+	return "the model endpoint rejected its schema: " + truncate.Bytes(rejection.Message, maxReason)
 }
 
 func (p plan) apply(rule Rule) plan {

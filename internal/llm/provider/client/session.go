@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -22,6 +24,10 @@ type session struct {
 	// scope also identifies the tenant.
 	shared, scope key
 	ownKey        bool
+	// extra is [model.Response.ExtraUsage].
+	extra model.Usage
+	// probes counts the requests that searched for rejected tools.
+	probes int
 }
 
 // plan describes how the body differs from the caller's request.
@@ -116,7 +122,7 @@ func (s *session) toolKey(tool model.Tool) key {
 	return s.scope.with("tool", tool.Name, tool.Description, string(tool.InputSchema))
 }
 
-func (s *session) encode(p plan) (*encoded, error) {
+func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	e := &encoded{plan: p, api: s.primary}
 	if p.quirks.Has(AlternateAPI) {
 		e.api = s.alternate
@@ -131,6 +137,10 @@ func (s *session) encode(p plan) (*encoded, error) {
 	}
 	orderResults(e.request.Messages)
 	s.selectMedia(e)
+	if err := s.scaleImages(ctx, e); err != nil {
+		return nil, interrupted(err)
+	}
+	e.request.applyMessageRules()
 	s.selectCache(e)
 	e.selectSettings()
 
@@ -158,7 +168,7 @@ func (s *session) selectTools(e *encoded) error {
 			e.omitted = append(e.omitted, model.OmittedTool{Name: tool.Name, Reason: reason})
 			continue
 		}
-		definition, err := s.tools.encode(toolCacheKey{e.api, k, s.request.Principal}, tool)
+		definition, err := s.tools.encode(toolCacheKey{e.api, k, s.request.Principal, e.plan.quirks.Has(simpleSchemas)}, tool)
 		if err != nil {
 			return err
 		}
@@ -212,6 +222,9 @@ func (e *encoded) selectSettings() {
 func (e *encoded) finish(response model.Response) model.Response {
 	response.RequestBytes, response.OmittedTools = e.body.length(), e.omitted
 	response.Usage.CacheWrite1h = e.oneHourWrites(response.Usage)
+	if response.Cut == "" && e.reachedLimit(response.Usage) {
+		response.Cut = provider.CutLength
+	}
 	endpoint.GiveIDs(response.ToolCalls, endpoint.TakenIDs(e.request.Request))
 	hasState := false
 	for i, part := range response.Parts {

@@ -2,17 +2,13 @@ package client
 
 import (
 	"encoding/json"
-	"sync"
 
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
-const (
-	// toolCacheBytes is the approximate size limit of a client's tool cache.
-	toolCacheBytes = 16 << 20
-	// toolEntryBytes is the approximate overhead of an entry.
-	toolEntryBytes = 256
-)
+// toolCacheBytes is the approximate size limit of a client's tool cache.
+const toolCacheBytes = 16 << 20
 
 // EncodedTool is a tool definition in the format of an API. Requests share it, so it must not
 // be modified.
@@ -22,7 +18,7 @@ type EncodedTool struct {
 	Compact []byte
 }
 
-func (t EncodedTool) size() int { return len(t.JSON) + len(t.Compact) + toolEntryBytes }
+func (t EncodedTool) size() int { return len(t.JSON) + len(t.Compact) + entryBytes }
 
 // toolCacheKey includes the Scope, so that response times reveal nothing about another user's
 // tools. It includes the whole definition, so an entry is never stale.
@@ -31,21 +27,21 @@ type toolCacheKey struct {
 	// tool is the digest of the tenant and the definition.
 	tool      key
 	principal string
+	// simple selects the simplified schema.
+	simple bool
 }
 
-// toolCache holds encoded tools. When it is full, it evicts arbitrary entries.
+// toolCache holds encoded tools.
 type toolCache struct {
-	mu      sync.RWMutex
-	entries map[toolCacheKey]EncodedTool
-	size    int
+	sizedCache[toolCacheKey, EncodedTool]
 }
 
 func (c *toolCache) encode(k toolCacheKey, tool model.Tool) (EncodedTool, error) {
-	c.mu.RLock()
-	cached, ok := c.entries[k]
-	c.mu.RUnlock()
-	if ok {
+	if cached, ok := c.get(k); ok {
 		return cached, nil
+	}
+	if k.simple {
+		tool.InputSchema = provider.SimplifySchema(tool.InputSchema)
 	}
 	data, err := k.api.EncodeTool(tool).MarshalJSON()
 	if err != nil {
@@ -57,22 +53,4 @@ func (c *toolCache) encode(k toolCacheKey, tool model.Tool) (EncodedTool, error)
 	return encoded, nil
 }
 
-func (c *toolCache) put(k toolCacheKey, tool EncodedTool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, ok := c.entries[k]; ok || tool.size() > toolCacheBytes/16 {
-		return
-	}
-	if c.entries == nil {
-		c.entries = map[toolCacheKey]EncodedTool{}
-	}
-	c.size += tool.size()
-	for victim, evicted := range c.entries {
-		if c.size <= toolCacheBytes {
-			break
-		}
-		c.size -= evicted.size()
-		delete(c.entries, victim)
-	}
-	c.entries[k] = tool
-}
+func (c *toolCache) put(k toolCacheKey, tool EncodedTool) { c.store(k, tool, toolCacheBytes) }

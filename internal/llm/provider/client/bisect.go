@@ -1,0 +1,101 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"regexp"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxProbes limits the probes of one call. Finding one tool among n takes about 2*log2(n).
+	maxProbes = 64
+	// probeTokens is the lowest output limit that the Responses API accepts.
+	probeTokens = 16
+)
+
+var (
+	// A rejection may be about a tool's definition if it matches definitionWording, or if it names nothing
+	// else.
+	definitionWording = regexp.MustCompile(`schema|grammar|pattern|properties|\$ref|\btools\b|function.?decl`)
+	otherWording      = regexp.MustCompile(`message|\brole|content|prompt|template|token|temperature|top_p|policy|\bkey\b|` +
+		`model\b.{0,80}(found|exist|valid|available)|(no such|unknown|invalid) model`)
+
+	// plainTool is a definition that any endpoint with tool calling accepts.
+	plainTool = model.Tool{
+		Name: "echo", Description: "Returns the text.",
+		InputSchema: json.RawMessage(`{"type":"object","properties":{"text":{"type":"string"}}}`),
+	}
+)
+
+// toolBisection finds the tools that an endpoint rejects without naming them. Its probes are minimal requests
+// with a subset of the tools, so that an accepted one costs little.
+type toolBisection struct {
+	*session
+	plan plan
+	// found reports that a tool was excluded.
+	found bool
+	// err ended the search early.
+	err error
+}
+
+// omitRejectedTools searches for the tools that caused a rejection, and excludes them from the tenant's later
+// requests. It reports whether it found any. It fails if an outage or ctx interrupts the search.
+func (s *session) omitRejectedTools(ctx context.Context, rejected *encoded, rejection *provider.Rejection) (bool, error) {
+	if len(rejected.request.Tools) == 0 || !rejection.IsBadRequest() ||
+		!rejection.Matches(definitionWording) && rejection.Matches(otherWording) {
+		return false, nil
+	}
+	b := toolBisection{session: s, plan: rejected.plan}
+	b.plan.quirks |= NoThinking | NoEffort | noCache
+	// An endpoint that rejects every tool must fail the request, not silently lose all tools.
+	if b.probe(ctx, []model.Tool{plainTool}) == nil {
+		b.search(ctx, rejected.request.Tools)
+	}
+	if _, outage := errors.AsType[*model.Unavailable](b.err); outage || ctx.Err() != nil {
+		return false, b.err
+	}
+	return b.found, nil
+}
+
+// search excludes each of tools that the endpoint rejects on its own.
+func (b *toolBisection) search(ctx context.Context, tools []model.Tool) {
+	switch rejection := b.probe(ctx, tools); {
+	case rejection == nil:
+	case len(tools) > 1:
+		b.search(ctx, tools[:len(tools)/2])
+		b.search(ctx, tools[len(tools)/2:])
+	default:
+		b.found = true
+		b.fixes.put(b.toolKey(tools[0]), learnedFixes{reason: omissionReason(rejection)})
+		b.warn("model endpoint rejected a tool; omitting it", zap.String("tool", tools[0].Name))
+	}
+}
+
+// probe returns the endpoint's rejection of tools. It returns nil if they were accepted or the search has ended.
+func (b *toolBisection) probe(ctx context.Context, tools []model.Tool) *provider.Rejection {
+	if b.probes++; b.err != nil || b.probes > maxProbes {
+		return nil
+	}
+	probe := *b.session // it keeps the cache keys of the real request
+	probe.request.System, probe.request.Messages = "", []model.Message{{Role: model.RoleUser, Text: "Reply with OK."}}
+	probe.request.Tools, probe.request.MaxOutputTokens, probe.request.OutputSchema = tools, probeTokens, nil
+	request, err := probe.encode(ctx, b.plan)
+	if err == nil {
+		var response model.Response
+		response, _, err = request.send(ctx, probe.newCall(nil))
+		b.extra = b.extra.Add(response.Usage)
+	}
+	switch rejection, ok := errors.AsType[*provider.Rejection](err); {
+	case ok && rejection.Class == provider.Invalid:
+		return rejection
+	case !ok || rejection.Class != provider.Malformed: // a malformed response shows that the request was accepted
+		b.err = err
+	}
+	return nil
+}

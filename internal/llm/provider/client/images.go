@@ -1,0 +1,105 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"regexp"
+	"strconv"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/llm/imagescale"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Claude's limits on the sides of an image apply to every endpoint, because other providers reduce images to
+// less than that anyway.
+const (
+	maxEdge = 8000
+	// smallEdge applies to a request with more than manyImages, and to an endpoint that has rejected the size
+	// of an image.
+	smallEdge  = 2000
+	manyImages = 20
+	// minEdge is the lowest limit that is taken from a rejection.
+	minEdge = 256
+
+	imageCacheBytes = 64 << 20
+)
+
+var (
+	imageSizeWording = regexp.MustCompile(`image.{0,80}(dimension|pixels|resolution|too (large|big)|exceeds|size)`)
+	statedEdge       = regexp.MustCompile(`(?:^|[^\dx])(\d{3,4}) ?(?:pixels|px)`)
+)
+
+// scaledImage has no data if the image is damaged.
+type scaledImage struct {
+	data      []byte
+	mediaType string
+}
+
+func (s scaledImage) size() int { return len(s.data) + entryBytes }
+
+// scaleImages replaces the request's oversized images with smaller copies. The history keeps the originals.
+func (s *session) scaleImages(ctx context.Context, e *encoded) error {
+	count := 0
+	for _, media := range e.media {
+		if IsMedia(*media.part) {
+			count++
+		}
+	}
+	edge := cmp.Or(e.plan.imageEdge, maxEdge)
+	if count > manyImages {
+		edge = min(edge, smallEdge)
+	}
+	for _, media := range e.media {
+		part := media.part
+		if part.Type != model.PartImage {
+			continue
+		}
+		source, err := imagescale.Open(part.Data)
+		if err != nil || source.Edge() <= edge && (e.plan.imageEdge == 0 || len(part.Data) <= imagescale.MaxBytes) {
+			continue
+		}
+		scaled, err := s.scale(ctx, source, media.own.with(s.request.Principal, strconv.Itoa(edge)), edge)
+		switch {
+		case err != nil:
+			return err
+		case scaled.data == nil:
+			usePlaceholder(part)
+		default:
+			part.Data, part.MediaType = scaled.data, scaled.mediaType
+		}
+	}
+	return nil
+}
+
+// scale returns an image without data if source is damaged or too large to decode. It fails only if ctx is done.
+func (s *session) scale(ctx context.Context, source imagescale.Image, k key, edge int) (scaledImage, error) {
+	if cached, ok := s.scaled.get(k); ok {
+		return cached, nil
+	}
+	var scaled scaledImage
+	if need, err := source.Memory(); err == nil {
+		account := memory.From(ctx)
+		used := account.Used()
+		if err := cmp.Or(ctx.Err(), account.Charge(ctx, need)); err != nil {
+			return scaled, err
+		}
+		if data, mediaType, err := source.Scale(edge); err == nil {
+			scaled = scaledImage{bytes.Clone(data), mediaType} // without the buffer's spare capacity
+		}
+		account.RefundTo(used + int64(len(scaled.data)))
+	}
+	s.scaled.store(k, scaled, imageCacheBytes)
+	return scaled, nil
+}
+
+// smallerImages returns a plan that limits images to smallEdge, or to a lower limit that the rejection states.
+func smallerImages(p plan, rejection *provider.Rejection) plan {
+	p.imageEdge, p.change = cmp.Or(p.imageEdge, smallEdge), "scale images down"
+	if stated := statedNumber(statedEdge, rejection); stated >= minEdge {
+		p.imageEdge = min(p.imageEdge, stated)
+	}
+	return p
+}

@@ -1,0 +1,81 @@
+package client
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/model"
+)
+
+// messageRules holds the change that each quirk makes to a conversation. The rules come from a model's chat
+// template, so they are the same in every API. A change may modify the list, which is a copy.
+var messageRules = []struct {
+	quirk  Quirk
+	change func(*Request)
+}{
+	{noSystemRole, func(r *Request) {
+		if r.System != "" {
+			r.Messages, r.System = slices.Insert(r.Messages, 0, model.Message{Role: model.RoleUser, Text: r.System}), ""
+		}
+	}},
+	{NoTextWithCalls, func(r *Request) {
+		for i, message := range r.Messages {
+			if len(message.ToolCalls) > 0 {
+				r.Messages[i].Text = ""
+				r.Messages[i].Parts = slices.DeleteFunc(message.Parts, func(part model.Part) bool { return part.Type == model.PartText })
+			}
+		}
+	}},
+	{noBlankContent, func(r *Request) {
+		for i, message := range r.Messages {
+			if message.Role != model.RoleAssistant && IsBlank(message) {
+				r.Messages[i].Text, r.Messages[i].Parts = "(empty)", nil
+			}
+		}
+	}},
+	{endWithUser, func(r *Request) {
+		if n := len(r.Messages); n > 0 && r.Messages[n-1].Role == model.RoleAssistant {
+			r.Messages = append(r.Messages, model.Message{Role: model.RoleUser, Text: "Continue."})
+		}
+	}},
+}
+
+func (r *Request) applyMessageRules() {
+	for _, rule := range messageRules {
+		if r.Quirks.Has(rule.quirk) {
+			rule.change(r)
+		}
+	}
+}
+
+// IsBlank reports whether a message has no media and no text other than white space.
+func IsBlank(message model.Message) bool {
+	return !HasMedia(message) && strings.TrimSpace(Text(message)) == ""
+}
+
+// Alternate applies [AlternateRoles] if q has it. An encoder calls it after adding any messages of its own.
+func (q Quirk) Alternate(messages []model.Message) (result []model.Message) {
+	if !q.Has(AlternateRoles) {
+		return messages
+	}
+	for _, message := range messages {
+		if IsEmptyReply(message) {
+			continue
+		}
+		if message.Role == model.RoleUser && len(result) > 0 {
+			switch last := &result[len(result)-1]; last.Role {
+			case model.RoleTool:
+				result = append(result, model.Message{Role: model.RoleAssistant, Text: "I have received the tool results."})
+			case model.RoleUser:
+				merged := model.Message{Role: model.RoleUser}
+				for _, item := range slices.Concat(Content(*last), Content(message)) {
+					merged.Parts = append(merged.Parts, item.Part)
+				}
+				*last = merged
+				continue
+			}
+		}
+		result = append(result, message)
+	}
+	return result
+}
