@@ -136,6 +136,13 @@ type Result struct {
 	Text string
 	// Output is the validated JSON result, if the Spec has an output_schema.
 	Output journal.JSON
+	// Refusal is the reason why the model declined the request in the Run's last response; "" if it did not.
+	// A Run completes if the refusal is a whole response, and fails if the refusal cut the response off.
+	Refusal string
+	// Empty reports that the Run completed without text, although the model was asked twice.
+	Empty bool
+	// Warnings holds the distinct warnings of a finished Run's responses; see [journal.ModelCallFinished].
+	Warnings []string
 	// Usage is the total of the Run's model calls so far.
 	Usage model.Usage
 	// Cost is the price of Usage; see [Options.Prices].
@@ -167,12 +174,28 @@ func (r *Run) result() (Result, error) {
 	last := r.records[len(r.records)-1]
 	usage, cost := r.usage()
 	if finished, ok := last.Entry.(journal.RunFinished); ok {
-		return Result{State: finished.State, Seq: last.Seq, Text: finished.Text, Output: finished.Output, Usage: usage, Cost: cost}, finished.Error.Err()
+		result := Result{State: finished.State, Seq: last.Seq, Text: finished.Text, Output: finished.Output, Usage: usage, Cost: cost}
+		r.describeResponses(&result)
+		return result, finished.Error.Err()
 	}
 	if waits := r.waits(); len(waits) > 0 && r.err == nil {
 		return Result{State: StateSuspended, Waits: waits, Seq: last.Seq, Usage: usage, Cost: cost}, nil
 	}
 	return Result{Usage: usage, Cost: cost}, r.err
+}
+
+// describeResponses sets the fields of result that come from the model's responses. r.mu is held.
+func (r *Run) describeResponses(result *Result) {
+	for _, record := range r.records {
+		if response, ok := record.Entry.(journal.ModelCallFinished); ok {
+			result.Refusal, result.Empty = response.Refusal, response.Empty && result.State == journal.StateCompleted
+			for _, warning := range response.Warnings {
+				if !slices.Contains(result.Warnings, warning) {
+					result.Warnings = append(result.Warnings, warning)
+				}
+			}
+		}
+	}
 }
 
 // usage sums the Run's model calls, including summaries. r.mu is held.

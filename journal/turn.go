@@ -38,6 +38,13 @@ type ModelCallFinished struct {
 	DurationMS   int64           `json:"duration_ms"`
 	// Cut is why the endpoint truncated the response; absent for a complete one.
 	Cut string `json:"cut,omitempty"`
+	// Refusal is the reason why the model or its provider's filter declined the request; absent if neither did.
+	Refusal string `json:"refusal,omitempty"`
+	// Empty reports that the response had neither text nor calls, even after the request was repeated.
+	Empty bool `json:"empty,omitempty"`
+	// Warnings describes problems that did not prevent the response, such as a prompt that the endpoint
+	// truncated, or the refusal of an earlier model.
+	Warnings []string `json:"warnings,omitempty"`
 	// Parts is the ordered content; absent if Text and ToolCalls are all of it.
 	Parts []model.Part `json:"parts,omitempty"`
 	// Endpoint and Model identify what responded, which may be a fallback. Endpoint is

@@ -39,19 +39,22 @@ func (p *program) doctorCommand() *cobra.Command {
 bubblewrap, Python, namespaces and a system call filter. The last step runs a program.
 
 With --model, check a model endpoint instead: the model must call a tool and then
-repeat its result. The provider bills these requests. No MCP server or store is used.
+repeat its result. A long prompt then shows whether the server truncates its input.
+The provider bills these requests. No MCP server or store is used.
 
 The command reports the first failed step and exits with status 1.`,
 		Example: `  runtime doctor
   runtime doctor --config runtime.yaml --json
   runtime doctor --config runtime.yaml --model gpt-5
-  runtime doctor --config runtime.yaml --model qwen3 --endpoint ollama --scope acme`,
+  runtime doctor --config runtime.yaml --model qwen3 --endpoint ollama --context-tokens 32768`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
+			case cmd.Flags().Changed("context-tokens") && (selected.ContextTokens < minCheckedWindow || selected.ContextTokens > maxCheckedWindow):
+				return usageError(fmt.Sprintf("--context-tokens must be from %d to %d", minCheckedWindow, maxCheckedWindow), nil)
 			case selected.Model != "":
 				return p.doctorModel(cmd.Context(), common, selected, asJSON)
-			case slices.ContainsFunc([]string{"model", "endpoint", "scope"}, cmd.Flags().Changed):
+			case slices.ContainsFunc([]string{"model", "endpoint", "scope", "context-tokens"}, cmd.Flags().Changed):
 				return usageError("checking an endpoint requires a model ID, as in --model gpt-5", nil)
 			default:
 				return p.doctor(cmd.Context(), common.config, asJSON)
@@ -61,6 +64,7 @@ The command reports the first failed step and exits with status 1.`,
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the results as JSON")
 	cmd.Flags().StringVar(&selected.Model, "model", "", "check the model with this `ID`")
 	cmd.Flags().StringVar(&selected.Endpoint, "endpoint", "", "with --model, use the endpoint with this `NAME` instead of the default one")
+	cmd.Flags().IntVar(&selected.ContextTokens, "context-tokens", 0, "with --model, check that the context window holds `N` tokens")
 	common.flags(cmd)
 	return cmd
 }

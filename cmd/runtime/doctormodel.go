@@ -40,6 +40,8 @@ func (p *program) doctorModel(ctx context.Context, common commonFlags, selected 
 	if err := d.KeepEndpoint(modelrouter.Canonical(selected.Endpoint)); err != nil {
 		return err
 	}
+	window := selected.ContextTokens
+	selected.ContextTokens = 0 // the server is checked, not the runtime's estimate
 	version, err := spec.New(spec.Spec{
 		Name: "doctor", Model: selected, Tools: []string{doctorTool},
 		Limits: spec.Limits{MaxTurns: 4, Deadline: time.Hour},
@@ -77,7 +79,16 @@ func (p *program) doctorModel(ctx context.Context, common commonFlags, selected 
 	if ctx.Err() != nil {
 		return &workError{ctx.Err()}
 	}
-	return p.reportDiagnosis(diagnosis{Model: diagnoseRun(slices.Collect(run.Records()), result.Text, code, err)}, "failed", asJSON)
+	steps := diagnoseRun(slices.Collect(run.Records()), result.Text, code, err)
+	// Without token counts, a long prompt can show only whether the server rejects it.
+	if steps[len(steps)-1].OK && (window > 0 || inputTokens(result.Usage) > 0) {
+		step, err := checkWindow(ctx, rt, scope, selected, window)
+		if err != nil {
+			return err
+		}
+		steps = append(steps, step)
+	}
+	return p.reportDiagnosis(diagnosis{Model: steps}, "failed", asJSON)
 }
 
 // relaxStoredPolicy removes the Spec restrictions, budget and webhooks from a tenant's stored policy, for this

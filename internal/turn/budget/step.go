@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -97,6 +98,9 @@ func (s *Step) send(ctx context.Context, request model.Request, price model.Pric
 	})
 	s.update(func() {
 		s.flight = nil
+		if response.ExtraUsage.Tokens() > 0 {
+			s.charges = append(s.charges, charge{entry: chargeFor(request, price, response.ExtraUsage, 0)})
+		}
 		if err != nil {
 			failed()
 			return
@@ -139,6 +143,11 @@ func (s *Step) Settle(entries []journal.Entry) []journal.Entry {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// A charge has a price, so it replaces the caller's entry for a discarded response.
+	entries = slices.DeleteFunc(entries, func(entry journal.Entry) bool {
+		e, ok := entry.(journal.ModelCallDiscarded)
+		return ok && slices.ContainsFunc(s.charges, func(c charge) bool { return c.entry.Endpoint == e.Endpoint && c.entry.Model == e.Model })
+	})
 	for i, entry := range entries {
 		switch e := entry.(type) {
 		case journal.ModelCallFinished:

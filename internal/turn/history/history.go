@@ -36,6 +36,14 @@ func (h History) Render() []model.Message {
 	return rendered
 }
 
+// Task returns the user's current message, which no compaction shortens.
+func (h History) Task() model.Message {
+	if len(h.Messages) == 0 {
+		return model.Message{}
+	}
+	return h.Messages[h.taskAt(len(h.Messages))]
+}
+
 // taskAt returns the index of the last user message up to index i. The request that the
 // model is working on is never replaced by a summary.
 func (h History) taskAt(i int) int {
@@ -118,14 +126,19 @@ func Size(messages ...model.Message) (size int) {
 			switch data := len(part.Data) + part.StoredBytes; {
 			case part.Type == model.PartImage:
 				size += min(data, imageWeight)
-			case strings.HasPrefix(part.MediaType, "text/"), part.MediaType == "application/json":
-				size += data // it is sent as text
+			case IsTextFile(part):
+				size += data
 			default:
 				size += data / 10
 			}
 		}
 	}
 	return size
+}
+
+// IsTextFile reports whether part is a file that is sent as text.
+func IsTextFile(part model.Part) bool {
+	return strings.HasPrefix(part.MediaType, "text/") || part.MediaType == "application/json"
 }
 
 // Size returns the cost of the rendered messages.

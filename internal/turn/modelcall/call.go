@@ -52,13 +52,16 @@ const attemptsBeforeFallback = 2
 
 // Do performs a step. It returns a [journal.ModelCallFinished], possibly followed by a
 // [journal.OutputRejected]. Alternatively it returns a [journal.ContextCompacted], after which the step must
-// be repeated. If all models fail and at least one failure is temporary, the error is an [*Outage].
+// be repeated. Either follows a [journal.ModelCallDiscarded] for each other response that reported usage. If no
+// model responds and at least one failure is temporary, the error is an [*Outage].
+//
+// A refusal is returned only if every later model refuses too, or fails permanently.
 func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 	var (
-		outage  *Outage
-		errs    []error
-		reasons []string
+		outage *Outage
+		errs   []error
 	)
+	a := &attempt{Caller: c, step: step}
 	candidates := step.Spec.Model.Candidates()
 	for i, candidate := range candidates {
 		request := step.request(candidate)
@@ -68,67 +71,43 @@ func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 		if i < len(candidates)-1 {
 			request.Attempts = cmp.Or(request.Attempts, attemptsBeforeFallback)
 		}
-		entries, err := c.try(ctx, step, request)
-		if err == nil || ctx.Err() != nil || errors.Is(err, budget.ErrExhausted) {
-			return entries, err
+		entry, err := a.try(ctx, request)
+		if response, ok := entry.(journal.ModelCallFinished); ok && response.Refusal != "" && i < len(candidates)-1 {
+			a.refusals = append(a.refusals, response)
+			a.resetText()
+			continue
+		}
+		switch {
+		case err == nil:
+			return a.entries(entry), nil
+		case ctx.Err() != nil, errors.Is(err, budget.ErrExhausted), errors.Is(err, errExceedsWindow):
+			return nil, err
 		}
 		if found := outageOf(err, candidate.Endpoint); found != nil && (outage == nil || found.RetryAfter < outage.RetryAfter) {
 			outage = found
 		}
-		errs, reasons = append(errs, err), append(reasons, err.Error())
-	}
-	err := errs[0]
-	if len(errs) > 1 {
-		err = failure.New(failure.KindOf(err), strings.Join(reasons, "; fallback: "), errors.Join(errs...))
+		errs = append(errs, err)
 	}
 	if outage != nil {
-		outage.error = err
+		outage.error = joinFailures(errs)
 		return nil, outage
 	}
-	return nil, err
+	if len(a.refusals) > 0 {
+		return a.lastRefusal(joinFailures(errs)), nil
+	}
+	return nil, joinFailures(errs)
 }
 
-// try performs a step with one model.
-func (c Caller) try(ctx context.Context, step Step, request model.Request) ([]journal.Entry, error) {
-	if expected := step.expectedOverflow(request); expected != nil {
-		if entries, err := c.compact(ctx, step, request, expected); entries != nil || err != nil {
-			return entries, err
-		}
+// joinFailures combines the errors of a model and its fallbacks.
+func joinFailures(errs []error) error {
+	if len(errs) == 1 {
+		return errs[0]
 	}
-	started := c.Now()
-	response, err := c.stream(ctx, request)
-	if overflow, ok := errors.AsType[*model.ContextOverflow](err); ok {
-		if entries, err := c.compact(ctx, step, request, overflow); entries != nil || err != nil {
-			return entries, err
-		}
-		return nil, tooLarge(err)
+	reasons := make([]string, len(errs))
+	for i, err := range errs {
+		reasons[i] = err.Error()
 	}
-	if err != nil {
-		return nil, err
-	}
-	finished := step.Record(request, response)
-	finished.DurationMS = c.Now().Sub(started).Milliseconds()
-	return append([]journal.Entry{finished}, step.checkOutput(finished)...), nil
-}
-
-// stream sends a request and passes its text to OnText. If the request fails after delivering text, it calls
-// OnReset.
-func (c Caller) stream(ctx context.Context, request model.Request) (model.Response, error) {
-	delivered := false
-	request.OnReset = func() {
-		if delivered {
-			delivered = false
-			c.OnReset()
-		}
-	}
-	response, err := c.Port.Generate(ctx, request, func(delta string) {
-		delivered = true
-		c.OnText(delta)
-	})
-	if err != nil && ctx.Err() == nil {
-		request.OnReset()
-	}
-	return response, withKind(err)
+	return failure.New(failure.KindOf(errs[0]), strings.Join(reasons, "; fallback: "), errors.Join(errs...))
 }
 
 // withKind wraps an error that is not a [failure.Failure], as a custom port may return, in a
@@ -204,5 +183,6 @@ func (s Step) Record(request model.Request, response model.Response) journal.Mod
 	return journal.ModelCallFinished{
 		Turn: s.Turn, Text: response.Text, ToolCalls: calls, Parts: parts, Usage: response.Usage, RequestBytes: response.RequestBytes,
 		Cut: response.Cut, Endpoint: request.Endpoint, Model: request.Model, OmittedTools: response.OmittedTools,
+		Refusal: response.Refusal, Warnings: response.Warnings,
 	}
 }

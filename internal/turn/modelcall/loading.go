@@ -49,17 +49,24 @@ func (l Loading) Generate(ctx context.Context, request model.Request, onText fun
 	return l.Port.Generate(ctx, request, onText)
 }
 
+func hasStoredPart(message model.Message) bool {
+	return slices.ContainsFunc(message.Parts, func(part model.Part) bool { return part.StoredBytes > 0 })
+}
+
 // plan returns the parts to load and the size of the request. It copies the parts that will change,
 // because the Run's history shares them.
 func plan(request *model.Request) (stored []*model.Part, text, media int64) {
 	text = int64(fixedSize(*request))
+	if slices.ContainsFunc(request.Messages, hasStoredPart) {
+		request.Messages = slices.Clone(request.Messages) // the caller may send the request again
+	}
 	for i := range slices.Backward(request.Messages) {
 		message := &request.Messages[i]
 		text += int64(len(message.Text))
 		for _, call := range message.ToolCalls {
 			text += int64(len(call.Arguments))
 		}
-		if slices.ContainsFunc(message.Parts, func(part model.Part) bool { return part.StoredBytes > 0 }) {
+		if hasStoredPart(*message) {
 			message.Parts = slices.Clone(message.Parts)
 		}
 		for j := range slices.Backward(message.Parts) {

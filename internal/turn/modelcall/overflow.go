@@ -2,9 +2,12 @@ package modelcall
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -42,11 +45,17 @@ const bytesPerToken = 4
 // expectedOverflow predicts whether a request exceeds the Spec's context_tokens.
 func (s Step) expectedOverflow(request model.Request) *model.ContextOverflow {
 	window := s.Spec.Model.ContextTokens
-	if window == 0 || s.Meter.compacted {
+	if window == 0 {
 		return nil
 	}
 	limit := int64(window - max(request.MaxOutputTokens, window/10))
 	tokens := int64(fixedSize(request)+history.Size(request.Messages...)) / bytesPerToken
+	if s.Meter.compacted { // the provider's count is outdated, and compacting again for the reserve gains little
+		if textTokens(request, request.Messages...) <= window {
+			return nil
+		}
+		return &model.ContextOverflow{Limit: limit, Tokens: tokens}
+	}
 	added := request.Messages[max(len(request.Messages)-(len(s.History.Messages)-s.Meter.messages), 0):]
 	// Prefer the provider's count unless it is far below the estimate. Some servers leave out input that they
 	// had cached or that they dropped.
@@ -59,6 +68,73 @@ func (s Step) expectedOverflow(request model.Request) *model.ContextOverflow {
 	return &model.ContextOverflow{Limit: limit, Tokens: tokens}
 }
 
+// textTokens estimates the size of a request with the given messages. It omits media and reasoning, whose
+// estimates are too rough to fail a Run on.
+func textTokens(request model.Request, messages ...model.Message) int {
+	size := fixedSize(request)
+	for _, message := range messages {
+		message.Parts = slices.DeleteFunc(slices.Clone(message.Parts), func(part model.Part) bool { return !history.IsTextFile(part) })
+		size += history.Size(message)
+	}
+	return size / bytesPerToken
+}
+
+// errExceedsWindow marks a request that no fallback can take either, because all share context_tokens.
+var errExceedsWindow = errors.New("the request exceeds context_tokens")
+
+// makeRoom compacts the history for a request that is expected to overflow. It returns nil if the request can
+// be sent as it is, and fails if it cannot be made to fit. Sending it would let a server truncate it silently.
+func (a *attempt) makeRoom(ctx context.Context, request model.Request, expected *model.ContextOverflow) (journal.Entry, error) {
+	window, tokens := a.step.Spec.Model.ContextTokens, textTokens(request, a.step.History.Task())
+	if tokens <= window {
+		if entry, err := a.compact(ctx, a.step, request, expected); entry != nil || err != nil {
+			return entry, err
+		}
+		if tokens = textTokens(request, request.Messages...); tokens <= window {
+			return nil, nil
+		}
+	}
+	return nil, failure.New(failure.KindModelError, fmt.Sprintf("the request exceeds the model's context window and was not sent: "+
+		"it needs about %d tokens even with a compacted history, and context_tokens is %d; "+
+		"shorten the input or instructions, offer fewer tools, or raise context_tokens", tokens, window), errExceedsWindow)
+}
+
+// filledWindow reports whether a response stopped because the context window was full. Most servers report
+// that like the output limit, and some like a complete response.
+func (s Step) filledWindow(request model.Request, response model.Response) bool {
+	if response.Usage.Output == nil {
+		return false
+	}
+	window, limit := int64(s.Spec.Model.ContextTokens), int64(request.MaxOutputTokens)
+	output, total := *response.Usage.Output, response.Usage.Tokens()
+	switch {
+	case limit > 0 && output >= limit, response.Refusal != "":
+		return false
+	case response.Cut == "":
+		// A larger total is normal, because context_tokens may be below the real window to limit cost.
+		return window > 0 && (total == window || total == window-1)
+	case response.Cut != provider.CutLength:
+		return false
+	}
+	// A server's own output limit is a round number.
+	ownLimit := output > 0 && (output%100 == 0 || output%128 == 0)
+	return window > 0 && total >= window-1 && total <= window || !ownLimit && total-output > output
+}
+
+// compactAfter discards a response that filled the context window, and compacts the history. It returns nil
+// if the history cannot be shortened, or if that was already tried for this response.
+func (a *attempt) compactAfter(ctx context.Context, request model.Request, response model.Response) (journal.Entry, error) {
+	if a.step.Meter.compacted {
+		return nil, nil
+	}
+	entry, err := a.compact(ctx, a.step, request, &model.ContextOverflow{})
+	if entry != nil || err != nil {
+		a.discard(request.Endpoint, request.Model, response.Usage)
+		a.resetText()
+	}
+	return entry, err
+}
+
 // fixedSize returns the size of the parts of a request that compaction cannot shorten.
 func fixedSize(request model.Request) int {
 	size := len(request.System)
@@ -68,8 +144,8 @@ func fixedSize(request model.Request) int {
 	return size
 }
 
-// compact returns the entry that shortens the history, or none if it cannot be shortened.
-func (c Caller) compact(ctx context.Context, step Step, request model.Request, overflow *model.ContextOverflow) ([]journal.Entry, error) {
+// compact returns the entry that shortens the history, or nil if it cannot be shortened.
+func (c Caller) compact(ctx context.Context, step Step, request model.Request, overflow *model.ContextOverflow) (journal.Entry, error) {
 	fixed, size := fixedSize(request), step.History.Size()
 	window := fixed + size
 	if overflow.Limit > 0 && overflow.Tokens > overflow.Limit {
@@ -90,7 +166,7 @@ func (c Caller) compact(ctx context.Context, step Step, request model.Request, o
 	if next.Summarized > step.History.Compaction.Summarized {
 		entry.Usage, entry.Endpoint, entry.Model = writer.usage, request.Endpoint, request.Model
 	}
-	return []journal.Entry{entry}, nil
+	return entry, nil
 }
 
 func tooLarge(err error) error {

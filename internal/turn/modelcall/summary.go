@@ -48,8 +48,8 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 		// A failed step restarts at the first chunk. Under a rate limit it could pay for that chunk again and
 		// again without finishing, so later chunks use the port's default number of attempts.
 		s.base.Attempts = 0
-		s.usage, transcript = s.usage.Add(response.Usage), transcript[len(chunk):]
-		if text := strings.TrimSpace(withoutReasoning(response.Text)); text != "" {
+		s.usage, transcript = s.usage.Add(response.Usage).Add(response.ExtraUsage), transcript[len(chunk):]
+		if text := strings.TrimSpace(withoutReasoning(response.Text)); text != "" && response.Refusal == "" {
 			summary = text
 		} else { // excerpts are better than forgetting what was done
 			summary = truncate.Bytes(summary, limit/2) + "\n" + truncate.Bytes(chunk, limit/2)
