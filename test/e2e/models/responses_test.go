@@ -1,0 +1,87 @@
+package models_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// eachAPI runs test with one dialect of each API.
+func eachAPI(t *testing.T, test func(*testing.T, dialect)) {
+	for _, d := range dialects {
+		if slices.Contains([]string{"openai", "responses", "anthropic"}, d.name) {
+			t.Run(d.name, func(t *testing.T) {
+				t.Parallel()
+				test(t, d)
+			})
+		}
+	}
+}
+
+var tenTokens = mcptest.ModelUsage{Prompt: 8, Completion: 2}
+
+func TestRun_RepeatsEmptyResponseOnce(t *testing.T) {
+	t.Parallel()
+	eachAPI(t, func(t *testing.T, d dialect) {
+		for _, second := range []string{"Done.", ""} {
+			mock := d.start(t, mcptest.Ask(call("lookup", "{}")), mcptest.Say("").Costs(tenTokens), mcptest.Say(second).Costs(tenTokens))
+			rt := newRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "found" })})
+			result, err := run(t, rt, acme, "{name: a, tools: [lookup], model: {model: m}}", "hi")
+			if err != nil || result.Text != second || result.Empty != (second == "") || len(accepted(mock)) != 3 || result.Usage.Tokens() < 20 {
+				t.Errorf("after %d requests and %d tokens: %+v, %v", len(accepted(mock)), result.Usage.Tokens(), result, err)
+			}
+		}
+	})
+}
+
+func TestRun_FallsBackAfterRefusal(t *testing.T) {
+	t.Parallel()
+	eachAPI(t, func(t *testing.T, d dialect) {
+		for _, prices := range []model.Prices{nil, {"first": {Input: 1e6, Output: 1e6}}} {
+			mock, shown := d.start(t, mcptest.Refuse("I will not.").Costs(tenTokens), mcptest.Say("Yes.").Costs(tenTokens)), ""
+			rt := newRuntime(t, psych.Options{Model: d.model(mock), Prices: map[string]model.Prices{"default": prices}})
+			result, err := run(t, rt, acme, "{name: a, model: {model: first, fallback: [{model: second}]}}", "hi",
+				psych.OnText(func(text string) { shown += text }), psych.OnTextReset(func() { shown = "" }))
+			if err != nil || result.Text != "Yes." || shown != "Yes." || result.Refusal != "" || result.Usage.Tokens() != 20 || result.Cost != float64(10*len(prices)) {
+				t.Errorf("shown %q, %d tokens: %+v, %v", shown, result.Usage.Tokens(), result, err)
+			}
+			contains(t, strings.Join(result.Warnings, "\n"), `model "first" refused`)
+		}
+	})
+}
+
+func TestRun_ReportsRefusalIfNoModelHelps(t *testing.T) {
+	t.Parallel()
+	eachAPI(t, func(t *testing.T, d dialect) {
+		for _, settings := range []string{
+			"model: {model: m}", "model: {model: m, fallback: [{model: missing}]}", "model: {model: m}, output_schema: {type: object}",
+		} {
+			mock := d.start(t, mcptest.Refuse("I will not."), mcptest.ModelFailure(404, "No such model"))
+			result, err := run(t, newRuntime(t, psych.Options{Model: d.model(mock)}), acme, "{name: a, "+settings+"}", "hi")
+			// Claude's refusal interrupts the response, and a refusal is never valid output.
+			fails := d.api == "anthropic" || strings.Contains(settings, "output_schema")
+			if result.Refusal == "" || (result.State == journal.StateFailed) != fails || fails && !strings.Contains(err.Error(), result.Refusal) {
+				t.Errorf("%s: %+v, %v", settings, result, err)
+			}
+		}
+	})
+}
+
+func TestDoctor_ChecksContextWindow(t *testing.T) {
+	t.Parallel()
+	mock := mcptest.NewModel(t)
+	mock.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		words := len(strings.Fields(request.Messages[0].Content))
+		return repeatResult(request).Costs(mcptest.ModelUsage{Prompt: min(words, 4096), Completion: 5})
+	})
+	cli := deploy(t, "model: "+dialects[0].yaml(mock))
+	contains(t, cli.command(0, "doctor", "--model", "m"), "warning: the endpoint silently truncated", "to 4096")
+	contains(t, cli.command(0, "doctor", "--model", "m", "--context-tokens", "4096"), "read a prompt of")
+	contains(t, cli.command(1, "doctor", "--model", "m", "--context-tokens", "8192"), "silently truncated")
+	contains(t, cli.command(2, "doctor", "--model", "m", "--context-tokens", "0"), "from 1024")
+}
