@@ -32,7 +32,7 @@ func TestDoctor_PassesOnEveryDialect(t *testing.T) {
 		mock := d.start(t)
 		mock.AnswerWith(repeatResult)
 		output := deploy(t, "model: "+d.yaml(mock)).command(0, "doctor", "--model", "m", "--json", "--log-level", "error")
-		if got := gjson.Get(output, "[ok,model.#.ok]").Raw; got != "[true,[true,true,true]]" || len(accepted(mock)) != 2 {
+		if got := gjson.Get(output, "[ok,model.#.ok]").Raw; got != "[true,[true,true,true,true]]" || len(accepted(mock)) != 3 {
 			t.Errorf("after %d requests: %s", len(accepted(mock)), output)
 		}
 	})
