@@ -51,6 +51,9 @@
 // The waiting callers get the error. The previous list is served until its TTL expires, unless a change was
 // announced or may have been missed. In that case the next request starts another fetch.
 //
+// If the server responds with a malformed list, the previous one is kept and the failure is reported to the
+// connection.
+//
 // # What is lost on restart
 //
 // The cache. Waiting requests fail, and the list is fetched again. The connection's calls are unaffected, and

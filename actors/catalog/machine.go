@@ -1,11 +1,13 @@
 package catalog
 
 import (
+	"errors"
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -30,6 +32,8 @@ const (
 	// minTTL and maxTTL clamp the TTL that a server specifies.
 	minTTL = time.Second
 	maxTTL = time.Hour
+	// keptTTL limits the TTL of a list that is kept because its replacement was malformed.
+	keptTTL = 30 * time.Second
 	// minFetchInterval is the minimum time from the start of a fetch to the start of a background fetch.
 	minFetchInterval = time.Second
 	// maxFetchInterval limits the backoff for a server that announces changes without making any.
@@ -214,7 +218,9 @@ func (m *machine) onFetched(number uint64, snapshot *messages.Snapshot, ttl *tim
 		return nil
 	}
 	var effects []effect
-	if err != nil {
+	if errors.Is(err, toolcall.ErrMalformedList) && m.snapshot != nil {
+		effects, err = m.keepList(err, now), nil
+	} else if err != nil {
 		m.becomeFailed()
 		if m.requeueForConsent(err) {
 			return m.becomeFetching(now)
@@ -262,6 +268,17 @@ func (m *machine) store(snapshot *messages.Snapshot, ttl *time.Duration, now tim
 		}
 	}
 	return append(effects, publish{snapshot}, m.scheduleSweep(lifetime))
+}
+
+// keepList serves the previous list again in place of a malformed one, and reports why.
+func (m *machine) keepList(why error, now time.Time) []effect {
+	kept := &messages.Snapshot{ // the cached snapshot is shared, so store must not change it
+		Etag: m.snapshot.GetEtag(), CacheScope: m.snapshot.GetCacheScope(),
+		ProtocolVersion: m.snapshot.GetProtocolVersion(), Instructions: m.snapshot.GetInstructions(),
+	}
+	effects := m.store(kept, new(min(m.ttl, keptTTL)), now)
+	m.becomeFetched()
+	return append(effects, reportFailed{why})
 }
 
 func (m *machine) becomeFetched() {
