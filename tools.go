@@ -69,7 +69,7 @@ func (r *Runtime) Offer(ctx context.Context, scope messages.Scope, version spec.
 		return nil, err
 	}
 	definition.MCPServers = call.Needs(definition.MCPServers)
-	return r.offer(previous, r.servers(ctx, scope, definition, toolcall.ClientSession(definition.Name, call.Session), listOptions{}), definition)
+	return r.offer(previous, r.serversFor(ctx, scope, definition, call, previous), definition)
 }
 
 // EndSession closes the server sessions that [ByClient] calls with the given Client.Session share,
