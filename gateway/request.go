@@ -9,7 +9,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -125,7 +129,7 @@ func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) ([]b
 	}
 	switch {
 	case m.Method == "tools/call":
-		return v.call(ctx, m)
+		return v.call(tracecontext.WithRequest(ctx, v.identify(m)), m)
 	case m.Method == "tools/list":
 		return v.list(ctx)
 	case m.Method == "server/discover" && v.stateless:
@@ -139,4 +143,20 @@ func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) ([]b
 	default:
 		return nil, mcpserver.Errorf(mcpserver.CodeMethodNotFound, "the gateway serves only tools and does not support %.128s in this revision", m.Method)
 	}
+}
+
+// maxRecordedID limits the part of a client's JSON-RPC ID that is recorded, in characters.
+const maxRecordedID = 64
+
+// identify describes a request for its span.
+func (v *clientRequest) identify(m *mcpserver.Message) journal.MCPRequest {
+	id, isString := rawjson.String(m.ID)
+	if !isString {
+		id = string(m.ID)
+	}
+	request := journal.MCPRequest{ID: truncate.Marked(id, maxRecordedID)}
+	if version := v.request.Header.Get("Mcp-Protocol-Version"); slices.Contains(mcpserver.Versions, version) {
+		request.ProtocolVersion = version
+	}
+	return request
 }

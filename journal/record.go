@@ -73,6 +73,8 @@ type RunStarted struct {
 	// TraceParent and TraceState are the caller's W3C trace context, if any.
 	TraceParent string `json:"traceparent,omitempty"`
 	TraceState  string `json:"tracestate,omitempty"`
+	// Request is the gateway client's request that started the Run, if any.
+	Request MCPRequest `json:"request,omitzero"`
 	// Guard is the guard.Rules value, which selects how tool failures are counted. It is fixed for the whole
 	// Run.
 	Guard int `json:"guard,omitempty"`
@@ -153,6 +155,8 @@ type ToolCallFinished struct {
 	DurationMS int64           `json:"duration_ms"`
 	// Session is a random label of the Run's own MCP session. It is not the session ID.
 	Session string `json:"session,omitempty"`
+	// Request is the last request of a traced call. For a task, it is in [TaskStarted] instead.
+	Request MCPRequest `json:"request,omitzero"`
 	// Abridged reports that content is omitted; see [Record.Abridge]. Full is set if Result is an
 	// excerpt. Neither is set in a record from [Store.Read].
 	Abridged bool            `json:"abridged,omitempty"`

@@ -13,6 +13,8 @@ type TaskStarted struct {
 	// TaskID is the server's handle. It is absent for an ordinary call that stays open while
 	// the server waits for input.
 	TaskID string `json:"task_id,omitempty"`
+	// Request is the request that created the task, if the call is traced.
+	Request MCPRequest `json:"request,omitzero"`
 }
 
 // Type is [TypeTaskStarted].

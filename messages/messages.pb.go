@@ -1589,7 +1589,9 @@ type CallDone struct {
 	// The server requires input before it responds. Neither result nor failure is then set.
 	InputRequired *InputRequired `protobuf:"bytes,6,opt,name=input_required,json=inputRequired,proto3" json:"input_required,omitempty"`
 	// The JSON-RPC error object that caused failure, for a verbatim call.
-	RawError      []byte `protobuf:"bytes,7,opt,name=raw_error,json=rawError,proto3" json:"raw_error,omitempty"`
+	RawError []byte `protobuf:"bytes,7,opt,name=raw_error,json=rawError,proto3" json:"raw_error,omitempty"`
+	// The request that caused failure, for a call with a trace_parent.
+	FailedRequest *McpRequest `protobuf:"bytes,8,opt,name=failed_request,json=failedRequest,proto3" json:"failed_request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1673,6 +1675,66 @@ func (x *CallDone) GetRawError() []byte {
 	return nil
 }
 
+func (x *CallDone) GetFailedRequest() *McpRequest {
+	if x != nil {
+		return x.FailedRequest
+	}
+	return nil
+}
+
+// McpRequest identifies the latest tools/call request of a call, for the call's span.
+type McpRequest struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Id              int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	ProtocolVersion string                 `protobuf:"bytes,2,opt,name=protocol_version,json=protocolVersion,proto3" json:"protocol_version,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *McpRequest) Reset() {
+	*x = McpRequest{}
+	mi := &file_messages_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *McpRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*McpRequest) ProtoMessage() {}
+
+func (x *McpRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_messages_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use McpRequest.ProtoReflect.Descriptor instead.
+func (*McpRequest) Descriptor() ([]byte, []int) {
+	return file_messages_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *McpRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *McpRequest) GetProtocolVersion() string {
+	if x != nil {
+		return x.ProtocolVersion
+	}
+	return ""
+}
+
 // InputRequired is the input that a server requires before it completes a call (SEP-2322).
 type InputRequired struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1687,7 +1749,7 @@ type InputRequired struct {
 
 func (x *InputRequired) Reset() {
 	*x = InputRequired{}
-	mi := &file_messages_proto_msgTypes[17]
+	mi := &file_messages_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1761,7 @@ func (x *InputRequired) String() string {
 func (*InputRequired) ProtoMessage() {}
 
 func (x *InputRequired) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[17]
+	mi := &file_messages_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1774,7 @@ func (x *InputRequired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRequired.ProtoReflect.Descriptor instead.
 func (*InputRequired) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{17}
+	return file_messages_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *InputRequired) GetRequests() []byte {
@@ -1750,7 +1812,7 @@ type InputResponse struct {
 
 func (x *InputResponse) Reset() {
 	*x = InputResponse{}
-	mi := &file_messages_proto_msgTypes[18]
+	mi := &file_messages_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1824,7 @@ func (x *InputResponse) String() string {
 func (*InputResponse) ProtoMessage() {}
 
 func (x *InputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[18]
+	mi := &file_messages_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1837,7 @@ func (x *InputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputResponse.ProtoReflect.Descriptor instead.
 func (*InputResponse) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{18}
+	return file_messages_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *InputResponse) GetResponses() []byte {
@@ -1818,14 +1880,16 @@ type ToolResult struct {
 	SessionLabel string `protobuf:"bytes,7,opt,name=session_label,json=sessionLabel,proto3" json:"session_label,omitempty"`
 	// The result object of a verbatim call: valid JSON and UTF-8. structured and parts are then
 	// empty, and text is at most an excerpt of an error.
-	Raw           []byte `protobuf:"bytes,8,opt,name=raw,proto3" json:"raw,omitempty"`
+	Raw []byte `protobuf:"bytes,8,opt,name=raw,proto3" json:"raw,omitempty"`
+	// The request that produced this result or task, for a call with a trace_parent. A poll has none.
+	Request       *McpRequest `protobuf:"bytes,9,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ToolResult) Reset() {
 	*x = ToolResult{}
-	mi := &file_messages_proto_msgTypes[19]
+	mi := &file_messages_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1901,7 @@ func (x *ToolResult) String() string {
 func (*ToolResult) ProtoMessage() {}
 
 func (x *ToolResult) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[19]
+	mi := &file_messages_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1914,7 @@ func (x *ToolResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToolResult.ProtoReflect.Descriptor instead.
 func (*ToolResult) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{19}
+	return file_messages_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ToolResult) GetIsError() bool {
@@ -1909,6 +1973,13 @@ func (x *ToolResult) GetRaw() []byte {
 	return nil
 }
 
+func (x *ToolResult) GetRequest() *McpRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // ContentPart is text, or binary data with a text that describes it.
 type ContentPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1922,7 +1993,7 @@ type ContentPart struct {
 
 func (x *ContentPart) Reset() {
 	*x = ContentPart{}
-	mi := &file_messages_proto_msgTypes[20]
+	mi := &file_messages_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1934,7 +2005,7 @@ func (x *ContentPart) String() string {
 func (*ContentPart) ProtoMessage() {}
 
 func (x *ContentPart) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[20]
+	mi := &file_messages_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1947,7 +2018,7 @@ func (x *ContentPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContentPart.ProtoReflect.Descriptor instead.
 func (*ContentPart) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{20}
+	return file_messages_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ContentPart) GetText() string {
@@ -2000,7 +2071,7 @@ type NeedToken struct {
 
 func (x *NeedToken) Reset() {
 	*x = NeedToken{}
-	mi := &file_messages_proto_msgTypes[21]
+	mi := &file_messages_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2083,7 @@ func (x *NeedToken) String() string {
 func (*NeedToken) ProtoMessage() {}
 
 func (x *NeedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[21]
+	mi := &file_messages_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2096,7 @@ func (x *NeedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NeedToken.ProtoReflect.Descriptor instead.
 func (*NeedToken) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{21}
+	return file_messages_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NeedToken) GetRequestId() string {
@@ -2089,7 +2160,7 @@ type TokenReady struct {
 
 func (x *TokenReady) Reset() {
 	*x = TokenReady{}
-	mi := &file_messages_proto_msgTypes[22]
+	mi := &file_messages_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2172,7 @@ func (x *TokenReady) String() string {
 func (*TokenReady) ProtoMessage() {}
 
 func (x *TokenReady) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[22]
+	mi := &file_messages_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2185,7 @@ func (x *TokenReady) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenReady.ProtoReflect.Descriptor instead.
 func (*TokenReady) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{22}
+	return file_messages_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TokenReady) GetRequestId() string {
@@ -2155,7 +2226,7 @@ type GrantStatus struct {
 
 func (x *GrantStatus) Reset() {
 	*x = GrantStatus{}
-	mi := &file_messages_proto_msgTypes[23]
+	mi := &file_messages_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2238,7 @@ func (x *GrantStatus) String() string {
 func (*GrantStatus) ProtoMessage() {}
 
 func (x *GrantStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[23]
+	mi := &file_messages_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2251,7 @@ func (x *GrantStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantStatus.ProtoReflect.Descriptor instead.
 func (*GrantStatus) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{23}
+	return file_messages_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GrantStatus) GetState() string {
@@ -2229,7 +2300,7 @@ type CancelCall struct {
 
 func (x *CancelCall) Reset() {
 	*x = CancelCall{}
-	mi := &file_messages_proto_msgTypes[24]
+	mi := &file_messages_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2312,7 @@ func (x *CancelCall) String() string {
 func (*CancelCall) ProtoMessage() {}
 
 func (x *CancelCall) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[24]
+	mi := &file_messages_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2325,7 @@ func (x *CancelCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCall.ProtoReflect.Descriptor instead.
 func (*CancelCall) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{24}
+	return file_messages_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelCall) GetCallId() string {
@@ -2281,7 +2352,7 @@ type ReleaseSession struct {
 
 func (x *ReleaseSession) Reset() {
 	*x = ReleaseSession{}
-	mi := &file_messages_proto_msgTypes[25]
+	mi := &file_messages_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2364,7 @@ func (x *ReleaseSession) String() string {
 func (*ReleaseSession) ProtoMessage() {}
 
 func (x *ReleaseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[25]
+	mi := &file_messages_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2377,7 @@ func (x *ReleaseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseSession.ProtoReflect.Descriptor instead.
 func (*ReleaseSession) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{25}
+	return file_messages_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReleaseSession) GetTarget() *Target {
@@ -2329,7 +2400,7 @@ type ListConnections struct {
 
 func (x *ListConnections) Reset() {
 	*x = ListConnections{}
-	mi := &file_messages_proto_msgTypes[26]
+	mi := &file_messages_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2412,7 @@ func (x *ListConnections) String() string {
 func (*ListConnections) ProtoMessage() {}
 
 func (x *ListConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[26]
+	mi := &file_messages_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2425,7 @@ func (x *ListConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConnections.ProtoReflect.Descriptor instead.
 func (*ListConnections) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{26}
+	return file_messages_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListConnections) GetRequestId() string {
@@ -2390,7 +2461,7 @@ type Connections struct {
 
 func (x *Connections) Reset() {
 	*x = Connections{}
-	mi := &file_messages_proto_msgTypes[27]
+	mi := &file_messages_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2473,7 @@ func (x *Connections) String() string {
 func (*Connections) ProtoMessage() {}
 
 func (x *Connections) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[27]
+	mi := &file_messages_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2486,7 @@ func (x *Connections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connections.ProtoReflect.Descriptor instead.
 func (*Connections) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{27}
+	return file_messages_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Connections) GetRequestId() string {
@@ -2481,7 +2552,7 @@ type ConnectionStatus struct {
 
 func (x *ConnectionStatus) Reset() {
 	*x = ConnectionStatus{}
-	mi := &file_messages_proto_msgTypes[28]
+	mi := &file_messages_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2564,7 @@ func (x *ConnectionStatus) String() string {
 func (*ConnectionStatus) ProtoMessage() {}
 
 func (x *ConnectionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[28]
+	mi := &file_messages_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2577,7 @@ func (x *ConnectionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionStatus.ProtoReflect.Descriptor instead.
 func (*ConnectionStatus) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{28}
+	return file_messages_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConnectionStatus) GetId() string {
@@ -2670,7 +2741,7 @@ type Disconnect struct {
 
 func (x *Disconnect) Reset() {
 	*x = Disconnect{}
-	mi := &file_messages_proto_msgTypes[29]
+	mi := &file_messages_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2753,7 @@ func (x *Disconnect) String() string {
 func (*Disconnect) ProtoMessage() {}
 
 func (x *Disconnect) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[29]
+	mi := &file_messages_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2766,7 @@ func (x *Disconnect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnect.ProtoReflect.Descriptor instead.
 func (*Disconnect) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{29}
+	return file_messages_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Disconnect) GetRequestId() string {
@@ -2738,7 +2809,7 @@ type Disconnected struct {
 
 func (x *Disconnected) Reset() {
 	*x = Disconnected{}
-	mi := &file_messages_proto_msgTypes[30]
+	mi := &file_messages_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2821,7 @@ func (x *Disconnected) String() string {
 func (*Disconnected) ProtoMessage() {}
 
 func (x *Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[30]
+	mi := &file_messages_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2834,7 @@ func (x *Disconnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnected.ProtoReflect.Descriptor instead.
 func (*Disconnected) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{30}
+	return file_messages_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Disconnected) GetRequestId() string {
@@ -2799,7 +2870,7 @@ type Retire struct {
 
 func (x *Retire) Reset() {
 	*x = Retire{}
-	mi := &file_messages_proto_msgTypes[31]
+	mi := &file_messages_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2882,7 @@ func (x *Retire) String() string {
 func (*Retire) ProtoMessage() {}
 
 func (x *Retire) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[31]
+	mi := &file_messages_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2895,7 @@ func (x *Retire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retire.ProtoReflect.Descriptor instead.
 func (*Retire) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{31}
+	return file_messages_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Retire) GetId() string {
@@ -2846,7 +2917,7 @@ type ConnectionIdle struct {
 
 func (x *ConnectionIdle) Reset() {
 	*x = ConnectionIdle{}
-	mi := &file_messages_proto_msgTypes[32]
+	mi := &file_messages_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +2929,7 @@ func (x *ConnectionIdle) String() string {
 func (*ConnectionIdle) ProtoMessage() {}
 
 func (x *ConnectionIdle) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[32]
+	mi := &file_messages_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +2942,7 @@ func (x *ConnectionIdle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionIdle.ProtoReflect.Descriptor instead.
 func (*ConnectionIdle) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{32}
+	return file_messages_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConnectionIdle) GetId() string {
@@ -2898,7 +2969,7 @@ type SessionOpened struct {
 
 func (x *SessionOpened) Reset() {
 	*x = SessionOpened{}
-	mi := &file_messages_proto_msgTypes[33]
+	mi := &file_messages_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2981,7 @@ func (x *SessionOpened) String() string {
 func (*SessionOpened) ProtoMessage() {}
 
 func (x *SessionOpened) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[33]
+	mi := &file_messages_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +2994,7 @@ func (x *SessionOpened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionOpened.ProtoReflect.Descriptor instead.
 func (*SessionOpened) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{33}
+	return file_messages_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SessionOpened) GetEpoch() uint64 {
@@ -2944,7 +3015,7 @@ type SessionClosed struct {
 
 func (x *SessionClosed) Reset() {
 	*x = SessionClosed{}
-	mi := &file_messages_proto_msgTypes[34]
+	mi := &file_messages_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3027,7 @@ func (x *SessionClosed) String() string {
 func (*SessionClosed) ProtoMessage() {}
 
 func (x *SessionClosed) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[34]
+	mi := &file_messages_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3040,7 @@ func (x *SessionClosed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionClosed.ProtoReflect.Descriptor instead.
 func (*SessionClosed) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{34}
+	return file_messages_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SessionClosed) GetEpoch() uint64 {
@@ -2996,7 +3067,7 @@ type CataloguePublished struct {
 
 func (x *CataloguePublished) Reset() {
 	*x = CataloguePublished{}
-	mi := &file_messages_proto_msgTypes[35]
+	mi := &file_messages_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3079,7 @@ func (x *CataloguePublished) String() string {
 func (*CataloguePublished) ProtoMessage() {}
 
 func (x *CataloguePublished) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[35]
+	mi := &file_messages_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3092,7 @@ func (x *CataloguePublished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CataloguePublished.ProtoReflect.Descriptor instead.
 func (*CataloguePublished) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{35}
+	return file_messages_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CataloguePublished) GetSnapshot() *Snapshot {
@@ -3041,7 +3112,7 @@ type CatalogueFailed struct {
 
 func (x *CatalogueFailed) Reset() {
 	*x = CatalogueFailed{}
-	mi := &file_messages_proto_msgTypes[36]
+	mi := &file_messages_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3124,7 @@ func (x *CatalogueFailed) String() string {
 func (*CatalogueFailed) ProtoMessage() {}
 
 func (x *CatalogueFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[36]
+	mi := &file_messages_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3137,7 @@ func (x *CatalogueFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogueFailed.ProtoReflect.Descriptor instead.
 func (*CatalogueFailed) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{36}
+	return file_messages_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CatalogueFailed) GetFailure() *Failure {
@@ -3086,7 +3157,7 @@ type CatalogueWanted struct {
 
 func (x *CatalogueWanted) Reset() {
 	*x = CatalogueWanted{}
-	mi := &file_messages_proto_msgTypes[37]
+	mi := &file_messages_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3098,7 +3169,7 @@ func (x *CatalogueWanted) String() string {
 func (*CatalogueWanted) ProtoMessage() {}
 
 func (x *CatalogueWanted) ProtoReflect() protoreflect.Message {
-	mi := &file_messages_proto_msgTypes[37]
+	mi := &file_messages_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3111,7 +3182,7 @@ func (x *CatalogueWanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogueWanted.ProtoReflect.Descriptor instead.
 func (*CatalogueWanted) Descriptor() ([]byte, []int) {
-	return file_messages_proto_rawDescGZIP(), []int{37}
+	return file_messages_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CatalogueWanted) GetReason() string {
@@ -3276,7 +3347,7 @@ const file_messages_proto_rawDesc = "" +
 	"\bprogress\x18\x02 \x01(\x01R\bprogress\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x01R\x05total\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12!\n" +
-	"\fresult_waits\x18\x05 \x01(\bR\vresultWaits\"\xa7\x02\n" +
+	"\fresult_waits\x18\x05 \x01(\bR\vresultWaits\"\xed\x02\n" +
 	"\bCallDone\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x125\n" +
 	"\x06result\x18\x02 \x01(\v2\x1d.psych.messages.v1.ToolResultR\x06result\x124\n" +
@@ -3284,7 +3355,12 @@ const file_messages_proto_rawDesc = "" +
 	"\x04sent\x18\x04 \x01(\bR\x04sent\x12\x1b\n" +
 	"\tstale_key\x18\x05 \x01(\bR\bstaleKey\x12G\n" +
 	"\x0einput_required\x18\x06 \x01(\v2 .psych.messages.v1.InputRequiredR\rinputRequired\x12\x1b\n" +
-	"\traw_error\x18\a \x01(\fR\brawError\"m\n" +
+	"\traw_error\x18\a \x01(\fR\brawError\x12D\n" +
+	"\x0efailed_request\x18\b \x01(\v2\x1d.psych.messages.v1.McpRequestR\rfailedRequest\"G\n" +
+	"\n" +
+	"McpRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12)\n" +
+	"\x10protocol_version\x18\x02 \x01(\tR\x0fprotocolVersion\"m\n" +
 	"\rInputRequired\x12\x1a\n" +
 	"\brequests\x18\x01 \x01(\fR\brequests\x12#\n" +
 	"\rrequest_state\x18\x02 \x01(\fR\frequestState\x12\x1b\n" +
@@ -3292,7 +3368,7 @@ const file_messages_proto_rawDesc = "" +
 	"\rInputResponse\x12\x1c\n" +
 	"\tresponses\x18\x01 \x01(\fR\tresponses\x12#\n" +
 	"\rrequest_state\x18\x02 \x01(\fR\frequestState\x12\x1b\n" +
-	"\thas_state\x18\x03 \x01(\bR\bhasState\"\xa4\x02\n" +
+	"\thas_state\x18\x03 \x01(\bR\bhasState\"\xdd\x02\n" +
 	"\n" +
 	"ToolResult\x12\x19\n" +
 	"\bis_error\x18\x01 \x01(\bR\aisError\x12\x12\n" +
@@ -3304,7 +3380,8 @@ const file_messages_proto_rawDesc = "" +
 	"\x12structured_differs\x18\x05 \x01(\bR\x11structuredDiffers\x12+\n" +
 	"\x04task\x18\x06 \x01(\v2\x17.psych.messages.v1.TaskR\x04task\x12#\n" +
 	"\rsession_label\x18\a \x01(\tR\fsessionLabel\x12\x10\n" +
-	"\x03raw\x18\b \x01(\fR\x03raw\"h\n" +
+	"\x03raw\x18\b \x01(\fR\x03raw\x127\n" +
+	"\arequest\x18\t \x01(\v2\x1d.psych.messages.v1.McpRequestR\arequest\"h\n" +
 	"\vContentPart\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1d\n" +
@@ -3417,7 +3494,7 @@ func file_messages_proto_rawDescGZIP() []byte {
 	return file_messages_proto_rawDescData
 }
 
-var file_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_messages_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_messages_proto_goTypes = []any{
 	(*Key)(nil),                // 0: psych.messages.v1.Key
 	(*Target)(nil),             // 1: psych.messages.v1.Target
@@ -3436,27 +3513,28 @@ var file_messages_proto_goTypes = []any{
 	(*Task)(nil),               // 14: psych.messages.v1.Task
 	(*CallProgress)(nil),       // 15: psych.messages.v1.CallProgress
 	(*CallDone)(nil),           // 16: psych.messages.v1.CallDone
-	(*InputRequired)(nil),      // 17: psych.messages.v1.InputRequired
-	(*InputResponse)(nil),      // 18: psych.messages.v1.InputResponse
-	(*ToolResult)(nil),         // 19: psych.messages.v1.ToolResult
-	(*ContentPart)(nil),        // 20: psych.messages.v1.ContentPart
-	(*NeedToken)(nil),          // 21: psych.messages.v1.NeedToken
-	(*TokenReady)(nil),         // 22: psych.messages.v1.TokenReady
-	(*GrantStatus)(nil),        // 23: psych.messages.v1.GrantStatus
-	(*CancelCall)(nil),         // 24: psych.messages.v1.CancelCall
-	(*ReleaseSession)(nil),     // 25: psych.messages.v1.ReleaseSession
-	(*ListConnections)(nil),    // 26: psych.messages.v1.ListConnections
-	(*Connections)(nil),        // 27: psych.messages.v1.Connections
-	(*ConnectionStatus)(nil),   // 28: psych.messages.v1.ConnectionStatus
-	(*Disconnect)(nil),         // 29: psych.messages.v1.Disconnect
-	(*Disconnected)(nil),       // 30: psych.messages.v1.Disconnected
-	(*Retire)(nil),             // 31: psych.messages.v1.Retire
-	(*ConnectionIdle)(nil),     // 32: psych.messages.v1.ConnectionIdle
-	(*SessionOpened)(nil),      // 33: psych.messages.v1.SessionOpened
-	(*SessionClosed)(nil),      // 34: psych.messages.v1.SessionClosed
-	(*CataloguePublished)(nil), // 35: psych.messages.v1.CataloguePublished
-	(*CatalogueFailed)(nil),    // 36: psych.messages.v1.CatalogueFailed
-	(*CatalogueWanted)(nil),    // 37: psych.messages.v1.CatalogueWanted
+	(*McpRequest)(nil),         // 17: psych.messages.v1.McpRequest
+	(*InputRequired)(nil),      // 18: psych.messages.v1.InputRequired
+	(*InputResponse)(nil),      // 19: psych.messages.v1.InputResponse
+	(*ToolResult)(nil),         // 20: psych.messages.v1.ToolResult
+	(*ContentPart)(nil),        // 21: psych.messages.v1.ContentPart
+	(*NeedToken)(nil),          // 22: psych.messages.v1.NeedToken
+	(*TokenReady)(nil),         // 23: psych.messages.v1.TokenReady
+	(*GrantStatus)(nil),        // 24: psych.messages.v1.GrantStatus
+	(*CancelCall)(nil),         // 25: psych.messages.v1.CancelCall
+	(*ReleaseSession)(nil),     // 26: psych.messages.v1.ReleaseSession
+	(*ListConnections)(nil),    // 27: psych.messages.v1.ListConnections
+	(*Connections)(nil),        // 28: psych.messages.v1.Connections
+	(*ConnectionStatus)(nil),   // 29: psych.messages.v1.ConnectionStatus
+	(*Disconnect)(nil),         // 30: psych.messages.v1.Disconnect
+	(*Disconnected)(nil),       // 31: psych.messages.v1.Disconnected
+	(*Retire)(nil),             // 32: psych.messages.v1.Retire
+	(*ConnectionIdle)(nil),     // 33: psych.messages.v1.ConnectionIdle
+	(*SessionOpened)(nil),      // 34: psych.messages.v1.SessionOpened
+	(*SessionClosed)(nil),      // 35: psych.messages.v1.SessionClosed
+	(*CataloguePublished)(nil), // 36: psych.messages.v1.CataloguePublished
+	(*CatalogueFailed)(nil),    // 37: psych.messages.v1.CatalogueFailed
+	(*CatalogueWanted)(nil),    // 38: psych.messages.v1.CatalogueWanted
 }
 var file_messages_proto_depIdxs = []int32{
 	0,  // 0: psych.messages.v1.Target.key:type_name -> psych.messages.v1.Key
@@ -3473,30 +3551,32 @@ var file_messages_proto_depIdxs = []int32{
 	11, // 11: psych.messages.v1.Snapshot.tools:type_name -> psych.messages.v1.Tool
 	11, // 12: psych.messages.v1.Listing.tools:type_name -> psych.messages.v1.Tool
 	1,  // 13: psych.messages.v1.CallTool.target:type_name -> psych.messages.v1.Target
-	18, // 14: psych.messages.v1.CallTool.input_response:type_name -> psych.messages.v1.InputResponse
+	19, // 14: psych.messages.v1.CallTool.input_response:type_name -> psych.messages.v1.InputResponse
 	14, // 15: psych.messages.v1.CallTool.task:type_name -> psych.messages.v1.Task
-	19, // 16: psych.messages.v1.CallDone.result:type_name -> psych.messages.v1.ToolResult
+	20, // 16: psych.messages.v1.CallDone.result:type_name -> psych.messages.v1.ToolResult
 	5,  // 17: psych.messages.v1.CallDone.failure:type_name -> psych.messages.v1.Failure
-	17, // 18: psych.messages.v1.CallDone.input_required:type_name -> psych.messages.v1.InputRequired
-	20, // 19: psych.messages.v1.ToolResult.parts:type_name -> psych.messages.v1.ContentPart
-	14, // 20: psych.messages.v1.ToolResult.task:type_name -> psych.messages.v1.Task
-	5,  // 21: psych.messages.v1.TokenReady.failure:type_name -> psych.messages.v1.Failure
-	1,  // 22: psych.messages.v1.CancelCall.target:type_name -> psych.messages.v1.Target
-	1,  // 23: psych.messages.v1.ReleaseSession.target:type_name -> psych.messages.v1.Target
-	28, // 24: psych.messages.v1.Connections.connections:type_name -> psych.messages.v1.ConnectionStatus
-	5,  // 25: psych.messages.v1.Connections.failure:type_name -> psych.messages.v1.Failure
-	0,  // 26: psych.messages.v1.ConnectionStatus.key:type_name -> psych.messages.v1.Key
-	23, // 27: psych.messages.v1.ConnectionStatus.grant:type_name -> psych.messages.v1.GrantStatus
-	1,  // 28: psych.messages.v1.ConnectionStatus.target:type_name -> psych.messages.v1.Target
-	5,  // 29: psych.messages.v1.Disconnected.failure:type_name -> psych.messages.v1.Failure
-	5,  // 30: psych.messages.v1.SessionClosed.failure:type_name -> psych.messages.v1.Failure
-	10, // 31: psych.messages.v1.CataloguePublished.snapshot:type_name -> psych.messages.v1.Snapshot
-	5,  // 32: psych.messages.v1.CatalogueFailed.failure:type_name -> psych.messages.v1.Failure
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	18, // 18: psych.messages.v1.CallDone.input_required:type_name -> psych.messages.v1.InputRequired
+	17, // 19: psych.messages.v1.CallDone.failed_request:type_name -> psych.messages.v1.McpRequest
+	21, // 20: psych.messages.v1.ToolResult.parts:type_name -> psych.messages.v1.ContentPart
+	14, // 21: psych.messages.v1.ToolResult.task:type_name -> psych.messages.v1.Task
+	17, // 22: psych.messages.v1.ToolResult.request:type_name -> psych.messages.v1.McpRequest
+	5,  // 23: psych.messages.v1.TokenReady.failure:type_name -> psych.messages.v1.Failure
+	1,  // 24: psych.messages.v1.CancelCall.target:type_name -> psych.messages.v1.Target
+	1,  // 25: psych.messages.v1.ReleaseSession.target:type_name -> psych.messages.v1.Target
+	29, // 26: psych.messages.v1.Connections.connections:type_name -> psych.messages.v1.ConnectionStatus
+	5,  // 27: psych.messages.v1.Connections.failure:type_name -> psych.messages.v1.Failure
+	0,  // 28: psych.messages.v1.ConnectionStatus.key:type_name -> psych.messages.v1.Key
+	24, // 29: psych.messages.v1.ConnectionStatus.grant:type_name -> psych.messages.v1.GrantStatus
+	1,  // 30: psych.messages.v1.ConnectionStatus.target:type_name -> psych.messages.v1.Target
+	5,  // 31: psych.messages.v1.Disconnected.failure:type_name -> psych.messages.v1.Failure
+	5,  // 32: psych.messages.v1.SessionClosed.failure:type_name -> psych.messages.v1.Failure
+	10, // 33: psych.messages.v1.CataloguePublished.snapshot:type_name -> psych.messages.v1.Snapshot
+	5,  // 34: psych.messages.v1.CatalogueFailed.failure:type_name -> psych.messages.v1.Failure
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_messages_proto_init() }
@@ -3511,7 +3591,7 @@ func file_messages_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_messages_proto_rawDesc), len(file_messages_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

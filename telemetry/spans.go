@@ -45,12 +45,14 @@ type spanBuilder struct {
 	offered    []journal.OfferedTool
 	// started holds the tool_call_started records by call ID.
 	started map[string]journal.Record
+	// taskRequests holds the requests that created tasks, by call ID.
+	taskRequests map[string]journal.MCPRequest
 	// lastName and lastError describe the last call, which is the only one of a gateway Run.
 	lastName, lastError string
 }
 
 func newSpanBuilder(run tracecontext.Run, at time.Time, providers providerNames) *spanBuilder {
-	b := &spanBuilder{run: run, started: map[string]journal.Record{}}
+	b := &spanBuilder{run: run, started: map[string]journal.Record{}, taskRequests: map[string]journal.MCPRequest{}}
 	_ = json.Unmarshal(run.Started.Definition, &b.definition) // the spans then lack these attributes
 	b.root = newSpan(run, run.SpanID(), "invoke_agent "+run.Started.Spec, trace.Span_SPAN_KIND_INTERNAL, at, at)
 	b.root.ParentSpanId = nil
@@ -91,6 +93,8 @@ func (b *spanBuilder) read(record journal.Record) *trace.Span {
 		b.usage = b.usage.Add(entry.Usage)
 	case journal.ToolCallStarted:
 		b.started[entry.CallID] = record
+	case journal.TaskStarted:
+		b.taskRequests[entry.CallID] = cmp.Or(entry.Request, b.taskRequests[entry.CallID])
 	case journal.ToolCallFinished:
 		return b.toolCall(record, entry)
 	case journal.RunFinished:
@@ -115,6 +119,7 @@ func (b *spanBuilder) finish(record journal.Record, entry journal.RunFinished) *
 	}
 	b.root.Name, b.root.Kind = strings.TrimSpace("tools/call "+b.lastName), trace.Span_SPAN_KIND_SERVER
 	annotate(b.root, semconv.McpMethodNameToolsCall, semconv.GenAIOperationNameExecuteTool, semconv.GenAIToolName(cmp.Or(b.lastName, unknownName)))
+	annotate(b.root, mcpRequestAttributes(b.run.Started.Request)...)
 	setError(b.root, cmp.Or(b.lastError, errorType(entry.Error)))
 	return b.root
 }
@@ -137,6 +142,7 @@ func (b *spanBuilder) toolCall(record journal.Record, entry journal.ToolCallFini
 	if call.Server != "" {
 		span.Kind = trace.Span_SPAN_KIND_CLIENT
 		annotate(span, append(b.transport(call.Server), semconv.McpMethodNameToolsCall)...)
+		annotate(span, mcpRequestAttributes(cmp.Or(entry.Request, b.taskRequests[entry.CallID]))...)
 	}
 	if entry.ParentCallID != "" {
 		parent := b.run.CallSpanID(entry.ParentCallID)
@@ -144,6 +150,10 @@ func (b *spanBuilder) toolCall(record journal.Record, entry journal.ToolCallFini
 	}
 	setError(span, b.lastError)
 	return span
+}
+
+func mcpRequestAttributes(request journal.MCPRequest) []attribute.KeyValue {
+	return []attribute.KeyValue{semconv.JSONRPCRequestID(request.ID), semconv.McpProtocolVersion(request.ProtocolVersion)}
 }
 
 // transport describes how a server is reached.

@@ -138,7 +138,11 @@ func (m *machine) onCallFinished(asked supervision.Asked, attempt int, result *m
 		pendingCall.repeated = true
 		return []effect{becomeRunning(asked, pendingCall)}
 	}
-	effects := []effect{m.finish(asked, responseOf(asked, pendingCall, result, err))}
+	done := responseOf(asked, pendingCall, result, err)
+	if traced, ok := errors.AsType[tracedError](err); ok {
+		done.FailedRequest = traced.request
+	}
+	effects := []effect{m.finish(asked, done)}
 	if s, kept := m.slots[pendingCall.slot]; kept {
 		s.used = now
 		if err == nil {

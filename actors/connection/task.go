@@ -26,9 +26,36 @@ func (c caller) send(ctx context.Context, call *messages.CallTool) (*messages.To
 	})
 }
 
-// call calls a tool. If the call becomes an MCP task, this method polls the task until it finishes, unless the
-// Run polls the task itself.
+// call calls a tool. If the call is traced, its result or error identifies the request.
 func (c caller) call(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
+	if call.GetTraceParent() == "" {
+		return c.complete(ctx, call)
+	}
+	ctx, recorder := toolcall.WithRecorder(ctx)
+	result, err := c.complete(ctx, call)
+	latest := recorder.Latest()
+	if latest == nil {
+		return result, err
+	}
+	request := &messages.McpRequest{Id: latest.ID, ProtocolVersion: latest.ProtocolVersion}
+	if err != nil {
+		return nil, tracedError{err, request}
+	}
+	result.Request = request
+	return result, nil
+}
+
+// tracedError is the failure of a traced call, together with its request.
+type tracedError struct {
+	error
+	request *messages.McpRequest
+}
+
+func (e tracedError) Unwrap() error { return e.error }
+
+// complete calls a tool. If the call becomes an MCP task, this method polls the task until it finishes, unless
+// the Run polls the task itself.
+func (c caller) complete(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	result, err := c.send(ctx, call)
 	task := result.GetTask()
 	if task == nil || call.GetDetach() || task.GetLost() != "" {

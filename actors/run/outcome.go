@@ -2,6 +2,7 @@ package run
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -16,7 +17,7 @@ import (
 func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished {
 	if err := done.GetFailure().Err(); err != nil {
 		finished := failed(err)
-		finished.RawError = done.GetRawError()
+		finished.RawError, finished.Request = done.GetRawError(), requestOf(done.GetFailedRequest())
 		if failure.KindOf(err) == failure.KindOutcomeUnknown {
 			finished.Outcome = journal.OutcomeUnknown
 		}
@@ -32,6 +33,7 @@ func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished 
 	result := done.GetResult()
 	finished := journal.ToolCallFinished{
 		Outcome: journal.OutcomeOK, Result: result.GetText(), Structured: json.RawMessage(result.GetStructured()), Session: result.GetSessionLabel(),
+		Request: requestOf(result.GetRequest()),
 	}
 	if result.GetIsError() {
 		finished.Outcome = journal.OutcomeError
@@ -58,6 +60,13 @@ func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished 
 		}
 	}
 	return finished
+}
+
+func requestOf(request *messages.McpRequest) journal.MCPRequest {
+	if request == nil {
+		return journal.MCPRequest{}
+	}
+	return journal.MCPRequest{ID: strconv.FormatInt(request.GetId(), 10), ProtocolVersion: request.GetProtocolVersion()}
 }
 
 // failed returns an error outcome whose result is the error message.

@@ -43,7 +43,7 @@ func (c *callRunner) onTaskResponse(call *toolCall, done *messages.CallDone, now
 		return c.settle(call, now, outcomeOf(done, c.client == nil))
 	}
 	if task != nil && (call.task == nil || call.task.ID != task.GetId()) {
-		c.journal.enqueue(journal.TaskStarted{CallID: call.id, TaskID: task.GetId()})
+		c.journal.enqueue(journal.TaskStarted{CallID: call.id, TaskID: task.GetId(), Request: requestOf(done.GetResult().GetRequest())})
 	}
 	lost := toolcall.Unrecoverable(task, err)
 	if lost == nil && c.client != nil && len(task.GetInputRequests()) == 0 { // the connection has stopped polling

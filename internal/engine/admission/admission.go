@@ -149,6 +149,7 @@ func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) ([
 		Follows: r.Follows, Retries: r.retries, Conversation: conversation, History: history.Conversation, Compaction: history.Compaction,
 		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountRepeats),
 		Labels: history.Labels, Requires: a.Gate(r.Scope.Tenant).Requires(), ClientSession: session,
+		Request: tracecontext.RequestOf(ctx),
 	}}}, nil
 }
 

@@ -66,16 +66,16 @@ func (a allowlist) format(value []byte) int {
 //
 // Some fields that were added later are listed under format 1, because its readers can safely ignore them.
 // "canonical_definition" duplicates "definition", and the records whose meaning depends on "guard" get a newer
-// tag from countsDifferently. "model" and the fields that describe the gate's decision are informational.
+// tag from countsDifferently. "model", "request" and the fields that describe the gate's decision are informational.
 var (
 	records = map[journal.Type]field{
-		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard client_session").
+		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session").
 			since(2, "attachments retries conversation metadata traceparent tracestate compaction webhooks last_message")},
 		journal.TypeTurnStarted: {1, since(1, "turn offer")},
 		journal.TypeModelCallFinished: {1, since(1, "turn text tool_calls usage request_bytes duration_ms cut model").
 			since(2, "parts endpoint cost usage_estimated omitted_tools")},
 		journal.TypeToolCallStarted: {1, since(1, "call_id parent_call_id name server tool arguments class verdict rule")},
-		journal.TypeToolCallFinished: {1, since(1, "call_id parent_call_id name outcome result structured error duration_ms verdict rule server tool class arguments").
+		journal.TypeToolCallFinished: {1, since(1, "call_id parent_call_id name outcome result structured error duration_ms request verdict rule server tool class arguments").
 			since(2, "parts raw raw_error session")},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
 			canonical_definition asked input expires_at rule input_schema`).since(2, "webhooks")},
@@ -86,7 +86,7 @@ var (
 		journal.TypeContextCompacted:   {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated")},
 		journal.TypeOutputRejected:     {2, since(2, "turn feedback")},
 		journal.TypeRetryScheduled:     {2, since(2, "dependency name because attempt retry_at owner unsent")},
-		journal.TypeTaskStarted:        {2, since(2, "call_id task_id")},
+		journal.TypeTaskStarted:        {2, since(2, "call_id task_id request")},
 		journal.TypeModelCallDiscarded: {2, since(2, "endpoint model usage cost usage_estimated")},
 	}
 
