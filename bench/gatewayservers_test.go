@@ -139,7 +139,8 @@ func startProxy(t testing.TB, args ...string) *hop {
 }
 
 // startGateway runs "runtime serve" on a new SQLite file, with one Spec whose server has count tools.
-func startGateway(t testing.TB, binary, upstream string, count int) *hop {
+// settings holds further lines of its configuration.
+func startGateway(t testing.TB, binary, upstream string, count int, settings ...string) *hop {
 	t.Helper()
 	dir := t.TempDir()
 	const token = "psych_bench"
@@ -152,7 +153,8 @@ model: {api: openai, base_url: "` + upstream + `/unused"}
 specs: specs
 http: {listen: "127.0.0.1:0", tokens: tokens.yaml, rate: 1000000, burst: 1000000}
 secrets: {file: secrets.yaml}
-egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}`,
+egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
+` + strings.Join(settings, "\n"),
 		"tokens.yaml":  `- {sha256: "` + digest + `", tenant: acme, principal: ann, roles: [operator]}`,
 		"secrets.yaml": "acme: {ann: {github: " + upstreamToken + "}}",
 		"specs/dev.yaml": fmt.Sprintf(`
