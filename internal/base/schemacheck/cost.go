@@ -1,7 +1,6 @@
 package schemacheck
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -35,9 +34,8 @@ type budget struct {
 	ambiguous bool
 	// relax makes the walk remove the keywords that are ambiguous or too costly for a value.
 	relax bool
-	// declared is [Schema.declared]. miscased reports a name that differs from a property only in case.
-	declared map[string]bool
-	miscased error
+	// spellings is nil if the case of names is not checked.
+	spellings spellings
 }
 
 func (b *budget) spend(steps int) bool {
@@ -130,7 +128,7 @@ func (b *budget) elements(s *jsonschema.Schema, values []any, level int) bool {
 
 func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int) bool {
 	for name, value := range values {
-		if !b.checkCase(s, name) || !b.visit(s.PropertyNames, name, level) {
+		if !b.spend(b.spellings.observe(s, values, name)) || !b.visit(s.PropertyNames, name, level) {
 			return false
 		}
 		for _, inner := range []*jsonschema.Schema{s.Properties[name], s.AdditionalProperties, s.UnevaluatedProperties} {
@@ -150,19 +148,6 @@ func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int)
 		}
 	}
 	return true
-}
-
-// checkCase sets miscased if name is an undeclared spelling of a property of s. It reports whether steps remain.
-func (b *budget) checkCase(s *jsonschema.Schema, name string) bool {
-	if b.declared == nil || b.declared[name] {
-		return true
-	}
-	for property := range s.Properties {
-		if strings.EqualFold(property, name) {
-			b.miscased = fmt.Errorf("the property %q must be spelled %q", name, property)
-		}
-	}
-	return b.spend(len(s.Properties))
 }
 
 // chargeValue charges for a value in proportion to its size.

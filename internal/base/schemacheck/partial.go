@@ -19,12 +19,12 @@ const (
 func (s *Schema) validatePartly(value any) error {
 	root := s.resolved.Schema().CloneSchemas()
 	removeUnsupported(root)
-	walk := budget{root: root, steps: partialFactor * s.steps, declared: s.declared, relax: true}
+	walk := budget{root: root, steps: partialFactor * s.steps, spellings: s.newSpellings(), relax: true}
 	if !walk.visit(root, value, 0) {
 		return ErrTooCostly
 	}
-	if walk.miscased != nil {
-		return walk.miscased
+	if err := walk.spellings.err(); err != nil {
+		return err
 	}
 	resolved, err := root.Resolve(nil)
 	if err != nil {

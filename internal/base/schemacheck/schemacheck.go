@@ -30,8 +30,6 @@ type Schema struct {
 	strict   bool
 	// divisors holds the values of multipleOf.
 	divisors map[float64]bool
-	// declared holds every property name in the schema. It is nil for a strict schema.
-	declared map[string]bool
 }
 
 // Compile compiles a tool's input schema. The schema ignores the keywords that it cannot evaluate, or on which
@@ -59,15 +57,7 @@ func compile(source []byte, strict bool) (*Schema, error) {
 		return nil, err
 	}
 	compiled := &Schema{resolved: resolved, simple: simplify(&schema, 0), steps: maxSteps, strict: strict, divisors: map[float64]bool{}}
-	if !strict {
-		compiled.declared = map[string]bool{}
-	}
 	for _, sub := range subschemas(&schema) {
-		for name := range sub.Properties {
-			if !strict {
-				compiled.declared[name] = true
-			}
-		}
 		if sub.MultipleOf == nil {
 			continue
 		}
@@ -125,12 +115,12 @@ func (s *Schema) validate(value any) error {
 	if err != nil {
 		return err
 	}
-	walk := budget{root: resolved.Schema(), steps: s.steps, declared: s.declared}
+	walk := budget{root: resolved.Schema(), steps: s.steps, spellings: s.newSpellings()}
 	switch {
 	case !walk.visit(walk.root, value, 0):
 		return ErrTooCostly
-	case walk.miscased != nil:
-		return walk.miscased
+	case walk.spellings.err() != nil:
+		return walk.spellings.err()
 	case walk.ambiguous && !s.strict:
 		return s.validatePartly(value)
 	default:

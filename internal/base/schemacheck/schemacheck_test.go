@@ -99,11 +99,11 @@ func TestValidate_OneUncheckableMemberLeavesTheOthersChecked(t *testing.T) {
 }
 
 func TestValidate_RejectsOtherSpellingOfProperty(t *testing.T) {
-	schema, _ := Compile([]byte(`{"properties":{"cents":{"maximum":100},"env":{"type":"object"}},
+	schema, _ := Compile([]byte(`{"properties":{"cents":{"maximum":100},"env":{"properties":{"Cents":{}}}},
 		"anyOf":[{"properties":{"id":{}}},{"properties":{"ID":{}}}]}`))
 	for value, valid := range map[string]bool{
 		`{"Cents":9999}`: false, `{"cents":5,"centſ":9999}`: false, `{"cents":5,"other":1e999}`: false,
-		`{"env":{"http_proxy":"a","HTTP_PROXY":"a","CENTS":1}}`: true, `{"ID":1}`: true,
+		`{"env":{"http_proxy":"a","HTTP_PROXY":"a","Cents":1}}`: true, `{"ID":1}`: true,
 	} {
 		if err := schema.Validate([]byte(value)); (err == nil) != valid {
 			t.Errorf("%s: %v", value, err)
