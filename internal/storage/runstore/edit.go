@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -66,6 +67,12 @@ func (e EditChecks) check(ctx context.Context, state *journal.State, resumed *jo
 	return nil
 }
 
+var errInvalidEdit = errors.New("the edited arguments are invalid")
+
+// IsInvalidEdit reports whether [Decide] rejected an approval because of its edited arguments. The call is then
+// still waiting.
+func IsInvalidEdit(err error) bool { return errors.Is(err, errInvalidEdit) }
+
 func invalidEdit(why string) error {
-	return failure.New(failure.KindInvalidArguments, "cannot use the edited arguments: "+why, nil)
+	return failure.New(failure.KindInvalidArguments, "cannot use the edited arguments: "+why, errInvalidEdit)
 }
