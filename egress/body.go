@@ -48,17 +48,17 @@ func (g *guard) limitFor(response *http.Response) int64 {
 	}
 	kind, _, _ := mime.ParseMediaType(contentType)
 	switch {
-	case kind != eventStream || response.StatusCode < 200 || response.StatusCode > 299:
+	case response.StatusCode < 200 || response.StatusCode > 299:
 		return limit
-	case g.model != nil:
+	case g.model != nil && (kind == eventStream || kind == awsEventStream):
 		return modelStreamFactor * limit
-	case strings.Contains(strings.Join(response.Request.Header["Accept"], ","), eventStream):
+	case kind == eventStream && strings.Contains(strings.Join(response.Request.Header["Accept"], ","), eventStream):
 		return unlimited
 	}
 	return limit
 }
 
-const eventStream = "text/event-stream"
+const eventStream, awsEventStream = "text/event-stream", "application/vnd.amazon.eventstream"
 
 // countedBody fails once a body exceeds its limit.
 type countedBody struct {
