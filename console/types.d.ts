@@ -57,7 +57,8 @@ interface Entries {
   turn_started: { turn: number; tools: object[]; servers: OfferedServer[] };
   model_call_finished: {
     turn: number; text: string; usage: Usage; duration_ms: number; tool_calls: { call_id: string; name: string; arguments: string }[];
-    cost?: number; cut?: string; parts?: Part[]; endpoint?: string; model?: string; omitted_tools?: { name: string; reason: string }[];
+    cost?: number; cut?: string; refusal?: string; empty?: boolean; warnings?: string[];
+    parts?: Part[]; endpoint?: string; model?: string; omitted_tools?: { name: string; reason: string }[];
   };
   model_call_discarded: { usage: Usage; cost?: number; usage_estimated?: boolean };
   tool_call_started: CallRef & { arguments: string; rule?: string; labels?: string[] };

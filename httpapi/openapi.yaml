@@ -1034,6 +1034,7 @@ components:
         output: {type: integer, description: Includes reasoning}
         cache_read: {type: integer}
         cache_write: {type: integer}
+        cache_write_1h: {type: integer, description: The part of cache_write that is stored for an hour}
         reasoning: {type: integer}
     Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task, memory]}
     Retry:
@@ -1100,6 +1101,9 @@ components:
         usage: {$ref: "#/components/schemas/Usage", description: The total of this Run's model calls and summaries}
         waits: {type: array, items: {$ref: "#/components/schemas/Wait"}}
         text: {type: string}
+        refusal: {type: string, description: Why the model declined the request in its last response}
+        empty: {type: boolean, description: "The Run completed without text, although the model was asked twice"}
+        warnings: {type: array, items: {type: string}, description: "Problems that did not prevent a response, such as a truncated prompt"}
         error: {anyOf: [{type: "null"}, {$ref: "#/components/schemas/Failure"}]}
       unevaluatedProperties: false
     Wait:

@@ -35,6 +35,10 @@ type run struct {
 	Output      journal.JSON            `json:"output,omitempty"`
 	Usage       model.Usage             `json:"usage"`
 	Metadata    map[string]string       `json:"metadata,omitempty"`
+	// Refusal, Empty and Warnings are as in psych.Result.
+	Refusal  string   `json:"refusal,omitempty"`
+	Empty    bool     `json:"empty,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // find looks up a Run. One that the caller may not see is reported as not found.
@@ -158,6 +162,7 @@ func (a *API) describeRun(ctx context.Context, summary journal.Summary) (run, er
 	}
 	if state.Finished != nil {
 		result.Text, result.Output, result.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error
+		result.Refusal, result.Empty, result.Warnings = state.Refusal, state.Empty && state.Finished.State == journal.StateCompleted, state.Warnings
 	}
 	return result, nil
 }

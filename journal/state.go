@@ -25,6 +25,11 @@ type State struct {
 	Answered bool
 	// Cut is why that response was truncated; "" for a complete one.
 	Cut string
+	// Refusal and Empty are those of the latest response, and Warnings holds the distinct warnings of all; see
+	// [ModelCallFinished].
+	Refusal  string
+	Empty    bool
+	Warnings []string
 	// Conversation is the message history. The results of the current calls are appended in request
 	// order once all of them have finished.
 	Conversation []model.Message
@@ -243,6 +248,12 @@ func (s *State) addResponse(entry ModelCallFinished) string {
 		requested[i] = model.ToolCall{ID: call.CallID, Name: call.Name, Arguments: call.Arguments}
 	}
 	s.Answered, s.Calls, s.Cut = true, calls, entry.Cut
+	s.Refusal, s.Empty = entry.Refusal, entry.Empty
+	for _, warning := range entry.Warnings {
+		if !slices.Contains(s.Warnings, warning) {
+			s.Warnings = append(s.Warnings, warning)
+		}
+	}
 	s.addUsage(entry.Usage, entry.Cost)
 	s.Conversation = append(s.Conversation,
 		model.Message{Role: model.RoleAssistant, Text: entry.Text, Parts: entry.Parts, ToolCalls: requested})

@@ -97,6 +97,9 @@ function details(record) {
       return [
         facts(record.endpoint && text(`endpoint ${record.endpoint}`), ...tokenCounts(record.usage), record.cost && `cost ${cost(record.cost)}`),
         record.cut && h("p", null, text(record.cut)),
+        record.refusal && h("p", null, text(`The model refused: ${record.refusal}`)),
+        record.empty && h("p", null, "The response was empty, also when the request was repeated."),
+        record.warnings?.map((warning) => h("p", null, text(warning))),
         record.omitted_tools?.map((tool) => h("p", null, text(`${tool.name} was omitted: ${tool.reason}`))),
         record.text && section("Response", `turn ${record.turn}`, record.text),
         record.tool_calls.length > 0 && facts("Requested", ...record.tool_calls.map((call) => code(call.name))),

@@ -259,6 +259,15 @@ func (s *Transcript) model(entry journal.ModelCallFinished) []string {
 	if preamble := Printable(entry.Text); preamble != "" && len(names) > 0 {
 		lines = append(lines, indent+s.short("text: "+preamble))
 	}
+	if entry.Refusal != "" {
+		lines = append(lines, s.labelled(s.paint.warning, "refused", entry.Refusal)...)
+	}
+	if entry.Empty {
+		lines = append(lines, s.labelled(s.paint.warning, "empty", "the response was empty, also when the request was repeated")...)
+	}
+	for _, warning := range entry.Warnings {
+		lines = append(lines, s.labelled(s.paint.warning, "warning", warning)...)
+	}
 	return lines
 }
 

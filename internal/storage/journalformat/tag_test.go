@@ -96,7 +96,7 @@ func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 		reflect.TypeFor[model.Message]():         "Role Text Parts ToolCalls CallID Failed Full",
 		reflect.TypeFor[model.Part]():            "Type Text Name MediaType Digest State Origin Endpoint",
 		reflect.TypeFor[model.ToolCall]():        "ID Name Arguments",
-		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite Reasoning",
+		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite CacheWrite1h Reasoning",
 		reflect.TypeFor[model.OmittedTool]():     "Name Reason",
 		reflect.TypeFor[journal.Compaction]():    "Summarized Summary Old Recent",
 		reflect.TypeFor[journal.Truncation]():    "Messages Bytes",
