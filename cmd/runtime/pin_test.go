@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/psych-systems/psych-go/mcptest"
@@ -57,4 +59,36 @@ func TestPin_WritesChecksAndFailsClosed(t *testing.T) {
 	write("pins.yaml", "servers: [{server: nowhere}]")
 	expect("tools crm", exitUsage, "pins.yaml:1:")
 	expect("pin crm", exitUsage, "pins.yaml:1:")
+}
+
+func TestServe_ReloadsPins(t *testing.T) {
+	shop, dir := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "refund"})), t.TempDir()
+	write := func(name, text string) {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("runtime.yaml", "{pins: pins.yaml, specs: specs, model: {api: scripted, script: script.yaml}, http: {listen: '127.0.0.1:0', tokens: tokens.yaml},"+
+		" egress: {allow_http: true, allow_cidrs: [127.0.0.0/8]}}")
+	write("script.yaml", "turns: [{text: done}]")
+	write("tokens.yaml", opensesame)
+	write("specs/a.yaml", "{name: a, model: {model: m}, mcp_servers: [{name: shop, url: '"+shop.URL()+"'}]}")
+	write("pins.yaml", "servers: []")
+	s := startServe(t, dir)
+	defer func() { _ = s.Process.Kill(); _ = s.Wait() }()
+	for _, step := range []struct{ pins, line, plane string }{
+		{"servers: [{server: '" + shop.URL() + "'}]", "reloaded", "pins"},
+		{"servers: [", "reload failed", "pins"},
+		{"servers: []", "is no longer pinned", ""},
+	} {
+		write("pins.yaml", step.pins)
+		if err := s.Process.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitLine(step.line)
+		if got := s.request("GET", "/v1/specs/a/tools", "").Get("tools.0.excluded_by"); !got.Exists() || got.Str != step.plane {
+			t.Errorf("%s: excluded by %s", step.pins, got.Raw)
+		}
+	}
 }
