@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -71,11 +72,21 @@ func (c ClientLabels) Load(ctx context.Context, names []string) (labels []journa
 
 // Add gives the client a label. The caller must not send the labelled call unless Add succeeds.
 func (c ClientLabels) Add(ctx context.Context, label journal.Label) error {
-	// A node whose clock is slightly behind must find the label too, so the note belongs to the earlier period
-	// around a boundary.
+	// A node whose clock is slightly behind must find the label too, so just after a boundary the earlier period
+	// also gets a note.
 	const clockSkew = time.Minute
-	c.Now = c.Now.Add(-clockSkew)
-	name := c.note(label.Name, 0)
+	behind := c
+	behind.Now = c.Now.Add(-clockSkew)
+	for _, name := range slices.Compact([]string{behind.note(label.Name, 0), c.note(label.Name, 0)}) {
+		if err := c.write(ctx, name, label); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write stores a label's note, unless it exists.
+func (c ClientLabels) write(ctx context.Context, name string, label journal.Label) error {
 	if known, err := c.read(ctx, name); known != nil || err != nil {
 		return err
 	}
