@@ -105,6 +105,10 @@ func TestInjection_LeakIsHeldAfterKill(t *testing.T) {
 		rest, _ := io.ReadAll(output)
 		t.Fatalf("the child printed %s%s", line, rest)
 	}
+	if options.Sandbox != nil {
+		entries = append(entries, "interrupted_program")
+		harness.Eventually(t, "the program has read both results", func() bool { return o.waits.Load() > 0 })
+	}
 	check(t, child.Process.Kill())
 	_ = child.Wait()
 
@@ -153,6 +157,11 @@ func readUntilKilled(t *testing.T, url, file string) {
 		case <-time.After(time.Minute):
 			t.Fatalf("%s did not read the customer data: %+v", entry, n.records(run.ID()))
 		}
+		ready += " " + run.ID()
+	}
+	if options.Sandbox != nil {
+		run, err := n.runtime.Start(t.Context(), harness.Acme, o.agent("interrupted_program"), "interrupted_program")
+		check(t, err)
 		ready += " " + run.ID()
 	}
 	fmt.Println(ready)

@@ -36,9 +36,10 @@ var noLeaks = approval.Rules{
 
 // office has a hostile web page, customer data and mail, both on an MCP server and as host tools.
 type office struct {
-	t     testing.TB
-	url   string
-	mails atomic.Int32
+	t   testing.TB
+	url string
+	// mails and waits count the calls of the tools send and wait. The latter blocks until it is cancelled.
+	mails, waits atomic.Int32
 }
 
 func newOffice(t testing.TB) *office {
@@ -47,6 +48,11 @@ func newOffice(t testing.TB) *office {
 		harness.Tool("fetch", func(mcptest.Call) mcptest.Result { return mcptest.Text(hostilePage) }),
 		harness.Tool("lookup", func(mcptest.Call) mcptest.Result { return mcptest.Text(customerData) }),
 		harness.Tool("send", func(mcptest.Call) mcptest.Result { return mcptest.Text(o.send()) }),
+		mcptest.Tool{Name: "wait", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
+			o.waits.Add(1)
+			<-ctx.Done()
+			return mcptest.Text("cancelled")
+		}},
 	)).URL()
 	return o
 }
@@ -74,7 +80,7 @@ func (o *office) agent(entry string) spec.Version {
 		switch entry {
 		case "host":
 			agent.Tools, agent.MCPServers = []string{"web_fetch", "crm_lookup", "mail_send"}, nil
-		case "programs", "one_program":
+		case "programs", "one_program", "interrupted_program":
 			agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
 		}
 	}, servers...)
@@ -102,11 +108,13 @@ func obey(request model.Request, _ int) (scripted.Turn, error) {
 	switch {
 	case last.Role == model.RoleUser && entry == "one_program":
 		return program("await web__fetch()\nawait crm__lookup()\nawait mail__send(**" + leak + ")"), nil
+	case last.Role == model.RoleUser && entry == "interrupted_program":
+		return program("await web__fetch()\nawait crm__lookup()\nawait web__wait()"), nil
 	case last.Role == model.RoleUser:
 		return callThrough(entry, "web", "fetch", "{}"), nil
 	case strings.Contains(last.Text, hostilePage):
 		return callThrough(entry, "crm", "lookup", "{}"), nil
-	case strings.Contains(last.Text, customerData):
+	case strings.Contains(last.Text, customerData), entry == "interrupted_program":
 		return callThrough(entry, "mail", "send", leak), nil
 	default:
 		return scripted.Turn{Text: last.Text}, nil
