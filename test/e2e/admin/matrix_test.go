@@ -70,6 +70,7 @@ var matrix = []struct {
 	{pattern: "POST /v1/specs/{spec}/servers/{server}/authorize", want: tenantMembers, permitted: 400},
 	{pattern: "POST /v1/specs/{spec}/servers/{server}/authorized", want: tenantMembers, permitted: 400},
 	{pattern: "GET /v1/connections", want: anyCaller},
+	{pattern: "POST /v1/connections/{connection}/refresh", want: ownerOrOperator},
 	{pattern: "POST /v1/connections/{connection}/reconnect", want: ownerOrOperator},
 	{pattern: "POST /v1/connections/{connection}/disconnect", want: ownerOrOperator},
 	{pattern: "GET /v1/grants", want: anyCaller},
