@@ -15,6 +15,8 @@ const (
 	minRepeat = 200
 	// maxDepth limits how deep in a structured value repeats are searched for.
 	maxDepth = 6
+	// maxNumberBytes is the length above which numbers are compared only as text.
+	maxNumberBytes = 64
 	// referenceRunes is the length of the quotation by which a reference identifies one of several texts.
 	referenceRunes = 40
 )
@@ -63,6 +65,8 @@ func (s shown) equals(value any) bool {
 		if len(s.texts) > 1 && isValueOf(value, strings.Join(s.texts, "\n")) {
 			return true
 		}
+		trimmed := strings.TrimSpace(value) // once, because there can be very many texts
+		return slices.ContainsFunc(s.texts, func(text string) bool { return trimmed == strings.TrimSpace(text) || encodes(text, value) })
 	case []any:
 		if len(value) > 0 && (slices.EqualFunc(value, s.texts, isValueOf) || slices.EqualFunc(value, s.blocks, isBlock)) {
 			return true
@@ -72,7 +76,7 @@ func (s shown) equals(value any) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(s.texts, func(text string) bool { return isValueOf(value, text) })
+	return slices.ContainsFunc(s.texts, func(text string) bool { return encodes(text, value) })
 }
 
 // isValueOf reports whether a text is the given string, or the given JSON value in any formatting.
@@ -80,6 +84,11 @@ func isValueOf(value any, text string) bool {
 	if own, ok := value.(string); ok && strings.TrimSpace(own) == strings.TrimSpace(text) {
 		return true
 	}
+	return encodes(text, value)
+}
+
+// encodes reports whether text is JSON for the value. Its time depends only on the length of text.
+func encodes(text string, value any) bool {
 	return json.Valid([]byte(text)) && equalJSON(rawjson.Decode([]byte(text)), value)
 }
 
@@ -199,6 +208,9 @@ func equalJSON(a, b any) bool {
 		return ok && slices.EqualFunc(a, b, equalJSON)
 	case json.Number:
 		b, _ := b.(json.Number)
+		if max(len(a), len(b)) > maxNumberBytes {
+			return a == b
+		}
 		x, _ := a.Float64()
 		y, err := b.Float64()
 		return a == b || err == nil && x == y && strings.ContainsAny(string(a+b), ".eE")
