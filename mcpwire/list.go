@@ -199,6 +199,7 @@ var emptyEtag = etagOf(nil)
 type acceptedList struct {
 	etag               string
 	hasGap, allInvalid bool
+	tools              int
 }
 
 // checkReplacement returns a fault if a list that is only tolerated would replace a valid one, so that tools
@@ -208,7 +209,7 @@ func (s *Session) checkReplacement(l *listing, list *toolList) *Fault {
 	switch {
 	case l.replaces == "" || l.replaces == emptyEtag || l.replaces == list.etag || last.allInvalid:
 		return nil
-	case l.hasGap && (!last.hasGap || len(list.tools) == 0): // a server may always end with an empty page
+	case l.hasGap && (!last.hasGap && len(list.tools) < last.tools || len(list.tools) == 0): // a server may always end with an empty page
 		return s.options.malformed(noToolsArray, toolcall.ErrMalformedList)
 	case list.allInvalid():
 		return s.options.malformed("returned a tool list in which no tool is valid", toolcall.ErrMalformedList)
@@ -273,7 +274,7 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 	if fault = s.checkReplacement(l, list); fault != nil {
 		return nil, fault
 	}
-	s.lastList.Store(&acceptedList{etag: list.etag, hasGap: l.hasGap, allInvalid: list.allInvalid()})
+	s.lastList.Store(&acceptedList{etag: list.etag, hasGap: l.hasGap, allInvalid: list.allInvalid(), tools: len(list.tools)})
 	var shared *toolList
 	if public {
 		list = s.options.Lists.loadOrStore(name, list)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/mcpwire"
 )
 
 const (
@@ -53,6 +54,19 @@ func TestListTools_FollowsServerThatEncodesEmptyPagesAsNull(t *testing.T) {
 		got := list(t, s, etag)
 		if etag = got.GetEtag(); names(got) != step.want {
 			t.Errorf("%v: got %q", step.pages, names(got))
+		}
+	}
+}
+
+func TestListTools_AcceptsNullPageThatLosesNoTool(t *testing.T) {
+	p := newPeer(t, modern)
+	p.handle("tools/list", lists("", pageA))
+	s := connect(t, p)
+	etag := list(t, s, "").GetEtag()
+	p.handle("tools/list", lists("", pageA, pageB, "null"))
+	for name, session := range map[string]*mcpwire.Session{"the same session": s, "a new session": connect(t, p)} {
+		if got := list(t, session, etag); len(got.GetTools()) != 2 {
+			t.Errorf("%s: got %q", name, names(got))
 		}
 	}
 }

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
@@ -66,6 +67,8 @@ type machine struct {
 	due bool
 	// waiting maps each waiting request to the number of the fetch that it needs: the current one or the next.
 	waiting map[supervision.Asked]uint64
+	// needFresh marks the waiting requests that must not get the cached list. It may also hold answered ones.
+	needFresh map[supervision.Asked]bool
 	// used is true if a request arrived since the last sweep, and usedSinceFetch if one arrived since
 	// startedAt.
 	used, usedSinceFetch bool
@@ -89,7 +92,7 @@ type versionCounter struct {
 }
 
 func newMachine(ttl time.Duration, versions *versionCounter) *machine {
-	return &machine{ttl: ttl, versions: versions, waiting: map[supervision.Asked]uint64{}}
+	return &machine{ttl: ttl, versions: versions, waiting: map[supervision.Asked]uint64{}, needFresh: map[supervision.Asked]bool{}}
 }
 
 func (m *machine) inFlight() bool { return m.state == Fetching || m.state == Refreshing }
@@ -98,6 +101,10 @@ func (m *machine) inFlight() bool { return m.state == Fetching || m.state == Ref
 func (m *machine) onRequest(asked supervision.Asked, fresh bool, now time.Time) []effect {
 	m.used, m.usedSinceFetch = true, true
 	m.expire(now)
+	if fresh {
+		maps.DeleteFunc(m.needFresh, func(earlier supervision.Asked, _ bool) bool { return !m.waits(earlier) })
+		m.needFresh[asked] = true
+	}
 	switch {
 	case m.state == Detached:
 		return []effect{respondFailure{asked, m.closed}}
@@ -270,13 +277,21 @@ func (m *machine) store(snapshot *messages.Snapshot, ttl *time.Duration, now tim
 	return append(effects, publish{snapshot}, m.scheduleSweep(lifetime))
 }
 
-// keepList serves the previous list again in place of a malformed one, and reports why.
+// keepList serves the previous list again in place of a malformed one, and reports why. A request for a fresh list
+// fails instead.
 func (m *machine) keepList(why error, now time.Time) []effect {
 	kept := &messages.Snapshot{ // the cached snapshot is shared, so store must not change it
 		Etag: m.snapshot.GetEtag(), CacheScope: m.snapshot.GetCacheScope(),
 		ProtocolVersion: m.snapshot.GetProtocolVersion(), Instructions: m.snapshot.GetInstructions(),
 	}
-	effects := m.store(kept, new(min(m.ttl, keptTTL)), now)
+	var effects []effect
+	for asked, wanted := range m.waiting {
+		if wanted <= m.fetches && m.needFresh[asked] {
+			delete(m.waiting, asked)
+			effects = append(effects, respondFailure{asked, why})
+		}
+	}
+	effects = append(effects, m.store(kept, new(min(m.ttl, keptTTL)), now)...)
 	m.becomeFetched()
 	return append(effects, reportFailed{why})
 }

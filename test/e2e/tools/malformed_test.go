@@ -32,6 +32,9 @@ func TestCatalogue_KeepsListIfItsReplacementIsMalformed(t *testing.T) {
 		server.On("tools/list", mcptest.JSON(`{"jsonrpc":"2.0","id":$ID,"result":{"tools":null}}`))
 		expect(1, "without a valid tools array")
 		expect(1, "without a valid tools array")
+		if _, err := runtime.Refresh(t.Context(), harness.Acme, server.URL()); err == nil || !strings.Contains(err.Error(), "without a valid tools array") {
+			t.Errorf("a refresh gave %v, want the error", err)
+		}
 		server.On("tools/list", mcptest.JSON(`{"jsonrpc":"2.0","id":$ID,"result":{"tools":[]}}`))
 		expect(0, "")
 	})
