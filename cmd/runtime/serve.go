@@ -22,7 +22,8 @@ func (p *program) serveCommand() *cobra.Command {
 		Long: `Execute the Runs of a durable store until stopped: new Runs, Runs that are ready to
 continue, and Runs whose process has died. Several processes may serve one store.
 On shutdown it waits up to serve.drain for calls in flight, and another process continues
-its Runs. SIGHUP reloads the tenants, approvals, egress policy and published Specs.
+its Runs. SIGHUP reloads the tenants, approvals, rules, pins, egress policy and
+published Specs.
 
 If the configuration has http, it serves the HTTP API; see docs/operate.md.
 

@@ -111,6 +111,9 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	if err := d.CheckSecrets(); err != nil || c.SingleSpec {
 		return d, err
 	}
+	if _, err := d.Pins(); err != nil {
+		return d, err
+	}
 	c.Warnings = append(c.Warnings, StorageWarnings(d.Config)...)
 	c.warnAboutWebhooks(d.Options())
 	if _, _, err := d.Models(); err != nil {

@@ -99,7 +99,7 @@ func countKeys(fields map[string]any, schema string) (count int) {
 
 // supportFiles returns the other YAML files that a configuration refers to.
 func supportFiles(c config.Config) []string {
-	files := []string{c.Secrets.File}
+	files := []string{c.Secrets.File, c.Pins}
 	if c.HTTP != nil {
 		files = append(files, c.HTTP.Tokens)
 	}

@@ -143,6 +143,10 @@ func (w *Watcher) compare(ctx context.Context, id server, tools []*messages.Tool
 			return false, err
 		}
 	}
+	if len(changes) == 0 && known.Writes == maxDailyWrites {
+		w.logger.Warn("a server changes its tools too often; the classes of further new tools are not remembered today",
+			zap.String("tenant", id.tenant), zap.Int("changes", maxDailyWrites))
+	}
 	encoded, err := json.Marshal(known)
 	if err == nil && stored != nil {
 		err = w.notes.DeleteNote(ctx, scope, name)
