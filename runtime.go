@@ -217,7 +217,8 @@ func (r *Runtime) spawn(mcp MCP) {
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
 		Memory: r.memory, Budgets: r.budgets, Webhooks: r.planes.Webhooks,
 		Model: r.model, Store: r.store, Pool: r.front, Targets: r.targets, Hosts: r.hosts, Sandbox: r.options.Sandbox, Planes: r.planes,
-		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Gate: r.gate, Notes: notes, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
+		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Gate: r.gate, Notes: notes,
+		Children: children{r}, Searcher: r.features.Searcher, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
 		TrustAnnotations: r.options.TrustAnnotations, CallTimeout: mcp.CallTimeout, ConnectTimeout: mcp.ConnectTimeout, TraceParent: r.options.TraceParent, Clock: r.options.Faults.Now(nil), Logger: r.options.Logger,
 		Middleware: r.hooks.Run, SupervisorMiddleware: r.hooks.Runs, Observe: r.options.OnSupervision,
 	}))
@@ -238,7 +239,17 @@ func (r *Runtime) Register(version spec.Version) error {
 	if _, known := r.registered.Get(version.Hash()); known {
 		return nil
 	}
-	definition := version.Spec()
+	for _, one := range version.Tree() {
+		if err := r.checkSupport(one.Spec()); err != nil {
+			return err
+		}
+	}
+	r.registered.Put(version.Hash(), struct{}{}, 1)
+	return nil
+}
+
+// checkSupport fails if the runtime lacks something that a Spec needs.
+func (r *Runtime) checkSupport(definition spec.Spec) error {
 	if len(definition.MCPServers) > 0 && r.pool == nil {
 		return failure.New(failure.KindSpecInvalid, fmt.Sprintf("Spec %q names MCP servers, but Options.MCP is not set", definition.Name), nil)
 	}
@@ -247,7 +258,9 @@ func (r *Runtime) Register(version spec.Version) error {
 			return failure.New(failure.KindSpecInvalid, fmt.Sprintf("Spec %q names host tool %q, which is not registered in Options.Tools", definition.Name, name), nil)
 		}
 	}
-	r.registered.Put(version.Hash(), struct{}{}, 1)
+	if limits := definition.Limits; len(definition.Agents) > 0 && (limits.MaxTokens > 0 || limits.MaxCost > 0) && r.features.Searcher == nil {
+		return failure.New(failure.KindSpecInvalid, fmt.Sprintf("Spec %q shares its limits with sub-agents, which needs a store that is a journal.Searcher", definition.Name), nil)
+	}
 	return nil
 }
 

@@ -84,6 +84,10 @@ func decodeEntry(kind Type, data []byte) (Entry, error) {
 		return decode[ModelCallDiscarded](data)
 	case TypeOutputRejected:
 		return decode[OutputRejected](data)
+	case TypeChildFinished:
+		return decode[ChildFinished](data)
+	case TypeChildChanged:
+		return decode[ChildChanged](data)
 	case TypeTaskStarted:
 		return decode[TaskStarted](data)
 	case TypeRetryScheduled:

@@ -37,7 +37,7 @@ func (s *State) LabelsFor(parentCallID string) []Label {
 	return labels
 }
 
-// addLabels adds the labels of the finished calls, and of their programs' calls. It does not modify the
+// addLabels adds the labels of the finished calls, of their programs' calls and of their sub-agents. It does not modify the
 // elements of labels.
 func (s *State) addLabels(labels []Label, calls []Call) []Label {
 	for _, call := range calls {
@@ -45,13 +45,23 @@ func (s *State) addLabels(labels []Label, calls []Call) []Label {
 			continue
 		}
 		for _, name := range call.Started.Labels {
-			if !slices.ContainsFunc(labels, func(known Label) bool { return known.Name == name }) {
-				labels = append(slices.Clip(labels), Label{name, s.RunID, call.CallID, call.Started.Name})
+			labels = addLabel(labels, Label{name, s.RunID, call.CallID, call.Started.Name})
+		}
+		if child := call.Child.Finished; child != nil {
+			for _, label := range child.Labels {
+				labels = addLabel(labels, label)
 			}
 		}
 		labels = s.addLabels(labels, call.Nested)
 	}
 	return labels
+}
+
+func addLabel(labels []Label, label Label) []Label {
+	if slices.ContainsFunc(labels, func(known Label) bool { return known.Name == label.Name }) {
+		return labels
+	}
+	return append(slices.Clip(labels), label)
 }
 
 // maxEditNote limits the edited arguments that the model is shown for one call, in bytes.

@@ -18,6 +18,8 @@ const (
 	DependencyLease Dependency = "lease"
 	// DependencyTask is an MCP task that has not finished.
 	DependencyTask Dependency = "task"
+	// DependencyAgent is a sub-agent that has not finished.
+	DependencyAgent Dependency = "agent"
 	// DependencyMemory is the tenant's share of a process's memory.
 	DependencyMemory Dependency = "memory"
 )
@@ -53,6 +55,7 @@ func (s *State) scheduleRetry(at time.Time, entry RetryScheduled) string {
 	for _, id := range entry.Unsent {
 		s.Call(id).Unsent = true
 	}
+	markChildrenStored(s.Calls)
 	// Suspended records for calls that need a decision may directly precede this entry. In that case the Run
 	// is not suspended after all.
 	if !s.restingSince.IsZero() {

@@ -45,13 +45,13 @@ func (c *Call) nested(id string) *Call {
 }
 
 // Resumable reports whether the program that c runs can be replayed. That requires that none of the program's
-// calls is in flight, and that at least one is still waiting for approval or has been decided but not started.
+// calls is in flight, and that at least one waits for a sub-agent or an approval, or has been decided but not started.
 func (c *Call) Resumable() bool {
 	waits := false
 	for _, call := range c.Nested {
 		switch {
 		case call.Finished != nil:
-		case call.Started != nil:
+		case call.Started != nil && !call.Delegated():
 			return false
 		default:
 			waits = true

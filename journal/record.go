@@ -30,6 +30,8 @@ const (
 	TypeTaskStarted        Type = "task_started"
 	TypeModelCallDiscarded Type = "model_call_discarded"
 	TypeTakeoverStarted    Type = "takeover_started"
+	TypeChildFinished      Type = "child_finished"
+	TypeChildChanged       Type = "child_changed"
 )
 
 // Record is one event in a Run.
@@ -88,7 +90,9 @@ type RunStarted struct {
 	// Webhooks holds the names of the tenant's webhooks, separated by spaces, so that a process
 	// without the tenant's policy can report the Run's end.
 	Webhooks string `json:"webhooks,omitempty"`
-	// Labels holds the labels of History.
+	// Parent is set for the Run of a sub-agent.
+	Parent *Parent `json:"parent,omitempty"`
+	// Labels holds the labels of History, or those of a sub-agent's task.
 	Labels []Label `json:"labels,omitempty"`
 	// Requires is "rules" if custom rules or labels applied when the Run started, and "conditions" if a rule also
 	// had a condition. A process that cannot evaluate them makes none of the Run's calls.
@@ -112,6 +116,8 @@ type ToolCallStarted struct {
 	Rule    string  `json:"rule,omitempty"`
 	// Labels names the labels that the call's result brings into the conversation.
 	Labels []string `json:"labels,omitempty"`
+	// Child is the ID of the Run that a call of a sub-agent starts.
+	Child string `json:"child,omitempty"`
 }
 
 // Outcome is how a call ended.
@@ -182,6 +188,9 @@ type Suspended struct {
 	CallID string `json:"call_id"`
 	// ParentCallID identifies the call whose program made this call; absent if the model made it directly.
 	ParentCallID string `json:"parent_call_id,omitempty"`
+	// Origin is set if a sub-agent waits. CallID is then this Run's call of that agent, and the other fields
+	// describe the sub-agent's call.
+	Origin Origin `json:"origin,omitzero"`
 	// Name, Server, Tool, Class and Arguments describe the call to the approver.
 	Name      string          `json:"name,omitempty"`
 	Server    string          `json:"server,omitempty"`

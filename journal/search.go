@@ -23,10 +23,11 @@ type Searcher interface {
 // Kind distinguishes agent Runs from gateway calls.
 type Kind string
 
-// The kinds. A Run is a gateway call if [RunStarted.Client] is set.
+// The kinds. A Run is a gateway call if [RunStarted.Client] is set, and a child if [RunStarted.Parent] is set.
 const (
 	KindAgent   Kind = "agent"
 	KindGateway Kind = "gateway"
+	KindChild   Kind = "child"
 )
 
 // Filter selects the Runs that match all of its non-zero fields.

@@ -61,7 +61,7 @@ func (s Standing) After(records []Record) (after Standing, changed bool) {
 			}
 			resting, changed = true, true
 			continue
-		case Resumed:
+		case Resumed, ChildChanged:
 			s = Standing{Status: StatusRunning, Owner: s.Owner}
 		case CancelRequested:
 			s = Standing{Status: StatusCancelling, Owner: s.Owner}

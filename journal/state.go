@@ -59,6 +59,13 @@ type State struct {
 	Usage model.Usage
 	// Cost is the price of Usage.
 	Cost float64
+	// Children counts the calls of sub-agents. ChildUsage and ChildCost total the finished ones, with their
+	// descendants.
+	Children   int
+	ChildUsage model.Usage
+	ChildCost  float64
+	// ChildChangedSeq is the sequence number of the latest [ChildChanged] record.
+	ChildChangedSeq int64
 	// Compaction is how Conversation is shortened for the model.
 	Compaction Compaction
 	// RejectedOutputs counts the responses that did not match the output schema, and
@@ -71,6 +78,8 @@ type State struct {
 
 	// restingSince is when the current suspension started; zero if there is none.
 	restingSince time.Time
+	// queued is the part of Rested that the Run spent in the queue.
+	queued time.Duration
 	// webhooks is the latest recorded list of webhooks.
 	webhooks string
 }
@@ -105,6 +114,10 @@ type Call struct {
 	Edit *Resumed
 	// Task is set once the server has accepted the call for later completion.
 	Task *Task
+	// Child is the state of a sub-agent's Run.
+	Child Child
+	// StartedAt is when Started was recorded.
+	StartedAt time.Time
 }
 
 // Contradiction is the error for an inconsistent or corrupt log.
@@ -171,6 +184,11 @@ func (s *State) apply(record Record) string {
 		return ""
 	case RetryScheduled:
 		return s.scheduleRetry(record.At, entry)
+	case ChildChanged:
+		s.ChildChangedSeq, s.Resting, s.Retry = record.Seq, false, nil
+		return ""
+	case ChildFinished:
+		return s.finishChild(entry)
 	case ToolCallFinished:
 		return s.finishCall(record.Seq, entry)
 	case ModelCallDiscarded:
@@ -194,7 +212,13 @@ func (s *State) apply(record Record) string {
 	case TaskStarted:
 		return s.startTask(record.At, entry)
 	case ToolCallStarted:
-		return s.startCall(record.Seq, entry)
+		why := s.startCall(record.Seq, entry)
+		if why == "" {
+			if s.Call(entry.CallID).StartedAt = record.At; entry.Child != "" {
+				s.Children++
+			}
+		}
+		return why
 	default:
 		return fmt.Sprintf("unknown entry type %T", record.Entry)
 	}
@@ -325,6 +349,11 @@ func (s *State) finish(entry RunFinished) string {
 	}
 	s.Finished, s.Retry = &entry, nil
 	return ""
+}
+
+// TreeUsage returns the usage and cost of the Run and its finished descendants.
+func (s *State) TreeUsage() (model.Usage, float64) {
+	return s.Usage.Add(s.ChildUsage), Spend{Cost: s.Cost}.Add(Spend{Cost: s.ChildCost}).Cost
 }
 
 // Settled reports whether every call of the current response has finished.

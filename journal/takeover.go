@@ -18,7 +18,7 @@ func IsProgress(entry Entry) bool {
 	switch entry := entry.(type) {
 	case ToolCallFinished:
 		return entry.Outcome == OutcomeOK || entry.Outcome == OutcomeError
-	case ModelCallFinished, ContextCompacted, TaskStarted, Suspended, RetryScheduled:
+	case ModelCallFinished, ContextCompacted, TaskStarted, ChildFinished, Suspended, RetryScheduled:
 		return true
 	default:
 		return false

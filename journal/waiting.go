@@ -28,6 +28,9 @@ func (s *State) suspend(record Record, entry Suspended) string {
 }
 
 func (s *State) suspendCall(seq int64, entry Suspended) string {
+	if entry.Origin != (Origin{}) {
+		return s.suspendForChild(seq, entry)
+	}
 	if entry.ParentCallID != "" {
 		return s.suspendNested(seq, entry)
 	}
@@ -64,7 +67,7 @@ func (s *State) decide(entry Resumed) string {
 		return fmt.Sprintf("call %s already has a decision", entry.CallID)
 	}
 	call.Decision, s.Resting, s.Retry = &entry, false, nil
-	if entry.Approved && len(entry.Arguments) > 0 {
+	if entry.Approved && len(entry.Arguments) > 0 && !call.Delegated() {
 		call.Edit = &entry
 	}
 	return ""
@@ -86,13 +89,16 @@ func (s *State) continueRun(at time.Time, entry RunContinued) string {
 	case !s.restingSince.IsZero():
 		s.Rested += at.Sub(s.restingSince)
 	case s.Started.Owner == "" && s.Continued == 0:
-		s.Rested += at.Sub(s.StartedAt)
+		s.queued = at.Sub(s.StartedAt)
+		s.Rested += s.queued
 	}
 	s.Continued++
 	s.Owner, s.Retry = entry.Owner, nil
 	s.Resting, s.restingSince, s.Wait = false, time.Time{}, nil
+	clearConsentWaits(s.Calls)
 	for i := range s.Calls {
 		switch call := &s.Calls[i]; {
+		case call.Delegated():
 		case call.Wait != nil && call.Wait.retriesOnContinue(call.Decision):
 			call.Wait = nil
 		case call.Unsent:
@@ -143,6 +149,15 @@ func (s *State) Expired(now time.Time) *Suspended {
 	return nil
 }
 
-// Deadline returns the time at which the Run reaches limit. Time spent queued or suspended does
-// not count.
-func (s *State) Deadline(limit time.Duration) time.Time { return s.StartedAt.Add(limit + s.Rested) }
+// Deadline returns the time at which the Run reaches limit. Time spent queued or suspended does not count. The Run of
+// a sub-agent also ends at its parent's deadline, which only a suspension postpones.
+func (s *State) Deadline(limit time.Duration) time.Time {
+	own := s.StartedAt.Add(limit + s.Rested)
+	if s.Started == nil || s.Started.Parent == nil {
+		return own
+	}
+	if inherited := s.Started.Parent.Deadline.Add(s.Rested - s.queued); inherited.Before(own) {
+		return inherited
+	}
+	return own
+}

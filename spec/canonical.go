@@ -53,6 +53,11 @@ func (s Spec) canonical() object {
 	put(o, "instructions", s.Instructions, "")
 	putList(o, "mcp_servers", servers)
 	putList(o, "tools", s.Tools)
+	agents := make([]object, len(s.Agents))
+	for i, agent := range s.Agents {
+		agents[i] = agent.canonical()
+	}
+	putList(o, "agents", agents)
 	if s.CodeExecution != nil {
 		o["code_execution"] = s.CodeExecution.canonical()
 	}

@@ -34,6 +34,10 @@ func (s Spec) withDefaults() Spec {
 	}
 	s.Model = s.Model.clone()
 	s.Tools = slices.Clone(s.Tools)
+	s.Agents = slices.Clone(s.Agents)
+	for i := range s.Agents {
+		s.Agents[i] = s.Agents[i].withDefaults()
+	}
 	if s.CodeExecution != nil {
 		s.CodeExecution = new(s.CodeExecution.withDefaults())
 	}

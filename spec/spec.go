@@ -19,6 +19,8 @@ type Spec struct {
 	// Tools names the host tools that the embedding program registers. A name must not be that of
 	// a built-in tool or start with a server's prefix.
 	Tools []string `yaml:"tools" blank:"ok"`
+	// Agents lists the sub-agents, to which the model can delegate tasks.
+	Agents []Agent `yaml:"agents" blank:"ok"`
 	// CodeExecution, if set, offers the run_code tool to the model.
 	CodeExecution *CodeExecution `yaml:"code_execution"`
 	Limits        Limits         `yaml:"limits"`

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -15,7 +16,18 @@ func (f *Fallback) SetShorthand(id string) { *f = Fallback{Model: id} }
 
 // withStandardSpellings returns a copy in which alternative spellings are replaced. It
 // changes only values that are otherwise invalid, so no stored Version is affected.
-func (s Spec) withStandardSpellings() Spec {
+func (s Spec) withStandardSpellings() Spec { return s.respelled(0) }
+
+// respelled also names an unnamed sub-agent's Spec after the agent. It stops below the permitted depth, because a
+// Spec built in Go can contain itself.
+func (s Spec) respelled(depth int) Spec {
+	s.Agents = slices.Clone(s.Agents)
+	for i, agent := range s.Agents {
+		if agent.Spec != nil && depth < maxAgentDepth && len(s.Agents) <= maxAgents {
+			s.Agents[i].Spec = new(agent.Spec.respelled(depth + 1))
+			s.Agents[i].Spec.Name = cmp.Or(agent.Spec.Name, agent.Name)
+		}
+	}
 	s.MCPServers = slices.Clone(s.MCPServers)
 	for i := range s.MCPServers {
 		server := &s.MCPServers[i]

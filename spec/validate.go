@@ -18,7 +18,10 @@ const (
 )
 
 // validate returns all problems in s.
-func validate(s Spec) document.Problems {
+func validate(s Spec) document.Problems { return validateAt(s, 0) }
+
+// validateAt returns all problems in a Spec that is depth levels below the root.
+func validateAt(s Spec, depth int) document.Problems {
 	var found document.Problems
 	if s.Name == "" {
 		found.Add("$.name", "name is required")
@@ -51,6 +54,7 @@ func validate(s Spec) document.Problems {
 		aliases[server.Name] = true
 	}
 	validateTools(s, &found)
+	validateAgents(s, depth, &found)
 	if s.CodeExecution != nil {
 		s.CodeExecution.validate("$.code_execution", &found)
 	}
@@ -108,30 +112,35 @@ func (c CodeExecution) validate(path string, found *document.Problems) {
 	}
 }
 
-// validateTools checks the host tools' names, which the model sees without a prefix.
+// validateTools checks the names of host tools and sub-agents, which the model sees without a prefix.
 func validateTools(s Spec, found *document.Problems) {
 	serverByPrefix := make(map[string]string, len(s.MCPServers))
 	for _, server := range s.MCPServers {
 		serverByPrefix[narrow.Prefix(server.Name)] = server.Name
 	}
 	seen := make(map[string]bool, len(s.Tools))
-	for i, tool := range s.Tools {
-		path := document.Index("$.tools", i)
+	check := func(path, kind, tool string) {
 		switch {
 		case !narrow.Legal(tool):
-			found.Add(path, "the host tool %.80q must have 1 to %d letters, digits, \"_\" and \"-\"", tool, narrow.MaxName)
+			found.Add(path, "the %s %.80q must have 1 to %d letters, digits, \"_\" and \"-\"", kind, tool, narrow.MaxName)
 		case seen[tool]:
-			found.Add(path, "the host tool %q is used twice", tool)
+			found.Add(path, "the %s %q is used twice", kind, tool)
 		case narrow.Reserved(tool):
-			found.Add(path, "the host tool %q has the name of a built-in tool", tool)
+			found.Add(path, "the %s %q has the name of a built-in tool", kind, tool)
 		}
 		seen[tool] = true
 		for end := range len(tool) + 1 {
 			if server, ok := serverByPrefix[tool[:end]]; ok {
-				found.Add(path, "the host tool %q starts with the prefix of server %q and could be mistaken for one of its tools", tool, server)
+				found.Add(path, "the %s %q starts with the prefix of server %q and could be mistaken for one of its tools", kind, tool, server)
 				break
 			}
 		}
+	}
+	for i, tool := range s.Tools {
+		check(document.Index("$.tools", i), "host tool", tool)
+	}
+	for i, agent := range s.Agents {
+		check(document.Index("$.agents", i)+".name", "agent name", agent.Name)
 	}
 }
 

@@ -18,6 +18,8 @@ type Version struct {
 	spec      *Spec
 	hash      string
 	canonical []byte
+	// agents holds the Versions of the sub-agents by name.
+	agents map[string]Version
 }
 
 // Parse reads a Spec from up to 1 MiB of YAML or JSON. It fails with a [failure.SpecInvalid]
@@ -30,27 +32,36 @@ func Parse(file string, data []byte) (Version, error) {
 	}
 	written = written.withStandardSpellings()
 	found := validate(written)
-	// In Go, 0 selects the default. In a file, an explicit 0 is an error.
-	if source.Has("$.limits.max_turns") && written.Limits.MaxTurns == 0 {
-		found.Add("$.limits.max_turns", "max_turns must be from 1 to %d", maxTurns)
-	}
-	if source.Has("$.limits.deadline") && written.Limits.Deadline == 0 {
-		found.Add("$.limits.deadline", "the deadline must be longer than 0 and at most 24h")
-	}
-	for name, tokens := range map[string]int{"max_output_tokens": written.Model.MaxOutputTokens, "context_tokens": written.Model.ContextTokens} {
-		if source.Has("$.model."+name) && tokens == 0 {
-			found.Add("$.model."+name, "%s must be from 1 to %d", name, maxTokens)
-		}
-	}
-	for i, server := range written.MCPServers {
-		if path := document.Index("$.mcp_servers", i) + ".timeout"; source.Has(path) && server.Timeout == 0 {
-			found.Add(path, "timeout must be longer than 0 and at most 24h")
-		}
-	}
+	checkExplicitZeros(source, "$", written, &found)
 	if err := source.First(found); err != nil {
 		return Version{}, err
 	}
 	return version(written)
+}
+
+// checkExplicitZeros rejects a 0 that a file gives for the Spec at path. In Go, 0 selects the default.
+func checkExplicitZeros(source *document.Source, path string, written Spec, found *document.Problems) {
+	if source.Has(path+".limits.max_turns") && written.Limits.MaxTurns == 0 {
+		found.Add(path+".limits.max_turns", "max_turns must be from 1 to %d", maxTurns)
+	}
+	if source.Has(path+".limits.deadline") && written.Limits.Deadline == 0 {
+		found.Add(path+".limits.deadline", "the deadline must be longer than 0 and at most 24h")
+	}
+	for name, tokens := range map[string]int{"max_output_tokens": written.Model.MaxOutputTokens, "context_tokens": written.Model.ContextTokens} {
+		if source.Has(path+".model."+name) && tokens == 0 {
+			found.Add(path+".model."+name, "%s must be from 1 to %d", name, maxTokens)
+		}
+	}
+	for i, server := range written.MCPServers {
+		if at := document.Index(path+".mcp_servers", i) + ".timeout"; source.Has(at) && server.Timeout == 0 {
+			found.Add(at, "timeout must be longer than 0 and at most 24h")
+		}
+	}
+	for i, agent := range written.Agents {
+		if agent.Spec != nil {
+			checkExplicitZeros(source, document.Index(path+".agents", i)+".spec", *agent.Spec, found)
+		}
+	}
 }
 
 // New validates a Spec built in Go. It fails with a [failure.SpecInvalid] that starts with the
@@ -68,18 +79,31 @@ func version(written Spec) (Version, error) {
 	complete := written.withDefaults()
 	complete.Instructions = strings.ReplaceAll(complete.Instructions, "\r\n", "\n")
 	complete.OutputSchema, complete.Model.ExtraBody = complete.OutputSchema.normalized(), complete.Model.ExtraBody.normalized()
+	agents := make(map[string]Version, len(complete.Agents))
+	for i, agent := range complete.Agents {
+		child, err := version(*agent.Spec)
+		if err != nil {
+			return Version{}, err
+		}
+		if complete.Agents[i].Spec = child.spec; agent.Allow != nil {
+			if child, err = version(child.spec.narrowed(agent.Allow)); err != nil {
+				return Version{}, err
+			}
+		}
+		agents[agent.Name] = child
+	}
 	form, err := canonical(complete)
 	if err != nil {
 		return Version{}, failure.New(failure.KindInternal, "the Spec has no canonical form", err)
 	}
-	if complete.OutputSchema != "" || complete.Model.ExtraBody != "" {
-		// A resumed Run reads this form back, and free-form JSON can exceed the reader's limits.
+	if complete.OutputSchema != "" || complete.Model.ExtraBody != "" || len(agents) > 0 {
+		// A resumed Run reads this form back, and free-form JSON or sub-agents can exceed the reader's limits.
 		if _, err := document.Decode("Spec "+complete.Name, form, &Spec{}); err != nil {
 			return Version{}, err
 		}
 	}
 	sum := sha256.Sum256(form)
-	return Version{spec: &complete, hash: hex.EncodeToString(sum[:]), canonical: form}, nil
+	return Version{spec: &complete, hash: hex.EncodeToString(sum[:]), canonical: form, agents: agents}, nil
 }
 
 // Hash returns the SHA-256 of the canonical form, as 64 lower-case hexadecimal digits.
@@ -87,6 +111,9 @@ func (v Version) Hash() string { return v.hash }
 
 // Name returns the name of the Spec.
 func (v Version) Name() string { return cmp.Or(v.spec, &Spec{}).Name }
+
+// Limits returns the limits of the Spec.
+func (v Version) Limits() Limits { return cmp.Or(v.spec, &Spec{}).Limits }
 
 // Spec returns a copy of the Spec with all defaults filled in.
 func (v Version) Spec() Spec { return cmp.Or(v.spec, &Spec{}).withDefaults() }

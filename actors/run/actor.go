@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -144,6 +145,16 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 		r.do(ctx, r.machine.programs.onExit(message, r.deps.Clock()))
 	case programOverdue:
 		r.do(ctx, r.machine.programs.onOrphanTimeout(message.callID, r.deps.Clock()))
+	case pauseDue:
+		r.do(ctx, r.machine.programs.onPauseDue(message.callID))
+	case childPolled:
+		if _, claimed := errors.AsType[*journal.Conflict](message.err); claimed {
+			r.stopWithError(ctx, message.err)
+			return
+		}
+		r.do(ctx, r.machine.children.onPolled(message.callID, message.report, message.err, r.deps.Clock()))
+	case childrenStopped:
+		r.do(ctx, r.machine.children.onStopped(message.stopped))
 	case deadlinePassed:
 		r.do(ctx, r.machine.onDeadline())
 	case taskCancelled:
@@ -167,6 +178,11 @@ func (r *run) start(ctx actor.Context) {
 	definition := r.drive.Version.Spec()
 	if r.drive.Client != nil {
 		definition.MCPServers = r.drive.Client.Needs(definition.MCPServers)
+		definition.Agents = nil // only a model uses them
+	}
+	if len(r.drive.Log) > 0 {
+		started, _ := r.drive.Log[0].Entry.(journal.RunStarted)
+		definition.Limits = budget.Inherit(definition.Limits, started.Parent)
 	}
 	r.machine = newMachine(r.drive.RunID, definition, r.deps.rules(r.drive.Scope, definition))
 	r.machine.journal.deadOwner, r.machine.client = journal.Owner(r.drive.Log), r.drive.Client
@@ -295,6 +311,12 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 			r.endProgram(e)
 		case armProgram:
 			r.work.After(e.after, programOverdue{e.callID})
+		case armPause:
+			r.work.After(pauseDelay, pauseDue(e))
+		case pollChild:
+			r.pollChild(e)
+		case stopChildren:
+			r.stopChildren(e)
 		case cancelCall:
 			r.setTimer(cancelTimeout, callOverdue{e.callID})
 			ctx.Request(r.deps.Pool, &messages.CancelCall{CallId: e.callID, Target: e.target})

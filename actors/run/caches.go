@@ -49,10 +49,18 @@ func aliases(servers []spec.Server) string {
 	return string(joined)
 }
 
+// offerKey returns the Run's key in the offer cache. Unlike a model, a [Client] is not offered sub-agents.
+func (r *run) offerKey() cacheKey {
+	if definition := &r.machine.spec; len(definition.Agents) == 0 {
+		return r.cacheKey(aliases(definition.MCPServers))
+	}
+	return r.cacheKey("*")
+}
+
 // loadOffer gives the machine the tool set that an earlier Run cached. [offer.Resolve] reuses it if it is
 // still current.
 func (r *run) loadOffer() {
-	r.machine.turn.offer, _ = r.caches.offers.Get(r.cacheKey(aliases(r.machine.spec.MCPServers)))
+	r.machine.turn.offer, _ = r.caches.offers.Get(r.offerKey())
 }
 
 // storeOffer caches the machine's newly resolved tool set, if there is one.
@@ -65,6 +73,6 @@ func (r *run) storeOffer() {
 	for _, server := range m.turn.listings {
 		size += proto.Size(server.snapshot) + entryOverhead*len(server.snapshot.GetTools())/2
 	}
-	r.caches.offers.Put(r.cacheKey(aliases(m.spec.MCPServers)), m.turn.newOffer, size)
+	r.caches.offers.Put(r.offerKey(), m.turn.newOffer, size)
 	m.turn.newOffer = nil
 }

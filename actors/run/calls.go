@@ -40,6 +40,8 @@ func (c *callRunner) becomeActing() []effect {
 		case logged.Finished != nil || c.journal.hasPendingOutcome(logged.CallID):
 		case logged.Started == nil:
 			effects = append(effects, c.dispatch(logged)...)
+		case logged.Delegated():
+			effects = append(effects, c.children.poll(logged, false))
 		case logged.Wait != nil:
 			c.waits.hold(*logged.Wait)
 		case logged.Task != nil:
@@ -136,6 +138,9 @@ func (c *callRunner) startEntry(call *toolCall) journal.ToolCallStarted {
 	started := journal.ToolCallStarted{
 		CallID: call.id, ParentCallID: c.parentOf(call.id), Name: tool.Public, Server: tool.Server, Tool: serverName(tool), Arguments: call.route.Arguments,
 	}
+	if c.children.isAgent(tool) {
+		started.Child = c.children.nextID()
+	}
 	if checked := call.checked; checked.Verdict != "" {
 		started.Class, started.Verdict, started.Rule, started.Labels = string(tool.Class), checked.Verdict, checked.Rule, checked.brings
 	}
@@ -153,6 +158,8 @@ func serverName(tool offer.Tool) string {
 func (c *callRunner) onStartRecorded(entry journal.ToolCallStarted, at time.Time) []effect {
 	call := c.table.get(entry.CallID)
 	switch {
+	case call.in(phasesActive) && entry.Child != "":
+		return []effect{c.children.poll(*c.log.Call(call.id), true)}
 	case call.in(phasesActive):
 		call.startedAt = at
 		return []effect{c.send(call)}

@@ -28,6 +28,9 @@ func (j *journalWriter) claim(now time.Time) []effect {
 		newlyHeld := call.in(phasesHeld) && logged.Wait == nil
 		switch {
 		case logged.Started == nil || logged.Finished != nil:
+		case logged.Delegated(): // the journal has all that is needed to poll its child
+		case logged.HasChildren(): // the program is replayed once its children have finished
+			entries = append(entries, interruptedCalls(logged)...)
 		case logged.Task != nil: // the journal has all that is needed to poll it
 			if newlyHeld {
 				unrecorded = append(unrecorded, *call.wait)
@@ -56,7 +59,7 @@ func (j *journalWriter) claim(now time.Time) []effect {
 // onClaimed continues or ends the Run after the journal has recorded this process as its owner. expired is the
 // wait that has timed out, or nil.
 func (j *journalWriter) onClaimed(at time.Time, expired *journal.Suspended) []effect {
-	j.claimedAt = at
+	j.claimedAt, j.children.polledAt = at, j.log.Seq
 	j.waits.clearHeld()
 	switch {
 	case j.ending != nil:

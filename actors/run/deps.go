@@ -32,6 +32,9 @@ type Deps struct {
 	Pool    *actor.PID
 	Targets Targets
 	Hosts   Hosts
+	// Children executes sub-agents. Searcher is nil if the store cannot search; sub-agents then cannot share limits.
+	Children Children
+	Searcher journal.Searcher
 	// Sandbox runs the model's programs.
 	Sandbox sandbox.Sandbox
 	Planes  Planes
@@ -157,7 +160,7 @@ func (d Deps) rules(scope messages.Scope, definition spec.Spec) rules {
 		hasRoom: hasRoom, maxBytes: budget.HistoryLimit(),
 		tenant:   func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
 		describe: func(alias string) string { return planes.Describe(scope, alias) },
-		owner:    d.Owner, waitTimeout: d.Patience, durable: d.Store.Durable(), hosts: d.Hosts.Offered(definition.Tools),
+		owner:    d.Owner, waitTimeout: d.Patience, durable: d.Store.Durable(), hosts: append(d.Hosts.Offered(definition.Tools), offer.AgentTools(definition)...),
 		budget: d.BudgetChars, trustAnnotations: d.TrustAnnotations, jitter: rand.Float64,
 	}
 }

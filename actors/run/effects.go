@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -85,6 +86,17 @@ type (
 	}
 	// cancelTasks asks the servers to cancel the tasks of these calls.
 	cancelTasks struct{ calls []journal.Call }
+	// pollChild creates or reads the Run of a sub-agent. deadline is this Run's. isNew means that the child cannot
+	// exist yet.
+	pollChild struct {
+		runstore.Delegation
+		deadline time.Time
+		isNew    bool
+	}
+	// stopChildren cancels the children of a finishing Run.
+	stopChildren struct{ open []runstore.Delegation }
+	// armPause sets the timer that stops a program which waits for a sub-agent.
+	armPause struct{ callID string }
 	// runHostTool runs a tool of the embedding program.
 	runHostTool struct {
 		callID, name string
@@ -150,6 +162,9 @@ func (getCatalogue) isEffect()    {}
 func (askModel) isEffect()        {}
 func (prepareCall) isEffect()     {}
 func (sendCall) isEffect()        {}
+func (pollChild) isEffect()       {}
+func (stopChildren) isEffect()    {}
+func (armPause) isEffect()        {}
 func (runHostTool) isEffect()     {}
 func (readOutput) isEffect()      {}
 func (checkSandbox) isEffect()    {}

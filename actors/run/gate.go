@@ -90,7 +90,9 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		return c.refuse(call, tool.Public, err)
 	}
 	call.checked = result
-	switch {
+	switch tooMany := c.children.checkLimit(tool); {
+	case tooMany != nil:
+		return c.stop(call, tool.Public, gate.Refusal(tooMany))
 	case result.Verdict == journal.VerdictAllow:
 	case result.Verdict != journal.VerdictAsk:
 		return c.stop(call, tool.Public, result.Decision)

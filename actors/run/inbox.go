@@ -102,4 +102,6 @@ type (
 	callOverdue struct{ callID string }
 	// programOverdue ends the wait for the calls that outlived their program.
 	programOverdue struct{ callID string }
+	// pauseDue stops a program that waits for a sub-agent.
+	pauseDue struct{ callID string }
 )

@@ -137,10 +137,13 @@ func (j *journalWriter) flush() []effect {
 		if open := openTasks(j.log); len(open) > 0 && j.calls.cleanup != cleanupDone {
 			return j.calls.cancelTasks(open)
 		}
+		if j.log.HasChildren() && j.children.cleanup != cleanupDone {
+			return j.children.stop()
+		}
 		for _, call := range j.table.list(phasesUnsent | phasesResumable) {
 			j.log.Call(call.id).Unsent = true
 		}
-		j.writing = journal.Settle(j.log, *j.ending)
+		j.writing = j.children.stopped.Amend(journal.Settle(j.log, *j.ending))
 	}
 	if len(j.writing) == 0 {
 		return nil
@@ -159,7 +162,7 @@ func (j *journalWriter) keepOnlyOutcomes() {
 	}
 	j.queued = append(usage, slices.DeleteFunc(j.queued, func(entry journal.Entry) bool {
 		switch e := entry.(type) {
-		case journal.ToolCallFinished, journal.TaskStarted, journal.CancelRequested:
+		case journal.ToolCallFinished, journal.ChildFinished, journal.TaskStarted, journal.CancelRequested:
 			return false
 		case journal.ToolCallStarted:
 			return !hasOutcome[e.CallID]
@@ -176,7 +179,7 @@ func (j *journalWriter) dropDuplicateCancel() {
 	}
 }
 
-// onCancelRequested reads the cancellation request that another writer has recorded.
+// onCancelRequested reads what another writer has recorded: a cancellation request, or news of a child.
 func (j *journalWriter) onCancelRequested() []effect {
 	if !j.loaded || len(j.writing) > 0 || j.ending != nil || j.state == Resting {
 		return nil // the next append conflicts with the record
@@ -237,7 +240,9 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 	}
 	j.queued = append(rejected, j.queued...)
 	j.dropDuplicateCancel()
-	if j.log.Cancelled == nil {
+	if j.log.Cancelled == nil && j.state == Loading && j.children.changed() {
+		return append(j.flush(), j.waits.onRetryDue(now)...)
+	} else if j.log.Cancelled == nil {
 		return j.flush()
 	}
 	return append(j.end(journal.StateAborted, errCancelled), j.flush()...)
@@ -246,7 +251,7 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 // isExternal reports whether a process that does not own the Run may write the record.
 func isExternal(record journal.Record) bool {
 	switch record.Entry.(type) {
-	case journal.CancelRequested, journal.Resumed:
+	case journal.CancelRequested, journal.Resumed, journal.ChildChanged:
 		return true
 	}
 	return false

@@ -59,6 +59,7 @@ type machine struct {
 	turn     turnRunner
 	calls    callRunner
 	programs programRunner
+	children childRunner
 	waits    waiter
 	journal  journalWriter
 }
@@ -66,6 +67,7 @@ type machine struct {
 func newMachine(runID string, definition spec.Spec, r rules) *machine {
 	m := &machine{runID: runID, spec: definition, rules: r, log: &journal.State{}, table: callTable{byID: map[string]*toolCall{}}}
 	m.turn.machine, m.calls.machine, m.programs.machine, m.waits.machine, m.journal.machine = m, m, m, m, m
+	m.children.machine = m
 	return m
 }
 
@@ -78,7 +80,7 @@ func (m *machine) proceed() []effect {
 	if m.handingOver {
 		return m.waits.handOver()
 	}
-	if err := budget.Overrun(m.spec.Limits, budget.Spent(m.log)); err != nil {
+	if err := budget.Overrun(m.spec.Limits, budget.SpentByTree(m.log)); err != nil {
 		return m.fail(err)
 	}
 	answered, settled := m.log.Answered, m.log.Settled()
@@ -92,6 +94,9 @@ func (m *machine) proceed() []effect {
 	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
 		return m.fail(runlog.TooLarge(m.rules.maxBytes))
 	case m.log.Turn == 0 || answered && settled:
+		if err := budget.CheckTree(m.spec.Limits, m.log); err != nil {
+			return m.fail(err)
+		}
 		return m.turn.next()
 	case m.turn.offerTurn != m.log.Turn:
 		return m.turn.becomeResolving()
@@ -111,7 +116,12 @@ func (m *machine) deadline() time.Time { return m.log.Deadline(m.spec.Limits.Dea
 // onDeadline fails the Run without waiting for work that may hang.
 func (m *machine) onDeadline() []effect {
 	message := fmt.Sprintf("the run exceeded its deadline of %s", m.spec.Limits.Deadline)
-	if last := m.waits.lastRetry; last.Dependency == journal.DependencyTask {
+	if m.deadline().Before(m.log.StartedAt.Add(m.spec.Limits.Deadline + m.log.Rested)) {
+		message = "the run reached the deadline of its parent"
+	}
+	if last := m.waits.lastRetry; last.Dependency == journal.DependencyAgent {
+		message += " while " + last.Because
+	} else if last.Dependency == journal.DependencyTask {
 		message += "; last task status: " + last.Because
 	} else if last.Attempt > 0 {
 		message += "; last error: " + last.Because

@@ -22,7 +22,7 @@ const (
 	phasePreparing
 	// phaseStarting waits for the append of ToolCallStarted.
 	phaseStarting
-	// phaseRunning waits for the tool's response.
+	// phaseRunning waits for the tool's response, or for a poll of a sub-agent's Run.
 	phaseRunning
 	// phaseResending prepares another attempt at a started call that no tool has executed.
 	phaseResending
@@ -40,6 +40,8 @@ const (
 	phasePostponed
 	// phaseInterrupted is a call that was in flight when its owner crashed, and may be retried once.
 	phaseInterrupted
+	// phaseDelegated waits for a sub-agent's Run. It lasts until the Run's wait or claim is recorded.
+	phaseDelegated
 	// phaseFinishing waits for the append of ToolCallFinished.
 	phaseFinishing
 
@@ -61,7 +63,7 @@ var transitions = map[phase]phase{
 
 	phasePreparing:  phaseIdle | phaseStarting | phaseHeld | phaseFinishing,
 	phaseStarting:   phaseIdle | phaseRunning | phaseFinishing,
-	phaseRunning:    phaseIdle | phaseResending | phaseRecovering | phaseHeld | phaseResumable | phasePostponed | phaseFinishing,
+	phaseRunning:    phaseIdle | phaseResending | phaseRecovering | phaseHeld | phaseResumable | phasePostponed | phaseDelegated | phaseFinishing,
 	phaseResending:  phaseRunning | phaseResending | phaseResumable | phasePostponed | phaseFinishing,
 	phaseRecovering: phaseIdle | phaseRunning | phaseRecovering | phaseHeld | phaseFinishing,
 
@@ -70,6 +72,7 @@ var transitions = map[phase]phase{
 	phaseResumable:   phaseIdle | phaseResending | phaseRecovering | phaseReleasing | phaseResumable | phaseFinishing,
 	phasePostponed:   phaseIdle | phaseRunning | phaseResending | phasePostponed | phaseFinishing,
 	phaseInterrupted: phaseIdle | phaseRunning | phaseRecovering | phaseInterrupted | phaseFinishing,
+	phaseDelegated:   phaseIdle,
 	phaseFinishing:   phaseIdle,
 }
 
@@ -77,6 +80,7 @@ var phaseNames = map[phase]string{
 	phaseIdle: "idle", phasePreparing: "preparing", phaseStarting: "starting", phaseRunning: "running",
 	phaseResending: "resending", phaseRecovering: "recovering", phaseHeld: "held", phaseReleasing: "releasing",
 	phaseResumable: "resumable", phasePostponed: "postponed", phaseInterrupted: "interrupted", phaseFinishing: "finishing",
+	phaseDelegated: "delegated",
 }
 
 func (p phase) String() string { return phaseNames[p] }

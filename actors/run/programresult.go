@@ -17,6 +17,9 @@ const maxListedCalls = 100
 // callsWithEffects lists the calls of a program that have changed something, or may have.
 func (r *programRunner) callsWithEffects(callID string) (calls []string) {
 	for _, nested := range r.log.Call(callID).Nested {
+		if child := nested.Child.Finished; child != nil {
+			calls = append(calls, child.Writes[:min(len(child.Writes), maxListedCalls-len(calls))]...)
+		}
 		outcome := journal.OutcomeUnknown
 		if nested.Finished != nil {
 			outcome = nested.Finished.Outcome

@@ -30,7 +30,11 @@ const orphanTimeout = 5 * time.Second
 var errProgramEnded = failure.New(failure.KindCancelled, "the program ended before the call was made", nil)
 
 // programRunner is the component that runs and replays programs, and dispatches their nested calls.
-type programRunner struct{ *machine }
+type programRunner struct {
+	*machine
+	// paused holds the IDs of the programs that are stopped until their children have finished.
+	paused map[string]bool
+}
 
 // program is the state of one execution of a program.
 type program struct {
@@ -43,8 +47,9 @@ type program struct {
 	undelivered []int
 	// unavailable lists the Spec's bindings that cannot be called.
 	unavailable []string
-	// suspended means that the program is being stopped because one of its calls waits for approval.
-	suspended bool
+	// suspended means that the program is being stopped because one of its calls waits for approval or for a
+	// sub-agent. pausing means that it is to be stopped for a sub-agent.
+	suspended, pausing bool
 	// diverged describes how the replay differs from the earlier execution, or is "".
 	diverged string
 	// done is the program's result. It is nil while the program runs.
@@ -87,21 +92,32 @@ func (r *programRunner) run(call *toolCall) effect {
 	return runProgram{call.id, sandbox.Program{Code: bound.Code, Bindings: bound.Bindings}}
 }
 
-// replay runs a suspended program from the start if at least one of its calls has a decision.
+// replay runs a suspended program from the start if at least one of its calls has a decision, and none waits for
+// a sub-agent.
 func (r *programRunner) replay(call *toolCall, logged journal.Call, routeErr error) []effect {
 	if routeErr != nil {
 		call.route.Tool.Public = logged.Started.Name
 		r.journal.enqueue(journal.SettlePrograms(logged, journalError(routeErr))...)
 		return r.calls.settle(call, call.startedAt, failed(routeErr))
 	}
-	if !slices.ContainsFunc(logged.Nested, func(nested journal.Call) bool { return nested.Decision != nil }) {
-		for _, nested := range logged.Nested {
-			if nested.Finished == nil {
-				r.waits.hold(*nested.Wait)
-			}
-		}
-		return nil
+	decided := slices.ContainsFunc(logged.Nested, func(nested journal.Call) bool { return nested.Decision != nil })
+	if decided && !logged.HasChildren() {
+		return r.rerun(call, logged)
 	}
+	for _, nested := range logged.Nested {
+		if nested.Started == nil && nested.Finished == nil && nested.Decision == nil {
+			r.waits.hold(*nested.Wait)
+		}
+	}
+	if logged.HasChildren() {
+		return r.awaitChildren(logged)
+	}
+	return nil
+}
+
+// rerun runs a program from the start, with the recorded outcomes of its earlier calls.
+func (r *programRunner) rerun(call *toolCall, logged journal.Call) []effect {
+	delete(r.paused, call.id)
 	p := &program{recorded: map[int]journal.Call{}}
 	for _, nested := range logged.Nested {
 		_, n := splitNestedID(nested.CallID)
@@ -134,7 +150,7 @@ func (r *programRunner) onCall(callID string, n int, name string, arguments json
 		effects = r.dispatch(callID+nestedSeparator+strconv.Itoa(n), name, arguments, before)
 	}
 	effects = append(p.deliverRecorded(callID), effects...)
-	if len(r.waits.heldNested(callID)) > 0 {
+	if p.pausing || len(r.waits.heldNested(callID)) > 0 {
 		effects = append(effects, p.suspend(callID)...)
 	}
 	return effects
@@ -209,7 +225,7 @@ func (r *programRunner) hold(wait journal.Suspended) (effects []effect) {
 func (r *programRunner) onOutcomeRecorded(entry journal.ToolCallFinished, at time.Time) []effect {
 	call, ok := r.find(entry.ParentCallID)
 	if !ok {
-		return nil
+		return r.replayPaused(entry.ParentCallID)
 	}
 	if call.program.done != nil {
 		return r.finish(call, at)
@@ -245,7 +261,7 @@ func outcomeInProgram(tool offer.Tool, done *messages.CallDone) journal.ToolCall
 	return outcomeOf(done, false)
 }
 
-// onExit handles the exit of a program. Unless the program was stopped to wait for a decision, it
+// onExit handles the exit of a program. Unless the program was stopped to wait for a decision or a sub-agent, it
 // refuses the calls that have not started, and waits for the outcomes of the others.
 func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 	call, ok := r.find(done.callID)
@@ -253,8 +269,10 @@ func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 		return nil
 	}
 	p, held := call.program, r.waits.heldNested(call.id)
-	if p.diverged == "" && len(held) > 0 {
-		r.table.drop(call)
+	if paused := p.pausing && p.diverged == "" || r.hasChildren(call.id); paused || p.diverged == "" && len(held) > 0 {
+		if r.table.drop(call); paused {
+			r.markPaused(call.id)
+		}
 		for n, before := range p.recorded {
 			// Also keep waiting for an undecided call that the replay did not reach, so that a decision on it
 			// is noticed.
@@ -262,7 +280,7 @@ func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 				r.waits.hold(*before.Wait)
 			}
 		}
-		return r.waits.suspend()
+		return append(r.replayPaused(call.id), r.waits.suspend()...)
 	}
 	p.done = &done
 	var effects []effect
@@ -319,15 +337,20 @@ func (r *programRunner) nested(parent string, phases phase) []*toolCall {
 }
 
 // interruptedProgram returns the outcomes of a program whose owner crashed, and of its unfinished calls.
-func interruptedProgram(call journal.Call) (entries []journal.Entry) {
-	for _, nested := range call.Nested {
-		if nested.Started != nil && nested.Finished == nil {
+func interruptedProgram(call journal.Call) []journal.Entry {
+	waiting := call
+	waiting.Nested = slices.DeleteFunc(slices.Clone(call.Nested), func(nested journal.Call) bool { return nested.Started != nil })
+	return slices.Concat(interruptedCalls(call), journal.SettlePrograms(waiting, journalError(errProgramEnded)), []journal.Entry{interruptedOutcome(call)})
+}
+
+// interruptedCalls returns the outcomes of a program's calls that were in flight when its owner crashed.
+func interruptedCalls(program journal.Call) (entries []journal.Entry) {
+	for _, nested := range program.Nested {
+		if nested.Started != nil && nested.Finished == nil && !nested.Delegated() {
 			entries = append(entries, interruptedOutcome(nested))
 		}
 	}
-	waiting := call
-	waiting.Nested = slices.DeleteFunc(slices.Clone(call.Nested), func(nested journal.Call) bool { return nested.Started != nil })
-	return slices.Concat(entries, journal.SettlePrograms(waiting, journalError(errProgramEnded)), []journal.Entry{interruptedOutcome(call)})
+	return entries
 }
 
 // sameCall reports whether a replayed call matches the recorded one. A refused call has no recorded arguments,

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -221,8 +222,12 @@ func (r *runs) closeJournal(found *supervisedRun, why string) {
 			end := journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{
 				Kind: failure.KindInternal, Message: why,
 			}}
+			entries, _, err := runstore.WithChildren(ctx, store.shared, state, journal.Settle(state, end))
+			if err != nil {
+				return nil, err
+			}
 			var closing []journal.Record
-			for i, entry := range journal.Settle(state, end) {
+			for i, entry := range entries {
 				closing = append(closing, journal.Record{RunID: drive.RunID, Seq: state.Seq + int64(i) + 1, At: now, Entry: entry})
 			}
 			return append(before, closing...), store.append(ctx, state.Seq, closing)

@@ -133,7 +133,7 @@ func (w *waiter) anyHeld() bool { return w.listing != nil || w.table.has(phasesH
 // that still apply.
 func (w *waiter) clearHeld() {
 	w.listing = nil
-	for _, call := range w.table.list(phasesHeld) {
+	for _, call := range w.table.list(phasesHeld | phaseDelegated) {
 		if call.in(phaseReleasing) {
 			w.table.move(call, phaseResumable)
 		} else {
@@ -164,12 +164,15 @@ func awaitsAuthorization(log *journal.State) bool {
 }
 
 // suspend records the Run's waits once no call is active and no append is pending. If a decision
-// has arrived in the meantime, the Run continues instead.
+// or news of a child has arrived in the meantime, the Run continues instead.
 func (w *waiter) suspend() []effect {
-	if w.ending != nil || w.journal.busy() || w.table.has(phasesActive) || !w.anyHeld() && w.nextRetry == nil {
+	if w.ending != nil || w.journal.busy() || w.table.has(phasesActive) {
 		return nil
 	}
-	if slices.ContainsFunc(w.log.All(), w.decided) {
+	if w.children.scheduleWait(); !w.anyHeld() && w.nextRetry == nil {
+		return nil
+	}
+	if slices.ContainsFunc(w.log.All(), w.decided) || w.children.changed() {
 		w.state = Loading
 		return w.journal.claim(time.Time{})
 	}
@@ -201,9 +204,9 @@ func (w *waiter) decided(logged journal.Call) bool {
 		return false
 	}
 	if call, held := w.table.find(logged.CallID, phasesHeld); held {
-		return sameDefinition(call.wait, logged.Wait)
+		return sameDefinition(call.wait, logged.Wait) && call.wait.Origin == logged.Wait.Origin
 	}
-	return w.handingOver
+	return w.handingOver && !logged.Delegated()
 }
 
 // onConflict handles a conflict on an append that would have suspended the Run. It computes the entries again,
@@ -232,7 +235,7 @@ func (w *waiter) heldNested(parent string) []*toolCall {
 // unfinished program.
 func (w *waiter) unrecordedNested(parent journal.Call) (entries []journal.Entry) {
 	for _, call := range w.heldNested(parent.CallID) {
-		if logged := w.log.Call(call.id); parent.Finished == nil && (logged == nil || logged.Wait == nil) {
+		if logged := w.log.Call(call.id); parent.Finished == nil && (logged == nil || logged.Wait == nil && !logged.Delegated()) {
 			entries = append(entries, *call.wait)
 		}
 	}
@@ -268,7 +271,7 @@ func (w *waiter) handoverEntries() (entries []journal.Entry) {
 			decided = append(decided, *logged.Wait, *logged.Decision)
 		case held:
 			entries = append(entries, *call.wait)
-			needed = needed || logged.Started != nil && logged.Wait == nil
+			needed = needed || logged.Started != nil && (logged.Wait == nil || logged.Wait.Origin != call.wait.Origin)
 		}
 		nested := w.unrecordedNested(logged)
 		entries, needed = append(entries, nested...), needed || len(nested) > 0

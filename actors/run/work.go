@@ -60,7 +60,7 @@ func (r *run) askModel(e askModel) {
 	traced := r.traceContext()
 	follower := r.drive.Follower
 	account := r.deps.Memory.Open(r.drive.Scope.Tenant, "")
-	port := modelcall.Loading{Port: r.meteredModel(), Load: r.store.document}
+	port := modelcall.Loading{Port: r.withTreeLimits(r.meteredModel()), Load: r.store.document}
 	caller := modelcall.Caller{Port: port, OnText: follower.Said, OnReset: func() { resetText(follower) }, Now: r.deps.Clock}
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) ([]journal.Entry, error) {

@@ -41,6 +41,17 @@ func (g generator) root() Keywords {
 	return schema
 }
 
+// rootProperties returns references to the properties of the root.
+func (g generator) rootProperties() Keywords {
+	properties := Keywords{}
+	for field := range g.Root.Fields() {
+		if key, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); key != "" {
+			properties[key] = Keywords{"$ref": "#/properties/" + key}
+		}
+	}
+	return properties
+}
+
 func ofType(names ...string) Keywords { return Keywords{"type": names} }
 
 func addType(schema Keywords, name string) {
@@ -66,6 +77,8 @@ func (g generator) value(t reflect.Type, key string) Keywords {
 		return ofType("object", "string")
 	case kind == reflect.String:
 		return ofType("string")
+	case t == g.Root: // a sub-agent's Spec, in which the name is optional
+		return Keywords{"type": []string{"object"}, "properties": g.rootProperties(), "additionalProperties": false}
 	case kind == reflect.Struct:
 		return g.object(t)
 	case kind == reflect.Map:

@@ -36,6 +36,10 @@ func Size(record journal.Record) int64 {
 		size += len(entry.Answer) + len(entry.Why) + len(entry.Arguments)
 	case journal.ContextCompacted:
 		size += len(entry.Summary)
+	case journal.ChildFinished:
+		for _, write := range entry.Writes {
+			size += len(write)
+		}
 	case journal.OutputRejected:
 		size += len(entry.Feedback)
 	}

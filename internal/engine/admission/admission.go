@@ -102,12 +102,14 @@ func (a *Admitter) checkStoreFeatures(tenant string) error {
 // checkEndpoints rejects a Spec with a model endpoint that is unknown or forbidden to the tenant.
 // A runtime without models only queues Runs for others, so it checks only the policy.
 func (a *Admitter) checkEndpoints(r *Request) error {
-	for _, candidate := range r.Version.Spec().Model.Candidates() {
-		if _, err := a.Planes.AdmitModel(r.Scope.Tenant, candidate.Endpoint); err != nil {
-			return err
-		}
-		if _, known := a.Models[candidate.Endpoint]; !known && len(a.Models) > 0 {
-			return modelrouter.Unknown(failure.KindSpecInvalid, candidate.Endpoint)
+	for _, version := range r.Version.Tree() {
+		for _, candidate := range version.Spec().Model.Candidates() {
+			if _, err := a.Planes.AdmitModel(r.Scope.Tenant, candidate.Endpoint); err != nil {
+				return err
+			}
+			if _, known := a.Models[candidate.Endpoint]; !known && len(a.Models) > 0 {
+				return modelrouter.Unknown(failure.KindSpecInvalid, candidate.Endpoint)
+			}
 		}
 	}
 	return nil
@@ -126,7 +128,7 @@ func (a *Admitter) loadFollowed(ctx context.Context, r *Request) error {
 			fmt.Sprintf("cannot continue the conversation of run %s: it has not finished", r.Follows), nil)
 	}
 	r.history = state
-	return nil
+	return runstore.CheckRoot(r.Follows, state.Started, "follow up on")
 }
 
 // noHistory is the read-only history of a Run that starts a conversation.

@@ -99,6 +99,8 @@ func (s *Scheduler) perform(effect any) {
 		s.deps.Root.Send(s.deps.Runs, e.message)
 	case finish:
 		e.handle.Ended(e.err)
+	case wakeParent:
+		s.wakeParent(e)
 	case tickAfter:
 		time.AfterFunc(e.delay, s.tick)
 	case inspect:
@@ -207,8 +209,13 @@ func (e *execution) Progressed(progress run.Progress) {
 // Ended implements [run.Follower].
 func (e *execution) Ended(err error) {
 	s := e.scheduler
-	standing, _ := journal.Standing{}.After(e.Log())
-	defer s.post(stopped{id: e.id, standing: standing, err: err})
+	log := e.Log()
+	standing, _ := journal.Standing{}.After(log)
+	var first journal.RunStarted
+	if len(log) > 0 {
+		first, _ = log[0].Entry.(journal.RunStarted)
+	}
+	defer s.post(stopped{id: e.id, standing: standing, parent: first.Parent, err: err})
 	if e.claimed {
 		s.deps.Placement.Unmark(e.id)
 		s.deps.Logger.Info("run released", zap.String("run", e.id), zap.String("state", string(standing.Status)), zap.Error(err))

@@ -83,6 +83,7 @@ func (m *machine) onStopped(e stopped) {
 	if r == nil || r.phase != executing {
 		return
 	}
+	defer m.afterAttempt(r, e.standing.Status, e.parent)
 	kind := failure.KindOf(e.err)
 	switch {
 	case !m.durable, e.standing.Status.Ended():
@@ -118,6 +119,7 @@ func (m *machine) onInspected(e inspected) {
 	if r == nil || r.attempt != e.attempt {
 		return
 	}
+	defer m.afterAttempt(r, e.snapshot.standing.Status, e.snapshot.parent)
 	switch status := e.snapshot.standing.Status; {
 	case e.permanent:
 		m.detach(r, e.err)
@@ -146,7 +148,7 @@ func (m *machine) wants(r *entry, s snapshot) bool {
 	case s.ownership == ownedElsewhere:
 		return false
 	default:
-		return m.servers > 0 || r.tracked && !s.standing.RetryAt.IsZero()
+		return m.servers > 0 || r.adopted || r.tracked && !s.standing.RetryAt.IsZero()
 	}
 }
 

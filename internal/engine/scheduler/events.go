@@ -49,6 +49,8 @@ type (
 		id, tenant string
 		// limited means that the tenant's limit applies.
 		limited bool
+		// optional means that the Run can be queued instead, so the process's limit applies too.
+		optional bool
 	}
 	started struct {
 		request
@@ -79,6 +81,7 @@ type (
 	stopped struct {
 		id       string
 		standing journal.Standing
+		parent   *journal.Parent
 		err      error
 	}
 	inspected struct {
@@ -165,6 +168,8 @@ type snapshot struct {
 	at        time.Time
 	standing  journal.Standing
 	ownership ownership
+	// parent is set for a child that has finished.
+	parent *journal.Parent
 	// cancelled means that the journal has a cancellation request.
 	cancelled bool
 	// clientUntil applies to a gateway client's call that has received a decision. Until this time, only that

@@ -47,6 +47,7 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 	found.standing, found.cancelled, found.takeovers = summary.Standing, summary.Cancelled != nil, summary.Takeovers
 	found.drive = run.Drive{RunID: e.id, Scope: summary.Started.Scope, Log: log}
 	if summary.Finished != nil {
+		found.parent = summary.Started.Parent
 		if e.forCaller {
 			found.drive.Log, err = runlog.Load(ctx, s.deps.Store, e.id, 0, journal.DetailAbridged, math.MaxInt64)
 		}
@@ -110,8 +111,12 @@ func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []j
 			return nil, nil, err
 		}
 		now := time.Now().UTC()
+		entries, err := s.entriesFor(ctx, e, &summary.State, now)
+		if err != nil {
+			return nil, nil, err
+		}
 		var records []journal.Record
-		for i, entry := range e.entries(&summary.State, s.deps.Owner, now) {
+		for i, entry := range entries {
 			records = append(records, journal.Record{RunID: e.id, Seq: summary.Seq + int64(i) + 1, At: now, Entry: entry})
 		}
 		if len(records) == 0 {
@@ -122,6 +127,20 @@ func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []j
 			return nil, nil, err
 		}
 	}
+}
+
+// entriesFor returns the entries of an inspection. If they would finish a Run that has children, it cancels the
+// children first. A cancelled Run whose children are still stopping is left to its next execution.
+func (s *Scheduler) entriesFor(ctx context.Context, e inspect, state *journal.State, now time.Time) ([]journal.Entry, error) {
+	entries := e.entries(state, s.deps.Owner, now)
+	if len(entries) > 1 && entries[0].Type() == journal.TypeCancelRequested && state.HasChildren() {
+		return entries[:1], nil // the request is recorded before any child is cancelled
+	}
+	entries, complete, err := runstore.WithChildren(ctx, s.deps.Store, state, entries)
+	if !complete && e.cancel && !e.release && e.takeover.from == "" {
+		return nil, err
+	}
+	return entries, err
 }
 
 // summarize returns a Run's summary. If the Run has a handle, summarize reads only the records that the handle
@@ -155,8 +174,6 @@ func (s *Scheduler) summarize(ctx context.Context, e inspect) (summary *runlog.S
 	return summary, log, nil
 }
 
-var cancelled = journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled, Message: "the run was cancelled"}}
-
 func failed(kind failure.Kind, message string) journal.RunFinished {
 	return journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: kind, Message: message}}
 }
@@ -177,7 +194,7 @@ func (e inspect) entries(state *journal.State, owner string, now time.Time) (ent
 			entries = append(entries, journal.CancelRequested{})
 		}
 		if release || available && !state.HasTasks() {
-			entries = append(entries, journal.Settle(state, cancelled)...)
+			entries = append(entries, journal.Settle(state, runstore.Cancelled)...)
 		}
 	case e.fail != nil && available:
 		entries = journal.Settle(state, failed(failure.KindOf(e.fail), e.fail.Error()))
@@ -204,14 +221,14 @@ type takeover struct {
 }
 
 // end returns the final entry for a Run that must be finished instead of taken over, or nil if the Run should
-// execute. A Run with pending MCP tasks has to execute once more to cancel them.
+// execute. A Run with pending MCP tasks or children has to execute once more to cancel them.
 func (t takeover) end(state *journal.State, now time.Time) *journal.RunFinished {
 	exhausted := state.Takeovers >= maxTakeovers
 	switch {
-	case state.HasTasks() && !exhausted:
+	case (state.HasTasks() || state.HasChildren()) && !exhausted:
 		return nil
 	case state.Cancelled != nil:
-		return &cancelled
+		return &runstore.Cancelled
 	case exhausted:
 		return new(failed(failure.KindRecoveryFailed, fmt.Sprintf("the run was taken over %d times, and each time its process died before it "+
 			"made progress; the run may be the cause, so check the nodes' logs and memory before you retry it", state.Takeovers)))

@@ -53,6 +53,9 @@ type entry struct {
 	// tracked means that the machine wakes the Run at claimAt. An untracked Run is claimed only when the store
 	// lists it, and such listings are ignored until claimAt.
 	tracked bool
+	// adopted means that the Run is claimed even if the process does not serve. adoptAgain means that it was
+	// adopted during the current inspection or execution.
+	adopted, adoptAgain bool
 	// cancel means that a cancellation has yet to be recorded.
 	cancel bool
 	// suspect is set while the Run waits for its turn to be recovered; see [probation].
@@ -115,6 +118,8 @@ func (m *machine) step(event any, current conditions) {
 		m.reply(e.request, response{handle: m.handleOf(e.id, e.hold)})
 	case cancel:
 		m.onCancel(e.id)
+	case adopt:
+		m.onAdopt(e)
 	case progressed:
 		m.endProbation(m.runs[e.id])
 	case stopped:
@@ -153,7 +158,7 @@ func (m *machine) onReserve(e reserve) error {
 	switch {
 	case m.refusal != nil:
 		return m.refusal
-	case e.limited && (m.byTenant[e.tenant] >= m.maxPerTenant || !m.hasMemory(e.tenant)):
+	case e.limited && (m.byTenant[e.tenant] >= m.maxPerTenant || !m.hasMemory(e.tenant)), e.optional && !m.hasCapacity(e.tenant):
 		return errTenantFull
 	}
 	m.starting[e.id]++
@@ -214,7 +219,7 @@ func (m *machine) onResume(e resume) response {
 		return response{err: &busyError{id}}
 	}
 	r := m.attach(s.drive, e.handle)
-	if m.now.Before(s.standing.RetryAt) {
+	if m.now.Before(s.standing.RetryAt) && s.standing.WaitsFor != journal.DependencyAgent { // polling the children adopts them
 		m.park(r, s.standing.RetryAt)
 	} else {
 		m.execute(r, s.drive)

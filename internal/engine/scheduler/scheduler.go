@@ -132,14 +132,21 @@ func (s *Scheduler) Start(drive run.Drive, handle Handle, mode StartMode, first 
 	if mode == WriteBatched {
 		return s.startBatched(drive, handle, write)
 	}
+	slot := reserve{id: drive.RunID, tenant: drive.Scope.Tenant, limited: drive.Client != nil}
+	return s.startWritten(slot, drive, handle, mode != WriteFirstKeyed, func() error { return write(first) })
+}
+
+// startWritten reserves a slot, calls write and executes the Run. If withdraw is set, a Run that was stored although
+// write failed is aborted.
+func (s *Scheduler) startWritten(slot reserve, drive run.Drive, handle Handle, withdraw bool, write func() error) (Handle, error) {
 	// The requests cannot be abandoned, because that would leak the slot.
 	ctx, to := context.Background(), make(request, 1)
-	id, tenant := drive.RunID, drive.Scope.Tenant
-	if got := s.call(ctx, to, reserve{to, id, tenant, drive.Client != nil}); got.err != nil {
+	slot.request = to
+	if got := s.call(ctx, to, slot); got.err != nil {
 		return nil, got.err
 	}
-	if err := write(first); err != nil {
-		s.post(startFailed{id: id, tenant: tenant, withdraw: mode != WriteFirstKeyed})
+	if err := write(); err != nil {
+		s.post(startFailed{id: slot.id, tenant: slot.tenant, withdraw: withdraw})
 		return nil, err
 	}
 	drive.Begun = true

@@ -20,10 +20,14 @@ const (
 
 // KindOf returns a Run's kind.
 func KindOf(started *journal.RunStarted) journal.Kind {
-	if started.Client != "" {
+	switch {
+	case started.Client != "":
 		return journal.KindGateway
+	case started.Parent != nil:
+		return journal.KindChild
+	default:
+		return journal.KindAgent
 	}
-	return journal.KindAgent
 }
 
 // Parent returns the ID of the earlier Run that this Run follows up on or retries, or "" if there is none.

@@ -17,8 +17,8 @@ const (
 // CheckFilter rejects an invalid filter.
 func CheckFilter(filter journal.Filter) error {
 	switch {
-	case filter.Kind != "" && filter.Kind != journal.KindAgent && filter.Kind != journal.KindGateway:
-		return invalid("kind must be agent or gateway, not %q", filter.Kind)
+	case filter.Kind != "" && filter.Kind != journal.KindAgent && filter.Kind != journal.KindGateway && filter.Kind != journal.KindChild:
+		return invalid("kind must be agent, gateway or child, not %q", filter.Kind)
 	case filter.Limit < 0:
 		return invalid("limit must not be negative")
 	case len(filter.Metadata) > maxLabels:

@@ -19,7 +19,12 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 	if decision.By == "" {
 		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
 	}
-	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
+	var child *journal.State
+	err := write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
+		if state.Started.Parent != nil {
+			child = state
+			return nil, nil
+		}
 		// Pin the sequence number, so that a retried append cannot apply the decision to a request that the
 		// Run made in the meantime.
 		decision.Seen = cmp.Or(decision.Seen, state.Seq)
@@ -38,6 +43,33 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		}
 		return []journal.Entry{resumed}, err
 	})
+	if child != nil {
+		return decideOnRoot(ctx, store, child, decision, checks)
+	}
+	return err
+}
+
+// decideOnRoot records a decision for a sub-agent's call on the root, which passes it down. That way the root and
+// the child cannot receive different decisions.
+func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State, decision approval.Decision, checks EditChecks) error {
+	resumed, err := approval.Decide(child, decision, time.Now())
+	if err != nil {
+		return err
+	}
+	call := child.Call(resumed.CallID)
+	origin := cmp.Or(call.Wait.Origin, journal.Origin{RunID: child.RunID, CallID: call.CallID, Seq: call.WaitSeq})
+	root, err := Summarize(ctx, store, child.Started.Parent.Root)
+	if err != nil {
+		return err
+	}
+	for _, shown := range root.Waiting() {
+		if origin.Agent = shown.Wait.Origin.Agent; shown.Wait.Origin == origin {
+			decision.CallID, decision.Seen = shown.CallID, root.Seq
+			return Decide(ctx, store, root.RunID, decision, checks)
+		}
+	}
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
+		"run %s belongs to a sub-agent, and its root %s does not show this request now; decide it on the root", child.RunID, root.RunID), nil)
 }
 
 // checkAnswer validates an answer against a server's input requests. If the user did not approve, the answer
@@ -60,33 +92,12 @@ func checkAnswer(resumed *journal.Resumed, wait *journal.Suspended, addDefaults 
 	return nil
 }
 
-// Cancel records a cancellation request. If no process owns the Run and it has no MCP task in progress, Cancel
-// also finishes the Run as aborted.
-func Cancel(ctx context.Context, store journal.Store, id, by string) error {
-	return write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
-		switch {
-		case state.Finished != nil:
-			return nil, failure.New(failure.KindInvalidArguments,
-				fmt.Sprintf("run %s has already finished (%s)", id, state.Finished.State), nil)
-		case state.Cancelled != nil:
-			return nil, nil
-		}
-		entries := []journal.Entry{journal.CancelRequested{By: by}}
-		if state.Owner != "" || state.HasTasks() {
-			return entries, nil
-		}
-		return append(entries, journal.Settle(state, journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{
-			Kind: failure.KindCancelled, Message: "the run was cancelled",
-		}})...), nil
-	})
-}
-
 // maxAttempts limits the attempts of a write that conflicts with other appends.
 const maxAttempts = 20
 
 // write calls decide with a Run's state and appends the entries that it returns, starting over after a
 // conflict. If decide returns both entries and an error, write appends the entries, unless the first is a
-// [journal.Resumed], and returns the error.
+// [journal.Resumed], and returns the error. Before it finishes a Run, it cancels the Run's children.
 func write(ctx context.Context, store journal.Store, id string, decide func(*journal.State, time.Time) ([]journal.Entry, error)) error {
 	for attempt := 1; ; attempt++ {
 		summary, err := Summarize(ctx, store, id)
@@ -99,11 +110,10 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 		if len(entries) == 0 || verdict != nil && entries[0].Type() == journal.TypeResumed {
 			return verdict
 		}
-		records := make([]journal.Record, len(entries))
-		for i, entry := range entries {
-			records[i] = journal.Record{RunID: id, Seq: state.Seq + int64(i) + 1, At: now, Entry: entry}
+		if entries, _, err = WithChildren(ctx, store, state, entries); err != nil {
+			return err
 		}
-		err = store.Append(ctx, id, state.Seq, records)
+		err = store.Append(ctx, id, state.Seq, numbered(id, state.Seq, now, entries...))
 		if _, conflict := errors.AsType[*journal.Conflict](err); conflict && attempt < maxAttempts {
 			continue
 		}
@@ -112,4 +122,13 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 		}
 		return verdict
 	}
+}
+
+// numbered returns entries as the records that follow a sequence number.
+func numbered(id string, after int64, at time.Time, entries ...journal.Entry) []journal.Record {
+	records := make([]journal.Record, len(entries))
+	for i, entry := range entries {
+		records[i] = journal.Record{RunID: id, Seq: after + int64(i) + 1, At: at, Entry: entry}
+	}
+	return records
 }

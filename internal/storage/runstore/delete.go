@@ -50,8 +50,6 @@ func AbortOrphan(ctx context.Context, store journal.Store, id string) error {
 		if alive, err := store.Living(ctx, state.Owner); alive || err != nil {
 			return nil, err
 		}
-		return journal.Settle(state, journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{
-			Kind: failure.KindCancelled, Message: "the run was cancelled",
-		}}), nil
+		return journal.Settle(state, Cancelled), nil
 	})
 }

@@ -15,6 +15,9 @@ import (
 // output schema. Every call that started stays in the conversation with its outcome. RetryHistory fails with
 // [failure.InvalidArguments] if the Run cannot be retried.
 func RetryHistory(state *journal.State) ([]model.Message, error) {
+	if err := CheckRoot(state.RunID, state.Started, "retry"); err != nil {
+		return nil, err
+	}
 	if why := whyNotRetryable(state); why != "" {
 		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), nil)
 	}

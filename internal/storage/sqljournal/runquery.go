@@ -118,7 +118,7 @@ func (q *runQuery) chooseIndex(f journal.Filter, labels []string) {
 		q.from += byTenant("runs_by_time", "runs_by_tenant")
 	}
 	if f.Kind == "" {
-		q.branches = []string{`runs.kind = 'agent'`, `runs.kind = 'gateway'`}
+		q.branches = []string{`runs.kind = 'agent'`, `runs.kind = 'gateway'`, `runs.kind = 'child'`}
 	}
 }
 

@@ -1,0 +1,127 @@
+package run
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+const (
+	// maxRootChildren limits the children of a root, and maxChildren those of any other Run.
+	maxRootChildren, maxChildren = 100, 10
+	// A waiting parent is woken by a [journal.ChildChanged] record. In case a crash loses that record, it also polls
+	// its children, with a delay from minChildPoll to maxChildPoll.
+	minChildPoll, maxChildPoll = 5 * time.Second, time.Minute
+)
+
+// childRunner is the component that starts the Runs of sub-agents and follows them. It learns their state only by
+// polling their journals, so it does the same after a wait, a restart and a takeover.
+type childRunner struct {
+	*machine
+	// numbered is the highest number given to a child, whether or not its start is recorded yet.
+	numbered int
+	// polledAt is the Run's sequence number when it was last claimed, and so at most that of its latest polls.
+	polledAt int64
+	cleanup  cleanup
+	stopped  runstore.StoppedChildren
+}
+
+// isAgent reports whether a tool is a sub-agent.
+func (c *childRunner) isAgent(tool offer.Tool) bool {
+	return tool.Server == "" && slices.ContainsFunc(c.spec.Agents, func(agent spec.Agent) bool { return agent.Name == tool.Name })
+}
+
+// checkLimit fails if a call would start one child too many.
+func (c *childRunner) checkLimit(tool offer.Tool) error {
+	limit := maxRootChildren
+	if c.log.Started.Parent != nil {
+		limit = maxChildren
+	}
+	if !c.isAgent(tool) || max(c.numbered, c.log.Children) < limit {
+		return nil
+	}
+	return failure.New(failure.KindAccessDenied, fmt.Sprintf("%s was not called: this run has reached its limit of %d calls of sub-agents", tool.Public, limit), nil)
+}
+
+// nextID returns the ID of a new child.
+func (c *childRunner) nextID() string {
+	c.numbered = max(c.numbered, c.log.Children) + 1
+	return runstore.ChildID(c.runID, c.numbered)
+}
+
+// poll creates or reads the child of a started call. isNew means that this actor has just recorded the start.
+func (c *childRunner) poll(logged journal.Call, isNew bool) effect {
+	call := c.table.get(logged.CallID)
+	call.attempt = attempt{route: offer.Route{Tool: offer.Tool{Public: logged.Started.Name}}, startedAt: logged.StartedAt}
+	c.table.move(call, phaseRunning)
+	return pollChild{runstore.NewDelegation(c.log, logged), c.deadline(), isNew}
+}
+
+// onPolled records the outcome of a child that has finished, and otherwise waits for the child.
+func (c *childRunner) onPolled(callID string, report runstore.ChildReport, err error, now time.Time) (effects []effect) {
+	call, polling := c.table.find(callID, phaseRunning)
+	switch {
+	case !polling || c.ending != nil:
+		return nil
+	case failure.KindOf(err) == failure.KindAccessDenied: // the child was not created
+		return c.calls.settle(call, now, failed(err))
+	case report.Outcome != nil:
+		last := len(report.Outcome) - 1
+		c.journal.enqueue(report.Outcome[:last]...)
+		return c.calls.settle(call, now, report.Outcome[last].(journal.ToolCallFinished))
+	case err != nil:
+		return c.fail(err)
+	case report.Wait != nil:
+		c.waits.hold(*report.Wait)
+	default:
+		c.table.move(call, phaseDelegated)
+	}
+	if parent := c.parentOf(callID); parent != "" {
+		effects = c.programs.pauseSoon(parent)
+	}
+	if c.handingOver {
+		return append(effects, c.waits.handOver()...)
+	}
+	return append(effects, c.waits.suspend()...)
+}
+
+// changed reports whether a child may have changed since it was polled.
+func (c *childRunner) changed() bool {
+	return c.log.ChildChangedSeq > c.polledAt && c.log.HasChildren()
+}
+
+// scheduleWait plans the wait for the running children, unless the Run waits for something else anyway. A Run in a
+// store that is not durable keeps its actor, because nothing else could continue it.
+func (c *childRunner) scheduleWait() {
+	running := c.table.list(phaseDelegated)
+	if len(running) == 0 || c.waits.nextRetry != nil {
+		return
+	}
+	wait := journal.RetryScheduled{Dependency: journal.DependencyAgent, Name: running[0].route.Tool.Public, Because: "sub-agents are running"}
+	c.waits.scheduleWait(wait, backoff.Exponential(minChildPoll, maxChildPoll, c.waits.lastRetry.Attempt+1), c.journal.recordedAt)
+	if !c.rules.durable {
+		c.waits.nextRetry.Owner = c.rules.owner
+	}
+}
+
+// stop starts to cancel the children of a finishing Run, unless that is in progress. The Run's end is recorded
+// afterwards, so that no child outlives it.
+func (c *childRunner) stop() []effect {
+	if c.cleanup == cleanupRunning {
+		return nil
+	}
+	c.cleanup = cleanupRunning
+	return []effect{stopChildren{runstore.Delegations(c.log)}}
+}
+
+func (c *childRunner) onStopped(stopped runstore.StoppedChildren) []effect {
+	c.cleanup, c.stopped = cleanupDone, stopped
+	return c.journal.flush()
+}

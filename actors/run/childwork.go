@@ -1,0 +1,135 @@
+package run
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Children executes the Runs of sub-agents in this process, or leaves them to another one.
+type Children interface {
+	// Start creates a Run unless it exists. It fails with [failure.AccessDenied] if the Run must not be created.
+	Start(ctx context.Context, id string, first journal.RunStarted, version spec.Version) error
+	// Adopt makes this process continue a Run as soon as it can, unless another process does. It does not block.
+	Adopt(id, tenant string)
+	// Resume continues a Run that is suspended for a user's consent.
+	Resume(ctx context.Context, id string) error
+	// Cancel aborts a Run if it executes or waits in this process. It does not block.
+	Cancel(id string)
+}
+
+// stopTimeout is how long a finishing Run waits for its cancelled children. It exceeds the default lease, so that a
+// child whose process has died is taken over in time.
+const stopTimeout = 30 * time.Second
+
+type (
+	childPolled struct {
+		callID string
+		report runstore.ChildReport
+		err    error
+	}
+	childrenStopped struct{ stopped runstore.StoppedChildren }
+)
+
+func (r *run) pollChild(e pollChild) {
+	deps, store, version, traced := r.deps, r.store, r.drive.Version, r.traceContext()
+	id, callID := e.ID(), e.Call.CallID
+	isNew := e.isNew
+	once := func(ctx context.Context) (report runstore.ChildReport, err error) {
+		account := deps.Memory.Open(store.tenant, store.runID)
+		defer account.Close()
+		if report.Missing = isNew; !isNew {
+			report, err = e.Poll(memory.With(ctx, account), store.shared)
+		}
+		isNew = false
+		switch {
+		case err != nil, report.Outcome != nil, report.Wait != nil:
+		case report.Missing:
+			first, child := e.Start(version, e.deadline)
+			if deps.TraceParent != nil {
+				first.TraceParent, first.TraceState = traced.Join(deps.TraceParent(store.runID, callID))
+			}
+			err = deps.Children.Start(ctx, id, first, child)
+		case report.NeedsRetry:
+			err = deps.Children.Resume(ctx, id)
+		default:
+			deps.Children.Adopt(id, store.tenant)
+		}
+		return report, err
+	}
+	r.onStopWork(async.Go(r.work, 0,
+		func(ctx context.Context) (report runstore.ChildReport, err error) {
+			var denied error
+			if err = store.confirm(ctx); err == nil {
+				err = store.retry(fair.WithTenant(ctx, store.tenant), func(ctx context.Context) (err error) {
+					if report, err = once(ctx); failure.KindOf(err) == failure.KindAccessDenied {
+						denied, err = err, nil
+					}
+					return err
+				})
+			}
+			if denied != nil {
+				return report, denied
+			}
+			return report, err
+		},
+		func(report runstore.ChildReport, err error) any { return childPolled{callID, report, err} }))
+}
+
+// stopChildren cancels the children and waits until they have finished. It retries for as long as the store is
+// unavailable, because the Run could not record its end either.
+func (r *run) stopChildren(e stopChildren) {
+	deps, store := r.deps, r.store
+	async.Go(r.work, r.storeRetryTimeout()+stopTimeout,
+		func(ctx context.Context) (stopped runstore.StoppedChildren, err error) {
+			for attempt, start := 1, time.Now(); ; attempt++ {
+				err = store.retry(fair.WithTenant(ctx, store.tenant), func(ctx context.Context) (err error) {
+					stopped, err = runstore.StopChildren(ctx, store.shared, e.open)
+					return err
+				})
+				if err != nil || len(stopped.Stopping) == 0 || time.Since(start) > stopTimeout {
+					return stopped, err
+				}
+				for _, id := range stopped.Stopping {
+					deps.Children.Adopt(id, store.tenant)
+					deps.Children.Cancel(id)
+				}
+				if err := backoff.Sleep(ctx, backoff.Exponential(10*time.Millisecond, time.Second, attempt)); err != nil {
+					return stopped, err
+				}
+			}
+		},
+		func(stopped runstore.StoppedChildren, err error) any {
+			if err != nil || len(stopped.Stopping) > 0 {
+				deps.Logger.Warn("a run ends before its cancelled children have finished", zap.String("run", store.runID), zap.Error(err))
+			}
+			return childrenStopped{stopped}
+		})
+}
+
+// withTreeLimits applies the limits of the Runs above this one to its model requests.
+func (r *run) withTreeLimits(port model.Port) model.Port {
+	started, store, searcher := r.machine.log.Started, r.store, r.deps.Searcher
+	if started.Parent == nil || len(started.Parent.Limits) == 0 {
+		return port
+	}
+	return budget.Shared{Port: port, Run: started, Search: func(ctx context.Context, filter journal.Filter) (found []journal.RunInfo, err error) {
+		err = store.retry(fair.WithTenant(ctx, store.tenant), func(ctx context.Context) (err error) {
+			found, err = searcher.Search(ctx, filter)
+			return err
+		})
+		return found, err
+	}}
+}

@@ -1,0 +1,73 @@
+package run
+
+import (
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// pauseDelay is how long a program keeps running after it has started a sub-agent, so that it can start others in
+// parallel.
+const pauseDelay = 100 * time.Millisecond
+
+// A sub-agent can take much longer than a program may run. The program is therefore stopped while its children run,
+// as it is for an approval, and replayed once all of them have finished.
+
+// pauseSoon schedules the pause of a program that has a running child.
+func (r *programRunner) pauseSoon(callID string) []effect {
+	if _, running := r.find(callID); !running {
+		return nil
+	}
+	return []effect{armPause{callID}}
+}
+
+func (r *programRunner) onPauseDue(callID string) []effect {
+	call, running := r.find(callID)
+	if !running || call.program.done != nil || !r.hasChildren(callID) {
+		return nil
+	}
+	call.program.pausing = true
+	return call.program.suspend(callID)
+}
+
+// hasChildren reports whether a program has started a sub-agent, or is recording such a start, and the call has no
+// outcome yet.
+func (r *programRunner) hasChildren(callID string) bool {
+	return r.log.Call(callID).HasChildren() ||
+		slices.ContainsFunc(r.nested(callID, phaseStarting), func(call *toolCall) bool { return r.children.isAgent(call.route.Tool) })
+}
+
+// awaitChildren polls the children of a program that is not running.
+func (r *programRunner) awaitChildren(logged journal.Call) (effects []effect) {
+	r.markPaused(logged.CallID)
+	for _, nested := range logged.Nested {
+		if nested.Delegated() {
+			effects = append(effects, r.children.poll(nested, false))
+		}
+	}
+	return effects
+}
+
+func (r *programRunner) markPaused(callID string) {
+	if r.paused == nil {
+		r.paused = map[string]bool{}
+	}
+	r.paused[callID] = true
+}
+
+// replayPaused replays a paused program once each call that it started has its outcome.
+func (r *programRunner) replayPaused(callID string) []effect {
+	if !r.paused[callID] || r.ending != nil {
+		return nil
+	}
+	logged := *r.log.Call(callID)
+	if slices.ContainsFunc(logged.Nested, func(nested journal.Call) bool { return nested.Started != nil && nested.Finished == nil }) ||
+		len(r.nested(callID, phasesActive|phaseFinishing)) > 0 {
+		return nil
+	}
+	call := r.table.get(callID)
+	route, _ := r.turn.offer.Route(logged.Name, logged.Arguments, r.rules.tenant) // the program has started by this route
+	call.attempt = attempt{route: route, startedAt: logged.StartedAt}
+	return r.rerun(call, logged)
+}

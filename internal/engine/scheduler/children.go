@@ -1,0 +1,103 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+type (
+	// adopt makes this process continue a Run that may be claimable, even if it does not serve.
+	adopt struct{ id, tenant string }
+	// wakeParent is the effect that tells a Run that its child has finished or suspended. An adopt event may follow.
+	wakeParent struct {
+		child, tenant string
+		parent        *journal.Parent
+	}
+)
+
+// StartChild creates the Run of a sub-agent unless it exists. The Run executes here if the tenant has a free slot,
+// and is queued otherwise.
+func (s *Scheduler) StartChild(ctx context.Context, id string, first journal.RunStarted, version spec.Version) error {
+	// A cancelled append could store a Run that nothing executes.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
+	defer cancel()
+	ownedBy := func(owner string) []journal.Record {
+		first.Owner = owner
+		return []journal.Record{{RunID: id, Seq: 1, At: time.Now().UTC(), Entry: first}}
+	}
+	hasSlot, durable := false, s.deps.Lease != nil
+	drive := run.Drive{RunID: id, Version: version, Scope: first.Scope, Log: ownedBy(s.deps.Owner)}
+	_, err := s.startWritten(reserve{id: id, tenant: first.Scope.Tenant, optional: durable}, drive, s.deps.NewHandle(id), false, func() error {
+		hasSlot = true
+		return s.deps.Store.Append(ctx, id, 0, drive.Log)
+	})
+	switch {
+	case err == nil:
+		return nil
+	case !hasSlot && durable:
+		err = s.deps.Store.Append(ctx, id, 0, ownedBy(""))
+	}
+	if _, exists := errors.AsType[*journal.Conflict](err); err != nil && !exists {
+		return err
+	}
+	s.Adopt(id, first.Scope.Tenant)
+	return nil
+}
+
+// Adopt makes this process continue a Run as soon as it is claimable and its tenant has a slot, unless another
+// process claims it first. It does not block.
+func (s *Scheduler) Adopt(id, tenant string) { s.post(adopt{id, tenant}) }
+
+func (m *machine) onAdopt(e adopt) {
+	if r := m.runs[e.id]; r != nil && r.phase != waiting {
+		r.adoptAgain = true // what the actor or the inspection has read may be out of date
+		if r.phase == executing {
+			m.emit(forward{run.CancelRequested{RunID: e.id}}) // the actor reads the newer records
+		}
+		return
+	}
+	if !m.durable || m.draining || m.starting[e.id] > 0 {
+		return
+	}
+	r := m.entry(journal.Orphan{RunID: e.id, Tenant: e.tenant})
+	if r.tracked, r.adopted = true, true; r.failures == 0 {
+		r.claimAt = m.now
+	}
+	if m.claimable(r) {
+		m.takeSlot(r)
+		m.inspect(r)
+	} else if r.checkAt.IsZero() {
+		r.checkAt = m.nextCheck()
+	}
+}
+
+// afterAttempt follows the end of an execution or inspection, which found the Run with the given status. It wakes the
+// Run's parent, if any, and repeats an adoption that arrived during the attempt.
+func (m *machine) afterAttempt(r *entry, status journal.Status, parent *journal.Parent) {
+	if parent != nil && status.Rests() {
+		m.emit(wakeParent{r.id, r.tenant, parent})
+	}
+	if again := r.adoptAgain; again && r.phase != executing || again && m.runs[r.id] != r {
+		if r.adoptAgain = false; !status.Ended() {
+			m.onAdopt(adopt{r.id, r.tenant})
+		}
+	}
+}
+
+func (s *Scheduler) wakeParent(e wakeParent) {
+	s.workers.Go(func() {
+		_ = s.work("cannot wake the parent of a run", func(ctx context.Context) error { // the parent also has a timer
+			woken, err := runstore.WakeParent(ctx, s.deps.Store, e.parent, e.child)
+			if woken {
+				s.Adopt(e.parent.RunID, e.tenant)
+			}
+			return err
+		})
+	})
+}

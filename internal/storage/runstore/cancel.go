@@ -1,0 +1,62 @@
+package runstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Cancelled is the last entry of a cancelled Run.
+var Cancelled = journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled, Message: "the run was cancelled"}}
+
+var errFinished = errors.New("the run has finished")
+
+// Cancel records a cancellation request for a Run and its descendants. It also finishes each of them as aborted that
+// no process owns, unless it has an MCP task or a child in progress.
+func Cancel(ctx context.Context, store journal.Store, id, by string) error {
+	parent, err := cancel(ctx, store, id, by)
+	if err == nil && parent != nil {
+		_, _ = WakeParent(ctx, store, parent, id) // the cancellation is recorded even if this fails
+	}
+	return err
+}
+
+// cancel implements [Cancel]. It returns the Run's parent if it has finished a child.
+func cancel(ctx context.Context, store journal.Store, id, by string) (parent *journal.Parent, err error) {
+	hasChildren := false
+	finish := func(state *journal.State) []journal.Entry {
+		if parent = nil; state.Owner != "" || state.HasTasks() {
+			return nil
+		}
+		parent = state.Started.Parent
+		return journal.Settle(state, Cancelled)
+	}
+	err = write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+		switch hasChildren = state.HasChildren(); {
+		case state.Finished != nil:
+			return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s has already finished (%s)", id, state.Finished.State), errFinished)
+		case state.Cancelled != nil:
+			return nil, nil
+		case hasChildren:
+			return []journal.Entry{journal.CancelRequested{By: by}}, nil
+		default:
+			return append([]journal.Entry{journal.CancelRequested{By: by}}, finish(state)...), nil
+		}
+	})
+	if err != nil || !hasChildren {
+		return parent, err
+	}
+	// The request comes first, so that a crash cannot leave a running parent whose children were cancelled.
+	err = write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+		stopped, err := StopChildren(ctx, store, Delegations(state))
+		if err != nil || state.Finished != nil || len(stopped.Stopping) > 0 {
+			return nil, err
+		}
+		return finish(state), nil
+	})
+	return parent, err
+}

@@ -1,0 +1,131 @@
+package journal
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Parent links the Run of a sub-agent to the call that started it. docs/agents.md describes such trees of Runs.
+type Parent struct {
+	RunID  string `json:"run_id"`
+	CallID string `json:"call_id"`
+	// Agent is the name under which the parent called the sub-agent.
+	Agent string `json:"agent"`
+	// Root is the ID of the Run at the top of the tree.
+	Root string `json:"root"`
+	// Deadline is the parent's deadline at the time of the call. It also limits this Run.
+	Deadline time.Time `json:"deadline,omitzero"`
+	// Limits holds the usage limits of the Runs above this one.
+	Limits []TreeLimit `json:"limits,omitempty"`
+}
+
+// TreeLimit limits the total usage of a Run and its descendants. A zero field has no limit.
+type TreeLimit struct {
+	RunID     string  `json:"run_id"`
+	MaxTokens int64   `json:"max_tokens,omitempty"`
+	MaxCost   float64 `json:"max_cost,omitempty"`
+}
+
+// Origin identifies a sub-agent's wait that appears on a Run above it.
+type Origin struct {
+	// RunID and CallID identify the call that waits, and Seq the record of its wait.
+	RunID  string `json:"run_id"`
+	CallID string `json:"call_id"`
+	Seq    int64  `json:"seq"`
+	// Agent names the sub-agents from the top down, separated by "/".
+	Agent string `json:"agent"`
+}
+
+// ChildFinished records what a sub-agent's Run and its descendants used and did. The [ToolCallFinished] of the
+// call that started the Run follows it.
+type ChildFinished struct {
+	CallID string      `json:"call_id"`
+	Child  string      `json:"child"`
+	State  RunState    `json:"state"`
+	Usage  model.Usage `json:"usage"`
+	Cost   float64     `json:"cost,omitempty"`
+	// Labels holds the labels of the child's conversation, which its result brings to the parent's.
+	Labels []Label `json:"labels,omitempty"`
+	// Writes describes the calls that took effect or may have, apart from read-only ones.
+	Writes []string `json:"writes,omitempty"`
+}
+
+// Type is [TypeChildFinished].
+func (ChildFinished) Type() Type { return TypeChildFinished }
+
+// ChildChanged wakes a Run that waits for its children. Any process may write it, after a child has finished or
+// suspended.
+type ChildChanged struct {
+	Child string `json:"child"`
+}
+
+// Type is [TypeChildChanged].
+func (ChildChanged) Type() Type { return TypeChildChanged }
+
+// Child is the state of the Run that a call of a sub-agent has started.
+type Child struct {
+	// Stored reports that the Run is known to have been created.
+	Stored bool
+	// Shown identifies the child's latest wait that was recorded on this Run.
+	Shown    Origin
+	Finished *ChildFinished
+}
+
+// Delegated reports whether the call has started a sub-agent and has no outcome yet.
+func (c *Call) Delegated() bool {
+	return c.Started != nil && c.Started.Child != "" && c.Finished == nil
+}
+
+// HasChildren reports whether a call of a sub-agent has no outcome yet. To cancel such a Run, append only
+// [CancelRequested]: its children must finish first.
+func (s *State) HasChildren() bool {
+	return slices.ContainsFunc(s.Calls, func(call Call) bool { return call.Delegated() || call.HasChildren() })
+}
+
+// HasChildren reports whether c's program has started a sub-agent whose call has no outcome yet.
+func (c *Call) HasChildren() bool {
+	return slices.ContainsFunc(c.Nested, func(nested Call) bool { return nested.Delegated() })
+}
+
+// markChildrenStored applies the start of a wait. A Run waits only after it has created its children.
+func markChildrenStored(calls []Call) {
+	for i := range calls {
+		calls[i].Child.Stored = calls[i].Child.Stored || calls[i].Delegated()
+		markChildrenStored(calls[i].Nested)
+	}
+}
+
+// suspendForChild applies a [Suspended] entry that shows a child's wait.
+func (s *State) suspendForChild(seq int64, entry Suspended) string {
+	call := s.Call(entry.CallID)
+	if call == nil || !call.Delegated() {
+		return fmt.Sprintf("call %s has no child", entry.CallID)
+	}
+	call.wait(seq, entry)
+	call.Child.Stored, call.Child.Shown = true, entry.Origin
+	return ""
+}
+
+func (s *State) finishChild(entry ChildFinished) string {
+	call := s.Call(entry.CallID)
+	if call == nil || !call.Delegated() || call.Child.Finished != nil {
+		return fmt.Sprintf("call %s has no child", entry.CallID)
+	}
+	call.Child.Finished = &entry
+	s.ChildUsage, s.ChildCost = s.ChildUsage.Add(entry.Usage), Spend{Cost: s.ChildCost}.Add(Spend{Cost: entry.Cost}).Cost
+	return ""
+}
+
+// clearConsentWaits applies a [RunContinued] entry to calls of sub-agents. Consent is not recorded, so a child
+// that waited for it is retried. Other waits remain, because their decisions have yet to reach the child.
+func clearConsentWaits(calls []Call) {
+	for i := range calls {
+		if call := &calls[i]; call.Delegated() && call.Wait != nil && call.Wait.Reason == ReasonAuthorization {
+			call.Wait = nil
+		}
+		clearConsentWaits(calls[i].Nested)
+	}
+}

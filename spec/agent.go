@@ -1,0 +1,150 @@
+package spec
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+const (
+	// maxAgentDepth limits the levels of sub-agents below a Spec, and maxAgents the sub-agents of one Spec.
+	maxAgentDepth, maxAgents = 3, 32
+	maxDescriptionBytes      = 4 << 10
+)
+
+// Agent is a sub-agent. The model calls it as a tool that takes a task, and each call is a Run of its own.
+type Agent struct {
+	// Name is the name of the tool.
+	Name string `yaml:"name"`
+	// Description tells the model what to delegate to this agent.
+	Description string `yaml:"description"`
+	// File is the path of the agent's Spec, relative to this one. It works only in the operator's files, and
+	// is replaced by Spec when the file is read.
+	File string `yaml:"file"`
+	// Spec is the agent's definition.
+	Spec *Spec `yaml:"spec"`
+	// Allow further restricts the agent's tools, by public name or by a prefix followed by "*". If omitted,
+	// the agent has all tools of its Spec.
+	Allow []string `yaml:"allow,nonnull"`
+}
+
+// Agent returns the Version that a sub-agent's Runs execute: its Spec, narrowed by [Agent.Allow].
+func (v Version) Agent(name string) (Version, bool) {
+	child, ok := v.agents[name]
+	return child, ok
+}
+
+// Tree returns v followed by the Versions of all its sub-agents, at any depth.
+func (v Version) Tree() []Version {
+	tree := []Version{v}
+	if v.spec != nil {
+		for _, agent := range v.spec.Agents {
+			tree = append(tree, v.agents[agent.Name].Tree()...)
+		}
+	}
+	return tree
+}
+
+// validateAgents validates the sub-agents of s, which is depth levels below the root.
+func validateAgents(s Spec, depth int, found *document.Problems) {
+	switch {
+	case len(s.Agents) > maxAgents:
+		found.Add("$.agents", "agents has %d entries; the limit is %d", len(s.Agents), maxAgents)
+		return
+	case len(s.Agents) > 0 && depth == maxAgentDepth:
+		found.Add("$.agents", "sub-agents can be nested at most %d levels deep", maxAgentDepth)
+		return
+	}
+	for i, agent := range s.Agents {
+		path := document.Index("$.agents", i)
+		if strings.TrimSpace(agent.Description) == "" {
+			found.Add(path, "the agent %.80q needs a description, which tells the model what to delegate to it", agent.Name)
+		} else if !printable(agent.Description, "\n\r\t") || len(agent.Description) > maxDescriptionBytes {
+			found.Add(path+".description", "the description must be up to %d bytes of UTF-8 text without control characters", maxDescriptionBytes)
+		}
+		switch {
+		case agent.File != "" && agent.Spec != nil:
+			found.Add(path+".file", "an agent has either file or spec, not both")
+		case agent.File != "":
+			found.Add(path+".file", "file works only in the operator's Spec files; put the agent's definition under spec")
+		case agent.Spec == nil:
+			found.Add(path, "the agent %.80q needs file or spec", agent.Name)
+		default:
+			for _, problem := range validateAt(*agent.Spec, depth+1) {
+				found.Add(path+".spec"+strings.TrimPrefix(problem.Path, "$"), "%s", problem.Sentence)
+			}
+			agent.validateAllow(path+".allow", found)
+		}
+	}
+}
+
+func (a Agent) validateAllow(path string, found *document.Problems) {
+	if a.Allow != nil && len(a.Allow) == 0 {
+		found.Add(path, "allow lists no tools; omit it to permit all tools of the agent's Spec")
+	}
+	for i, pattern := range a.Allow {
+		if !narrow.ValidPattern(pattern) || !printable(pattern, "") {
+			found.Add(document.Index(path, i), "the pattern %.80q must be a public name (server__tool), or a prefix followed by \"*\"", pattern)
+		} else if left := a.Spec.narrowed([]string{pattern}); len(left.MCPServers)+len(left.Tools)+len(left.Agents) == 0 {
+			found.Add(document.Index(path, i), "the pattern %.80q matches no tool that the Spec of the agent %.80q grants; use public names such as server__tool", pattern, a.Name)
+		}
+	}
+}
+
+// narrowed returns a copy of s that grants only the tools whose public names match one of the patterns. A nil
+// list matches all.
+func (s Spec) narrowed(patterns []string) Spec {
+	if patterns == nil {
+		return s
+	}
+	grant := narrow.Of(patterns...)
+	s.Tools = slices.DeleteFunc(slices.Clone(s.Tools), func(name string) bool { return !grant.Permits(name) })
+	s.Agents = slices.DeleteFunc(slices.Clone(s.Agents), func(agent Agent) bool { return !grant.Permits(agent.Name) })
+	servers := s.MCPServers
+	s.MCPServers = nil
+	for _, server := range servers {
+		if server.Allow = server.permitted(patterns); len(server.Allow) > 0 {
+			s.MCPServers = append(s.MCPServers, server)
+		}
+	}
+	return s
+}
+
+// permitted intersects the server's Allow with patterns of public names. It returns patterns of the server's own
+// tool names.
+func (s Server) permitted(public []string) (both []string) {
+	own, prefix := s.Allow, narrow.Prefix(s.Name)
+	if len(own) == 0 {
+		own = []string{"*"}
+	}
+	for _, pattern := range public {
+		local, ours := strings.CutPrefix(pattern, prefix)
+		if strings.HasSuffix(pattern, "*") && narrow.Match(pattern, prefix) {
+			local, ours = "*", true
+		}
+		for i := 0; ours && local != "" && i < len(own); i++ {
+			// A pattern that matches another pattern as if it were a name covers all of its names.
+			if narrow.Match(own[i], local) {
+				both = append(both, local)
+			} else if narrow.Match(local, own[i]) {
+				both = append(both, own[i])
+			}
+		}
+	}
+	return both
+}
+
+func (a Agent) withDefaults() Agent {
+	if a.Allow = sorted(a.Allow); a.Spec != nil {
+		a.Spec = new(a.Spec.withDefaults())
+	}
+	return a
+}
+
+func (a Agent) canonical() object {
+	o := object{"name": a.Name, "description": a.Description, "spec": a.Spec.canonical()}
+	putList(o, "allow", a.Allow)
+	return o
+}
