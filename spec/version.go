@@ -23,21 +23,8 @@ type Version struct {
 }
 
 // Parse reads a Spec from up to 1 MiB of YAML or JSON. It fails with a [failure.SpecInvalid]
-// that starts with FILE:LINE.
-func Parse(file string, data []byte) (Version, error) {
-	var written Spec
-	source, err := document.Decode(file, data, &written)
-	if err != nil {
-		return Version{}, err
-	}
-	written = written.withStandardSpellings()
-	found := validate(written)
-	checkExplicitZeros(source, "$", written, &found)
-	if err := source.First(found); err != nil {
-		return Version{}, err
-	}
-	return version(written)
-}
+// that starts with FILE:LINE. It reads no files, and rejects an [Agent.File].
+func Parse(file string, data []byte) (Version, error) { return ParseWithFiles(file, data, nil) }
 
 // checkExplicitZeros rejects a 0 that a file gives for the Spec at path. In Go, 0 selects the default.
 func checkExplicitZeros(source *document.Source, path string, written Spec, found *document.Problems) {

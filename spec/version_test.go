@@ -243,7 +243,7 @@ func fieldsOf(structure reflect.Type, path string, add func(string)) {
 	for structure.Kind() == reflect.Slice || structure.Kind() == reflect.Pointer {
 		structure = structure.Elem()
 	}
-	if structure.Kind() != reflect.Struct {
+	if structure.Kind() != reflect.Struct || path == "agents.spec" { // a Spec contains Specs
 		add(path)
 		return
 	}
@@ -254,7 +254,7 @@ func fieldsOf(structure reflect.Type, path string, add func(string)) {
 
 func TestVersion_DependsOnEveryField(t *testing.T) {
 	fieldsOf(reflect.TypeFor[spec.Spec](), "", func(field string) {
-		if changes[field] == nil {
+		if changes[field] == nil && !strings.HasPrefix(field, "agents.") { // see TestVersion_DependsOnItsAgents
 			t.Errorf("no change of %s is tried", field)
 		}
 	})

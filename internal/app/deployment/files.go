@@ -16,12 +16,19 @@ const maxFileSize = document.LargeSize
 
 // ReadSpec reads and validates a Spec file.
 func ReadSpec(file string) (spec.Version, error) {
-	data, err := ReadFile(file, "the Spec")
+	data, err := readSpecFile(file)
 	if err != nil {
 		return spec.Version{}, err
 	}
-	return spec.Parse(file, data)
+	return ParseSpec(file, data)
 }
+
+// ParseSpec validates the content of an operator's Spec file, and reads the files of its sub-agents.
+func ParseSpec(file string, data []byte) (spec.Version, error) {
+	return spec.ParseWithFiles(file, data, readSpecFile)
+}
+
+func readSpecFile(file string) ([]byte, error) { return ReadFile(file, "the Spec") }
 
 // ReadFile reads a user-supplied file of limited size. The second argument describes the file in error
 // messages.

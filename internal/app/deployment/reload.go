@@ -19,12 +19,13 @@ import (
 func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs) error {
 	changed := &Deployment{file: d.file, secrets: d.secrets}
 	changed.Config.Pins = d.Config.Pins
+	var included []string // the files of sub-agents, which are known only once the Specs have been read
 	files := func() []string {
 		paths, _ := specFiles(specs.directory) // specs.read reports the error
 		if changed.Config.Pins != "" {
 			paths = append(paths, changed.Config.Pins)
 		}
-		return append(paths, d.file)
+		return append(append(paths, included...), d.file)
 	}
 	var found map[string]spec.Version
 	var pins psych.Pins
@@ -33,7 +34,7 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 			pins, err = changed.Pins()
 		}
 		if err == nil {
-			found, err = specs.read(runtime.Register)
+			found, included, err = specs.read(runtime.Register)
 		}
 		return err
 	})

@@ -20,35 +20,44 @@ type Specs struct {
 // LoadSpecs reads the Specs in a directory and checks each with register.
 func LoadSpecs(directory string, register func(spec.Version) error) (*Specs, error) {
 	p := &Specs{directory: directory}
-	specs, err := p.read(register)
+	specs, _, err := p.read(register)
 	p.current.Store(&specs)
 	return p, err
 }
 
 func (p *Specs) all() map[string]spec.Version { return *p.current.Load() }
 
-// read loads the directory's Specs without publishing them.
-func (p *Specs) read(register func(spec.Version) error) (map[string]spec.Version, error) {
-	specs := map[string]spec.Version{}
+// read loads the directory's Specs without publishing them. Even if it fails, it returns the paths of the
+// sub-agents' files that it has tried to read.
+func (p *Specs) read(register func(spec.Version) error) (specs map[string]spec.Version, included []string, err error) {
+	specs = map[string]spec.Version{}
+	include := func(path string) ([]byte, error) {
+		included = append(included, path)
+		return readSpecFile(path)
+	}
 	files, err := specFiles(p.directory)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, file := range files {
-		version, err := ReadSpec(file)
+		data, err := readSpecFile(file)
 		if err != nil {
-			return nil, err
+			return nil, included, err
+		}
+		version, err := spec.ParseWithFiles(file, data, include)
+		if err != nil {
+			return nil, included, err
 		}
 		name := version.Spec().Name
 		if _, twice := specs[name]; twice {
-			return nil, invalid(fmt.Sprintf("%s: duplicate Spec name %q in this directory", file, name), nil)
+			return nil, included, invalid(fmt.Sprintf("%s: duplicate Spec name %q in this directory", file, name), nil)
 		}
 		if err := register(version); err != nil {
-			return nil, invalid(fmt.Sprintf("%s: %v", file, err), err)
+			return nil, included, invalid(fmt.Sprintf("%s: %v", file, err), err)
 		}
 		specs[name] = version
 	}
-	return specs, nil
+	return specs, included, nil
 }
 
 func specFiles(directory string) (files []string, err error) {

@@ -1,0 +1,90 @@
+package spec
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/document"
+)
+
+// maxIncludedBytes limits the total size of the files that one Spec includes. A file counts each time it is included.
+const maxIncludedBytes = 4 << 20
+
+// ParseWithFiles is like [Parse], but replaces each [Agent.File] with the Spec that read returns for that path. A
+// relative path is first joined to the directory of the file that names it. Use it only for trusted Specs, because
+// they choose the paths.
+func ParseWithFiles(file string, data []byte, read func(path string) ([]byte, error)) (Version, error) {
+	written, err := (&parser{read: read}).parse(file, data, "", 0)
+	if err != nil {
+		return Version{}, err
+	}
+	return version(written)
+}
+
+// parser reads a Spec and the files of its sub-agents.
+type parser struct {
+	// read is nil if files are not permitted.
+	read func(path string) ([]byte, error)
+	// open holds the files that are being parsed, outermost first.
+	open          []string
+	includedBytes int
+}
+
+// parse decodes and validates a file whose Spec is depth levels below the root. name is the Spec's default name.
+func (p *parser) parse(file string, data []byte, name string, depth int) (written Spec, err error) {
+	source, err := document.Decode(file, data, &written)
+	if err != nil {
+		return written, err
+	}
+	if p.read != nil {
+		p.open = append(p.open, filepath.Clean(file))
+		defer func() { p.open = p.open[:len(p.open)-1] }()
+		if err := p.includeAll(source, "$", written.Agents, depth); err != nil {
+			return written, err
+		}
+	}
+	written = written.withStandardSpellings()
+	written.Name = cmp.Or(written.Name, name)
+	found := validateAt(written, depth)
+	checkExplicitZeros(source, "$", written, &found)
+	return written, source.First(found)
+}
+
+// includeAll replaces the files among the agents of the Spec at path, in place. It leaves to validation the agents
+// that exceed a limit or have both a file and a Spec.
+func (p *parser) includeAll(source *document.Source, path string, agents []Agent, depth int) (err error) {
+	if depth == maxAgentDepth || len(agents) > maxAgents {
+		return nil
+	}
+	for i := 0; i < len(agents) && err == nil; i++ {
+		switch agent, at := &agents[i], document.Index(path+".agents", i); {
+		case agent.Spec != nil:
+			err = p.includeAll(source, at+".spec", agent.Spec.Agents, depth+1)
+		case agent.File != "":
+			err = p.include(source, at+".file", agent, depth+1)
+		}
+	}
+	return err
+}
+
+func (p *parser) include(source *document.Source, path string, agent *Agent, depth int) error {
+	file := filepath.Clean(agent.File)
+	if !filepath.IsAbs(file) {
+		file = filepath.Join(filepath.Dir(p.open[len(p.open)-1]), file)
+	}
+	if first := slices.Index(p.open, file); first >= 0 {
+		return source.Invalid(path, "the Specs include each other in a cycle: %s -> %s", strings.Join(p.open[first:], " -> "), file)
+	}
+	data, err := p.read(file)
+	if err != nil {
+		return source.Invalid(path, "%v", err)
+	}
+	if p.includedBytes += len(data); p.includedBytes > maxIncludedBytes {
+		return source.Invalid(path, "the files of the sub-agents exceed %d bytes in total", maxIncludedBytes)
+	}
+	included, err := p.parse(file, data, agent.Name, depth)
+	agent.File, agent.Spec = "", &included
+	return err
+}
