@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -18,7 +19,10 @@ import (
 func (c Client) checkSpec(tenant string, version spec.Version) (markers []journal.Resource, err error) {
 	definition := version.Spec()
 	if tenant != Platform {
-		if err := c.checkSpecPolicy(tenant, definition); err != nil {
+		if err := c.host.Planes.Policy().CheckSpec(tenant, definition.Name); err != nil {
+			return nil, inField("name", err)
+		}
+		if err := checkTree(definition, func(one spec.Spec) error { return c.checkSpecPolicy(tenant, one) }); err != nil {
 			return nil, err
 		}
 	}
@@ -29,18 +33,36 @@ func (c Client) checkSpec(tenant string, version spec.Version) (markers []journa
 		return nil, conflict("name %q belongs to a platform Spec; choose another name", definition.Name)
 	}
 	if !c.isOperator() {
-		if markers, err = c.checkTenantAuthor(tenant, definition); err != nil {
+		err = checkTree(definition, func(one spec.Spec) (err error) {
+			markers, err = c.checkTenantAuthor(tenant, one, markers)
+			return err
+		})
+		if err == nil && len(markers) > 0 {
+			err = c.checkQuota(markers[0].ResourceKey)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
-	return markers, cmp.Or(c.checkReferences(definition), c.host.Register(version))
+	return markers, cmp.Or(checkTree(definition, c.checkReferences), c.host.Register(version))
+}
+
+// checkTree applies check to a Spec and to those of all its sub-agents, as they are written. That includes the parts
+// that an agent's allow list excludes.
+func checkTree(definition spec.Spec, check func(spec.Spec) error) error {
+	if err := check(definition); err != nil {
+		return err
+	}
+	for i, agent := range definition.Agents {
+		if err := checkTree(*agent.Spec, check); err != nil {
+			return inField(fmt.Sprintf("agents[%d].spec", i), err)
+		}
+	}
+	return nil
 }
 
 func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {
 	current := c.host.Planes.Policy()
-	if err := current.CheckSpec(tenant, definition.Name); err != nil {
-		return inField("name", err)
-	}
 	for i, candidate := range definition.Model.Candidates() {
 		if _, err := current.CheckModel(tenant, candidate.Endpoint); err != nil {
 			return inField(endpointField(i), err)
@@ -56,8 +78,8 @@ func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {
 }
 
 // checkTenantAuthor applies the additional restrictions for a Spec whose publisher is not an operator. It
-// returns a marker resource for each new pair of secret and server URL.
-func (c Client) checkTenantAuthor(tenant string, definition spec.Spec) (markers []journal.Resource, err error) {
+// appends to markers a resource for each new pair of secret and server URL.
+func (c Client) checkTenantAuthor(tenant string, definition spec.Spec, markers []journal.Resource) ([]journal.Resource, error) {
 	if len(definition.Tools) > 0 {
 		return nil, denied("tools: publishing a Spec with host tools also needs the operator role")
 	}
@@ -81,15 +103,14 @@ func (c Client) checkTenantAuthor(tenant string, definition spec.Spec) (markers 
 				return nil, denied("mcp_servers[%d]: credential %q is not a secret that the tenant's admin has stored; "+
 					"store it first, or have an operator list this URL for it in the tenant's credentials setting", i, name)
 			}
-			if marker := registry.SecretUse(tenant, name, use.URL); c.host.Get(marker.ResourceKey) == nil {
+			marker := registry.SecretUse(tenant, name, use.URL)
+			listed := slices.ContainsFunc(markers, func(other journal.Resource) bool { return other.ResourceKey == marker.ResourceKey })
+			if !listed && c.host.Get(marker.ResourceKey) == nil {
 				markers = append(markers, marker)
 			}
 		}
 	}
-	if len(markers) > 0 {
-		err = c.checkQuota(markers[0].ResourceKey)
-	}
-	return markers, err
+	return markers, nil
 }
 
 func (c Client) checkReferences(definition spec.Spec) error {

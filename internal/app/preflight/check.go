@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
@@ -35,7 +36,8 @@ type Report struct {
 type checker struct {
 	Report
 	// seen holds the absolute paths of the files that need no further check.
-	seen  map[string]bool
+	seen map[string]bool
+	// specs holds the valid Specs and those of their sub-agents.
 	specs []spec.Version
 }
 
@@ -129,7 +131,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 // it only loads them, so that a rule that matches one of them is not reported as unused.
 func (c *checker) checkPublished(d *deployment.Deployment) {
 	_, err := deployment.LoadSpecs(d.Config.Specs, func(version spec.Version) error {
-		c.specs = append(c.specs, version)
+		c.specs = append(c.specs, version.Tree()...)
 		return nil
 	})
 	if c.SingleSpec {
@@ -160,21 +162,18 @@ func (c *checker) checkSpec(in input, d *deployment.Deployment) {
 }
 
 func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) error {
-	version, err := spec.Parse(in.path, in.data)
+	version, err := deployment.ParseSpec(in.path, in.data)
 	if err != nil {
 		return err
 	}
-	result.Version, c.specs = version.Hash(), append(c.specs, version)
-	c.warnAboutSpec(in.path, version.Spec())
+	result.Version, c.specs = version.Hash(), append(c.specs, version.Tree()...)
+	for _, one := range members("", version, 0) {
+		c.warnAboutSpec(strings.TrimSuffix(in.path+": "+one.prefix, ": "), one.Spec)
+	}
 	if d == nil {
 		return nil
 	}
-	found, err := checkPolicy(version.Spec(), d)
-	for _, model := range version.Spec().Model.Candidates() {
-		if _, known := d.Config.Models[model.Endpoint]; model.Endpoint != "" && !known {
-			found.conflict("model endpoint %q is not defined under models", model.Endpoint)
-		}
-	}
+	found, err := checkPolicy(version, d)
 	result.Conflicts, result.Notes = slices.Compact(found.conflicts), found.notes
 	return err
 }

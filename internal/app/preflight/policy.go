@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,10 +22,31 @@ type findings struct {
 	conflicts []string
 	// notes affect one tenant, which may never use the Spec.
 	notes []string
+	// prefix starts each new message.
+	prefix string
 }
 
-// checkPolicy checks a Spec against a configuration, without DNS lookups.
-func checkPolicy(definition spec.Spec, d *deployment.Deployment) (findings, error) {
+// member is one Spec of a tree.
+type member struct {
+	spec.Spec
+	// prefix names a sub-agent at the start of a message. It is "" for the root.
+	prefix string
+}
+
+// members returns a Spec and those of its sub-agents. A Spec without a cost limit gets that of the Spec above it.
+func members(prefix string, version spec.Version, maxCost float64) []member {
+	definition := version.Spec()
+	definition.Limits.MaxCost = cmp.Or(definition.Limits.MaxCost, maxCost)
+	all := []member{{definition, prefix}}
+	for _, agent := range definition.Agents {
+		child, _ := version.Agent(agent.Name)
+		all = append(all, members(prefix+"agent "+agent.Name+": ", child, definition.Limits.MaxCost)...)
+	}
+	return all
+}
+
+// checkPolicy checks a Spec and its sub-agents against a configuration, without DNS lookups.
+func checkPolicy(version spec.Version, d *deployment.Deployment) (findings, error) {
 	options := d.Options()
 	var found findings
 	policies, settings := map[string]egress.Policy{}, map[string]policy.Tenant{}
@@ -43,34 +65,48 @@ func checkPolicy(definition spec.Spec, d *deployment.Deployment) (findings, erro
 	defer out.Close()
 	var tenants []string
 	for _, name := range slices.Sorted(maps.Keys(options.Tenants)) {
-		if err := rules.CheckSpec(name, definition.Name); err != nil {
+		if err := rules.CheckSpec(name, version.Name()); err != nil {
 			found.note("%v", err)
 			continue
 		}
 		tenants = append(tenants, name)
 	}
-	found.checkPrices(definition, options, tenants)
-	for _, server := range definition.MCPServers {
-		remote := server.Launcher == ""
-		if _, defined := d.Config.Launchers[server.Launcher]; !remote && !defined {
-			found.conflict("launcher %q is not defined under launchers", server.Launcher)
-			continue
-		}
-		if err := out.Judge("", server.URL); remote && err != nil {
-			found.conflict("the server %q can never be reached: %v", server.Name, err)
-			continue
-		}
-		if !remote && len(options.Tenants) == 0 {
-			found.note("no tenant is granted launcher %q; list it in tenants.NAME.launchers", server.Launcher)
-		}
-		for _, name := range tenants {
-			if err := out.Judge(name, server.URL); remote && err != nil {
-				found.note("the tenant %s can never reach the server %q: %v", name, server.Name, err)
+	for _, one := range members("", version, 0) {
+		found.prefix = one.prefix
+		found.checkPrices(one.Spec, options, tenants)
+		found.checkServers(one.MCPServers, d, out, rules, tenants)
+		for _, model := range one.Model.Candidates() {
+			if _, known := d.Config.Models[model.Endpoint]; model.Endpoint != "" && !known {
+				found.conflict("model endpoint %q is not defined under models", model.Endpoint)
 			}
-			found.checkTenant(rules, name, options.Tenants[name], server)
 		}
 	}
 	return found, nil
+}
+
+// checkServers checks that the servers can be reached, and that the tenants permit them.
+func (j *findings) checkServers(servers []spec.Server, d *deployment.Deployment, out *egress.Egress, rules *policy.Policy, tenants []string) {
+	options := d.Options()
+	for _, server := range servers {
+		remote := server.Launcher == ""
+		if _, defined := d.Config.Launchers[server.Launcher]; !remote && !defined {
+			j.conflict("launcher %q is not defined under launchers", server.Launcher)
+			continue
+		}
+		if err := out.Judge("", server.URL); remote && err != nil {
+			j.conflict("the server %q can never be reached: %v", server.Name, err)
+			continue
+		}
+		if !remote && len(options.Tenants) == 0 {
+			j.note("no tenant is granted launcher %q; list it in tenants.NAME.launchers", server.Launcher)
+		}
+		for _, name := range tenants {
+			if err := out.Judge(name, server.URL); remote && err != nil {
+				j.note("the tenant %s can never reach the server %q: %v", name, server.Name, err)
+			}
+			j.checkTenant(rules, name, options.Tenants[name], server)
+		}
+	}
 }
 
 // checkTenant checks one server against one tenant's policy.
@@ -104,9 +140,9 @@ func (j *findings) checkTenant(rules *policy.Policy, name string, tenant psych.T
 }
 
 func (j *findings) conflict(format string, args ...any) {
-	j.conflicts = append(j.conflicts, fmt.Sprintf(format, args...))
+	j.conflicts = append(j.conflicts, j.prefix+fmt.Sprintf(format, args...))
 }
 
 func (j *findings) note(format string, args ...any) {
-	j.notes = append(j.notes, fmt.Sprintf(format, args...))
+	j.notes = append(j.notes, j.prefix+fmt.Sprintf(format, args...))
 }

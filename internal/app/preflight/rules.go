@@ -113,6 +113,9 @@ func canMatchTool(pattern string, s spec.Spec, matches matcher) bool {
 	if narrow.Reserved(pattern) || matchesAny(s.Tools)(pattern) {
 		return true
 	}
+	if slices.ContainsFunc(s.Agents, func(agent spec.Agent) bool { return narrow.Match(pattern, agent.Name) }) {
+		return true
+	}
 	return slices.ContainsFunc(s.MCPServers, func(server spec.Server) bool {
 		prefix := narrow.Prefix(server.Name)
 		if len(server.Allow) == 0 {

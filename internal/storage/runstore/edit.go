@@ -52,12 +52,16 @@ func (e EditChecks) check(ctx context.Context, state *journal.State, resumed *jo
 		Scope: started.Scope, Metadata: started.Metadata, Arguments: resumed.Arguments, Labels: state.LabelsFor(wait.ParentCallID),
 		Tool: gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class)),
 	}
+	runID, callID := state.RunID, wait.CallID
+	if wait.Origin != (journal.Origin{}) { // the call is a sub-agent's, whose conversation has labels of its own
+		call.Labels, runID, callID = wait.Labels, wait.Origin.RunID, wait.Origin.CallID
+	}
 	call.Schema, _ = schemacheck.Compile(wait.InputSchema) // without one, the Run validates them when it continues
 	call.Policy = func() approval.Verdict {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
 		return approval.Judge(ctx, e.Policy, approval.Call{
-			Scope: started.Scope, RunID: state.RunID, CallID: wait.CallID, Name: wait.Name, Server: wait.Server, Tool: wait.Tool,
+			Scope: started.Scope, RunID: runID, CallID: callID, Name: wait.Name, Server: wait.Server, Tool: wait.Tool,
 			Class: call.Tool.Class, Arguments: slices.Clone(resumed.Arguments),
 		})
 	}
