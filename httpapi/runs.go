@@ -70,7 +70,7 @@ func (a *API) startRun(r request) (response, error) {
 }
 
 func (a *API) followUp(r request) (response, error) {
-	before, err := a.find(r, r.PathValue("run"))
+	before, err := a.findRoot(r, "follow up on")
 	if err != nil {
 		return response{}, err
 	}
@@ -91,7 +91,7 @@ func (a *API) followUp(r request) (response, error) {
 // retry continues a Run with the published Version of its Spec. If the Spec is not
 // published, only an operator may retry the Run, with its original Version.
 func (a *API) retry(r request) (response, error) {
-	before, err := a.find(r, r.PathValue("run"))
+	before, err := a.findRoot(r, "retry")
 	if err != nil {
 		return response{}, err
 	}
@@ -108,6 +108,15 @@ func (a *API) retry(r request) (response, error) {
 		return response{}, forbidden("the Spec " + before.Spec + " is not published; only an operator may retry this Run")
 	}
 	return a.launch(r, mode, func(ctx context.Context) (string, error) { return a.Runtime.AdmitRetry(ctx, before.RunID, version) })
+}
+
+// findRoot finds the Run in the request's path, and rejects the operation if it is that of a sub-agent.
+func (a *API) findRoot(r request, operation string) (journal.Summary, error) {
+	found, err := a.find(r, r.PathValue("run"))
+	if err != nil {
+		return found, err
+	}
+	return found, runstore.CheckRootID(r.Context(), a.Runtime.Runs().Store(), found.RunID, operation)
 }
 
 // accepting returns an error if the runtime is not accepting new Runs.

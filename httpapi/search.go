@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,6 +123,7 @@ func (a *API) readConversation(r request) (response, error) {
 		return response{}, err
 	}
 	filter.Conversation, filter.Limit = found.ID, min(filter.Limit, journal.DefaultLimit)
+	filter.Kind = cmp.Or(filter.Kind, journal.KindAgent) // not the Runs of sub-agents
 	page, err := a.Runtime.Runs().Search(r.Context(), filter)
 	if err != nil {
 		return response{}, err

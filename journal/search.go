@@ -14,13 +14,14 @@ type Searcher interface {
 	Search(ctx context.Context, filter Filter) ([]RunInfo, error)
 	// Conversations lists the conversations whose latest Run matches filter, newest Run first.
 	// Filter.Before is the LastRunID of the previous page's last entry. Gateway calls are omitted.
+	// The Runs of sub-agents count only toward Tokens and Cost.
 	Conversations(ctx context.Context, filter Filter) ([]Conversation, error)
 	// Stats totals the Runs that match filter by start time. It returns one bucket for each step
 	// from Filter.Since to Filter.Until, which are required, and at most 1,000 buckets.
 	Stats(ctx context.Context, filter Filter, step time.Duration) ([]Bucket, error)
 }
 
-// Kind distinguishes agent Runs from gateway calls.
+// Kind distinguishes agent Runs, gateway calls and the Runs of sub-agents.
 type Kind string
 
 // The kinds. A Run is a gateway call if [RunStarted.Client] is set, and a child if [RunStarted.Parent] is set.

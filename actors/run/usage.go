@@ -22,5 +22,8 @@ func (r *run) withWebhooks(entry journal.Entry) journal.Entry {
 	if kind := entry.Type(); r.deps.Webhooks == nil || kind != journal.TypeSuspended && kind != journal.TypeRunFinished {
 		return entry
 	}
+	if r.machine.log.Started.Parent != nil {
+		return entry // the root reports its sub-agents' waits
+	}
 	return webhook.Address(entry, r.deps.Webhooks(r.drive.Scope.Tenant), r.machine.log.Started.Client != "")
 }

@@ -19,7 +19,7 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (bool, error) {
 	if err := ctx.Err(); err != nil || run == nil {
 		return false, err
 	}
-	if !run.standing.Status.Ended() {
+	if !run.treeEnded() {
 		return false, journal.ErrUnfinished
 	}
 	s.remove(run)
@@ -42,18 +42,19 @@ func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int,
 			}
 		}
 	}
-	runs := slices.DeleteFunc(s.find(filter), func(run *log) bool { return !run.standing.Status.Ended() || kept[run.conversation] })
+	runs := slices.DeleteFunc(s.find(filter), func(run *log) bool { return !run.treeEnded() || s.rootOf(run) != nil || kept[run.conversation] })
 	slices.Reverse(runs)
-	runs = page(runs, filter)
-	s.remove(runs...)
-	return len(runs), nil
+	return s.remove(page(runs, filter)...), nil
 }
 
-func (s *Store) remove(runs ...*log) {
+// remove deletes finished Runs with their descendants, and returns the number of both.
+func (s *Store) remove(runs ...*log) int {
+	before := len(s.runs)
 	for _, run := range runs {
-		delete(s.runs, run.records[0].RunID)
+		s.removeTree(run)
 	}
 	s.finished = slices.DeleteFunc(s.finished, func(id string) bool { return s.runs[id] == nil })
+	return before - len(s.runs)
 }
 
 // RunTenants implements [journal.Deleter].

@@ -51,15 +51,17 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 	defer s.mu.Unlock()
 	members := s.conversations()
 	latest := slices.DeleteFunc(s.find(filter), func(run *log) bool {
-		return run.started().Client != "" || members[run.conversation][0] != run
+		all := members[run.conversation]
+		return run.started().Client != "" || run.isChild() || all[slices.IndexFunc(all, func(l *log) bool { return !l.isChild() })] != run
 	})
 	var found []journal.Conversation
 	for _, last := range page(latest, filter) {
 		one := runindex.Conversation(last.info())
 		for _, run := range members[one.ID] {
 			info := run.info()
-			one.InputPreview, one.StartedAt = info.InputPreview, info.StartedAt
-			one.RunCount, one.Tokens, one.Cost = one.RunCount+1, one.Tokens+info.Tokens, one.Cost+info.Cost
+			if one.Tokens, one.Cost = one.Tokens+info.Tokens, one.Cost+info.Cost; !run.isChild() {
+				one.InputPreview, one.StartedAt, one.RunCount = info.InputPreview, info.StartedAt, one.RunCount+1
+			}
 		}
 		found = append(found, one)
 	}

@@ -20,8 +20,10 @@ type Store struct {
 
 	mu   sync.Mutex
 	runs map[string]*log
-	// finished holds the IDs of the finished Runs, oldest first. The kept field limits its length.
+	// finished holds the IDs of the finished Runs that have no stored root above them, oldest first. retained is
+	// the sum of their weights, which the kept field limits.
 	finished []string
+	retained int
 	// owners maps each owner to the expiry of its lease.
 	owners map[string]time.Time
 	// admitted counts Runs, to order those with the same start time.
@@ -39,12 +41,17 @@ type log struct {
 	// totals is the sum over records[:counted].
 	totals  runindex.Totals
 	counted int
+	// children holds the Runs of the sub-agents that this Run has called.
+	children []*log
+	// weight is the size of the Run's tree when the Run was added to Store.finished, or 0.
+	weight int
 }
 
 var _ journal.Store = (*Store)(nil)
 
 // New returns an empty store that retains the given number of finished Runs and evicts the
-// oldest; 0 means 1000. Unfinished Runs are never evicted.
+// oldest; 0 means 1000. Unfinished Runs are never evicted. The Runs of sub-agents count toward the number, and are
+// evicted with their root.
 func New(kept int) *Store {
 	if kept <= 0 {
 		kept = defaultKept
@@ -73,24 +80,19 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 		s.admitted++
 		run.nth, run.conversation = s.admitted, s.conversationOf(records[0])
 		s.runs[runID] = run
+		if started, _ := records[0].Entry.(journal.RunStarted); started.Parent != nil && s.runs[started.Parent.RunID] != nil {
+			parent := s.runs[started.Parent.RunID]
+			parent.children = append(parent.children, run)
+		}
 	}
 	run.records = append(run.records, records...)
 	if standing, changed := run.standing.After(records); changed {
 		run.standing, run.changedAt = standing, records[len(records)-1].At
-		if standing.Status.Ended() {
-			s.retainFinished(runID)
+		if standing.Status.Ended() && s.rootOf(run) == nil {
+			s.retainFinished(run)
 		}
 	}
 	return nil
-}
-
-// retainFinished adds a finished Run and evicts the oldest one if the limit is exceeded.
-func (s *Store) retainFinished(runID string) {
-	s.finished = append(s.finished, runID)
-	if len(s.finished) > s.kept {
-		delete(s.runs, s.finished[0])
-		s.finished = slices.Delete(s.finished, 0, 1)
-	}
 }
 
 // Read implements [journal.Store].

@@ -334,3 +334,12 @@ func CheckRoot(id string, started *journal.RunStarted, operation string) error {
 	return failure.New(failure.KindInvalidArguments,
 		fmt.Sprintf("cannot %s run %s: it belongs to a sub-agent; use its root, %s", operation, id, started.Parent.Root), nil)
 }
+
+// CheckRootID is like [CheckRoot] for a stored Run. It reads the Run only if the ID could be that of a child.
+func CheckRootID(ctx context.Context, store journal.Store, id, operation string) error {
+	if !strings.Contains(id, childSeparator) {
+		return nil
+	}
+	started, err := Start(ctx, store, id)
+	return cmp.Or(Failure(err), CheckRoot(id, started, operation))
+}

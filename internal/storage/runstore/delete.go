@@ -12,10 +12,13 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Delete deletes a finished Run. If log is not nil, it records the attempt and its outcome.
+// Delete deletes a finished Run and the Runs of its sub-agents. If log is not nil, it records the attempt and its outcome.
 func Delete(ctx context.Context, store journal.Store, deleter journal.Deleter, log journal.AdminStore, actor messages.Scope, id string) error {
 	if deleter == nil {
 		return storeext.Unsupported("deletion")
+	}
+	if err := CheckRootID(ctx, store, id, "delete"); err != nil {
+		return err
 	}
 	found, err := store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
 	switch {

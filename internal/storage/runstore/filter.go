@@ -74,7 +74,7 @@ func set(filter *journal.Filter, name string, values []string, now time.Time) (e
 	case "status":
 		filter.Status, err = journal.Status(value), checkChoice(value, Statuses...)
 	case "kind":
-		filter.Kind, err = journal.Kind(value), checkChoice(value, string(journal.KindAgent), string(journal.KindGateway))
+		filter.Kind, err = journal.Kind(value), checkChoice(value, string(journal.KindAgent), string(journal.KindGateway), string(journal.KindChild))
 	case "since":
 		filter.Since, err = parseTime(value, now)
 	case "until":

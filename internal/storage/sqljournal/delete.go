@@ -2,6 +2,7 @@ package sqljournal
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
@@ -10,6 +11,10 @@ import (
 )
 
 var _ journal.Deleter = (*Store)(nil)
+
+// descendantOfRun is the condition that the row "other" belongs to a sub-agent below a row in runs. The IDs of such
+// Runs extend their ancestor's by "-", and "." is the next character.
+const descendantOfRun = `other.run_id > runs.run_id || '-' AND other.run_id < runs.run_id || '.' AND other.kind = 'child'`
 
 // DeleteRun implements [journal.Deleter].
 func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err error) {
@@ -29,8 +34,10 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err er
 				return 0, &journal.NewerFormat{RunID: runID, Format: format, Supported: journalformat.Current}
 			}
 			return id, nil
-		}, `SELECT id, status, format FROM psych_journal.runs WHERE run_id = $1`, runID)
-		if len(ids) == 0 {
+		}, `SELECT id, status, format FROM psych_journal.runs WHERE run_id = $1 UNION ALL
+			SELECT other.id, other.status, other.format FROM psych_journal.runs CROSS JOIN psych_journal.runs AS other
+			WHERE runs.run_id = $1 AND `+descendantOfRun, runID)
+		if len(ids) == 0 || err != nil {
 			return err
 		}
 		found = true
@@ -79,7 +86,12 @@ func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int,
 // deletable returns the SQL condition that a Run must meet, besides being in scope, for the given Deletion to
 // remove it.
 func deletable(q *runQuery, deletion journal.Deletion) string {
-	condition := `runs.status NOT IN ` + unfinishedStatuses + ` AND runs.format <= ` + strconv.Itoa(journalformat.Current)
+	format := strconv.Itoa(journalformat.Current)
+	rootID := `substr(runs.run_id, 1, ` + q.dialect.Pick("instr", "strpos") + `(runs.run_id || '-', '-') - 1)`
+	condition := `runs.status NOT IN ` + unfinishedStatuses + ` AND runs.format <= ` + format + `
+		AND (runs.kind <> 'child' OR (SELECT 1 FROM psych_journal.runs AS other WHERE other.run_id = ` + rootID + `) IS NULL)
+		AND (SELECT max(other.id) FILTER (WHERE other.status IN ` + unfinishedStatuses + ` OR other.format > ` + format + `)
+			FROM psych_journal.runs AS other WHERE ` + descendantOfRun + `) IS NULL`
 	if deletion.FinishedBefore.IsZero() {
 		return condition
 	}
@@ -91,15 +103,23 @@ func deletable(q *runQuery, deletion journal.Deletion) string {
 			WHERE other.run_id = runs.conversation AND other.conversation = '' AND ` + kept + `) IS NULL)`
 }
 
-// deleteBatch deletes the candidates that are still deletable.
+// deleteBatch deletes the candidates that are still deletable, and their descendants.
 func (s *Store) deleteBatch(ctx context.Context, deletion journal.Deletion, candidates []int64) (deleted int, err error) {
-	d, q := s.db.Dialect(), &runQuery{}
+	d := s.db.Dialect()
+	q := &runQuery{dialect: d}
 	query := `SELECT id FROM psych_journal.runs WHERE id` + d.inList(q.bind(listArg(d, candidates))) + ` AND ` + deletable(q, deletion)
 	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
 		ids, err := Collect(ctx, tx, Value[int64], query, q.args...)
-		if deleted = len(ids); deleted == 0 {
+		if deleted = 0; len(ids) == 0 || err != nil {
 			return err
 		}
+		descendants, err := Collect(ctx, tx, Value[int64], `SELECT other.id FROM psych_journal.runs CROSS JOIN psych_journal.runs AS other
+			WHERE runs.id`+d.inList("$1")+` AND `+descendantOfRun, listArg(d, ids))
+		if err != nil {
+			return err
+		}
+		ids = slices.Compact(slices.Sorted(slices.Values(append(ids, descendants...))))
+		deleted = len(ids)
 		return s.removeRuns(ctx, tx, ids)
 	})
 	return deleted, err

@@ -73,7 +73,7 @@ func scanRunInfo(row Row) (info journal.RunInfo, err error) {
 
 // Conversations implements [journal.Searcher].
 func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]journal.Conversation, error) {
-	if err := runindex.CheckFilter(filter); err != nil || filter.Kind == journal.KindGateway {
+	if err := runindex.CheckFilter(filter); err != nil || filter.Kind != "" && filter.Kind != journal.KindAgent {
 		return nil, err
 	}
 	if err := s.awaitBackfill(ctx); err != nil {
@@ -84,7 +84,7 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 	if err != nil {
 		return nil, err
 	}
-	q.where(`(` + followUpsOfRun + ` AND other.id > runs.id LIMIT 1) IS NULL`)
+	q.where(`(` + followUpsOfRun + ` AND other.id > runs.id AND other.kind <> 'child' LIMIT 1) IS NULL`)
 	found, err := selectPage(ctx, s, filter, q, func(row Row) (journal.Conversation, error) {
 		latest, err := scanRunInfo(row)
 		return runindex.Conversation(latest), err
@@ -117,7 +117,8 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 			one.InputPreview, one.StartedAt = total.InputPreview, time.Unix(0, started).UTC()
 			return nil
 		}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at FROM (
-				SELECT `+conversationID+` AS name, count(*) AS run_count, CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) AS oldest
+				SELECT `+conversationID+` AS name, count(*) FILTER (WHERE kind <> 'child') AS run_count,
+					CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) FILTER (WHERE kind <> 'child') AS oldest
 				FROM psych_journal.runs WHERE id IN (`+conversationMembers(d.inList("$1"))+`) GROUP BY 1
 			) AS totals CROSS JOIN psych_journal.runs WHERE id = oldest`, listArg(d, ids))
 	})

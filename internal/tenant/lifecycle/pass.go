@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -78,7 +79,7 @@ func (p pass) cancelRuns(ctx context.Context) (failed error) {
 		if err := cmp.Or(err, p.check(ctx)); err != nil {
 			return err
 		}
-		for _, run := range runs {
+		for _, run := range slices.Backward(runs) { // a parent would continue if its child were cancelled first
 			if status != journal.StatusCancelling {
 				err = runstore.Cancel(ctx, p.Store, run.RunID, "erasure")
 			} else if p.afterGrace {

@@ -120,7 +120,8 @@ func deletions(ctx context.Context, deleter journal.Deleter, limit int) (all []j
 	for after := ""; ; {
 		tenants, err := deleter.RunTenants(ctx, after, tenantPage)
 		for _, after = range tenants {
-			for _, kind := range []journal.Kind{journal.KindAgent, journal.KindGateway} {
+			// Children are deleted with their root. They are listed in case an older version has deleted only the root.
+			for _, kind := range []journal.Kind{journal.KindAgent, journal.KindGateway, journal.KindChild} {
 				all = append(all, journal.Deletion{Tenant: after, Kind: kind, Limit: limit})
 			}
 		}
