@@ -46,7 +46,7 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 			return Tools{}, server.Unreachable
 		}
 	}
-	resolved, err := r.offer(nil, servers, version.Spec())
+	resolved, err := r.offer(nil, servers, version.Spec(), offer.AgentTools(version.Spec())...)
 	if err != nil {
 		return Tools{}, err
 	}
@@ -87,8 +87,8 @@ func (r *Runtime) EndSession(ctx context.Context, scope messages.Scope, version 
 	}
 }
 
-func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definition spec.Spec) (*offer.Offer, error) {
-	resolved, err := offer.Resolve(previous, servers, r.hosts.Offered(definition.Tools), r.budget())
+func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definition spec.Spec, agents ...offer.HostTool) (*offer.Offer, error) {
+	resolved, err := offer.Resolve(previous, servers, append(r.hosts.Offered(definition.Tools), agents...), r.budget())
 	if err != nil {
 		return nil, err
 	}

@@ -36,6 +36,7 @@ interface Wait {
   reason: "approval" | "input" | "authorization"; call_id: string; expires_at: string;
   name?: string; server?: string; class?: string; arguments?: string; because?: string; labels?: Label[];
   input?: { requests: Record<string, { params: InputRequest }> };
+  origin?: { run_id: string; call_id: string; seq: number; agent: string };
 }
 
 type InputRequest = { message?: string } & ({ mode: "url"; url: string } | { mode?: "form"; requestedSchema: Schema });
@@ -69,6 +70,8 @@ interface Entries {
   run_continued: { owner: string };
   takeover_started: { owner: string; attempt: number };
   context_compacted: { usage?: Usage; cost?: number; old?: number; recent?: number; summarized?: number; summary?: string };
+  child_finished: { call_id: string; child: string; state: string; usage: Usage; cost?: number; writes?: string[] };
+  child_changed: { child: string };
   output_rejected: { feedback: string };
   cancel_requested: { by: string };
   run_finished: { state: string; text: string; output?: string };

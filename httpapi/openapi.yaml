@@ -837,13 +837,13 @@ components:
     PageLimit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
     Run: {name: run, in: path, required: true, schema: {type: string}}
     Spec: {name: spec, in: path, required: true, schema: {type: string}, description: A published Spec's name}
-    Server: {name: server, in: path, required: true, schema: {type: string}, description: The server's name in the Spec}
+    Server: {name: server, in: path, required: true, schema: {type: string}, description: "The server's name in the Spec, or AGENT/NAME for a sub-agent's server"}
     Connection: {name: connection, in: path, required: true, schema: {type: string}}
     FilterStatus: {name: status, in: query, schema: {$ref: "#/components/schemas/Status"}, description: The current status}
     FilterTenant: {name: tenant, in: query, schema: {type: string}, description: For operators}
     FilterPrincipal: {name: principal, in: query, schema: {type: string}, description: For operators and approvers}
     FilterSpec: {name: spec, in: query, schema: {type: string}, description: The Spec's name}
-    FilterKind: {name: kind, in: query, schema: {enum: [agent, gateway]}, description: Agent Runs or gateway calls}
+    FilterKind: {name: kind, in: query, schema: {enum: [agent, gateway, child]}, description: "Agent Runs, gateway calls or the Runs of sub-agents"}
     FilterSince: {name: since, in: query, schema: {type: string}, description: "The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d"}
     FilterUntil: {name: until, in: query, schema: {type: string}, description: "The start is before this time, written like since"}
     FilterMetadata: {name: metadata, in: query, schema: {type: object, propertyNames: {pattern: "^metadata[.]"}, additionalProperties: {type: string}}, description: One parameter metadata.KEY=VALUE per required label}
@@ -978,7 +978,7 @@ components:
       type: object
       description: A Run in a listing. A custom store without search returns only the summary
       properties:
-        kind: {enum: [agent, gateway]}
+        kind: {enum: [agent, gateway, child]}
         input_preview: {type: string, description: "The start of the input, or the tool of a gateway call"}
         client: {type: string, description: The client of a gateway call}
         conversation: {type: string}
@@ -1036,7 +1036,7 @@ components:
         cache_write: {type: integer}
         cache_write_1h: {type: integer, description: The part of cache_write that is stored for an hour}
         reasoning: {type: integer}
-    Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task, memory]}
+    Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task, memory, agent]}
     Retry:
       type: object
       description: The current wait for an unavailable dependency
@@ -1123,6 +1123,15 @@ components:
         input_schema: {description: "The tool's input schema, unless it exceeds 32 KiB"}
         input: {type: object}
         expires_at: {type: string, format: date-time}
+        origin:
+          type: object
+          description: Present if a sub-agent waits. call_id is then this Run's call of that agent
+          required: [run_id, call_id, seq, agent]
+          properties:
+            run_id: {type: string}
+            call_id: {type: string}
+            seq: {type: integer}
+            agent: {type: string, description: The names of the sub-agents from the top down and separated by slashes}
     Label:
       type: object
       description: A label of a conversation, and the first call that brought it
@@ -1157,7 +1166,7 @@ components:
         seq: {type: integer, minimum: 1}
         at: {type: string, format: date-time}
         type:
-          enum: [run_started, turn_started, model_call_finished, tool_call_started, tool_call_finished, suspended, resumed, cancel_requested, run_continued, run_finished, context_compacted, output_rejected, retry_scheduled, task_started, model_call_discarded, takeover_started]
+          enum: [run_started, turn_started, model_call_finished, tool_call_started, tool_call_finished, suspended, resumed, cancel_requested, run_continued, run_finished, context_compacted, output_rejected, retry_scheduled, task_started, model_call_discarded, takeover_started, child_finished, child_changed]
         parts: {type: array, items: {$ref: "#/components/schemas/Part"}, description: The ordered content of a response or tool result}
         endpoint: {type: string, description: The model endpoint that responded; absent for the default one}
         model: {type: string, description: The model that responded}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
@@ -64,13 +65,18 @@ func (a *API) listTools(r request) (response, error) {
 	return response{body: list}, err
 }
 
+// server returns the server in the request's path. A sub-agent's server is named AGENT/ALIAS, at any depth.
 func (a *API) server(r request) (spec.Server, error) {
 	version, err := a.visibleSpec(r, r.PathValue("spec"))
 	if err != nil {
 		return spec.Server{}, err
 	}
+	names := strings.Split(r.PathValue("server"), "/")
+	for _, agent := range names[:len(names)-1] {
+		version, _ = version.Agent(agent) // the zero Version has no servers
+	}
 	servers := version.Spec().MCPServers
-	at := slices.IndexFunc(servers, func(one spec.Server) bool { return one.Name == r.PathValue("server") })
+	at := slices.IndexFunc(servers, func(one spec.Server) bool { return one.Name == names[len(names)-1] })
 	if at < 0 {
 		return spec.Server{}, notFound("the Spec has no server " + r.PathValue("server"))
 	}

@@ -46,6 +46,7 @@ var (
 	dependencies = []string{
 		string(journal.DependencyModel), string(journal.DependencyMCPServer), string(journal.DependencySecrets),
 		string(journal.DependencyTokenStore), string(journal.DependencyLease), string(journal.DependencyTask), string(journal.DependencyMemory),
+		string(journal.DependencyAgent),
 	}
 )
 

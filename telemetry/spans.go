@@ -87,6 +87,8 @@ func (b *spanBuilder) read(record journal.Record) *trace.Span {
 		b.event(record)
 	case journal.RunContinued, journal.TakeoverStarted, journal.OutputRejected:
 		b.event(record)
+	case journal.ChildFinished: // the child's span has its usage
+		b.event(record, attribute.String("psych.child", entry.Child))
 	case journal.ModelCallFinished:
 		b.usage = b.usage.Add(entry.Usage)
 	case journal.ModelCallDiscarded:

@@ -53,7 +53,7 @@ func (p *program) listCommand() *cobra.Command {
 	flags.StringVar(&list.tenant, "tenant", "", "filter by `TENANT`")
 	flags.StringVar(&list.status, "status", "", "filter by status: "+strings.Join(runstore.Statuses, ", "))
 	flags.StringVar(&list.spec, "spec", "", "filter by the Spec's `NAME`")
-	flags.StringVar(&list.kind, "kind", "", "filter by kind: agent or gateway")
+	flags.StringVar(&list.kind, "kind", "", "filter by kind: agent, gateway or child")
 	flags.StringVar(&list.since, "since", "", "list Runs started at or after `TIME`: RFC 3339, a UTC date, or an age such as 24h or 7d")
 	flags.StringVar(&list.until, "until", "", "list Runs started before `TIME`")
 	flags.StringArrayVar(&list.metadata, "metadata", nil, "filter by the label `KEY=VALUE`; may be repeated")

@@ -155,7 +155,7 @@ export class Trace {
     const last = this.spans.at(-1);
     const previous = last?.records[0];
     if (last && previous?.type === record.type && previous.dependency === record.dependency) this.#open.set("retry", last);
-    const name = record.dependency === "task" ? "Waiting for a task" : "Waiting to retry";
+    const name = record.dependency === "task" ? "Waiting for a task" : record.dependency === "agent" ? "Waiting for sub-agents" : "Waiting to retry";
     Object.assign(this.#span("retry", "wait", name, record), { records: [record], end: undefined });
   }
 }

@@ -125,7 +125,7 @@ function Editor({ wait, decide, close }) {
 /** @param {Props} props */
 function Authorization({ run, wait, caller }) {
   async function action() {
-    if (await authorize(run.spec, wait.server ?? "")) return;
+    if (await authorize(run.spec, [wait.origin?.agent, wait.server].filter(Boolean).join("/"))) return;
     notify(`${wait.server} is already authorized.`);
     refresh();
   }

@@ -16,7 +16,7 @@ const tones = {
 export const statusBadge = (status) => badge(status, tones[status]);
 
 /** @type {Record<string, string>} */
-const dependencies = { model: "the model", mcp_server: "an MCP server", token_store: "the token store", lease: "a lease", task: "an MCP task", memory: "memory" };
+const dependencies = { model: "the model", mcp_server: "an MCP server", token_store: "the token store", lease: "a lease", task: "an MCP task", memory: "memory", agent: "a sub-agent" };
 
 /** @param {string} name */
 export const dependency = (name) => dependencies[name] ?? name;

@@ -30,7 +30,7 @@ export function Runs({ params }) {
       h(Search, { label: "Search by input or Run ID", value: q }),
       filter("Status", "status", "Any status", statuses.map((name) => [name])),
       filter("Spec", "spec", "Any Spec", specs.map(({ name }) => [name])),
-      filter("Kind", "kind", "Any kind", [["agent", "Agent Runs"], ["gateway", "Gateway calls"]]),
+      filter("Kind", "kind", "Any kind", [["agent", "Agent Runs"], ["gateway", "Gateway calls"], ["child", "Sub-agent Runs"]]),
       select("Time range", range, [["", "Any time"], ...ranges.map(({ id, label }) => [id, label])], (id) => setParams({ range: id, since: "", until: "" })),
       h(DialogButton, { title: "More filters", content: moreFilters }, "More filters")),
     filtered && h("div", { class: "row" }, Object.entries(others).map(chip), h("a", { href: link("/runs") }, "Clear filters")),

@@ -19,6 +19,9 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 		head = fmt.Sprintf("for %s of %s (%s, call %s%s)", wait.Reason, wait.Name, wait.Class, wait.CallID, ofProgram(wait))
 		s.arguments[wait.CallID] = string(wait.Arguments)
 	}
+	if wait.Origin.Agent != "" {
+		head += " by the agent " + wait.Origin.Agent
+	}
 	words := strings.Fields(visible.Line(head))
 	if arguments := visible.Arguments(wait.Arguments); arguments != "" && arguments != "{}" {
 		words = append(words, arguments)

@@ -164,7 +164,12 @@ func (s *Transcript) wait(record journal.Record) []string {
 		return s.suspension(entry)
 	case journal.Resumed:
 		return s.decision(entry)
+	case journal.ChildFinished:
+		return s.labelled(s.paint.Head, "agent", fmt.Sprintf("run %s %s", entry.Child, entry.State))
 	case journal.RetryScheduled:
+		if entry.Dependency == journal.DependencyAgent {
+			return s.labelled(s.paint.warning, "waits", "for "+dependencyName(entry))
+		}
 		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
 			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(Printable(entry.Because), maxReason)))
 	case journal.CancelRequested:

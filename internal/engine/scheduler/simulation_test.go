@@ -273,7 +273,7 @@ func (s *simulation) execute(n *node, r *storedRun, seq int) {
 	stop := func(standing journal.Standing, err error) {
 		s.later(n, func() {
 			delete(n.actors, r.RunID)
-			s.send(n, stopped{r.RunID, standing, err})
+			s.send(n, stopped{id: r.RunID, standing: standing, err: err})
 		})
 	}
 	s.whenUp(n, func() {
