@@ -67,6 +67,10 @@ type fixture struct {
 }
 
 func newFixture(t testing.TB, options psych.Options, change func(*spec.Spec)) fixture {
+	return newFixtureWithModel(t, commands{}, options, change)
+}
+
+func newFixtureWithModel(t testing.TB, port model.Port, options psych.Options, change func(*spec.Spec)) fixture {
 	server := harness.NewLedger(t)
 	agent := func(name string, agents ...spec.Agent) []spec.Agent {
 		return []spec.Agent{{Name: name, Description: "Helps.", Spec: &spec.Spec{
@@ -78,7 +82,7 @@ func newFixture(t testing.TB, options psych.Options, change func(*spec.Spec)) fi
 			change(s)
 		}
 	}, harness.ServerSpec(server.Server))
-	options.Model, options.MCP = psych.UseModel(commands{}), &psych.MCP{}
+	options.Model, options.MCP = psych.UseModel(port), &psych.MCP{}
 	return fixture{harness.Start(t, options), t, server, version}
 }
 
@@ -212,7 +216,7 @@ func TestApproval_OfAGrandchildIsDecidedOnTheRoot(t *testing.T) {
 		if len(waits) != 2 || waits[0].Name != "crm__write" || waits[0].Origin.Agent != "child/leaf" || len(waits[0].Labels) != 1 {
 			t.Fatalf("the root waits for %+v", waits)
 		}
-		time.Sleep(time.Hour) // longer than the deadline
+		time.Sleep(11 * time.Minute) // longer than the deadline
 		if err := f.Runs().Approve(t.Context(), run.ID(), waits[0].CallID, "ann"); err != nil {
 			t.Fatal(err)
 		}
