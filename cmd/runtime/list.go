@@ -134,7 +134,9 @@ func (p *program) listRuns(found []journal.RunInfo, asJSON bool) error {
 	row("RUN", "STATUS", "WAITS FOR", "SPEC", "SCOPE", "STARTED", "INPUT")
 	for _, one := range found {
 		waitsFor := string(one.Reason)
-		if one.WaitsFor != "" {
+		if one.WaitsFor == journal.DependencyAgent {
+			waitsFor = string(one.WaitsFor)
+		} else if one.WaitsFor != "" {
 			waitsFor = fmt.Sprintf("%s (retry at %s)", one.WaitsFor, one.RetryAt.Local().Format(time.DateTime))
 		}
 		row(terminal.Printable(one.RunID), string(one.Status), waitsFor, terminal.Printable(one.Spec), terminal.Printable(one.Scope.String()),
