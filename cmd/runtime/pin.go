@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 type pinFlags struct {
@@ -95,7 +96,10 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 	if err != nil {
 		return nil, err
 	}
-	servers := version.Spec().MCPServers
+	var servers []spec.Server
+	for _, one := range version.Tree() {
+		servers = append(servers, one.Spec().MCPServers...)
+	}
 	if len(servers) == 0 {
 		return nil, usageError(file+" has no MCP servers to pin", nil)
 	}
