@@ -209,6 +209,9 @@ func (s *Session) checkReplacement(l *listing, list *toolList) *Fault {
 	switch {
 	case l.replaces == "" || l.replaces == emptyEtag || l.replaces == list.etag || last.allInvalid:
 		return nil
+	case l.hasGap && len(list.tools) > 0 && s.lastList.CompareAndSwap(nil, &acceptedList{hasGap: true}):
+		// A new session cannot tell whether tools are missing. It reports the null page once, and then accepts it.
+		return s.options.malformed(noToolsArray, toolcall.ErrMalformedList)
 	case l.hasGap && (!last.hasGap && len(list.tools) < last.tools || len(list.tools) == 0): // a server may always end with an empty page
 		return s.options.malformed(noToolsArray, toolcall.ErrMalformedList)
 	case list.allInvalid():

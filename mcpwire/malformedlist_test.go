@@ -64,7 +64,11 @@ func TestListTools_AcceptsNullPageThatLosesNoTool(t *testing.T) {
 	s := connect(t, p)
 	etag := list(t, s, "").GetEtag()
 	p.handle("tools/list", lists("", pageA, pageB, "null"))
-	for name, session := range map[string]*mcpwire.Session{"the same session": s, "a new session": connect(t, p)} {
+	restarted := connect(t, p)
+	if _, err := restarted.ListTools(t.Context(), "", etag); !errors.Is(err, toolcall.ErrMalformedList) {
+		t.Errorf("a new session's first listing gave %v", err)
+	}
+	for name, session := range map[string]*mcpwire.Session{"the same session": s, "a new session": restarted} {
 		if got := list(t, session, etag); len(got.GetTools()) != 2 {
 			t.Errorf("%s: got %q", name, names(got))
 		}
