@@ -174,6 +174,11 @@ func TestRevocation_EndsEveryLongRequest(t *testing.T) {
 				}
 			}
 
+			// A response can precede the cancellation of its call, which would then still get the result.
+			harness.Eventually(t, "the gateway's calls have ended", func() bool {
+				runs, _ := f.Runs().Search(t.Context(), journal.Filter{Kind: journal.KindGateway})
+				return len(runs) == 2 && runs[0].Status.Ended() && runs[1].Status.Ended()
+			})
 			close(release)
 			for _, id := range runIDs(t, store) {
 				var outcomes []journal.Outcome
