@@ -35,14 +35,6 @@ var clients = map[string]func(t testing.TB, url, token string) mcpClient{
 	"the inspector":        inspectorClient,
 }
 
-type bearerTransport string
-
-func (b bearerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+string(b))
-	return http.DefaultTransport.RoundTrip(r)
-}
-
 func connect(t testing.TB, url, token, revision string, options *mcp.ClientOptions) *mcp.ClientSession {
 	t.Helper()
 	transport := &oauth2.Transport{Source: oauth2.StaticTokenSource(&oauth2.Token{AccessToken: token}), Base: nettest.Transport(t)}

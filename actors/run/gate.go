@@ -79,7 +79,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		return effects
 	}
 	if call.in(phasesStarted) {
-		return c.onRetryPrepared(call, target, result.Decision, err, now)
+		return c.onRetryPrepared(call, target, result.Decision, err)
 	}
 	if c.handingOver && c.parentOf(callID) == "" {
 		c.table.drop(call)
@@ -112,7 +112,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 
 // onRetryPrepared sends a started call again. The original permission still applies, unless the gate now denies
 // the call or a tool that needs approval has changed.
-func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, decision gate.Decision, err error, now time.Time) []effect {
+func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, decision gate.Decision, err error) []effect {
 	if err != nil {
 		return c.settle(call, call.startedAt, failed(err))
 	}

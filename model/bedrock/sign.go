@@ -85,7 +85,7 @@ func (s *signer) loadOptions(client *http.Client) []func(*config.LoadOptions) er
 	send := middleware.DeserializeMiddlewareFunc("Egress", func(
 		ctx context.Context, in middleware.DeserializeInput, _ middleware.DeserializeHandler,
 	) (middleware.DeserializeOutput, middleware.Metadata, error) {
-		response, metadata, err := smithyhttp.NewClientHandler(client).Handle(ctx, in.Request)
+		response, metadata, err := smithyhttp.NewClientHandlerWithOptions(client).Handle(ctx, in.Request)
 		return middleware.DeserializeOutput{RawResponse: response}, metadata, err
 	})
 	return []func(*config.LoadOptions) error{

@@ -30,9 +30,10 @@ type commands struct{}
 func (commands) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	turn, results := 0, []string{}
 	for _, message := range request.Messages {
-		if message.Role == model.RoleAssistant {
+		switch message.Role {
+		case model.RoleAssistant:
 			turn++
-		} else if message.Role == model.RoleTool {
+		case model.RoleTool:
 			results = append(results, message.Text)
 		}
 	}
