@@ -143,7 +143,7 @@ type Result struct {
 	Empty bool
 	// Warnings holds the distinct warnings of a finished Run's responses; see [journal.ModelCallFinished].
 	Warnings []string
-	// Usage is the total of the Run's model calls so far.
+	// Usage is the total of the Run's model calls so far, and those of its finished sub-agents.
 	Usage model.Usage
 	// Cost is the price of Usage; see [Options.Prices].
 	Cost float64
@@ -198,7 +198,7 @@ func (r *Run) describeResponses(result *Result) {
 	}
 }
 
-// usage sums the Run's model calls, including summaries. r.mu is held.
+// usage sums the Run's model calls, including summaries and finished sub-agents. r.mu is held.
 func (r *Run) usage() (total model.Usage, cost float64) {
 	var spend journal.Spend
 	add := func(usage model.Usage, cost float64) {
@@ -209,6 +209,8 @@ func (r *Run) usage() (total model.Usage, cost float64) {
 		case journal.ModelCallFinished:
 			add(entry.Usage, entry.Cost)
 		case journal.ContextCompacted:
+			add(entry.Usage, entry.Cost)
+		case journal.ChildFinished:
 			add(entry.Usage, entry.Cost)
 		case journal.ModelCallDiscarded:
 			add(entry.Usage, entry.Cost)

@@ -1101,6 +1101,7 @@ components:
         usage: {$ref: "#/components/schemas/Usage", description: The total of this Run's model calls and summaries}
         waits: {type: array, items: {$ref: "#/components/schemas/Wait"}}
         text: {type: string}
+        child_usage: {$ref: "#/components/schemas/Usage", description: The total of the finished sub-agents and their descendants}
         refusal: {type: string, description: Why the model declined the request in its last response}
         empty: {type: boolean, description: "The Run completed without text, although the model was asked twice"}
         warnings: {type: array, items: {type: string}, description: "Problems that did not prevent a response, such as a truncated prompt"}

@@ -35,6 +35,8 @@ type run struct {
 	Output      journal.JSON            `json:"output,omitempty"`
 	Usage       model.Usage             `json:"usage"`
 	Metadata    map[string]string       `json:"metadata,omitempty"`
+	// ChildUsage is the total of the finished sub-agents, which Usage does not include.
+	ChildUsage model.Usage `json:"child_usage,omitzero"`
 	// Refusal, Empty and Warnings are as in psych.Result.
 	Refusal  string   `json:"refusal,omitempty"`
 	Empty    bool     `json:"empty,omitempty"`
@@ -168,6 +170,7 @@ func (a *API) describeRun(ctx context.Context, summary journal.Summary) (run, er
 	result := run{
 		Summary: summary, Seq: state.Seq, Input: state.Started.Input, Attachments: state.Started.Attachments, Metadata: state.Started.Metadata,
 		Follows: state.Started.Follows, Retries: state.Started.Retries, Waits: state.Waits(), Retry: state.Retry, Usage: state.Usage,
+		ChildUsage: state.ChildUsage,
 	}
 	if state.Finished != nil {
 		result.Text, result.Output, result.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error

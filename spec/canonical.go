@@ -53,6 +53,7 @@ func (s Spec) canonical() object {
 	put(o, "instructions", s.Instructions, "")
 	putList(o, "mcp_servers", servers)
 	putList(o, "tools", s.Tools)
+	put(o, "ask_user", s.AskUser, false)
 	agents := make([]object, len(s.Agents))
 	for i, agent := range s.Agents {
 		agents[i] = agent.canonical()

@@ -21,12 +21,17 @@ type Spec struct {
 	Tools []string `yaml:"tools" blank:"ok"`
 	// Agents lists the sub-agents, to which the model can delegate tasks.
 	Agents []Agent `yaml:"agents" blank:"ok"`
+	// AskUser offers the tool ask_user, which suspends the Run until the user has answered a question.
+	AskUser bool `yaml:"ask_user"`
 	// CodeExecution, if set, offers the run_code tool to the model.
 	CodeExecution *CodeExecution `yaml:"code_execution"`
 	Limits        Limits         `yaml:"limits"`
 	// OutputSchema is a JSON Schema that the model's final response must match.
 	OutputSchema JSON `yaml:"output_schema"`
 }
+
+// AskUser is the name of the tool that [Spec.AskUser] offers.
+const AskUser = "ask_user"
 
 // CodeExecution lets the model write programs that call the Run's tools.
 type CodeExecution struct {

@@ -125,7 +125,7 @@ func validateTools(s Spec, found *document.Problems) {
 			found.Add(path, "the %s %.80q must have 1 to %d letters, digits, \"_\" and \"-\"", kind, tool, narrow.MaxName)
 		case seen[tool]:
 			found.Add(path, "the %s %q is used twice", kind, tool)
-		case narrow.Reserved(tool):
+		case narrow.Reserved(tool), s.AskUser && tool == AskUser:
 			found.Add(path, "the %s %q has the name of a built-in tool", kind, tool)
 		}
 		seen[tool] = true

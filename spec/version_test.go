@@ -116,6 +116,7 @@ var changes = map[string]func(*spec.Spec){
 	"mcp_servers.oauth, of defaults": func(s *spec.Spec) { s.MCPServers[0].OAuth = &spec.OAuth{} },
 	"mcp_servers, one less":          func(s *spec.Spec) { s.MCPServers = s.MCPServers[:1] },
 	"mcp_servers, other order":       func(s *spec.Spec) { slices.Reverse(s.MCPServers) },
+	"ask_user":                       func(s *spec.Spec) { s.AskUser = true },
 	"tools":                          func(s *spec.Spec) { s.Tools = append(s.Tools, "third") },
 	"tools, other order":             func(s *spec.Spec) { slices.Reverse(s.Tools) },
 	"limits.max_turns":               func(s *spec.Spec) { s.Limits.MaxTurns = 32 },

@@ -178,7 +178,7 @@ func (r *run) start(ctx actor.Context) {
 	definition := r.drive.Version.Spec()
 	if r.drive.Client != nil {
 		definition.MCPServers = r.drive.Client.Needs(definition.MCPServers)
-		definition.Agents = nil // only a model uses them
+		definition.Agents, definition.AskUser = nil, false // only a model uses them
 	}
 	if len(r.drive.Log) > 0 {
 		started, _ := r.drive.Log[0].Entry.(journal.RunStarted)

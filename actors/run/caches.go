@@ -49,9 +49,9 @@ func aliases(servers []spec.Server) string {
 	return string(joined)
 }
 
-// offerKey returns the Run's key in the offer cache. Unlike a model, a [Client] is not offered sub-agents.
+// offerKey returns the Run's key in the offer cache. Unlike a model, a [Client] is not offered sub-agents or ask_user.
 func (r *run) offerKey() cacheKey {
-	if definition := &r.machine.spec; len(definition.Agents) == 0 {
+	if definition := &r.machine.spec; len(definition.Agents) == 0 && !definition.AskUser {
 		return r.cacheKey(aliases(definition.MCPServers))
 	}
 	return r.cacheKey("*")

@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -29,7 +30,7 @@ type checked struct {
 func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, routeErr error) []effect {
 	route := &call.route
 	if routeErr == nil {
-		routeErr = c.turn.guards.check(route.Tool)
+		routeErr = cmp.Or(c.turn.guards.check(route.Tool), c.checkQuestion(call))
 	}
 	switch {
 	case routeErr != nil:
@@ -125,6 +126,9 @@ func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, de
 		finished := failed(decision.Err)
 		finished.Verdict, finished.Rule = decision.Verdict, decision.Rule
 		return c.settle(call, call.startedAt, finished)
+	}
+	if c.isQuestion(tool) {
+		return c.ask(call, call.startedAt)
 	}
 	call.target = target
 	return []effect{c.send(call)}

@@ -17,7 +17,9 @@ export function answerForm(wait, decide) {
     },
     extra: h(Button, { action: () => decide("answer", { decline: true }, "Request declined.") }, "Decline"),
   },
-  h("p", { class: "muted" }, text(wait.server), " requests this input. Your answer is sent to that server."),
+  h("p", { class: "muted" }, wait.server
+    ? [text(wait.server), " requests this input. Your answer is sent to that server."]
+    : "The agent asks this. Your answer is sent to its model."),
   requests.map(({ control }) => control.view));
 }
 

@@ -113,7 +113,7 @@ func canMatchTool(pattern string, s spec.Spec, matches matcher) bool {
 	if narrow.Reserved(pattern) || matchesAny(s.Tools)(pattern) {
 		return true
 	}
-	if slices.ContainsFunc(s.Agents, func(agent spec.Agent) bool { return narrow.Match(pattern, agent.Name) }) {
+	if s.AskUser && narrow.Match(pattern, spec.AskUser) || slices.ContainsFunc(s.Agents, func(agent spec.Agent) bool { return narrow.Match(pattern, agent.Name) }) {
 		return true
 	}
 	return slices.ContainsFunc(s.MCPServers, func(server spec.Server) bool {

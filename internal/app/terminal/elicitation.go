@@ -21,8 +21,12 @@ func (s *Transcript) inputRequests(wait journal.Suspended) []string {
 		return s.labelled(s.paint.bad, "asks", "invalid input request: "+err.Error())
 	}
 	var lines []string
+	asker := "the agent"
+	if wait.Server != "" {
+		asker = "the server " + wait.Server
+	}
 	for _, request := range requests {
-		lines = append(lines, s.labelled(s.paint.warning, "asks", fmt.Sprintf("%q, for the server %s: %s", request.Key, wait.Server, Printable(request.Message)))...)
+		lines = append(lines, s.labelled(s.paint.warning, "asks", fmt.Sprintf("%q, for %s: %s", request.Key, asker, Printable(request.Message)))...)
 		lines = append(lines, s.urlRequest(request)...)
 		for _, field := range request.Fields {
 			lines = append(lines, s.indented("- "+describe(field))...)

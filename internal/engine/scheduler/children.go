@@ -83,7 +83,7 @@ func (m *machine) afterAttempt(r *entry, status journal.Status, parent *journal.
 	if parent != nil && status.Rests() {
 		m.emit(wakeParent{r.id, r.tenant, parent})
 	}
-	if again := r.adoptAgain; again && r.phase != executing || again && m.runs[r.id] != r {
+	if forgotten := m.runs[r.id] != r; r.adoptAgain && (forgotten || r.phase != executing) {
 		if r.adoptAgain = false; !status.Ended() {
 			m.onAdopt(adopt{r.id, r.tenant})
 		}

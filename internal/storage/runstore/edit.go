@@ -45,7 +45,7 @@ func (e EditChecks) check(ctx context.Context, state *journal.State, resumed *jo
 		resumed.Arguments = nil
 		return nil
 	case started.Client != "":
-		return invalidEdit("a client made this call, and cannot be told of an edit; deny it instead")
+		return invalidEdit("a client made this call, and would not learn of an edit; deny it instead")
 	}
 	resumed.Arguments = compact.Bytes()
 	call := gate.Call{

@@ -148,8 +148,8 @@ func TestTree_CompletesWithoutWaitingForATimer(t *testing.T) {
 	onEachStore(t, func(t testing.TB, options psych.Options) {
 		f, start := newFixture(t, options, nil), time.Now()
 		result := f.wait(f.start("child:crm__read,child:leaf:crm__write,crm__read;child:stop"), journal.StateCompleted)
-		if want := "[[read done] [[write done]] read done []]"; result.Text != want {
-			t.Errorf("got %s, want %s", result.Text, want)
+		if want := "[[read done] [[write done]] read done []]"; result.Text != want || result.Usage.Tokens() != 100 {
+			t.Errorf("got %s for %d tokens, want %s for 100", result.Text, result.Usage.Tokens(), want)
 		}
 		if got := f.statuses(); !slices.Equal(got, slices.Repeat([]string{"completed"}, 5)) || time.Since(start) > 2*time.Second {
 			t.Errorf("after %s the Runs are %v", time.Since(start), got)
