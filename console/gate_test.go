@@ -40,7 +40,7 @@ func TestApprovals_ShowRuleAndLabelsAndAcceptEdits(t *testing.T) {
 		await page.keyboard.press("Control+Enter");
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByText(/no-leaks.*May deleteU\+202E data/).waitFor();
-		await card.getByRole("group").getByText("/éU+200DU+3164U+E0041").waitFor();
+		await card.getByRole("group").getByText("/é\\u200d\\u3164\\udb40\\udc41").waitFor();
 		const source = card.getByRole("listitem").filter({ hasText: "untrusted" }).getByRole("link", { name: "shop__find" });
 		if (!(await source.getAttribute("href")).endsWith(given.id)) throw new Error("the label links to another Run");
 

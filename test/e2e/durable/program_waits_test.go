@@ -168,8 +168,9 @@ func TestProgram_SendsExactlyTheApprovedArguments(t *testing.T) {
 	}))))
 	begin := func() *psych.Runtime {
 		return newRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(runCodeCall("p", `
-import os
-os.write(3, b'{"call":1,"name":"crm__pay","arguments":{"to":"%s","to":"ann"}}\n' % os.urandom(8).hex().encode())
+import os, random
+members = ",".join('"k%d":0' % n for n in random.sample(range(20), 20))
+os.write(3, b'{"call":1,"name":"crm__pay","arguments":{%s}}\n' % members.encode())
 await asyncio.sleep(2)`)), harness.Say("done"))), withSandbox(t))
 	}
 	id, waits := startSuspended(t, begin(), harness.Agent(t, harness.WithPrograms(suspendOnApproval), harness.ServerSpec(server)))

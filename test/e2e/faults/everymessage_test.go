@@ -87,6 +87,10 @@ var actorTypes = map[string][2]string{
 var testedElsewhere = map[string]string{
 	// Producing this message takes longer than responseTimeout.
 	"run catalogueOverdue": "actors/run",
+	// These messages occur only with sub-agents.
+	"run childPolled":     "test/e2e/agents",
+	"run childrenStopped": "test/e2e/agents",
+	"run pauseDue":        "test/e2e/agents",
 	// These messages occur only in a cluster, when a connection moves to another node.
 	"pool Retire":    "actors/pool",
 	"pool retireDue": "actors/pool",
