@@ -101,7 +101,7 @@ func Seen(seq int64) DecisionOption {
 }
 
 // WithArguments makes [Runs.Approve] replace the call's arguments with a JSON object. The journal keeps both
-// versions, and the model is told of the edit. Approve fails with [failure.InvalidArguments] if the arguments do
+// versions, and the model receives the edit. Approve fails with [failure.InvalidArguments] if the arguments do
 // not match the tool's schema, if the runtime's rules deny them, or if a [Client] made the call. The process that
 // makes the call checks them again; for Runs from [NewRuns], only that process applies the rules.
 func WithArguments(arguments json.RawMessage) DecisionOption {

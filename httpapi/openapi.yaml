@@ -351,7 +351,7 @@ paths:
               properties:
                 call_id: {$ref: "#/components/schemas/CallID"}
                 seen: {$ref: "#/components/schemas/Seen"}
-                arguments: {description: "A JSON object that replaces all of the call's arguments. They pass the gate again, and the model is told of the edit"}
+                arguments: {description: "A JSON object that replaces all of the call's arguments. They pass the gate again, and the model receives the edit"}
       responses:
         "200": {$ref: "#/components/responses/Run"}
         "400":

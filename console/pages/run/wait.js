@@ -119,7 +119,7 @@ function Editor({ wait, decide, close }) {
   return h(Form, { submit, label: "Approve with these arguments", extra: h("button", { type: "button", onClick: close }, "Cancel") },
     field("Edited arguments", h("textarea", {
       ref, name: "edited", class: "code", spellcheck: false, rows: Math.min(original.split("\n").length + 1, 16), defaultValue: original,
-    }), "They are checked again, and the model is told of the edit."));
+    }), "They are checked again, and the model receives the edit."));
 }
 
 /** @param {Props} props */
