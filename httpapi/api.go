@@ -141,6 +141,8 @@ func New(options Options) *API {
 	for pattern, do := range operations {
 		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
 	}
+	a.mountChatProtocols()
+	a.mountAgentProtocols()
 	a.mountFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")
 		_, _ = w.Write(Document) // fails only if the client has disconnected

@@ -1,0 +1,4 @@
+package httpapi
+
+// mountChatProtocols registers the routes of chat front ends.
+func (a *API) mountChatProtocols() {}
