@@ -1,4 +1,4 @@
-# "make help" lists the targets. docs/testing.md describes the test tiers.
+# "make help" lists the targets. docs/internals/testing.md describes the test tiers.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -131,15 +131,15 @@ fuzz-smoke: ## fuzz every parser for one second, without coverage guidance
 	FUZZTIME=1s tools/fuzz/run --blind
 
 .PHONY: bench
-bench: peers ## run the benchmarks and update docs/performance.md (ROWS=regexp)
+bench: peers ## run the benchmarks and update docs/internals/performance.md (ROWS=regexp)
 	go test -C ./bench -v -count=1 -timeout 1h -run '^TestTable$$/($(ROWS))' $(if $(ROWS),,-skip '^TestTable$$/^store$$') . -table
 
 .PHONY: bench-store
-bench-store: ## benchmark the stores and update docs/performance.md
+bench-store: ## benchmark the stores and update docs/internals/performance.md
 	@$(MAKE) bench ROWS=store
 
 .PHONY: bench-cluster
-bench-cluster: peers ## benchmark a cluster and update docs/performance.md
+bench-cluster: peers ## benchmark a cluster and update docs/internals/performance.md
 	go test -C ./bench/cluster -v -count=1 -timeout 30m -run '^TestCluster$$' . -table
 
 .PHONY: simulate

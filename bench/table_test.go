@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/bench/internal/page"
 )
 
-var measuring = flag.Bool("table", false, "measure in full and update docs/performance.md")
+var measuring = flag.Bool("table", false, "measure in full and update docs/internals/performance.md")
 
 // groups holds the function that measures each group of rows.
 var groups = map[string]func(testing.TB, effort) []row{}
@@ -43,7 +43,7 @@ func TestTable(t *testing.T) {
 			for _, line := range lines {
 				table.WriteString("| " + name + " " + line + "\n")
 			}
-			if err := page.Update("../docs/performance.md", name, lines); err != nil {
+			if err := page.Update("../docs/internals/performance.md", name, lines); err != nil {
 				t.Fatal(err)
 			}
 		})

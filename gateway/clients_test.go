@@ -138,7 +138,7 @@ func asJSON(result any) gjson.Result {
 }
 
 func TestDocs_NameTheTestedInspectorVersion(t *testing.T) {
-	page, err := os.ReadFile("../docs/gateway.md")
+	page, err := os.ReadFile("../docs/guides/gateway.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func TestDocs_NameTheTestedInspectorVersion(t *testing.T) {
 	version, node := pinned.Get("version").String(), strings.TrimSuffix(strings.TrimPrefix(pinned.Get("engines.node").String(), ">="), ".0")
 	for _, said := range []string{"npx @modelcontextprotocol/inspector@" + version + " ", "Node.js " + node + " or later"} {
 		if !strings.Contains(string(page), said) {
-			t.Errorf("docs/gateway.md does not say %q", said)
+			t.Errorf("docs/guides/gateway.md does not say %q", said)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Parent links the Run of a sub-agent to the call that started it. docs/agents.md describes such trees of Runs.
+// Parent links the Run of a sub-agent to the call that started it. docs/guides/agents.md describes such trees of Runs.
 type Parent struct {
 	RunID  string `json:"run_id"`
 	CallID string `json:"call_id"`

@@ -22,7 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
-var measuring = flag.Bool("table", false, "measure in full and update docs/performance.md")
+var measuring = flag.Bool("table", false, "measure in full and update docs/internals/performance.md")
 
 // effort sets the size of the measurements.
 type effort struct {
@@ -49,7 +49,7 @@ func TestCluster(t *testing.T) {
 	t.Run("killed node", func(t *testing.T) { rows = append(rows, measureKills(t, newFixture(t, program, e), e)) })
 	t.Log("\n" + strings.Join(rows, "\n"))
 	if *measuring && !t.Failed() {
-		if err := page.Update("../../docs/performance.md", "cluster", rows); err != nil {
+		if err := page.Update("../../docs/internals/performance.md", "cluster", rows); err != nil {
 			t.Fatal(err)
 		}
 	}

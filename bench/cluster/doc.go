@@ -3,5 +3,5 @@
 //
 // Each node is a process of this package's test binary on its own loopback address. The nodes share a
 // PostgreSQL server, and the tool server runs in another process. "make bench-cluster" measures in full and
-// updates docs/performance.md; the tests run the same code on small inputs.
+// updates docs/internals/performance.md; the tests run the same code on small inputs.
 package cluster

@@ -20,7 +20,7 @@ Other processes may keep serving. Each copy is a consistent snapshot of one data
 stores are only read, and never migrated. For PostgreSQL, use pg_dump instead.
 
 To restore, stop every process, move each database away together with its -wal and -shm
-files, and put the copy in its place. See docs/data.md.`,
+files, and put the copy in its place. See docs/guides/data.md.`,
 		Example: "  runtime backup backups/monday --config runtime.yaml",
 		Args:    exactlyOne("DIRECTORY"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -117,7 +117,7 @@ func (p *commonFlags) cluster() (*deployment.Deployment, error) {
 		return nil, err
 	}
 	if d.Config.Cluster == nil {
-		return nil, d.Errorf("the configuration has no cluster section; see docs/cluster.md")
+		return nil, d.Errorf("the configuration has no cluster section; see docs/guides/cluster.md")
 	}
 	return d, nil
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// The test runs the commands in docs/operate.md in a copy of the example, on free ports.
+// The test runs the commands in docs/guides/operate.md in a copy of the example, on free ports.
 func TestOperateDoc_CommandsWork(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "curl")
-	text, err := os.ReadFile("../../docs/operate.md")
+	text, err := os.ReadFile("../../docs/guides/operate.md")
 	if err != nil {
 		t.Fatal(err)
 	}

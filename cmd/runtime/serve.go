@@ -25,7 +25,7 @@ On shutdown it waits up to serve.drain for calls in flight, and another process 
 its Runs. SIGHUP reloads the tenants, approvals, rules, pins, egress policy and
 published Specs.
 
-If the configuration has http, it serves the HTTP API; see docs/operate.md.
+If the configuration has http, it serves the HTTP API; see docs/guides/operate.md.
 
 The store is the configured one, or psych.db next to the configuration file. If the
 configuration has a cluster, the process is a node, and the flags set per-node values.

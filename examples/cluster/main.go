@@ -1,5 +1,5 @@
 // Command cluster is one node of a cluster. It submits a Run, which any node may execute, and
-// serves until it is interrupted. docs/cluster.md explains the certificates.
+// serves until it is interrupted. docs/guides/cluster.md explains the certificates.
 //
 //	DATABASE_URL=postgres://... TOKEN_KEY=... cluster -node n1 -listen 127.0.0.1:7701
 //

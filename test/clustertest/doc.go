@@ -5,5 +5,5 @@
 // drained and crashed by a Run, in a seeded order. The test compares the servers' request logs
 // with the journal.
 //
-// Run it with "make test-cluster". docs/reliability.md describes its forms.
+// Run it with "make test-cluster". docs/internals/reliability.md describes its forms.
 package clustertest

@@ -1,3 +1,3 @@
 // Package interop runs the same scenarios against third-party MCP servers: tool lists, calls,
-// change notifications, broken streams and restarts. docs/interop.md names the servers.
+// change notifications, broken streams and restarts. docs/internals/interop.md names the servers.
 package interop

@@ -51,13 +51,13 @@ func run(t testing.TB, dir, command string) string {
 // pages returns the text of every documentation page, by path.
 func pages(t *testing.T) map[string]string {
 	all := map[string]string{}
-	for _, pattern := range []string{"*.md", "docs/*.md", "examples/*.md", "bench/*.md", "bench/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*.md", "bench/*.md", "bench/*/*.md"} {
 		paths, _ := filepath.Glob(pattern)
 		for _, path := range paths {
 			all[path] = harness.ReadFile(t, path)
 		}
 	}
-	if all["docs/tutorial.md"] == "" {
+	if all["docs/guides/tutorial.md"] == "" {
 		t.Fatal("documentation was not found")
 	}
 	return all
@@ -77,8 +77,8 @@ func TestDocs_LinksAndMakeTargetsExist(t *testing.T) {
 				t.Errorf("%s: there is no make target %s", path, target[1])
 			}
 		}
-		if strings.HasPrefix(path, "docs/") && !strings.Contains(all["README.md"], "("+path+")") {
-			t.Errorf("README.md does not link to %s", path)
+		if page, ok := strings.CutPrefix(path, "docs/"); ok && strings.Contains(page, "/") && !strings.Contains(all["docs/README.md"], "("+page+")") {
+			t.Errorf("docs/README.md does not link to %s", path)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestReadme_FirstAgent(t *testing.T) {
 
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	script, steps := withRuntime(t), harness.Fenced(harness.ReadFile(t, "docs/tutorial.md"), "sh")
+	script, steps := withRuntime(t), harness.Fenced(harness.ReadFile(t, "docs/guides/tutorial.md"), "sh")
 	script += steps[0] + "trap 'kill %1' EXIT\nuntil (: </dev/tcp/127.0.0.1/7070) 2>/dev/null; do kill -0 $!; sleep 0.1; done\n" + strings.Join(steps[1:], "")
 	out := run(t, t.TempDir(), strings.ReplaceAll(script, "7070", fmt.Sprint(testenv.ReservePort(t, "127.0.0.1").Port())))
 	if !strings.Contains(out, "exit status 3") || !strings.Contains(out, "Order 1042 is refunded.") {
@@ -137,7 +137,7 @@ func main() { embed(context.Background()) }
 }
 
 func TestDocs_ClusterCodeBuildsInSeparateModule(t *testing.T) {
-	blocks := harness.Fenced(harness.ReadFile(t, "docs/cluster.md"), "go")
+	blocks := harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "go")
 	if len(blocks) != 1 {
 		t.Fatalf("the document has %d code blocks", len(blocks))
 	}
@@ -212,7 +212,7 @@ func TestDocs_YAMLExamplesAreValid(t *testing.T) {
 // The key in the example secrets file must be usable for sealing tokens.
 func TestDocs_ExampleKeySealsTokens(t *testing.T) {
 	file, found := filepath.Join(t.TempDir(), "secrets.yaml"), 0
-	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/configuration.md"), "yaml") {
+	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/reference/configuration.md"), "yaml") {
 		if !strings.HasPrefix(block, "acme:") {
 			continue
 		}
@@ -235,7 +235,7 @@ func TestDocs_ExampleKeySealsTokens(t *testing.T) {
 
 func TestDocs_ClusterInitCreatesNodeCertificates(t *testing.T) {
 	dir, made := t.TempDir(), 0
-	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/cluster.md"), "sh") {
+	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "sh") {
 		if strings.HasPrefix(block, "runtime cluster init") {
 			made++
 			run(t, dir, testenv.RuntimeBinary(t)+strings.TrimPrefix(block, "runtime"))

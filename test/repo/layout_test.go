@@ -88,7 +88,7 @@ func TestFiles_HaveAtMost500Lines(t *testing.T) {
 }
 
 func TestDependencies_AreDocumented(t *testing.T) {
-	text, err := os.ReadFile("docs/dependencies.md")
+	text, err := os.ReadFile("docs/internals/dependencies.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,12 +111,12 @@ func TestDependencies_AreDocumented(t *testing.T) {
 	}
 	for name := range used {
 		if name != "" && !slices.Contains(explained, name) {
-			t.Errorf("docs/dependencies.md does not say why %s is here", name)
+			t.Errorf("docs/internals/dependencies.md does not say why %s is here", name)
 		}
 	}
 	for _, name := range explained {
 		if !used[name] {
-			t.Errorf("docs/dependencies.md explains %s, which nothing imports", name)
+			t.Errorf("docs/internals/dependencies.md explains %s, which nothing imports", name)
 		}
 	}
 }

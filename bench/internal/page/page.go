@@ -1,4 +1,4 @@
-// Package page maintains the table of results in docs/performance.md.
+// Package page maintains the table of results in docs/internals/performance.md.
 package page
 
 import (

@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes the installation.
+# docs/guides/kubernetes.md describes the installation.
 
 # Required: an image built from deploy/Dockerfile, with its tag or digest.
 image: ""
@@ -47,7 +47,7 @@ memory: 1Gi
 resources:
   requests: {cpu: 250m}
 # false gives the pod its own user namespace, which securityContext.procMount: Unmasked requires.
-# docs/kubernetes.md lists the settings that the sandbox needs.
+# docs/guides/kubernetes.md lists the settings that the sandbox needs.
 hostUsers: true
 podSecurityContext:
   runAsNonRoot: true

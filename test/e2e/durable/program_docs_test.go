@@ -20,7 +20,7 @@ func TestProgram_DocumentedExampleRuns(t *testing.T) {
 		asWriteTool(withSchema(harness.Tool("order", nil), `{"type":"object","properties":{"sku":{"type":"string"}}}`)),
 	))
 	docs := mcptest.NewServer(t, mcptest.Tools(withSchema(harness.Tool("list-repos", nil), `{"type":"object","properties":{"owner":{"type":"string"}}}`)))
-	blocks := harness.Fenced(harness.ReadFile(t, "docs/programs.md"), "python")
+	blocks := harness.Fenced(harness.ReadFile(t, "docs/guides/programs.md"), "python")
 	if len(blocks) != 1 {
 		t.Fatalf("%d programs", len(blocks))
 	}

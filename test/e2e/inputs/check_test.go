@@ -57,7 +57,7 @@ func TestSchemas_AgreeWithParsers(t *testing.T) {
 	p := newProject(t, nil)
 	p.run(0, "init")
 	examples := []string{p.read("agent.yaml"), p.read("runtime.yaml"), "x-a: 1\ncatalogue: {max_response_bytes: 16MiB, budget_chars: '${N:-1}'}"}
-	pages, _ := filepath.Glob(testenv.Path("docs", "*.md"))
+	pages, _ := filepath.Glob(testenv.Path("docs", "*", "*.md"))
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		check(t, err)

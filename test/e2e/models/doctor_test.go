@@ -79,7 +79,7 @@ tenants:
 // without a mock of their own use the generic one.
 func TestDocs_ModelConfigurationsWork(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/models.md")
+	page, err := os.ReadFile("../../../docs/guides/models.md")
 	check(t, err)
 	remaining := map[string]mcptest.Provider{
 		"openai": mcptest.OpenAIResponses, "azure": mcptest.Azure, "anthropic": mcptest.Anthropic, "gemini": mcptest.Gemini,

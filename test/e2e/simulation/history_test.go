@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// The guarantees in docs/architecture.md, which prefix the checker's messages.
+// The guarantees in docs/internals/architecture.md, which prefix the checker's messages.
 const (
 	ownToken      = "guarantee 1 (own token)"
 	oneOutcome    = "guarantee 2 (one outcome)"

@@ -1,5 +1,5 @@
 // Package simulation_test runs the whole runtime for simulated days under seeded faults, and
-// checks the guarantees in docs/architecture.md.
+// checks the guarantees in docs/internals/architecture.md.
 package simulation_test
 
 import (

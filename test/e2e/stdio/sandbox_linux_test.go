@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// realServer runs a launcher from the first example in docs/stdio.md, in a new directory.
+// realServer runs a launcher from the first example in docs/guides/stdio.md, in a new directory.
 func realServer(t *testing.T, name string) (f *fixture, dir string) {
 	t.Helper()
 	testenv.Program(t, "bwrap")
@@ -28,7 +28,7 @@ func realServer(t *testing.T, name string) (f *fixture, dir string) {
 	if err := os.Symlink(npm.Install(t, "stdio-servers", os.DirFS("testdata/servers")), filepath.Join(dir, "servers")); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(testenv.Path("docs/stdio.md"))
+	page, err := os.ReadFile(testenv.Path("docs/guides/stdio.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
