@@ -54,6 +54,9 @@ func (s Spec) canonical() object {
 	putList(o, "mcp_servers", servers)
 	putList(o, "tools", s.Tools)
 	put(o, "ask_user", s.AskUser, false)
+	put(o, "client_tools", s.ClientTools, false)
+	put(o, "accept_instructions", s.AcceptInstructions, false)
+	put(o, "accept_history", s.AcceptHistory, false)
 	agents := make([]object, len(s.Agents))
 	for i, agent := range s.Agents {
 		agents[i] = agent.canonical()

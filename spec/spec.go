@@ -23,6 +23,13 @@ type Spec struct {
 	Agents []Agent `yaml:"agents" blank:"ok"`
 	// AskUser offers the tool ask_user, which suspends the Run until the user has answered a question.
 	AskUser bool `yaml:"ask_user"`
+	// ClientTools lets a client of the chat protocols offer its own tools, as client__NAME. It reserves the name
+	// "client" and the prefix "client__".
+	ClientTools bool `yaml:"client_tools"`
+	// AcceptInstructions lets an HTTP caller add instructions to one Run.
+	AcceptInstructions bool `yaml:"accept_instructions"`
+	// AcceptHistory lets an HTTP caller of POST /v1/runs import earlier messages.
+	AcceptHistory bool `yaml:"accept_history"`
 	// CodeExecution, if set, offers the run_code tool to the model.
 	CodeExecution *CodeExecution `yaml:"code_execution"`
 	Limits        Limits         `yaml:"limits"`

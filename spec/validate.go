@@ -52,6 +52,7 @@ func validateAt(s Spec, depth int) document.Problems {
 			found.Add(path+".name", "the server alias %.80q is used twice", server.Name)
 		}
 		aliases[server.Name] = true
+		s.validateNotClient(path+".name", "server alias", server.Name, &found)
 	}
 	validateTools(s, &found)
 	validateAgents(s, depth, &found)
@@ -129,6 +130,7 @@ func validateTools(s Spec, found *document.Problems) {
 			found.Add(path, "the %s %q has the name of a built-in tool", kind, tool)
 		}
 		seen[tool] = true
+		s.validateNotClient(path, kind, tool, found)
 		for end := range len(tool) + 1 {
 			if server, ok := serverByPrefix[tool[:end]]; ok {
 				found.Add(path, "the %s %q starts with the prefix of server %q and could be mistaken for one of its tools", kind, tool, server)
@@ -141,6 +143,16 @@ func validateTools(s Spec, found *document.Problems) {
 	}
 	for i, agent := range s.Agents {
 		check(document.Index("$.agents", i)+".name", "agent name", agent.Name)
+	}
+}
+
+// clientAlias is the part of a client tool's public name that precedes "__".
+const clientAlias = "client"
+
+// validateNotClient rejects a name that could be mistaken for that of a client tool.
+func (s Spec) validateNotClient(path, kind, name string, found *document.Problems) {
+	if s.ClientTools && (name == clientAlias || strings.HasPrefix(name, narrow.Prefix(clientAlias))) {
+		found.Add(path, "the %s %.80q is reserved: with client_tools, the client's tools are named client__NAME; choose another name", kind, name)
 	}
 }
 
