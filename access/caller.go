@@ -19,16 +19,20 @@ const (
 	Approver Role = "approver"
 	// Admin manages its own tenant. Together with [Operator], it manages the platform.
 	Admin Role = "admin"
+	// Delegate may act for any principal of its tenant; see [Caller.ActFor].
+	Delegate Role = "delegate"
 )
 
 // Known reports whether r is a defined role.
-func (r Role) Known() bool { return r == Operator || r == Approver || r == Admin }
+func (r Role) Known() bool { return r == Operator || r == Approver || r == Admin || r == Delegate }
 
 // Caller is an authenticated user. The zero value has no access.
 type Caller struct {
-	// Scope is the caller's tenant and principal. Decisions are attributed to the principal.
+	// Scope is the caller's tenant and principal.
 	Scope messages.Scope
 	Roles []Role
+	// Via is the delegate that acts for the principal, or nil. [Caller.ActFor] sets it.
+	Via *Caller
 }
 
 // Is reports whether the caller has a role.
@@ -47,7 +51,9 @@ func (c Caller) Sees(scope messages.Scope) bool {
 }
 
 // Approves reports whether the caller may approve calls in a scope's Runs.
-func (c Caller) Approves(scope messages.Scope) bool { return c.Is(Approver) && c.Sees(scope) }
+func (c Caller) Approves(scope messages.Scope) bool {
+	return (c.Is(Approver) || c.Via != nil && c.Via.Is(Approver)) && c.Sees(scope)
+}
 
 // Authenticator identifies the caller of a bearer token. It is safe for concurrent use.
 type Authenticator interface {

@@ -10,6 +10,8 @@
 //	approver    does the same for all Runs of its tenant and approves calls, including its own
 //	operator    does what any caller does, for all tenants; needs the approver role to approve
 //	admin       manages its tenant's policy, Specs, secrets and tokens; with operator, all tenants'
+//	delegate    acts for any principal of its tenant, with the permissions of any caller; with
+//	            approver, it also approves that principal's calls
 //
 // A resource that a caller may not see is reported as not found.
 package access

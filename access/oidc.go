@@ -30,6 +30,8 @@ type OIDCOptions struct {
 	// AdminIs is the provider's name for the admin role. It has no default, because many providers
 	// have an unrelated role called admin.
 	AdminIs string
+	// DelegateIs is the provider's name for the delegate role. It has no default either.
+	DelegateIs string
 }
 
 // OIDC verifies a provider's signed tokens (OpenID Connect Core 1.0, section 3.1.3.7),
@@ -133,7 +135,9 @@ func (o *OIDC) callerOf(claims map[string]any) (Caller, error) {
 	}
 	caller := Caller{Scope: scope}
 	named := stringList(claim(claims, o.options.Roles))
-	for role, is := range map[Role]string{Operator: o.options.OperatorIs, Approver: o.options.ApproverIs, Admin: o.options.AdminIs} {
+	for role, is := range map[Role]string{
+		Operator: o.options.OperatorIs, Approver: o.options.ApproverIs, Admin: o.options.AdminIs, Delegate: o.options.DelegateIs,
+	} {
 		if is != "" && slices.Contains(named, is) {
 			caller.Roles = append(caller.Roles, role)
 		}

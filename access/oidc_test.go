@@ -171,12 +171,12 @@ func TestOIDC_RateLimitsKeyFetches(t *testing.T) {
 	}
 }
 
-func TestOIDC_AdminRoleHasNoDefault(t *testing.T) {
+func TestOIDC_AdminAndDelegateRolesHaveNoDefault(t *testing.T) {
 	p := newProvider(t)
-	token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": []string{"admin", "", "owners"}})
+	token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": []string{"admin", "delegate", "", "owners"}})
 	for name, want := range map[string]bool{"": false, "others": false, "owners": true} {
-		caller, err := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, AdminIs: name}).Authenticate(t.Context(), token)
-		if err != nil || caller.Is(access.Admin) != want {
+		caller, err := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, AdminIs: name, DelegateIs: name}).Authenticate(t.Context(), token)
+		if err != nil || caller.Is(access.Admin) != want || caller.Is(access.Delegate) != want {
 			t.Errorf("AdminIs %q: got %v, %v", name, caller, err)
 		}
 	}

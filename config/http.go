@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
@@ -24,6 +25,9 @@ type HTTP struct {
 	Tokens string `yaml:"tokens"`
 	// OIDC is an optional trusted identity provider.
 	OIDC *OIDC `yaml:"oidc"`
+	// PrincipalHeader is the header in which a token with the delegate role names the user that it acts for. The
+	// default is Psych-Principal.
+	PrincipalHeader string `yaml:"principal_header"`
 	// Rate is each tenant's sustained requests per second, and Burst its burst size. Zero selects
 	// the default.
 	Rate  int `yaml:"rate"`
@@ -55,7 +59,17 @@ type OIDC struct {
 	Approver string `yaml:"approver"`
 	// Admin is the provider's name for the admin role. If it is omitted, no OIDC token has that role.
 	Admin string `yaml:"admin"`
+	// Delegate is the provider's name for the delegate role. If it is omitted, no OIDC token has that role.
+	Delegate string `yaml:"delegate"`
 }
+
+var (
+	headerName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+	// reservedHeader matches the headers that HTTP or the API itself uses. They could not name a user, and some
+	// would put a secret into records.
+	reservedHeader = regexp.MustCompile(`(?i)^((proxy-)?authorization|cookie|host|origin|connection|transfer-encoding|user-agent|` +
+		`accept(-.*)?|content-.*|if-.*|mcp-.*|idempotency-key|last-event-id|psych-thread|trace(parent|state))$`)
+)
 
 func (h HTTP) validate(found *document.Problems) {
 	switch {
@@ -77,6 +91,9 @@ func (h HTTP) validate(found *document.Problems) {
 	}
 	if h.OIDC != nil && (!isSecureURL(h.OIDC.Issuer) || len(h.OIDC.Audiences) == 0) {
 		found.Add("$.http.oidc", "http.oidc requires issuer (an https URL, or http on loopback) and a list of audiences")
+	}
+	if name := h.PrincipalHeader; name != "" && (!headerName.MatchString(name) || reservedHeader.MatchString(name)) {
+		found.Add("$.http.principal_header", "http.principal_header must be the name of a header that has no other meaning, such as X-User-Id")
 	}
 	h.CORS.validate(found)
 	if h.Rate < 0 || h.Burst < 0 {

@@ -40,6 +40,9 @@ type Options struct {
 	// CORSOrigins lists the origins, such as https://app.example.com, whose pages may call the
 	// /v1 routes. "*" allows all origins.
 	CORSOrigins []string
+	// PrincipalHeader is the header in which a token with the delegate role names the principal that it acts for.
+	// The default is Psych-Principal.
+	PrincipalHeader string
 	// Logger receives errors. Nil disables logging.
 	Logger *zap.Logger
 }
@@ -129,6 +132,9 @@ func New(options Options) *API {
 	if options.Runtime != nil {
 		options.Access = options.Runtime.Authenticator(options.Access)
 	}
+	if options.PrincipalHeader == "" {
+		options.PrincipalHeader = "Psych-Principal"
+	}
 	if options.Specs == nil {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}
@@ -184,8 +190,8 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // another process.
 func (a *API) EndStreams() { a.endStreamsOnce.Do(func() { close(a.streamsDone) }) }
 
-// Admit authenticates a request and applies its tenant's rate limit. Pass an error to
-// [API.Refuse].
+// Admit authenticates a request and applies its tenant's rate limit. If a delegate names a principal, Admit
+// returns that principal; see [access.Caller.ActFor]. Pass an error to [API.Refuse].
 //
 // In a handler registered with [API.Mount], the request then lasts only as long as its caller's
 // access. When the token is revoked, expires or loses a role, or its principal is erased, the
@@ -196,6 +202,9 @@ func (a *API) Admit(r *http.Request) (access.Caller, error) { return a.authority
 // identify authenticates a request, and counts it against the rate limit unless it is being rechecked.
 func (a *API) identify(r *http.Request) (access.Caller, error) {
 	caller, err := a.authenticate(r)
+	if err == nil {
+		caller, err = a.applyPrincipalHeader(r, caller)
+	}
 	if err == nil && !accesswatch.IsRecheck(r.Context()) {
 		err = a.limits.admit(caller.Scope.Tenant)
 	}

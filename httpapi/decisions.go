@@ -79,7 +79,7 @@ func (a *API) decide(r request, body any, approves bool, do func(ctx context.Con
 	if err := r.readOptional(body); err != nil {
 		return response{}, err
 	}
-	if err := do(r.Context(), a.Runtime.Runs(), found.RunID, r.caller.Scope.Principal); err != nil {
+	if err := do(r.Context(), a.Runtime.Runs(), found.RunID, r.caller.Name()); err != nil {
 		return response{}, err
 	}
 	return a.readRun(r)

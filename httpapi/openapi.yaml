@@ -8,6 +8,10 @@ info:
     A resource that the caller may not see returns 404. An error has a kind, as in records, and a message that can
     be shown to the user.
 
+    On any route, a token with the delegate role may name another principal of its tenant in the Psych-Principal header,
+    which the operator can rename. The request then has no roles and reaches only that principal's resources. It may
+    approve that principal's calls if the token has the approver role. Any other token that sends the header gets 403.
+
     A request ends when its token is revoked, expires or loses a role, or its principal is erased. A stream closes, and
     a request that has no response yet gets 401, or 403 if its tenant is denied. A Run that it started continues.
     503 means that a dependency is unavailable or the store's disk is full; repeat the request later.
@@ -62,7 +66,10 @@ paths:
                 type: object
                 additionalProperties: false
                 required: [scope, roles]
-                properties: {scope: {$ref: "#/components/schemas/Scope"}, roles: {type: array, items: {enum: [operator, approver, admin]}}}
+                properties:
+                  scope: {$ref: "#/components/schemas/Scope"}
+                  roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
+                  delegate: {type: string, description: The token's own principal if it acts for another one}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs:
     get:
@@ -896,6 +903,7 @@ components:
                   required: [what, why]
                   properties: {what: {enum: [runtime, store, model]}, why: {type: string}}
   schemas:
+    Role: {enum: [operator, approver, admin, delegate]}
     Tenant:
       type: object
       additionalProperties: false
@@ -923,7 +931,7 @@ components:
       properties:
         name: {type: string}
         principal: {type: string}
-        roles: {type: array, items: {enum: [operator, approver, admin]}}
+        roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
         expires_at: {type: string, format: date-time}
         token: {type: string, description: Returned only on creation}
         source: {enum: [file, store], description: What a file defines is read-only}
@@ -936,7 +944,7 @@ components:
       properties:
         name: {type: string}
         principal: {type: string}
-        roles: {type: array, items: {enum: [operator, approver, admin]}}
+        roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
         expires_at: {type: string, format: date-time}
         expires_in: {type: string, description: A duration such as 30d}
     SpecVersion:

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -27,12 +28,33 @@ func (c Client) Audit(ctx context.Context, tenant string, page Page) (records []
 // Record adds an action that was authorized elsewhere to the audit log. It sets the actor and the
 // time, and needs no role.
 func (c Client) Record(ctx context.Context, record journal.AuditRecord) error {
-	store, err := c.host.Store()
+	store, err := c.auditLog()
 	if err != nil {
 		return err
 	}
 	record.Actor = c.caller.Scope
 	return runstore.AuditTo(store)(ctx, record)
+}
+
+// auditLog returns the store for the audit records of actions that need no role, which a delegate can therefore
+// take for a user.
+func (c Client) auditLog() (journal.AdminStore, error) {
+	store, err := c.host.Store()
+	if err != nil || c.caller.Via == nil {
+		return store, err
+	}
+	return delegatedLog{store, c.caller.Via.Scope.Principal}, nil
+}
+
+// delegatedLog names a delegate in the detail of each audit record.
+type delegatedLog struct {
+	journal.AdminStore
+	delegate string
+}
+
+func (l delegatedLog) WriteResources(ctx context.Context, record journal.AuditRecord, resources ...journal.Resource) error {
+	record.Detail = strings.TrimSpace(record.Detail + " via " + l.delegate)
+	return l.AdminStore.WriteResources(ctx, record, resources...)
 }
 
 // recordUnlessErased is like [Client.Record], but fails if the record's tenant has been erased. It is for

@@ -74,7 +74,7 @@ type Client struct {
 // New is called by package psych. Use psych.Runtime.Admin instead.
 func New(host *registry.Host, data *lifecycle.Manager) Client {
 	return Client{host: host, data: data, caller: access.Caller{
-		Scope: messages.Scope{Tenant: Platform, Principal: "process"}, Roles: []access.Role{access.Admin, access.Approver, access.Operator},
+		Scope: messages.Scope{Tenant: Platform, Principal: "process"}, Roles: []access.Role{access.Admin, access.Approver, access.Delegate, access.Operator},
 	}}
 }
 

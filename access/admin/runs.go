@@ -31,7 +31,7 @@ func (c Client) DeleteRun(ctx context.Context, id string) error {
 	case c.host.Planes.Policy().OnlyAdminsDelete(owner.Tenant):
 		return denied("the tenant's policy lets only admins delete runs")
 	}
-	audit, err := c.host.Store()
+	audit, err := c.auditLog()
 	if err != nil {
 		return err
 	}

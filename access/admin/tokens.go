@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -66,7 +65,7 @@ func (c Client) CreateToken(ctx context.Context, tenant string, token Token) (To
 	}
 	value, digest := registry.NewToken()
 	roles := slices.Compact(slices.Sorted(slices.Values(token.Roles)))
-	data, err := json.Marshal(registry.Token{SHA256: digest, Roles: roles, ExpiresAt: token.ExpiresAt.UTC()})
+	data, err := registry.Token{SHA256: digest, Roles: roles, ExpiresAt: token.ExpiresAt.UTC()}.Encode()
 	if err != nil {
 		return Token{}, secret.Text{}, invalid("expires_at is out of range")
 	}
@@ -96,7 +95,7 @@ func (c Client) checkToken(tenant string, token Token) error {
 	}
 	for i, role := range token.Roles {
 		if !role.Known() {
-			return invalid("roles[%d]: unknown role %.40q; the roles are operator, approver and admin", i, role)
+			return invalid("roles[%d]: unknown role %.40q; the roles are operator, approver, admin and delegate", i, role)
 		}
 		if !c.caller.Is(role) {
 			return denied("roles[%d]: the caller does not have the %s role and cannot grant it", i, role)

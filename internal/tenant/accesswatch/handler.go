@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+
+	"github.com/psych-systems/psych-go/internal/core/delegate"
 )
 
 // Handler attaches a watch to each request, for [Authority.Admit] to start, unless an outer Handler has
@@ -18,7 +20,7 @@ func Handler(next http.Handler) http.Handler {
 			return
 		}
 		w := &watch{}
-		ctx := context.WithValue(r.Context(), watchKey{}, w)
+		ctx := delegate.WithFunc(context.WithValue(r.Context(), watchKey{}, w), w.delegateName)
 		w.detached, w.cancelDetached = context.WithCancelCause(context.WithoutCancel(ctx))
 		ctx, w.cancelRequest = context.WithCancelCause(ctx)
 		defer w.end(nil)

@@ -5,6 +5,9 @@
 // response. Once the token is rejected, names another Scope or has lost a role, or the Scope is
 // erased, the request's context is cancelled with the reason as its cause, and nothing more is read
 // or written. A response that has not started is replaced by the error.
+//
+// If the caller is a delegate that acts for a user, the checks cover both of them, and the request's context
+// names the delegate; see package delegate.
 package accesswatch
 
 import (
@@ -72,6 +75,15 @@ type watch struct {
 	// claimed is set when the outermost call of Admit starts. admitted is set once that call has succeeded.
 	claimed  atomic.Bool
 	admitted atomic.Pointer[admission]
+	// via is the delegate of the admitted caller, if it has one. Unlike admitted, it remains after [Release].
+	via atomic.Pointer[access.Caller]
+}
+
+func (w *watch) delegateName() string {
+	if via := w.via.Load(); via != nil {
+		return via.Scope.Principal
+	}
+	return ""
 }
 
 // admission is a successful authentication.
@@ -109,6 +121,7 @@ func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
 		w.claimed.Store(false)
 		return caller, err
 	}
+	w.via.Store(caller.Via)
 	original = original.WithContext(context.WithValue(Detach(r.Context()), recheckKey{}, true))
 	admitted := &admission{Authority: a, request: original, caller: caller, checkedAt: time.Now()}
 	admitted.fastest = admitted.checkedAt.Sub(start)
@@ -199,15 +212,27 @@ func (a *admission) recheck(r *http.Request) (err error) {
 		}
 	}()
 	caller, err := a.Authenticate(r)
-	lost := func(role access.Role) bool { return !caller.Is(role) }
 	switch {
 	case failure.KindOf(err) == failure.KindAccessDenied:
 		return err
-	case a.Erasures != nil && a.Erasures.ErasedSince(a.caller.Scope, a.revision):
+	case a.erased(&a.caller) || a.erased(a.caller.Via):
 		return errErased
-	case err == nil && (caller.Scope != a.caller.Scope || slices.ContainsFunc(a.caller.Roles, lost)):
+	case err == nil && (lostAccess(&a.caller, &caller) || lostAccess(a.caller.Via, caller.Via)):
 		return errChanged
 	default:
 		return err
 	}
+}
+
+// erased reports whether a caller, which may be nil, has been erased since the admission.
+func (a *admission) erased(caller *access.Caller) bool {
+	return caller != nil && a.Erasures != nil && a.Erasures.ErasedSince(caller.Scope, a.revision)
+}
+
+// lostAccess reports whether a caller has changed its Scope or lost a role. Either argument may be nil.
+func lostAccess(before, now *access.Caller) bool {
+	if before == nil || now == nil {
+		return before != now
+	}
+	return now.Scope != before.Scope || slices.ContainsFunc(before.Roles, func(role access.Role) bool { return !now.Is(role) })
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,11 +40,35 @@ var PurgedKinds = []string{KindToken, KindSecret, KindSpec}
 // All is the tenant of platform-wide resources, and the principal of tenant-wide secrets.
 const All = "*"
 
-// Token is the stored form of an API token.
+// Token is a stored API token.
 type Token struct {
 	SHA256    []byte        `json:"sha256"`
 	Roles     []access.Role `json:"roles,omitempty"`
 	ExpiresAt time.Time     `json:"expires_at,omitzero"`
+}
+
+// storedToken is the stored form of a [Token]. A delegate's digest has its own field, so that a release without
+// delegates rejects the token. That release would ignore the named principal and put all users in one Scope.
+type storedToken struct {
+	Token
+	DelegateSHA256 []byte `json:"delegate_sha256,omitempty"`
+}
+
+// Encode returns the token's stored form.
+func (t Token) Encode() ([]byte, error) {
+	stored := storedToken{Token: t}
+	if slices.Contains(t.Roles, access.Delegate) {
+		stored.SHA256, stored.DelegateSHA256 = nil, t.SHA256
+	}
+	return json.Marshal(stored)
+}
+
+func decodeToken(data []byte) *Token {
+	stored := decodeOrZero[storedToken](data)
+	if stored.DelegateSHA256 != nil {
+		stored.SHA256 = stored.DelegateSHA256
+	}
+	return &stored.Token
 }
 
 // Secret is the stored form of a secret.
@@ -69,7 +94,7 @@ func Decode(resource journal.Resource) *Entry {
 	entry := &Entry{Resource: resource}
 	switch resource.Kind {
 	case KindToken:
-		entry.Token = decodeOrZero[Token](resource.Data)
+		entry.Token = decodeToken(resource.Data)
 	case KindSecret:
 		entry.Secret = decodeOrZero[Secret](resource.Data)
 	case KindSpec:

@@ -1,0 +1,168 @@
+package httpapi_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+var backend = messages.Scope{Tenant: "acme", Principal: "backend"}
+
+// withDelegates adds the token "plain", which has only the delegate role, and "mighty", which has all roles.
+func withDelegates(o *httpapi.Options) {
+	o.Access = access.Chain{callers, access.Known{
+		"plain":  {Scope: backend, Roles: []access.Role{access.Delegate}},
+		"mighty": {Scope: backend, Roles: []access.Role{access.Admin, access.Approver, access.Delegate, access.Operator}},
+	}}
+}
+
+func actingFor(names ...string) func(*http.Request) {
+	return func(r *http.Request) { r.Header["Psych-Principal"] = names }
+}
+
+func TestDelegate_ValidatesTheHeader(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, withDelegates)
+	for _, c := range []struct {
+		token  string
+		names  []string
+		status int
+	}{
+		{"plain", []string{"zoë@example.com"}, 200},
+		{"plain", []string{""}, 400},
+		{"plain", []string{"*"}, 400},
+		{"plain", []string{"ann", "bob"}, 400},
+		{"plain", []string{"a\tb"}, 400},
+		{"plain", []string{"\xff"}, 400},
+		{"plain", []string{strings.Repeat("a", 257)}, 400},
+		{"ann", []string{"ann"}, 403},
+		{"ann", []string{""}, 403},
+		{"root", []string{"ann"}, 403},
+		{"unknown", []string{"ann"}, 401},
+	} {
+		got := s.do(c.token, "GET", "/v1/caller", nil, actingFor(c.names...))
+		if got.status != c.status || c.status == 200 && (got.Get("scope.principal").Str != c.names[0] || got.Get("delegate").Str != "backend") {
+			t.Errorf("%s for %q: got %d %s, want %d", c.token, c.names, got.status, got.Raw, c.status)
+		}
+	}
+}
+
+func TestDelegate_UsesTheConfiguredHeader(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, withDelegates, func(o *httpapi.Options) { o.PrincipalHeader, o.CORSOrigins = "x-user-id", []string{"*"} })
+	if got := s.do("plain", "GET", "/v1/caller", nil, func(r *http.Request) { r.Header.Set("X-User-Id", "ann") }); got.Get("scope.principal").Str != "ann" {
+		t.Errorf("got %s", got.Raw)
+	}
+	preflight, _ := http.NewRequestWithContext(t.Context(), http.MethodOptions, s.url+"/v1/runs", nil)
+	preflight.Header = http.Header{"Origin": {"https://app.example"}, "Access-Control-Request-Method": {"POST"}}
+	got, err := s.client.Do(preflight)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer got.Body.Close()
+	if allowed := got.Header.Get("Access-Control-Allow-Headers"); !strings.Contains(allowed, "x-user-id") {
+		t.Errorf("a page may send only %s", allowed)
+	}
+}
+
+func TestDelegate_ReachesOnlyTheNamedPrincipal(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, withDelegates)
+	own := s.do("mighty", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true}, actingFor("cho"))
+	other := s.do("bob", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true})
+	ownPath, otherPath := own.header.Get("Location"), other.header.Get("Location")
+	for _, c := range []struct {
+		token, method, path string
+		status              int
+	}{
+		{"mighty", "GET", otherPath, 404},
+		{"mighty", "POST", otherPath + "/approve", 404},
+		{"mighty", "GET", "/v1/usage", 403},
+		{"mighty", "GET", "/v1/tenants/acme/tokens", 403},
+		{"mighty", "GET", "/metrics", 403},
+		{"plain", "POST", ownPath + "/approve", 403}, // although cho is an approver
+		{"mighty", "POST", ownPath + "/approve", 200},
+	} {
+		if got := s.do(c.token, c.method, c.path, nil, actingFor("cho")); got.status != c.status {
+			t.Errorf("%s %s as %s: got %d %s, want %d", c.method, c.path, c.token, got.status, got.Raw, c.status)
+		}
+	}
+	if got := s.do("mighty", "GET", "/v1/runs?principal=bob", nil, actingFor("cho")); got.Get("runs.#.scope.principal").Raw != `["cho"]` {
+		t.Errorf("the listing is %s", got.Raw)
+	}
+
+	s.awaitStatus("cho", own.Get("run_id").Str, "completed")
+	records := s.do("cho", "GET", ownPath+"/records", nil)
+	if by := records.Get(`records.#(type=="resumed").by`).Str; by != "cho (via backend)" {
+		t.Errorf("the approval is by %q", by)
+	}
+	s.do("plain", "DELETE", ownPath, nil, actingFor("cho"))
+	if audit := s.do("mighty", "GET", "/v1/audit", nil).Get("records.0"); audit.Get("actor.principal").Str != "cho" || audit.Get("detail").Str != "via backend" {
+		t.Errorf("the audit record is %s", audit.Raw)
+	}
+}
+
+func TestDelegate_WorksWithAStoredToken(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	_, token, err := s.runtime.Admin().CreateToken(t.Context(), "acme", admin.Token{Principal: "backend", Roles: []access.Role{access.Delegate}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := s.do(token.Reveal(), "GET", "/v1/caller", nil, actingFor("ann")); got.Get("scope.principal").Str != "ann" {
+		t.Errorf("got %s", got.Raw)
+	}
+}
+
+// changingRoles authenticates every token as the backend, with roles that a test can replace.
+type changingRoles struct{ atomic.Value }
+
+func (c *changingRoles) Authenticate(context.Context, string) (access.Caller, error) {
+	return access.Caller{Scope: backend, Roles: c.Load().([]access.Role)}, nil
+}
+
+func TestDelegate_StreamEndsWithEitherAccess(t *testing.T) {
+	t.Parallel()
+	erase := func(principal string) func(*fixture, *changingRoles) error {
+		return func(s *fixture, _ *changingRoles) error {
+			return s.runtime.Admin().StartErasure(s.t.Context(), messages.Scope{Tenant: "acme", Principal: principal})
+		}
+	}
+	keepOnly := func(role access.Role) func(*fixture, *changingRoles) error {
+		return func(_ *fixture, roles *changingRoles) error { roles.Store([]access.Role{role}); return nil }
+	}
+	for name, revoke := range map[string]func(*fixture, *changingRoles) error{
+		"user erased": erase("ann"), "delegate erased": erase("backend"),
+		"delegate role lost": keepOnly(access.Approver), "approver role lost": keepOnly(access.Delegate),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			roles := new(changingRoles)
+			roles.Store([]access.Role{access.Approver, access.Delegate})
+			s := newFixture(t, func(o *httpapi.Options) { o.Access = roles })
+			run := s.do("any", "POST", "/v1/runs", object{"spec": "support", "input": "drop", "wait": true}, actingFor("ann"))
+			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+run.header.Get("Location")+"/events", nil)
+			request.Header = http.Header{"Authorization": {"Bearer any"}, "Psych-Principal": {"ann"}}
+			stream, err := s.client.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer stream.Body.Close()
+			if err := revoke(s, roles); err != nil {
+				t.Fatal(err)
+			}
+			// The Run stays suspended, so only the loss of access ends the stream without a last record.
+			if events, _ := io.ReadAll(stream.Body); stream.StatusCode != http.StatusOK || strings.Contains(string(events), "run_finished") {
+				t.Errorf("got %d %s", stream.StatusCode, events)
+			}
+		})
+	}
+}
