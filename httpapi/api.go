@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	_ "embed"
 	"net/http"
 	"slices"
@@ -43,6 +44,8 @@ type Options struct {
 	// PrincipalHeader is the header in which a token with the delegate role names the principal that it acts for.
 	// The default is Psych-Principal.
 	PrincipalHeader string
+	// Currency is the ISO 4217 code of the models' prices, with which clients label costs. The default is USD.
+	Currency string
 	// Logger receives errors. Nil disables logging.
 	Logger *zap.Logger
 }
@@ -132,9 +135,7 @@ func New(options Options) *API {
 	if options.Runtime != nil {
 		options.Access = options.Runtime.Authenticator(options.Access)
 	}
-	if options.PrincipalHeader == "" {
-		options.PrincipalHeader = "Psych-Principal"
-	}
+	options.PrincipalHeader, options.Currency = cmp.Or(options.PrincipalHeader, "Psych-Principal"), cmp.Or(options.Currency, "USD")
 	if options.Specs == nil {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}

@@ -10,12 +10,13 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-func (*API) readCaller(r request) (response, error) {
+func (a *API) readCaller(r request) (response, error) {
 	return response{body: struct {
 		Scope    messages.Scope `json:"scope"`
 		Roles    []access.Role  `json:"roles"`
 		Delegate string         `json:"delegate,omitempty"`
-	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...), delegate.From(r.Context())}}, nil
+		Currency string         `json:"currency"`
+	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...), delegate.From(r.Context()), a.Currency}}, nil
 }
 
 // applyPrincipalHeader returns the caller of a request: the principal that a delegate names, or else the token's owner.
