@@ -44,7 +44,7 @@ type Options struct {
 	// PrincipalHeader is the header in which a token with the delegate role names the principal that it acts for.
 	// The default is Psych-Principal.
 	PrincipalHeader string
-	// Currency is the ISO 4217 code of the models' prices, with which clients label costs. The default is USD.
+	// Currency is the ISO 4217 code of the models' prices, with which clients label costs. Empty means USD.
 	Currency string
 	// Logger receives errors. Nil disables logging.
 	Logger *zap.Logger
@@ -135,7 +135,7 @@ func New(options Options) *API {
 	if options.Runtime != nil {
 		options.Access = options.Runtime.Authenticator(options.Access)
 	}
-	options.PrincipalHeader, options.Currency = cmp.Or(options.PrincipalHeader, "Psych-Principal"), cmp.Or(options.Currency, "USD")
+	options.PrincipalHeader = cmp.Or(options.PrincipalHeader, "Psych-Principal")
 	if options.Specs == nil {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}

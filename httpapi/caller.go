@@ -15,7 +15,7 @@ func (a *API) readCaller(r request) (response, error) {
 		Scope    messages.Scope `json:"scope"`
 		Roles    []access.Role  `json:"roles"`
 		Delegate string         `json:"delegate,omitempty"`
-		Currency string         `json:"currency"`
+		Currency string         `json:"currency,omitempty"`
 	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...), delegate.From(r.Context()), a.Currency}}, nil
 }
 

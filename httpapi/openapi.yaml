@@ -65,12 +65,12 @@ paths:
               schema:
                 type: object
                 additionalProperties: false
-                required: [scope, roles, currency]
+                required: [scope, roles]
                 properties:
                   scope: {$ref: "#/components/schemas/Scope"}
                   roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
                   delegate: {type: string, description: The token's own principal if it acts for another one}
-                  currency: {type: string, description: The ISO 4217 code of all costs}
+                  currency: {type: string, description: The ISO 4217 code of all costs. It is USD if absent}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs:
     get:
