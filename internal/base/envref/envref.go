@@ -10,6 +10,9 @@ import (
 // Lookup has the signature of os.LookupEnv.
 type Lookup func(name string) (string, bool)
 
+// ErrUnset is wrapped by the error for a reference to a variable that is not set.
+var ErrUnset = errors.New("is not set")
+
 const name = `[A-Za-z_][A-Za-z0-9_]*`
 
 var (
@@ -66,9 +69,9 @@ func expandOne(match string, lookup Lookup) (string, error) {
 	case operator != "" && value == "":
 		return Expand(fallback, lookup)
 	case !set && tokenLike.MatchString(variable) && !conventional.MatchString(variable):
-		return "", errors.New("the environment variable is not set; its name is not shown because it looks like a secret")
+		return "", fmt.Errorf("the environment variable %w; its name is not shown because it looks like a secret", ErrUnset)
 	case !set:
-		return "", fmt.Errorf("environment variable %s is not set", variable)
+		return "", fmt.Errorf("environment variable %s %w", variable, ErrUnset)
 	default:
 		return value, nil
 	}
