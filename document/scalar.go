@@ -1,9 +1,11 @@
 package document
 
 import (
+	"cmp"
 	"encoding"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -49,6 +51,7 @@ var (
 	// (section 10.3.2), in decimal only. Integers may have "_" separators.
 	integerPattern = regexp.MustCompile(`^[-+]?(0|[1-9][0-9]*(_[0-9]+)*)$`)
 	numberPattern  = regexp.MustCompile(`^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`)
+	leadingZero    = regexp.MustCompile(`^[-+]?0[0-9]`)
 )
 
 // booleans includes the words of YAML 1.1. They apply only to bool fields, so the string
@@ -122,12 +125,8 @@ func (s *Source) fillScalar(node ast.Node, into reflect.Value, path string) erro
 		into.SetInt(size)
 	case into.CanInt() && node.Type() == ast.IntegerType && is != integer:
 		return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
-	case into.CanInt() && is == integer:
-		value, err := strconv.ParseInt(strings.ReplaceAll(written, "_", ""), 10, into.Type().Bits())
-		if err != nil {
-			return s.errorAt(node, "%s is out of range", displayPath(path))
-		}
-		into.SetInt(value)
+	case into.CanInt() && (is == integer || is == number && numberPattern.MatchString(written)):
+		return s.fillInteger(node, into, path)
 	case into.CanFloat() && (is == number || is == integer):
 		value, err := strconv.ParseFloat(written, 64)
 		switch {
@@ -140,6 +139,29 @@ func (s *Source) fillScalar(node ast.Node, into reflect.Value, path string) erro
 	default:
 		return s.mismatch(node, into, path)
 	}
+	return nil
+}
+
+// fillInteger decodes a number without a fractional part, in any notation. JSON tools write 12 as 12.0, and 1000000
+// as 1e+06.
+func (s *Source) fillInteger(node ast.Node, into reflect.Value, path string) error {
+	const maxLength, maxExponent = 64, 64 // limit the cost of exact arithmetic
+	written := strings.ToLower(strings.ReplaceAll(node.GetToken().Value, "_", ""))
+	mantissa, exponent, _ := strings.Cut(written, "e")
+	if kindOf(node) == number && leadingZero.MatchString(mantissa) { // YAML 1.1 reads 010 as octal
+		return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
+	}
+	if power, err := strconv.Atoi(cmp.Or(exponent, "0")); err != nil || power < -maxExponent || power > maxExponent || len(written) > maxLength {
+		return s.errorAt(node, "%s is out of range", displayPath(path))
+	}
+	value, ok := new(big.Rat).SetString(written)
+	switch {
+	case !ok || !value.IsInt():
+		return s.mismatch(node, into, path)
+	case !value.Num().IsInt64() || into.OverflowInt(value.Num().Int64()):
+		return s.errorAt(node, "%s is out of range", displayPath(path))
+	}
+	into.SetInt(value.Num().Int64())
 	return nil
 }
 

@@ -31,7 +31,7 @@ type expansion struct {
 // Struct fields are named by their yaml tags. A field may also be a string, bool, int,
 // float64, [time.Duration] ("90s", "7d"), a type with an UnmarshalText method, a [Shorthand],
 // or a pointer to one of these. An integer whose name ends in "_bytes" accepts a unit
-// ("16MiB"). A top-level struct ignores "$schema" and keys that start with "x-".
+// ("16MiB"), and any integer may be written as 12.0 or 1e3. A top-level struct ignores "$schema" and keys that start with "x-".
 //
 // An omitted or null field keeps its value, so defaults can be set beforehand. The tag option
 // nonnull rejects null. A blank value is null, except where it could also mean [] or {} with

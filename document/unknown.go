@@ -17,18 +17,40 @@ func unknownField(key, path string, into reflect.Value, fields map[string]field)
 		}
 	}
 	known := slices.Sorted(maps.Keys(fields))
+	if parents := parentsOf(key, known, into.Type(), fields); len(parents) > 0 {
+		return message + "; set it under " + strings.Join(parents, " or ")
+	}
 	if near := nearest(key, known); near != "" {
 		return fmt.Sprintf("%s; did you mean %q?", message, near)
 	}
 	return message + "; its fields are " + strings.Join(known, ", ")
 }
 
-// nearest returns the known name closest to a mistyped one, or "" if none is close.
+// parentsOf returns those of a struct's fields that have a field named key, which was probably not indented.
+func parentsOf(key string, known []string, structure reflect.Type, fields map[string]field) (parents []string) {
+	for _, name := range known {
+		inner := structure.Field(fields[name].index).Type
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		if inner.Kind() != reflect.Struct {
+			continue
+		}
+		if _, found := fieldsOf(inner)[key]; found {
+			parents = append(parents, name)
+		}
+	}
+	return parents
+}
+
+// nearest returns the known name closest to a mistyped one, or "" if none is close. Two edits can turn a short word
+// into an unrelated one, such as "port" into "cors", so short names allow only one.
 func nearest(typed string, known []string) string {
-	const limit = 2
+	const limit, shortName = 2, 5
 	best, distance := "", limit+1
 	for _, name := range known {
-		if d := editDistance(normalizeName(typed), normalizeName(name), limit); d < distance && d < len(name)-1 {
+		d := editDistance(normalizeName(typed), normalizeName(name), limit)
+		if d < distance && d < len(name)-1 && (d < limit || min(len(typed), len(name)) > shortName) {
 			best, distance = name, d
 		}
 	}
