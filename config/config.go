@@ -61,7 +61,7 @@ type Config struct {
 	Timeouts Timeouts
 	// Sandbox is where the model's programs run.
 	Sandbox Sandbox
-	// Specs is the directory of the published Specs; "" for none.
+	// Specs is the Spec file or the directory of Spec files to publish; "" for none.
 	Specs string
 	// HTTP enables the HTTP API of runtime serve.
 	HTTP *HTTP

@@ -59,6 +59,8 @@ func (written) WhyNot(field string) string {
 	switch field {
 	case "allow", "servers", "describe", "credentials", "model_credentials", "budget", "budgets", "webhooks", "delete_runs":
 		return "set it under tenants.NAME"
+	case "port", "host", "listen":
+		return httpHint
 	case "prices":
 		return "set it under model or models.NAME"
 	case "mcpServers":
@@ -104,11 +106,13 @@ func Parse(file string, data []byte) (Config, error) {
 		Approvals:  config.Approvals, Catalogue: config.Catalogue, Serve: config.Serve,
 		Telemetry: config.Telemetry,
 	}
-	source, err := document.DecodeLarge(file, data, &in, expandEnvironment)
+	var unset unsetVariables
+	source, err := document.DecodeLarge(file, data, &in, unset.expand)
 	if err != nil {
 		return Config{}, err
 	}
 	var found document.Problems
+	unset.disable(in.Launchers, &found)
 	in.validate(&found)
 	config.Launchers = in.readLaunchers(file, &found)
 	config.Egress = in.Egress.read(&found)

@@ -1,10 +1,14 @@
 package config
 
 import (
+	"cmp"
+	"errors"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/launcher"
 )
@@ -51,6 +55,39 @@ func (w written) validateHidden(file string, launchers map[string]launcher.Confi
 		}
 		if mount := stdio.SharedPath(path, launchers); mount != "" {
 			found.Add("$.launchers", "mounting %s would let stdio servers read %s; mount a directory that does not contain it", mount, name)
+		}
+	}
+}
+
+// launcherValuePath matches the fields in which an optional launcher may refer to an unset variable.
+var launcherValuePath = regexp.MustCompile(`^\$\.launchers\b.+(\.command\[\d+\]|\.dir|\.env[.\[].+)$`)
+
+// unsetVariables holds the references to unset variables in launchers. Whether they are errors is known only once the
+// launchers have been decoded.
+type unsetVariables document.Problems
+
+// expand is like [expandEnvironment], but records a launcher's unset variable instead of failing.
+func (u *unsetVariables) expand(path, value string) (string, error) {
+	expanded, err := expandEnvironment(path, value)
+	if errors.Is(err, envref.ErrUnset) && launcherValuePath.MatchString(path) {
+		(*document.Problems)(u).Add(path, "%s: %v", strings.TrimPrefix(path, "$."), err)
+		return "unset", nil
+	}
+	return expanded, err
+}
+
+// disable marks the optional launchers that have an unset variable as unavailable, and reports the others.
+func (u *unsetVariables) disable(launchers map[string]launcher.Config, found *document.Problems) {
+	for _, problem := range *u {
+		optional := false
+		for name, config := range launchers {
+			if config.Optional && strings.HasPrefix(problem.Path, document.Join("$.launchers", name)+".") {
+				config.Unavailable = cmp.Or(config.Unavailable, problem.Sentence)
+				launchers[name], optional = config, true
+			}
+		}
+		if !optional {
+			*found = append(*found, problem)
 		}
 	}
 }

@@ -20,6 +20,12 @@ type Config struct {
 	// Sandbox, if false, runs the process with the runtime's own access to files and the
 	// network, including every tenant's data. The default is true.
 	Sandbox *bool `yaml:"sandbox"`
+	// Optional makes an unset environment variable in command, env or dir disable only this
+	// launcher. By default it makes the configuration file invalid.
+	Optional bool `yaml:"optional"`
+	// Unavailable, unless empty, is the error message with which every start fails. Loading a
+	// configuration file sets it; see Optional.
+	Unavailable string
 }
 
 // Sandboxed reports whether the process runs under bubblewrap.

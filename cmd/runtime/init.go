@@ -21,7 +21,8 @@ func (p *program) initCommand() *cobra.Command {
 		Use:   "init [DIRECTORY]",
 		Short: "Create a Spec, a configuration and a secrets file",
 		Long: `Create agent.yaml, runtime.yaml and secrets.yaml, by default in the current directory.
-If any of them exists, nothing is written.
+If any of them exists, nothing is written. tokens.yaml receives the hash of an access token
+for runtime serve, and the token is printed once.
 
 With --from, import the MCP servers of a Claude, Cursor or VS Code configuration. Its
 commands run without a sandbox, as they do in those clients, so import only files that
@@ -62,8 +63,12 @@ func (p *program) initProject(project *scaffold.Project, dir, from string) error
 	if dir == "." {
 		dir = "this directory"
 	}
-	_, err := fmt.Fprintf(p.out, "Next, in %s:\n\n  OPENAI_API_KEY=... runtime run --input \"What can you do?\"\n", terminal.Printable(dir))
-	return err
+	fmt.Fprintf(p.out, "Next, in %s, run the agent once, or serve its API and web console on this machine:\n\n"+
+		"  OPENAI_API_KEY=... runtime run --input \"What can you do?\"\n  OPENAI_API_KEY=... runtime serve\n", terminal.Printable(dir))
+	if token := project.Token.Reveal(); token != "" {
+		fmt.Fprintf(p.out, "\nSign in to the console with this token. It is shown only once; %s has its hash.\n\n  %s\n", scaffold.TokensFile, token)
+	}
+	return nil
 }
 
 func (p *program) schemaCommand() *cobra.Command {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"reflect"
+	"slices"
 	"text/tabwriter"
 	"time"
 
@@ -33,8 +35,8 @@ func (p *program) probeCommand() *cobra.Command {
 		Long: `Connect to an MCP server and list its tools, using the same egress policy, credential
 and scope as a Run. For a stdio server, the URL is stdio:LAUNCHER.
 
-With --spec, the transport and all authentication settings come from the Spec's server
-with that URL. On a terminal, the command prompts for authorization if necessary.`,
+With --spec, the transport and all authentication settings come from the server with that
+URL in the Spec or in one of its sub-agents. On a terminal, the command prompts for authorization if necessary.`,
 		Example: `  runtime probe https://mcp.example.com/github
   runtime probe https://mcp.example.com/github --credential github-token --scope acme/ann --config runtime.yaml
   runtime probe https://mcp.example.com/records --spec support.yaml --config runtime.yaml`,
@@ -80,8 +82,8 @@ with that URL. On a terminal, the command prompts for authorization if necessary
 	return cmd
 }
 
-// targetFromSpec returns the probe target for the server in a Spec file that has the given URL. It fails
-// unless exactly one server has that URL.
+// targetFromSpec returns the probe target for the server that has the given URL, in a Spec file or its sub-agents.
+// The Spec's own server takes precedence. Several servers with that URL must connect in the same way.
 func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 	version, err := deployment.ReadSpec(file)
 	if err != nil {
@@ -92,15 +94,27 @@ func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 		return psych.ProbeTarget{}, err
 	}
 	var found []spec.Server
-	for _, server := range version.Spec().MCPServers {
-		if named, err := messages.CanonicalAddress(server.Address()); err == nil && named == canonical {
-			found = append(found, server)
+	for i, member := range version.Tree() {
+		for _, server := range member.Spec().MCPServers {
+			named, err := messages.CanonicalAddress(server.Address())
+			if err == nil && named == canonical && !slices.ContainsFunc(found, func(other spec.Server) bool { return sameConnection(server, other) }) {
+				found = append(found, server)
+			}
+		}
+		if i == 0 && len(found) > 0 {
+			break
 		}
 	}
 	if len(found) != 1 {
 		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, terminal.Plural(len(found), "server")), nil)
 	}
 	return targetOf(found[0]), nil
+}
+
+// sameConnection reports whether two servers with one URL differ only in how an agent uses their tools.
+func sameConnection(a, b spec.Server) bool {
+	b.Name, b.URL, b.Allow, b.Optional, b.Preload = a.Name, a.URL, a.Allow, a.Optional, a.Preload
+	return reflect.DeepEqual(a, b)
 }
 
 func targetOf(server spec.Server) psych.ProbeTarget {

@@ -1,23 +1,29 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/console"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/preflight"
+	"github.com/psych-systems/psych-go/internal/app/scaffold"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 func (p *program) serveCommand() *cobra.Command {
 	var common commonFlags
 	var flags nodeFlags
 	cmd := &cobra.Command{
-		Use:   "serve --config FILE",
+		Use:   "serve [--config FILE]",
 		Short: "Execute the Runs of a durable store until stopped",
 		Long: `Execute the Runs of a durable store until stopped: new Runs, Runs that are ready to
 continue, and Runs whose process has died. Several processes may serve one store.
@@ -25,7 +31,8 @@ On shutdown it waits up to serve.drain for calls in flight, and another process 
 its Runs. SIGHUP reloads the tenants, approvals, rules, pins, egress policy and
 published Specs.
 
-If the configuration has http, it serves the HTTP API; see docs/guides/operate.md.
+--config defaults to runtime.yaml. If the configuration has http, as that of runtime init
+does, the process also serves the HTTP API and the web console; see docs/guides/operate.md.
 
 The store is the configured one, or psych.db next to the configuration file. If the
 configuration has a cluster, the process is a node, and the flags set per-node values.
@@ -33,8 +40,8 @@ A node that loses its membership is unready until it has rejoined.`,
 		Example: "  runtime serve --config runtime.yaml\n  runtime serve --config runtime.yaml --node n1 --advertise 10.0.0.1:7701",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if common.config == "" {
-				return usageError("--config is missing: give the configuration file", nil)
+			if common.config = configOrDefault(common.config); common.config == "" {
+				return usageError("--config is missing: give the configuration file, or create "+scaffold.ConfigFile+" with: runtime init", nil)
 			}
 			return p.serve(cmd.Context(), common.config, flags)
 		},
@@ -62,6 +69,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 		return usageError(file+" has no cluster section, which --node, --listen, --advertise and --control require", nil)
 	}
 	p.warn(preflight.StorageWarnings(d.Config))
+	p.warn(preflight.LauncherWarnings(d.Config))
 	var joins deployment.Joining
 	if node := options.Node; node != nil && node.Control != "" {
 		endpoint, err := joins.Listen(ctx, *node, options.Logger)
@@ -80,9 +88,12 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 	defer rt.Shutdown()
 	p.warn(d.ReserveSpace())
 	joins.Joined(rt.Runtime)
-	specs, err := deployment.LoadSpecs(d.Config.Specs, rt.Register)
+	specs, err := d.LoadSpecs(rt.Register)
 	if err != nil {
 		return err
+	}
+	if names := specs.Names(); len(names) > 0 {
+		p.note("publishing %s: %s", terminal.Plural(len(names), "Spec"), strings.Join(names, ", "))
 	}
 	if d.Config.HTTP != nil {
 		server, err := d.Listen(ctx, rt, specs)
@@ -91,6 +102,9 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 		}
 		defer server.Close(ctx)
 		p.note("the HTTP interface is at %s", server.Address())
+		p.explainSignIn(*d.Config.HTTP, server.Address())
+	} else if options.Node == nil {
+		p.note("the HTTP API and the console are off, because %s has no http section", file)
 	}
 	go p.reloadOnHangup(ctx, signals, d, rt, specs)
 	p.note("serving")
@@ -107,6 +121,19 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags) error
 		return nil
 	}
 	return err
+}
+
+// explainSignIn prints the console's URL and how to get a token for it.
+func (p *program) explainSignIn(settings config.HTTP, address string) {
+	origin := "http://" + address
+	if settings.TLS.Certificate != "" {
+		origin = "https://" + address
+	}
+	p.note("the console is at %s%s", cmp.Or(settings.PublicURL, origin), console.Path)
+	if settings.Tokens != "" {
+		p.note("sign in with a token, such as the one that runtime init printed; to create one, run: runtime token --scope %s/NAME --role operator,approver --into %s",
+			localTenant, settings.Tokens)
+	}
 }
 
 // catchHangups starts buffering SIGHUP, which would otherwise kill the process while it starts or drains.

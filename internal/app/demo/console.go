@@ -91,7 +91,7 @@ func serveConsole(ctx context.Context, directory string, token secret.Text, opti
 		return err
 	}
 	defer rt.Shutdown()
-	specs, err := deployment.LoadSpecs(deployed.Config.Specs, rt.Register)
+	specs, err := deployed.LoadSpecs(rt.Register)
 	if err != nil {
 		return err
 	}

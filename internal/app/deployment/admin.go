@@ -29,7 +29,7 @@ func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger) (*Runtime, a
 	if err != nil {
 		return nil, admin.Client{}, err
 	}
-	specs, err := LoadSpecs(d.Config.Specs, runtime.Register)
+	specs, err := d.LoadSpecs(runtime.Register)
 	if err != nil {
 		runtime.Shutdown()
 		return nil, admin.Client{}, err

@@ -25,7 +25,11 @@ func ReadSpec(file string) (spec.Version, error) {
 
 // ParseSpec validates the content of an operator's Spec file, and reads the files of its sub-agents.
 func ParseSpec(file string, data []byte) (spec.Version, error) {
-	return spec.ParseWithFiles(file, data, readSpecFile)
+	version, err := spec.ParseWithFiles(file, data, readSpecFile)
+	if err != nil && Classify(data) == ConfigFile {
+		return version, invalid(file+" is a configuration, not a Spec; pass it with --config", err)
+	}
+	return version, err
 }
 
 func readSpecFile(file string) ([]byte, error) { return ReadFile(file, "the Spec") }

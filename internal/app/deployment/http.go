@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"net/http"
 	"time"
 
@@ -51,6 +53,9 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 		api.Mount(pattern, handler)
 	}
 	server, err := api.Listen(ctx, httpapi.Listening{Address: settings.Listen, Certificate: settings.TLS.Certificate, Key: settings.TLS.Key})
+	if _, ok := errors.AsType[*net.OpError](err); ok {
+		return nil, invalid(fmt.Sprintf("%v; change http.listen in %s", err, d.file), err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func (d *Deployment) Reload(ctx context.Context, runtime *Runtime, specs *Specs)
 	changed.Config.Pins = d.Config.Pins
 	var included []string // the files of sub-agents, which are known only once the Specs have been read
 	files := func() []string {
-		paths, _ := specFiles(specs.directory) // specs.read reports the error
+		paths, _, _ := specs.files() // specs.read reports the error
 		if changed.Config.Pins != "" {
 			paths = append(paths, changed.Config.Pins)
 		}

@@ -2,6 +2,8 @@ package deployment
 
 import (
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,14 +14,23 @@ import (
 
 // Specs holds the Specs that are published over HTTP.
 type Specs struct {
-	// directory holds the Spec files. "" means that there are none.
-	directory string
-	current   atomic.Pointer[map[string]spec.Version]
+	// path is a Spec file or a directory of them. "" means that there are none.
+	path string
+	// ownFiles lists the deployment's files that are not Specs.
+	ownFiles []string
+	current  atomic.Pointer[map[string]spec.Version]
 }
 
-// LoadSpecs reads the Specs in a directory and checks each with register.
-func LoadSpecs(directory string, register func(spec.Version) error) (*Specs, error) {
-	p := &Specs{directory: directory}
+// LoadSpecs reads the Specs that the configuration publishes, and checks each with register.
+func (d *Deployment) LoadSpecs(register func(spec.Version) error) (*Specs, error) {
+	return LoadSpecs(d.Config.Specs, register, d.Files()...)
+}
+
+// LoadSpecs reads a Spec file or the Specs in a directory, and checks each with register. Every YAML and JSON file of
+// a directory must be a Spec, unless the directory holds one of ownFiles. It is then a project's directory, in which
+// those files and all others that are evidently not Specs are skipped.
+func LoadSpecs(path string, register func(spec.Version) error, ownFiles ...string) (*Specs, error) {
+	p := &Specs{path: path, ownFiles: ownFiles}
 	specs, _, err := p.read(register)
 	p.current.Store(&specs)
 	return p, err
@@ -27,7 +38,10 @@ func LoadSpecs(directory string, register func(spec.Version) error) (*Specs, err
 
 func (p *Specs) all() map[string]spec.Version { return *p.current.Load() }
 
-// read loads the directory's Specs without publishing them. Even if it fails, it returns the paths of the
+// Names returns the names of the published Specs, sorted.
+func (p *Specs) Names() []string { return slices.Sorted(maps.Keys(p.all())) }
+
+// read loads the Specs without publishing them. Even if it fails, it returns the paths of the
 // sub-agents' files that it has tried to read.
 func (p *Specs) read(register func(spec.Version) error) (specs map[string]spec.Version, included []string, err error) {
 	specs = map[string]spec.Version{}
@@ -35,7 +49,7 @@ func (p *Specs) read(register func(spec.Version) error) (specs map[string]spec.V
 		included = append(included, path)
 		return readSpecFile(path)
 	}
-	files, err := specFiles(p.directory)
+	files, mixed, err := p.files()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -43,6 +57,9 @@ func (p *Specs) read(register func(spec.Version) error) (specs map[string]spec.V
 		data, err := readSpecFile(file)
 		if err != nil {
 			return nil, included, err
+		}
+		if mixed && Classify(data) != SpecFile {
+			continue
 		}
 		version, err := spec.ParseWithFiles(file, data, include)
 		if err != nil {
@@ -60,18 +77,34 @@ func (p *Specs) read(register func(spec.Version) error) (specs map[string]spec.V
 	return specs, included, nil
 }
 
-func specFiles(directory string) (files []string, err error) {
-	if directory == "" {
-		return nil, nil
+// files returns the files that may be Specs, and whether their directory also holds the deployment's own files.
+func (p *Specs) files() (files []string, mixed bool, err error) {
+	if p.path == "" {
+		return nil, false, nil
 	}
-	entries, err := os.ReadDir(directory)
+	if info, err := os.Stat(p.path); err == nil && !info.IsDir() {
+		return []string{p.path}, false, nil
+	}
+	entries, err := os.ReadDir(p.path)
 	if err != nil {
-		return nil, invalid(fmt.Sprintf("the directory of Specs cannot be read: %v", err), err)
+		return nil, false, invalid(fmt.Sprintf("the file or directory of Specs cannot be read: %v", err), err)
 	}
-	for _, entry := range entries {
-		if slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(entry.Name())) {
-			files = append(files, filepath.Join(directory, entry.Name()))
+	var own []fs.FileInfo
+	for _, file := range p.ownFiles {
+		if info, err := os.Stat(file); err == nil {
+			own = append(own, info)
 		}
 	}
-	return files, nil
+	for _, entry := range entries {
+		if !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(entry.Name())) {
+			continue
+		}
+		file := filepath.Join(p.path, entry.Name())
+		if info, err := os.Stat(file); err == nil && slices.ContainsFunc(own, func(o fs.FileInfo) bool { return os.SameFile(o, info) }) {
+			mixed = true
+		} else {
+			files = append(files, file)
+		}
+	}
+	return files, mixed, nil
 }

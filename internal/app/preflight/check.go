@@ -60,7 +60,7 @@ func (c *checker) visit(path string) bool {
 func Check(paths []string, configFile string) Report {
 	inputs := collect(paths...)
 	c := checker{seen: map[string]bool{}}
-	c.SingleSpec = len(inputs) == 1 && !inputs[0].listed && inputs[0].kind != configKind
+	c.SingleSpec = len(inputs) == 1 && !inputs[0].listed && inputs[0].kind != deployment.ConfigFile
 	deployed := c.checkConfigs(inputs, configFile)
 	if deployed != nil && deployed.Config.Specs != "" {
 		c.checkPublished(deployed)
@@ -83,10 +83,10 @@ func Check(paths []string, configFile string) Report {
 func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.Deployment {
 	var all []*deployment.Deployment
 	if configFile != "" {
-		inputs = append([]input{{path: configFile, kind: configKind}}, inputs...)
+		inputs = append([]input{{path: configFile, kind: deployment.ConfigFile}}, inputs...)
 	}
 	for _, in := range inputs {
-		if in.kind == configKind && c.visit(in.path) {
+		if in.kind == deployment.ConfigFile && c.visit(in.path) {
 			deployed, err := c.checkConfig(in.path)
 			c.Results, all = append(c.Results, Result{Path: in.path, Err: err}), append(all, deployed)
 		}
@@ -105,7 +105,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, file := range supportFiles(d.Config) {
+	for _, file := range d.Files() {
 		c.visit(file)
 	}
 	c.Warnings = append(c.Warnings, d.SecretWarnings()...)
@@ -118,6 +118,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	}
 	c.Warnings = append(c.Warnings, StorageWarnings(d.Config)...)
 	c.warnAboutWebhooks(d.Options())
+	c.Warnings = append(c.Warnings, LauncherWarnings(d.Config)...)
 	if _, _, err := d.Models(); err != nil {
 		c.warn("%v", err)
 	}
@@ -130,7 +131,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 // checkPublished checks the Specs that "runtime serve" would load. If the user asked to check a single Spec,
 // it only loads them, so that a rule that matches one of them is not reported as unused.
 func (c *checker) checkPublished(d *deployment.Deployment) {
-	_, err := deployment.LoadSpecs(d.Config.Specs, func(version spec.Version) error {
+	_, err := d.LoadSpecs(func(version spec.Version) error {
 		c.specs = append(c.specs, version.Tree()...)
 		return nil
 	})
@@ -138,7 +139,7 @@ func (c *checker) checkPublished(d *deployment.Deployment) {
 		return
 	}
 	for _, in := range collect(d.Config.Specs) {
-		if in.listed && c.visit(in.path) {
+		if (in.listed || in.err == nil) && in.kind != deployment.ConfigFile && c.visit(in.path) {
 			c.checkSpec(in, d)
 		}
 	}
@@ -150,10 +151,10 @@ func (c *checker) checkPublished(d *deployment.Deployment) {
 func (c *checker) checkSpec(in input, d *deployment.Deployment) {
 	result := Result{Path: in.path, Err: in.err}
 	switch {
-	case in.listed && (in.kind == clientKind || in.kind == otherKind):
+	case in.listed && (in.kind == deployment.ClientFile || in.kind == deployment.OtherFile):
 		c.warn("skipped %s, which is neither a Spec nor a configuration", in.path)
 		return
-	case in.kind == clientKind:
+	case in.kind == deployment.ClientFile:
 		result.Err = fmt.Errorf("%s is an MCP client's server list, not a Spec; import it with: runtime init --from %[1]s", in.path)
 	case in.err == nil:
 		result.Err = c.parseSpec(in, d, &result)

@@ -6,22 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/tidwall/gjson"
-
-	"github.com/psych-systems/psych-go/config"
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
-	"github.com/psych-systems/psych-go/internal/app/scaffold"
-	"github.com/psych-systems/psych-go/schemas"
-)
-
-type kind int
-
-const (
-	specKind kind = iota
-	configKind
-	clientKind
-	otherKind
 )
 
 // input is a file to check. It is read once, because it may be a pipe.
@@ -29,14 +14,14 @@ type input struct {
 	path string
 	data []byte
 	err  error
-	kind kind
+	kind deployment.FileKind
 	// listed is set for a file that was found in a directory.
 	listed bool
 }
 
 func read(path string, listed bool) input {
 	data, err := deployment.ReadFile(path, "the Spec")
-	return input{path: path, data: data, err: err, kind: classify(data), listed: listed}
+	return input{path: path, data: data, err: err, kind: deployment.Classify(data), listed: listed}
 }
 
 // collect reads files, and the YAML and JSON files directly inside directories.
@@ -58,56 +43,4 @@ func collect(paths ...string) []input {
 		}
 	}
 	return inputs
-}
-
-// classify identifies a file by its top-level keys. A malformed file counts as a Spec, so
-// that its error is reported.
-func classify(data []byte) kind {
-	var tree any
-	_, err := document.DecodeLarge("", data, &tree, nil)
-	fields, _ := tree.(map[string]any)
-	_, named := fields["name"]
-	_, hasModel := fields["model"]
-	model, _ := fields["model"].(map[string]any)
-	switch {
-	case !named && scaffold.IsClientFile(data):
-		return clientKind
-	case err != nil:
-		return specKind
-	case countKeys(fields, schemas.Config) > countKeys(fields, schemas.Spec):
-		return configKind
-	case hasModel && !named && model != nil && model["model"] == nil:
-		return configKind
-	case named && countKeys(fields, schemas.Spec) == 1 && len(fields) > 2: // such as package.json
-		return otherKind
-	case countKeys(fields, schemas.Spec) > 0:
-		return specKind
-	default:
-		return otherKind
-	}
-}
-
-// countKeys returns how many keys of the map are top-level properties of a JSON Schema.
-func countKeys(fields map[string]any, schema string) (count int) {
-	for key := range gjson.Get(schema, "properties").Map() {
-		if _, ok := fields[key]; ok {
-			count++
-		}
-	}
-	return count
-}
-
-// supportFiles returns the other YAML files that a configuration refers to.
-func supportFiles(c config.Config) []string {
-	files := []string{c.Secrets.File, c.Pins}
-	if c.HTTP != nil {
-		files = append(files, c.HTTP.Tokens)
-	}
-	if c.Model != nil {
-		files = append(files, c.Model.Script)
-	}
-	for _, model := range c.Models {
-		files = append(files, model.Script)
-	}
-	return files
 }

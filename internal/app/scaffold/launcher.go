@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/launcher"
 )
 
 // inherited lists the variables that npx, uvx and docker need. A launcher receives those
@@ -27,10 +30,25 @@ func (s *server) convertLocal(from clientServer) {
 	dir := within(s.workspace, s.resolved("cwd", from.Cwd))
 	s.spec.add("transport", "stdio")
 	s.spec.add("launcher", s.alias)
+	command := s.command(from, dir)
 	s.launcher = mapping{
-		{"command", s.command(from, dir)}, {"sandbox", false}, {"dir", envref.Escape(dir)}, {"env", s.environment(from)},
+		{"command", command}, {"optional", true}, {"sandbox", false}, {"dir", envref.Escape(dir)}, {"env", s.environment(from)},
 	}
+	s.checkProgram(command[0], string(from.Env["PATH"]))
 	s.note("its launcher has sandbox: false, so it can access your files and is outside the egress policy; review it in %s", ConfigFile)
+}
+
+// checkProgram adds a note if a program is not installed. path is the server's own PATH, or "".
+func (s *server) checkProgram(program, path string) {
+	program, programErr := envref.Expand(program, os.LookupEnv)
+	path, pathErr := envref.Expand(s.template(cmp.Or(path, "${PATH:-}")), os.LookupEnv)
+	if programErr != nil || pathErr != nil {
+		return // the unset variable has its own note
+	}
+	config := launcher.Config{Command: []string{program}, Sandbox: new(false), Env: map[string]launcher.Value{"PATH": {Value: path}}}
+	if err := stdio.CheckProgram(config); err != nil {
+		s.note("it cannot start: %v; until you install it, the agent runs without this server", err)
+	}
 }
 
 // within resolves path against dir, or against the home directory if it starts with "~/".

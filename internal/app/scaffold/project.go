@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -19,7 +21,11 @@ const (
 	SpecFile    = "agent.yaml"
 	ConfigFile  = "runtime.yaml"
 	SecretsFile = "secrets.yaml"
+	TokensFile  = "tokens.yaml"
 )
+
+// address is where the generated configuration serves the API and the console.
+const address = "127.0.0.1:${PSYCH_PORT:-8080}"
 
 // Project describes the files to generate.
 type Project struct {
@@ -27,6 +33,8 @@ type Project struct {
 	Model, Tenant string
 	// Notes lists what the user must know or do after an import.
 	Notes []string
+	// Token signs in to the console and the API. Write sets it, unless the directory already has a tokens file.
+	Token secret.Text
 
 	servers []*server
 }
@@ -63,6 +71,8 @@ func (p *Project) config() []byte {
 		{"store", "sqlite:psych.db"},
 		{"token_store", "sqlite:tokens.db"},
 		{"secrets", mapping{{"file", SecretsFile}, {"environment", true}, {"identity_key", "identity-key"}, {"token_key", "token-key"}}},
+		{"specs", SpecFile},
+		{"http", mapping{{"listen", address}, {"public_url", "http://" + address}, {"tokens", TokensFile}}},
 	}
 	comment := "The deployment's configuration. Values may refer to environment variables."
 	var launchers mapping
@@ -97,6 +107,14 @@ func (p *Project) secrets() []byte {
 	})
 }
 
+// newToken sets p.Token and returns a tokens file that gives it every role.
+func (p *Project) newToken() []byte {
+	var digest string
+	p.Token, digest = access.New()
+	return fmt.Appendf(nil, "# The hashes of the API's access tokens. Add one with: runtime token --into %s\n"+
+		"- {sha256: %q, tenant: %s, principal: owner, roles: [operator, approver, admin]}\n", TokensFile, digest, scalar(p.Tenant))
+}
+
 // Write creates the files in dir. It never changes an existing file, and removes the files
 // that it created if it fails.
 func (p *Project) Write(dir string) error {
@@ -107,10 +125,15 @@ func (p *Project) Write(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	if _, err := os.Lstat(filepath.Join(dir, ".gitignore")); err == nil {
-		p.Notes = append(p.Notes, "make sure that .gitignore lists "+SecretsFile+", psych.db* and tokens.db*")
+	if _, err := os.Lstat(filepath.Join(dir, TokensFile)); err == nil {
+		p.Notes = append(p.Notes, "the existing "+TokensFile+" lists who may sign in to the console")
 	} else {
-		files[".gitignore"] = []byte(SecretsFile + "\npsych.db*\ntokens.db*\n")
+		files[TokensFile] = p.newToken()
+	}
+	if _, err := os.Lstat(filepath.Join(dir, ".gitignore")); err == nil {
+		p.Notes = append(p.Notes, "make sure that .gitignore lists "+SecretsFile+", "+TokensFile+", psych.db* and tokens.db*")
+	} else {
+		files[".gitignore"] = []byte(SecretsFile + "\n" + TokensFile + "\npsych.db*\ntokens.db*\n")
 	}
 	names := slices.Sorted(maps.Keys(files))
 	for i, name := range names {
@@ -125,7 +148,7 @@ func (p *Project) Write(dir string) error {
 }
 
 func (p *Project) mode(name string) fs.FileMode {
-	if name == SecretsFile || slices.ContainsFunc(p.servers, func(s *server) bool { return s.sensitiveFile == name }) {
+	if name == SecretsFile || name == TokensFile || slices.ContainsFunc(p.servers, func(s *server) bool { return s.sensitiveFile == name }) {
 		return 0o600
 	}
 	return 0o644

@@ -85,6 +85,7 @@ func (s *server) convert(raw json.RawMessage) error {
 	default:
 		return errors.New("it has neither url nor command")
 	}
+	s.spec.add("optional", true) // as in the clients, one broken server leaves the others usable
 	return cmp.Or(s.err, s.validate())
 }
 

@@ -46,7 +46,7 @@ func (s *server) template(value string) string {
 		if !envref.IsReference(reference) {
 			s.err = fmt.Errorf("the variable %.40q is not supported", match)
 		} else if _, err := envref.Expand(reference, os.LookupEnv); err != nil {
-			s.note("%v; set it before you run the agent", err)
+			s.note("%v; until you set it, the agent runs without this server", err)
 		}
 		return reference
 	})

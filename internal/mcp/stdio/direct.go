@@ -2,6 +2,7 @@ package stdio
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,6 +29,22 @@ func directCommand(config launcher.Config, env Environment, home string) (*exec.
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	return cmd, nil
+}
+
+// CheckProgram returns why a launcher cannot start on this machine, as far as is known without starting it. It does
+// not search for the program of a sandboxed launcher, which has its own file system.
+func CheckProgram(config launcher.Config) error {
+	path, ownPath := config.Env["PATH"]
+	switch {
+	case config.Unavailable != "":
+		return errors.New(config.Unavailable)
+	case config.Sandboxed() || path.Credential != "":
+		return nil
+	case !ownPath:
+		path.Value = os.Getenv("PATH")
+	}
+	_, err := lookPath(config.Command[0], path.Value)
+	return err
 }
 
 // lookPath is like [exec.LookPath], but searches the server's PATH.

@@ -61,7 +61,10 @@ func (m *Manager) Start(key messages.PoolKey, env Environment, limit int) (*Proc
 	if env.Identity() != key.CredentialIdentity() {
 		return nil, messages.ErrStaleKey
 	}
-	p := &Process{manager: m, key: key, stderr: newTail(env.secrets), retired: make(chan struct{}), exited: make(chan struct{})}
+	p := &Process{
+		manager: m, key: key, stderr: newTail(env.secrets),
+		retired: make(chan struct{}), exited: make(chan struct{}), responded: make(chan struct{}),
+	}
 	if err = m.reserve(p, limit); err == nil {
 		err = p.start(config, env)
 	}

@@ -1,6 +1,7 @@
 package stdio
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"runtime"
@@ -18,6 +19,9 @@ const (
 	grace = time.Second
 	// drainTimeout limits reading after an exit, in case a detached child holds the pipe open.
 	drainTimeout = 5 * time.Second
+	// A process that has not responded is reported after slowStart, and then every slowStartInterval.
+	slowStart         = 5 * time.Second
+	slowStartInterval = 15 * time.Second
 )
 
 // Process is a running server and its children. It implements mcpwire.Process.
@@ -35,6 +39,9 @@ type Process struct {
 	tempHome        *tempHome
 	retired, exited chan struct{}
 	stop            sync.Once
+	// responded is closed, through firstOutput, when the process first writes to its standard output.
+	responded   chan struct{}
+	firstOutput sync.Once
 }
 
 func (p *Process) start(config launcher.Config, env Environment) (err error) {
@@ -43,6 +50,9 @@ func (p *Process) start(config launcher.Config, env Environment) (err error) {
 			p.cleanUp()
 		}
 	}()
+	if config.Unavailable != "" {
+		return errors.New(config.Unavailable)
+	}
 	if p.cmd, err = p.command(config, env); err != nil {
 		return err
 	}
@@ -59,7 +69,26 @@ func (p *Process) start(config launcher.Config, env Environment) (err error) {
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = input, output, p.stderr, grace
 	started := make(chan error)
 	go p.run(started)
-	return <-started
+	if err = <-started; err == nil {
+		go p.reportSlowStart()
+	}
+	return err
+}
+
+// reportSlowStart logs a warning at intervals until the process has written its first output or exited.
+func (p *Process) reportSlowStart() {
+	started := time.Now()
+	for delay := slowStart; ; delay = slowStartInterval {
+		select {
+		case <-p.responded:
+			return
+		case <-p.exited:
+			return
+		case <-time.After(delay):
+		}
+		p.manager.logger.Warn("stdio server is still starting; npx, uvx and docker download it on first use, and timeouts.connect limits the wait",
+			zap.String("address", p.key.URL()), zap.Stringer("elapsed", time.Since(started).Round(time.Second)), zap.String("stderr", p.stderr.lastLine()))
+	}
 }
 
 func (p *Process) command(config launcher.Config, env Environment) (cmd *exec.Cmd, err error) {
@@ -100,7 +129,11 @@ func (p *Process) run(started chan<- error) {
 }
 
 // Read reads the process's standard output.
-func (p *Process) Read(b []byte) (int, error) { return p.stdout.Read(b) }
+func (p *Process) Read(b []byte) (int, error) {
+	n, err := p.stdout.Read(b)
+	p.firstOutput.Do(func() { close(p.responded) })
+	return n, err
+}
 
 // Write writes to the process's standard input.
 func (p *Process) Write(b []byte) (int, error) { return p.stdin.Write(b) }

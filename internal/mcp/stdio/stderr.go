@@ -88,3 +88,9 @@ func (t *tail) String() string {
 	}
 	return strings.TrimSpace(strings.ToValidUTF8(out.String(), "\uFFFD"))
 }
+
+// lastLine returns the last line of [tail.String], or the latest state of a progress bar.
+func (t *tail) lastLine() string {
+	text := t.String()
+	return text[strings.LastIndexAny(text, "\r\n")+1:]
+}
