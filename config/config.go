@@ -24,6 +24,8 @@ type Config struct {
 	Model *Model
 	// Models holds further model endpoints, by the name that a Spec gives as model.endpoint.
 	Models map[string]Model
+	// Currency is the ISO 4217 code of the models' prices, such as EUR. It only labels costs. The default is USD.
+	Currency string
 	// Secrets lists the sources of secrets.
 	Secrets Secrets
 	// TokenStore holds OAuth tokens. If it is PostgreSQL, it must equal Store.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -26,12 +27,15 @@ const (
 	maxResponseBytes = 1 << 30
 )
 
+var currencyCode = regexp.MustCompile(`^[A-Z]{3}$`)
+
 // written is the file form of [Config].
 type written struct {
 	Store            *Store                     `yaml:"store"`
 	Retention        journal.Retention          `yaml:"retention"`
 	Model            *Model                     `yaml:"model"`
 	Models           map[string]Model           `yaml:"models"`
+	Currency         string                     `yaml:"currency"`
 	Secrets          Secrets                    `yaml:"secrets"`
 	TokenStore       Store                      `yaml:"token_store"`
 	Authorization    map[string]Authorization   `yaml:"authorization"`
@@ -131,7 +135,7 @@ func Parse(file string, data []byte) (Config, error) {
 		config.Model.fillDefaults()
 		config.Model.Script = resolvePath(file, in.Model.Script)
 	}
-	config.Models = in.Models
+	config.Models, config.Currency = in.Models, in.Currency
 	for name, named := range in.Models {
 		named.fillDefaults()
 		named.Script = resolvePath(file, named.Script)
@@ -163,6 +167,9 @@ func (w written) validate(found *document.Problems) {
 		w.Model.validateAt("$.model", found)
 	}
 	validateModels(w.Models, found)
+	if w.Currency != "" && !currencyCode.MatchString(w.Currency) {
+		found.Add("$.currency", "currency must be an ISO 4217 code of three capital letters, such as USD")
+	}
 	w.Secrets.validate(found)
 	if w.TokenStore.Kind != Memory && w.Secrets.TokenKey == "" {
 		found.Add("$.token_store", "stored tokens are encrypted; set secrets.token_key to the name of the key")

@@ -86,7 +86,7 @@ func commandCaller() access.Caller {
 	if current, err := user.Current(); err == nil {
 		scope.Principal += ":" + current.Username
 	}
-	return access.Caller{Scope: scope, Roles: []access.Role{access.Admin, access.Approver, access.Operator}}
+	return access.Caller{Scope: scope, Roles: []access.Role{access.Admin, access.Approver, access.Operator, access.Delegate}}
 }
 
 func (p *program) printAdmin(result any, err error) error {

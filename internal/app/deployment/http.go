@@ -40,6 +40,7 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	api := httpapi.New(httpapi.Options{
 		Runtime: runtime.Runtime, Access: callers, Specs: specs.all, Consents: runtime.consents, Metrics: runtime.telemetry.Handler(runtime.Runtime),
 		Rate: settings.Rate, Burst: settings.Burst, CORSOrigins: origins, Logger: logger,
+		PrincipalHeader: settings.PrincipalHeader, Currency: d.Config.Currency,
 	})
 	provider := cmp.Or(settings.OIDC, &config.OIDC{})
 	clients := gateway.New(gateway.Options{
@@ -75,7 +76,7 @@ func authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, err
 	if o := settings.OIDC; o != nil {
 		callers = append(callers, access.NewOIDC(access.OIDCOptions{
 			Issuer: o.Issuer, Audiences: o.Audiences, Tenant: o.Tenant, Principal: o.Principal, Roles: o.Roles,
-			OperatorIs: o.Operator, ApproverIs: o.Approver, AdminIs: o.Admin,
+			OperatorIs: o.Operator, ApproverIs: o.Approver, AdminIs: o.Admin, DelegateIs: o.Delegate,
 		}))
 	}
 	return callers, nil
