@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/google/jsonschema-go/jsonschema"
@@ -80,6 +81,13 @@ func NewTool[In, Out any](name, description string, fn func(ctx context.Context,
 func CallIDs(ctx context.Context) (runID, callID string) {
 	info, _ := toolcall.InfoFrom(ctx)
 	return info.RunID, info.CallID
+}
+
+// RunMetadata returns a copy of the Run's [Metadata] from the context that was passed to a host tool. For any other
+// context it returns nil. A sub-agent has the metadata of its root.
+func RunMetadata(ctx context.Context) map[string]string {
+	info, _ := toolcall.InfoFrom(ctx)
+	return maps.Clone(info.Metadata)
 }
 
 // toolError converts a host tool's error to the failure that the model receives.

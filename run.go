@@ -1,17 +1,15 @@
 package psych
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -19,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/model"
 )
 
 // Run is the handle of a Run that was started or resumed in this process. The handle keeps receiving records
@@ -29,7 +26,10 @@ type Run struct {
 	cancel func()
 	onText func(delta string)
 	// store is used to read the large results and binary data that the in-memory records omit.
-	store journal.Store
+	store   journal.Store
+	runtime *Runtime
+	// reportedSuspension means that Wait has returned the suspension with which the handle ended.
+	reportedSuspension atomic.Bool
 
 	mu sync.Mutex
 	// reading is the caller's context if that context has a memory account, and nil otherwise.
@@ -121,37 +121,12 @@ func (r *Run) await(ctx context.Context, index int) (journal.Record, bool) {
 	}
 }
 
-// StateSuspended is the state of a Run that awaits a decision. It is not final; see
-// [Runtime.Resume].
-const StateSuspended journal.RunState = "suspended"
-
-// Result describes a finished or suspended Run.
-type Result struct {
-	State journal.RunState
-	// Waits lists the pending requests of a suspended Run.
-	Waits []journal.Suspended
-	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
-	Seq int64
-	// Text is the model's final response, if the Run completed.
-	Text string
-	// Output is the validated JSON result, if the Spec has an output_schema.
-	Output journal.JSON
-	// Refusal is the reason why the model declined the request in the Run's last response; "" if it did not.
-	// A Run completes if the refusal is a whole response, and fails if the refusal cut the response off.
-	Refusal string
-	// Empty reports that the Run completed without text, although the model was asked twice.
-	Empty bool
-	// Warnings holds the distinct warnings of a finished Run's responses; see [journal.ModelCallFinished].
-	Warnings []string
-	// Usage is the total of the Run's model calls so far, and those of its finished sub-agents.
-	Usage model.Usage
-	// Cost is the price of Usage; see [Options.Prices].
-	Cost float64
-}
-
 // Wait blocks until the Run finishes or is suspended, or until ctx is done, which does not
 // cancel the Run. For a Run that finished unsuccessfully it returns both the result and
 // the error; use [errors.As] to find the error's type.
+//
+// Call Wait again after a decision, such as [Runs.Approve], to wait for what follows. The Run then continues in this
+// process unless another has claimed it, but without this handle's callbacks and records.
 func (r *Run) Wait(ctx context.Context) (Result, error) {
 	select {
 	case <-r.done:
@@ -159,64 +134,41 @@ func (r *Run) Wait(ctx context.Context) (Result, error) {
 	}
 	select {
 	case <-r.done: // the result takes precedence
-		return r.result()
 	default:
 		return Result{}, ctx.Err()
 	}
+	result, started, err := r.result()
+	if result.State != StateSuspended || started.Client != "" || !r.reportedSuspension.Swap(true) {
+		return result, err
+	}
+	current, err := runstore.Summarize(ctx, r.store, r.id)
+	switch {
+	case errors.Is(err, runlog.ErrUnknownRun):
+		return Result{}, err
+	case err != nil:
+		return result, nil // the store may have been closed
+	case current.Standing.Status.Rests():
+		return resultOf(current)
+	}
+	r.runtime.scheduler.Adopt(r.id, started.Scope.Tenant)
+	return r.runtime.Wait(ctx, r.id)
 }
 
-func (r *Run) result() (Result, error) {
+// result returns the result of a handle that has ended, and the Run's first entry.
+func (r *Run) result() (Result, *journal.RunStarted, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.records) == 0 {
-		return Result{}, r.err
-	}
-	last := r.records[len(r.records)-1]
-	usage, cost := r.usage()
-	if finished, ok := last.Entry.(journal.RunFinished); ok {
-		result := Result{State: finished.State, Seq: last.Seq, Text: finished.Text, Output: finished.Output, Usage: usage, Cost: cost}
-		r.describeResponses(&result)
-		return result, finished.Error.Err()
-	}
-	if waits := r.waits(); len(waits) > 0 && r.err == nil {
-		return Result{State: StateSuspended, Waits: waits, Seq: last.Seq, Usage: usage, Cost: cost}, nil
-	}
-	return Result{Usage: usage, Cost: cost}, r.err
-}
-
-// describeResponses sets the fields of result that come from the model's responses. r.mu is held.
-func (r *Run) describeResponses(result *Result) {
+	var summary runlog.Summary
 	for _, record := range r.records {
-		if response, ok := record.Entry.(journal.ModelCallFinished); ok {
-			result.Refusal, result.Empty = response.Refusal, response.Empty && result.State == journal.StateCompleted
-			for _, warning := range response.Warnings {
-				if !slices.Contains(result.Warnings, warning) {
-					result.Warnings = append(result.Warnings, warning)
-				}
-			}
+		if err := summary.Add(record); err != nil {
+			return Result{}, nil, cmp.Or(r.err, err)
 		}
 	}
-}
-
-// usage sums the Run's model calls, including summaries and finished sub-agents. r.mu is held.
-func (r *Run) usage() (total model.Usage, cost float64) {
-	var spend journal.Spend
-	add := func(usage model.Usage, cost float64) {
-		total, spend = total.Add(usage), spend.Add(journal.Spend{Cost: cost})
+	result, err := resultOf(&summary)
+	if summary.Finished == nil && r.err != nil {
+		return Result{Usage: result.Usage, Cost: result.Cost}, summary.Started, r.err
 	}
-	for _, record := range r.records {
-		switch entry := record.Entry.(type) {
-		case journal.ModelCallFinished:
-			add(entry.Usage, entry.Cost)
-		case journal.ContextCompacted:
-			add(entry.Usage, entry.Cost)
-		case journal.ChildFinished:
-			add(entry.Usage, entry.Cost)
-		case journal.ModelCallDiscarded:
-			add(entry.Usage, entry.Cost)
-		}
-	}
-	return total, spend.Cost
+	return result, summary.Started, err
 }
 
 // awaitSuspension reports whether the handle has ended. If the Run has just recorded a suspension, it first
@@ -224,7 +176,7 @@ func (r *Run) usage() (total model.Usage, cost float64) {
 func (r *Run) awaitSuspension(ctx context.Context) bool {
 	for {
 		r.mu.Lock()
-		ended, suspended, changed := r.ended, len(r.waits()) > 0, r.nextChange()
+		ended, suspended, changed := r.ended, r.isSuspended(), r.nextChange()
 		r.mu.Unlock()
 		if ended || !suspended {
 			return ended
@@ -237,18 +189,14 @@ func (r *Run) awaitSuspension(ctx context.Context) bool {
 	}
 }
 
-// waits returns the Suspended entries at the end of the log. r.mu is held.
-func (r *Run) waits() []journal.Suspended {
-	var waits []journal.Suspended
+// isSuspended reports whether the log ends with a suspension. r.mu is held.
+func (r *Run) isSuspended() bool {
 	for _, record := range slices.Backward(r.records) {
-		wait, ok := record.Entry.(journal.Suspended)
-		if !ok {
-			break
+		if kind := record.Entry.Type(); kind != journal.TypeMessageReceived {
+			return kind == journal.TypeSuspended
 		}
-		waits = append(waits, wait)
 	}
-	slices.Reverse(waits)
-	return waits
+	return false
 }
 
 // Recorded is called by the runtime for each record. Applications must not call it.
@@ -299,19 +247,6 @@ func (r *Run) nextChange() <-chan struct{} {
 	return r.changed
 }
 
-// Output decodes the validated output of a completed Run. It fails with
-// [failure.InvalidArguments] if the Run has no output or the output does not fit T.
-func Output[T any](result Result) (T, error) {
-	var value T
-	if result.Output == "" {
-		return value, failure.New(failure.KindInvalidArguments, "the run has no output: it did not complete, or its Spec has no output_schema", nil)
-	}
-	if err := json.Unmarshal([]byte(result.Output), &value); err != nil {
-		return value, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot decode the run's output: %v", err), err)
-	}
-	return value, nil
-}
-
 // follower wraps a [Run] to implement [scheduler.Handle], through which the scheduler reports the Run's
 // progress.
 type follower struct {
@@ -324,9 +259,10 @@ type follower struct {
 }
 
 func (r *Runtime) newFollower(id string, notify callbacks) *follower {
+	handle := newRun(id, r.store, notify.onText, func() { r.scheduler.Cancel(id) })
+	handle.runtime = r
 	return &follower{
-		Run:    newRun(id, r.store, notify.onText, func() { r.scheduler.Cancel(id) }),
-		events: r.events.Publisher(id), onReset: notify.onReset, onProgress: notify.onProgress,
+		Run: handle, events: r.events.Publisher(id), onReset: notify.onReset, onProgress: notify.onProgress,
 	}
 }
 

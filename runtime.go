@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,6 +26,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/engine/targets"
@@ -78,10 +81,13 @@ type Runtime struct {
 	owner string
 	// lease marks this process as alive in a durable store. appends wraps that store to detect stalled
 	// appends. Both are nil if the store is not durable.
-	lease     *scheduler.Lease
-	appends   *scheduler.Monitor
-	scheduler *scheduler.Scheduler
-	events    live.Hub
+	lease         *scheduler.Lease
+	appends       *scheduler.Monitor
+	scheduler     *scheduler.Scheduler
+	events        live.Hub
+	conversations *conversation.Service
+	// servers counts the calls of Serve in progress.
+	servers atomic.Int32
 	// ended is closed when Close has finished.
 	ended chan struct{}
 	// closed is set by Close and draining by Drain.
@@ -185,7 +191,13 @@ func New(options Options) (*Runtime, error) {
 
 // spawn starts the top-level actors.
 func (r *Runtime) spawn(mcp MCP) {
-	if r.options.MCP != nil {
+	var servers run.Targets = r.targets
+	var hostTools run.Hosts = r.hosts
+	if r.hooks.Simulate != nil {
+		simulated := r.hooks.Simulate(r.hosts, slices.Sorted(maps.Keys(r.hosts)))
+		r.pool, servers, hostTools = r.system.Root.Spawn(actor.PropsFromFunc(simulated.Receive)), simulated, simulated
+		r.front = r.pool
+	} else if r.options.MCP != nil {
 		var opened, ended func(messages.PoolKey)
 		if r.cluster != nil {
 			opened, ended = r.cluster.MarkConnection, r.cluster.UnmarkConnection
@@ -216,13 +228,14 @@ func (r *Runtime) spawn(mcp MCP) {
 	}
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
 		Memory: r.memory, Budgets: r.budgets, Webhooks: r.planes.Webhooks,
-		Model: r.model, Store: r.store, Pool: r.front, Targets: r.targets, Hosts: r.hosts, Sandbox: r.options.Sandbox, Planes: r.planes,
+		Model: r.model, Store: r.store, Pool: r.front, Targets: servers, Hosts: hostTools, Sandbox: r.options.Sandbox, Planes: r.planes,
 		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Gate: r.gate, Notes: notes,
 		Children: children{r}, Searcher: r.features.Searcher, Policy: r.options.Policy, Patience: r.options.Patience, BudgetChars: mcp.BudgetChars,
 		TrustAnnotations: r.options.TrustAnnotations, CallTimeout: mcp.CallTimeout, ConnectTimeout: mcp.ConnectTimeout, TraceParent: r.options.TraceParent, Clock: r.options.Faults.Now(nil), Logger: r.options.Logger,
 		Middleware: r.hooks.Run, SupervisorMiddleware: r.hooks.Runs, Observe: r.options.OnSupervision,
 	}))
 	r.scheduler = r.newScheduler()
+	r.conversations = &conversation.Service{Admitter: r.admitter, Scheduler: r.scheduler, Memory: r.memory, Notes: notes}
 	if r.cluster != nil {
 		r.cluster.SpawnRelay(&r.events, r.scheduler.Admitted, r.options.OnSupervision)
 	}
@@ -254,7 +267,7 @@ func (r *Runtime) checkSupport(definition spec.Spec) error {
 		return failure.New(failure.KindSpecInvalid, fmt.Sprintf("Spec %q names MCP servers, but Options.MCP is not set", definition.Name), nil)
 	}
 	for _, name := range definition.Tools {
-		if _, known := r.hosts[name]; !known {
+		if _, known := r.hosts[name]; !known && r.hooks.Simulate == nil {
 			return failure.New(failure.KindSpecInvalid, fmt.Sprintf("Spec %q names host tool %q, which is not registered in Options.Tools", definition.Name, name), nil)
 		}
 	}
@@ -345,6 +358,8 @@ func (r *Runtime) Serve(ctx context.Context) error {
 	}
 	defer r.deliverWebhooks(ctx)()
 	defer r.background(ctx, r.data.Run)()
+	r.servers.Add(1)
+	defer r.servers.Add(-1)
 	stop := r.scheduler.Serve()
 	defer stop()
 	select {
@@ -354,6 +369,10 @@ func (r *Runtime) Serve(ctx context.Context) error {
 		return r.cluster.Err()
 	}
 }
+
+// Serving reports whether a call of [Runtime.Serve] is in progress. A Run from [Runtime.Admit] does not start until
+// some process on the same store serves.
+func (r *Runtime) Serving() bool { return r.servers.Load() > 0 }
 
 // deliverWebhooks sends the store's webhook events until ctx ends, the runtime is closed or stop
 // is called.

@@ -216,6 +216,19 @@ func Metadata(labels map[string]string) StartOption {
 	}
 }
 
+// Instructions adds to the Spec's instructions, for this Run and its retries. The limit is 64 KiB. The model trusts
+// this text, so it must not come from an end user.
+func Instructions(text string) StartOption {
+	return func(o *startOptions) { o.Instructions = text }
+}
+
+// Import starts a conversation with earlier messages that this runtime has not recorded. Each is plain text with the
+// role [model.RoleUser] or [model.RoleAssistant], and the limit is 1,000 messages with 4 MiB of text. Their origin is
+// unknown, so the conversation gets every label that the approval rules define.
+func Import(history ...model.Message) StartOption {
+	return func(o *startOptions) { o.Imported = append(o.Imported, history...) }
+}
+
 // TracedBy makes the Run part of a caller's trace, given as the W3C traceparent and tracestate
 // values. Invalid values are ignored. Without this option, the Run joins the OpenTelemetry
 // span in the context, if any.

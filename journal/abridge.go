@@ -27,10 +27,13 @@ const (
 func (r Record) Abridge() Record {
 	switch entry := r.Entry.(type) {
 	case RunStarted:
-		entry.Attachments, entry.History = abridgeParts(entry.Attachments), slices.Clone(entry.History)
-		for i, message := range entry.History {
-			entry.History[i] = abridgeMessage(message)
-		}
+		entry.Attachments, entry.History = abridgeParts(entry.Attachments), abridgeHistory(entry.History)
+		r.Entry = entry
+	case HistoryJoined:
+		entry.History = abridgeHistory(entry.History)
+		r.Entry = entry
+	case MessageReceived:
+		entry.Attachments = abridgeParts(entry.Attachments)
 		r.Entry = entry
 	case ModelCallFinished:
 		if len(entry.Parts) > 0 {
@@ -73,6 +76,14 @@ func abridgeResult(f ToolCallFinished) (short ToolCallFinished, hasRest bool) {
 	}
 	f.Abridged = hasRest || f.Full != nil
 	return f, hasRest
+}
+
+func abridgeHistory(history []model.Message) []model.Message {
+	history = slices.Clone(history)
+	for i, message := range history {
+		history[i] = abridgeMessage(message)
+	}
+	return history
 }
 
 func abridgeMessage(message model.Message) model.Message {

@@ -88,6 +88,10 @@ func decodeEntry(kind Type, data []byte) (Entry, error) {
 		return decode[ChildFinished](data)
 	case TypeChildChanged:
 		return decode[ChildChanged](data)
+	case TypeMessageReceived:
+		return decode[MessageReceived](data)
+	case TypeHistoryJoined:
+		return decode[HistoryJoined](data)
 	case TypeTaskStarted:
 		return decode[TaskStarted](data)
 	case TypeRetryScheduled:

@@ -67,6 +67,9 @@ func (d *Decoder) decode(record *Record, stored Stored) (err error) {
 	case TypeRunStarted:
 		record.Entry, err = d.start(stored.Body)
 		return err
+	case TypeHistoryJoined:
+		record.Entry, err = d.join(stored.Body)
+		return err
 	case TypeToolCallFinished:
 		record.Entry, err = d.result(stored.Body)
 		return err
@@ -74,10 +77,14 @@ func (d *Decoder) decode(record *Record, stored Stored) (err error) {
 	if record.Entry, err = decodeEntry(stored.Type, stored.Body); err != nil {
 		return err
 	}
-	if response, ok := record.Entry.(ModelCallFinished); ok {
-		return d.loadParts(response.Parts)
+	switch entry := record.Entry.(type) {
+	case ModelCallFinished:
+		return d.loadParts(entry.Parts)
+	case MessageReceived:
+		return d.loadParts(entry.Attachments)
+	default:
+		return nil
 	}
-	return nil
 }
 
 func (d *Decoder) read(digest string) ([]byte, error) {
@@ -117,6 +124,15 @@ func (d *Decoder) start(body []byte) (Entry, error) {
 		entry.History, err = d.linkedHistory(start.LastMessage)
 	}
 	return entry, err
+}
+
+func (d *Decoder) join(body []byte) (Entry, error) {
+	var join storedJoin
+	err := json.Unmarshal(body, &join)
+	if err == nil && d.Detail.hasContext() {
+		join.History, err = d.linkedHistory(join.LastMessage)
+	}
+	return join.HistoryJoined, err
 }
 
 func (d *Decoder) turn(body []byte) (Entry, error) {

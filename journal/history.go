@@ -16,10 +16,19 @@ type linkedMessage struct {
 	model.Message
 }
 
-// storeHistory appends a document for each message of the history to *documents, and stores the digest of the
-// last one in s.
-func (s *storedStart) storeHistory(documents *[]Document) error {
-	for _, message := range s.RunStarted.History {
+// storedHistory is how a record refers to a history.
+type storedHistory struct {
+	// LastMessage is the digest of the history's last [linkedMessage].
+	LastMessage string `json:"last_message,omitempty"`
+	// Excerpts is true if the history has excerpts of tool results. A format 2 reader would mistake them for
+	// whole results.
+	Excerpts bool `json:"excerpts,omitempty"`
+}
+
+// store appends a document for each message of the history to *documents, and stores the digest of the last one
+// in s.
+func (s *storedHistory) store(history []model.Message, documents *[]Document) error {
+	for _, message := range history {
 		var references []string
 		if short := abridgeMessage(message); short.Full != nil {
 			if message.Full == nil {

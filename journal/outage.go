@@ -20,6 +20,8 @@ const (
 	DependencyTask Dependency = "task"
 	// DependencyAgent is a sub-agent that has not finished.
 	DependencyAgent Dependency = "agent"
+	// DependencyConversation is an earlier Run of the conversation that has not finished.
+	DependencyConversation Dependency = "conversation"
 	// DependencyMemory is the tenant's share of a process's memory.
 	DependencyMemory Dependency = "memory"
 )

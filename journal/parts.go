@@ -6,13 +6,12 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// message returns the user's message that starts a Run.
-func (e RunStarted) message() model.Message {
-	message := model.Message{Role: model.RoleUser, Text: e.Input}
-	if len(e.Attachments) > 0 {
-		message.Parts = append([]model.Part{{Type: model.PartText, Text: e.Input}}, e.Attachments...)
+func userMessage(input string, attachments []model.Part) model.Message {
+	message := model.Message{Role: model.RoleUser, Text: input}
+	if len(attachments) > 0 {
+		message.Parts = append([]model.Part{{Type: model.PartText, Text: input}}, attachments...)
 	}
-	for _, part := range e.Attachments {
+	for _, part := range attachments {
 		message.Text += "\n" + part.Text
 	}
 	return message

@@ -32,6 +32,8 @@ const (
 	TypeTakeoverStarted    Type = "takeover_started"
 	TypeChildFinished      Type = "child_finished"
 	TypeChildChanged       Type = "child_changed"
+	TypeMessageReceived    Type = "message_received"
+	TypeHistoryJoined      Type = "history_joined"
 )
 
 // Record is one event in a Run.
@@ -99,6 +101,17 @@ type RunStarted struct {
 	Requires string `json:"requires,omitempty"`
 	// ClientSession is a digest of the session in which Client made the call; absent without a session.
 	ClientSession string `json:"client_session,omitempty"`
+	// Queued reports that the Run was admitted before the Run that it follows had finished. It gets its History,
+	// Compaction and Labels from [HistoryJoined]. Interrupts is the Run that its message cancels, if any.
+	Queued     bool   `json:"queued,omitempty"`
+	Interrupts string `json:"interrupts,omitempty"`
+	// Instructions follow those of the Spec, in this Run only.
+	Instructions string `json:"instructions,omitempty"`
+	// Imported is the length of History if the caller supplied it.
+	Imported    int          `json:"imported,omitempty"`
+	ClientTools []ClientTool `json:"client_tools,omitempty"`
+	// Delegate is the caller that started the Run for the Scope's principal; absent if the principal did.
+	Delegate string `json:"delegate,omitempty"`
 }
 
 // ToolCallStarted is recorded before a call is sent.

@@ -45,6 +45,8 @@ type Filter struct {
 	Conversation string
 	// Text selects Runs whose ID, or the first 1,024 bytes of whose input, contain it, ignoring case.
 	Text string
+	// Failed selects the Runs that [Bucket.Failed] counts.
+	Failed bool
 }
 
 // RunInfo describes a Run in a search result.

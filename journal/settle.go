@@ -41,7 +41,7 @@ func finalOutcome(call Call, why *Error) Entry {
 	case call.Unsent:
 		finished.Name, finished.Outcome = call.Started.Name, OutcomeError
 		finished.Result = "The call was not sent, because the run ended."
-	case call.Wait != nil && call.Task == nil && !call.Delegated():
+	case call.Wait != nil && call.Task == nil && !call.Delegated() && !call.Wait.ForClient():
 		finished.Name, finished.Outcome = call.Started.Name, OutcomeError
 		finished.Result = "The call was not executed: the required input or authorization was not provided."
 	default:

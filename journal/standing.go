@@ -61,7 +61,7 @@ func (s Standing) After(records []Record) (after Standing, changed bool) {
 			}
 			resting, changed = true, true
 			continue
-		case Resumed, ChildChanged:
+		case Resumed, ChildChanged, HistoryJoined:
 			s = Standing{Status: StatusRunning, Owner: s.Owner}
 		case CancelRequested:
 			s = Standing{Status: StatusCancelling, Owner: s.Owner}

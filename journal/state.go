@@ -33,6 +33,14 @@ type State struct {
 	// Conversation is the message history. The results of the current calls are appended in request
 	// order once all of them have finished.
 	Conversation []model.Message
+	// Queued reports that the Run has yet to receive its history; see [HistoryJoined].
+	Queued bool
+	// Received lists the messages that arrived after the start. Unread holds those that the next turn adds to
+	// Conversation.
+	Received []MessageReceived
+	Unread   []model.Message
+	// Refused lists the first 100 calls that never started.
+	Refused []RefusedCall
 	// Labels holds the labels of the results in Conversation. Compaction does not remove them.
 	Labels []Label
 	// Calls lists the current response's calls in request order.
@@ -120,6 +128,16 @@ type Call struct {
 	StartedAt time.Time
 }
 
+// RefusedCall describes a call with [OutcomeRefused]. Its fields are those of [ToolCallFinished].
+type RefusedCall struct {
+	CallID string `json:"call_id"`
+	Name   string `json:"name"`
+	Rule   string `json:"rule,omitempty"`
+	Error  *Error `json:"error"`
+}
+
+const maxRefused = 100
+
 // Contradiction is the error for an inconsistent or corrupt log.
 type Contradiction struct {
 	RunID string
@@ -190,7 +208,15 @@ func (s *State) apply(record Record) string {
 	case ChildFinished:
 		return s.finishChild(entry)
 	case ToolCallFinished:
-		return s.finishCall(record.Seq, entry)
+		why := s.finishCall(record.Seq, entry)
+		if why == "" && entry.Outcome == OutcomeRefused && len(s.Refused) < maxRefused {
+			s.Refused = append(s.Refused, RefusedCall{entry.CallID, entry.Name, entry.Rule, entry.Error})
+		}
+		return why
+	case MessageReceived:
+		return s.receive(entry)
+	case HistoryJoined:
+		return s.join(entry)
 	case ModelCallDiscarded:
 		s.addUsage(entry.Usage, entry.Cost)
 		return ""
@@ -229,11 +255,11 @@ func (s *State) start(record Record, entry RunStarted) string {
 		return "the run has already started"
 	}
 	s.RunID, s.Started, s.StartedAt, s.Owner = record.RunID, &entry, record.At, entry.Owner
-	s.webhooks, s.Labels = entry.Webhooks, entry.Labels
+	s.webhooks, s.Labels, s.Queued = entry.Webhooks, entry.Labels, entry.Queued
 	s.Conversation, s.Compaction = slices.Clip(entry.History), entry.Compaction
 	if entry.Retries == "" {
 		const firstTurn = 3 // the input, a response and a result
-		s.Conversation = append(slices.Grow(s.Conversation, firstTurn), entry.message())
+		s.Conversation = append(slices.Grow(s.Conversation, firstTurn), userMessage(entry.Input, entry.Attachments))
 	}
 	return ""
 }
@@ -242,14 +268,17 @@ func (s *State) startTurn(entry TurnStarted) string {
 	switch {
 	case entry.Turn != s.Turn+1:
 		return fmt.Sprintf("turn %d cannot follow turn %d", entry.Turn, s.Turn)
+	case s.Queued:
+		return "the run has not received its history"
 	case s.Turn > 0 && !s.Answered:
 		return "the previous turn has no response"
-	case s.Turn > 0 && len(s.Calls) == 0 && !s.OutputRejected:
+	case s.Turn > 0 && len(s.Calls) == 0 && !s.OutputRejected && len(s.Unread) == 0:
 		return "the previous response requested no calls"
 	case !s.Settled():
 		return "a call of the previous turn has not finished"
 	}
 	s.Turn, s.Servers, s.Answered, s.OutputRejected, s.Calls = entry.Turn, entry.Servers, false, false, nil
+	s.Conversation, s.Unread = append(s.Conversation, s.Unread...), nil
 	return ""
 }
 

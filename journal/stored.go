@@ -40,11 +40,13 @@ type storedStart struct {
 
 	// History is the digest of a format 1 history. It is no longer written.
 	History string `json:"history,omitempty"`
-	// LastMessage is the digest of the history's last [linkedMessage].
-	LastMessage string `json:"last_message,omitempty"`
-	// Excerpts is true if the history has excerpts of tool results. A format 2 reader would mistake them for
-	// whole results.
-	Excerpts bool `json:"excerpts,omitempty"`
+	storedHistory
+}
+
+// storedJoin is the stored form of a [HistoryJoined].
+type storedJoin struct {
+	HistoryJoined
+	storedHistory
 }
 
 // storedTurn is the stored form of a [TurnStarted].
@@ -98,11 +100,20 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 		}
 		if len(entry.History) > 0 {
 			start := storedStart{RunStarted: entry}
-			if err := start.storeHistory(&stored.Documents); err != nil {
+			if err := start.store(entry.History, &stored.Documents); err != nil {
 				return Stored{}, err
 			}
 			body = start
 		}
+	case HistoryJoined:
+		join := storedJoin{HistoryJoined: entry}
+		if err := join.store(entry.History, &stored.Documents); err != nil {
+			return Stored{}, err
+		}
+		body = join
+	case MessageReceived:
+		entry.Attachments = storeParts(entry.Attachments, &stored.Documents)
+		body = entry
 	case ModelCallFinished:
 		if len(entry.Parts) > 0 {
 			entry.Parts = storeParts(entry.Parts, &stored.Documents)

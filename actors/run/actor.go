@@ -171,7 +171,7 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 
 var (
 	errListingTimeout = failure.New(failure.KindMcpServerUnreachable, "the connection timed out", nil)
-	errCallTimeout    = failure.New(failure.KindOutcomeUnknown, "the call timed out; the tool may have run", nil)
+	errCallTimeout    = failure.New(failure.KindOutcomeUnknown, "the call timed out; the tool may have run. The limit is the server's timeout in the Spec, or timeouts.call", nil)
 )
 
 func (r *run) start(ctx actor.Context) {
@@ -180,11 +180,12 @@ func (r *run) start(ctx actor.Context) {
 		definition.MCPServers = r.drive.Client.Needs(definition.MCPServers)
 		definition.Agents, definition.AskUser = nil, false // only a model uses them
 	}
+	var started journal.RunStarted
 	if len(r.drive.Log) > 0 {
-		started, _ := r.drive.Log[0].Entry.(journal.RunStarted)
-		definition.Limits = budget.Inherit(definition.Limits, started.Parent)
+		started, _ = r.drive.Log[0].Entry.(journal.RunStarted)
 	}
-	r.machine = newMachine(r.drive.RunID, definition, r.deps.rules(r.drive.Scope, definition))
+	definition.Limits, definition.Instructions = budget.Inherit(definition.Limits, started.Parent), runlog.Instructions(definition.Instructions, &started)
+	r.machine = newMachine(r.drive.RunID, definition, r.deps.rules(r.drive.Scope, definition).withClientTools(started.ClientTools))
 	r.machine.journal.deadOwner, r.machine.client = journal.Owner(r.drive.Log), r.drive.Client
 	r.work = async.NewGroup(ctx, maxWorkers)
 	r.journal = async.NewGroup(ctx, 1)

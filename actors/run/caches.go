@@ -60,13 +60,15 @@ func (r *run) offerKey() cacheKey {
 // loadOffer gives the machine the tool set that an earlier Run cached. [offer.Resolve] reuses it if it is
 // still current.
 func (r *run) loadOffer() {
-	r.machine.turn.offer, _ = r.caches.offers.Get(r.offerKey())
+	if !r.machine.rules.hasClientTools {
+		r.machine.turn.offer, _ = r.caches.offers.Get(r.offerKey())
+	}
 }
 
 // storeOffer caches the machine's newly resolved tool set, if there is one.
 func (r *run) storeOffer() {
 	m := r.machine
-	if m.turn.newOffer == nil {
+	if m.turn.newOffer == nil || m.rules.hasClientTools { // no other Run may see those tools
 		return
 	}
 	size := entryOverhead*(1+len(m.rules.hosts)) + len(m.turn.newOffer.Lines)

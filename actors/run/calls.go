@@ -160,7 +160,7 @@ func (c *callRunner) onStartRecorded(entry journal.ToolCallStarted, at time.Time
 	switch {
 	case call.in(phasesActive) && entry.Child != "":
 		return []effect{c.children.poll(*c.log.Call(call.id), true)}
-	case call.in(phasesActive) && c.isQuestion(call.route.Tool):
+	case call.in(phasesActive) && c.needsInput(call.route.Tool):
 		return c.ask(call, at)
 	case call.in(phasesActive):
 		call.startedAt = at

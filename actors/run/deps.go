@@ -142,6 +142,8 @@ type rules struct {
 	hosts            []offer.HostTool
 	budget           int
 	trustAnnotations bool
+	// hasClientTools means that hosts includes tools that the Run's caller executes.
+	hasClientTools bool
 	// hasRoom reports whether a Run of the given size in bytes may stay in memory. maxBytes is the maximum
 	// size of a Run. If hasRoom is nil, neither limit applies.
 	hasRoom  func(bytes int64) bool

@@ -127,7 +127,7 @@ func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, de
 		finished.Verdict, finished.Rule = decision.Verdict, decision.Rule
 		return c.settle(call, call.startedAt, finished)
 	}
-	if c.isQuestion(tool) {
+	if c.needsInput(tool) {
 		return c.ask(call, call.startedAt)
 	}
 	call.target = target

@@ -22,14 +22,17 @@ type guards struct {
 	turn int
 	// truncated means that the model has seen only part of some result.
 	truncated bool
+	// sawHistory means that truncated covers the results of earlier Runs.
+	sawHistory bool
 	// err is the reason to fail the Run, or nil.
 	err error
 }
 
 // observe evaluates the calls of a turn once all of them have finished.
 func (g *guards) observe(log *journal.State, byClient bool) {
-	if log.Seq == 1 { // a continued conversation may already contain truncated results
-		g.truncated = slices.ContainsFunc(log.Started.History, func(message model.Message) bool {
+	if !g.sawHistory && !log.Queued { // a continued conversation may already contain truncated results
+		g.sawHistory = true
+		g.truncated = slices.ContainsFunc(log.Conversation, func(message model.Message) bool {
 			_, cut := output.Show(message.Text, message.CallID, output.Limits{})
 			return message.Role == model.RoleTool && (cut || message.Full != nil)
 		})

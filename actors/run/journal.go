@@ -133,6 +133,10 @@ func (j *journalWriter) flush() []effect {
 		return nil
 	}
 	j.writing, j.queued = j.queued, nil
+	if len(j.writing) == 0 && j.isOvertaken() {
+		j.state, j.ending = Loading, nil
+		return j.proceed()
+	}
 	if len(j.writing) == 0 && j.ending != nil && !j.table.has(phasesActive) {
 		if open := openTasks(j.log); len(open) > 0 && j.calls.cleanup != cleanupDone {
 			return j.calls.cancelTasks(open)
@@ -149,6 +153,12 @@ func (j *journalWriter) flush() []effect {
 		return nil
 	}
 	return []effect{appendEntries{expected: j.log.Seq, entries: j.writing}}
+}
+
+// isOvertaken reports whether a message was recorded before the Run could record its completion, so that the Run
+// needs another turn.
+func (j *journalWriter) isOvertaken() bool {
+	return j.ending != nil && j.ending.State == journal.StateCompleted && len(j.log.Unread) > 0 && j.log.Cancelled == nil && !j.mustEnd
 }
 
 // keepOnlyOutcomes removes the queued entries that a finishing Run no longer records. It keeps model usage,
@@ -202,8 +212,8 @@ func (j *journalWriter) onAppendFailed(err error, now time.Time) []effect {
 	}
 }
 
-// onExternalRecords applies the cancellations and decisions of other writers. Any other record
-// means that the Run has a new owner.
+// onExternalRecords applies the cancellations, decisions and messages of other writers. Any other
+// record means that the Run has a new owner.
 func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Time) []effect {
 	var effects []effect
 	for i, record := range records {
@@ -216,6 +226,7 @@ func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Tim
 		if err := j.log.Apply(record); err != nil {
 			return append(effects, stopWithError{err})
 		}
+		j.bytes += runlog.Size(record)
 		effects = append(effects, published{&records[i]})
 	}
 	if len(j.writing) > 0 && !j.conflicted {
@@ -238,6 +249,9 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 	}) {
 		return append(j.waits.onConflict(), j.flush()...)
 	}
+	if j.isOvertaken() {
+		rejected = slices.DeleteFunc(rejected, func(entry journal.Entry) bool { return entry.Type() == journal.TypeRunFinished })
+	}
 	j.queued = append(rejected, j.queued...)
 	j.dropDuplicateCancel()
 	if j.log.Cancelled == nil && j.state == Loading && j.children.changed() {
@@ -251,7 +265,7 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 // isExternal reports whether a process that does not own the Run may write the record.
 func isExternal(record journal.Record) bool {
 	switch record.Entry.(type) {
-	case journal.CancelRequested, journal.Resumed, journal.ChildChanged:
+	case journal.CancelRequested, journal.Resumed, journal.ChildChanged, journal.MessageReceived:
 		return true
 	}
 	return false

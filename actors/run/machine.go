@@ -50,6 +50,8 @@ type machine struct {
 	table callTable
 	// ending is the Run's final record. It is set when the state becomes Finishing.
 	ending *journal.RunFinished
+	// mustEnd means that a cancellation or the deadline arrived while the Run was finishing.
+	mustEnd bool
 	// handingOver means that the Run is being released to another process. No new work starts, and the actor
 	// stops once nothing is in flight.
 	handingOver bool
@@ -89,7 +91,7 @@ func (m *machine) proceed() []effect {
 		return m.end(journal.StateCompleted, nil)
 	case answered && len(m.log.Calls) == 0 && m.log.Cut != "":
 		return m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
-	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected:
+	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected && len(m.log.Unread) == 0:
 		return m.end(journal.StateCompleted, nil)
 	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
 		return m.fail(runlog.TooLarge(m.rules.maxBytes))
@@ -115,7 +117,7 @@ func (m *machine) deadline() time.Time { return m.log.Deadline(m.spec.Limits.Dea
 
 // onDeadline fails the Run without waiting for work that may hang.
 func (m *machine) onDeadline() []effect {
-	message := fmt.Sprintf("the run exceeded its deadline of %s", m.spec.Limits.Deadline)
+	message := fmt.Sprintf("the run exceeded its deadline of %s (limits.deadline)", m.spec.Limits.Deadline)
 	if m.deadline().Before(m.log.StartedAt.Add(m.spec.Limits.Deadline + m.log.Rested)) {
 		message = "the run reached the deadline of its parent"
 	}
@@ -134,6 +136,7 @@ var errCancelled = failure.New(failure.KindCancelled, "the run was cancelled", n
 // onCancel records a cancellation that was requested in this process, and aborts the Run.
 func (m *machine) onCancel() []effect {
 	if m.ending != nil || m.state == Resting || m.state == Finished {
+		m.mustEnd = true
 		return nil
 	}
 	if m.log.Cancelled == nil {
@@ -169,6 +172,7 @@ func (m *machine) endWith(finished journal.RunFinished) []effect {
 		return m.journal.flush()
 	}
 	if m.state == Finishing || m.state == Finished {
+		m.mustEnd = true
 		return nil
 	}
 	m.state, m.ending = Finishing, &finished

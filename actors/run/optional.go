@@ -40,9 +40,9 @@ type slowServers struct {
 	slow     map[string]bool
 }
 
-// wait registers a tool list request and returns how long to wait for its response. On the first call, it
-// learns from lastTurn which servers timed out before this actor started.
-func (s *slowServers) wait(requestID, alias string, lastTurn []journal.OfferedServer) time.Duration {
+// wait registers a tool list request and returns how long to wait for its response, which is first unless the server is
+// slow. On the first call, it learns from lastTurn which servers timed out before this actor started.
+func (s *slowServers) wait(requestID, alias string, lastTurn []journal.OfferedServer, first time.Duration) time.Duration {
 	if s.requests == nil {
 		s.requests, s.slow = map[string]string{}, map[string]bool{}
 		for _, server := range lastTurn {
@@ -53,7 +53,7 @@ func (s *slowServers) wait(requestID, alias string, lastTurn []journal.OfferedSe
 	if s.slow[alias] {
 		return slowServerWait
 	}
-	return optionalServerWait
+	return first
 }
 
 func (s *slowServers) onTimeout(requestID string) {

@@ -42,7 +42,7 @@ func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (ch
 	rules := p.deps.rulesFor(p.started)
 	call := gate.Call{
 		Scope: p.started.Scope, Metadata: p.started.Metadata, Arguments: p.arguments, Schema: schema, Labels: p.labels,
-		Tool: gate.NewTool(p.tool.Public, p.tool.Server, p.tool.Name, p.tool.Class),
+		Tool: gate.NewTool(p.tool.Public, p.tool.Server, p.tool.Name, p.tool.Class).In(p.started),
 	}
 	if p.deps.Policy != nil {
 		call.Policy = func() approval.Verdict {

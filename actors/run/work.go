@@ -43,7 +43,11 @@ func (r *run) getCatalogue(ctx actor.Context, e getCatalogue) {
 	limit := max(catalogueTimeout, 2*r.deps.ConnectTimeout) // one connection attempt and one listing
 	deadline, wait := r.deps.Clock().Add(limit), limit+responseGrace
 	if e.optional {
-		wait = r.optional.wait(e.requestID, e.target.GetServer(), r.machine.log.Servers)
+		first := optionalServerWait
+		if _, local := messages.LauncherOf(e.target.GetKey().GetUrl()); local {
+			first = wait // a process that cannot start fails immediately, and one that starts may have to download itself
+		}
+		wait = r.optional.wait(e.requestID, e.target.GetServer(), r.machine.log.Servers, first)
 	}
 	r.setTimer(wait, catalogueOverdue{e.requestID})
 	r.sessions.add(e.target)
@@ -74,7 +78,7 @@ func (r *run) askModel(e askModel) {
 
 func (r *run) runHostTool(e runHostTool) {
 	hosts, scope, store := r.deps.Hosts, r.drive.Scope, r.store
-	info := toolcall.Info{RunID: r.drive.RunID, CallID: e.callID}
+	info := toolcall.Info{RunID: r.drive.RunID, CallID: e.callID, Metadata: r.machine.log.Started.Metadata}
 	cancel := async.Go(r.work, 0,
 		func(ctx context.Context) (HostResult, error) {
 			if err := store.confirm(ctx); err != nil {

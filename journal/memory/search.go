@@ -103,7 +103,7 @@ func (s *Store) Stats(ctx context.Context, filter journal.Filter, step time.Dura
 		if info.Status.Ended() {
 			sample.Finished = 1
 		}
-		if info.Status == journal.Status(journal.StateFailed) || info.Outcome != "" && info.Outcome != journal.OutcomeOK {
+		if runindex.Failed(info) {
 			sample.Failed = 1
 		}
 		series.Add(sample)
@@ -144,7 +144,8 @@ func (l *log) matches(f journal.Filter) bool {
 		accepts(f.Status, l.standing.Status) && accepts(f.Spec, started.Spec) &&
 		accepts(f.Kind, runindex.KindOf(&started)) && accepts(f.Conversation, l.conversation) &&
 		!at.Before(f.Since) && (f.Until.IsZero() || at.Before(f.Until)) &&
-		(strings.Contains(l.records[0].RunID, text) || strings.Contains(runindex.SearchText(started.Input), text))
+		(strings.Contains(l.records[0].RunID, text) || strings.Contains(runindex.SearchText(started.Input), text)) &&
+		(!f.Failed || runindex.Failed(l.info()))
 }
 
 func (l *log) info() journal.RunInfo {

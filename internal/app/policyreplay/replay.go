@@ -47,6 +47,9 @@ func (r *replay) read(ctx context.Context, id string, inherit func(journal.RunSt
 				return err
 			}
 			r.rules, r.incomplete, started.Labels = r.Gate(started.Scope.Tenant), from.incomplete, from.labels
+			if started.Imported > 0 {
+				started.Labels = r.rules.ImportedLabels(id)
+			}
 			record.Entry = started
 		}
 		if err := r.apply(ctx, record); err != nil {
@@ -71,11 +74,14 @@ func (r *replay) apply(ctx context.Context, record journal.Record) error {
 		r.observe(ctx, record)
 	}
 	switch entry := record.Entry.(type) {
+	case journal.HistoryJoined:
+		entry.Labels = r.state.Labels // those of the earlier Run under the new rules
+		record.Entry = entry
 	case journal.TurnStarted:
 		r.offered = entry.Tools
 	case journal.ToolCallStarted:
 		if entry.Labels = nil; r.state.Started != nil && !isBuiltIn(entry.Name, entry.Server) {
-			entry.Labels = r.rules.LabelsOf(gate.NewTool(entry.Name, entry.Server, entry.Tool, ""))
+			entry.Labels = r.rules.LabelsOf(gate.NewTool(entry.Name, entry.Server, entry.Tool, "").In(r.state.Started))
 		}
 		if err := r.labelClient(ctx, entry.Labels); err != nil {
 			return err

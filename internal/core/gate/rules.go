@@ -96,8 +96,23 @@ func (r *rule) describe(err error) string {
 // LabelNames returns the names of all labels, sorted.
 func (r Rules) LabelNames() []string { return r.Process.labels }
 
-// LabelsOf returns the sorted labels that a tool's results bring into a conversation.
+// importedHistory takes the place of a tool's name in the labels of messages that a caller has imported.
+const importedHistory = "imported history"
+
+// ImportedLabels returns the labels of a Run that starts with imported messages.
+func (r Rules) ImportedLabels(runID string) (labels []journal.Label) {
+	for _, name := range r.LabelNames() {
+		labels = append(labels, journal.Label{Name: name, RunID: runID, Tool: importedHistory})
+	}
+	return labels
+}
+
+// LabelsOf returns the sorted labels that a tool's results bring into a conversation. Text from a client has all of
+// them, because its origin is unknown.
 func (r Rules) LabelsOf(tool Tool) (names []string) {
+	if tool.Server == "" && (tool.Public == importedHistory || tool.InClient) {
+		return r.LabelNames()
+	}
 	for _, name := range r.Process.labels {
 		if slices.ContainsFunc(r.Process.settings.Labels[name], tool.MayBe) {
 			names = append(names, name)

@@ -3,6 +3,7 @@ package gate
 import (
 	"strings"
 
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -15,6 +16,8 @@ type Tool struct {
 	// Server is "" for a host tool.
 	Server string
 	Class  narrow.Class
+	// InClient marks a [journal.ClientTool].
+	InClient bool
 	// legal is Full with the characters replaced that a public name cannot have.
 	legal string
 }
@@ -37,3 +40,9 @@ func (t Tool) Is(pattern string) bool {
 // MayBe is like [Tool.Is], but "_" in the pattern also stands for an illegal character, so that a server cannot
 // escape the pattern "s__send_mail" with the name "send.mail". It is for patterns that restrict calls.
 func (t Tool) MayBe(pattern string) bool { return t.Is(pattern) || narrow.Match(pattern, t.legal) }
+
+// In returns the tool as it appears in a Run, which may have a client's tools.
+func (t Tool) In(run *journal.RunStarted) Tool {
+	t.InClient = len(run.ClientTools) > 0 && t.Server == "" && strings.HasPrefix(t.Public, journal.ClientToolPrefix)
+	return t
+}

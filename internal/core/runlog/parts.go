@@ -14,6 +14,8 @@ func Parts(record journal.Record) []model.Part {
 	switch entry := record.Entry.(type) {
 	case journal.RunStarted:
 		return entry.Attachments
+	case journal.MessageReceived:
+		return entry.Attachments
 	case journal.ModelCallFinished:
 		return entry.Parts
 	case journal.ToolCallFinished:

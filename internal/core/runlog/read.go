@@ -111,9 +111,12 @@ func checkExists(ctx context.Context, store journal.Store, id string) error {
 	return err
 }
 
+// ErrUnknownRun is the cause of [UnknownRun].
+var ErrUnknownRun = errors.New("unknown run")
+
 // UnknownRun is the error for a Run that is not in the store.
 func UnknownRun(id string) error {
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no run %s in the store", id), nil)
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no run %s in the store", id), ErrUnknownRun)
 }
 
 // ErrTooLarge is the cause of [TooLarge].

@@ -16,6 +16,14 @@ func Size(record journal.Record) int64 {
 	switch entry := record.Entry.(type) {
 	case journal.RunStarted:
 		size += len(entry.Input) + len(entry.Definition) + len(entry.Compaction.Summary) + partsSize(entry.Attachments) + MessagesSize(entry.History)
+		size += len(entry.Instructions)
+		for _, tool := range entry.ClientTools {
+			size += overhead + len(tool.Description) + len(tool.InputSchema)
+		}
+	case journal.HistoryJoined:
+		size += len(entry.Compaction.Summary) + MessagesSize(entry.History)
+	case journal.MessageReceived:
+		size += len(entry.Input) + partsSize(entry.Attachments)
 	case journal.ModelCallFinished:
 		size += len(entry.Text) + partsSize(entry.Parts)
 		for _, call := range entry.ToolCalls {
@@ -72,10 +80,17 @@ func Lacks(record journal.Record, detail journal.Detail) bool {
 	lacksData := func(parts []model.Part) bool {
 		return detail == journal.DetailWhole && slices.ContainsFunc(parts, func(part model.Part) bool { return part.StoredBytes > 0 })
 	}
+	lacksHistory := func(history []model.Message) bool {
+		return detail == journal.DetailWhole &&
+			slices.ContainsFunc(history, func(message model.Message) bool { return message.Full != nil || lacksData(message.Parts) })
+	}
 	switch entry := record.Entry.(type) {
 	case journal.RunStarted:
-		return lacksData(entry.Attachments) || detail == journal.DetailWhole &&
-			slices.ContainsFunc(entry.History, func(message model.Message) bool { return message.Full != nil || lacksData(message.Parts) })
+		return lacksData(entry.Attachments) || lacksHistory(entry.History)
+	case journal.HistoryJoined:
+		return lacksHistory(entry.History)
+	case journal.MessageReceived:
+		return lacksData(entry.Attachments)
 	case journal.ModelCallFinished:
 		return lacksData(entry.Parts)
 	case journal.ToolCallFinished:

@@ -3,7 +3,11 @@ package toolcall
 import "context"
 
 // Info identifies a tool call.
-type Info struct{ RunID, CallID string }
+type Info struct {
+	RunID, CallID string
+	// Metadata is that of the Run. It must not be modified.
+	Metadata map[string]string
+}
 
 // Key returns an identifier that is the same in every attempt at the call, and unique
 // across Runs.

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -68,7 +69,7 @@ func (a *Admitter) Check(ctx context.Context, r *Request, owner string) ([]journ
 		{true, func() error { return a.Registry.CheckErasure(r.Scope) }},
 		{true, func() error { return a.checkStoreFeatures(r.Scope.Tenant) }},
 		{r.Call == nil, func() error { return a.checkEndpoints(r) }},
-		{r.Follows != "", func() error { return a.loadFollowed(ctx, r) }},
+		{r.Follows != "" && !r.Position.Queued, func() error { return a.loadFollowed(ctx, r) }},
 	} {
 		if check.applies {
 			if err := check.run(); err != nil {
@@ -76,7 +77,7 @@ func (a *Admitter) Check(ctx context.Context, r *Request, owner string) ([]journ
 			}
 		}
 	}
-	return a.firstRecord(ctx, r, owner)
+	return a.firstRecord(ctx, r, owner), nil
 }
 
 // CheckHasModel fails if the runtime has no model endpoint.
@@ -123,22 +124,30 @@ func (a *Admitter) loadFollowed(ctx context.Context, r *Request) error {
 		return err
 	case state.Started.Scope != r.Scope:
 		return runlog.UnknownRun(r.Follows)
-	case state.Finished == nil:
-		return failure.New(failure.KindInvalidArguments,
-			fmt.Sprintf("cannot continue the conversation of run %s: it has not finished", r.Follows), nil)
 	}
-	r.history = state
+	if r.conversation, err = runstore.ConversationID(ctx, a.Store, state); err != nil {
+		return err
+	}
+	if runstore.Withdrawn(state) {
+		earlier, err := runstore.Predecessor(ctx, a.Store, r.Follows)
+		if earlier == nil {
+			return err
+		}
+		if state, err = runstore.State(ctx, a.Store, earlier.RunID, a.HistoryLimit); err != nil {
+			return err
+		}
+	}
+	if state.Finished == nil {
+		return invalid("cannot continue the conversation of run %s: it has not finished", state.RunID)
+	}
+	r.history = runstore.History(state)
 	return runstore.CheckRoot(r.Follows, state.Started, "follow up on")
 }
 
-// noHistory is the read-only history of a Run that starts a conversation.
-var noHistory journal.State
-
-func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) ([]journal.Record, error) {
-	history := cmp.Or(r.history, &noHistory)
-	conversation, err := runstore.ConversationID(ctx, a.Store, history)
-	if err != nil {
-		return nil, err
+func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) []journal.Record {
+	history, rules := r.history, a.Gate(r.Scope.Tenant)
+	if len(r.Imported) > 0 {
+		history.History, history.Labels = r.Imported, rules.ImportedLabels(r.ID)
 	}
 	var session string
 	if r.Call != nil {
@@ -148,11 +157,12 @@ func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) ([
 	return []journal.Record{{RunID: r.ID, Seq: 1, At: time.Now().UTC(), Entry: journal.RunStarted{
 		Spec: r.Version.Name(), Version: r.Version.Hash(), Definition: r.Version.Canonical(), Scope: r.Scope, Owner: owner,
 		Input: r.Input, Attachments: r.Attachments, Metadata: r.Metadata, Key: r.Key, Client: r.Client,
-		Follows: r.Follows, Retries: r.retries, Conversation: conversation, History: history.Conversation, Compaction: history.Compaction,
+		Follows: r.Follows, Retries: r.retries, Conversation: cmp.Or(r.Position.Conversation, r.conversation), History: history.History, Compaction: history.Compaction,
 		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountRepeats),
-		Labels: history.Labels, Requires: a.Gate(r.Scope.Tenant).Requires(), ClientSession: session,
-		Request: tracecontext.RequestOf(ctx),
-	}}}, nil
+		Labels: history.Labels, Requires: rules.Requires(), ClientSession: session,
+		Request: tracecontext.RequestOf(ctx), Queued: r.Position.Queued, Interrupts: r.Position.Interrupts,
+		Instructions: r.Instructions, Imported: len(r.Imported), ClientTools: r.ClientTools, Delegate: delegate.From(ctx),
+	}}}
 }
 
 // StartMode chooses when the first record of a checked request is written.
@@ -171,13 +181,16 @@ func (a *Admitter) StartMode(ctx context.Context, r *Request) scheduler.StartMod
 	}
 }
 
-// Write stores the first records of a Run. It returns [ErrExists] for a repeated request.
+// Write stores the first records of a Run. It returns [ErrExists] for a repeated request, and [*journal.Conflict]
+// if the request's position is taken.
 func (a *Admitter) Write(ctx context.Context, r *Request, records []journal.Record) error {
 	// A cancelled append could store a Run that the caller never learns about.
 	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
 	err := a.Store.Append(fair.WithTenant(writing, r.Scope.Tenant), r.ID, 0, records)
-	if _, conflict := errors.AsType[*journal.Conflict](err); !conflict || r.Key == "" {
+	if _, conflict := errors.AsType[*journal.Conflict](err); conflict && r.Position.ID != "" {
+		return err
+	} else if !conflict || r.Key == "" {
 		return runstore.Failure(err)
 	}
 	first, err := runstore.Start(ctx, a.Store, r.ID)
@@ -199,12 +212,16 @@ func (a *Admitter) PlanRetry(ctx context.Context, r *Request, id string) error {
 	if err != nil {
 		return err
 	}
-	if state.Conversation, err = runstore.RetryHistory(state); err != nil {
+	r.history = journal.HistoryJoined{Compaction: state.Compaction, Labels: state.Labels}
+	if r.history.History, err = runstore.RetryHistory(state); err != nil {
+		return err
+	}
+	if r.conversation, err = runstore.ConversationID(ctx, a.Store, state); err != nil {
 		return err
 	}
 	// The idempotency key allows one retry per Run. A second retry would start from the same turn and repeat
 	// the calls of the first retry.
-	r.Key, r.Scope, r.Input, r.retries, r.history = "psych.retry:"+id, state.Started.Scope, state.Started.Input, id, state
+	r.Key, r.Scope, r.Input, r.retries = "psych.retry:"+id, state.Started.Scope, state.Started.Input, id
 	earlier, err := runstore.Start(ctx, a.Store, keyedRunID(r.Scope, r.Key))
 	if err != nil {
 		return err
@@ -215,6 +232,9 @@ func (a *Admitter) PlanRetry(ctx context.Context, r *Request, id string) error {
 	}
 	if earlier != nil || r.Version.Hash() == "" {
 		r.Version, err = spec.Parse("the Spec of run "+id, pinned.Definition)
+	}
+	if r.Instructions = cmp.Or(r.Instructions, pinned.Instructions); err == nil && len(pinned.ClientTools) > 0 && r.Version.Spec().ClientTools {
+		r.ClientTools = pinned.ClientTools
 	}
 	return err
 }

@@ -37,10 +37,26 @@ type Request struct {
 	Call   *run.Client
 	Client string
 
+	Instructions string
+	Imported     []model.Message
+	ClientTools  []journal.ClientTool
+	// Mode is set by the options that only a conversation's message accepts.
+	Mode     string
+	Position Position
+
 	// retries is the ID of the Run that is retried.
 	retries string
-	// history is the state of the retried or followed Run.
-	history *journal.State
+	// history is what the Run inherits, and conversation the ID of the conversation that it comes from.
+	history      journal.HistoryJoined
+	conversation string
+}
+
+// Position is the place that a message's Run takes in a conversation. The zero value lets admission derive it.
+type Position struct {
+	ID, Conversation string
+	// Queued and Interrupts are as in [journal.RunStarted].
+	Queued     bool
+	Interrupts string
 }
 
 // validate checks the arguments, normalizes the attachments and assigns the ID.
@@ -54,14 +70,23 @@ func (r *Request) validate() error {
 	if err := runstore.CheckMetadata(r.Metadata); err != nil {
 		return err
 	}
+	if r.Mode != "" {
+		return invalid("only Runtime.Send accepts the options Steer and Interrupt")
+	}
+	if err := r.validateContext(); err != nil {
+		return err
+	}
 	attachments, err := content.Normalize(r.Attachments)
 	if err != nil {
 		return err
 	}
 	r.Attachments = content.WithDigests(r.Scope.Tenant, attachments)
-	if r.Key != "" {
+	switch {
+	case r.Position.ID != "":
+		r.ID = r.Position.ID
+	case r.Key != "":
 		r.ID = keyedRunID(r.Scope, r.Key)
-	} else {
+	default:
 		r.ID = NewRunID()
 	}
 	return nil
@@ -71,6 +96,7 @@ func (r *Request) validate() error {
 func (r *Request) matches(first *journal.RunStarted) bool {
 	return first.Version == r.Version.Hash() && first.Input == r.Input && first.Scope == r.Scope &&
 		first.Follows == r.Follows && first.Retries == r.retries && maps.Equal(first.Metadata, r.Metadata) &&
+		first.Instructions == r.Instructions && first.Imported == len(r.Imported) &&
 		slices.EqualFunc(first.Attachments, r.Attachments, func(a, b model.Part) bool { return a.Digest == b.Digest && a.Text == b.Text })
 }
 

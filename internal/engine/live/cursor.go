@@ -29,8 +29,8 @@ type Event struct {
 type cursor struct {
 	// after is the last record that the watcher received on an earlier connection.
 	after int64
-	// seq is the last record that was applied.
-	seq                             int64
+	// seq is the last record that was applied, and ownSeq the last one that is not a user's message.
+	seq, ownSeq                     int64
 	turn                            int
 	responding, suspended, finished bool
 	// text is the part of the current response that was delivered. report is the last progress report seen.
@@ -53,7 +53,7 @@ func (c *cursor) advance(records []journal.Record, now snapshot) []Event {
 		c.apply(record)
 	}
 	c.deliverReports(now.reports)
-	if c.responding && now.seq == c.seq {
+	if c.responding && now.seq == c.ownSeq {
 		c.setText(wholeRunes(now.text))
 	}
 	return c.events
@@ -70,7 +70,9 @@ func (c *cursor) apply(record journal.Record) {
 	// A ModelCallDiscarded record only holds the usage of earlier attempts. It is written after a response's
 	// text is streamed and before the response is recorded, so it must not reset the text.
 	usageOnly := record.Entry.Type() == journal.TypeModelCallDiscarded
-	if !usageOnly {
+	// A user's message can arrive at any time, and changes nothing until the next turn.
+	isMessage := record.Entry.Type() == journal.TypeMessageReceived
+	if !usageOnly && !isMessage {
 		// Any record other than ModelCallFinished means that the response was abandoned, so its text becomes
 		// empty.
 		response, _ := record.Entry.(journal.ModelCallFinished)
@@ -89,8 +91,9 @@ func (c *cursor) apply(record journal.Record) {
 		c.finished = true
 	}
 	c.emit(Event{Type: record.Entry.Type(), Record: record})
-	c.seq, c.responding = record.Seq, precedesResponse(record)
-	c.suspended = record.Entry.Type() == journal.TypeSuspended
+	if c.seq = record.Seq; !isMessage {
+		c.ownSeq, c.responding, c.suspended = record.Seq, precedesResponse(record), record.Entry.Type() == journal.TypeSuspended
+	}
 	if c.seq == c.after && (c.responding || usageOnly) {
 		c.text = ""
 		c.emit(Event{Type: TextReset}) // the earlier connection may have delivered text

@@ -99,6 +99,8 @@ func (s *Scheduler) perform(effect any) {
 		s.deps.Root.Send(s.deps.Runs, e.message)
 	case finish:
 		e.handle.Ended(e.err)
+	case wakeNext:
+		s.wakeNext(e)
 	case wakeParent:
 		s.wakeParent(e)
 	case tickAfter:
@@ -215,7 +217,7 @@ func (e *execution) Ended(err error) {
 	if len(log) > 0 {
 		first, _ = log[0].Entry.(journal.RunStarted)
 	}
-	defer s.post(stopped{id: e.id, standing: standing, parent: first.Parent, err: err})
+	defer s.post(stopped{id: e.id, standing: standing, relatives: relativesOf(&first), err: err})
 	if e.claimed {
 		s.deps.Placement.Unmark(e.id)
 		s.deps.Logger.Info("run released", zap.String("run", e.id), zap.String("state", string(standing.Status)), zap.Error(err))

@@ -19,7 +19,20 @@ type (
 		child, tenant string
 		parent        *journal.Parent
 	}
+	// wakeNext is the effect that starts the Run that is queued after a finished one, if there is any.
+	wakeNext struct{ finished, tenant string }
 )
+
+// relatives describes the Runs that may wait for a Run.
+type relatives struct {
+	parent *journal.Parent
+	// mayHaveNext means that messages can be queued after the Run.
+	mayHaveNext bool
+}
+
+func relativesOf(started *journal.RunStarted) relatives {
+	return relatives{started.Parent, started.Parent == nil && started.Client == ""}
+}
 
 // StartChild creates the Run of a sub-agent unless it exists. The Run executes here if the tenant has a free slot,
 // and is queued otherwise.
@@ -62,14 +75,14 @@ func (m *machine) onAdopt(e adopt) {
 		}
 		return
 	}
-	if !m.durable || m.draining || m.starting[e.id] > 0 {
+	if m.draining || m.starting[e.id] > 0 {
 		return
 	}
 	r := m.entry(journal.Orphan{RunID: e.id, Tenant: e.tenant})
 	if r.tracked, r.adopted = true, true; r.failures == 0 {
 		r.claimAt = m.now
 	}
-	if m.claimable(r) {
+	if m.claimable(r) || !m.durable { // without a durable store, there are no ticks
 		m.takeSlot(r)
 		m.inspect(r)
 	} else if r.checkAt.IsZero() {
@@ -78,10 +91,12 @@ func (m *machine) onAdopt(e adopt) {
 }
 
 // afterAttempt follows the end of an execution or inspection, which found the Run with the given status. It wakes the
-// Run's parent, if any, and repeats an adoption that arrived during the attempt.
-func (m *machine) afterAttempt(r *entry, status journal.Status, parent *journal.Parent) {
-	if parent != nil && status.Rests() {
-		m.emit(wakeParent{r.id, r.tenant, parent})
+// Runs that wait for it, and repeats an adoption that arrived during the attempt.
+func (m *machine) afterAttempt(r *entry, status journal.Status, waiting relatives) {
+	if waiting.parent != nil && status.Rests() {
+		m.emit(wakeParent{r.id, r.tenant, waiting.parent})
+	} else if waiting.mayHaveNext && status.Ended() {
+		m.emit(wakeNext{r.id, r.tenant})
 	}
 	if forgotten := m.runs[r.id] != r; r.adoptAgain && (forgotten || r.phase != executing) {
 		if r.adoptAgain = false; !status.Ended() {
@@ -96,6 +111,18 @@ func (s *Scheduler) wakeParent(e wakeParent) {
 			woken, err := runstore.WakeParent(ctx, s.deps.Store, e.parent, e.child)
 			if woken {
 				s.Adopt(e.parent.RunID, e.tenant)
+			}
+			return err
+		})
+	})
+}
+
+func (s *Scheduler) wakeNext(e wakeNext) {
+	s.workers.Go(func() {
+		_ = s.work("cannot wake the next run of a conversation", func(ctx context.Context) error { // it also has a timer
+			next, err := runstore.WakeNext(ctx, s.deps.Store, e.finished)
+			if next != "" {
+				s.Adopt(next, e.tenant)
 			}
 			return err
 		})

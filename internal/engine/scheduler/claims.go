@@ -83,7 +83,7 @@ func (m *machine) onStopped(e stopped) {
 	if r == nil || r.phase != executing {
 		return
 	}
-	defer m.afterAttempt(r, e.standing.Status, e.parent)
+	defer m.afterAttempt(r, e.standing.Status, e.relatives)
 	kind := failure.KindOf(e.err)
 	switch {
 	case !m.durable, e.standing.Status.Ended():
@@ -119,7 +119,7 @@ func (m *machine) onInspected(e inspected) {
 	if r == nil || r.attempt != e.attempt {
 		return
 	}
-	defer m.afterAttempt(r, e.snapshot.standing.Status, e.snapshot.parent)
+	defer m.afterAttempt(r, e.snapshot.standing.Status, e.snapshot.relatives)
 	switch status := e.snapshot.standing.Status; {
 	case e.permanent:
 		m.detach(r, e.err)
@@ -156,6 +156,10 @@ func (m *machine) wants(r *entry, s snapshot) bool {
 func (m *machine) claim(r *entry, s snapshot) {
 	r.suspect = false
 	switch {
+	case s.queued:
+		m.park(r, s.standing.RetryAt)
+	case !m.durable && s.ownership == unowned && s.drive.Log != nil && m.refusal == nil: // like a start, it is not subject to the slot limits
+		m.execute(r, s.drive)
 	case s.ownership == ownedElsewhere:
 		m.park(r, m.nextCheck())
 	case s.ownership == ownerExpired && (!m.term.trustsExpiry(s.at, m.now) || s.at.Before(m.term.warmAt)):

@@ -79,10 +79,10 @@ type (
 	progressed struct{ id string }
 	// stopped reports the end of an execution.
 	stopped struct {
-		id       string
-		standing journal.Standing
-		parent   *journal.Parent
-		err      error
+		id        string
+		standing  journal.Standing
+		relatives relatives
+		err       error
 	}
 	inspected struct {
 		id       string
@@ -168,8 +168,10 @@ type snapshot struct {
 	at        time.Time
 	standing  journal.Standing
 	ownership ownership
-	// parent is set for a child that has finished.
-	parent *journal.Parent
+	// relatives is set for a Run that has finished.
+	relatives relatives
+	// queued means that the Run cannot execute, because it has not received its history.
+	queued bool
 	// cancelled means that the journal has a cancellation request.
 	cancelled bool
 	// clientUntil applies to a gateway client's call that has received a decision. Until this time, only that

@@ -45,9 +45,10 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 		return err
 	}
 	found.standing, found.cancelled, found.takeovers = summary.Standing, summary.Cancelled != nil, summary.Takeovers
+	found.queued = summary.Queued
 	found.drive = run.Drive{RunID: e.id, Scope: summary.Started.Scope, Log: log}
 	if summary.Finished != nil {
-		found.parent = summary.Started.Parent
+		found.relatives = relativesOf(summary.Started)
 		if e.forCaller {
 			found.drive.Log, err = runlog.Load(ctx, s.deps.Store, e.id, 0, journal.DetailAbridged, math.MaxInt64)
 		}
@@ -133,6 +134,9 @@ func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []j
 // children first. A cancelled Run whose children are still stopping is left to its next execution.
 func (s *Scheduler) entriesFor(ctx context.Context, e inspect, state *journal.State, now time.Time) ([]journal.Entry, error) {
 	entries := e.entries(state, s.deps.Owner, now)
+	if len(entries) == 0 && state.Queued && state.Finished == nil {
+		return runstore.Advance(ctx, s.deps.Store, state, s.deps.Memory.HistoryLimit(), now)
+	}
 	if len(entries) > 1 && entries[0].Type() == journal.TypeCancelRequested && state.HasChildren() {
 		return entries[:1], nil // the request is recorded before any child is cancelled
 	}
@@ -233,7 +237,7 @@ func (t takeover) end(state *journal.State, now time.Time) *journal.RunFinished 
 		return new(failed(failure.KindRecoveryFailed, fmt.Sprintf("the run was taken over %d times, and each time its process died before it "+
 			"made progress; the run may be the cause, so check the nodes' logs and memory before you retry it", state.Takeovers)))
 	case !now.Before(state.Deadline(t.deadline)):
-		return new(failed(failure.KindDeadlineExceeded, fmt.Sprintf("the run exceeded its deadline of %s", t.deadline)))
+		return new(failed(failure.KindDeadlineExceeded, fmt.Sprintf("the run exceeded its deadline of %s (limits.deadline)", t.deadline)))
 	default:
 		return nil
 	}

@@ -219,7 +219,7 @@ func (m *machine) onResume(e resume) response {
 		return response{err: &busyError{id}}
 	}
 	r := m.attach(s.drive, e.handle)
-	if m.now.Before(s.standing.RetryAt) && s.standing.WaitsFor != journal.DependencyAgent { // polling the children adopts them
+	if s.queued || m.now.Before(s.standing.RetryAt) && s.standing.WaitsFor != journal.DependencyAgent { // polling the children adopts them
 		m.park(r, s.standing.RetryAt)
 	} else {
 		m.execute(r, s.drive)

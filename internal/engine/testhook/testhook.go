@@ -1,5 +1,5 @@
-// Package testhook gives this module's black-box tests access to settings that are not
-// part of the public API.
+// Package testhook gives this module's black-box tests, evaluations and package psychtest access to settings
+// that are not part of the public API.
 package testhook
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/faults"
 )
@@ -21,6 +22,17 @@ type Settings struct {
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// ExchangeTimeout limits token requests; 0 selects the default.
 	ExchangeTimeout time.Duration
+	// Simulate, if set, returns the replacement for all MCP servers and host tools. It receives the registered
+	// host tools and their names. The runtime then has no connection pool.
+	Simulate func(hosts run.Hosts, names []string) Simulation
+}
+
+// Simulation answers tool calls in evaluations and in the unit tests of agents. It is the actor that receives
+// the connection pool's messages.
+type Simulation interface {
+	actor.Actor
+	run.Targets
+	run.Hosts
 }
 
 // Middleware wraps the Receive method of actors, by kind of actor.

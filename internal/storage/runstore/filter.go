@@ -21,7 +21,7 @@ var Statuses = []string{
 	string(journal.StateCompleted), string(journal.StateFailed), string(journal.StateAborted), string(journal.StateAbandoned),
 }
 
-var errUnknown = errors.New("is unknown; use spec, tenant, principal, status, kind, since, until, metadata.KEY, conversation, q, before or limit")
+var errUnknown = errors.New("is unknown; use spec, tenant, principal, status, failed, kind, since, until, metadata.KEY, conversation, q, before or limit")
 
 // IsFilter reports whether [ParseFilter] knows a parameter.
 func IsFilter(name string) bool {
@@ -73,6 +73,8 @@ func set(filter *journal.Filter, name string, values []string, now time.Time) (e
 		filter.Before = value
 	case "status":
 		filter.Status, err = journal.Status(value), checkChoice(value, Statuses...)
+	case "failed":
+		filter.Failed, err = value == "true", checkChoice(value, "true")
 	case "kind":
 		filter.Kind, err = journal.Kind(value), checkChoice(value, string(journal.KindAgent), string(journal.KindGateway), string(journal.KindChild))
 	case "since":

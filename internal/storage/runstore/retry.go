@@ -21,22 +21,26 @@ func RetryHistory(state *journal.State) ([]model.Message, error) {
 	if why := whyNotRetryable(state); why != "" {
 		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), nil)
 	}
+	return append(untilLastGoodTurn(state), state.Unread...), nil
+}
+
+func untilLastGoodTurn(state *journal.State) []model.Message {
 	history := slices.Clone(state.Conversation)
 	if !state.Answered || state.OutputRejected {
-		return history, nil
+		return history
 	}
 	// The conversation ends with the last response and one result for each of its calls.
 	response := len(history) - len(state.Calls) - 1
 	started := slices.ContainsFunc(state.Calls, func(call journal.Call) bool { return call.Started != nil })
 	if len(state.Calls) == 0 || state.Cut != "" && !started {
-		return history[:response], nil
+		return history[:response]
 	}
 	for i, call := range state.Calls {
 		if call.Finished.Outcome != journal.OutcomeOK {
 			appendText(&history[response+1+i], programCalls(call))
 		}
 	}
-	return history, nil
+	return history
 }
 
 // appendText appends text to a tool result. If the result is an excerpt of a longer one, the text counts as
@@ -56,6 +60,8 @@ func whyNotRetryable(state *journal.State) string {
 		return "it has not finished"
 	case state.Finished.State == journal.StateCompleted:
 		return "it completed; send a follow-up instead"
+	case state.Queued:
+		return "it ended before its turn in the conversation; send the message again"
 	case state.Started.Client != "":
 		return "it is a single tool call from a client, which must send the call again itself"
 	default:

@@ -134,7 +134,8 @@ func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (
 	} else {
 		record.Body, err = r.largeBody(ctx, one, detail == journal.DetailOutline && record.Type == journal.TypeToolCallFinished)
 	}
-	if err == nil && record.Type == journal.TypeRunStarted && (detail == journal.DetailWhole || detail == journal.DetailAbridged) {
+	hasHistory := record.Type == journal.TypeRunStarted || record.Type == journal.TypeHistoryJoined
+	if err == nil && hasHistory && (detail == journal.DetailWhole || detail == journal.DetailAbridged) {
 		err = r.loadHistory(ctx, record.Body)
 	}
 	return stored, err

@@ -57,6 +57,9 @@ func (s *Store) newRunQuery(ctx context.Context, f journal.Filter) (*runQuery, e
 	q.equal("runs.status", string(f.Status))
 	q.equal("runs.kind", string(f.Kind))
 	q.equal(conversationID, f.Conversation)
+	if f.Failed {
+		q.where(isFailure)
+	}
 	for _, label := range labels {
 		q.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = ` + q.bind(label) + `)`)
 	}

@@ -17,6 +17,8 @@ const (
 	summaryColumns = `run_id, tenant, principal, spec, version, status, reason, ` +
 		journalformat.ExpiresAt + `, ` + journalformat.Owner + `, started_at, changed_at, waits_for, retry_at`
 	runInfoColumns = summaryColumns + `, kind, ` + conversationID + `, client, preview, metadata, tokens, cost, outcome, call_error, run_error`
+	// isFailure is [runindex.Failed] in SQL.
+	isFailure = `(runs.status = 'failed' OR runs.kind = 'gateway' AND runs.outcome NOT IN ('', 'ok'))`
 )
 
 // Runs implements [journal.Store.Runs].
@@ -30,7 +32,7 @@ func Runs(ctx context.Context, s *Store, query journal.Query) ([]journal.Summary
 
 // Search implements [journal.Searcher].
 func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	if filter.Kind == "" && filter.Text == "" && filter.Conversation == "" && len(filter.Metadata) == 0 {
+	if filter.Kind == "" && filter.Text == "" && filter.Conversation == "" && len(filter.Metadata) == 0 && !filter.Failed {
 		s.backfillSmallBacklog(ctx)
 	} else if err := s.awaitBackfill(ctx); err != nil {
 		return nil, err
@@ -139,7 +141,7 @@ func (s *Store) Stats(ctx context.Context, filter journal.Filter, step time.Dura
 	}
 	matches := q.union(`(runs.started_at - `+q.bind(filter.Since.UnixNano())+`) / `+q.bind(int64(step))+` AS bucket,
 		(changed_at - runs.started_at) / 1000000 AS ms, status NOT IN `+unfinishedStatuses+` AS finished,
-		status = 'failed' OR kind = 'gateway' AND outcome NOT IN ('', 'ok') AS failed, tokens, cost`, "")
+		`+isFailure+` AS failed, tokens, cost`, "")
 	// Truncating durations here keeps the result small.
 	samples, err := selectLimited(ctx, s, filter.Tenant, func(row Row) (one runindex.Sample, err error) {
 		err = row.Scan(&one.Bucket, &one.DurationMS, &one.Runs, &one.Finished, &one.Failed, &one.Tokens, &one.Cost)

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -187,12 +188,13 @@ func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer)
 	return w.err
 }
 
-// exportContext writes the conversation history in a Run's first record if the earlier Run that it came from
-// has been deleted. It returns parts with the record's binary parts appended.
+// exportContext writes the conversation history in a record if it was imported, or if the earlier Run that it came
+// from has been deleted. It returns parts with the record's binary parts appended.
 func (m *Manager) exportContext(ctx context.Context, record journal.Record, parts []model.Part, w *Writer) ([]model.Part, error) {
 	started, _ := record.Entry.(journal.RunStarted)
-	parent := cmp.Or(started.Retries, started.Follows)
-	orphaned := parent != "" && m.deleted(ctx, parent, w)
+	joined, _ := record.Entry.(journal.HistoryJoined)
+	parent := cmp.Or(started.Retries, started.Follows, joined.From)
+	orphaned := started.Imported > 0 || parent != "" && m.deleted(ctx, parent, w)
 	if !orphaned && len(runlog.Parts(record)) == 0 {
 		return parts, nil
 	}
@@ -203,13 +205,16 @@ func (m *Manager) exportContext(ctx context.Context, record journal.Record, part
 		return nil, err
 	}
 	parts = appendBinaries(parts, runlog.Parts(record))
-	if started, _ = record.Entry.(journal.RunStarted); !orphaned || len(started.History) == 0 {
+	started, _ = record.Entry.(journal.RunStarted)
+	joined, _ = record.Entry.(journal.HistoryJoined)
+	history := slices.Concat(started.History, joined.History)
+	if !orphaned || len(history) == 0 {
 		return parts, nil
 	}
 	used := account.Used()
-	w.list("history", record.RunID, len(started.History), func(i int) (any, error) {
+	w.list("history", record.RunID, len(history), func(i int) (any, error) {
 		account.RefundTo(used)
-		message := started.History[i]
+		message := history[i]
 		parts = appendBinaries(parts, message.Parts)
 		text, err := runlog.Text(ctx, m.Store, message)
 		if message.Full != nil && len(message.Parts) > 0 {

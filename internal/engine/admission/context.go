@@ -1,0 +1,96 @@
+package admission
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// The limits of what a caller adds to one Run's context.
+const (
+	maxInstructionBytes = 64 << 10
+	maxImportedMessages = 1000
+	maxImportedBytes    = 4 << 20
+	maxClientTools      = 64
+	maxClientToolBytes  = 128 << 10
+)
+
+// clientToolName leaves room for the prefix within the 64 characters that model APIs allow.
+var clientToolName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,56}$`)
+
+func invalid(format string, args ...any) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, args...), nil)
+}
+
+// validateContext checks and normalizes the instructions, imported messages and client tools.
+func (r *Request) validateContext() error {
+	switch {
+	case len(r.Instructions) > maxInstructionBytes:
+		return invalid("the instructions of one Run may have at most %d bytes", maxInstructionBytes)
+	case len(r.Imported) > 0 && (r.Follows != "" || r.retries != ""):
+		return invalid("only the first Run of a conversation can import messages")
+	case r.Call != nil && (r.Instructions != "" || len(r.Imported)+len(r.ClientTools) > 0):
+		return invalid("a client's tool call has no model, so it accepts no instructions, messages or tools")
+	}
+	if err := r.validateImported(); err != nil {
+		return err
+	}
+	return r.validateClientTools()
+}
+
+// validateImported reduces the imported messages to their text. Tool calls and results are rejected, because the
+// caller could forge them.
+func (r *Request) validateImported() error {
+	var plain []model.Message
+	size := 0
+	for i, message := range r.Imported {
+		if message.Role != model.RoleUser && message.Role != model.RoleAssistant || len(message.ToolCalls)+len(message.Parts) > 0 {
+			return invalid("imported message %d must be plain text with the role user or assistant", i+1)
+		}
+		if size += len(message.Text); strings.TrimSpace(message.Text) != "" {
+			plain = append(plain, model.Message{Role: message.Role, Text: message.Text})
+		}
+	}
+	if len(r.Imported) > maxImportedMessages || size > maxImportedBytes {
+		return invalid("a Run may import at most %d messages with %d MiB of text", maxImportedMessages, maxImportedBytes>>20)
+	}
+	r.Imported = plain
+	return nil
+}
+
+func (r *Request) validateClientTools() error {
+	if len(r.ClientTools) == 0 {
+		return nil
+	}
+	if !r.Version.Spec().ClientTools {
+		return invalid("Spec %q does not accept tools from a client; set client_tools: true", r.Version.Name())
+	}
+	if len(r.ClientTools) > maxClientTools {
+		return invalid("a client may offer at most %d tools", maxClientTools)
+	}
+	tools, size := slices.Clone(r.ClientTools), 0
+	for i, tool := range tools {
+		if len(tool.InputSchema) == 0 || string(tool.InputSchema) == "null" {
+			tools[i].InputSchema = json.RawMessage(`{"type":"object","properties":{}}`)
+		}
+		switch size += len(tool.Description) + len(tool.InputSchema); {
+		case !clientToolName.MatchString(tool.Name):
+			return invalid("the name of client tool %d must have 1 to 56 letters, digits, hyphens or underscores", i+1)
+		case slices.ContainsFunc(tools[:i], func(other journal.ClientTool) bool { return other.Name == tool.Name }):
+			return invalid("the client offers the tool %s twice", tool.Name)
+		case size > maxClientToolBytes:
+			return invalid("the definitions of a client's tools may have at most %d KiB in total", maxClientToolBytes>>10)
+		case !json.Valid(tools[i].InputSchema) || rawjson.FirstByte(tools[i].InputSchema) != '{':
+			return invalid("the input schema of client tool %s must be a JSON object", tool.Name)
+		}
+	}
+	r.ClientTools = tools
+	return nil
+}

@@ -1,0 +1,91 @@
+package conversation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// ErrUnknown is the cause of the error for a conversation that does not exist, or belongs to another Scope.
+var ErrUnknown = errors.New("unknown conversation")
+
+func unknown(id string) error {
+	return failure.New(failure.KindInvalidArguments, "there is no conversation "+id, ErrUnknown)
+}
+
+// maxLine limits the result of [Line] to the newest Runs.
+const maxLine = 1000
+
+// Line is the function [Line] for the Service's store.
+func (s *Service) Line(ctx context.Context, conversation string) ([]string, error) {
+	return Line(ctx, s.Admitter.Store, s.Admitter.Features.Searcher, conversation)
+}
+
+// Line returns the IDs of the Runs that the next message continues, oldest first: the conversation's newest Run and
+// those that it descends from. It stops at a deleted Run.
+func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, conversation string) ([]string, error) {
+	head, err := newest(ctx, searcher, messages.Scope{}, conversation)
+	if head == nil {
+		return nil, cmp.Or(err, unknown(conversation))
+	}
+	line, seen := []string{}, map[string]bool{} // reusing the ID of a deleted Run can create a cycle
+	for id := head.RunID; id != "" && !seen[id] && len(line) < maxLine; {
+		started, err := runstore.Start(ctx, store, id)
+		if err != nil {
+			return nil, err
+		} else if started == nil {
+			break
+		}
+		withdrawn := false
+		if started.Queued {
+			summary, err := runstore.Find(ctx, store, id)
+			if err != nil {
+				return nil, err
+			}
+			withdrawn = summary == nil || runstore.Withdrawn(&summary.State)
+		}
+		if !withdrawn {
+			line = append(line, id)
+		}
+		seen[id], id = true, cmp.Or(started.Follows, started.Retries)
+	}
+	slices.Reverse(line)
+	return line, nil
+}
+
+// newest returns the newest root Run of a conversation, or nil. id may be that of any of its Runs. The zero Scope
+// matches all.
+func newest(ctx context.Context, searcher journal.Searcher, scope messages.Scope, id string) (*journal.RunInfo, error) {
+	head, err := search(ctx, searcher, scope, "", id)
+	if head != nil || err != nil {
+		return head, err
+	}
+	member, err := search(ctx, searcher, scope, id, "")
+	if member == nil {
+		return nil, err
+	}
+	return search(ctx, searcher, scope, "", member.Conversation)
+}
+
+func search(ctx context.Context, searcher journal.Searcher, scope messages.Scope, runID, conversation string) (*journal.RunInfo, error) {
+	if searcher == nil {
+		return nil, storeext.Unsupported("conversations")
+	}
+	if runID == "" && conversation == "" {
+		return nil, nil
+	}
+	found, err := searcher.Search(ctx, journal.Filter{
+		Query: journal.Query{RunID: runID, Tenant: scope.Tenant, Principal: scope.Principal, Limit: 1}, Conversation: conversation, Kind: journal.KindAgent,
+	})
+	if len(found) == 0 || scope != (messages.Scope{}) && found[0].Scope != scope {
+		return nil, runstore.Failure(err)
+	}
+	return &found[0], nil
+}

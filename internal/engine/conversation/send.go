@@ -1,0 +1,291 @@
+package conversation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/delegate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+const (
+	// maxSteering limits the messages that one Run receives. Further ones are queued.
+	maxSteering = 32
+	// keyLifetime is how long a repeated message is recognized by its key.
+	keyLifetime = 7 * 24 * time.Hour
+	// maxConflicts limits the appends of one message that lose a race.
+	maxConflicts = 200
+)
+
+// ErrQueueFull is the cause of the [failure.Busy] error for a message that exceeds [runstore.MaxQueued].
+var ErrQueueFull = errors.New("the conversation's queue is full")
+
+// Send records a message. A process that serves the store executes its Run.
+//
+// A message is delivered by one append, either to a Run's log or as the start of that Run's successor. It takes the
+// first place that accepts it, searching forward from the Run in progress. A place that has rejected a message never
+// accepts one again, so requests with one key find each other's work if they start at the same Run. A write-once note
+// makes them agree on that Run.
+func (s *Service) Send(ctx context.Context, m Message) (Delivery, error) {
+	ctx, done := s.Memory.Ensure(ctx, m.Scope.Tenant)
+	defer done()
+	if !slices.Contains([]Mode{"", Queue, Steer, Interrupt}, m.Mode) {
+		return Delivery{}, failure.New(failure.KindInvalidArguments, "the mode must be queue, steer or interrupt", nil)
+	}
+	if m.Thread != "" {
+		m.Conversation = ThreadID(m.Scope, m.Version.Name(), m.Thread)
+	}
+	d := &delivery{Service: s, Message: m, store: s.Admitter.Store}
+	if m.Conversation == "" {
+		return d.create(ctx, admission.Position{}, "")
+	}
+	// Check before anything is written. The checks are repeated for a new Run, once its predecessor is known.
+	d.Follows = ""
+	if _, err := s.Admitter.Check(ctx, &d.Request, ""); err != nil {
+		return Delivery{}, err
+	}
+	from, err := d.origin(ctx)
+	if m.Branch {
+		from = branchPrefix + m.Follows
+	}
+	if err == nil && m.Key != "" {
+		from, err = d.agree(ctx, from)
+	}
+	if err != nil {
+		return Delivery{}, err
+	}
+	if follows, branches := strings.CutPrefix(from, branchPrefix); branches {
+		return d.branch(ctx, follows)
+	}
+	return d.deliver(ctx, from)
+}
+
+// branchPrefix distinguishes the Run after which a message branches from the Run at which its search starts.
+const branchPrefix = "branch:"
+
+// delivery is the state of one call of Send.
+type delivery struct {
+	*Service
+	Message
+	store journal.Store
+	// isNew means that the message is the first of a thread.
+	isNew bool
+}
+
+// origin returns the newest Run that has its history. It also resolves d.Conversation.
+func (d *delivery) origin(ctx context.Context) (string, error) {
+	head, err := newest(ctx, d.Admitter.Features.Searcher, d.Scope, d.Conversation)
+	if d.isNew = head == nil; err != nil {
+		return "", err
+	} else if d.isNew && d.Thread == "" {
+		return "", unknown(d.Conversation)
+	} else if d.isNew {
+		return d.Conversation, nil
+	}
+	d.Conversation = head.Conversation
+	id := head.RunID
+	for earlier := id; head.Status != journal.StatusSuspended && head.Status != journal.Status(journal.StateCompleted); {
+		summary, err := runstore.Find(ctx, d.store, earlier)
+		if summary == nil {
+			return id, err
+		}
+		if id, earlier = earlier, summary.Started.Follows; !summary.Queued {
+			break
+		}
+	}
+	return id, nil
+}
+
+// agree returns the value that the first request with this key proposed.
+func (d *delivery) agree(ctx context.Context, proposed string) (string, error) {
+	if d.Notes == nil {
+		return "", storeext.Unsupported("idempotency keys of messages")
+	}
+	name := "messages/" + digest(d.Conversation, d.Key)
+	if err := d.Notes.PutNote(ctx, d.Scope, name, []byte(proposed), keyLifetime); err != nil {
+		return "", runstore.Failure(err)
+	}
+	agreed, err := d.Notes.Note(ctx, d.Scope, name)
+	return cmp.Or(string(agreed), proposed), runstore.Failure(err)
+}
+
+// branch starts a Run after the given one, which must belong to the conversation.
+func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error) {
+	if follows != "" {
+		found, err := search(ctx, d.Admitter.Features.Searcher, d.Scope, follows, d.Conversation)
+		if found == nil {
+			return Delivery{}, cmp.Or(err, runlog.UnknownRun(follows))
+		}
+	}
+	at := admission.Position{ID: admission.NewRunID(), Conversation: d.Conversation}
+	if d.Key != "" {
+		at.ID = "run_" + digest("branch", d.Conversation, d.Key)
+	}
+	delivered, err := d.create(ctx, at, follows)
+	if !isConflict(err) {
+		return delivered, err
+	}
+	earlier, err := runstore.Summarize(ctx, d.store, at.ID)
+	if err != nil {
+		return Delivery{}, err
+	}
+	return d.repeat(ctx, earlier)
+}
+
+// deliver searches forward from a Run for the message's place.
+func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
+	var (
+		// previous is the Run before id, and current the first unfinished one.
+		previous, current string
+		queued            int
+	)
+	for conflicts := 0; conflicts < maxConflicts; {
+		run, err := runstore.Find(ctx, d.store, id)
+		var delivered Delivery
+		switch {
+		case err != nil:
+		case run == nil && previous == "" && !d.isNew: // deleted since it was chosen
+			if id, err = d.origin(ctx); err == nil {
+				conflicts++
+				continue
+			}
+		case run == nil && previous == "":
+			delivered, err = d.create(ctx, admission.Position{ID: d.Conversation}, "")
+			id = d.Conversation
+		case run == nil && current != "" && queued >= runstore.MaxQueued:
+			err = failure.New(failure.KindBusy, fmt.Sprintf("%d messages have been queued behind run %s; wait for it, or cancel it", queued, current), ErrQueueFull)
+		case run == nil:
+			at := admission.Position{ID: id, Conversation: d.Conversation, Queued: current != ""}
+			if d.Mode == Interrupt {
+				at.Interrupts = current
+			}
+			delivered, err = d.create(ctx, at, previous)
+		case d.isIn(run):
+			return d.repeat(ctx, run)
+		case d.Mode == Steer && hasNextTurn(run):
+			delivered, err = d.steer(ctx, run)
+		default:
+			if queued++; !run.Queued {
+				queued, current = 0, "" // a Run gets its history only after all earlier ones have finished
+			}
+			if run.Finished == nil {
+				current = cmp.Or(current, id)
+			}
+			previous, id = id, runstore.NextID(id)
+			continue
+		}
+		if !isConflict(err) {
+			return delivered, err
+		}
+		conflicts++
+	}
+	return Delivery{}, failure.New(failure.KindBusy, "the conversation changes too quickly; send the message again", nil)
+}
+
+func isConflict(err error) bool {
+	_, conflict := errors.AsType[*journal.Conflict](err)
+	return conflict
+}
+
+// hasNextTurn reports whether a Run can still show a message to its model. Once it is false, it stays false.
+func hasNextTurn(run *runlog.Summary) bool {
+	if run.Finished != nil || run.Cancelled != nil || len(run.Received) >= maxSteering {
+		return false
+	}
+	version, err := spec.Parse("the Spec of run "+run.RunID, run.Started.Definition)
+	return err == nil && run.Turn < version.Spec().Limits.MaxTurns
+}
+
+func (d *delivery) steer(ctx context.Context, run *runlog.Summary) (Delivery, error) {
+	entry := journal.MessageReceived{Input: d.Input, Attachments: d.Attachments, Key: d.Key, Delegate: delegate.From(ctx)}
+	// A cancelled append could store a message that the caller never learns about.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
+	defer cancel()
+	record := journal.Record{RunID: run.RunID, Seq: run.Seq + 1, At: time.Now().UTC(), Entry: entry}
+	err := d.store.Append(fair.WithTenant(ctx, d.Scope.Tenant), run.RunID, run.Seq, []journal.Record{record})
+	if err != nil && !isConflict(err) {
+		return Delivery{}, runstore.Failure(err)
+	}
+	return Delivery{RunID: run.RunID, Conversation: d.Conversation, Seq: record.Seq, Steered: true}, err
+}
+
+// create admits the message as a Run. It fails with [*journal.Conflict] if the position is taken.
+func (d *delivery) create(ctx context.Context, at admission.Position, follows string) (Delivery, error) {
+	request := d.Request
+	if request.Position, request.Follows = at, follows; follows != "" {
+		request.Imported = nil // the journal has the history
+	}
+	records, err := d.Admitter.Check(ctx, &request, "")
+	if err != nil {
+		return Delivery{}, err
+	}
+	first := records[0]
+	if at.Queued {
+		records = append(records, journal.Record{RunID: first.RunID, Seq: 2, At: first.At, Entry: runstore.QueueWait(follows, 1, first.At)})
+	}
+	delivered := Delivery{RunID: request.ID, Conversation: cmp.Or(at.Conversation, request.ID), Seq: 1}
+	err = d.Admitter.Write(ctx, &request, records)
+	if delivered.Repeated = errors.Is(err, admission.ErrExists); err != nil && !delivered.Repeated {
+		return Delivery{}, err
+	}
+	started, _ := first.Entry.(journal.RunStarted)
+	d.afterCreation(ctx, &started)
+	return delivered, nil
+}
+
+// afterCreation starts a new Run as early as possible. It ignores errors, because the message is stored, and a queued
+// Run repeats these steps at its retry time.
+func (d *delivery) afterCreation(ctx context.Context, started *journal.RunStarted) {
+	defer d.Scheduler.Admitted()
+	if !started.Queued {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
+	defer cancel()
+	if started.Interrupts != "" && runstore.Interrupt(ctx, d.store, started) == nil {
+		d.Scheduler.Cancel(started.Interrupts) // sooner than its owner would notice, if that is this process
+	}
+	if earlier, _ := runstore.Predecessor(ctx, d.store, started.Follows); earlier != nil && earlier.Finished != nil {
+		_, _ = runstore.WakeNext(ctx, d.store, earlier.RunID) // it may have finished before the new Run was stored
+	}
+}
+
+// isIn reports whether a Run has a message with this one's key.
+func (d *delivery) isIn(run *runlog.Summary) bool {
+	return d.Key != "" && (run.Started.Key == d.Key && run.Started.Retries == "" ||
+		slices.ContainsFunc(run.Received, func(message journal.MessageReceived) bool { return message.Key == d.Key }))
+}
+
+// repeat returns the delivery of the message with this one's key, which must have the same content.
+func (d *delivery) repeat(ctx context.Context, run *runlog.Summary) (Delivery, error) {
+	delivered := Delivery{RunID: run.RunID, Conversation: d.Conversation, Seq: 1, Repeated: true}
+	input, attachments := run.Started.Input, run.Started.Attachments
+	if run.Started.Key != d.Key {
+		for record, err := range runlog.Each(ctx, d.store, run.RunID, 1, journal.DetailOutline) {
+			if err != nil {
+				return Delivery{}, runstore.Failure(err)
+			}
+			if message, ok := record.Entry.(journal.MessageReceived); ok && message.Key == d.Key {
+				input, attachments, delivered.Seq, delivered.Steered = message.Input, message.Attachments, record.Seq, true
+			}
+		}
+	}
+	if input != d.Input || !slices.EqualFunc(attachments, d.Attachments, func(a, b model.Part) bool { return a.Digest == b.Digest && a.Text == b.Text }) {
+		return Delivery{}, failure.New(failure.KindInvalidArguments,
+			fmt.Sprintf("idempotency key %q was used for a different message in run %s", d.Key, run.RunID), nil)
+	}
+	return delivered, nil
+}

@@ -1,0 +1,99 @@
+// Package conversation delivers a user's messages to a conversation, whatever state its Runs are in. It keeps no state
+// outside the journal store, so any process can accept any message.
+package conversation
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// Service operates on the conversations of one runtime. It is safe for concurrent use.
+type Service struct {
+	Admitter  *admission.Admitter
+	Scheduler *scheduler.Scheduler
+	Memory    *memory.Budget
+	// Notes remembers idempotency keys. If it is nil, messages with a key are rejected.
+	Notes journal.NoteStore
+}
+
+// Of returns the Service of a *psych.Runtime. Package psych sets it, so that it need not export the Service.
+var Of func(runtime any) *Service
+
+// Mode selects what a message does to a Run in progress. In an idle conversation, every mode starts a Run.
+type Mode string
+
+// The modes. The zero value is like Queue.
+const (
+	// Queue starts a Run after the earlier ones have finished.
+	Queue Mode = "queue"
+	// Steer adds the message to the next turn of the first Run that still has one, and otherwise queues it.
+	Steer Mode = "steer"
+	// Interrupt queues the message and cancels the Run in progress.
+	Interrupt Mode = "interrupt"
+)
+
+// Message is a user's message. If it steers a Run, only the input and the attachments of the Request apply.
+type Message struct {
+	admission.Request
+	// Conversation is the ID of a conversation of the Scope, or of any of its Runs. Thread is a client's own name for
+	// a conversation, which the first message creates. With neither, the message starts a conversation.
+	Conversation, Thread string
+	Mode                 Mode
+	// Branch starts a Run directly after Request.Follows, or without history if that is empty, instead of at the
+	// end of the conversation.
+	Branch bool
+}
+
+// Delivery is the place of a message in the journal.
+type Delivery struct {
+	RunID, Conversation string
+	// Seq is the message's record.
+	Seq int64
+	// Repeated means that an earlier request with the same key delivered the message. Steered means that the
+	// message went to an existing Run.
+	Repeated, Steered bool
+}
+
+// ThreadID returns the ID of a thread's conversation.
+func ThreadID(scope messages.Scope, specName, thread string) string {
+	return "run_" + digest("thread", scope.Tenant, scope.Principal, specName, thread)
+}
+
+func digest(parts ...string) string {
+	hash := sha256.New()
+	for _, part := range parts {
+		fmt.Fprintf(hash, "%d:%s", len(part), part)
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:16])
+}
+
+// ReturnResult completes the call of a client's tool. The caller must have checked that by owns the Run.
+func (s *Service) ReturnResult(ctx context.Context, runID, callID, by, text string, failed bool) error {
+	summary, err := runstore.Summarize(ctx, s.Admitter.Store, runID)
+	if err != nil {
+		return err
+	}
+	if call := summary.Call(callID); call == nil || call.Wait == nil || !call.Wait.ForClient() {
+		return failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s does not wait for the result of call %q", runID, callID), nil)
+	}
+	type object = map[string]any
+	answer, _ := json.Marshal(object{"result": object{"action": "accept", "content": object{"text": text, "failed": failed}}})
+	decision := approval.Decision{Reason: journal.ReasonInput, CallID: callID, By: by, Approved: true, Answer: answer, Seen: summary.Seq}
+	if err := runstore.Decide(ctx, s.Admitter.Store, runID, decision, runstore.EditChecks{}); err != nil {
+		return err
+	}
+	s.Scheduler.Admitted()
+	return nil
+}

@@ -1,0 +1,48 @@
+package journal
+
+import (
+	"slices"
+
+	"github.com/psych-systems/psych-go/model"
+)
+
+// MessageReceived records a user's message to a Run in progress. Any process may write it. The model reads the
+// message at the next turn, and the Run does not complete before that turn.
+type MessageReceived struct {
+	Input       string       `json:"input"`
+	Attachments []model.Part `json:"attachments,omitempty"`
+	// Key and Delegate are as in [RunStarted].
+	Key      string `json:"key,omitempty"`
+	Delegate string `json:"delegate,omitempty"`
+}
+
+// HistoryJoined gives a queued Run the conversation of the Run that it follows, once that Run has finished. Its
+// fields are as in [RunStarted].
+type HistoryJoined struct {
+	// From is the Run whose conversation is continued. It is absent if that Run was deleted.
+	From       string          `json:"from,omitempty"`
+	History    []model.Message `json:"-"`
+	Compaction Compaction      `json:"compaction,omitzero"`
+	Labels     []Label         `json:"labels,omitempty"`
+}
+
+// Type is [TypeMessageReceived].
+func (MessageReceived) Type() Type { return TypeMessageReceived }
+
+// Type is [TypeHistoryJoined].
+func (HistoryJoined) Type() Type { return TypeHistoryJoined }
+
+func (s *State) receive(entry MessageReceived) string {
+	s.Received = append(s.Received, entry)
+	s.Unread = append(s.Unread, userMessage(entry.Input, entry.Attachments))
+	return ""
+}
+
+func (s *State) join(entry HistoryJoined) string {
+	if !s.Queued {
+		return "the run already has its history"
+	}
+	s.Conversation, s.Compaction, s.Labels = slices.Concat(entry.History, s.Conversation), entry.Compaction, entry.Labels
+	s.Queued, s.Retry = false, nil
+	return ""
+}

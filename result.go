@@ -1,0 +1,104 @@
+package psych
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// StateSuspended is the state of a Run that awaits a decision. It is not final; see
+// [Runtime.Resume].
+const StateSuspended journal.RunState = "suspended"
+
+// Result describes the state of a Run.
+type Result struct {
+	State journal.RunState
+	// Waits lists the pending requests of a suspended Run.
+	Waits []journal.Suspended
+	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
+	Seq int64
+	// Text is the model's final response, if the Run completed.
+	Text string
+	// Output is the validated JSON result, if the Spec has an output_schema.
+	Output journal.JSON
+	// Refusal is the reason why the model declined the request in the Run's last response; "" if it did not.
+	// A Run completes if the refusal is a whole response, and fails if the refusal cut the response off.
+	Refusal string
+	// Empty reports that the Run completed without text, although the model was asked twice.
+	Empty bool
+	// Warnings holds the distinct warnings of a finished Run's responses; see [journal.ModelCallFinished].
+	Warnings []string
+	// Refused lists the first 100 calls that were never made, for example because they needed an approval that an
+	// in-memory Run cannot wait for. The model receives an error for each, so the Run may still complete.
+	Refused []journal.RefusedCall
+	// Usage is the total of the Run's model calls so far, and those of its finished sub-agents.
+	Usage model.Usage
+	// Cost is the price of Usage; see [Options.Prices].
+	Cost float64
+}
+
+// resultOf returns the result of a Run, and the error with which it finished. State is empty for a Run in progress.
+func resultOf(run *runlog.Summary) (Result, error) {
+	result := Result{Seq: run.Seq, Refused: run.Refused}
+	result.Usage, result.Cost = run.TreeUsage()
+	switch {
+	case run.Finished != nil:
+		result.State, result.Text, result.Output = run.Finished.State, run.Finished.Text, run.Finished.Output
+		result.Refusal, result.Empty, result.Warnings = run.Refusal, run.Empty && result.State == journal.StateCompleted, run.Warnings
+		return result, run.Finished.Error.Err()
+	case run.Standing.Status == journal.StatusSuspended:
+		result.State, result.Waits = StateSuspended, run.Waits()
+	}
+	return result, nil
+}
+
+// Get returns the current result of any Run in the store, without waiting. [Result.State] is empty while the Run is
+// in progress. For a Run that finished unsuccessfully, Get returns both the result and the error, as [Run.Wait] does.
+func (r Runs) Get(ctx context.Context, id string) (Result, error) {
+	summary, err := runstore.Summarize(ctx, r.store, id)
+	if err != nil {
+		return Result{}, err
+	}
+	return resultOf(summary)
+}
+
+// Wait is like [Run.Wait], for any Run in the store. It does not execute the Run; see [Runtime.Serve] and
+// [Runtime.Resume].
+func (r *Runtime) Wait(ctx context.Context, id string) (Result, error) {
+	for {
+		result, err := r.Runs().Get(ctx, id)
+		if err != nil || result.State != "" {
+			return result, err
+		}
+		for event, err := range r.Watch(ctx, id, result.Seq, journal.DetailOutline) {
+			if err != nil {
+				return Result{}, err
+			}
+			if event.Type == journal.TypeSuspended {
+				break
+			}
+		}
+		if ctx.Err() != nil {
+			return Result{}, ctx.Err()
+		}
+	}
+}
+
+// Output decodes the validated output of a completed Run. It fails with
+// [failure.InvalidArguments] if the Run has no output or the output does not fit T.
+func Output[T any](result Result) (T, error) {
+	var value T
+	if result.Output == "" {
+		return value, failure.New(failure.KindInvalidArguments, "the run has no output: it did not complete, or its Spec has no output_schema", nil)
+	}
+	if err := json.Unmarshal([]byte(result.Output), &value); err != nil {
+		return value, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot decode the run's output: %v", err), err)
+	}
+	return value, nil
+}
