@@ -86,8 +86,8 @@ type Runtime struct {
 	scheduler     *scheduler.Scheduler
 	events        live.Hub
 	conversations *conversation.Service
-	// servers counts the calls of Serve in progress.
-	servers atomic.Int32
+	// serving counts the calls of Serve in progress.
+	serving atomic.Int32
 	// ended is closed when Close has finished.
 	ended chan struct{}
 	// closed is set by Close and draining by Drain.
@@ -358,8 +358,8 @@ func (r *Runtime) Serve(ctx context.Context) error {
 	}
 	defer r.deliverWebhooks(ctx)()
 	defer r.background(ctx, r.data.Run)()
-	r.servers.Add(1)
-	defer r.servers.Add(-1)
+	r.serving.Add(1)
+	defer r.serving.Add(-1)
 	stop := r.scheduler.Serve()
 	defer stop()
 	select {
@@ -372,7 +372,7 @@ func (r *Runtime) Serve(ctx context.Context) error {
 
 // Serving reports whether a call of [Runtime.Serve] is in progress. A Run from [Runtime.Admit] does not start until
 // some process on the same store serves.
-func (r *Runtime) Serving() bool { return r.servers.Load() > 0 }
+func (r *Runtime) Serving() bool { return r.serving.Load() > 0 }
 
 // deliverWebhooks sends the store's webhook events until ctx ends, the runtime is closed or stop
 // is called.

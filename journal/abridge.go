@@ -66,16 +66,20 @@ func abridgeResult(f ToolCallFinished) (short ToolCallFinished, hasRest bool) {
 		hasRest = rest > excerpt.MaxWhole || f.Full != nil && len(f.Parts) > 0
 	}
 	if hasRest {
-		f.Structured, f.Raw, f.RawError = nil, nil, nil
-		if f.Error != nil && len(f.Error.Message) > maxAbridgedError {
-			f.Error = &Error{f.Error.Kind, strings.Clone(truncate.Bytes(f.Error.Message, maxAbridgedError))}
-		}
+		f.Structured, f.Raw, f.RawError, f.Error = nil, nil, nil, abridgeError(f.Error)
 	}
 	if f.Full != nil {
 		f.Parts = binaryParts(f.Parts)
 	}
 	f.Abridged = hasRest || f.Full != nil
 	return f, hasRest
+}
+
+func abridgeError(e *Error) *Error {
+	if e == nil || len(e.Message) <= maxAbridgedError {
+		return e
+	}
+	return &Error{e.Kind, strings.Clone(truncate.Bytes(e.Message, maxAbridgedError))}
 }
 
 func abridgeHistory(history []model.Message) []model.Message {

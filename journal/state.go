@@ -210,7 +210,7 @@ func (s *State) apply(record Record) string {
 	case ToolCallFinished:
 		why := s.finishCall(record.Seq, entry)
 		if why == "" && entry.Outcome == OutcomeRefused && len(s.Refused) < maxRefused {
-			s.Refused = append(s.Refused, RefusedCall{entry.CallID, entry.Name, entry.Rule, entry.Error})
+			s.Refused = append(s.Refused, RefusedCall{entry.CallID, entry.Name, entry.Rule, abridgeError(entry.Error)})
 		}
 		return why
 	case MessageReceived:

@@ -119,6 +119,10 @@ func outlineOf(body []byte) (Entry, error) {
 	err := rawjson.EachMember(body, func(name, value []byte) {
 		if field := fields[string(name)]; field != nil {
 			*field, _ = rawjson.String(value)
+		} else if outline.Outcome == OutcomeRefused && string(name) == "rule" {
+			outline.Rule, _ = rawjson.String(value)
+		} else if outline.Outcome == OutcomeRefused && string(name) == "error" {
+			_ = json.Unmarshal(value, &outline.Error) // an outline may omit it
 		}
 	})
 	if outline.Outcome == "" {
