@@ -11,7 +11,7 @@ func TestSlowServers_ShortensWaitAfterTimeoutUntilServerResponds(t *testing.T) {
 	var servers slowServers
 	expect := func(requestID, alias string, want time.Duration) {
 		t.Helper()
-		if got := servers.wait(requestID, alias, []journal.OfferedServer{{Name: "recorded", Reason: errListingTimeout.Error()}}); got != want {
+		if got := servers.wait(requestID, alias, []journal.OfferedServer{{Name: "recorded", Reason: errListingTimeout.Error()}}, optionalServerWait); got != want {
 			t.Errorf("request %s waits %v, want %v", requestID, got, want)
 		}
 	}
