@@ -44,6 +44,10 @@ type Options struct {
 	// PrincipalHeader is the header in which a token with the delegate role names the principal that it acts for.
 	// The default is Psych-Principal.
 	PrincipalHeader string
+	// PublicURL is the external URL, without a trailing slash, that A2A agent cards name; "" uses the request's host.
+	PublicURL string
+	// Proxied indicates that a proxy in front of the API serves HTTPS and preserves the Host header.
+	Proxied bool
 	// Currency is the ISO 4217 code of the models' prices, with which clients label costs. Empty means USD.
 	Currency string
 	// Logger receives errors. Nil disables logging.
@@ -56,7 +60,9 @@ type API struct {
 
 	mux    *http.ServeMux
 	routes []string
-	limits *limits
+	// errorWriters holds, by route pattern, the writers of protocols that have their own error format.
+	errorWriters map[string]errorWriter
+	limits       *limits
 	// listings limits the requests that make a server list its tools again.
 	listings *limits
 	// authority admits requests, and ends them when their caller loses access.
@@ -140,7 +146,7 @@ func New(options Options) *API {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}
 	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), streamsDone: make(chan struct{})}
-	a.listings = newLimits(listingRate, listingBurst)
+	a.listings, a.errorWriters = newLimits(listingRate, listingBurst), map[string]errorWriter{}
 	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
 	if stored, ok := options.Access.(registry.Authenticator); ok {
 		a.authority.Erasures = stored.Registry

@@ -8,6 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
+const apiHeaders = "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, traceparent, tracestate, baggage"
+
 // handleCORS adds the CORS headers of the /v1 routes, and reports whether the request was a
 // preflight, to which it has responded. Credentials are never allowed: the API uses no cookies.
 func (a *API) handleCORS(w http.ResponseWriter, r *http.Request) (preflight bool) {
@@ -27,12 +29,12 @@ func (a *API) handleCORS(w http.ResponseWriter, r *http.Request) (preflight bool
 		return preflight
 	}
 	header.Set("Access-Control-Allow-Origin", from)
-	header.Set("Access-Control-Expose-Headers", "Content-Disposition, ETag, Location, Retry-After, WWW-Authenticate")
+	header.Set("Access-Control-Expose-Headers", "Content-Disposition, ETag, Location, Psych-Run, Retry-After, WWW-Authenticate, X-Should-Retry")
 	if preflight {
 		header.Set("Access-Control-Allow-Methods", "GET, POST, PUT, DELETE")
-		header.Set("Access-Control-Allow-Headers",
-			"Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, traceparent, tracestate, baggage, "+
-				a.PrincipalHeader)
+		// The SDKs of chat clients send headers of their own, which change between their releases.
+		allowed := append([]string{apiHeaders, a.PrincipalHeader}, r.Header.Values("Access-Control-Request-Headers")...)
+		header.Set("Access-Control-Allow-Headers", strings.Join(allowed, ", "))
 		header.Set("Access-Control-Max-Age", "600")
 		w.WriteHeader(http.StatusNoContent)
 	}

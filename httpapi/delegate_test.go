@@ -62,13 +62,13 @@ func TestDelegate_UsesTheConfiguredHeader(t *testing.T) {
 		t.Errorf("got %s", got.Raw)
 	}
 	preflight, _ := http.NewRequestWithContext(t.Context(), http.MethodOptions, s.url+"/v1/runs", nil)
-	preflight.Header = http.Header{"Origin": {"https://app.example"}, "Access-Control-Request-Method": {"POST"}}
+	preflight.Header = http.Header{"Origin": {"https://app.example"}, "Access-Control-Request-Method": {"POST"}, "Access-Control-Request-Headers": {"x-stainless-os"}}
 	got, err := s.client.Do(preflight)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer got.Body.Close()
-	if allowed := got.Header.Get("Access-Control-Allow-Headers"); !strings.Contains(allowed, "x-user-id") {
+	if allowed := got.Header.Get("Access-Control-Allow-Headers"); !strings.HasSuffix(allowed, "x-user-id, x-stainless-os") {
 		t.Errorf("a page may send only %s", allowed)
 	}
 }

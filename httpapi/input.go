@@ -1,11 +1,8 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/core/content"
@@ -34,17 +31,17 @@ type labels map[string]string
 // UnmarshalJSON decodes an object of strings. If a value is not a string, the error names its key.
 func (l *labels) UnmarshalJSON(data []byte) error {
 	if len(data) > maxBody {
-		return errors.New("metadata is too large")
+		return invalid("metadata is too large")
 	}
 	var values map[string]any
 	if json.Unmarshal(data, &values) != nil {
-		return errors.New("metadata must be an object of strings")
+		return invalid("metadata must be an object of strings")
 	}
 	*l = labels{}
 	for key, value := range values {
 		text, ok := value.(string)
 		if !ok {
-			return fmt.Errorf("metadata.%.80s must be a string", key)
+			return invalid("metadata.%.80s must be a string", key)
 		}
 		(*l)[key] = text
 	}
@@ -59,25 +56,10 @@ type upload struct {
 
 type uploads []upload
 
-// UnmarshalJSON stops at maxAttachments, because a large body of empty objects would
-// otherwise decode to many times its size.
-func (u *uploads) UnmarshalJSON(data []byte) error {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.DisallowUnknownFields()
-	if first, err := decoder.Token(); err != nil || first != nil && first != json.Delim('[') {
-		return errors.New("attachments must be an array")
-	}
-	for decoder.More() {
-		if len(*u) == maxAttachments {
-			return fmt.Errorf("there are more than %d attachments", maxAttachments)
-		}
-		var file upload
-		if err := decoder.Decode(&file); err != nil {
-			return fmt.Errorf("attachments[%d]: %w", len(*u), err)
-		}
-		*u = append(*u, file)
-	}
-	return nil
+// UnmarshalJSON decodes at most maxAttachments items.
+func (u *uploads) UnmarshalJSON(data []byte) (err error) {
+	*u, err = decodeList[upload](data, "attachments", maxAttachments)
+	return err
 }
 
 // validate checks the message and returns its decoded attachments.

@@ -9,7 +9,6 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -94,10 +93,7 @@ func (r request) readUpTo(into any, limit int64) error {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(into); err != nil {
-		if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Type.Kind() == reflect.Bool {
-			return invalid("%s must be true or false", mismatch.Field[strings.LastIndex(mismatch.Field, ".")+1:])
-		}
-		return invalid("the body cannot be read: %v", err)
+		return decodeFailure(err, "", into)
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return invalid("the body has trailing data after its JSON object")

@@ -36,8 +36,20 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	_ = json.NewEncoder(visible.JSONWriter{To: w}).Encode(body)
 }
 
+type errorWriter func(w http.ResponseWriter, status int, problem journal.Error)
+
 func (a *API) writeError(w http.ResponseWriter, r *http.Request, err error) {
-	status := statusOf(err)
+	status, shown := a.prepareError(w, r, err)
+	if write := a.errorWriters[r.Pattern]; write != nil {
+		write(w, status, shown)
+		return
+	}
+	writeJSON(w, status, errorBody{shown})
+}
+
+// prepareError logs an error and sets its response headers. It returns the status and what the client may read.
+func (a *API) prepareError(w http.ResponseWriter, r *http.Request, err error) (status int, shown journal.Error) {
+	status = statusOf(err)
 	kind, message := failure.KindOf(err), err.Error()
 	if unknown, ok := errors.AsType[*access.Unknown](err); ok {
 		if w.Header().Get("WWW-Authenticate") == "" {
@@ -59,7 +71,7 @@ func (a *API) writeError(w http.ResponseWriter, r *http.Request, err error) {
 	if cause := errors.Unwrap(err); kind == failure.KindBusy && cause != nil && r.Context().Err() == nil { // such as a full disk
 		a.Logger.Warn("request rejected", zap.String("path", r.URL.Path), zap.Error(err), zap.NamedError("cause", cause))
 	}
-	writeJSON(w, status, errorBody{journal.Error{Kind: kind, Message: message}})
+	return status, journal.Error{Kind: kind, Message: message}
 }
 
 func statusOf(err error) int {
