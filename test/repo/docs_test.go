@@ -159,8 +159,8 @@ func main() { embed(context.Background(), context.Background(), "", secret.Text{
 `, imports, body))
 }
 
-// embed builds a program in a separate module, adding the dependency as the README describes.
-func embed(t *testing.T, source string) {
+// embed compiles a program in a separate module, adding the dependency as the guide describes, and returns its directory.
+func embed(t *testing.T, source string) string {
 	t.Helper()
 	testenv.Heavy(t, "builds another module")
 	root, err := filepath.Abs(".")
@@ -172,12 +172,13 @@ func embed(t *testing.T, source string) {
 		t.Fatal(err)
 	}
 	run(t, dir, "go mod init example.com/embedding && cp "+filepath.Join(root, "go.sum")+" .")
-	for _, command := range commands(harness.ReadFile(t, "README.md")) {
+	for _, command := range commands(harness.ReadFile(t, "docs/guides/embedding.md")) {
 		if strings.HasPrefix(command, "go mod ") {
 			run(t, dir, strings.ReplaceAll(command, "../psych-go", root))
 		}
 	}
 	run(t, dir, "go vet ./...")
+	return dir
 }
 
 func TestDocs_YAMLExamplesAreValid(t *testing.T) {

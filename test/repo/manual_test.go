@@ -1,0 +1,131 @@
+package repo_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// constants returns the sorted values of a package's string constants of one type.
+func constants(t *testing.T, dir, typeName string) []string {
+	t.Helper()
+	var values []string
+	names, _ := filepath.Glob(filepath.Join(dir, "*.go"))
+	for _, name := range names {
+		parsed, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(parsed) {
+			declared, ok := node.(*ast.ValueSpec)
+			if !ok || len(declared.Values) != 1 {
+				continue
+			}
+			kind, _ := declared.Type.(*ast.Ident)
+			if literal, ok := declared.Values[0].(*ast.BasicLit); ok && kind != nil && kind.Name == typeName {
+				value, _ := strconv.Unquote(literal.Value)
+				values = append(values, value)
+			}
+		}
+	}
+	if len(values) == 0 {
+		t.Fatalf("%s has no constants of type %s", dir, typeName)
+	}
+	slices.Sort(values)
+	return values
+}
+
+// rows returns the table rows of a page whose first cell is one name in code font, by that name.
+// It fails the test unless the names are exactly those in want.
+func rows(t *testing.T, page string, want []string) map[string]string {
+	t.Helper()
+	found := map[string]string{}
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|(.*)").FindAllStringSubmatch(harness.ReadFile(t, page), -1) {
+		found[row[1]] = row[2]
+	}
+	if got := slices.Sorted(maps.Keys(found)); !slices.Equal(got, want) {
+		t.Fatalf("%s needs exactly one row for each of\n%v\nbut has\n%v", page, want, got)
+	}
+	return found
+}
+
+func TestDocs_ListEveryErrorKind(t *testing.T) {
+	rows(t, "docs/reference/errors.md", constants(t, "failure", "Kind"))
+}
+
+func TestDocs_ListEveryRecord(t *testing.T) {
+	const page = "docs/reference/records.md"
+	for kind, row := range rows(t, page, constants(t, "journal", "Type")) {
+		var record journal.Record
+		if err := record.UnmarshalJSON([]byte(`{"type": "` + kind + `"}`)); err != nil {
+			t.Fatal(err)
+		}
+		var keys []string
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(record.Entry)) {
+			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			keys = append(keys, key)
+		}
+		_, fields, _ := strings.Cut(row, "|")
+		for _, field := range regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(fields, -1) {
+			if !slices.Contains(keys, field[1]) {
+				t.Errorf("%s: %s has no field %s", page, kind, field[1])
+			}
+		}
+	}
+	_, prose, _ := strings.Cut(harness.ReadFile(t, page), "\n## ")
+	for _, typeName := range []string{"Outcome", "Status", "RunState", "Reason", "Dependency"} {
+		for _, value := range constants(t, "journal", typeName) {
+			if !strings.Contains(prose, "`"+value+"`") {
+				t.Errorf("%s does not explain the journal.%s %s", page, typeName, value)
+			}
+		}
+	}
+}
+
+func TestDocs_AnchorsExist(t *testing.T) {
+	all, anchors := pages(t), map[string]bool{}
+	headings, punctuation := regexp.MustCompile(`(?m)^#+ (.*)`), regexp.MustCompile(`[^\w -]`)
+	for path, text := range all {
+		for _, heading := range headings.FindAllStringSubmatch(text, -1) {
+			anchors[path+"#"+strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading[1]), ""), " ", "-")] = true
+		}
+	}
+	links := regexp.MustCompile(`\]\(([^):#]*)(#[^)]*)\)`)
+	for path, text := range all {
+		for _, link := range links.FindAllStringSubmatch(text, -1) {
+			target := path
+			if link[1] != "" {
+				target = filepath.Join(filepath.Dir(path), link[1])
+			}
+			if !anchors[target+link[2]] {
+				t.Errorf("%s: %s has no section %s", path, target, link[2])
+			}
+		}
+	}
+}
+
+func TestDocs_EmbeddingGuideRuns(t *testing.T) {
+	t.Parallel()
+	model := mcptest.NewModel(t, mcptest.Ask(mcptest.ModelCall{Name: "refund", Arguments: `{"id":7}`}), mcptest.Say("Order 7 is refunded."))
+	source := harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "go")[0]
+	const provider = "https://api.openai.com/v1"
+	if !strings.Contains(source, provider) {
+		t.Fatal("the example's model cannot be replaced with a mock")
+	}
+	out := run(t, embed(t, strings.ReplaceAll(source, provider, model.URL())), "OPENAI_API_KEY=test go run .")
+	if want := "approving refund {\"id\":7}\nrefunding order 7 of acme\nOrder 7 is refunded.\n"; out != want {
+		t.Errorf("printed:\n%s\nwant:\n%s", out, want)
+	}
+}
