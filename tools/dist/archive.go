@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -28,31 +27,6 @@ func (f file) write(dir string) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, f.name), f.data, f.mode)
-}
-
-// collect reads the files and directories that match the patterns.
-func collect(root fs.FS, patterns []string) ([]file, error) {
-	var files []file
-	add := func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		data, err := fs.ReadFile(root, name)
-		files = append(files, file{name, 0o644, data})
-		return err
-	}
-	for _, pattern := range patterns {
-		matches, _ := fs.Glob(root, pattern)
-		if len(matches) == 0 {
-			return nil, fmt.Errorf("no file matches %s: run this command in the repository root", pattern)
-		}
-		for _, match := range matches {
-			if err := fs.WalkDir(root, match, add); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return files, nil
 }
 
 // pack returns an archive, in the usual format of goos, that unpacks into dir.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -50,6 +51,13 @@ func TestDist_LinuxArchiveRunsAnAgent(t *testing.T) {
 	}
 	expectOutput(t, unpacked("--version"), "v1.2.3")
 	expectOutput(t, unpacked("check", "deploy/example/specs/support.yaml", "--config", "deploy/example/runtime.yaml"), "")
+
+	// The README's commands, with a mock as the model.
+	text, err := os.ReadFile("README.md")
+	check(t, err)
+	shell := exec.CommandContext(t.Context(), "/bin/sh", "-ec", strings.Join(regexp.MustCompile(`(?m)^    .*`).FindAllString(string(text), -1), "\n"))
+	shell.Env = []string{"HOME=" + out, "OPENAI_BASE_URL=" + mcptest.NewModel(t, mcptest.Say("Many things.")).URL()}
+	expectOutput(t, shell, "Many things.")
 
 	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{
 		Name: "find", Annotations: `{"readOnlyHint":true}`,

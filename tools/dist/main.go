@@ -20,13 +20,6 @@ import (
 
 var defaultPlatforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64"}
 
-// included lists what accompanies the binary. The patterns exclude the database that
-// running the example creates.
-var included = []string{
-	"LICENSE", "*.md", "docs", "deploy/psych.service", "deploy/grafana.json",
-	"deploy/example/*.yaml", "deploy/example/specs", "deploy/helm",
-}
-
 var (
 	validVersion  = regexp.MustCompile(`^\w[\w.+-]*$`)
 	validPlatform = regexp.MustCompile(`^(linux|darwin|windows)/\w+$`)
