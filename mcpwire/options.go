@@ -17,7 +17,8 @@ import (
 // Options identifies a session's server and sets its limits. URL and Client are required; other fields have
 // defaults.
 type Options struct {
-	// URL is the server's MCP endpoint or, for HTTP+SSE, the URL of its event stream.
+	// URL is the server's MCP endpoint or, for HTTP+SSE, the URL of its event stream. For A2A it is the agent's
+	// base URL or the URL of its card.
 	URL string
 	// Transport defaults to messages.TransportHTTP.
 	Transport messages.Transport
@@ -88,10 +89,10 @@ func (o Options) withDefaults() (Options, *url.URL, error) {
 	switch o.Transport {
 	case "":
 		o.Transport = messages.TransportHTTP
-	case messages.TransportHTTP, messages.TransportSSE:
+	case messages.TransportHTTP, messages.TransportSSE, messages.TransportA2A:
 	default:
 		return o, nil, failure.New(failure.KindSpecInvalid,
-			fmt.Sprintf("%s has the transport %q, which is neither http nor sse", o.subject(), string(o.Transport)), nil)
+			fmt.Sprintf("%s has the transport %q, which is not http, sse or a2a", o.subject(), string(o.Transport)), nil)
 	}
 	if o.Client == nil || o.Client.Transport == nil || o.Calls != nil && o.Calls.Transport == nil {
 		return o, nil, failure.New(failure.KindInternal, o.subject()+" cannot be asked without an HTTP client that has a transport", nil)

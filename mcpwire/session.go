@@ -89,6 +89,9 @@ func Connect(ctx context.Context, options Options, credential string) (*Session,
 	if o.Transport == messages.TransportSSE {
 		return connectSSE(ctx, o, target, credential)
 	}
+	if o.Transport == messages.TransportA2A {
+		return connectPeer(ctx, o, target, credential)
+	}
 	first := o.KnownVersion
 	if !isSupportedVersion(first) || first >= version20260728 {
 		return connectStreamable(ctx, o, target, credential, "")

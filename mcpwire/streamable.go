@@ -138,26 +138,27 @@ func (s *streamable) readJSON(x *httpExchange, response *http.Response, agreed *
 	if fault != nil {
 		return Reply{}, fault
 	}
-	return s.parseJSONReply(x, body, agreed, id, credential)
+	return x.parseJSONReply(body, id, func(msg *inbound) { s.handleMessage(x, msg, agreed, credential, nil) })
 }
 
-func (s *streamable) parseJSONReply(x *httpExchange, body []byte, agreed *negotiated, id int64, credential string) (Reply, *Fault) {
-	f, err := x.findReply(bytes.TrimPrefix(body, byteOrderMark), id, func(msg *inbound) { s.handleMessage(x, msg, agreed, credential, nil) })
+// parseJSONReply returns the reply in a JSON body, and passes any other message to handle.
+func (x *httpExchange) parseJSONReply(body []byte, id int64, handle func(*inbound)) (Reply, *Fault) {
+	f, err := x.findReply(bytes.TrimPrefix(body, byteOrderMark), id, handle)
 	switch {
 	case f.reply != nil:
 		return *f.reply, nil
 	case f.fault != nil:
 		return Reply{}, f.fault
 	case f.nonRPCError:
-		fault := s.malformed("responded with an error that is not JSON-RPC", nil)
+		fault := x.wire.malformed("responded with an error that is not JSON-RPC", nil)
 		fault.nonRPCError = true
 		return Reply{}, fault
 	case errors.Is(err, rawjson.ErrTooDeep):
-		return Reply{}, s.malformed("responded with JSON that is nested too deep", err)
+		return Reply{}, x.wire.malformed("responded with JSON that is nested too deep", err)
 	case err != nil:
-		return Reply{}, s.malformed("responded with invalid JSON", err)
+		return Reply{}, x.wire.malformed("responded with invalid JSON", err)
 	default:
-		return Reply{}, s.malformed("responded with JSON that does not match the request", nil)
+		return Reply{}, x.wire.malformed("responded with JSON that does not match the request", nil)
 	}
 }
 

@@ -142,7 +142,7 @@ func (p *taskPoll) message(method string, answers []byte) *Message {
 	}
 	return &Message{
 		Method: method, Params: append(params, '}'), Name: p.id, Credential: p.call.GetTarget().GetCredential(),
-		Call: callParams{session: p.createdIn},
+		Call: callParams{session: p.createdIn, call: p.call},
 	}
 }
 

@@ -21,6 +21,7 @@ const (
 	TransportHTTP  Transport = "http"  // Streamable HTTP
 	TransportSSE   Transport = "sse"   // HTTP+SSE of 2024-11-05
 	TransportStdio Transport = "stdio" // a subprocess; its URL is a [LauncherAddress]
+	TransportA2A   Transport = "a2a"   // a remote A2A agent, presented as a server with one tool
 )
 
 // PoolKey identifies one connection. Two calls share a connection exactly when their keys
@@ -44,9 +45,9 @@ func NewPoolKey(scope Scope, rawURL string, transport Transport, credentialIdent
 	if _, err := NewScope(scope.Tenant, scope.Principal); err != nil {
 		return PoolKey{}, err
 	}
-	if transport != TransportHTTP && transport != TransportSSE && transport != TransportStdio {
+	if transport != TransportHTTP && transport != TransportSSE && transport != TransportStdio && transport != TransportA2A {
 		return PoolKey{}, failure.New(failure.KindSpecInvalid,
-			fmt.Sprintf("transport %q must be http, sse or stdio", string(transport)), nil)
+			fmt.Sprintf("transport %q must be http, sse, stdio or a2a", string(transport)), nil)
 	}
 	if _, launched := LauncherOf(rawURL); launched != (transport == TransportStdio) {
 		return PoolKey{}, failure.New(failure.KindSpecInvalid, "transport stdio requires a launcher, and other transports require a URL", nil)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -103,14 +104,27 @@ func (s Spec) narrowed(patterns []string) Spec {
 	s.Tools = slices.DeleteFunc(slices.Clone(s.Tools), func(name string) bool { return !grant.Permits(name) })
 	s.Agents = slices.DeleteFunc(slices.Clone(s.Agents), func(agent Agent) bool { return !grant.Permits(agent.Name) })
 	s.AskUser = s.AskUser && grant.Permits(AskUser)
-	servers := s.MCPServers
-	s.MCPServers = nil
+	servers := s.withPeersAsServers().MCPServers
+	s.MCPServers, s.Peers = nil, nil
 	for _, server := range servers {
-		if server.Allow = server.permitted(patterns); len(server.Allow) > 0 {
-			s.MCPServers = append(s.MCPServers, server)
+		if left, ok := server.narrowed(patterns); ok {
+			s.MCPServers = append(s.MCPServers, left)
 		}
 	}
 	return s
+}
+
+// narrowed returns the server with only the tools whose public names match one of the patterns, and reports whether
+// any may be left.
+func (s Server) narrowed(public []string) (Server, bool) {
+	left := s
+	if left.Allow = s.permitted(public); len(left.Allow) == 0 {
+		return s, false
+	}
+	if s.isPeer() {
+		return s, left.Grant().Permits(toolcall.PeerTool)
+	}
+	return left, true
 }
 
 // permitted intersects the server's Allow with patterns of public names. It returns patterns of the server's own

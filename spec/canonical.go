@@ -38,9 +38,14 @@ func canonical(s Spec) ([]byte, error) {
 }
 
 func (s Spec) canonical() object {
-	servers := make([]object, len(s.MCPServers))
-	for i, server := range s.MCPServers {
-		servers[i] = server.canonical()
+	var servers, peers []object
+	for _, server := range s.MCPServers {
+		if form := server.canonical(); server.isPeer() {
+			delete(form, "transport")
+			peers = append(peers, form)
+		} else {
+			servers = append(servers, form)
+		}
 	}
 	limits := object{}
 	put(limits, "max_turns", s.Limits.MaxTurns, defaultMaxTurns)
@@ -52,6 +57,7 @@ func (s Spec) canonical() object {
 	put(o, "output_schema", s.OutputSchema, "")
 	put(o, "instructions", s.Instructions, "")
 	putList(o, "mcp_servers", servers)
+	putList(o, "peers", peers)
 	putList(o, "tools", s.Tools)
 	put(o, "ask_user", s.AskUser, false)
 	put(o, "client_tools", s.ClientTools, false)

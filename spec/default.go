@@ -28,7 +28,7 @@ const (
 
 // withDefaults returns a deep copy of s with all defaults filled in.
 func (s Spec) withDefaults() Spec {
-	s.MCPServers = slices.Clone(s.MCPServers)
+	s = s.withPeersAsServers()
 	for i := range s.MCPServers {
 		s.MCPServers[i] = s.MCPServers[i].withDefaults()
 	}

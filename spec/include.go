@@ -48,7 +48,7 @@ func (p *parser) parse(file string, data []byte, name string, depth int) (writte
 	written = written.withStandardSpellings()
 	written.Name = cmp.Or(written.Name, name)
 	found := validateAt(written, depth)
-	checkExplicitZeros(source, "$", written, &found)
+	checkFileValues(source, "$", written, &found)
 	return written, source.First(found)
 }
 

@@ -14,6 +14,8 @@ func TestSchema_IsCurrent(t *testing.T) {
 		"Model":                   {"required": []string{"model"}},
 		"Model.ReasoningEffort":   {"examples": reasoningEfforts},
 		"Server":                  {"required": []string{"name"}},
+		"Peer":                    {"required": []string{"name", "url"}},
+		"Peer.Name":               {"type": "string", "pattern": namePattern.String()},
 		"Server.Name":             {"type": "string", "pattern": namePattern.String()},
 		"Server.Transport":        {"examples": []string{"http", "sse", "stdio"}},
 		"Server.Session":          {"enum": []any{SessionShared, SessionRun, nil}},

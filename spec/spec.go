@@ -16,6 +16,8 @@ type Spec struct {
 	Model        Model  `yaml:"model"`
 	// MCPServers lists the agent's servers. Their names must be unique.
 	MCPServers []Server `yaml:"mcp_servers" blank:"ok"`
+	// Peers lists remote A2A agents, to which the model can delegate tasks.
+	Peers []Peer `yaml:"peers" blank:"ok"`
 	// Tools names the host tools that the embedding program registers. A name must not be that of
 	// a built-in tool or start with a server's prefix.
 	Tools []string `yaml:"tools" blank:"ok"`

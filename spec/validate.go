@@ -45,8 +45,7 @@ func validateAt(s Spec, depth int) document.Problems {
 	}
 	s.Limits.validateUsage(&found)
 	aliases := make(map[string]bool, len(s.MCPServers))
-	for i, server := range s.MCPServers {
-		path := document.Index("$.mcp_servers", i)
+	validateServer := func(path string, server Server) {
 		server.validate(path, &found)
 		if aliases[server.Name] {
 			found.Add(path+".name", "the server alias %.80q is used twice", server.Name)
@@ -54,7 +53,13 @@ func validateAt(s Spec, depth int) document.Problems {
 		aliases[server.Name] = true
 		s.validateNotClient(path+".name", "server alias", server.Name, &found)
 	}
-	validateTools(s, &found)
+	for i, server := range s.MCPServers {
+		validateServer(document.Index("$.mcp_servers", i), server)
+	}
+	for i, peer := range s.Peers {
+		validateServer(document.Index("$.peers", i), peer.server())
+	}
+	validateTools(s.withPeersAsServers(), &found)
 	validateAgents(s, depth, &found)
 	if s.CodeExecution != nil {
 		s.CodeExecution.validate("$.code_execution", &found)
@@ -71,6 +76,8 @@ func (s Server) validate(path string, found *document.Problems) {
 	s.validateAddress(path, found)
 	switch s.Transport {
 	case "", messages.TransportHTTP, messages.TransportSSE, messages.TransportStdio:
+	case messages.TransportA2A:
+		s.validatePeer(path, found)
 	default:
 		found.Add(path+".transport", "the transport %.80q must be http, sse or stdio", string(s.Transport))
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
@@ -26,8 +27,9 @@ type Version struct {
 // that starts with FILE:LINE. It reads no files, and rejects an [Agent.File].
 func Parse(file string, data []byte) (Version, error) { return ParseWithFiles(file, data, nil) }
 
-// checkExplicitZeros rejects a 0 that a file gives for the Spec at path. In Go, 0 selects the default.
-func checkExplicitZeros(source *document.Source, path string, written Spec, found *document.Problems) {
+// checkFileValues rejects the values of the Spec at path that only Go may use: a 0, which selects the default there,
+// and a peer among the servers.
+func checkFileValues(source *document.Source, path string, written Spec, found *document.Problems) {
 	if source.Has(path+".limits.max_turns") && written.Limits.MaxTurns == 0 {
 		found.Add(path+".limits.max_turns", "max_turns must be from 1 to %d", maxTurns)
 	}
@@ -39,14 +41,24 @@ func checkExplicitZeros(source *document.Source, path string, written Spec, foun
 			found.Add(path+".model."+name, "%s must be from 1 to %d", name, maxTokens)
 		}
 	}
-	for i, server := range written.MCPServers {
-		if at := document.Index(path+".mcp_servers", i) + ".timeout"; source.Has(at) && server.Timeout == 0 {
-			found.Add(at, "timeout must be longer than 0 and at most 24h")
+	checkTimeout := func(at string, timeout time.Duration) {
+		if source.Has(at+".timeout") && timeout == 0 {
+			found.Add(at+".timeout", "timeout must be longer than 0 and at most 24h")
 		}
+	}
+	for i, server := range written.MCPServers {
+		at := document.Index(path+".mcp_servers", i)
+		checkTimeout(at, server.Timeout)
+		if server.isPeer() && source.Has(at) {
+			found.Add(at+".transport", "an A2A agent belongs under peers, not mcp_servers")
+		}
+	}
+	for i, peer := range written.Peers {
+		checkTimeout(document.Index(path+".peers", i), peer.Timeout)
 	}
 	for i, agent := range written.Agents {
 		if agent.Spec != nil {
-			checkExplicitZeros(source, document.Index(path+".agents", i)+".spec", *agent.Spec, found)
+			checkFileValues(source, document.Index(path+".agents", i)+".spec", *agent.Spec, found)
 		}
 	}
 }
@@ -102,7 +114,8 @@ func (v Version) Name() string { return cmp.Or(v.spec, &Spec{}).Name }
 // Limits returns the limits of the Spec.
 func (v Version) Limits() Limits { return cmp.Or(v.spec, &Spec{}).Limits }
 
-// Spec returns a copy of the Spec with all defaults filled in.
+// Spec returns a copy of the Spec with all defaults filled in. Its peers are not in Peers, but at the end of
+// MCPServers, with the transport a2a.
 func (v Version) Spec() Spec { return cmp.Or(v.spec, &Spec{}).withDefaults() }
 
 // Canonical returns a copy of the canonical form.

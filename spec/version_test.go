@@ -258,7 +258,7 @@ func fieldsOf(structure reflect.Type, path string, add func(string)) {
 
 func TestVersion_DependsOnEveryField(t *testing.T) {
 	fieldsOf(reflect.TypeFor[spec.Spec](), "", func(field string) {
-		if changes[field] == nil && !strings.HasPrefix(field, "agents.") { // see TestVersion_DependsOnItsAgents
+		if changes[field] == nil && !strings.HasPrefix(field, "agents.") && !strings.HasPrefix(field, "peers.") { // see agent_test.go and peer_test.go
 			t.Errorf("no change of %s is tried", field)
 		}
 	})

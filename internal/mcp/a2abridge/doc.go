@@ -1,0 +1,31 @@
+// Package a2abridge translates between MCP and A2A 1.0, so that a remote agent looks like an MCP server with one
+// tool. An A2A task becomes a task of MCP's tasks extension, and the agent's questions become elicitation requests.
+// The package does no I/O.
+//
+// It reads JSON in place instead of decoding it into a2a-go's types, which round the numbers in data parts and can
+// take many times the memory of the response.
+package a2abridge
+
+import "github.com/psych-systems/psych-go/internal/base/rawjson"
+
+// Version is the value of the A2A-Version header.
+const Version = "1.0"
+
+type object = map[string]any
+
+// member returns the value at a path of member names, or nil.
+func member(value []byte, path ...string) []byte {
+	for _, name := range path {
+		value = rawjson.Member(value, name)
+	}
+	return value
+}
+
+// text returns the string at a path of member names, or "".
+func text(value []byte, path ...string) string {
+	found, _ := rawjson.String(member(value, path...))
+	return found
+}
+
+// each visits the elements of an array. Any other value has none.
+func each(array []byte, visit func(element []byte)) { _ = rawjson.EachElement(array, visit) }

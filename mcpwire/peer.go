@@ -1,0 +1,231 @@
+package mcpwire
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"net/url"
+	"sync/atomic"
+
+	"github.com/psych-systems/psych-go/egress/http1"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/mcp/a2abridge"
+)
+
+// peer is the transport to an A2A agent. It presents the agent as a server of revision 2026-07-28 with one tool and
+// the tasks extension, so that everything above it treats the agent like any other server.
+type peer struct {
+	*wire
+	// endpoint is the interface selected from the latest valid agent card.
+	endpoint atomic.Pointer[a2abridge.Endpoint]
+	// answered remembers the answers that were sent, for agents that keep no history.
+	answered taskTable
+}
+
+var peerHeader = []http1.Field{
+	{Name: fieldAccept, Value: mediaJSON + ", application/a2a+json"}, {Name: "A2a-Version", Value: a2abridge.Version},
+}
+
+// connectPeer reads an agent's card and returns a session with the agent.
+func connectPeer(ctx context.Context, o Options, target *url.URL, credential string) (*Session, error) {
+	o.Elicits = true // A2A has no capability to declare: any agent may ask
+	p := &peer{wire: newWire(o, target)}
+	if _, fault := p.listTools(ctx, credential); fault != nil {
+		p.Close()
+		return nil, connectError(&o, fault)
+	}
+	return &Session{
+		options: &o, exchanger: p, wire: p.wire, version: "A2A " + a2abridge.Version, modern: true, tools: true, tasks: true,
+		listing: make(chan struct{}, 1), watchTried: newCancellable(context.Background()),
+	}, nil
+}
+
+// Exchange implements [Exchanger].
+func (p *peer) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
+	if m.Method == methodListTools {
+		return p.listTools(ctx, m.Credential)
+	}
+	x := &peerExchange{peer: p, message: m, endpoint: *p.endpoint.Load()}
+	var result []byte
+	var fault *Fault
+	switch m.Method {
+	case methodCallTool:
+		result, fault = x.start(ctx)
+	case methodTaskGet:
+		result, fault = x.poll(ctx)
+	case methodTaskCancel:
+		_, fault = x.send(ctx, x.endpoint.Cancel(m.Name))
+	default:
+		fault = p.unsupportedByPeer()
+	}
+	if result != nil {
+		result = x.redactor.result(m.Method, result)
+	}
+	return Reply{Result: result}, fault
+}
+
+// Notify implements [Exchanger]. A2A has no notifications.
+func (p *peer) Notify(context.Context, *Message) *Fault { return p.unsupportedByPeer() }
+
+// Listen implements [Exchanger]. A2A has no notifications.
+func (p *peer) Listen(context.Context, *Message, Listener) *Fault { return p.unsupportedByPeer() }
+
+// Lost implements [Exchanger]. A2A has no session to lose.
+func (p *peer) Lost() context.Context { return context.Background() }
+
+// Close implements [Exchanger].
+func (p *peer) Close() { p.close() }
+
+func (p *peer) unsupportedByPeer() *Fault {
+	return p.fault(ClassUnsent, failure.KindMcpProtocolError, "is an A2A agent, which cannot be sent this request", false, errors.ErrUnsupported)
+}
+
+// listTools reads the agent card and selects its endpoint. If there is no card below the peer's URL, it uses the
+// host's card, provided that this lists the URL as an interface. Otherwise a mistyped path could reach another agent.
+func (p *peer) listTools(ctx context.Context, credential string) (Reply, *Fault) {
+	x := &peerExchange{peer: p, message: &Message{Credential: credential}}
+	own, shared := a2abridge.CardURL(p.target), a2abridge.OriginCardURL(p.target)
+	card, fault := x.readCard(ctx, own)
+	if fault != nil && (fault.Status == http.StatusNotFound || fault.Status == http.StatusMethodNotAllowed) {
+		if own.Path != shared.Path {
+			card, _ = x.readCard(ctx, shared)
+		}
+		if endpoint, listed := card.EndpointAt(p.target); listed {
+			card.Endpoints[0], fault = endpoint, nil
+		} else {
+			fault.failure = failure.New(fault.kind(), fault.Error()+" for its agent card, "+excerpt(own.EscapedPath()), fault.failure)
+		}
+	}
+	if fault != nil {
+		return Reply{}, fault
+	}
+	p.endpoint.Store(&card.Endpoints[0])
+	return Reply{Result: x.redactor.result(methodListTools, card.Tools)}, nil
+}
+
+// peerExchange is the A2A requests that serve one MCP request.
+type peerExchange struct {
+	*peer
+	message  *Message
+	endpoint a2abridge.Endpoint
+	// redactor knows the credentials of the requests so far.
+	redactor redactor
+}
+
+func (x *peerExchange) readCard(ctx context.Context, at *url.URL) (a2abridge.Card, *Fault) {
+	raw, fault := x.send(ctx, a2abridge.Request{HTTPMethod: http.MethodGet, URL: at})
+	if fault != nil {
+		return a2abridge.Card{}, fault
+	}
+	card, err := a2abridge.ParseCard(raw, x.target)
+	if err != nil {
+		return card, x.malformed("has an agent card that "+excerpt(x.redactor.message(err.Error())), nil)
+	}
+	return card, nil
+}
+
+// start gives the agent its task.
+func (x *peerExchange) start(ctx context.Context) ([]byte, *Fault) {
+	task, _ := rawjson.String(rawjson.Member(x.message.Call.arguments, "task"))
+	if x.message.Name != toolcall.PeerTool || task == "" {
+		return nil, x.fault(ClassUnsent, failure.KindInvalidArguments, `was not called: its only tool is "ask", which requires the argument "task"`, false, nil)
+	}
+	response, fault := x.send(ctx, x.endpoint.Start(cmp.Or(x.message.Call.call.GetIdempotencyKey(), rand.Text()), task))
+	if fault != nil {
+		return nil, fault
+	}
+	result, err := a2abridge.CallResult(response)
+	if err != nil {
+		return nil, x.malformed(err.Error(), nil)
+	}
+	return result, nil
+}
+
+// poll returns the status of a task. If the task has a question, it sends the user's answer, or else asks for one.
+func (x *peerExchange) poll(ctx context.Context) ([]byte, *Fault) {
+	response, fault := x.send(ctx, x.endpoint.Get(x.message.Name))
+	if fault != nil {
+		return nil, fault
+	}
+	task, call := a2abridge.Task(response), x.message.Call.call
+	question, open := task.Question()
+	if !open || x.answered.isAnswered(x.message.Name, question.Key) || question.Received(call.GetIdempotencyKey()) {
+		return task.Status(), nil
+	}
+	switch given, accepted := question.Response(call.GetInputResponse().GetResponses()); {
+	case accepted:
+		_, fault := x.send(ctx, x.endpoint.Answer(question, call.GetIdempotencyKey(), call.GetInputResponse().GetResponses()))
+		// An agent that notices the authorization by itself need not accept a message.
+		if fault != nil && !(question.Authorization && fault.Class == ClassRefused && !fault.sent) {
+			return nil, fault
+		}
+		x.answered.markAnswered(x.message.Name, question.Key)
+		return task.Status(), nil
+	case given:
+		return x.abandon(ctx, question, "the user declined")
+	case !call.GetDetach() && !call.GetRelayInput():
+		return x.abandon(ctx, question, "this call cannot wait for the user")
+	default:
+		return question.Ask(), nil
+	}
+}
+
+// abandon cancels a task whose question gets no answer, and returns a result that quotes the question.
+func (x *peerExchange) abandon(ctx context.Context, question a2abridge.Question, why string) ([]byte, *Fault) {
+	_, _ = x.send(ctx, x.endpoint.Cancel(x.message.Name)) // the task cannot continue either way
+	return question.Unanswered(why), nil
+}
+
+// send makes one A2A request and returns its result, which is valid JSON.
+func (x *peerExchange) send(ctx context.Context, request a2abridge.Request) ([]byte, *Fault) {
+	exchange := x.begin(ctx)
+	defer exchange.finish()
+	exchange.transport, exchange.sendBy = x.calls, x.message.Call.sendBy
+	result, fault := x.sendAndRead(exchange, request)
+	x.redactor = exchange.redactor()
+	if fault == nil && !rawjson.Valid(result) {
+		fault = x.malformed("responded with invalid JSON", nil)
+	}
+	return result, exchange.redactFault(fault)
+}
+
+func (x *peerExchange) sendAndRead(exchange *httpExchange, request a2abridge.Request) ([]byte, *Fault) {
+	id, body := int64(0), request.Body
+	if request.Method != "" {
+		id = x.ids.Add(1)
+		body = (&Message{Method: request.Method, Params: body}).encode(id)
+	}
+	response, fault := exchange.send(request.HTTPMethod, request.URL, x.header(body != nil), body, x.message.Credential)
+	if fault != nil {
+		return nil, fault
+	}
+	if response.StatusCode < 200 || response.StatusCode > 299 {
+		return nil, exchange.httpFault(response, id)
+	}
+	defer response.Body.Close() //nolint:errcheck // nothing was written to it
+	body, fault = exchange.withIdleTimeout(response.Body).readAll(response.ContentLength)
+	if fault != nil || id == 0 {
+		return bytes.TrimPrefix(body, byteOrderMark), fault
+	}
+	reply, fault := exchange.parseJSONReply(body, id, func(*inbound) {})
+	return reply.Result, fault
+}
+
+func (x *peerExchange) header(hasBody bool) header {
+	h := header{common: peerHeader}
+	if hasBody {
+		h.own = append(h.own, http1.Field{Name: fieldContentType, Value: mediaJSON})
+	}
+	call := x.message.Call.call
+	for _, field := range []http1.Field{{Name: "Traceparent", Value: call.GetTraceParent()}, {Name: "Tracestate", Value: call.GetTraceState()}} {
+		if field.Value != "" && fitsField(field.Value) {
+			h.own = append(h.own, field)
+		}
+	}
+	return h
+}
