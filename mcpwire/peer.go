@@ -161,7 +161,7 @@ func (x *peerExchange) poll(ctx context.Context) ([]byte, *Fault) {
 	case accepted:
 		_, fault := x.send(ctx, x.endpoint.Answer(question, call.GetIdempotencyKey(), call.GetInputResponse().GetResponses()))
 		// An agent that notices the authorization by itself need not accept a message.
-		if fault != nil && !(question.Authorization && fault.Class == ClassRefused && !fault.sent) {
+		if fault != nil && (!question.Authorization || !rejectsTaskRequest(fault)) {
 			return nil, fault
 		}
 		x.answered.markAnswered(x.message.Name, question.Key)

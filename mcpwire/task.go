@@ -289,11 +289,15 @@ func (p *taskPoll) abandon(ctx context.Context, why error) *messages.ToolResult 
 // failed handles a fault of a poll. It reports the task as lost if the server rejected the request or the
 // response was too large. Otherwise it returns the fault, so that the poll can be retried.
 func (p *taskPoll) failed(fault *Fault) (*messages.ToolResult, error) {
-	rejected := fault.Server != nil && fault.Server.Code != codeInternal && !fault.sent && (fault.Status == http.StatusOK || isRejection(fault))
-	if rejected || fault.Class == ClassTooLarge {
+	if rejectsTaskRequest(fault) || fault.Class == ClassTooLarge {
 		return p.lost(fault.Error()), nil
 	}
 	return nil, fault
+}
+
+// rejectsTaskRequest reports whether the server itself rejected a request about a task, so that a retry cannot help.
+func rejectsTaskRequest(fault *Fault) bool {
+	return fault.Server != nil && fault.Server.Code != codeInternal && !fault.sent && (fault.Status == http.StatusOK || isRejection(fault))
 }
 
 func (p *taskPoll) final(result *messages.ToolResult, err error) *messages.ToolResult {

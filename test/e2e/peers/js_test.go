@@ -1,0 +1,30 @@
+package peers_test
+
+import (
+	"os"
+	"testing"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest/npm"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestJavaScriptAgent_AsksAndIsCancelled(t *testing.T) {
+	t.Parallel()
+	files := os.DirFS("testdata/js")
+	directory := npm.Install(t, "a2a-agent", files)
+	server := npm.Serve(t, directory, npm.Scripts(t, directory, files)+"/agent.mjs")
+	runtime := harness.Start(t, options(harness.NewStore(t)))
+	for i, path := range []string{"/rpc", "/rest"} {
+		peer := spec.Peer{Name: "js", URL: server.Origin() + path}
+		expect(t, start(t, runtime, peer, "echo"), journal.OutcomeOK, "echo")
+		expect(t, answer(t, runtime, start(t, runtime, peer, "ask"), "Which year?", `{"answer":"1969"}`), journal.OutcomeOK, "Thanks for: 1969")
+		expect(t, answer(t, runtime, start(t, runtime, peer, "login"), "Log in.", `{}`), journal.OutcomeOK, "the authorization is complete")
+		slow := start(t, runtime, peer, "slow")
+		first[journal.TaskStarted](t, slow)
+		slow.Cancel()
+		expect(t, slow, journal.OutcomeUnknown, "")
+		harness.WaitFor(t, func() bool { return server.Printed("cancelled") == i+1 })
+	}
+}
