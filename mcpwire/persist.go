@@ -124,10 +124,12 @@ func (s *Session) sessionID() string {
 	return ""
 }
 
-// saveRunSession saves the Run's own session if it has changed, and returns its label. A shared
-// session and a stateless server have no label.
+// saveRunSession saves the Run's own session if it has changed, and returns its label. A stdio session
+// has a label even if Runs share it, because its process holds state. Other shared sessions and stateless servers
+// have none.
 func (s *Session) saveRunSession(ctx context.Context, runID string) string {
-	if _, overHTTP := s.exchanger.(*streamable); runID == "" || overHTTP && s.sessionID() == "" {
+	_, isProcess := s.exchanger.(*stdio)
+	if _, overHTTP := s.exchanger.(*streamable); runID == "" && !isProcess || overHTTP && s.sessionID() == "" {
 		return ""
 	}
 	p := &s.persistence
