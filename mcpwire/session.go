@@ -175,7 +175,7 @@ func negotiate(ctx context.Context, exchanger handshaker, o *Options, credential
 // connectError converts a fault during connection setup. A missed deadline becomes an unreachable server.
 func connectError(o *Options, fault *Fault) error {
 	if fault.kind() == failure.KindDeadlineExceeded {
-		fault = o.timeout(fault.sent, "the connection timed out", fault)
+		fault = o.timeout(fault.sent, "the connection timed out; the limit is timeouts.connect", fault)
 	}
 	return fault
 }

@@ -64,7 +64,8 @@ func (o *Options) contextFault(cause error, sent bool) *Fault {
 	case errors.Is(cause, errRequestTimeout):
 		return o.timeout(sent, "the connection timed out", cause)
 	case errors.Is(cause, context.DeadlineExceeded):
-		return o.fault(ClassTimeout, failure.KindDeadlineExceeded, "did not respond before the deadline", sent, cause)
+		return o.fault(ClassTimeout, failure.KindDeadlineExceeded,
+			"did not respond before the deadline; the limit is its timeout in the Spec, timeouts.call or the Run's deadline", sent, cause)
 	case errors.Is(cause, errReplaced):
 		return o.fault(ClassBroken, failure.KindMcpServerUnreachable, "lost the session of its notification stream", sent, cause)
 	case errors.Is(cause, errClosed):

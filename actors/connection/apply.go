@@ -114,7 +114,7 @@ func (c *connection) connect(wanted connect) {
 func connectFailure(target *messages.Target, err error) error {
 	if _, typed := errors.AsType[failure.Failure](err); !typed && errors.Is(err, context.DeadlineExceeded) {
 		return failure.New(failure.KindMcpServerUnreachable,
-			fmt.Sprintf("the server %q could not be reached: the connection timed out", target.GetServer()), err)
+			fmt.Sprintf("the server %q could not be reached: the connection timed out; the limit is timeouts.connect", target.GetServer()), err)
 	}
 	return err
 }

@@ -88,7 +88,7 @@ func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool
 		return nil, failure.New(failure.KindMcpServerUnreachable, err.Error(), errors.Join(err, messages.ErrOwnFault))
 	case failure.KindOf(err) == failure.KindDeadlineExceeded:
 		return nil, failure.New(failure.KindMcpServerUnreachable,
-			fmt.Sprintf("the tools of the server %q could not be listed: the connection timed out", target.GetServer()), err)
+			fmt.Sprintf("the tools of the server %q could not be listed: the connection timed out; the limit is timeouts.connect", target.GetServer()), err)
 	}
 	return listing, err
 }

@@ -304,7 +304,7 @@ func TestConnection_ReportsDialTimeoutAsUnreachable(t *testing.T) {
 		h.server.stall = make(chan struct{})
 		began := time.Now()
 		got := ask[*messages.Catalogue](t, h, catalogueOf(t)).GetFailure()
-		if got.GetMessage() != `the server "crm" could not be reached: the connection timed out` || time.Since(began) != 30*time.Second {
+		if got.GetMessage() != `the server "crm" could not be reached: the connection timed out; the limit is timeouts.connect` || time.Since(began) != 30*time.Second {
 			t.Errorf("after %s the listing returned %v", time.Since(began), got)
 		}
 		if list := h.connections(t); len(list) != 1 || list[0].GetState() == "ready" || list[0].GetLastError() != got.GetMessage() {

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
@@ -117,8 +118,17 @@ func New(options Options) (*Targets, error) {
 // finished or ctx is done.
 func (t *Targets) Close(ctx context.Context) error { return t.sessions.close(ctx) }
 
-// Target implements [run.Targets]. It checks the tenant's policy before it reads a secret.
+// Target implements [run.Targets]. It checks the tenant's policy before it reads a secret. An optional server counts as
+// unreachable while one of its secrets refers to an unset environment variable.
 func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
+	target, err := t.target(ctx, scope, server, runID)
+	if server.Optional && errors.Is(err, envref.ErrUnset) {
+		return nil, failure.New(failure.KindMcpServerUnreachable, err.Error(), err)
+	}
+	return target, err
+}
+
+func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
 	use, err := policy.UseOfServer(scope.Tenant, server)
 	if err != nil {
 		return nil, err
