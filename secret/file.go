@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -106,11 +107,11 @@ func (f *File) lookup(scope messages.Scope, name string) (string, error) {
 		switch found := file.find(scope.Tenant, principal, name); {
 		case found.invalid: // not CredentialNotFound, on which a Chain tries its next resolver
 			return "", failure.New(failure.KindSpecInvalid,
-				fmt.Sprintf("credential %q of %s is disabled: its entry in the secrets file is invalid (runtime check shows why)", name, scope), nil)
+				fmt.Sprintf("credential %s of %s is disabled: its entry in the secrets file is invalid (runtime check shows why)", secretname.Quote(name), scope), nil)
 		case found.load != nil:
 			value, err := found.load()
 			if err != nil {
-				return "", failure.New(failure.KindSpecInvalid, fmt.Sprintf("cannot resolve credential %q of %s: %v", name, scope, err), err)
+				return "", failure.New(failure.KindSpecInvalid, fmt.Sprintf("cannot resolve credential %s of %s: %v", secretname.Quote(name), scope, err), err)
 			}
 			return value, nil
 		case found.value != "":
@@ -126,10 +127,10 @@ func unavailable(err error) error {
 
 func notFound(scope messages.Scope, name string) error {
 	return failure.New(failure.KindCredentialNotFound,
-		fmt.Sprintf("no credential named %q is known for %s", name, scope), nil)
+		fmt.Sprintf("no credential named %s is known for %s", secretname.Quote(name), scope), nil)
 }
 
 func notFoundForProcess(name string) error {
 	return failure.New(failure.KindCredentialNotFound,
-		fmt.Sprintf("no credential named %q is defined for the process", name), nil)
+		fmt.Sprintf("no credential named %s is defined for the process", secretname.Quote(name)), nil)
 }

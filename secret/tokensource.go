@@ -13,6 +13,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -54,7 +55,7 @@ func (s *TokenSources) Delete(scope messages.Scope, name string) {
 func (s *TokenSources) Resolve(ctx context.Context, scope messages.Scope, name string) (Credential, error) {
 	found, ok := s.sources.Load(tokenSourceKey{scope, name})
 	if !ok {
-		return Credential{}, failure.New(failure.KindCredentialNotFound, fmt.Sprintf("no credential named %q is known for %s", name, scope), nil)
+		return Credential{}, failure.New(failure.KindCredentialNotFound, fmt.Sprintf("no credential named %s is known for %s", secretname.Quote(name), scope), nil)
 	}
 	source := found.(*tokenSource)
 	token, err := source.token(ctx)

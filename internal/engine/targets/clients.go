@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -56,7 +57,7 @@ func (s httpSecrets) tlsIdentity(out *egress.Egress) (*egress.Identity, error) {
 	pair, err := tls.X509KeyPair([]byte(s.values[name].Reveal()), []byte(s.values[cmp.Or(s.settings.GetClientKey(), name)].Reveal()))
 	if err != nil { // its text may quote the secret
 		return nil, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
-			"client certificate %q is invalid: it must be PEM, with the matching unencrypted key in the same secret or in client_key", name), backoff.Hint{Rejected: true})
+			"client certificate %s is invalid: it must be PEM, with the matching unencrypted key in the same secret or in client_key", secretname.Quote(name)), backoff.Hint{Rejected: true})
 	}
 	return out.NewIdentity(func(context.Context) (*tls.Certificate, error) { return &pair, nil }), nil
 }

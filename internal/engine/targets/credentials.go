@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
@@ -32,8 +33,10 @@ func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name st
 	credential, err := a.targets.secrets.ResolveFor(ctx, scope, name, use.URL)
 	if errors.Is(err, secret.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 		err = failure.New(failure.KindMcpServerUnreachable,
-			fmt.Sprintf("cannot read credential %q for server %q: %v", name, use.Server, secret.ErrUnavailable),
+			fmt.Sprintf("cannot read credential %s for server %q: %v", secretname.Quote(name), use.Server, secret.ErrUnavailable),
 			messages.OwnFault(errors.Join(err, backoff.Hint{SecretsUnavailable: true})))
+	} else if err != nil && secretname.LooksLikeValue(name) { // an embedder's resolver may quote it
+		err = failure.New(failure.KindOf(err), secretname.Hide(err.Error(), name), err)
 	}
 	return credential, err
 }

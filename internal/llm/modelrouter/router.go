@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -85,7 +86,7 @@ func keyError(ctx context.Context, credential string, err error) error {
 	case failure.KindOf(err) == failure.KindCredentialNotFound:
 		kind, reason = failure.KindCredentialNotFound, "this tenant and principal have no such secret"
 	}
-	return failure.New(kind, fmt.Sprintf("cannot read the tenant's model key %q: %s", credential, reason), err)
+	return failure.New(kind, fmt.Sprintf("cannot read the tenant's model key %s: %s", secretname.Quote(credential), secretname.Hide(reason, credential)), err)
 }
 
 // Unknown returns the error for a canonical name that has no endpoint.

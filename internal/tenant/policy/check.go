@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -106,13 +107,13 @@ func (r *rules) checkSecret(use Use, name, url, recipient string) error {
 		return nil
 	}
 	if r.modelSecrets[name] {
-		return denied(nil, "credential %q cannot be used for server %q: it is a model key of tenant %q", name, use.Server, use.Tenant)
+		return denied(nil, "credential %s cannot be used for server %q: it is a model key of tenant %q", secretname.Quote(name), use.Server, use.Tenant)
 	}
 	if signsWebhooks(r.webhooks, name) {
-		return denied(nil, "credential %q cannot be used for server %q: it signs the webhooks of tenant %q", name, use.Server, use.Tenant)
+		return denied(nil, "credential %s cannot be used for server %q: it signs the webhooks of tenant %q", secretname.Quote(name), use.Server, use.Tenant)
 	}
 	if urls, bound := r.binding(name); bound && !slices.Contains(urls, url) {
-		return denied(nil, "credential %q cannot be used for server %q: the credentials setting of tenant %q does not list the %s's URL for it", name, use.Server, use.Tenant, recipient)
+		return denied(nil, "credential %s cannot be used for server %q: the credentials setting of tenant %q does not list the %s's URL for it", secretname.Quote(name), use.Server, use.Tenant, recipient)
 	}
 	return nil
 }

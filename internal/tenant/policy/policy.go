@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -141,7 +142,7 @@ func compile(tenant Tenant) (*rules, error) {
 		r.bindings[name] = make([]string, len(urls))
 		for i, url := range urls {
 			if r.bindings[name][i], err = messages.CanonicalAddress(url); err != nil {
-				return nil, fmt.Errorf("credential %q: %w", name, err)
+				return nil, fmt.Errorf("credential %s: %w", secretname.Quote(name), err)
 			}
 		}
 	}

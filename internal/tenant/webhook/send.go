@@ -17,6 +17,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -95,12 +96,12 @@ func Signers(ctx context.Context, secrets secret.Resolver, tenant string, webhoo
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("cannot read signing secret %q: %w", name, err)
+			return nil, fmt.Errorf("cannot read signing secret %s: %w", secretname.Quote(name), err)
 		}
 		encoded := strings.TrimPrefix(strings.TrimSpace(credential.Value.Reveal()), "whsec_")
 		key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
 		if err != nil || len(key) < minKey || len(key) > maxKey {
-			return nil, fmt.Errorf(`signing secret %q must be "whsec_" followed by %d to %d bytes in base64`, name, minKey, maxKey)
+			return nil, fmt.Errorf(`signing secret %s must be "whsec_" followed by %d to %d bytes in base64`, secretname.Quote(name), minKey, maxKey)
 		}
 		signer, err := standardwebhooks.NewWebhookRaw(key)
 		if err != nil {

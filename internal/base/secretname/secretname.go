@@ -1,0 +1,71 @@
+// Package secretname detects a secret that was written where the name of a secret belongs, and keeps it out of
+// messages.
+package secretname
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Hidden replaces a name that looks like a secret in messages.
+const Hidden = "[hidden: it looks like a secret, not a name]"
+
+// minRun is the length from which a sequence of letters and digits is unusual in a name.
+const minRun = 20
+
+var (
+	// vendorPrefix matches the start of the tokens of well-known services, and of a JWT.
+	vendorPrefix = regexp.MustCompile(`^(gh[pousr]_|github_pat_|gl[a-z]{2,4}-|sk-|[sr]k_(live|test)_|whsec_|xox[a-z]-|xapp-|A[KS]IA|AIza|ya29\.|` +
+		`hf_|npm_|pypi-|lin_api_|ntn_|gsk_|xai-|tvly-|shpat_|dop_v1_|sbp_|SG\.|ATATT|eyJ)`)
+	uuid    = regexp.MustCompile(`^(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+	longRun = regexp.MustCompile(`[A-Za-z0-9]{` + strconv.Itoa(minRun) + `,}`)
+)
+
+// LooksLikeValue reports whether name is probably a secret rather than the name of one: a token of a well-known
+// service, a UUID, or text with a long random part. It is a heuristic, so a name that it matches must still work if a
+// secret has that name.
+func LooksLikeValue(name string) bool {
+	if len(name) < minRun {
+		return false
+	}
+	if vendorPrefix.MatchString(name) && (longRun.MatchString(name) || isRandom(name)) || uuid.MatchString(name) {
+		return true
+	}
+	for _, run := range longRun.FindAllString(name, -1) {
+		if isRandom(run) {
+			return true
+		}
+	}
+	return false
+}
+
+// isRandom reports whether text starts a new word or number at every fifth character or more often. Random
+// hexadecimal or base62 text does so at almost every second one.
+func isRandom(text string) bool {
+	starts, previous := 0, ' '
+	for _, r := range text {
+		if unicode.IsDigit(previous) && unicode.IsLetter(r) || unicode.IsLetter(previous) && unicode.IsDigit(r) || unicode.IsLower(previous) && unicode.IsUpper(r) {
+			starts++
+		}
+		previous = r
+	}
+	return starts*5 >= len(text)
+}
+
+// Quote returns the name of a secret for a message: quoted, or [Hidden] if it looks like a secret.
+func Quote(name string) string {
+	if LooksLikeValue(name) {
+		return Hidden
+	}
+	return strconv.Quote(name)
+}
+
+// Hide replaces name in a message from other code, if it looks like a secret.
+func Hide(message, name string) string {
+	if !LooksLikeValue(name) {
+		return message
+	}
+	return strings.NewReplacer(strconv.Quote(name), Hidden, name, Hidden).Replace(message)
+}
