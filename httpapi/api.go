@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -48,6 +49,10 @@ type Options struct {
 	PublicURL string
 	// Proxied indicates that a proxy in front of the API serves HTTPS and preserves the Host header.
 	Proxied bool
+	// AdmitOnly declares that this process leaves Runs to other processes that call [psych.Runtime.Serve]. Without
+	// it, a process that does not serve warns about each unclaimed Run, and is not ready while no process executes
+	// the queued ones.
+	AdmitOnly bool
 	// Currency is the ISO 4217 code of the models' prices, with which clients label costs. Empty means USD.
 	Currency string
 	// Logger receives errors. Nil disables logging.
@@ -70,8 +75,10 @@ type API struct {
 	// Readiness is cached separately with and without the model check, so that a slow model does not delay
 	// requests that exclude it.
 	health, healthWithoutModel health
-	streamsDone                chan struct{}
-	endStreamsOnce             sync.Once
+	// queuesRuns is set by the first request to queue a Run. Until then the API needs no worker.
+	queuesRuns     atomic.Bool
+	streamsDone    chan struct{}
+	endStreamsOnce sync.Once
 }
 
 type operation func(*API, request) (response, error)
@@ -91,6 +98,7 @@ var operations = map[string]operation{
 	"GET /v1/stats":                                     (*API).readStats,
 	"GET /v1/conversations":                             (*API).listConversations,
 	"GET /v1/conversations/{conversation}":              (*API).readConversation,
+	"POST /v1/conversations/{conversation}/messages":    (*API).sendMessage,
 	"POST /v1/runs/{run}/follow-up":                     (*API).followUp,
 	"POST /v1/runs/{run}/retry":                         (*API).retry,
 	"POST /v1/runs/{run}/approve":                       (*API).approve,

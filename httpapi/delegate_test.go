@@ -104,6 +104,9 @@ func TestDelegate_ReachesOnlyTheNamedPrincipal(t *testing.T) {
 	if by := records.Get(`records.#(type=="resumed").by`).Str; by != "cho (via backend)" {
 		t.Errorf("the approval is by %q", by)
 	}
+	if records.Get("records.0.delegate").Str != "backend" || own.Get("delegate").Str != "backend" || other.Get("delegate").Exists() {
+		t.Errorf("the Run starts with %s", records.Get("records.0").Raw)
+	}
 	s.do("plain", "DELETE", ownPath, nil, actingFor("cho"))
 	if audit := s.do("mighty", "GET", "/v1/audit", nil).Get("records.0"); audit.Get("actor.principal").Str != "cho" || audit.Get("detail").Str != "via backend" {
 		t.Errorf("the audit record is %s", audit.Raw)

@@ -5,7 +5,8 @@
 // size, header size, and each tenant's request rate and open streams are limited, and slow
 // clients are disconnected.
 //
-// Starting a Run only records it. Any process that serves the same store may execute it.
+// Starting a Run only records it. Any process that serves the same store may execute it; see psych.Runtime.Serve and
+// [Options.AdmitOnly].
 // Its records are streamed as server-sent events whose IDs are sequence numbers, so a
 // client can reconnect without missing one.
 package httpapi

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -22,4 +23,9 @@ func SetMaxStreams(t *testing.T, limit int) {
 	before := maxStreams
 	maxStreams = limit
 	t.Cleanup(func() { maxStreams = before })
+}
+
+// ResponseTypes holds the Go types of the document's schemas, by name.
+var ResponseTypes = map[string]reflect.Type{
+	"Run": reflect.TypeFor[run](), "RunInfo": reflect.TypeFor[listedRun](), "TextDelta": reflect.TypeFor[liveEvent](),
 }

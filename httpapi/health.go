@@ -20,8 +20,9 @@ const (
 
 // readiness is the response of /readyz. It indicates whether this process can start Runs.
 type readiness struct {
-	Ready  bool          `json:"ready"`
-	Checks []psych.Check `json:"checks"`
+	Ready    bool          `json:"ready"`
+	Checks   []psych.Check `json:"checks"`
+	Warnings []string      `json:"warnings,omitempty"`
 }
 
 // health caches the result of the last readiness checks.
@@ -41,7 +42,7 @@ func (a *API) ready(w http.ResponseWriter, r *http.Request) {
 		}
 		cache, checks = &a.healthWithoutModel, a.Runtime.ChecksWithoutModel
 	}
-	result := cache.get(r.Context(), a.Runtime, checks, a.Logger)
+	result := a.readiness(r.Context(), cache, checks)
 	status := http.StatusOK
 	if !result.Ready {
 		status = http.StatusServiceUnavailable
@@ -49,12 +50,12 @@ func (a *API) ready(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, status, result)
 }
 
-// get returns the cached result, or runs the checks while other callers wait. A change in the runtime's own
+// readiness returns the cached result, or runs the checks while other callers wait. A change in the runtime's own
 // readiness bypasses the cache.
-func (h *health) get(ctx context.Context, runtime *psych.Runtime, checks func(context.Context) []psych.Check, logger *zap.Logger) readiness {
+func (a *API) readiness(ctx context.Context, h *health, checks func(context.Context) []psych.Check) readiness {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.at) < checkInterval && h.latest.Checks[0].Why == runtime.Ready().Why {
+	if time.Since(h.at) < checkInterval && h.latest.Checks[0].Why == a.Runtime.Ready().Why {
 		return h.latest
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
@@ -66,8 +67,15 @@ func (h *health) get(ctx context.Context, runtime *psych.Runtime, checks func(co
 		}
 		h.latest.Ready = false
 		if check.What != "runtime" { // the error may reveal the addresses of databases and endpoints
-			logger.Warn("readiness check failed", zap.String("what", check.What), zap.String("why", check.Why))
+			a.Logger.Warn("readiness check failed", zap.String("what", check.What), zap.String("why", check.Why))
 			h.latest.Checks[i].Why = "unavailable; see the process log for details"
+		}
+	}
+	if a.lacksWorker() {
+		h.latest.Warnings = []string{"this process executes no Runs; " + serveAdvice}
+		if check := a.checkWorkers(ctx); check.Why != "" {
+			h.latest.Ready, h.latest.Checks = false, append(h.latest.Checks, check)
+			a.Logger.Warn("readiness check failed", zap.String("what", check.What), zap.String("why", check.Why))
 		}
 	}
 	h.at = time.Now()

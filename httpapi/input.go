@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"strings"
 
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/spec"
+
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -15,6 +18,7 @@ const (
 	// maxAttachmentName limits an attachment's name and media type, in bytes.
 	maxAttachmentName = 255
 	maxAttachments    = 100
+	maxHistory        = 1000
 )
 
 // userInput is the user's message in a request that starts a Run.
@@ -90,4 +94,41 @@ func (u userInput) validate() ([]model.Part, error) {
 		parts = append(parts, part)
 	}
 	return parts, nil
+}
+
+// addedContext is what the first request of a conversation may add to the model's context.
+type addedContext struct {
+	Instructions string  `json:"instructions"`
+	History      history `json:"history"`
+}
+
+type importedMessage struct {
+	Role model.Role `json:"role"`
+	Text string     `json:"text"`
+}
+
+type history []importedMessage
+
+// UnmarshalJSON decodes at most maxHistory items.
+func (h *history) UnmarshalJSON(data []byte) (err error) {
+	*h, err = decodeList[importedMessage](data, "history", maxHistory)
+	return err
+}
+
+// options returns the options that add the context to a Run. It fails unless the Spec accepts that context.
+func (c addedContext) options(version spec.Version) ([]psych.StartOption, error) {
+	switch {
+	case c.Instructions != "" && !version.Spec().AcceptInstructions:
+		return nil, invalid("the Spec %s does not accept instructions; omit them, or set accept_instructions: true in the Spec", version.Name())
+	case len(c.History) > 0 && !version.Spec().AcceptHistory:
+		return nil, invalid("the Spec %s does not accept history; omit it, or set accept_history: true in the Spec", version.Name())
+	}
+	var imported []model.Message
+	for i, message := range c.History {
+		if message.Role != model.RoleUser && message.Role != model.RoleAssistant {
+			return nil, invalid("history[%d].role must be user or assistant", i)
+		}
+		imported = append(imported, model.Message{Role: message.Role, Text: message.Text})
+	}
+	return []psych.StartOption{psych.Instructions(c.Instructions), psych.Import(imported...)}, nil
 }

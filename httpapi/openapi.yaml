@@ -3,6 +3,7 @@ info:
   title: Psych for Go
   version: "1"
   summary: Start, follow and manage agent Runs and their MCP connections.
+  license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
     Every route under /v1 except this document needs a bearer token, which identifies one principal of one tenant.
     A resource that the caller may not see returns 404. An error has a kind, as in records, and a message that can
@@ -15,6 +16,8 @@ info:
     A request ends when its token is revoked, expires or loses a role, or its principal is erased. A stream closes, and
     a request that has no response yet gets 401, or 403 if its tenant is denied. A Run that it started continues.
     503 means that a dependency is unavailable or the store's disk is full; repeat the request later.
+servers:
+  - {url: /, description: The process that serves this document}
 security:
   - bearer: []
 paths:
@@ -24,7 +27,8 @@ paths:
       summary: Liveness check
       security: []
       responses:
-        "200": {description: The process is alive, content: {application/json: {schema: {type: object}}}}
+        "200": {description: The process is alive, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
+        "4XX": {$ref: "#/components/responses/Malformed"}
   /readyz:
     get:
       operationId: readyz
@@ -45,6 +49,7 @@ paths:
       summary: Get Prometheus metrics (operators only)
       responses:
         "200": {description: In Prometheus's text format, content: {text/plain: {schema: {type: string}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/openapi.yaml:
     get:
@@ -52,7 +57,8 @@ paths:
       summary: This document
       security: []
       responses:
-        "200": {description: The document, content: {application/yaml: {schema: {}}}}
+        "200": {description: The document, content: {application/yaml: {schema: {type: string}}}}
+        "4XX": {$ref: "#/components/responses/Malformed"}
   /v1/caller:
     get:
       operationId: readCaller
@@ -71,6 +77,7 @@ paths:
                   roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
                   delegate: {type: string, description: The token's own principal if it acts for another one}
                   currency: {type: string, description: The ISO 4217 code of all costs. It is USD if absent}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs:
     get:
@@ -109,6 +116,7 @@ paths:
                             additionalProperties: false
                             required: [name, url, person]
                             properties: {name: {type: string}, url: {type: string}, person: {type: boolean, description: The server requires user authorization}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/tools:
     parameters: [{$ref: "#/components/parameters/Spec"}]
@@ -117,6 +125,7 @@ paths:
       summary: List the tools available to the caller, and why others are excluded
       responses:
         "200": {description: The tools, content: {application/json: {schema: {$ref: "#/components/schemas/Tools"}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/servers/{server}/probe:
     parameters:
@@ -130,6 +139,7 @@ paths:
         "200":
           description: The probe result. A failed connection also returns 200, with ok set to false
           content: {application/json: {schema: {$ref: "#/components/schemas/Probe"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/servers/{server}/authorize:
     parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Server"}]
@@ -139,7 +149,7 @@ paths:
       description: |
         Open page in a browser. The authorization server redirects to /console/ under http.public_url. Pass the query
         string of that redirect, together with proof, to the authorized operation.
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200":
           description: The URL to open. If the server is already authorized, page is empty and waiting Runs resume
@@ -150,6 +160,7 @@ paths:
                 additionalProperties: false
                 required: [page, proof]
                 properties: {page: {type: string}, proof: {type: string}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/servers/{server}/authorized:
     parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Server"}]
@@ -177,6 +188,7 @@ paths:
                 additionalProperties: false
                 required: [resumed]
                 properties: {resumed: {type: array, items: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs:
     get:
@@ -185,6 +197,7 @@ paths:
       description: Unknown and repeated parameters are ignored and reported in warnings.
       parameters:
         - {$ref: "#/components/parameters/FilterStatus"}
+        - {$ref: "#/components/parameters/FilterFailed"}
         - {$ref: "#/components/parameters/FilterTenant"}
         - {$ref: "#/components/parameters/FilterPrincipal"}
         - {$ref: "#/components/parameters/FilterSpec"}
@@ -208,6 +221,7 @@ paths:
                 properties:
                   runs: {type: array, items: {$ref: "#/components/schemas/RunInfo"}}
                   warnings: {type: array, items: {type: string}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     post:
       operationId: startRun
@@ -224,6 +238,12 @@ paths:
               properties:
                 spec: {type: string}
                 input: {type: string, minLength: 1}
+                instructions: {type: string, description: Up to 64 KiB that follow the Spec's instructions in this Run. The Spec needs accept_instructions}
+                history:
+                  type: array
+                  maxItems: 1000
+                  description: Earlier messages, with up to 4 MiB of text. They bring every configured label. The Spec needs accept_history
+                  items: {type: object, additionalProperties: false, required: [role, text], properties: {role: {enum: [user, assistant]}, text: {type: string}}}
                 attachments: {$ref: "#/components/schemas/Attachments"}
                 metadata: {$ref: "#/components/schemas/Metadata"}
                 wait: {$ref: "#/components/schemas/WaitForRun"}
@@ -231,6 +251,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Awaited"}
         "202": {$ref: "#/components/responses/Started"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -239,13 +260,15 @@ paths:
       summary: Get a Run's status, waits, result and token usage
       responses:
         "200": {$ref: "#/components/responses/Run"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
       operationId: deleteRun
       summary: Delete a finished Run
       description: For admins, and for the owner unless the tenant sets delete_runs to admin. An unfinished Run gives 409.
       responses:
-        "200": {description: Deleted, content: {application/json: {schema: {type: object}}}}
+        "200": {$ref: "#/components/responses/Deleted"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/records:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -268,7 +291,8 @@ paths:
                 additionalProperties: false
                 required: [records]
                 properties: {records: {type: array, items: {$ref: "#/components/schemas/Record"}}}
-            text/event-stream: {schema: {type: string}}
+            text/event-stream: {schema: {$ref: "#/components/schemas/Record"}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/events:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -276,15 +300,14 @@ paths:
       operationId: readEvents
       summary: Stream a Run's records, text and tool progress
       description: |
-        Records are sent as in readRecords. The other events have no id, and their data has type, run_id and turn.
-        text_delta appends its text to the current model response. text_reset discards that response's text.
-        tool_progress has call_id, name, progress, total and message. The stream closes after run_finished. If it
-        closes earlier, reconnect with Last-Event-ID.
+        Records are sent as in readRecords. The other events have no id, and their name is their type. The stream closes
+        after run_finished. If it closes earlier, reconnect with Last-Event-ID.
       parameters:
         - {name: after, in: query, schema: {type: integer, minimum: 0}, description: Only events after this record}
         - {name: Last-Event-ID, in: header, schema: {type: string, pattern: "^[0-9]+$"}, description: Overrides the after parameter}
       responses:
-        "200": {description: The events, content: {text/event-stream: {schema: {type: string}}}}
+        "200": {description: "A stream of events, whose data has this schema", content: {text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/parts/{digest}:
     parameters: [{$ref: "#/components/parameters/Run"}, {name: digest, in: path, required: true, schema: {type: string}}]
@@ -295,6 +318,7 @@ paths:
         "200":
           description: The data. Anything but these image types is sent as a download
           content: {image/png: {}, image/jpeg: {}, image/gif: {}, image/webp: {}, application/octet-stream: {}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/follow-up:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -319,6 +343,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Awaited"}
         "202": {$ref: "#/components/responses/Started"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/retry:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -343,6 +368,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Awaited"}
         "202": {$ref: "#/components/responses/Started"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/approve:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -365,6 +391,7 @@ paths:
         "400":
           description: The edited arguments are invalid or denied by a rule, or the call is a gateway client's. The call still waits
           content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/deny:
     parameters: [{$ref: "#/components/parameters/Run"}]
@@ -384,12 +411,13 @@ paths:
                 why: {type: string, description: The reason shown to the model}
       responses:
         "200": {$ref: "#/components/responses/Run"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/answer:
     parameters: [{$ref: "#/components/parameters/Run"}]
     post:
       operationId: answer
-      summary: Answer or decline a server's request for input
+      summary: Answer or decline a request for input from a server or from ask_user
       requestBody:
         required: true
         content:
@@ -400,19 +428,24 @@ paths:
               properties:
                 call_id: {$ref: "#/components/schemas/CallID"}
                 seen: {$ref: "#/components/schemas/Seen"}
-                answer: {type: object, description: 'For each request''s key, {"action": "accept", "content": {…}}'}
+                answer:
+                  type: object
+                  description: One response for each key of the wait's input.requests
+                  additionalProperties: {$ref: "#/components/schemas/InputResponse"}
                 decline: {type: boolean}
       responses:
         "200": {$ref: "#/components/responses/Run"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/cancel:
     parameters: [{$ref: "#/components/parameters/Run"}]
     post:
       operationId: cancel
       summary: Cancel a Run
-      requestBody: {required: false, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {required: false, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Run"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/stats:
     get:
@@ -422,6 +455,7 @@ paths:
       parameters:
         - {name: step, in: query, schema: {type: string, default: 1h}, description: The length of a bucket; at least 1s}
         - {$ref: "#/components/parameters/FilterStatus"}
+        - {$ref: "#/components/parameters/FilterFailed"}
         - {$ref: "#/components/parameters/FilterTenant"}
         - {$ref: "#/components/parameters/FilterPrincipal"}
         - {$ref: "#/components/parameters/FilterSpec"}
@@ -455,6 +489,7 @@ paths:
                         cost: {type: number}
                         p50_ms: {type: integer, description: The median duration of the finished Runs including waits}
                         p95_ms: {type: integer}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/conversations:
     get:
@@ -463,6 +498,7 @@ paths:
       description: Filters apply to a conversation's latest Run. For the next page, set before to the last last_run_id.
       parameters:
         - {$ref: "#/components/parameters/FilterStatus"}
+        - {$ref: "#/components/parameters/FilterFailed"}
         - {$ref: "#/components/parameters/FilterTenant"}
         - {$ref: "#/components/parameters/FilterPrincipal"}
         - {$ref: "#/components/parameters/FilterSpec"}
@@ -484,9 +520,10 @@ paths:
                 additionalProperties: false
                 required: [conversations]
                 properties: {conversations: {type: array, items: {$ref: "#/components/schemas/Conversation"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/conversations/{conversation}:
-    parameters: [{name: conversation, in: path, required: true, schema: {type: string}, description: The ID of any of its Runs}]
+    parameters: [{$ref: "#/components/parameters/Conversation"}]
     get:
       operationId: readConversation
       summary: Get a conversation with its latest Runs, oldest first
@@ -500,8 +537,45 @@ paths:
             application/json:
               schema:
                 allOf: [{$ref: "#/components/schemas/Conversation"}]
-                required: [runs]
-                properties: {runs: {type: array, items: {$ref: "#/components/schemas/Run"}}}
+                type: object
+                required: [runs, line]
+                properties:
+                  runs: {type: array, items: {$ref: "#/components/schemas/Run"}, description: The Runs of all branches}
+                  line: {type: array, items: {type: string}, description: "The IDs of the Runs that the next message continues, oldest first and at most the newest 1,000"}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/conversations/{conversation}/messages:
+    parameters: [{$ref: "#/components/parameters/Conversation"}]
+    post:
+      operationId: sendMessage
+      summary: Send a message to a conversation, whatever the status of its Runs (its owner)
+      description: The response describes the Run that receives the message. A stream starts at that Run's first record.
+      parameters:
+        - {name: Idempotency-Key, in: header, schema: {type: string}, description: Requests with the same key within seven days deliver only one message}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [input]
+              properties:
+                input: {type: string, minLength: 1}
+                mode:
+                  enum: [queue, steer, interrupt]
+                  description: |
+                    queue, the default, starts a Run after the earlier ones. steer adds the message to the next turn of the
+                    Run in progress, which keeps its own metadata. interrupt cancels that Run and queues the message.
+                attachments: {$ref: "#/components/schemas/Attachments"}
+                metadata: {$ref: "#/components/schemas/Metadata"}
+                wait: {$ref: "#/components/schemas/WaitForRun"}
+                stream: {$ref: "#/components/schemas/StreamRun"}
+      responses:
+        "200": {$ref: "#/components/responses/Awaited"}
+        "202": {$ref: "#/components/responses/Started"}
+        "429": {description: "32 messages are already queued, or the tenant's rate limit is exceeded", content: {application/json: {schema: {$ref: "#/components/schemas/Error"}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections:
     get:
@@ -520,15 +594,17 @@ paths:
                 additionalProperties: false
                 required: [connections]
                 properties: {connections: {type: array, items: {$ref: "#/components/schemas/Connection"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/reconnect:
     parameters: [{$ref: "#/components/parameters/Connection"}]
     post:
       operationId: reconnect
       summary: Close a connection; its next use reconnects
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/refresh:
     parameters: [{$ref: "#/components/parameters/Connection"}]
@@ -536,22 +612,24 @@ paths:
       operationId: refresh
       summary: Fetch a connection's tool list again (its owner or an operator)
       description: A tenant's refreshes and probes share a limit of 30 at a time and one per second. Beyond it they get 429.
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200":
           description: How many tools the server lists now
           content:
             application/json:
               schema: {type: object, additionalProperties: false, required: [tools], properties: {tools: {type: integer}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/disconnect:
     parameters: [{$ref: "#/components/parameters/Connection"}]
     post:
       operationId: disconnect
       summary: Close a connection, then delete and revoke its OAuth grant
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/usage:
     get:
@@ -576,6 +654,11 @@ paths:
                 properties:
                   usage: {type: array, items: {$ref: "#/components/schemas/UsageTotal"}}
                   total: {$ref: "#/components/schemas/UsageTotal"}
+                  budgets:
+                    type: object
+                    description: The budgets of the queried tenant and of those in the rows, by tenant. An unlimited tenant is absent
+                    additionalProperties: {type: object, properties: {daily: {$ref: "#/components/schemas/Allowance"}, monthly: {$ref: "#/components/schemas/Allowance"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/grants:
     get:
@@ -594,6 +677,7 @@ paths:
                 additionalProperties: false
                 required: [grants]
                 properties: {grants: {type: array, items: {$ref: "#/components/schemas/StoredGrant"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/grants/{grant}/disconnect:
     parameters: [{name: grant, in: path, required: true, schema: {type: string}}]
@@ -603,9 +687,10 @@ paths:
       parameters:
         - {name: tenant, in: query, schema: {type: string}, description: For operators}
         - {name: principal, in: query, schema: {type: string}, description: For operators}
-      requestBody: {required: true, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants:
     get:
@@ -618,6 +703,7 @@ paths:
           content:
             application/json:
               schema: {type: object, required: [tenants], properties: {tenants: {type: array, items: {$ref: "#/components/schemas/Tenant"}}, next: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}:
     parameters: [{$ref: "#/components/parameters/TenantName"}]
@@ -626,6 +712,7 @@ paths:
       summary: Get a tenant's policy
       responses:
         "200": {$ref: "#/components/responses/Tenant"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     put:
       operationId: putTenant
@@ -634,17 +721,19 @@ paths:
       requestBody:
         required: true
         description: The content of tenants.NAME in the configuration file
-        content: {application/json: {schema: {type: object}}, application/yaml: {schema: {type: object}}}
+        content: {application/json: {schema: {$ref: "#/components/schemas/Document"}}, application/yaml: {schema: {$ref: "#/components/schemas/Document"}}}
       responses:
         "200": {$ref: "#/components/responses/Tenant"}
         "201": {$ref: "#/components/responses/Tenant"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
       operationId: deleteTenant
       summary: Delete a tenant's policy, Specs, secrets and tokens, and deny it
       parameters: [{$ref: "#/components/parameters/IfMatch"}]
       responses:
-        "200": {description: Deleted, content: {application/json: {schema: {type: object}}}}
+        "200": {$ref: "#/components/responses/Deleted"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/secrets:
     parameters: [{$ref: "#/components/parameters/TenantName"}]
@@ -658,6 +747,7 @@ paths:
           content:
             application/json:
               schema: {type: object, required: [secrets], properties: {secrets: {type: array, items: {$ref: "#/components/schemas/Secret"}}, next: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/secrets/{name}:
     parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/ResourceName"}]
@@ -667,6 +757,7 @@ paths:
       parameters: [{$ref: "#/components/parameters/SecretPrincipal"}]
       responses:
         "200": {$ref: "#/components/responses/Secret"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     put:
       operationId: putSecret
@@ -678,13 +769,15 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/Secret"}
         "201": {$ref: "#/components/responses/Secret"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
       operationId: deleteSecret
       summary: Delete a stored secret
       parameters: [{$ref: "#/components/parameters/SecretPrincipal"}, {$ref: "#/components/parameters/IfMatch"}]
       responses:
-        "200": {description: Deleted, content: {application/json: {schema: {type: object}}}}
+        "200": {$ref: "#/components/responses/Deleted"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/tokens:
     parameters: [{$ref: "#/components/parameters/TenantName"}]
@@ -698,6 +791,7 @@ paths:
           content:
             application/json:
               schema: {type: object, required: [tokens], properties: {tokens: {type: array, items: {$ref: "#/components/schemas/Token"}}, next: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     post:
       operationId: createToken
@@ -707,6 +801,7 @@ paths:
         content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}
       responses:
         "201": {$ref: "#/components/responses/Token"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/tokens/{name}:
     parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/ResourceName"}]
@@ -715,13 +810,15 @@ paths:
       summary: Describe an API token
       responses:
         "200": {$ref: "#/components/responses/Token"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
       operationId: revokeToken
       summary: Revoke an API token. If-Match is optional
       parameters: [{$ref: "#/components/parameters/IfMatch"}]
       responses:
-        "200": {description: Deleted, content: {application/json: {schema: {type: object}}}}
+        "200": {$ref: "#/components/responses/Deleted"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/export:
     parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}]
@@ -732,6 +829,7 @@ paths:
         "200":
           description: One object with type and data per line. The last line has the type end
           content: {application/x-ndjson: {schema: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/erase:
     parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}]
@@ -744,6 +842,7 @@ paths:
         "202":
           description: The erasure continues in the background, and /v1/erasures lists it until it has finished
           content: {application/json: {schema: {$ref: "#/components/schemas/ErasureStatus"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/erasures:
     get:
@@ -764,6 +863,7 @@ paths:
                       type: object
                       required: [scope, started_at]
                       properties: {scope: {$ref: "#/components/schemas/Scope"}, started_at: {type: string, format: date-time}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}:
     parameters: [{$ref: "#/components/parameters/Spec"}]
@@ -773,6 +873,7 @@ paths:
       parameters: [{$ref: "#/components/parameters/SpecOwner"}]
       responses:
         "200": {$ref: "#/components/responses/SpecVersion"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     put:
       operationId: putSpec
@@ -781,17 +882,19 @@ paths:
       requestBody:
         required: true
         description: The Spec
-        content: {application/json: {schema: {type: object}}, application/yaml: {schema: {type: object}}}
+        content: {application/json: {schema: {$ref: "#/components/schemas/Document"}}, application/yaml: {schema: {$ref: "#/components/schemas/Document"}}}
       responses:
         "200": {$ref: "#/components/responses/SpecVersion"}
         "201": {$ref: "#/components/responses/SpecVersion"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
     delete:
       operationId: deleteSpec
       summary: Unpublish a Spec and keep its history
       parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}]
       responses:
-        "200": {description: Deleted, content: {application/json: {schema: {type: object}}}}
+        "200": {$ref: "#/components/responses/Deleted"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/versions:
     parameters: [{$ref: "#/components/parameters/Spec"}]
@@ -805,6 +908,7 @@ paths:
           content:
             application/json:
               schema: {type: object, required: [versions], properties: {versions: {type: array, items: {$ref: "#/components/schemas/SpecVersion"}}, next: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/rollback:
     parameters: [{$ref: "#/components/parameters/Spec"}]
@@ -818,6 +922,7 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/SpecVersion"}
         "201": {$ref: "#/components/responses/SpecVersion"}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/audit:
     get:
@@ -830,6 +935,7 @@ paths:
           content:
             application/json:
               schema: {type: object, required: [records], properties: {records: {type: array, items: {$ref: "#/components/schemas/AuditRecord"}}, next: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
@@ -844,17 +950,19 @@ components:
     PageAfter: {name: after, in: query, schema: {type: string}, description: The value of next in the previous page}
     PageLimit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000}}
     Run: {name: run, in: path, required: true, schema: {type: string}}
+    Conversation: {name: conversation, in: path, required: true, schema: {type: string}, description: The ID of any of its Runs}
     Spec: {name: spec, in: path, required: true, schema: {type: string}, description: A published Spec's name}
     Server: {name: server, in: path, required: true, schema: {type: string}, description: "The server's name in the Spec, or AGENT/NAME for a sub-agent's server"}
     Connection: {name: connection, in: path, required: true, schema: {type: string}}
     FilterStatus: {name: status, in: query, schema: {$ref: "#/components/schemas/Status"}, description: The current status}
+    FilterFailed: {name: failed, in: query, schema: {type: boolean, const: true}, description: Only the Runs that a bucket of readStats counts as failed}
     FilterTenant: {name: tenant, in: query, schema: {type: string}, description: For operators}
     FilterPrincipal: {name: principal, in: query, schema: {type: string}, description: For operators and approvers}
     FilterSpec: {name: spec, in: query, schema: {type: string}, description: The Spec's name}
     FilterKind: {name: kind, in: query, schema: {enum: [agent, gateway, child]}, description: "Agent Runs, gateway calls or the Runs of sub-agents"}
     FilterSince: {name: since, in: query, schema: {type: string}, description: "The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d"}
     FilterUntil: {name: until, in: query, schema: {type: string}, description: "The start is before this time, written like since"}
-    FilterMetadata: {name: metadata, in: query, schema: {type: object, propertyNames: {pattern: "^metadata[.]"}, additionalProperties: {type: string}}, description: One parameter metadata.KEY=VALUE per required label}
+    FilterMetadata: {name: metadata, in: query, style: form, explode: true, schema: {type: object, propertyNames: {pattern: "^metadata[.]"}, additionalProperties: {type: string}}, description: One parameter metadata.KEY=VALUE per required label}
     FilterConversation: {name: conversation, in: query, schema: {type: string}, description: A conversation's ID}
     FilterText: {name: q, in: query, schema: {type: string}, description: "Text in the ID or the first 1,024 bytes of the input, ignoring case"}
     FilterBefore: {name: before, in: query, schema: {type: string}, description: Only Runs that are older than this one}
@@ -876,11 +984,13 @@ components:
       headers: {Location: {schema: {type: string}}}
       content:
         application/json: {schema: {$ref: "#/components/schemas/Run"}}
-        text/event-stream: {schema: {type: string}}
+        text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}
     Started:
       description: The Run is recorded, and a serving process will execute it
       headers: {Location: {schema: {type: string}}}
       content: {application/json: {schema: {$ref: "#/components/schemas/Run"}}}
+    Deleted: {description: Deleted, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
+    Malformed: {description: The HTTP request is malformed or its header is too large, content: {text/plain: {schema: {type: string}}}}
     Closed:
       description: How many connections were closed
       content:
@@ -902,8 +1012,18 @@ components:
                   type: object
                   additionalProperties: false
                   required: [what, why]
-                  properties: {what: {enum: [runtime, store, model]}, why: {type: string}}
+                  properties:
+                    what: {enum: [runtime, store, model, workers], description: workers appears only if no process executes the queued Runs}
+                    why: {type: string}
+              warnings: {type: array, items: {type: string}}
   schemas:
+    Empty: {type: object, additionalProperties: false}
+    Document: {type: object, additionalProperties: true, description: "A Spec or a tenant's policy, with the fields of its YAML file"}
+    Allowance: {type: object, properties: {max_tokens: {type: integer}, max_cost: {type: number}}}
+    InputResponse:
+      type: object
+      required: [action]
+      properties: {action: {enum: [accept, decline, cancel]}, content: {type: object, additionalProperties: true, description: The values of the form}}
     Role: {enum: [operator, approver, admin, delegate]}
     Tenant:
       type: object
@@ -911,7 +1031,7 @@ components:
       required: [name, policy, source]
       properties:
         name: {type: string}
-        policy: {type: object}
+        policy: {$ref: "#/components/schemas/Document"}
         source: {enum: [file, store], description: What a file defines is read-only}
         etag: {type: string}
         updated_at: {type: string, format: date-time}
@@ -956,7 +1076,7 @@ components:
         name: {type: string}
         tenant: {type: string}
         version: {type: string}
-        definition: {type: object}
+        definition: {$ref: "#/components/schemas/Document"}
         source: {enum: [file, store], description: What a file defines is read-only}
         etag: {type: string}
         updated_at: {type: string, format: date-time}
@@ -974,7 +1094,7 @@ components:
         detail: {type: string}
     CallID: {type: string, description: The call's ID. Optional if only one call is waiting}
     Seen: {type: integer, minimum: 0, description: The last seq that the user has read. The decision does not apply to later waits}
-    WaitForRun: {type: boolean, description: "Respond when the Run is finished or suspended, or with 202 after ten minutes or at shutdown"}
+    WaitForRun: {type: boolean, description: "Respond when the Run is finished or suspended, or with 202 after ten minutes, at shutdown or if no process executes Runs"}
     StreamRun: {type: boolean, description: Respond with the Run's events. Cannot be combined with wait}
     Metadata:
       type: object
@@ -995,8 +1115,9 @@ components:
         duration_ms: {type: integer, description: 0 until the Run finishes}
         tokens: {type: integer}
         cost: {type: number}
-        outcome: {enum: [ok, error, refused, unknown], description: The outcome of a gateway call}
-        error_kind: {type: string}
+        outcome: {$ref: "#/components/schemas/Outcome", description: The outcome of a gateway call}
+        error_kind: {type: string, description: "The kind of the Run's error, or else that of its gateway call"}
+        error_message: {type: string, description: The first 300 bytes of that error's message. A listing has it for at most 100 Runs}
     Conversation:
       type: object
       description: A Run with its follow-ups and retries. spec, status and changed_at are those of the latest Run
@@ -1035,6 +1156,9 @@ components:
         name: {type: string}
         media_type: {type: string}
         digest: {type: string}
+        state: {description: Opaque data that returns to the provider}
+        origin: {type: string, description: The model API that produced the state}
+        endpoint: {type: string, description: The endpoint that produced the state}
     Usage:
       type: object
       description: Token counts. A count that the endpoint did not report is absent
@@ -1045,10 +1169,14 @@ components:
         cache_write: {type: integer}
         cache_write_1h: {type: integer, description: The part of cache_write that is stored for an hour}
         reasoning: {type: integer}
-    Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task, memory, agent]}
+    Dependency: {enum: [model, mcp_server, secrets, token_store, lease, task, memory, agent, conversation]}
+    Reason: {enum: [approval, authorization, input]}
+    Outcome: {enum: [ok, error, refused, unknown]}
+    Verdict: {enum: [allow, ask, deny]}
+    RunState: {enum: [completed, failed, aborted, abandoned]}
     Retry:
       type: object
-      description: The current wait for an unavailable dependency
+      description: A wait for an unavailable dependency
       required: [dependency, because, attempt, retry_at]
       properties:
         dependency: {$ref: "#/components/schemas/Dependency"}
@@ -1063,6 +1191,7 @@ components:
       additionalProperties: false
       required: [kind, message]
       properties: {kind: {type: string}, message: {type: string}}
+    OptionalFailure: {anyOf: [{type: "null"}, {$ref: "#/components/schemas/Failure"}]}
     Error:
       type: object
       additionalProperties: false
@@ -1087,7 +1216,7 @@ components:
         spec: {type: string}
         version: {type: string}
         status: {$ref: "#/components/schemas/Status"}
-        reason: {enum: [approval, authorization, input]}
+        reason: {$ref: "#/components/schemas/Reason"}
         expires_at: {type: string, format: date-time}
         owner: {type: string, description: The process that executes the Run}
         waits_for: {$ref: "#/components/schemas/Dependency", description: The unavailable dependency of a running Run}
@@ -1095,14 +1224,36 @@ components:
         started_at: {type: string, format: date-time}
         changed_at: {type: string, format: date-time}
     Run:
-      allOf: [{$ref: "#/components/schemas/Summary"}]
+      allOf: [{$ref: "#/components/schemas/RunInfo"}]
       type: object
       required: [seq, input, waits, text, error, usage]
       properties:
         seq: {type: integer}
         input: {type: string}
         attachments: {type: array, items: {$ref: "#/components/schemas/Part"}}
-        metadata: {$ref: "#/components/schemas/Metadata"}
+        delegate: {type: string, description: The caller that started the Run for its principal}
+        messages:
+          type: array
+          description: The messages that steered the Run
+          items:
+            type: object
+            required: [seq, at, input]
+            properties: {seq: {type: integer}, at: {type: string, format: date-time}, input: {type: string}, attachments: {type: array, items: {$ref: "#/components/schemas/Part"}}}
+        parent: {$ref: "#/components/schemas/Parent"}
+        children:
+          type: array
+          description: The calls of sub-agents. A child's Run is created shortly after its call
+          items:
+            type: object
+            required: [run_id, call_id, agent]
+            properties: {run_id: {type: string}, call_id: {type: string}, agent: {type: string}, state: {$ref: "#/components/schemas/RunState", description: Absent until this Run has the child's result}}
+        refused:
+          type: array
+          description: The first 100 calls that were never made. The model received an error for each
+          items:
+            type: object
+            required: [call_id, name, error]
+            properties: {call_id: {type: string}, name: {type: string}, rule: {$ref: "#/components/schemas/Rule"}, error: {$ref: "#/components/schemas/OptionalFailure"}}
         follows: {type: string, description: The Run that this one follows up}
         retries: {type: string, description: The Run that this one retries}
         retry: {$ref: "#/components/schemas/Retry"}
@@ -1113,14 +1264,14 @@ components:
         child_usage: {$ref: "#/components/schemas/Usage", description: The total of the finished sub-agents and their descendants}
         refusal: {type: string, description: Why the model declined the request in its last response}
         empty: {type: boolean, description: "The Run completed without text, although the model was asked twice"}
-        warnings: {type: array, items: {type: string}, description: "Problems that did not prevent a response, such as a truncated prompt"}
-        error: {anyOf: [{type: "null"}, {$ref: "#/components/schemas/Failure"}]}
+        warnings: {type: array, items: {type: string}, description: "Problems that did not prevent a response, such as a truncated prompt, or that no process executes the Run"}
+        error: {$ref: "#/components/schemas/OptionalFailure"}
       unevaluatedProperties: false
     Wait:
       type: object
       required: [reason, call_id, expires_at]
       properties:
-        reason: {enum: [approval, authorization, input]}
+        reason: {$ref: "#/components/schemas/Reason"}
         call_id: {type: string}
         name: {type: string}
         server: {type: string}
@@ -1128,10 +1279,21 @@ components:
         class: {enum: [read-only, write, destructive]}
         arguments: {}
         because: {type: string, description: "What requires the decision, with the rule's reason"}
-        rule: {type: string, description: "The rule that requires approval: its name, or a built-in check such as @selectors"}
+        rule: {$ref: "#/components/schemas/Rule"}
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}, description: The labels that the rule saw}
         input_schema: {description: "The tool's input schema, unless it exceeds 32 KiB"}
-        input: {type: object}
+        input:
+          type: object
+          description: What a wait for input requests
+          required: [requests]
+          properties:
+            requests: {type: object, additionalProperties: true, description: MCP elicitation requests by key}
+            state: {type: string, description: Opaque data that returns to the server}
+        parent_call_id: {type: string, description: The call whose program made this call}
+        asked: {type: integer, description: The next seq at the time when a program made the call}
+        definition: {type: string, description: The digest of the tool's definition to which an approval applies}
+        canonical_definition: {type: string, description: "The same digest, independent of JSON formatting"}
+        webhooks: {$ref: "#/components/schemas/Webhooks"}
         expires_at: {type: string, format: date-time}
         origin:
           type: object
@@ -1167,37 +1329,390 @@ components:
         reasoning_tokens: {type: integer}
         tokens: {type: integer, description: "The sum of input, cached and output tokens"}
         cost: {type: number}
-    Record:
+    Event:
+      description: The data of a server-sent event
+      oneOf:
+        - {$ref: "#/components/schemas/Record"}
+        - {$ref: "#/components/schemas/TextDelta"}
+        - {$ref: "#/components/schemas/TextReset"}
+        - {$ref: "#/components/schemas/ToolProgress"}
+    EventHeader:
       type: object
-      description: A journal record. Its other fields depend on its type; see the Go package journal
-      required: [run_id, seq, at, type]
+      required: [run_id, turn]
+      properties: {run_id: {type: string}, turn: {type: integer}}
+    TextDelta:
+      allOf: [{$ref: "#/components/schemas/EventHeader"}]
+      type: object
+      description: Text to append to the model's current response
+      required: [type]
+      properties:
+        type: {const: text_delta}
+        text: {type: string}
+    TextReset:
+      allOf: [{$ref: "#/components/schemas/EventHeader"}]
+      type: object
+      description: Discard the text of the model's current response, which is retried
+      required: [type]
+      properties:
+        type: {const: text_reset}
+    ToolProgress:
+      allOf: [{$ref: "#/components/schemas/EventHeader"}]
+      type: object
+      description: The progress of a call
+      required: [type, call_id, name, progress, total, message]
+      properties:
+        type: {const: tool_progress}
+        call_id: {type: string}
+        name: {type: string}
+        progress: {type: number}
+        total: {type: number, description: 0 if it is unknown}
+        message: {type: string}
+    Record:
+      description: A journal record. Later releases may add types and fields, which a client should ignore
+      oneOf:
+        - {$ref: "#/components/schemas/RunStarted"}
+        - {$ref: "#/components/schemas/HistoryJoined"}
+        - {$ref: "#/components/schemas/MessageReceived"}
+        - {$ref: "#/components/schemas/TurnStarted"}
+        - {$ref: "#/components/schemas/ModelCallFinished"}
+        - {$ref: "#/components/schemas/ModelCallDiscarded"}
+        - {$ref: "#/components/schemas/ContextCompacted"}
+        - {$ref: "#/components/schemas/OutputRejected"}
+        - {$ref: "#/components/schemas/ToolCallStarted"}
+        - {$ref: "#/components/schemas/TaskStarted"}
+        - {$ref: "#/components/schemas/ToolCallFinished"}
+        - {$ref: "#/components/schemas/ChildChanged"}
+        - {$ref: "#/components/schemas/ChildFinished"}
+        - {$ref: "#/components/schemas/Suspended"}
+        - {$ref: "#/components/schemas/Resumed"}
+        - {$ref: "#/components/schemas/RetryScheduled"}
+        - {$ref: "#/components/schemas/CancelRequested"}
+        - {$ref: "#/components/schemas/TakeoverStarted"}
+        - {$ref: "#/components/schemas/RunContinued"}
+        - {$ref: "#/components/schemas/RunFinished"}
+    RecordHeader:
+      type: object
+      required: [run_id, seq, at]
+      properties: {run_id: {type: string}, seq: {type: integer, minimum: 1}, at: {type: string, format: date-time}}
+    RunStarted:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: The first record of every Run
+      required: [type, spec, version, scope, input]
+      properties:
+        type: {const: run_started}
+        spec: {type: string}
+        version: {type: string}
+        scope: {$ref: "#/components/schemas/Scope"}
+        delegate: {type: string, description: The caller that started the Run for its principal}
+        input: {type: string}
+        attachments: {type: array, items: {$ref: "#/components/schemas/Part"}}
+        instructions: {type: string, description: Instructions that follow those of the Spec}
+        imported: {type: integer, description: The number of earlier messages that the caller supplied}
+        client_tools: {type: array, items: {type: object, required: [name, input_schema], properties: {name: {type: string}, description: {type: string}, input_schema: {}}}}
+        key: {type: string, description: The idempotency key}
+        owner: {type: string, description: The process that executes the Run}
+        client: {type: string, description: The client of a gateway call}
+        client_session: {type: string, description: A digest of that client's session}
+        request: {$ref: "#/components/schemas/MCPRequest"}
+        follows: {type: string, description: The Run whose conversation this one continues}
+        retries: {type: string, description: The Run that this one retries}
+        conversation: {type: string, description: The conversation's first Run; absent in that Run}
+        queued: {type: boolean, description: "The Run waits for an earlier one, and gets its history from history_joined"}
+        interrupts: {type: string, description: The Run that this one's message cancels}
+        parent: {$ref: "#/components/schemas/Parent"}
+        metadata: {$ref: "#/components/schemas/Metadata"}
+        labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
+        compaction: {$ref: "#/components/schemas/Compaction"}
+        traceparent: {type: string}
+        tracestate: {type: string}
+        guard: {type: integer, description: The revision of the rules that count tool failures}
+        requires: {type: string, description: "What a process must support to make the Run's calls, such as rules or conditions"}
+        webhooks: {$ref: "#/components/schemas/Webhooks"}
+    HistoryJoined:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A queued Run received the conversation of the Run that it follows
+      required: [type]
+      properties:
+        type: {const: history_joined}
+        from: {type: string, description: That Run; absent if it was deleted}
+        compaction: {$ref: "#/components/schemas/Compaction"}
+        labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
+    MessageReceived:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A user's message, which the model reads at the next turn
+      required: [type, input]
+      properties:
+        type: {const: message_received}
+        input: {type: string}
+        attachments: {type: array, items: {$ref: "#/components/schemas/Part"}}
+        key: {type: string, description: The idempotency key}
+        delegate: {type: string}
+    TurnStarted:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: The tools and servers of a turn
+      required: [type, turn, tools, servers]
+      properties:
+        type: {const: turn_started}
+        turn: {type: integer}
+        tools:
+          type: [array, "null"]
+          items: {type: object, required: [name, server, tool, class], properties: {name: {type: string}, server: {type: string}, tool: {type: string}, class: {type: string}}}
+        servers: {type: [array, "null"], items: {$ref: "#/components/schemas/OfferedServer"}}
+    ModelCallFinished:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Spending"}]
+      type: object
+      description: The model's response, or the call that a gateway client requested
+      required: [type, turn, text, tool_calls, usage, request_bytes, duration_ms]
+      properties:
+        type: {const: model_call_finished}
+        turn: {type: integer}
+        text: {type: string}
+        tool_calls:
+          type: [array, "null"]
+          items:
+            type: object
+            required: [call_id, name, arguments]
+            properties: {call_id: {type: string}, name: {type: string}, arguments: {description: "An object, or the model's text if that is not a JSON object"}}
+        parts: {type: array, items: {$ref: "#/components/schemas/Part"}, description: The ordered content; absent if text and tool_calls are all of it}
+        cut: {type: string, description: Why the endpoint truncated the response}
+        refusal: {type: string, description: Why the model declined the request}
+        empty: {type: boolean, description: The response had neither text nor calls}
+        warnings: {type: array, items: {type: string}}
+        omitted_tools: {type: array, items: {$ref: "#/components/schemas/OmittedTool"}}
+        request_bytes: {type: integer}
+        duration_ms: {type: integer}
+    ModelCallDiscarded:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Spending"}]
+      type: object
+      description: A model request that cost tokens, but whose response was not used
+      required: [type, model, usage]
+      properties:
+        type: {const: model_call_discarded}
+    ContextCompacted:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Compaction"}, {$ref: "#/components/schemas/Spending"}]
+      type: object
+      description: The conversation was shortened to fit the context window
+      required: [type, turn]
+      properties:
+        type: {const: context_compacted}
+        turn: {type: integer}
+    OutputRejected:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A final response did not match the Spec's output_schema
+      required: [type, turn, feedback]
+      properties:
+        type: {const: output_rejected}
+        turn: {type: integer}
+        feedback: {type: string, description: What the model is told}
+    ToolCallStarted:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A call is about to be sent
+      required: [type, call_id, parent_call_id, name, server, tool, arguments]
+      properties:
+        type: {const: tool_call_started}
+        call_id: {type: string}
+        parent_call_id: {type: string, description: "The call whose program made this call, or empty"}
+        name: {type: string}
+        server: {type: string}
+        tool: {type: string}
+        class: {type: string}
+        arguments: {description: The arguments as sent}
+        verdict: {$ref: "#/components/schemas/Verdict"}
+        rule: {$ref: "#/components/schemas/Rule"}
+        labels: {type: array, items: {type: string}, description: The labels that the result brings}
+        child: {type: string, description: The Run that a call of a sub-agent starts}
+    TaskStarted:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A server accepted a call and provides its result later
+      required: [type, call_id]
+      properties:
+        type: {const: task_started}
+        call_id: {type: string}
+        task_id: {type: string}
+        request: {$ref: "#/components/schemas/MCPRequest"}
+    ToolCallFinished:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: The single outcome of a call
+      required: [type, call_id, parent_call_id, name, outcome, result, error, duration_ms]
+      properties:
+        type: {const: tool_call_finished}
+        call_id: {type: string}
+        parent_call_id: {type: string}
+        name: {type: string}
+        outcome: {$ref: "#/components/schemas/Outcome"}
+        result: {type: string, description: What the model reads}
+        parts: {type: array, items: {$ref: "#/components/schemas/Part"}, description: The ordered content of a result with images or files}
+        structured: {description: The tool's structured result}
+        raw: {description: "The server's result, for a gateway call"}
+        raw_error: {description: "The server's JSON-RPC error, for a gateway call"}
+        error: {$ref: "#/components/schemas/OptionalFailure"}
+        verdict: {$ref: "#/components/schemas/Verdict", description: Present if the gate stopped the call}
+        rule: {$ref: "#/components/schemas/Rule"}
+        server: {type: string}
+        tool: {type: string}
+        class: {type: string}
+        arguments: {description: The arguments of a program's call that never started}
+        duration_ms: {type: integer}
+        session: {type: string, description: A random label of the Run's own MCP session}
+        request: {$ref: "#/components/schemas/MCPRequest"}
+        abridged: {type: boolean, description: Some content is omitted}
+        full:
+          type: object
+          description: Describes the whole text if result is an excerpt
+          required: [digest, bytes, head, tail, lines]
+          properties: {digest: {type: string}, bytes: {type: integer}, head: {type: integer}, tail: {type: integer}, lines: {type: integer}}
+    ChildChanged:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A sub-agent has finished or suspended
+      required: [type, child]
+      properties:
+        type: {const: child_changed}
+        child: {type: string}
+    ChildFinished:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: What a sub-agent and its descendants used and did
+      required: [type, call_id, child, state, usage]
+      properties:
+        type: {const: child_finished}
+        call_id: {type: string}
+        child: {type: string}
+        state: {$ref: "#/components/schemas/RunState"}
+        usage: {$ref: "#/components/schemas/Usage"}
+        cost: {type: number}
+        labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
+        writes: {type: array, items: {type: string}, description: The calls that took effect or may have}
+    Suspended:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Wait"}]
+      type: object
+      description: The Run waits for an approval, consent or input
+      required: [type]
+      properties:
+        type: {const: suspended}
+    Resumed:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: The decision on one wait
+      required: [type, reason, call_id, approved, by]
+      properties:
+        type: {const: resumed}
+        reason: {$ref: "#/components/schemas/Reason"}
+        call_id: {type: string}
+        approved: {type: boolean}
+        by: {type: string, description: 'The principal that decided, or "PRINCIPAL (via DELEGATE)"'}
+        why: {type: string}
+        answer: {description: The responses to a request for input}
+        arguments: {description: "The approver's edit, if any"}
+    RetryScheduled:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Retry"}]
+      type: object
+      description: The Run waits for a dependency
+      required: [type]
+      properties:
+        type: {const: retry_scheduled}
+    CancelRequested:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A request to cancel the Run
+      required: [type, by]
+      properties:
+        type: {const: cancel_requested}
+        by: {type: string}
+    TakeoverStarted:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A process is claiming a Run whose owner's lease has expired
+      required: [type, owner, attempt]
+      properties:
+        type: {const: takeover_started}
+        owner: {type: string}
+        attempt: {type: integer}
+    RunContinued:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: A process has claimed the Run
+      required: [type, owner]
+      properties:
+        type: {const: run_continued}
+        owner: {type: string}
+    RunFinished:
+      allOf: [{$ref: "#/components/schemas/RecordHeader"}]
+      type: object
+      description: The last record of every Run
+      required: [type, state, text, error]
+      properties:
+        type: {const: run_finished}
+        state: {$ref: "#/components/schemas/RunState"}
+        text: {type: string}
+        error: {$ref: "#/components/schemas/OptionalFailure"}
+        output: {description: The validated result if the Spec has an output_schema}
+        webhooks: {$ref: "#/components/schemas/Webhooks"}
+    Rule: {type: string, description: "The rule that decided on the call: its name, or a built-in check such as @selectors"}
+    Webhooks: {type: string, description: "The names of the tenant's webhooks, separated by spaces"}
+    Spending:
+      type: object
+      properties:
+        endpoint: {type: string, description: The model endpoint that responded; absent for the default one}
+        model: {type: string}
+        usage: {$ref: "#/components/schemas/Usage"}
+        usage_estimated: {type: boolean, description: The runtime estimated counts that the endpoint omitted}
+        cost: {type: number, description: Absent if the model has no price}
+    Compaction:
+      type: object
+      description: How the conversation is shortened for the model
+      properties:
+        summarized: {type: integer, description: The number of messages that the summary replaces}
+        summary: {type: string}
+        old: {$ref: "#/components/schemas/Truncation", description: Applies to the tool results that the model had read}
+        recent: {$ref: "#/components/schemas/Truncation"}
+    Truncation:
+      type: object
+      description: Each tool result among the first messages is limited to about this many bytes
+      required: [messages, bytes]
+      properties: {messages: {type: integer}, bytes: {type: integer}}
+    Parent:
+      type: object
+      description: The call that started the Run of a sub-agent
+      required: [run_id, call_id, agent, root]
       properties:
         run_id: {type: string}
-        seq: {type: integer, minimum: 1}
-        at: {type: string, format: date-time}
-        type:
-          enum: [run_started, turn_started, model_call_finished, tool_call_started, tool_call_finished, suspended, resumed, cancel_requested, run_continued, run_finished, context_compacted, output_rejected, retry_scheduled, task_started, model_call_discarded, takeover_started, child_finished, child_changed]
-        parts: {type: array, items: {$ref: "#/components/schemas/Part"}, description: The ordered content of a response or tool result}
-        endpoint: {type: string, description: The model endpoint that responded; absent for the default one}
-        model: {type: string, description: The model that responded}
-        usage: {$ref: "#/components/schemas/Usage"}
-        verdict: {enum: [allow, ask, deny], description: "The gate's decision, in tool_call_started, or in tool_call_finished if it stopped the call"}
-        rule: {type: string, description: "The rule that gave the verdict: its name, or a built-in check such as @selectors"}
-        labels:
+        call_id: {type: string}
+        agent: {type: string}
+        root: {type: string, description: The Run at the top of the tree}
+        deadline: {type: string, format: date-time}
+        limits:
           type: array
-          description: In tool_call_started, the names of the labels that the result brings. In run_started and suspended, the conversation's labels
-          items: {anyOf: [{type: string}, {$ref: "#/components/schemas/Label"}]}
-        arguments: {description: "In suspended, as requested. In resumed, the approver's edit, if any. In tool_call_started, as sent"}
-        omitted_tools:
-          type: array
-          description: Tools that the endpoint could not be offered
-          items: {type: object, properties: {name: {type: string}, reason: {type: string}}}
+          description: The usage limits of the Runs above this one
+          items: {type: object, required: [run_id], properties: {run_id: {type: string}, max_tokens: {type: integer}, max_cost: {type: number}}}
+    MCPRequest:
+      type: object
+      description: Identifies a tools/call request in traces
+      required: [id]
+      properties: {id: {type: string}, protocol_version: {type: string}}
+    OfferedServer:
+      type: object
+      required: [name, reachable, tool_count, deferred, reason]
+      properties: {name: {type: string}, reachable: {type: boolean}, tool_count: {type: integer}, deferred: {type: boolean}, reason: {type: string}}
+    OmittedTool:
+      type: object
+      description: A tool that the endpoint could not be offered
+      required: [name, reason]
+      properties: {name: {type: string}, reason: {type: string}}
     Tools:
       type: object
       additionalProperties: false
       required: [servers, tools]
       properties:
-        servers: {type: array, items: {type: object}}
+        servers: {type: array, items: {$ref: "#/components/schemas/OfferedServer"}}
         tools:
           type: array
           items:
@@ -1237,9 +1752,11 @@ components:
         url: {type: string}
         protocol_version: {type: string}
         tool_count: {type: integer}
-        tools: {type: array, items: {type: object}}
+        tools:
+          type: array
+          items: {type: object, required: [name, description, class], properties: {name: {type: string}, description: {type: string}, class: {type: string}}}
         grant: {anyOf: [{type: "null"}, {$ref: "#/components/schemas/Grant"}]}
-        error: {anyOf: [{type: "null"}, {$ref: "#/components/schemas/Failure"}]}
+        error: {$ref: "#/components/schemas/OptionalFailure"}
     StoredGrant:
       type: object
       additionalProperties: false

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
+
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/access"
@@ -80,6 +82,9 @@ func statusOf(err error) int {
 	}
 	if _, unknown := errors.AsType[*access.Unknown](err); unknown {
 		return http.StatusUnauthorized
+	}
+	if errors.Is(err, conversation.ErrUnknown) {
+		return http.StatusNotFound
 	}
 	if _, conflict := errors.AsType[*approval.NotWaiting](err); conflict {
 		return http.StatusConflict

@@ -94,7 +94,7 @@ func (a *API) searchRuns(ctx context.Context, filter journal.Filter) (any, error
 		summaries, err := a.Runtime.Runs().List(ctx, filter.Query)
 		return append([]journal.Summary{}, summaries...), err
 	}
-	return append([]journal.RunInfo{}, found...), err
+	return a.explainFailures(ctx, found), err
 }
 
 func (a *API) listConversations(r request) (response, error) {
@@ -106,11 +106,13 @@ func (a *API) listConversations(r request) (response, error) {
 	return listOf("conversations", found), err
 }
 
-// conversation is a conversation's totals and one page of its Runs, oldest first.
-type conversation struct {
+// conversationPage is a conversation's totals and one page of its Runs, oldest first.
+type conversationPage struct {
 	journal.Conversation
 
 	Runs []run `json:"runs"`
+	// Line holds the IDs of the Runs that the next message continues, oldest first.
+	Line []string `json:"line"`
 }
 
 func (a *API) readConversation(r request) (response, error) {
@@ -128,11 +130,14 @@ func (a *API) readConversation(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	result := conversation{found, []run{}}
+	result := conversationPage{Conversation: found, Runs: []run{}}
+	if result.Line, err = a.Runtime.Runs().Line(r.Context(), found.ID); err != nil {
+		return response{}, err
+	}
 	for _, info := range slices.Backward(page) {
-		described, err := a.describeRun(r.Context(), info.Summary)
+		described, err := a.describeRun(r.Context(), info)
 		if err == nil {
-			err = memory.Charge(r.Context(), int64(len(described.Input)+len(described.Text)+len(described.Output))*memory.Copies)
+			err = memory.Charge(r.Context(), described.size()*memory.Copies)
 		}
 		if err != nil {
 			return response{}, err

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/model"
+
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
@@ -35,9 +38,26 @@ func (a *API) readUsage(r request) (response, error) {
 			fmt.Sprintf("the report has more than %d rows; narrow tenant, since or until, or shorten group_by", maxUsageRows), nil)
 	}
 	return response{body: struct {
-		Usage []journal.UsageTotal `json:"usage"`
-		Total journal.UsageTotal   `json:"total"`
-	}{append([]journal.UsageTotal{}, rows...), sumUsage(rows)}}, err
+		Usage   []journal.UsageTotal    `json:"usage"`
+		Total   journal.UsageTotal      `json:"total"`
+		Budgets map[string]model.Budget `json:"budgets,omitempty"`
+	}{append([]journal.UsageTotal{}, rows...), sumUsage(rows), a.budgets(query.Tenant, rows)}}, err
+}
+
+// budgets returns the budget of the queried tenant, and those of the tenants in the rows. It omits unlimited ones.
+func (a *API) budgets(queried string, rows []journal.UsageTotal) map[string]model.Budget {
+	budgets := map[string]model.Budget{}
+	planes := a.Access.(registry.Authenticator).Planes
+	add := func(tenant string) {
+		if budget := planes.Budget(tenant); tenant != "" && budget != (model.Budget{}) {
+			budgets[tenant] = budget
+		}
+	}
+	add(queried)
+	for _, row := range rows {
+		add(row.Tenant)
+	}
+	return budgets
 }
 
 func usageQuery(r request) (query journal.UsageQuery, err error) {

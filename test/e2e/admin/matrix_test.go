@@ -79,6 +79,7 @@ var matrix = []struct {
 	{pattern: "GET /v1/runs", want: anyCaller},
 	{pattern: "GET /v1/conversations", want: anyCaller},
 	{pattern: "GET /v1/conversations/{conversation}", want: viewers},
+	{pattern: "POST /v1/conversations/{conversation}/messages", want: ownerOnly, permitted: 202, body: `{"input":"crm__whoami"}`},
 	{pattern: "GET /v1/runs/{run}", want: viewers},
 	{pattern: "GET /v1/runs/{run}/records", want: viewers},
 	{pattern: "GET /v1/runs/{run}/events", want: viewers},

@@ -1,0 +1,258 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxErrorMessage limits the error message in a listing, in bytes.
+	maxErrorMessage = 300
+	// Error messages are not indexed, so a listing reads them from the records: for at most maxExplained Runs, and
+	// for at most explainTimeout.
+	maxExplained   = 100
+	explainTimeout = 2 * time.Second
+)
+
+// listedRun is a Run in a listing.
+type listedRun struct {
+	journal.RunInfo
+
+	// ErrorMessage is the start of the message that belongs to ErrorKind.
+	ErrorMessage string `json:"error_message,omitempty"`
+}
+
+// run is the API's full representation of a Run.
+type run struct {
+	listedRun
+
+	// Seq is the last record's sequence number. A client sends it back in the "seen" field of a decision.
+	Seq   int64  `json:"seq"`
+	Input string `json:"input"`
+	// Follows is the Run whose conversation this one continues, if any.
+	Follows string `json:"follows,omitempty"`
+	// Waits is what a suspended Run waits for.
+	Waits []journal.Suspended `json:"waits"`
+	Text  string              `json:"text"`
+	Error *journal.Error      `json:"error"`
+	// Retries is the Run that this one retries.
+	Retries string `json:"retries,omitempty"`
+	// Retry is the current wait for an unavailable dependency.
+	Retry       *journal.RetryScheduled `json:"retry,omitempty"`
+	Attachments []model.Part            `json:"attachments,omitempty"`
+	Output      journal.JSON            `json:"output,omitempty"`
+	Usage       model.Usage             `json:"usage"`
+	// Delegate is the caller that started the Run for its principal, if any.
+	Delegate string `json:"delegate,omitempty"`
+	// Messages lists the messages that steered the Run.
+	Messages []steeringMessage `json:"messages,omitempty"`
+	Parent   *journal.Parent   `json:"parent,omitempty"`
+	Children []childRun        `json:"children,omitempty"`
+	// ChildUsage is the total of the finished sub-agents, which Usage does not include.
+	ChildUsage model.Usage `json:"child_usage,omitzero"`
+	// Refusal, Empty, Warnings and Refused are as in psych.Result.
+	Refusal  string                `json:"refusal,omitempty"`
+	Empty    bool                  `json:"empty,omitempty"`
+	Warnings []string              `json:"warnings,omitempty"`
+	Refused  []journal.RefusedCall `json:"refused,omitempty"`
+}
+
+type steeringMessage struct {
+	Seq         int64        `json:"seq"`
+	At          time.Time    `json:"at"`
+	Input       string       `json:"input"`
+	Attachments []model.Part `json:"attachments,omitempty"`
+}
+
+// childRun is a call of a sub-agent. Its Run is created shortly after the call is recorded.
+type childRun struct {
+	RunID  string `json:"run_id"`
+	CallID string `json:"call_id"`
+	Agent  string `json:"agent"`
+	// State is set once the parent has recorded the child's end.
+	State journal.RunState `json:"state,omitempty"`
+}
+
+// size estimates the bytes of text that the representation holds.
+func (r *run) size() int64 {
+	size := len(r.Input) + len(r.Text) + len(r.Output)
+	for _, message := range r.Messages {
+		size += len(message.Input)
+	}
+	return int64(size)
+}
+
+func (a *API) readRun(r request) (response, error) {
+	result, err := a.loadRun(r, r.PathValue("run"))
+	return response{body: result}, err
+}
+
+func (a *API) loadRun(r request, id string) (run, error) {
+	info, err := a.runInfo(r.Context(), id)
+	if err != nil {
+		return run{}, err
+	}
+	if id == "" || info.RunID == "" || !r.caller.Sees(info.Scope) {
+		return run{}, notFound("there is no run " + id)
+	}
+	return a.describeRun(r.Context(), info)
+}
+
+// runInfo returns a Run's entry in listings, or the zero value for an unknown Run. If the store cannot search, only
+// the summary is set.
+func (a *API) runInfo(ctx context.Context, id string) (journal.RunInfo, error) {
+	query := journal.Query{RunID: id, Limit: 1}
+	found, err := a.Runtime.Runs().Search(ctx, journal.Filter{Query: query})
+	if errors.Is(err, errors.ErrUnsupported) {
+		summaries, err := a.Runtime.Runs().List(ctx, query)
+		if len(summaries) == 0 {
+			return journal.RunInfo{}, err
+		}
+		return journal.RunInfo{Summary: summaries[0]}, err
+	}
+	if len(found) == 0 {
+		return journal.RunInfo{}, err
+	}
+	return found[0], err
+}
+
+// describeRun adds to a Run's entry in listings the details from its records, such as input, output and usage.
+func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error) {
+	state, err := runstore.Summarize(ctx, a.Runtime.Runs().Store(), info.RunID)
+	if err != nil {
+		return run{}, err
+	}
+	// The Run may have advanced since info was read. The totals of a finished Run must be final.
+	if state.Finished != nil && !info.Status.Ended() {
+		latest, err := a.runInfo(ctx, info.RunID)
+		if err != nil {
+			return run{}, err
+		} else if latest.RunID != "" {
+			info = latest
+		}
+	}
+	info.Standing = state.Standing
+	if info.Kind == "" {
+		fillFromRecords(&info, state)
+	}
+	started := state.Started
+	result := run{
+		listedRun: listedRun{RunInfo: info}, Seq: state.Seq, Input: started.Input, Attachments: started.Attachments, Follows: started.Follows,
+		Retries: started.Retries, Waits: state.Waits(), Retry: state.Retry, Usage: state.Usage, ChildUsage: state.ChildUsage,
+		Delegate: started.Delegate, Parent: started.Parent, Refused: state.Refused,
+	}
+	result.Metadata = started.Metadata
+	if state.Finished != nil {
+		result.Text, result.Output, result.Error = state.Finished.Text, state.Finished.Output, state.Finished.Error
+		result.Refusal, result.Empty, result.Warnings = state.Refusal, state.Empty && state.Finished.State == journal.StateCompleted, state.Warnings
+	}
+	if a.lacksWorker() && isUnclaimed(info.Summary) {
+		result.Warnings = []string{unclaimedWarning}
+	}
+	if result.Error != nil {
+		result.ErrorMessage = truncate.Bytes(result.Error.Message, maxErrorMessage)
+	} else if hasFailed(info) {
+		result.ErrorMessage = a.errorMessage(ctx, info)
+	}
+	if state.Children+len(state.Received) > 0 {
+		err = a.addMessagesAndChildren(ctx, &result)
+	}
+	return result, err
+}
+
+// fillFromRecords sets the fields of info that a store without search does not provide.
+func fillFromRecords(info *journal.RunInfo, state *runlog.Summary) {
+	started := state.Started
+	info.Kind, info.InputPreview, info.Client = runindex.KindOf(started), runindex.Preview(started.Input), started.Client
+	info.Conversation = cmp.Or(started.Conversation, runindex.Parent(started), info.RunID)
+	totals := runindex.Totals{Tokens: state.Usage.Tokens(), Cost: state.Cost}
+	if state.Finished != nil && state.Finished.Error != nil {
+		totals.RunError = string(state.Finished.Error.Kind)
+	}
+	if len(state.Calls) > 0 && state.Calls[0].Finished != nil {
+		totals.Outcome = string(state.Calls[0].Finished.Outcome)
+	}
+	totals.Fill(info)
+}
+
+func (a *API) addMessagesAndChildren(ctx context.Context, result *run) error {
+	account := memory.From(ctx).ForOutline()
+	defer account.Close()
+	for record, err := range runlog.Each(memory.With(ctx, account), a.Runtime.Runs().Store(), result.RunID, 1, journal.DetailOutline) {
+		if err != nil || record.Seq > result.Seq {
+			return runstore.Failure(err)
+		}
+		switch entry := record.Entry.(type) {
+		case journal.MessageReceived:
+			result.Messages = append(result.Messages, steeringMessage{record.Seq, record.At, entry.Input, entry.Attachments})
+		case journal.ToolCallStarted:
+			if entry.Child != "" {
+				result.Children = append(result.Children, childRun{RunID: entry.Child, CallID: entry.CallID, Agent: entry.Name})
+			}
+		case journal.ChildFinished:
+			for i, child := range result.Children {
+				if child.RunID == entry.Child {
+					result.Children[i].State = entry.State
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// hasFailed reports whether a Run has an error, or is a gateway call without a successful result.
+func hasFailed(info journal.RunInfo) bool {
+	return info.ErrorKind != "" || info.Outcome != "" && info.Outcome != journal.OutcomeOK
+}
+
+// explainFailures returns the rows of a listing.
+func (a *API) explainFailures(ctx context.Context, found []journal.RunInfo) []listedRun {
+	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
+	defer cancel()
+	rows, explained := make([]listedRun, len(found)), 0
+	for i, info := range found {
+		if rows[i].RunInfo = info; hasFailed(info) && explained < maxExplained && ctx.Err() == nil {
+			rows[i].ErrorMessage = a.errorMessage(ctx, info)
+			explained++
+		}
+	}
+	return rows
+}
+
+// errorMessage returns the start of a Run's error message, or else that of its gateway call. It returns "" if the
+// records cannot be read, because the rest of a listing is still useful.
+func (a *API) errorMessage(ctx context.Context, info journal.RunInfo) (message string) {
+	detail := journal.DetailOutline
+	if info.Kind == journal.KindGateway {
+		detail = journal.DetailAbridged
+	}
+	for record, err := range runlog.Each(ctx, a.Runtime.Runs().Store(), info.RunID, 1, detail) {
+		if err != nil {
+			return ""
+		}
+		var problem *journal.Error
+		switch entry := record.Entry.(type) {
+		case journal.ToolCallFinished:
+			if info.Kind == journal.KindGateway {
+				problem = cmp.Or(entry.Error, &journal.Error{Message: entry.Rendered().Result})
+			}
+		case journal.RunFinished:
+			problem = entry.Error
+		}
+		if problem != nil {
+			message = strings.Clone(truncate.Bytes(problem.Message, maxErrorMessage))
+		}
+	}
+	return message
+}
