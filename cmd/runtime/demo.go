@@ -20,8 +20,9 @@ func (p *program) demoCommand() *cobra.Command {
 		Long: `Run an example agent for two tenants, with no setup or network.
 
 The demo starts a real MCP server on loopback, with one token per tenant, and runs
-one agent for both tenants concurrently. The model follows a script. Afterwards, the
-server's request log shows which token each call carried.
+one agent for both tenants concurrently. A second agent delegates a task to it. The
+model follows a script. Afterwards, the server's request log shows which token each
+call carried.
 
 With --console, it serves the web console on loopback and keeps starting Runs until
 interrupted. It prints the URL and a token, and deletes its data on exit.`,
@@ -54,7 +55,7 @@ interrupted. It prints the URL and a token, and deletes its data on exit.`,
 			return demo.Run(cmd.Context(), options)
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record of both Runs as JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record of the Runs as JSON")
 	cmd.Flags().StringVar(&keep, "keep", "", "keep the demo's files in `DIR`, as a deployment to start from")
 	cmd.Flags().StringVar(&address, "desk", "", "serve only the demo's MCP server on `HOST:PORT`, until interrupted")
 	cmd.Flags().BoolVar(&console, "console", false, "serve the web console with live demo Runs, until interrupted")

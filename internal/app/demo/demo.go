@@ -1,5 +1,5 @@
 // Package demo implements "runtime demo": one agent runs for two tenants, with a scripted
-// model and a real MCP server on loopback.
+// model and a real MCP server on loopback. A second agent then delegates to the first.
 package demo
 
 import (
@@ -21,6 +21,7 @@ import (
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // demoFiles holds the demo's deployments, which consist only of files that a user would write.
@@ -57,9 +58,11 @@ func Run(ctx context.Context, options Options) error {
 	if err := writeDemoFiles("files", directory, desk.address); err != nil {
 		return err
 	}
-	version, err := deployment.ReadSpec(filepath.Join(directory, "support.yaml"))
-	if err != nil {
-		return err
+	versions := map[string]spec.Version{}
+	for _, file := range []string{supportSpec, triageSpec} {
+		if versions[file], err = deployment.ReadSpec(filepath.Join(directory, file)); err != nil {
+			return err
+		}
 	}
 	deployed, err := deployment.Load(filepath.Join(directory, "runtime.yaml"))
 	if err != nil {
@@ -74,7 +77,7 @@ func Run(ctx context.Context, options Options) error {
 		return err
 	}
 	defer rt.Shutdown()
-	demo := &demonstration{Options: options, runtime: rt.Runtime, version: version, desk: desk, approvals: deployed.Options().Approvals}
+	demo := &demonstration{Options: options, runtime: rt.Runtime, versions: versions, desk: desk, approvals: deployed.Options().Approvals}
 	if options.PrintJSON != nil {
 		return demo.printRecords(ctx)
 	}
@@ -121,11 +124,11 @@ func writeDemoFiles(source, directory, address string) error {
 	return nil
 }
 
-// demoModel returns a model that selects each tenant's script by the Run's input.
+// demoModel returns a model that selects a script by the Run's input.
 func demoModel(directory string) (psych.Model, error) {
 	scripts := map[string]model.Port{}
-	for _, request := range demoRuns {
-		file := filepath.Join(directory, request.tenant+".yaml")
+	for _, request := range append([]demoRun{delegatedRun}, demoRuns...) {
+		file := filepath.Join(directory, request.script)
 		text, err := deployment.ReadFile(file, "the script")
 		if err != nil {
 			return nil, err
