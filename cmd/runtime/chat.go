@@ -4,20 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/chat"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
-	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -28,8 +23,9 @@ func (p *program) chatCommand() *cobra.Command {
 		Use:   "chat [SPEC]",
 		Short: "Talk to an agent",
 		Long: `Talk to an agent. Each line is a message. Responses stream to standard output, and a
-call that needs approval or input prompts for it. SPEC and --config default to
-agent.yaml and runtime.yaml. The conversation is kept only if a store is configured.
+call that needs approval or input prompts for it, also in a sub-agent. On a terminal
+you can type while the agent works. SPEC and --config default to agent.yaml and
+runtime.yaml. The conversation is kept only if a store is configured.
 
 ` + chat.Help,
 		Example:           `  runtime chat support.yaml --config runtime.yaml --scope acme/ann`,
@@ -42,7 +38,7 @@ agent.yaml and runtime.yaml. The conversation is kept only if a store is configu
 			if session.Version, err = deployment.ReadSpec(common.selectSpec(args)); err != nil {
 				return err
 			}
-			session.By = cmp.Or(session.By, session.Scope.Principal, os.Getenv("USER"), "chat")
+			session.By = cmp.Or(session.By, deciderName(session.Scope, "chat"))
 			return p.chat(cmd.Context(), configOrDefault(common.config), session)
 		},
 	}
@@ -57,18 +53,7 @@ func (p *program) chat(ctx context.Context, file string, session *chat.Session) 
 	// The session handles interrupts itself.
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	var temporary string
-	defer func() { _ = os.RemoveAll(temporary) }()
-	rt, err := p.startWorker(ctx, file, func(d *deployment.Deployment, ctx context.Context) (_ journal.Store, err error) {
-		if d.Config.Store.Kind != config.Memory {
-			return d.Records(ctx)
-		}
-		// A Run cannot be suspended for approval in the memory store.
-		if temporary, err = os.MkdirTemp("", "psych-chat"); err != nil {
-			return nil, err
-		}
-		return sqlite.Open(ctx, filepath.Join(temporary, "chat.db"))
-	})
+	rt, err := p.startWorker(ctx, file, (*deployment.Deployment).Records, true)
 	if err != nil {
 		return err
 	}
@@ -81,13 +66,14 @@ func (p *program) chat(ctx context.Context, file string, session *chat.Session) 
 			return err
 		}
 	}
-	session.Runtime, session.Prompt = rt.Runtime, terminal.NewPrompt(p.in, p.errs, maxInput)
-	session.Screen = chat.Screen{Text: p.out, Notes: p.err, Status: p.live, Color: terminal.ColorFor(p.errs), Width: p.width}
+	p.authorizeOptional(ctx, rt.Runtime, session.Scope, session.Version)
+	session.Runtime, session.Prompt, session.Screen = rt.Runtime.Runtime, p.newPrompt(), p.screen()
+	session.CanAuthorize = session.Prompt.Interactive()
 	if session.Prompt.Interactive() {
 		fmt.Fprintf(p.err, "Chatting with %s. Type /help for commands, or Ctrl-D to leave.\n", terminal.Printable(session.Version.Spec().Name))
 	}
 	err = session.Run(ctx)
-	if session.LastRun != "" && temporary == "" {
+	if session.LastRun != "" && rt.temporary == "" {
 		p.note("to return to this conversation, add --continue %s", session.LastRun)
 	}
 	if err != nil {

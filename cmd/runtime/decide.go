@@ -196,12 +196,12 @@ its process died. If another process owns the Run, resume waits up to one lease 
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			common.config = configOrDefault(common.config)
-			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords)
+			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords, p.canPrompt(asJSON))
 			if err != nil {
 				return err
 			}
 			defer rt.Shutdown()
-			return p.runToCompletion(asJSON, common.config, func(options ...psych.StartOption) (*psych.Run, error) {
+			return p.runToCompletion(ctx, rt, asJSON, func(options ...psych.StartOption) (*psych.Run, error) {
 				confirmation := time.AfterFunc(resumeNoticeDelay, func() {
 					p.note("another process owns this run; waiting for its lease to expire")
 				})

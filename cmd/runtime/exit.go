@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 // The exit codes.
@@ -36,6 +37,9 @@ func exitCode(err error) int {
 	}
 	if _, waits := errors.AsType[*suspendedError](err); waits {
 		return exitSuspended
+	}
+	if errors.Is(err, terminal.ErrInterrupted) {
+		return exitInterrupted
 	}
 	if _, marked := errors.AsType[*workError](err); marked {
 		return exitFailed

@@ -35,13 +35,13 @@ Run fails too, retry it by its own ID.`,
 				}
 			}
 			common.config = configOrDefault(common.config)
-			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords)
+			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords, p.canPrompt(asJSON))
 			if err != nil {
 				return err
 			}
 			defer rt.Shutdown()
 			if !detach {
-				return p.runToCompletion(asJSON, common.config, func(options ...psych.StartOption) (*psych.Run, error) {
+				return p.runToCompletion(ctx, rt, asJSON, func(options ...psych.StartOption) (*psych.Run, error) {
 					return rt.Retry(ctx, args[0], version, options...)
 				})
 			}

@@ -34,6 +34,9 @@ func (p *program) runCommand() *cobra.Command {
 the Spec has an output_schema. Progress goes to standard error. With --json, each
 record goes to standard output instead, one per line.
 
+On a terminal, the command prompts for approvals and answers. Otherwise, with --json, or
+after Ctrl-D at a prompt, the Run stays suspended and the command exits with 3.
+
 SPEC and --config default to the files of runtime init: agent.yaml and runtime.yaml in
 the current directory. Without SPEC, the input defaults to standard input.
 
@@ -86,38 +89,45 @@ func (p *program) run(ctx context.Context, common commonFlags, file, input strin
 	if err != nil {
 		return err
 	}
-	rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).Records)
+	rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).Records, p.canPrompt(asJSON))
 	if err != nil {
 		return err
 	}
 	defer rt.Shutdown()
-	return p.runToCompletion(asJSON, common.config, func(options ...psych.StartOption) (*psych.Run, error) {
+	p.authorizeOptional(ctx, rt.Runtime, scope, version)
+	return p.runToCompletion(ctx, rt, asJSON, func(options ...psych.StartOption) (*psych.Run, error) {
 		return rt.Start(ctx, scope, version, input, append(options, psych.Attach(attachments...))...)
 	})
 }
 
-// runToCompletion starts a Run with start and prints its progress until it finishes or is suspended.
-func (p *program) runToCompletion(asJSON bool, config string, start func(options ...psych.StartOption) (*psych.Run, error)) error {
-	activity := &terminal.Activity{}
+// runToCompletion starts a Run with start and prints its progress until it finishes or stays suspended.
+func (p *program) runToCompletion(ctx context.Context, w *worker, asJSON bool, start func(options ...psych.StartOption) (*psych.Run, error)) error {
+	printer := &runPrinter{program: p, asJSON: asJSON, transcript: terminal.NewTranscript(terminal.ColorFor(p.errs), p.width())}
+	printer.transcript.Inline = w.prompts
+	activity := &printer.activity
 	progress := func(r psych.Progress) { activity.Progress(r.CallID, r.Progress, r.Total, r.Message) }
-	started, err := start(psych.OnText(activity.Say), psych.OnTextReset(activity.Reset), psych.OnProgress(progress))
-	if err != nil {
-		return err
+	options := []psych.StartOption{psych.OnText(activity.Say), psych.OnTextReset(activity.Reset), psych.OnProgress(progress)}
+	started, err := start(options...)
+	for ; err == nil; started, err = w.Resume(ctx, started.ID(), options...) {
+		if err := printer.follow(started); err != nil {
+			return err
+		}
+		result, err := started.Wait(context.Background())
+		switch {
+		case err != nil:
+			return &workError{err}
+		case result.State != psych.StateSuspended && asJSON:
+			return nil
+		case result.State != psych.StateSuspended:
+			return p.printResponse(cmp.Or(string(result.Output), result.Text))
+		}
+		if decided, err := p.decideInline(ctx, w, started.ID(), printer.scope, result); err != nil {
+			return &workError{err}
+		} else if !decided {
+			return &suspendedError{visible.Line(suspendedMessage(started.ID(), result, w.config))}
+		}
 	}
-	if err := p.follow(started, activity, asJSON); err != nil {
-		return err
-	}
-	result, err := started.Wait(context.Background())
-	switch {
-	case err != nil:
-		return &workError{err}
-	case result.State == psych.StateSuspended:
-		return &suspendedError{visible.Line(suspendedMessage(started.ID(), result, config))}
-	case asJSON:
-		return nil
-	default:
-		return p.printResponse(cmp.Or(string(result.Output), result.Text))
-	}
+	return err
 }
 
 func suspendedMessage(id string, result psych.Result, config string) string {
@@ -148,23 +158,38 @@ func configSuffix(config string) string {
 	return " --config " + config
 }
 
-// follow prints a Run's records until it finishes or is suspended.
-func (p *program) follow(started *psych.Run, activity *terminal.Activity, asJSON bool) error {
-	transcript := terminal.NewTranscript(terminal.ColorFor(p.errs), p.width())
-	if p.live != nil && !asJSON {
-		p.live.Follow(activity.Describe)
+// runPrinter prints the records of one Run, across its suspensions.
+type runPrinter struct {
+	*program
+	asJSON     bool
+	transcript *terminal.Transcript
+	activity   terminal.Activity
+	// scope is the Run's Scope, and printed the sequence number of the last record printed.
+	scope   messages.Scope
+	printed int64
+}
+
+// follow prints the Run's new records until it finishes or is suspended.
+func (p *runPrinter) follow(started *psych.Run) error {
+	if p.live != nil && !p.asJSON {
+		p.live.Follow(p.activity.Describe)
 		defer p.live.Leave()
 	}
 	for record := range started.Records() {
-		if asJSON {
-			if err := p.printJSON(record); err != nil {
-				started.Cancel()
-				return err
-			}
+		if record.Seq <= p.printed {
 			continue
 		}
-		activity.Record(record, time.Now())
-		p.printRecord(transcript, record)
+		p.printed = record.Seq
+		if first, ok := record.Entry.(journal.RunStarted); ok {
+			p.scope = first.Scope
+		}
+		if !p.asJSON {
+			p.activity.Record(record, time.Now())
+			p.printRecord(p.transcript, record)
+		} else if err := p.printJSON(record); err != nil {
+			started.Cancel()
+			return err
+		}
 	}
 	return nil
 }

@@ -33,15 +33,6 @@ func (p *program) start(ctx context.Context, file string) (*deployment.Runtime, 
 	return d.Start(ctx, options)
 }
 
-// startWorker returns a runtime that executes Runs.
-func (p *program) startWorker(ctx context.Context, file string, open openStore) (*deployment.Runtime, error) {
-	d, options, err := p.load(file)
-	if err != nil {
-		return nil, err
-	}
-	return startWithModels(ctx, d, options, open)
-}
-
 // startWithModels checks the models first, so that a bad configuration creates no database.
 func startWithModels(ctx context.Context, d *deployment.Deployment, options deployment.StartOptions, open openStore) (_ *deployment.Runtime, err error) {
 	if options.Model, options.Models, err = d.Models(); err != nil {

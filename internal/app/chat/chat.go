@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -20,10 +21,13 @@ import (
 )
 
 // Help describes what a user can type.
-const Help = `/attach FILE  attach an image or file to the next message
-/new          start a new conversation
-/exit         leave; Ctrl-D also works
-Ctrl-C stops a response.`
+const Help = `/attach FILE     attach an image or file to the next message
+/queue TEXT      send TEXT when the agent has finished; the default while it works
+/steer TEXT      show TEXT to the working agent at its next turn
+/interrupt TEXT  stop the working agent, and send TEXT
+/new             start a new conversation
+/exit            leave when the agent has finished; Ctrl-D also works
+Ctrl-C stops a response and drops the queued messages.`
 
 // cancelTimeout limits the wait for a cancelled Run to finish.
 const cancelTimeout = 10 * time.Second
@@ -37,55 +41,121 @@ type Session struct {
 	By string
 	// LastRun is the Run that the next message follows; empty for a new conversation.
 	LastRun string
-	Prompt  *terminal.Prompt
-	Screen  Screen
+	// CanAuthorize is as in [Decider].
+	CanAuthorize bool
+	Prompt       *terminal.Prompt
+	Screen       Screen
 	// ReadFiles loads attachments.
 	ReadFiles func(paths []string) ([]model.Part, error)
 
 	attached []string
+	// pending holds the unfinished Runs in the order in which they execute.
+	pending []message
+	// question is the prompt for a message, and interrupts receives Ctrl-C while no prompt is open.
+	question   terminal.Question
+	interrupts chan os.Signal
+	// leaving means that the session ends after the pending Runs.
+	leaving bool
 }
 
-// Run holds the conversation until the input ends or ctx is done. An interrupt during a response cancels only
-// the Run that produces the response. A failed Run ends the session unless the input is interactive.
+// message is a message that has started or queued a Run.
+type message struct {
+	runID, text string
+	queued      bool
+}
+
+// Run holds the conversation until the input ends or ctx is done. On a terminal, the user can type while the agent
+// works; other input is read only when it is needed. An interrupt during a response cancels only the pending Runs. A
+// failed Run ends the session unless the input is interactive.
 func (s *Session) Run(ctx context.Context) error {
-	for {
-		exchange, stop := signal.NotifyContext(ctx, os.Interrupt)
-		line, err := s.Prompt.Read(exchange, "> ")
-		recoverable := err == nil && s.Prompt.Interactive()
-		if err == nil {
-			err = s.handle(exchange, strings.TrimSpace(line))
+	s.question, s.interrupts = terminal.Question{Label: "> "}, make(chan os.Signal, 1)
+	signal.Notify(s.interrupts, os.Interrupt)
+	defer signal.Stop(s.interrupts)
+	defer s.Prompt.Close()
+	defer s.abort(ctx)
+	for len(s.pending) > 0 || !s.leaving {
+		var err error
+		if len(s.pending) > 0 {
+			err = s.followNext(ctx)
+		} else if line := s.read(ctx, &s.question); line.Err == nil {
+			err = s.handle(ctx, line.Text)
+		} else if isEnd(line.Err) || errors.Is(line.Err, terminal.ErrInterrupted) && s.Prompt.Interactive() {
+			return nil
+		} else {
+			return line.Err
 		}
-		stop()
 		switch {
 		case err == nil:
-		case err == io.EOF: //nolint:errorlint // a wrapped EOF is a network failure, not the end of the input
+		case isEnd(err):
 			return nil
-		case !recoverable || ctx.Err() != nil:
+		case !s.Prompt.Interactive() || ctx.Err() != nil:
 			return err
-		case errors.Is(err, context.Canceled):
-			s.Screen.note("stopped")
+		case errors.Is(err, terminal.ErrInterrupted):
+			s.stop(ctx)
 		default:
 			s.Screen.note("error: " + err.Error())
 		}
 	}
+	return nil
 }
 
+// isEnd reports whether err is the end of the input.
+func isEnd(err error) bool {
+	return err == io.EOF //nolint:errorlint // a wrapped EOF is a network failure
+}
+
+// read returns the next line, which may answer an earlier question.
+func (s *Session) read(ctx context.Context, question *terminal.Question) terminal.Line {
+	select {
+	case line := <-s.Prompt.Next(question):
+		return line
+	case <-s.interrupts:
+		return terminal.Line{Question: question, Err: terminal.ErrInterrupted}
+	case <-ctx.Done():
+		return terminal.Line{Question: question, Err: ctx.Err()}
+	}
+}
+
+// handle executes a command or sends a message.
 func (s *Session) handle(ctx context.Context, line string) error {
-	switch command, argument, _ := strings.Cut(line, " "); command {
-	case "":
+	isCommand, err := s.command(ctx, line)
+	if line = strings.TrimSpace(line); isCommand || line == "" {
+		return err
+	}
+	return s.send(ctx, line, queue)
+}
+
+// command executes a line if it is a command.
+func (s *Session) command(ctx context.Context, line string) (isCommand bool, err error) {
+	command, argument, _ := strings.Cut(strings.TrimSpace(line), " ")
+	switch argument = strings.TrimSpace(argument); command {
 	case "/exit", "/quit":
-		return io.EOF
+		s.leave()
 	case "/help":
 		fmt.Fprintln(s.Screen.Notes, Help)
 	case "/new":
+		if len(s.pending) > 0 {
+			return true, errors.New("the agent is still working; wait for it, or stop it with Ctrl-C")
+		}
 		s.LastRun, s.attached = "", nil
 		s.Screen.note("started a new conversation")
 	case "/attach":
-		return s.attach(strings.Trim(argument, ` '"`))
+		err = s.attach(strings.Trim(argument, `'"`))
+	case string(queue), string(steer), string(interrupt):
+		if argument == "" {
+			return true, fmt.Errorf("TEXT is missing: %s TEXT", command)
+		}
+		err = s.send(ctx, argument, mode(command))
 	default:
-		return s.send(ctx, line)
+		return false, nil
 	}
-	return nil
+	return true, err
+}
+
+func (s *Session) leave() {
+	if s.leaving = true; len(s.pending) > 0 {
+		s.Screen.note("leaving when the agent has finished; Ctrl-C stops it")
+	}
 }
 
 func (s *Session) attach(path string) error {
@@ -100,9 +170,17 @@ func (s *Session) attach(path string) error {
 	return nil
 }
 
-// send starts a Run for one message and waits for it to finish. If the wait fails, it cancels the Run, because
-// the next message can only follow a finished Run.
-func (s *Session) send(ctx context.Context, input string) error {
+// mode is the command that selects how a message reaches a working agent.
+type mode string
+
+const (
+	queue     mode = "/queue"
+	steer     mode = "/steer"
+	interrupt mode = "/interrupt"
+)
+
+// send delivers a message. If no Run is pending, the mode makes no difference.
+func (s *Session) send(ctx context.Context, input string, how mode) error {
 	if !utf8.ValidString(input) {
 		return errors.New("the message is not UTF-8 text")
 	}
@@ -110,45 +188,59 @@ func (s *Session) send(ctx context.Context, input string) error {
 	if s.attached = nil; err != nil {
 		return err
 	}
-	run, err := s.Runtime.Start(ctx, s.Scope, s.Version, input, psych.Following(s.LastRun), psych.Attach(attachments...))
+	options := []psych.StartOption{psych.Attach(attachments...)}
+	if len(s.pending) == 0 {
+		run, err := s.Runtime.Start(ctx, s.Scope, s.Version, input, append(options, psych.Following(s.LastRun))...)
+		if err == nil {
+			s.pending = append(s.pending, message{runID: run.ID()})
+		}
+		return err
+	}
+	confirmation := "queued; /steer TEXT or /interrupt TEXT would not wait"
+	switch how {
+	case steer:
+		options, confirmation = append(options, psych.Steer()), "queued, because the agent has no turn left"
+	case interrupt:
+		options, confirmation = append(options, psych.Interrupt()), "interrupting"
+	case queue:
+	}
+	id, err := s.Runtime.Send(ctx, s.Scope, s.pending[0].runID, s.Version, input, options...)
 	if err != nil {
 		return err
 	}
-	s.LastRun = run.ID()
-	finished, err := s.follow(ctx)
-	if err != nil {
-		s.abort(ctx)
-		return err
+	if slices.ContainsFunc(s.pending, func(m message) bool { return m.runID == id }) {
+		confirmation = "the agent will read this at its next turn"
+	} else {
+		s.pending = append(s.pending, message{runID: id, text: input, queued: true})
 	}
-	return finished.Error.Err()
+	s.Screen.note(confirmation)
+	return nil
 }
 
-func (s *Session) follow(ctx context.Context) (journal.RunFinished, error) {
-	view := s.Screen.newView()
-	defer view.pause()
-	for event, err := range s.Runtime.Events(ctx, s.LastRun, 0) {
-		if err != nil {
-			return journal.RunFinished{}, err
-		}
-		view.show(event)
-		switch entry := event.Record.Entry.(type) {
-		case journal.RunFinished:
-			return entry, nil
-		case journal.Suspended:
-			if err := s.decideAll(ctx, view, event.Record.Seq); err != nil {
-				return journal.RunFinished{}, err
-			}
-		}
+// stop cancels the pending Runs and reports the messages that no model will see.
+func (s *Session) stop(ctx context.Context) {
+	dropped := s.pending[min(1, len(s.pending)):]
+	s.abort(ctx)
+	s.Screen.note("stopped")
+	for _, m := range dropped {
+		s.Screen.note("not sent: " + m.text)
 	}
-	return journal.RunFinished{}, ctx.Err()
 }
 
-// abort cancels the last Run and waits until it has finished.
+// abort cancels the pending Runs. It starts with the last one, because a finished Run starts its successor.
 func (s *Session) abort(ctx context.Context) {
+	for _, m := range slices.Backward(s.pending) {
+		s.cancel(ctx, m.runID)
+	}
+	s.pending = nil
+}
+
+// cancel cancels a Run and waits until it has finished.
+func (s *Session) cancel(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
-	_ = s.Runtime.Runs().Cancel(ctx, s.LastRun, s.By) // the Run may have finished already
-	for _, err := range s.Runtime.Watch(ctx, s.LastRun, 0, journal.DetailOutline) {
+	_ = s.Runtime.Runs().Cancel(ctx, id, s.By) // the Run may have finished already
+	for _, err := range s.Runtime.Watch(ctx, id, 0, journal.DetailOutline) {
 		if err != nil {
 			s.Screen.note("cannot confirm the cancellation: " + err.Error())
 		}

@@ -5,64 +5,81 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/elicitation"
-	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// decideAll prompts the user for a decision on each waiting call, and then resumes the Run. It does nothing if
-// the Run has records after seq.
-func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
-	state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
-	if err != nil || state.Seq > seq {
-		return err
+// ErrNotAuthorized is wrapped by the error for a server that the user does not authorize.
+var ErrNotAuthorized = errors.New("requires authorization")
+
+// Decider prompts a user for the decisions that a suspended Run needs, including those of its sub-agents.
+type Decider struct {
+	Runs  psych.Runs
+	RunID string
+	// Seq is the last record of the suspended Run. A decision applies to no later request.
+	Seq int64
+	// By is recorded as the author of decisions.
+	By string
+	// Ask shows a label and returns the user's line.
+	Ask    func(ctx context.Context, label string) (string, error)
+	Screen Screen
+	// CanAuthorize means that resuming the Run prompts the user to authorize a server.
+	CanAuthorize bool
+}
+
+// Decide prompts for one decision and records it. The caller resumes the Run after its last wait.
+func (d Decider) Decide(ctx context.Context, wait journal.Suspended) (err error) {
+	switch wait.Reason {
+	case journal.ReasonApproval:
+		err = d.approve(ctx, wait)
+	case journal.ReasonInput:
+		err = d.answer(ctx, wait)
+	default:
+		err = d.authorize(ctx, wait)
 	}
-	if state.Wait != nil {
-		return needsAuthorization(*state.Wait)
+	if _, decidedElsewhere := errors.AsType[*approval.NotWaiting](err); decidedElsewhere {
+		d.Screen.note(err.Error())
+		return nil
 	}
-	view.pause()
-	for _, call := range state.Waiting() {
-		view.print(view.transcript.Lines(journal.Record{Entry: *call.Wait}))
-		err := s.decide(ctx, *call.Wait, psych.Seen(state.Seq))
-		if _, decidedElsewhere := errors.AsType[*approval.NotWaiting](err); decidedElsewhere {
-			s.Screen.note(err.Error())
-		} else if err != nil {
+	return err
+}
+
+func (d Decider) ask(ctx context.Context, label string) (string, error) {
+	line, err := d.Ask(ctx, label)
+	return strings.TrimSpace(line), err
+}
+
+// forAgent names the sub-agent that waits, if any, at the end of a label.
+func forAgent(wait journal.Suspended) string {
+	if wait.Origin.Agent == "" {
+		return ""
+	}
+	return " for " + visible.Line(wait.Origin.Agent)
+}
+
+// authorize offers to repeat an authorization that has failed or timed out. Consent is not recorded.
+func (d Decider) authorize(ctx context.Context, wait journal.Suspended) error {
+	if d.CanAuthorize {
+		line, err := d.ask(ctx, "Try again to authorize "+visible.Line(wait.Server)+forAgent(wait)+"? [y/N] ")
+		if err != nil || slices.Contains([]string{"y", "yes"}, strings.ToLower(line)) {
 			return err
 		}
 	}
-	// Busy means that a serving process on the same store has claimed the Run.
-	if _, err := s.Runtime.Resume(ctx, s.LastRun); failure.KindOf(err) != failure.KindBusy {
-		return err
-	}
-	return nil
+	return fmt.Errorf("server %q %w%s: %s", wait.Server, ErrNotAuthorized, forAgent(wait), wait.Because)
 }
 
-func (s *Session) decide(ctx context.Context, wait journal.Suspended, seen psych.DecisionOption) error {
-	switch wait.Reason {
-	case journal.ReasonApproval:
-		return s.approve(ctx, wait, seen)
-	case journal.ReasonInput:
-		return s.answer(ctx, wait, seen)
-	default:
-		return needsAuthorization(wait)
-	}
-}
-
-func needsAuthorization(wait journal.Suspended) error {
-	return fmt.Errorf("server %q requires authorization: %s", wait.Server, wait.Because)
-}
-
-func (s *Session) approve(ctx context.Context, wait journal.Suspended, seen psych.DecisionOption) error {
+func (d Decider) approve(ctx context.Context, wait journal.Suspended) error {
 	for {
-		line, err := s.readDecision(ctx, "Approve "+visible.Line(wait.Name)+"? [y/N] (e to edit) ")
+		line, err := d.ask(ctx, "Approve "+visible.Line(wait.Name)+forAgent(wait)+"? [y/N] (e to edit) ")
 		if err != nil {
 			return err
 		}
@@ -70,63 +87,87 @@ func (s *Session) approve(ctx context.Context, wait journal.Suspended, seen psyc
 		switch strings.TrimRight(strings.ToLower(word), ",.:") {
 		case "y", "yes":
 			if rest == "" { // "yes, but only half" is not an approval of this call
-				return s.Runtime.Runs().Approve(ctx, s.LastRun, wait.CallID, s.By, seen)
+				return d.Runs.Approve(ctx, d.RunID, wait.CallID, d.By, psych.Seen(d.Seq))
 			}
 		case "e", "edit":
-			if decided, err := s.approveEdited(ctx, wait, rest, seen); decided {
+			if decided, err := d.approveEdited(ctx, wait, rest); decided {
 				return err
 			}
 			continue
 		case "", "n", "no":
-			return s.Runtime.Runs().Deny(ctx, s.LastRun, wait.CallID, s.By, rest, seen)
+			return d.Runs.Deny(ctx, d.RunID, wait.CallID, d.By, rest, psych.Seen(d.Seq))
 		}
-		s.Screen.note("type y to approve, e to edit the arguments, or n and an optional reason to deny")
+		d.Screen.note("type y to approve, e to edit the arguments, or n and an optional reason to deny")
 	}
 }
 
 // approveEdited approves a call with other arguments, and prompts for them if they are empty. It returns false if
 // the user must be asked again, because the arguments are missing or invalid.
-func (s *Session) approveEdited(ctx context.Context, wait journal.Suspended, arguments string, seen psych.DecisionOption) (decided bool, err error) {
+func (d Decider) approveEdited(ctx context.Context, wait journal.Suspended, arguments string) (decided bool, err error) {
 	if arguments == "" {
-		if arguments, err = s.readDecision(ctx, "Approve with these arguments instead (JSON; empty to go back): "); arguments == "" || err != nil {
+		if arguments, err = d.ask(ctx, "Approve with these arguments instead (JSON; empty to go back): "); arguments == "" || err != nil {
 			return err != nil, err
 		}
 	}
-	err = s.Runtime.Runs().Approve(ctx, s.LastRun, wait.CallID, s.By, seen, psych.WithArguments(json.RawMessage(arguments)))
+	err = d.Runs.Approve(ctx, d.RunID, wait.CallID, d.By, psych.Seen(d.Seq), psych.WithArguments(json.RawMessage(arguments)))
 	if runstore.IsInvalidEdit(err) {
-		s.Screen.note(visible.Line(err.Error()))
+		d.Screen.note(visible.Line(err.Error()))
 		return false, nil
 	}
 	return true, err
 }
 
-func (s *Session) answer(ctx context.Context, wait journal.Suspended, seen psych.DecisionOption) error {
+func (d Decider) answer(ctx context.Context, wait journal.Suspended) error {
 	requests, err := elicitation.Parse(wait.Input.Requests)
 	if err != nil {
 		return err
 	}
+	label, declines := "Answer as JSON, or n to decline: ", []string{"", "n", "no"}
+	encode := func(line string) ([]byte, error) { return []byte(line), nil }
+	if terminal.IsQuestion(wait, requests) { // "no" may be the answer
+		label, declines = "Answer (empty to decline): ", []string{""}
+		encode = func(line string) ([]byte, error) { return answerQuestion(requests[0], line) }
+	}
 	for {
-		line, err := s.readDecision(ctx, "Answer as JSON, or n to decline: ")
+		line, err := d.ask(ctx, label)
 		if err != nil {
 			return err
 		}
-		if slices.Contains([]string{"", "n", "no"}, strings.ToLower(line)) {
-			return s.Runtime.Runs().Decline(ctx, s.LastRun, wait.CallID, s.By, seen)
+		if slices.Contains(declines, strings.ToLower(line)) {
+			return d.Runs.Decline(ctx, d.RunID, wait.CallID, d.By, psych.Seen(d.Seq))
 		}
-		if err = elicitation.Check(requests, []byte(line)); err == nil {
-			return s.Runtime.Runs().Answer(ctx, s.LastRun, wait.CallID, s.By, json.RawMessage(line), seen)
+		answer, err := encode(line)
+		if err == nil {
+			err = elicitation.Check(requests, answer)
 		}
-		s.Screen.note(err.Error())
+		if err == nil {
+			return d.Runs.Answer(ctx, d.RunID, wait.CallID, d.By, answer, psych.Seen(d.Seq))
+		}
+		d.Screen.note(err.Error())
 	}
 }
 
-func (s *Session) readDecision(ctx context.Context, label string) (string, error) {
-	line, err := s.Prompt.Read(ctx, label)
-	if errors.Is(err, io.EOF) {
-		s.Screen.note("no decision was made, so the run is cancelled")
-		if !s.Prompt.Interactive() {
-			err = errors.New("the input ended while a call was waiting")
+// answerQuestion encodes a line as the answer to ask_user.
+func answerQuestion(request elicitation.Request, line string) ([]byte, error) {
+	field := request.Fields[0]
+	if len(field.Options) > 0 {
+		index := optionIndex(field.Options, line)
+		if index < 0 {
+			return nil, fmt.Errorf("type one of the options, or its number from 1 to %d", len(field.Options))
 		}
+		line = field.Options[index].Value
 	}
-	return strings.TrimSpace(line), err
+	return json.Marshal(map[string]any{request.Key: map[string]any{"action": "accept", "content": map[string]string{field.Name: line}}})
+}
+
+// optionIndex returns the option that a line selects, or -1. An option's text takes precedence over the numbering,
+// because options may be numbers themselves.
+func optionIndex(options []elicitation.Option, line string) int {
+	if i := slices.IndexFunc(options, func(o elicitation.Option) bool { return o.Value == line }); i >= 0 {
+		return i
+	}
+	if n, err := strconv.Atoi(line); err == nil && n >= 1 && n <= len(options) {
+		return n - 1
+	}
+	return slices.IndexFunc(options, func(o elicitation.Option) bool { return strings.EqualFold(o.Value, line) })
 }

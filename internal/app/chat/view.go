@@ -3,6 +3,7 @@ package chat
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,8 @@ type Screen struct {
 	Text, Notes io.Writer
 	// Status is the status line; nil without a terminal.
 	Status *terminal.Live
+	// Shared means that Text is on the terminal of an open prompt, so it must be written through Status.
+	Shared bool
 	Color  terminal.Color
 	Width  func() int
 }
@@ -31,10 +34,14 @@ type view struct {
 	activity   terminal.Activity
 	// midLine means that the model's text has left the cursor inside a line.
 	midLine bool
+	// unavailable holds the lines about the servers that the previous turn lacked.
+	unavailable []string
 }
 
 func (s Screen) newView() *view {
-	return &view{Screen: s, transcript: terminal.NewTranscript(s.Color, s.Width())}
+	transcript := terminal.NewTranscript(s.Color, s.Width())
+	transcript.Inline = true
+	return &view{Screen: s, transcript: transcript}
 }
 
 func (v *view) show(event psych.Event) {
@@ -46,7 +53,7 @@ func (v *view) show(event psych.Event) {
 		v.note("the response above was interrupted and is discarded")
 	case psych.EventToolProgress:
 		v.activity.Progress(report.CallID, report.Progress, report.Total, report.Message)
-	case journal.TypeModelCallDiscarded: // may arrive inside a line of text
+	case journal.TypeModelCallDiscarded, journal.TypeMessageReceived: // may arrive inside a line of text
 	default:
 		v.showRecord(event.Record)
 	}
@@ -54,10 +61,14 @@ func (v *view) show(event psych.Event) {
 
 func (v *view) write(text string) {
 	v.hideStatus()
-	if terminal.IsTerminal(v.Text) {
-		text = terminal.PrintableLines(text)
+	switch {
+	case v.Shared:
+		v.Status.Stream(terminal.PrintableLines(text))
+	case terminal.IsTerminal(v.Text):
+		fmt.Fprint(v.Text, terminal.PrintableLines(text))
+	default:
+		fmt.Fprint(v.Text, text)
 	}
-	fmt.Fprint(v.Text, text)
 	v.midLine = !strings.HasSuffix(text, "\n")
 }
 
@@ -66,8 +77,13 @@ func (v *view) showRecord(record journal.Record) {
 	v.activity.Record(record, time.Now())
 	lines := v.transcript.Lines(record) // the transcript must see every record
 	switch entry := record.Entry.(type) {
-	case journal.ToolCallStarted, journal.ToolCallFinished, journal.RetryScheduled, journal.ContextCompacted, journal.OutputRejected:
+	case journal.ToolCallStarted, journal.ToolCallFinished, journal.ChildFinished, journal.RetryScheduled, journal.ContextCompacted, journal.OutputRejected:
 		v.print(lines)
+	case journal.TurnStarted:
+		if lines = v.transcript.Unavailable(entry); !slices.Equal(lines, v.unavailable) {
+			v.print(lines)
+		}
+		v.unavailable = lines
 	case journal.Resumed:
 		if len(entry.Arguments) > 0 {
 			v.print(lines)

@@ -106,7 +106,7 @@ func (a *Activity) Progress(callID string, done, total float64, message string) 
 func (a *Activity) Describe(now time.Time) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.retry != nil && a.retry.Dependency != journal.DependencyAgent {
+	if a.retry != nil && !isRoutine(*a.retry) {
 		return fmt.Sprintf("  waiting for %s, retry in %s", Printable(dependencyName(*a.retry)), seconds(a.retry.RetryAt.Sub(now)))
 	}
 	if len(a.calls) > 0 {

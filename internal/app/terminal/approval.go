@@ -10,20 +10,25 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // suspension formats a wait. The arguments are complete and never wrapped, because an approver decides on them.
 func (s *Transcript) suspension(wait journal.Suspended) []string {
 	head := fmt.Sprintf("for %s of the server %s", wait.Reason, wait.Server)
-	if wait.CallID != "" {
+	if wait.CallID != "" && (wait.Name != "" || wait.Origin.Agent == "") { // a sub-agent may wait without a call of its own
 		head = fmt.Sprintf("for %s of %s (%s, call %s%s)", wait.Reason, wait.Name, wait.Class, wait.CallID, ofProgram(wait))
 		s.arguments[wait.CallID] = string(wait.Arguments)
+	}
+	if wait.ForClient() {
+		head = fmt.Sprintf("for the client's result of %s (call %s)", wait.Name, wait.CallID)
 	}
 	if wait.Origin.Agent != "" {
 		head += " by the agent " + wait.Origin.Agent
 	}
 	words := strings.Fields(visible.Line(head))
-	if arguments := visible.Arguments(wait.Arguments); arguments != "" && arguments != "{}" {
+	asks := wait.Name == spec.AskUser && wait.Input != nil // the question follows
+	if arguments := visible.Arguments(wait.Arguments); arguments != "" && arguments != "{}" && !asks {
 		words = append(words, arguments)
 	}
 	addClause := func(text string) {

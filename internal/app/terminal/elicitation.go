@@ -8,12 +8,13 @@ import (
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // inputRequests formats a server's input requests. It omits nothing, because the user must see all of what
 // they answer.
 func (s *Transcript) inputRequests(wait journal.Suspended) []string {
-	if wait.Input == nil {
+	if wait.Input == nil || wait.ForClient() {
 		return nil
 	}
 	requests, err := elicitation.Parse(wait.Input.Requests)
@@ -21,6 +22,33 @@ func (s *Transcript) inputRequests(wait journal.Suspended) []string {
 		return s.labelled(s.paint.bad, "asks", "invalid input request: "+err.Error())
 	}
 	var lines []string
+	if IsQuestion(wait, requests) {
+		if lines = s.question(requests[0]); s.Inline {
+			return lines
+		}
+	} else {
+		lines = s.forms(wait, requests)
+	}
+	// The example is not wrapped, so that it can be copied exactly.
+	return append(lines, s.label(s.paint.dim, "answer")+"for example", indent+visible.Line(exampleAnswer(requests)))
+}
+
+// IsQuestion reports whether a wait, with its parsed requests, is a call of ask_user. It then has one request with
+// one field.
+func IsQuestion(wait journal.Suspended, requests []elicitation.Request) bool {
+	return wait.Server == "" && wait.Name == spec.AskUser && len(requests) == 1 && len(requests[0].Fields) == 1
+}
+
+// question formats the question of ask_user and numbers its options.
+func (s *Transcript) question(request elicitation.Request) []string {
+	lines := s.labelled(s.paint.warning, "asks", Printable(request.Message))
+	for i, option := range request.Fields[0].Options {
+		lines = append(lines, s.indented(fmt.Sprintf("%d. %s", i+1, option.Value))...)
+	}
+	return lines
+}
+
+func (s *Transcript) forms(wait journal.Suspended, requests []elicitation.Request) (lines []string) {
 	asker := "the agent"
 	if wait.Server != "" {
 		asker = "the server " + wait.Server
@@ -32,8 +60,7 @@ func (s *Transcript) inputRequests(wait journal.Suspended) []string {
 			lines = append(lines, s.indented("- "+describe(field))...)
 		}
 	}
-	// The example is not wrapped, so that it can be copied exactly.
-	return append(lines, s.label(s.paint.dim, "answer")+"for example", indent+visible.Line(exampleAnswer(requests)))
+	return lines
 }
 
 // urlRequest formats the URL that a request asks the user to visit, and shows its host separately.

@@ -2,8 +2,11 @@ package terminal
 
 import (
 	"io"
+	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/term"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
@@ -11,16 +14,20 @@ import (
 // redrawInterval is how often the status line is redrawn to update its timers.
 const redrawInterval = 100 * time.Millisecond
 
-// Live keeps a status line at the bottom of a terminal. Other output is written through it
-// and appears above. It is safe for concurrent use.
+// Live keeps one changing line, the footer, at the bottom of a terminal: the unfinished line of a streamed text, or
+// else a status. Other output is written through it and appears above. An open [Prompt] stays below the footer. Live
+// is safe for concurrent use.
 type Live struct {
 	out   io.Writer
 	width func() int
 
 	mu sync.Mutex
-	// describe returns the line's text. It is called with mu held. If it is nil, no line is drawn.
+	// describe returns the status. It is called with mu held. If it is nil, there is no status.
 	describe func(now time.Time) string
-	drawn    bool
+	// partial is the unfinished line of [Live.Stream], and footer the line on the screen, or "".
+	partial, footer string
+	// editor is set while a prompt is open. All output then passes through it.
+	editor *term.Terminal
 	// Closing stop ends the drawing goroutine, which then closes stopped. Both are nil if it is not running.
 	stop, stopped chan struct{}
 }
@@ -32,13 +39,30 @@ func NewLive(out io.Writer, width func() int) *Live { return &Live{out: out, wid
 func (l *Live) Write(text []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.erase()
-	n, err := l.out.Write(text)
-	l.draw(time.Now())
-	return n, err
+	if err := l.paint(string(text), time.Now()); err != nil {
+		return 0, err
+	}
+	return len(text), nil
 }
 
-// Follow draws the line until [Live.Leave].
+// Stream writes a chunk of printable text. It wraps lines itself, because it can redraw only one row.
+func (l *Live) Stream(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var rows strings.Builder
+	for text = l.partial + text; ; {
+		row, rest, full := cutRow(text, l.width()-1)
+		if !full {
+			break
+		}
+		rows.WriteString(row + "\n")
+		text = rest
+	}
+	l.partial = text
+	_ = l.paint(rows.String(), time.Now())
+}
+
+// Follow shows a status until [Live.Leave].
 func (l *Live) Follow(describe func(now time.Time) string) {
 	l.Leave()
 	l.mu.Lock()
@@ -60,12 +84,12 @@ func (l *Live) Follow(describe func(now time.Time) string) {
 	}()
 }
 
-// Leave removes the line. It is idempotent.
+// Leave removes the status. It is idempotent.
 func (l *Live) Leave() {
 	l.mu.Lock()
 	stop, stopped := l.stop, l.stopped
 	l.describe, l.stop, l.stopped = nil, nil, nil
-	l.erase()
+	_ = l.paint("", time.Now())
 	l.mu.Unlock()
 	if stop != nil {
 		close(stop)
@@ -76,26 +100,35 @@ func (l *Live) Leave() {
 func (l *Live) redraw(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.erase()
-	l.draw(now)
+	_ = l.paint("", now)
 }
 
-// erase clears the line. The caller must hold mu.
-func (l *Live) erase() {
-	if l.drawn {
-		_, _ = io.WriteString(l.out, "\r\x1b[K")
-		l.drawn = false
+// paint writes text and the current footer. The footer leaves the last column empty, because some terminals wrap when
+// it is written. The caller must hold mu.
+func (l *Live) paint(text string, now time.Time) error {
+	footer := l.partial
+	if footer == "" && l.describe != nil {
+		footer = truncate.Fit(l.describe(now), l.width()-1)
+		footer = footer[:fitColumns(footer, l.width()-1)]
 	}
+	return l.show(text, footer)
 }
 
-// draw draws the line. It leaves the last column empty, because some terminals wrap when it is written. The
-// caller must hold mu.
-func (l *Live) draw(now time.Time) {
-	if l.describe == nil {
-		return
+// show replaces the footer on the screen with text and a new footer. The caller must hold mu.
+func (l *Live) show(text, footer string) error {
+	if text == "" && footer == l.footer {
+		return nil
 	}
-	if line := truncate.Fit(l.describe(now), l.width()-1); line != "" {
-		_, _ = io.WriteString(l.out, line)
-		l.drawn = true
+	out, erase, end := l.out, "\r\x1b[K", ""
+	if l.editor != nil { // the editor erases its prompt, which is in the row below the footer
+		out, erase, end = l.editor, "\x1b[A"+erase, "\n"
 	}
+	if l.footer != "" {
+		text = erase + text
+	}
+	if l.footer = footer; footer != "" {
+		text += footer + end
+	}
+	_, err := io.WriteString(out, text)
+	return err
 }

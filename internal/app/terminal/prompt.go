@@ -12,92 +12,179 @@ import (
 	"golang.org/x/term"
 )
 
-// Prompt reads lines from a user. On a terminal it provides editing and history, and treats a
-// paste of several lines as one. It is not safe for concurrent use.
+// ErrInterrupted is the error of a line at which the user pressed Ctrl-C.
+var ErrInterrupted = errors.New("interrupted")
+
+// Question is a request for one line.
+type Question struct {
+	Label string
+	// Fresh discards what was typed before the label appeared, so that it cannot become a decision.
+	Fresh bool
+}
+
+// Line is the result of a read. Err is [io.EOF] at the end of the input.
+type Line struct {
+	// Question is what the user saw when they started to type.
+	Question *Question
+	Text     string
+	Err      error
+}
+
+// Prompt reads lines from a user. On a terminal it provides editing and history, treats a paste of several lines as
+// one, and stays below the output of its [Live]. One goroutine may call its methods.
 type Prompt struct {
-	out io.Writer
-	// editor and fd are set on a terminal, and scanner otherwise.
+	// live is the output. Its mutex also guards the fields below.
+	live  *Live
+	lines chan Line
+	// keys and editor are set on a terminal, and scanner otherwise.
+	keys    *keyboard
 	editor  *term.Terminal
-	fd      int
 	scanner *bufio.Scanner
-	// pending delivers the result of the read in flight, if any.
-	pending chan promptResult
+	// question belongs to the read in flight, if any.
+	question *Question
+	// cooked is the terminal's state before the read in flight.
+	cooked *term.State
 }
 
-type promptResult struct {
-	line string
-	err  error
+// CanEdit reports whether a prompt for these streams would be interactive.
+func CanEdit(in io.Reader, out io.Writer) bool {
+	file, ok := in.(*os.File)
+	return ok && IsTerminal(file) && IsTerminal(out) && os.Getenv("TERM") != "dumb"
 }
 
-// NewPrompt returns a prompt that reads lines of at most limit bytes.
-func NewPrompt(in io.Reader, out io.Writer, limit int) *Prompt {
-	if file, ok := in.(*os.File); ok && IsTerminal(file) && IsTerminal(out) && os.Getenv("TERM") != "dumb" {
-		return &Prompt{out: out, fd: int(file.Fd()), editor: term.NewTerminal(struct {
-			io.Reader
-			io.Writer
-		}{in, out}, "")}
+// NewPrompt returns a prompt that reads lines of at most limit bytes. live is the status line of out, or nil if out
+// is not a terminal.
+func NewPrompt(in io.Reader, out io.Writer, live *Live, limit int) *Prompt {
+	p := &Prompt{live: cmp.Or(live, NewLive(out, nil)), lines: make(chan Line, 1)}
+	if file, ok := in.(*os.File); ok && live != nil && CanEdit(in, out) {
+		p.keys = &keyboard{Writer: out, in: file, fd: int(file.Fd()), live: live}
+		p.editor = term.NewTerminal(p.keys, "")
+		return p
 	}
-	scanner := bufio.NewScanner(in)
-	scanner.Buffer(nil, limit)
-	return &Prompt{out: out, scanner: scanner}
+	p.scanner = bufio.NewScanner(in)
+	p.scanner.Buffer(nil, limit)
+	return p
 }
 
 // Interactive reports whether the input comes from a terminal.
-func (p *Prompt) Interactive() bool { return p.editor != nil }
+func (p *Prompt) Interactive() bool { return p.keys != nil }
 
-// Read shows a label and returns the next line, or [io.EOF] at the end of the input. A read
-// cannot be interrupted, so if ctx ends first, the next call returns its line.
-func (p *Prompt) Read(ctx context.Context, label string) (string, error) {
-	read := p.scan
-	if p.Interactive() {
-		previous, err := term.MakeRaw(p.fd)
-		if err != nil {
-			return "", err
-		}
-		defer func() { _ = term.Restore(p.fd, previous) }() // fails only if the terminal is gone
-		if width, height, err := term.GetSize(p.fd); err == nil && width > 0 {
-			_ = p.editor.SetSize(width, height) // the read reports a broken terminal
-		}
-		p.editor.SetBracketedPasteMode(true)
-		defer p.editor.SetBracketedPasteMode(false)
-		read = p.edit
+// Next asks a question and returns the channel that delivers the next line. A read cannot be cancelled, so the next
+// line may answer an earlier question: a read in flight changes its question only if the user has not typed yet.
+func (p *Prompt) Next(question *Question) <-chan Line {
+	p.live.mu.Lock()
+	defer p.live.mu.Unlock()
+	switch {
+	case len(p.lines) > 0, p.question == question:
+	case p.question == nil && p.Interactive():
+		p.startEditing(question)
+	case p.question == nil:
+		p.question = question
+		go p.scan(question)
+	case p.Interactive() && !p.keys.typed:
+		p.question = question
+		p.editor.SetPrompt(question.Label)
+		_, _ = p.editor.Write(nil) // redraws the label; the read reports a broken terminal
 	}
-	if p.pending == nil {
-		result := make(chan promptResult, 1)
-		p.pending = result
-		go func() { result <- read(label) }()
-	}
+	return p.lines
+}
+
+// Showing reports whether the user sees a question now. It is false while they finish a line for an earlier one.
+func (p *Prompt) Showing(question *Question) bool {
+	p.live.mu.Lock()
+	defer p.live.mu.Unlock()
+	return p.question == nil || p.question == question
+}
+
+// Ask shows a label and returns a line that is typed after it has appeared. No other read may be in flight.
+func (p *Prompt) Ask(ctx context.Context, label string) (string, error) {
 	select {
-	case result := <-p.pending:
-		p.pending = nil
-		return result.line, result.err
+	case line := <-p.Next(&Question{Label: label, Fresh: true}):
+		return line.Text, line.Err
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
 }
 
-func (p *Prompt) scan(label string) promptResult {
-	_, _ = io.WriteString(p.out, label)
-	more := p.scanner.Scan()
-	line := strings.TrimPrefix(p.scanner.Text(), "\ufeff")
-	_, _ = io.WriteString(p.out, Printable(line)+"\n")
-	if !more {
-		return promptResult{err: cmp.Or(p.scanner.Err(), io.EOF)}
+// Close restores the terminal if a read is in flight. That read continues until the process exits.
+func (p *Prompt) Close() {
+	p.live.mu.Lock()
+	defer p.live.mu.Unlock()
+	if p.live.editor != nil {
+		_ = p.live.show("", "")
+		_, _ = io.WriteString(p.keys, "\r\n")
 	}
-	return promptResult{line: line}
+	p.restore()
 }
 
-func (p *Prompt) edit(label string) promptResult {
-	var lines []string
-	for ; ; label = "  " {
-		p.editor.SetPrompt(label)
-		line, err := p.editor.ReadLine()
-		if lines = append(lines, line); errors.Is(err, term.ErrPasteIndicator) {
-			continue
-		}
-		if err != nil {
-			_, _ = io.WriteString(p.out, "\r\n")
-		}
-		return promptResult{strings.Join(lines, "\n"), err}
+func (p *Prompt) scan(question *Question) {
+	_, _ = io.WriteString(p.live, question.Label)
+	more := p.scanner.Scan()
+	line := Line{Question: question, Text: strings.TrimPrefix(p.scanner.Text(), "\ufeff")}
+	_, _ = io.WriteString(p.live, Printable(line.Text)+"\n")
+	if !more {
+		line.Text, line.Err = "", cmp.Or(p.scanner.Err(), io.EOF)
+	}
+	p.live.mu.Lock()
+	defer p.live.mu.Unlock()
+	p.question = nil
+	p.lines <- line
+}
+
+// startEditing puts the terminal in raw mode and starts a read. The caller must hold the mutex.
+func (p *Prompt) startEditing(question *Question) {
+	var err error
+	if p.cooked, err = term.MakeRaw(p.keys.fd); err != nil {
+		p.lines <- Line{Question: question, Err: err}
+		return
+	}
+	if question.Fresh {
+		p.keys.discard()
+	}
+	_ = p.live.show("", "") // the read reports a broken terminal
+	if width, height, err := term.GetSize(p.keys.fd); err == nil && width > 0 {
+		_ = p.editor.SetSize(width, height)
+	}
+	p.editor.SetBracketedPasteMode(true)
+	p.editor.SetPrompt(question.Label)
+	p.question, p.keys.typed, p.live.editor = question, false, p.editor
+	go p.edit()
+}
+
+// edit reads one line. It holds the mutex except while it waits for a key; see [keyboard.Read].
+func (p *Prompt) edit() {
+	p.live.mu.Lock()
+	defer p.live.mu.Unlock()
+	if p.cooked == nil {
+		return // the prompt was closed before this goroutine started
+	}
+	text, err := p.editor.ReadLine()
+	for errors.Is(err, term.ErrPasteIndicator) {
+		var more string
+		p.editor.SetPrompt("  ")
+		more, err = p.editor.ReadLine()
+		text += "\n" + more
+	}
+	if err != nil {
+		_, _ = io.WriteString(p.keys, "\r\n")
+		// An editor cannot continue after an error, because it keeps the line and the key that caused it.
+		history := p.editor.History
+		p.editor = term.NewTerminal(p.keys, "")
+		p.editor.History = history
+	}
+	if err != nil && p.keys.last == keyInterrupt {
+		err = ErrInterrupted
+	}
+	p.restore()
+	p.lines <- Line{Question: p.question, Text: text, Err: err}
+	p.question = nil
+}
+
+// restore leaves raw mode. The caller must hold the mutex.
+func (p *Prompt) restore() {
+	if p.cooked != nil {
+		p.editor.SetBracketedPasteMode(false)
+		_ = term.Restore(p.keys.fd, p.cooked) // fails only if the terminal is gone
+		p.cooked, p.live.editor = nil, nil
 	}
 }

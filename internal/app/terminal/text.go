@@ -81,3 +81,37 @@ func Plural(count int, noun string) string {
 	}
 	return fmt.Sprintf("%d %ss", count, noun)
 }
+
+// fitColumns returns the length in bytes of the longest prefix of a line that fits a number of columns. It assumes two
+// columns for every character from the blocks that have wide ones, so the prefix may be shorter than possible.
+func fitColumns(line string, columns int) int {
+	const tabWidth = 8
+	for i, r := range line {
+		switch {
+		case r == '\t':
+			columns -= tabWidth
+		case r >= 0x1100 && r < 0x1200, r >= 0x2300:
+			columns -= 2
+		default:
+			columns--
+		}
+		if columns < 0 && i > 0 {
+			return i
+		}
+	}
+	return len(line)
+}
+
+// cutRow splits text after its first row on a screen: at a line break, or else at the last space that fits. full is
+// false if all of the text fits and more may follow in the same row.
+func cutRow(text string, columns int) (row, rest string, full bool) {
+	row, rest, full = strings.Cut(text, "\n")
+	end := fitColumns(row, columns)
+	if end == len(row) {
+		return row, rest, full
+	}
+	if space := strings.LastIndexByte(row[:end+1], ' '); space > 0 {
+		return row[:space], text[space+1:], true
+	}
+	return row[:end], text[end:], true
+}

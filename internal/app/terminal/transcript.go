@@ -22,6 +22,9 @@ type Transcript struct {
 	width int
 	// Whole adds the input, full programs, expiry times, and the final response or error.
 	Whole bool
+	// Inline means that the user is prompted for decisions. It omits the JSON form of an answer to ask_user, and
+	// which process continues the Run.
+	Inline bool
 
 	// client names the gateway client that makes the Run's call, or is "" if a model does.
 	client    string
@@ -40,6 +43,10 @@ type Transcript struct {
 	// brings holds the labels of the calls in flight, by call ID, and announced the names of those shown.
 	brings    map[string][]journal.Label
 	announced []string
+	// agents holds the names of the sub-agents in flight, by call ID.
+	agents map[string]string
+	// routineWait is set while the Run waits for its sub-agents or its conversation.
+	routineWait bool
 }
 
 const (
@@ -57,7 +64,9 @@ const (
 
 // NewTranscript returns a transcript for one Run, with lines of the given width.
 func NewTranscript(paint Color, width int) *Transcript {
-	return &Transcript{paint: paint, width: max(width, 40), arguments: map[string]string{}, brings: map[string][]journal.Label{}}
+	return &Transcript{
+		paint: paint, width: max(width, 40), arguments: map[string]string{}, brings: map[string][]journal.Label{}, agents: map[string]string{},
+	}
 }
 
 // Lines formats one record. Records must be passed in order.
@@ -85,7 +94,13 @@ func (s *Transcript) Lines(record journal.Record) []string {
 		for _, name := range entry.Labels {
 			s.brings[entry.CallID] = append(s.brings[entry.CallID], journal.Label{Name: name, RunID: s.runID, CallID: entry.CallID, Tool: entry.Name})
 		}
-		return nil
+		return s.delegation(entry)
+	case journal.ChildFinished:
+		return s.childEnd(entry)
+	case journal.MessageReceived:
+		return s.message(entry)
+	case journal.HistoryJoined:
+		return s.joined(entry)
 	case journal.ToolCallFinished:
 		defer delete(s.brings, entry.CallID)
 		return slices.Concat(s.call(entry), s.files(entry.Parts), s.newLabels(s.brings[entry.CallID]))
@@ -114,6 +129,7 @@ func (s *Transcript) start(record journal.Record, entry journal.RunStarted) []st
 	if entry.Retries != "" {
 		lines = append(lines, s.labelled(s.paint.dim, "retries", entry.Retries)...)
 	}
+	lines = append(lines, s.startContext(entry)...)
 	if s.Whole {
 		lines = append(lines, s.labelled(s.paint.dim, "input", truncate.Fit(Printable(entry.Input), maxReason))...)
 	}
@@ -164,11 +180,9 @@ func (s *Transcript) wait(record journal.Record) []string {
 		return s.suspension(entry)
 	case journal.Resumed:
 		return s.decision(entry)
-	case journal.ChildFinished:
-		return s.labelled(s.paint.Head, "agent", fmt.Sprintf("run %s %s", entry.Child, entry.State))
 	case journal.RetryScheduled:
-		if entry.Dependency == journal.DependencyAgent {
-			return s.labelled(s.paint.warning, "waits", "for "+dependencyName(entry))
+		if s.routineWait = isRoutine(entry); s.routineWait {
+			return nil // the call of the agent, or the Run's start, has said what it waits for
 		}
 		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
 			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(Printable(entry.Because), maxReason)))
@@ -177,6 +191,10 @@ func (s *Transcript) wait(record journal.Record) []string {
 	case journal.TakeoverStarted:
 		return s.labelled(s.paint.Head, "claimed", fmt.Sprintf("by process %s after its owner was lost (attempt %d)", entry.Owner, entry.Attempt))
 	case journal.RunContinued:
+		if s.routineWait || s.Inline {
+			s.routineWait = false
+			return nil
+		}
 		return s.labelled(s.paint.Head, "resumed", "by process "+entry.Owner)
 	default:
 		return nil
@@ -213,7 +231,11 @@ func (s *Transcript) turn(entry journal.TurnStarted) []string {
 		text += changes(s.offered, names)
 	}
 	s.offered = names
-	lines := s.labelled(s.paint.Head, fmt.Sprintf("turn %d", entry.Turn), text)
+	return append(s.labelled(s.paint.Head, fmt.Sprintf("turn %d", entry.Turn), text), s.Unavailable(entry)...)
+}
+
+// Unavailable lists the servers that a turn lacks.
+func (s *Transcript) Unavailable(entry journal.TurnStarted) (lines []string) {
 	for _, server := range entry.Servers {
 		if !server.Reachable {
 			lines = append(lines, s.labelled(s.paint.warning, "without", server.Name+", which is unavailable: "+server.Reason)...)
@@ -305,6 +327,10 @@ func (s *Transcript) call(entry journal.ToolCallFinished) []string {
 	text, result, inner := visible.Line(entry.Name), Printable(entry.Result), ""
 	if arguments := visible.Arguments([]byte(cmp.Or(string(entry.Arguments), s.arguments[entry.CallID]))); arguments != "" && arguments != "{}" {
 		text += " " + arguments
+	}
+	if _, delegated := s.agents[entry.CallID]; delegated { // the task was shown when the call started
+		text = visible.Line(entry.Name)
+		delete(s.agents, entry.CallID)
 	}
 	if entry.ParentCallID != "" {
 		inner = nested

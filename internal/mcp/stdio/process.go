@@ -86,7 +86,7 @@ func (p *Process) reportSlowStart() {
 			return
 		case <-time.After(delay):
 		}
-		p.manager.logger.Warn("stdio server is still starting; npx, uvx and docker download it on first use, and timeouts.connect limits the wait",
+		p.manager.logger.Warn("stdio server is still starting; its first start may download it (limit: timeouts.connect)",
 			zap.String("address", p.key.URL()), zap.Stringer("elapsed", time.Since(started).Round(time.Second)), zap.String("stderr", p.stderr.lastLine()))
 	}
 }

@@ -1,2 +1,3 @@
-// Package inputs tests "runtime init", "runtime check" and ordinary input files end to end.
+// Package inputs tests "runtime init", "runtime check", ordinary input files and the prompts on a terminal,
+// end to end.
 package inputs

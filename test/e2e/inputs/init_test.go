@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 
-// TestMain doubles as a stdio server whose tool reports how it was started.
+// TestMain doubles as a stdio server with one tool that reports how it was started, and one that counts its calls.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != "stdio" {
 		os.Exit(m.Run())
@@ -25,6 +25,11 @@ func TestMain(m *testing.M) {
 			text := strings.ToUpper(os.ExpandEnv("$API_KEY|$PORT|$FROM_FILE|$OPENAI_API_KEY|")) + os.Args[2]
 			return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: text}}}, nil, nil
 		})
+	visits := 0
+	mcp.AddTool(server, &mcp.Tool{Name: "visit"}, func(context.Context, *mcp.CallToolRequest, struct{}) (*mcp.CallToolResult, any, error) {
+		visits++
+		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: fmt.Sprint("visit number ", visits)}}}, nil, nil
+	})
 	_ = server.Run(context.Background(), &mcp.StdioTransport{})
 }
 
