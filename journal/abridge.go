@@ -32,6 +32,11 @@ func (r Record) Abridge() Record {
 	case HistoryJoined:
 		entry.History = abridgeHistory(entry.History)
 		r.Entry = entry
+	case TurnStarted:
+		if entry.Documents != nil {
+			entry.Documents = nil
+			r.Entry = entry
+		}
 	case MessageReceived:
 		entry.Attachments = abridgeParts(entry.Attachments)
 		r.Entry = entry

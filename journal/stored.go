@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 )
 
@@ -60,6 +61,9 @@ type storedTurn struct {
 type offered struct {
 	Tools   []OfferedTool   `json:"tools"`
 	Servers []OfferedServer `json:"servers"`
+	// Definitions is here and not in the record, so that readers of older formats, which ignore it, can still
+	// read the Run.
+	Definitions []string `json:"definitions,omitempty"`
 }
 
 // Encoder encodes records for durable stores. It is safe for concurrent use, and the zero value is ready to
@@ -71,12 +75,13 @@ type Encoder struct {
 	offers map[offerKey]Document
 }
 
-// offerKey identifies two slices. Its pointers keep them alive, so their addresses are not reused.
+// offerKey identifies the slices of a [TurnStarted]. Its pointers keep them alive, so their addresses are not reused.
 type offerKey struct {
-	tools   *OfferedTool
-	servers *OfferedServer
-	nTools  int
-	nServer int
+	tools       *OfferedTool
+	servers     *OfferedServer
+	definitions *string
+	nTools      int
+	nServer     int
 }
 
 // maxCachedOffers limits the size of an [Encoder]'s cache.
@@ -128,7 +133,7 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 		if err != nil {
 			return Stored{}, err
 		}
-		stored.Documents = []Document{document}
+		stored.Documents = append(slices.Clip(entry.Documents), document)
 		body = storedTurn{Turn: entry.Turn, Offer: document.Digest}
 	}
 	var err error
@@ -144,17 +149,21 @@ func (e *Encoder) offer(entry TurnStarted) (Document, error) {
 	if len(entry.Servers) > 0 {
 		key.servers = &entry.Servers[0]
 	}
-	cached := key.tools != nil && key.servers != nil
+	if len(entry.Definitions) > 0 {
+		key.definitions = &entry.Definitions[0]
+	}
+	cached := key.definitions != nil || key.tools != nil && key.servers != nil
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if known, found := e.offers[key]; found && cached {
 		return known, nil
 	}
-	body, err := json.Marshal(offered{Tools: entry.Tools, Servers: entry.Servers})
+	body, err := json.Marshal(offered{Tools: entry.Tools, Servers: entry.Servers, Definitions: entry.Definitions})
 	if err != nil {
 		return Document{}, err
 	}
 	document := documentOf(body)
+	document.References = entry.Definitions
 	if cached {
 		if e.offers == nil || len(e.offers) >= maxCachedOffers {
 			e.offers = map[offerKey]Document{}

@@ -7,6 +7,13 @@ type TurnStarted struct {
 	Turn    int             `json:"turn"`
 	Tools   []OfferedTool   `json:"tools"`
 	Servers []OfferedServer `json:"servers"`
+	// Definitions holds the digests of the documents with the tools' descriptions and schemas: one for the tools
+	// that belong to no server, then one for each element of Servers. A digest covers its tenant. Definitions is
+	// absent for a gateway call, and in Runs of older versions.
+	Definitions []string `json:"definitions,omitempty"`
+	// Documents holds those documents when the record is appended. A store that uses [Encoder] saves one copy for
+	// all Runs, and returns it only from [Pager.ReadDocument].
+	Documents []Document `json:"-"`
 }
 
 // OfferedTool is a tool that the model was shown. Server and Tool are empty for

@@ -1,6 +1,13 @@
 package offer
 
-import "github.com/psych-systems/psych-go/model"
+import (
+	"cmp"
+	"sync"
+
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
 
 // Definitions returns the description and input schema of each callable tool, including
 // deferred tools, by public name.
@@ -16,4 +23,65 @@ func (o *Offer) Definitions() map[string]model.Tool {
 		add(runCode)
 	}
 	return definitions
+}
+
+// documentCache holds the encoded definitions of one result of [Resolve] for one tenant.
+type documentCache struct {
+	mu     sync.Mutex
+	tenant string
+	// servers has one document for each server.
+	servers []journal.Document
+	turns   map[variant]journal.TurnStarted
+}
+
+// variant identifies the built-in tools that were added to a resolved offer.
+type variant struct{ programs, outputs bool }
+
+// TurnStarted returns the record of a tenant's turn with this offer. It encodes and hashes the definitions only on
+// the first call.
+func (o *Offer) TurnStarted(tenant string, turn int) journal.TurnStarted {
+	cache, key := o.documents, variant{o.code != nil, o.outputs}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.turns == nil || cache.tenant != tenant {
+		cache.tenant, cache.servers, cache.turns = tenant, o.serverDocuments(tenant), map[variant]journal.TurnStarted{}
+	}
+	started, found := cache.turns[key]
+	if !found {
+		started = journal.TurnStarted{Tools: o.Recorded, Servers: o.Servers}
+		started.Documents = append([]journal.Document{o.otherTools().Document(tenant)}, cache.servers...)
+		for _, document := range started.Documents {
+			started.Definitions = append(started.Definitions, document.Digest)
+		}
+		cache.turns[key] = started
+	}
+	started.Turn = turn
+	return started
+}
+
+// serverDocuments encodes the callable tools of each server, including deferred ones.
+func (o *Offer) serverDocuments(tenant string) []journal.Document {
+	tools := map[string][]tooldefs.Tool{}
+	for _, tool := range o.table.All() {
+		tools[tool.Server] = append(tools[tool.Server], tooldefs.Tool{
+			Name: tool.Name, Class: string(tool.Class), Idempotent: tool.Idempotent, Description: tool.Description, InputSchema: tool.InputSchema,
+		})
+	}
+	documents := make([]journal.Document, len(o.servers))
+	for i, server := range o.servers {
+		about := shorten(cmp.Or(server.Description, server.Snapshot.GetInstructions()), maxDescriptionChars)
+		documents[i] = tooldefs.Set{Description: about, Tools: tools[server.Alias]}.Document(tenant)
+	}
+	return documents
+}
+
+// otherTools returns the shown tools that belong to no server.
+func (o *Offer) otherTools() tooldefs.Set {
+	set := tooldefs.Set{Description: o.Lines}
+	for i, tool := range o.Shown {
+		if recorded := o.Recorded[i]; recorded.Server == "" {
+			set.Tools = append(set.Tools, tooldefs.Tool{Name: tool.Name, Class: recorded.Class, Description: tool.Description, InputSchema: tool.InputSchema})
+		}
+	}
+	return set
 }

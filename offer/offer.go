@@ -103,6 +103,8 @@ type Offer struct {
 	// table holds every callable tool, the deferred ones too; public names are
 	// unique in it.
 	table *narrow.Table[Tool]
+	// documents caches the journal's form of the definitions. The offers that derive from this one share it.
+	documents *documentCache
 }
 
 // Resolve computes a turn's offer. If nothing changed, it returns previous, which may be nil in the first
@@ -112,7 +114,7 @@ func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*
 	if previous.same(servers, budget) {
 		return previous, nil
 	}
-	o := &Offer{servers: slices.Clone(servers), hosts: hosts, budget: budget}
+	o := &Offer{servers: slices.Clone(servers), hosts: hosts, budget: budget, documents: &documentCache{}}
 	callable := make([][]Tool, len(o.servers))
 	o.Servers = make([]journal.OfferedServer, len(o.servers))
 	for i := range o.servers {

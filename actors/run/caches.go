@@ -75,6 +75,11 @@ func (r *run) storeOffer() {
 	for _, server := range m.turn.listings {
 		size += proto.Size(server.snapshot) + entryOverhead*len(server.snapshot.GetTools())/2
 	}
+	if m.client == nil {
+		for _, document := range m.turn.newOffer.TurnStarted(r.drive.Scope.Tenant, 0).Documents {
+			size += len(document.Body)
+		}
+	}
 	r.caches.offers.Put(r.offerKey(), m.turn.newOffer, size)
 	m.turn.newOffer = nil
 }

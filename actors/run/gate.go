@@ -30,7 +30,7 @@ type checked struct {
 func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, routeErr error) []effect {
 	route := &call.route
 	if routeErr == nil {
-		routeErr = cmp.Or(c.turn.guards.check(route.Tool), c.checkQuestion(call))
+		routeErr = cmp.Or(c.turn.checkGuards(route.Tool), c.checkQuestion(call))
 	}
 	switch {
 	case routeErr != nil:

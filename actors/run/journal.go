@@ -63,7 +63,7 @@ func (j *journalWriter) apply(record journal.Record) error {
 		return err
 	}
 	j.bytes, j.recordedAt = j.bytes+runlog.Size(record), record.At
-	j.turn.guards.observe(j.log, j.client != nil)
+	j.turn.guards.Observe(j.log)
 	j.turn.meter.Observe(record.Entry, j.log)
 	j.waits.observe(record.Entry)
 	j.table.observe(record.Entry)

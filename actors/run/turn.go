@@ -42,7 +42,7 @@ type turnRunner struct {
 	// usage holds the usage of the latest model step until it is recorded.
 	usage  *budget.Step
 	meter  modelcall.Meter
-	guards guards
+	guards history.Guards
 }
 
 // listing is the state of the turn's request for one server's tools.
@@ -65,8 +65,8 @@ func (t *turnRunner) next() []effect {
 		return t.fail(invalid)
 	case t.log.Turn >= t.spec.Limits.MaxTurns:
 		return t.fail(failure.New(failure.KindTurnLimit, fmt.Sprintf("the run reached its limit of %d turns", t.spec.Limits.MaxTurns), nil))
-	case t.guards.err != nil:
-		return t.fail(t.guards.err)
+	case t.guards.Err != nil:
+		return t.fail(t.guards.Err)
 	case t.log.UndispatchableTurns >= maxUndispatchableTurns:
 		return t.fail(failure.New(failure.KindModelError, "the model repeatedly requested calls that cannot be made", nil))
 	case t.waits.mustYield(Acting):
@@ -215,7 +215,7 @@ func (t *turnRunner) finishResolving() []effect {
 		return t.fail(err)
 	}
 	resolved = resolved.WithPrograms(t.spec.CodeExecution)
-	if t.guards.truncated || t.log.Compaction != (journal.Compaction{}) {
+	if t.guards.Truncated || t.log.Compaction != (journal.Compaction{}) {
 		resolved = resolved.WithOutputs()
 	} else if resolved != t.offer {
 		t.newOffer = resolved
@@ -224,11 +224,11 @@ func (t *turnRunner) finishResolving() []effect {
 	if turn == t.log.Turn {
 		return t.proceed()
 	}
-	started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
-	if t.client != nil {
+	if t.client != nil { // no model sees the definitions
+		started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
 		return t.journal.write(started, t.client.asModelResponse(turn, t.log))
 	}
-	return t.journal.write(started)
+	return t.journal.write(resolved.TurnStarted(t.log.Started.Scope.Tenant, turn))
 }
 
 // restorePreload makes a resumed turn preload and defer the same servers as when the model
@@ -254,10 +254,8 @@ func (t *turnRunner) becomeThinking() []effect {
 	}
 	t.state = Thinking
 	t.request++
-	step := modelcall.Step{
-		Spec: &t.spec, Scope: t.log.Started.Scope, Turn: t.log.Turn, Servers: t.offer.Lines, Tools: t.offer.Shown, Meter: t.meter,
-		History: history.History{Messages: t.log.Conversation, Notes: t.guards.notes, Compaction: t.log.Compaction},
-	}
+	step := modelcall.NewStep(&t.spec, t.log, &t.guards, t.offer.Lines, t.offer.Shown)
+	step.Meter = t.meter
 	if t.waits.survivesOutages() {
 		step.Attempts = 1 // retries are recorded waits
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -28,11 +29,13 @@ type Writer struct {
 	encoder *json.Encoder
 	lines   int
 	err     error
+	// definitions holds the digests of the tool definitions that were written.
+	definitions map[string]bool
 }
 
 // NewWriter writes the first line of an export.
 func NewWriter(out io.Writer, scope messages.Scope) *Writer {
-	w := &Writer{out: out, encoder: json.NewEncoder(out)}
+	w := &Writer{out: out, encoder: json.NewEncoder(out), definitions: map[string]bool{}}
 	w.encoder.SetEscapeHTML(false)
 	w.Line("export", object{"format": 1, "scope": scope, "at": time.Now().UTC()})
 	return w
@@ -167,6 +170,9 @@ func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer)
 			w.Line("record", record)
 			parts, err = m.exportContext(ctx, record, parts, w)
 		}
+		if turn, ok := record.Entry.(journal.TurnStarted); ok && err == nil {
+			err = m.exportDefinitions(ctx, turn, w)
+		}
 		if err != nil || w.err != nil {
 			return m.unlessDeleted(ctx, run.RunID, err, w)
 		}
@@ -186,6 +192,27 @@ func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer)
 		account.RefundTo(used)
 	}
 	return w.err
+}
+
+// exportDefinitions writes those of a turn's tool definitions that the export does not have yet.
+func (m *Manager) exportDefinitions(ctx context.Context, turn journal.TurnStarted, w *Writer) error {
+	account := memory.From(ctx)
+	used := account.Used()
+	for _, digest := range turn.Definitions {
+		if w.definitions[digest] {
+			continue
+		}
+		body, err := runlog.Definitions(ctx, m.Store, turn, digest)
+		if _, missing := errors.AsType[*journal.UnknownDocument](err); missing {
+			continue // the Run was just deleted, or the store cannot read documents
+		} else if err != nil {
+			return err
+		}
+		w.definitions[digest] = true
+		w.Line("tools", object{"digest": digest, "definitions": json.RawMessage(body)})
+		account.RefundTo(used)
+	}
+	return nil
 }
 
 // exportContext writes the conversation history in a record if it was imported, or if the earlier Run that it came

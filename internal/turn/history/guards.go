@@ -1,0 +1,76 @@
+package history
+
+import (
+	"slices"
+
+	"github.com/psych-systems/psych-go/guard"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/output"
+)
+
+// Guards detects repeated or failing calls, and results that are too large. It depends only on the journal, so a
+// resumed Run is guarded in the same way and a past request can be rebuilt. The zero value is ready.
+type Guards struct {
+	Ledger guard.Ledger
+	// Truncated means that the model has seen only part of some result.
+	Truncated bool
+	// Err is the reason to fail the Run, or nil.
+	Err error
+
+	// notes holds the warnings that are appended to results, by call ID.
+	notes map[string]string
+	// turn is the last turn that was evaluated.
+	turn int
+	// sawHistory means that Truncated covers the results of earlier Runs.
+	sawHistory bool
+}
+
+// History returns the conversation of a Run, with the guards' warnings.
+func (g *Guards) History(log *journal.State) History {
+	return History{Messages: log.Conversation, Notes: g.notes, Compaction: log.Compaction}
+}
+
+// Observe must be called after each record is applied to log. It evaluates the calls of a turn once all of them
+// have finished.
+func (g *Guards) Observe(log *journal.State) {
+	if !g.sawHistory && !log.Queued { // a continued conversation may already contain truncated results
+		g.sawHistory = true
+		g.Truncated = slices.ContainsFunc(log.Conversation, func(message model.Message) bool {
+			_, cut := output.Show(message.Text, message.CallID, output.Limits{})
+			return message.Role == model.RoleTool && (cut || message.Full != nil)
+		})
+	}
+	if log.Started.Client != "" {
+		return // no further turn follows a gateway call
+	}
+	if g.turn >= log.Turn || !log.Answered || !log.Settled() || len(log.Calls) == 0 {
+		return
+	}
+	g.turn, g.Ledger.Rules = log.Turn, guard.Rules(log.Started.Guard)
+	calls := make([]guard.Call, len(log.Calls))
+	for i, call := range log.Calls {
+		finished := call.Finished
+		calls[i] = guard.Call{
+			Name: finished.Name, Arguments: call.Arguments, Outcome: guard.Outcome(finished.Outcome), Result: finished.Result,
+		}
+		if finished.Error != nil {
+			calls[i].Kind, calls[i].Error = finished.Error.Kind, finished.Error.Message
+		}
+		if finished.Full != nil { // an excerpt names its call, so equal results have different ones
+			calls[i].Result, g.Truncated = finished.Full.Digest, true
+		} else if _, cut := output.Show(finished.Result, call.CallID, output.Limits{}); cut {
+			g.Truncated = true
+		}
+	}
+	for i, note := range g.Ledger.Settled(calls) {
+		if note == "" {
+			continue
+		}
+		if g.notes == nil {
+			g.notes = map[string]string{}
+		}
+		g.notes[log.Calls[i].CallID] = note
+	}
+	g.Err = g.Ledger.Exhausted()
+}

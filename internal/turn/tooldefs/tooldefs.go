@@ -1,0 +1,115 @@
+// Package tooldefs encodes and reads the journal's documents of tool definitions.
+package tooldefs
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/base/cache"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Set is the content of one document: the callable tools of a server, or the tools that belong to no server.
+type Set struct {
+	// Description describes the server to the model. For the tools of no server, it is the section of the system
+	// prompt that lists all servers.
+	Description string `json:"description"`
+	Tools       []Tool `json:"tools"`
+}
+
+// Tool is the definition of a tool.
+type Tool struct {
+	// Name is the server's own name for the tool, or the public name if the tool has no server.
+	Name        string `json:"name"`
+	Class       string `json:"class"`
+	Idempotent  bool   `json:"idempotent"`
+	Description string `json:"description"`
+	// InputSchema is stored byte for byte.
+	InputSchema json.RawMessage `json:"input_schema"`
+}
+
+// bodies lets the tenants of one server share the memory of its encoded definitions.
+var bodies = cache.New[[sha256.Size]byte, []byte](32 << 20)
+
+// Document returns the set as a document of a tenant. Tenants never share a digest, so erasing one tenant removes
+// all of its documents.
+func (s Set) Document(tenant string) journal.Document {
+	body := s.encode()
+	sum := sha256.Sum256(body)
+	if shared, found := bodies.Get(sum); found {
+		body = shared
+	} else {
+		bodies.Put(sum, body, len(body))
+	}
+	digest := sha256.Sum256(append(sum[:], tenant...))
+	return journal.Document{Digest: "tools-" + hex.EncodeToString(digest[:]), Body: body}
+}
+
+// encode does not use encoding/json, which would reformat the schemas.
+func (s Set) encode() []byte {
+	out := append(rawjson.AppendQuoted([]byte(`{"description":`), s.Description), `,"tools":[`...)
+	for i, tool := range s.Tools {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = rawjson.AppendQuoted(append(out, `{"name":`...), tool.Name)
+		out = rawjson.AppendQuoted(append(out, `,"class":`...), tool.Class)
+		if tool.Idempotent {
+			out = append(out, `,"idempotent":true`...)
+		}
+		out = rawjson.AppendQuoted(append(out, `,"description":`...), tool.Description)
+		if len(tool.InputSchema) > 0 {
+			out = rawjson.AppendMember(out, "input_schema", tool.InputSchema)
+		}
+		out = append(out, '}')
+	}
+	return slices.Clone(append(out, "]}"...)) // without spare capacity, because it is cached
+}
+
+// Reader reads the definitions of turns, and decodes each document once.
+type Reader struct {
+	Store journal.Store
+	sets  map[string]*Set
+}
+
+// Others returns the turn's tools that belong to no server, or nil if they were not recorded.
+func (r *Reader) Others(ctx context.Context, turn journal.TurnStarted) (*Set, error) {
+	return r.read(ctx, turn, 0)
+}
+
+// Server returns the tools of the server at an index of turn.Servers, or nil if they were not recorded.
+func (r *Reader) Server(ctx context.Context, turn journal.TurnStarted, index int) (*Set, error) {
+	return r.read(ctx, turn, index+1)
+}
+
+func (r *Reader) read(ctx context.Context, turn journal.TurnStarted, index int) (*Set, error) {
+	if index >= len(turn.Definitions) {
+		return nil, nil
+	}
+	digest := turn.Definitions[index]
+	if set, found := r.sets[digest]; found {
+		return set, nil
+	}
+	body, err := runlog.Definitions(ctx, r.Store, turn, digest)
+	if _, missing := errors.AsType[*journal.UnknownDocument](err); missing {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	set := &Set{}
+	if err := json.Unmarshal(body, set); err != nil {
+		return nil, fmt.Errorf("the tool definitions %s are corrupt: %w", digest, err)
+	}
+	if r.sets == nil {
+		r.sets = map[string]*Set{}
+	}
+	r.sets[digest] = set
+	return set, nil
+}
