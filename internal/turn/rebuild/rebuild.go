@@ -1,0 +1,252 @@
+// Package rebuild reconstructs the model request of a past turn from the journal. It passes the recorded state
+// to the code that built the original request.
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/internal/turn/modelcall"
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Last selects a Run's latest turn.
+const Last = -1
+
+// maxLogBytes limits the abridged records that one request loads.
+const maxLogBytes = 256 << 20
+
+// ErrNoTurn is the cause of the error for a turn that a Run does not have.
+var ErrNoTurn = errors.New("no such turn")
+
+// Turn is the request of one turn, before a provider's adapter encodes it. If the turn took several requests, it
+// is the one whose response was recorded. It has no credentials, extra_body, binary data or provider state.
+type Turn struct {
+	RunID string `json:"run_id"`
+	// Turn counts from 1, and Turns is the number of turns so far.
+	Turn     int    `json:"turn"`
+	Turns    int    `json:"turns"`
+	Endpoint string `json:"endpoint"`
+	Model    string `json:"model"`
+	// Responded is false while the request is in flight, and if it failed.
+	Responded bool `json:"responded"`
+	// Instructions is the whole system prompt.
+	Instructions string          `json:"instructions"`
+	Messages     []model.Message `json:"messages"`
+	Tools        []Tool          `json:"tools"`
+	// OmittedTools lists the tools that the endpoint could not be offered. They are not in Tools.
+	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
+	Settings     Settings            `json:"settings"`
+	// Missing has a sentence for each thing that the journal does not know.
+	Missing []string `json:"missing,omitempty"`
+	// Change is nil in the first turn.
+	Change *Change `json:"change,omitempty"`
+}
+
+// Tool is a tool as the model saw it. Only Name is set if its definition was not recorded.
+type Tool struct {
+	Name        string          `json:"name"`
+	Description string          `json:"description,omitempty"`
+	InputSchema json.RawMessage `json:"input_schema,omitempty"`
+}
+
+// Settings holds the fields of [model.Request] with the same names.
+type Settings struct {
+	Temperature     *float64        `json:"temperature,omitempty"`
+	TopP            *float64        `json:"top_p,omitempty"`
+	MaxOutputTokens int             `json:"max_output_tokens,omitempty"`
+	ReasoningEffort string          `json:"reasoning_effort,omitempty"`
+	OutputSchema    json.RawMessage `json:"output_schema,omitempty"`
+}
+
+// Request returns the request of a Run's turn, counted from 1, or of the [Last] one. What it reads stays charged to
+// the context's memory account.
+func Request(ctx context.Context, store journal.Store, runID string, turn int) (*Turn, error) {
+	records, err := runlog.Load(ctx, store, runID, 0, journal.DetailAbridged, maxLogBytes)
+	if err != nil {
+		return nil, runstore.Failure(err)
+	}
+	if len(records) == 0 {
+		return nil, runlog.UnknownRun(runID)
+	}
+	turns := 0
+	for _, record := range records {
+		if started, ok := record.Entry.(journal.TurnStarted); ok {
+			turns = started.Turn
+		}
+	}
+	if turn == Last {
+		turn = turns
+	}
+	started, _ := records[0].Entry.(journal.RunStarted)
+	switch {
+	case started.Client != "":
+		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s is a gateway call, which uses no model", runID), ErrNoTurn)
+	case turns == 0:
+		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s has made no model request", runID), ErrNoTurn)
+	case turn < 1 || turn > turns:
+		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s has no turn %d; its turns are 1 to %d", runID, turn, turns), ErrNoTurn)
+	}
+	version, err := spec.Parse("the Spec of run "+runID, started.Definition)
+	if err != nil {
+		return nil, failure.New(failure.KindInternal, err.Error(), err)
+	}
+	r := &replay{spec: version.Spec(), rest: records, definitions: tooldefs.Reader{Store: store}}
+	r.spec.Instructions = runlog.Instructions(r.spec.Instructions, &started)
+	var previous *Turn
+	if turn > 1 {
+		if previous, err = r.advance(ctx, turn-1); err != nil {
+			return nil, err
+		}
+	}
+	current, err := r.advance(ctx, turn)
+	if err != nil {
+		return nil, err
+	}
+	if current.Turns = turns; previous != nil {
+		current.Change = compare(previous, current)
+	}
+	return current, nil
+}
+
+// replay applies a Run's records as the Run did.
+type replay struct {
+	spec        spec.Spec
+	definitions tooldefs.Reader
+	// rest holds the records that are not applied yet.
+	rest   []journal.Record
+	log    journal.State
+	guards history.Guards
+	turn   journal.TurnStarted
+	// compacted and resumed report what has happened since the turn started.
+	compacted, resumed bool
+}
+
+// advance applies the records that precede the response of a turn, and returns the request.
+func (r *replay) advance(ctx context.Context, turn int) (*Turn, error) {
+	for ; len(r.rest) > 0; r.rest = r.rest[1:] {
+		switch entry := r.rest[0].Entry.(type) {
+		case journal.TurnStarted:
+			if entry.Turn > turn {
+				return r.request(ctx, nil)
+			}
+			r.turn, r.compacted, r.resumed = entry, false, false
+		case journal.ModelCallFinished:
+			if entry.Turn == turn {
+				return r.request(ctx, &entry)
+			}
+		case journal.RunFinished:
+			return r.request(ctx, nil)
+		case journal.ContextCompacted:
+			r.compacted = true
+		case journal.RunContinued:
+			r.resumed = true
+		}
+		if err := r.log.Apply(r.rest[0]); err != nil {
+			return nil, failure.New(failure.KindInternal, err.Error(), err)
+		}
+		r.guards.Observe(&r.log)
+	}
+	return r.request(ctx, nil)
+}
+
+// request returns the request of the current turn. response is nil if the turn has none.
+func (r *replay) request(ctx context.Context, response *journal.ModelCallFinished) (*Turn, error) {
+	out := &Turn{RunID: r.log.RunID, Turn: r.log.Turn, Responded: response != nil, Tools: []Tool{}}
+	candidate := r.spec.Model.Candidates()[0]
+	if response != nil {
+		if out.OmittedTools = response.OmittedTools; response.Model != "" { // the oldest Runs do not name it
+			candidate = spec.Fallback{Endpoint: response.Endpoint, Model: response.Model}
+		}
+	}
+	servers, tools, complete, err := r.offered(ctx)
+	if err != nil {
+		return nil, runstore.Failure(err)
+	}
+	if !complete && len(r.turn.Tools) > 0 {
+		out.Missing = append(out.Missing, "The descriptions and schemas of the tools were not recorded.")
+	}
+	if servers == "" && len(r.turn.Servers) > 0 {
+		out.Missing = append(out.Missing, "The instructions lack the description of the servers, which was not recorded.")
+	}
+	if r.resumed && len(r.turn.Servers) > 0 {
+		out.Missing = append(out.Missing, "The Run was resumed during this turn and listed its tools again. These are the tools of the first attempt.")
+	}
+	request := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools).Preview(candidate)
+	out.Endpoint, out.Model, out.Instructions = cmp.Or(request.Endpoint, "default"), request.Model, request.System
+	out.Settings = Settings{request.Temperature, request.TopP, request.MaxOutputTokens, request.ReasoningEffort, request.OutputSchema}
+	out.Messages = withoutPayloads(request.Messages)
+	for _, tool := range request.Tools {
+		if !slices.ContainsFunc(out.OmittedTools, func(omitted model.OmittedTool) bool { return omitted.Name == tool.Name }) {
+			out.Tools = append(out.Tools, Tool(tool))
+		}
+	}
+	return out, nil
+}
+
+// offered returns the description of the servers and the tools of the current turn, and reports whether all
+// definitions were found.
+func (r *replay) offered(ctx context.Context) (servers string, tools []model.Tool, complete bool, err error) {
+	known := map[[2]string]tooldefs.Tool{}
+	add := func(server string, set *tooldefs.Set) {
+		for _, tool := range cmp.Or(set, &tooldefs.Set{}).Tools {
+			known[[2]string{server, tool.Name}] = tool
+		}
+	}
+	others, err := r.definitions.Others(ctx, r.turn)
+	if err != nil {
+		return "", nil, false, err
+	}
+	if add("", others); others != nil {
+		servers = others.Description
+	}
+	for i, server := range r.turn.Servers {
+		if !server.Deferred {
+			set, err := r.definitions.Server(ctx, r.turn, i)
+			if err != nil {
+				return "", nil, false, err
+			}
+			add(server.Name, set)
+		}
+	}
+	complete = true
+	for _, shown := range r.turn.Tools {
+		name := shown.Name
+		if shown.Server != "" {
+			name = shown.Tool
+		}
+		tool, found := known[[2]string{shown.Server, name}]
+		complete = complete && found
+		tools = append(tools, model.Tool{Name: shown.Name, Description: tool.Description, InputSchema: tool.InputSchema})
+	}
+	// A compaction adds read_tool_output in the middle of a turn.
+	if r.compacted && !slices.ContainsFunc(tools, func(tool model.Tool) bool { return tool.Name == narrow.ReadToolOutput }) {
+		tools = append(tools, new(offer.Offer).WithOutputs().Shown...)
+	}
+	return servers, tools, complete, nil
+}
+
+// withoutPayloads removes binary data and the provider's opaque state, such as encrypted reasoning.
+func withoutPayloads(messages []model.Message) []model.Message {
+	for i := range messages {
+		parts := slices.Clone(messages[i].Parts)
+		for j, part := range parts {
+			parts[j] = model.Part{Type: part.Type, Text: part.Text, Name: part.Name, MediaType: part.MediaType, Digest: part.Digest}
+		}
+		messages[i].Parts = parts
+	}
+	return messages
+}
