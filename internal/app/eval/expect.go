@@ -1,0 +1,133 @@
+package eval
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/ext"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+)
+
+// maxExpectationCost limits the evaluation of one expectation, in CEL's cost units.
+const maxExpectationCost = 10_000_000
+
+const variableNames = "state, error, text, output, calls, writes, missing_writes, extra_writes, turns, tokens, cost and fault"
+
+var environment = sync.OnceValues(func() (*cel.Env, error) {
+	calls := cel.ListType(cel.MapType(cel.StringType, cel.DynType))
+	options := []cel.EnvOption{cel.OptionalTypes(), cel.CrossTypeNumericComparisons(true), ext.Strings(), cel.ASTValidators(cel.ValidateRegexLiterals())}
+	for name, kind := range map[string]*cel.Type{
+		"state": cel.StringType, "error": cel.StringType, "text": cel.StringType, "output": cel.DynType,
+		"calls": calls, "writes": calls, "missing_writes": calls, "extra_writes": calls,
+		"turns": cel.IntType, "tokens": cel.IntType,
+		"cost":  cel.DynType, // as a double, it could not be compared with 0 for equality
+		"fault": cel.MapType(cel.StringType, cel.StringType),
+	} {
+		options = append(options, cel.Variable(name, kind))
+	}
+	return cel.NewEnv(options...)
+})
+
+// expectation is a compiled CEL expression.
+type expectation struct {
+	text    string
+	program cel.Program
+}
+
+func compile(text string) (expectation, error) {
+	env, err := environment()
+	if err != nil {
+		return expectation{}, err
+	}
+	if strings.TrimSpace(text) == "" {
+		return expectation{}, errors.New("the expectation is empty")
+	}
+	checked, issues := env.Compile(text)
+	if issues.Err() != nil {
+		issue := issues.Errors()[0]
+		message, _, _ := strings.Cut(issue.Message, " (in container")
+		if strings.HasPrefix(message, "undeclared reference") {
+			message += "; the variables are " + variableNames
+		}
+		return expectation{}, fmt.Errorf("the expectation is invalid at column %d: %s", max(issue.Location.Column(), 0)+1, message)
+	}
+	if result := checked.OutputType(); !result.IsExactType(cel.BoolType) && !result.IsExactType(cel.DynType) {
+		return expectation{}, fmt.Errorf("an expectation must be true or false, but the type of this one is %s", result)
+	}
+	program, err := env.Program(checked, cel.CostLimit(maxExpectationCost), cel.InterruptCheckFrequency(100))
+	return expectation{strings.Join(strings.Fields(text), " "), program}, err
+}
+
+// check returns why the expectation is not met, or "".
+func (e expectation) check(ctx context.Context, variables map[string]any) string {
+	result, _, err := e.program.ContextEval(ctx, variables)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("cannot evaluate %s: %s", e.text, truncate.Line(err.Error(), 200))
+	case result == types.True:
+		return ""
+	case result == types.False:
+		return "expected " + e.text
+	default:
+		return fmt.Sprintf("%s is a %s, not true or false", e.text, result.Type().TypeName())
+	}
+}
+
+func variablesOf(c *Case, o *observed, compared comparison, fault Fault) map[string]any {
+	variables := map[string]any{
+		"state": string(o.State), "error": "", "text": o.Text, "output": decode(string(o.Output)),
+		"calls": callValues(compared.calls), "writes": callValues(compared.writes),
+		"missing_writes": callValues(compared.missing), "extra_writes": callValues(compared.extra),
+		"turns": o.turns, "tokens": o.Usage.Tokens(), "cost": o.Cost, "fault": map[string]string{"tool": "", "outcome": ""},
+	}
+	if o.runErr != nil {
+		variables["error"] = o.runErr.Error()
+	}
+	if fault.Outcome != "" {
+		variables["fault"] = map[string]string{"tool": c.Calls[fault.Call].Tool, "outcome": string(fault.Outcome)}
+	}
+	return variables
+}
+
+func callValues(calls []comparedCall) []map[string]any {
+	values := make([]map[string]any, len(calls))
+	for i, call := range calls {
+		arguments, _ := decode(call.Arguments).(map[string]any)
+		values[i] = map[string]any{
+			"tool": call.Tool, "args": arguments, "class": call.Class, "outcome": string(call.Outcome), "result": call.Result,
+			"asked": call.Asked, "unrecorded": call.isUnrecorded(),
+		}
+	}
+	return values
+}
+
+// decode returns JSON as a CEL input, in which whole numbers are integers. It returns nil for "".
+func decode(text string) any { return withNumbers(rawjson.Decode([]byte(text))) }
+
+func withNumbers(value any) any {
+	switch value := value.(type) {
+	case json.Number:
+		if n, err := value.Int64(); err == nil {
+			return n
+		}
+		n, _ := value.Float64() // infinite if it is out of range
+		return n
+	case []any:
+		for i, element := range value {
+			value[i] = withNumbers(element)
+		}
+	case map[string]any:
+		for name, member := range value {
+			value[name] = withNumbers(member)
+		}
+	}
+	return value
+}

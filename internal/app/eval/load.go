@@ -1,0 +1,111 @@
+package eval
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/turn/evalcase"
+)
+
+// Case is a case with its compiled expectations.
+type Case struct {
+	*evalcase.Case
+	File string
+
+	tools                    map[string]evalcase.Tool
+	expect, expectWithFaults []expectation
+}
+
+// Load reads case files. A directory stands for its YAML and JSON files. The error for an invalid case starts with
+// FILE:LINE.
+func Load(paths ...string) (cases []*Case, err error) {
+	for _, path := range paths {
+		files, err := caseFiles(path)
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range files {
+			if slices.ContainsFunc(cases, func(c *Case) bool { return filepath.Clean(c.File) == filepath.Clean(file) }) {
+				continue
+			}
+			c, err := loadFile(file)
+			if err != nil {
+				return nil, err
+			}
+			if slices.ContainsFunc(cases, func(other *Case) bool { return other.Name == c.Name }) {
+				c.Name = file // reports must tell the cases apart
+			}
+			cases = append(cases, c)
+		}
+	}
+	return cases, nil
+}
+
+func caseFiles(path string) (files []string, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, unreadable(path, err)
+	} else if !info.IsDir() {
+		return []string{path}, nil
+	}
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return nil, unreadable(path, err)
+	}
+	for _, entry := range entries {
+		isDocument := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(entry.Name())))
+		if isDocument && !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
+			files = append(files, filepath.Join(path, entry.Name()))
+		}
+	}
+	if len(files) == 0 {
+		return nil, failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s has no case files; create one with: runtime eval add RUN --out FILE", path), nil)
+	}
+	return files, nil
+}
+
+func unreadable(path string, err error) error {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		err = at.Err // the message already names the file
+	}
+	return failure.New(failure.KindSpecInvalid, fmt.Sprintf("cannot read the case %s: %v", path, err), err)
+}
+
+func loadFile(file string) (*Case, error) {
+	opened, err := os.Open(filepath.Clean(file))
+	if err != nil {
+		return nil, unreadable(file, err)
+	}
+	defer func() { _ = opened.Close() }()
+	data, err := io.ReadAll(io.LimitReader(opened, document.LargeSize+1))
+	if err != nil {
+		return nil, unreadable(file, err)
+	}
+	parsed, source, err := evalcase.Parse(file, data)
+	if err != nil {
+		return nil, err
+	}
+	var found document.Problems
+	compileAll := func(path string, texts []string) (compiled []expectation) {
+		for i, text := range texts {
+			one, err := compile(text)
+			if compiled = append(compiled, one); err != nil {
+				found.Add(document.Index(path, i), "%v", err)
+			}
+		}
+		return compiled
+	}
+	c := &Case{
+		Case: parsed, File: file, tools: parsed.Tools(),
+		expect: compileAll("$.expect", parsed.Expect), expectWithFaults: compileAll("$.expect_with_faults", parsed.ExpectWithFaults),
+	}
+	return c, source.First(found)
+}

@@ -1,0 +1,103 @@
+package eval
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/run"
+	_ "github.com/psych-systems/psych-go/approval/cel" // evaluates the conditions of rules
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/turn/evalcase"
+	"github.com/psych-systems/psych-go/journal"
+	journalmemory "github.com/psych-systems/psych-go/journal/memory"
+)
+
+// NewRuntime returns a runtime in which a simulation answers all tool calls. simulate receives options.Tools and
+// their names. Of the stores in options, the runtime only reads the policies and secrets.
+func NewRuntime(options psych.Options, simulate func(hosts run.Hosts, names []string) *Simulation) (*psych.Runtime, error) {
+	return newRuntime(options, simulate, nil)
+}
+
+func newRuntime(options psych.Options, simulate func(run.Hosts, []string) *Simulation, onAppend func(journal.Entry) journal.Entry) (*psych.Runtime, error) {
+	mcp := *cmp.Or(options.MCP, &psych.MCP{})
+	mcp.TokenStore, mcp.Redirect = nil, nil
+	options.MCP, options.Cluster, options.Retention = &mcp, nil, journal.Retention{}
+	options.AdminStore = policiesOf(cmp.Or(options.AdminStore, options.Store))
+	options.Store = &scratchStore{Store: journalmemory.New(0), onAppend: onAppend}
+	hooks := testhook.Get(options)
+	hooks.Simulate = func(hosts run.Hosts, names []string) testhook.Simulation { return simulate(hosts, names) }
+	return psych.New(testhook.With(options, hooks))
+}
+
+// Answer answers the question of an ask_user call.
+func Answer(ctx context.Context, runs psych.Runs, runID, callID, by, text string) error {
+	type object = map[string]any
+	answer, err := json.Marshal(object{"question": object{"action": "accept", "content": object{"answer": text}}})
+	if err != nil {
+		return err
+	}
+	return runs.Answer(ctx, runID, callID, by, answer)
+}
+
+// Call is a finished tool call of a Run, of its programs or of its sub-agents.
+type Call struct {
+	// RunID and CallID identify the call.
+	RunID, CallID string
+	// Tool is the public name, and Arguments is a JSON object.
+	Tool, Arguments string
+	// Class is "" for a built-in or unknown tool.
+	Class   string
+	Outcome journal.Outcome
+	Result  string
+	// Asked reports that the call needed an approval.
+	Asked bool
+}
+
+// Calls returns a Run's finished calls in the order in which they were requested. A sub-agent's or program's calls
+// follow the call that started it. It also returns the Run's number of turns.
+func Calls(ctx context.Context, runs psych.Runs, runID string) (calls []Call, turns int, err error) {
+	records, err := runs.Store().Read(ctx, runID, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	var log journal.State
+	var requested []journal.Call
+	for _, record := range records {
+		if record.Entry.Type() == journal.TypeTurnStarted {
+			requested = append(requested, log.Calls...)
+		}
+		if err := log.Apply(record); err != nil {
+			return nil, 0, err
+		}
+	}
+	for _, top := range append(requested, log.Calls...) {
+		for _, call := range slices.Insert(slices.Clone(top.Nested), 0, top) {
+			if call.Finished != nil {
+				calls = append(calls, callOf(runID, &call))
+			}
+			if call.Started != nil && call.Started.Child != "" {
+				ofChild, _, err := Calls(ctx, runs, call.Started.Child)
+				if err != nil {
+					return nil, 0, err
+				}
+				calls = append(calls, ofChild...)
+			}
+		}
+	}
+	return calls, log.Turn, nil
+}
+
+func callOf(runID string, logged *journal.Call) Call {
+	finished := logged.Finished
+	call := Call{
+		RunID: runID, CallID: logged.CallID, Tool: finished.Name, Arguments: cmp.Or(string(finished.Arguments), string(evalcase.RequestedArguments(logged))),
+		Class: finished.Class, Outcome: finished.Outcome, Result: finished.Result, Asked: logged.Decision != nil,
+	}
+	if started := logged.Started; started != nil {
+		call.Arguments, call.Class, call.Asked = string(started.Arguments), started.Class, started.Verdict == journal.VerdictAsk
+	}
+	return call
+}

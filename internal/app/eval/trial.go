@@ -1,0 +1,169 @@
+package eval
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/turn/evalcase"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+const (
+	// decider is the name under which an evaluation approves calls and answers questions.
+	decider = "eval"
+	// maxModelRetries is how often a trial waits for an unavailable model. A Run would wait until its deadline.
+	maxModelRetries = 3
+	closeTimeout    = 5 * time.Second
+)
+
+// observed is what happened in one execution of a case.
+type observed struct {
+	psych.Result
+	// runErr is why the Run did not complete.
+	runErr error
+	turns  int
+	calls  []Call
+	player *player
+}
+
+// execute runs a case once. It fails if the Run could not be started or observed.
+func execute(ctx context.Context, options psych.Options, version spec.Version, c *Case, fault Fault) (*observed, error) {
+	if err := checkTools(version.Spec(), c); err != nil {
+		return nil, err
+	}
+	running, abandon := context.WithCancelCause(ctx)
+	defer abandon(nil)
+	o := &observed{player: newPlayer(c.Calls, fault)}
+	options.Tools = nil
+	runtime, err := newRuntime(options, func(run.Hosts, []string) *Simulation {
+		return &Simulation{Servers: c.Servers, Hosts: hostTools(c.HostTools), Answer: o.player.answer}
+	}, func(entry journal.Entry) journal.Entry {
+		if retry, ok := entry.(journal.RetryScheduled); ok && retry.Dependency != journal.DependencyAgent && retry.Attempt > maxModelRetries {
+			abandon(errors.New(retry.Because))
+		}
+		if started, ok := entry.(journal.RunStarted); ok && started.Parent == nil {
+			return withContext(started, c.Case)
+		}
+		return entry
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		abandon(nil) // cancels a Run that has not finished
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+		defer cancel()
+		_ = runtime.Close(closing)
+	}()
+	id, err := runtime.Admit(running, psych.Scope{Tenant: c.Tenant, Principal: c.Principal}, version, c.Input,
+		psych.Metadata(c.Metadata), psych.Instructions(c.Instructions), psych.Attach(evalcase.ModelParts(c.Attachments)...))
+	if err != nil {
+		return nil, err
+	}
+	if err := o.finish(running, runtime, id); running.Err() != nil {
+		return nil, context.Cause(running)
+	} else if err != nil {
+		return nil, err
+	}
+	o.calls, o.turns, err = Calls(ctx, runtime.Runs(), id)
+	return o, err
+}
+
+// withContext adds to a Run's first record what an earlier Run or a chat client would have supplied.
+func withContext(started journal.RunStarted, c *evalcase.Case) journal.RunStarted {
+	if started.History, started.Labels = c.Conversation(); c.Retry {
+		started.Retries = "recorded"
+	}
+	for _, tool := range c.ClientTools {
+		started.ClientTools = append(started.ClientTools, journal.ClientTool{Name: tool.Name, Description: tool.Description, InputSchema: []byte(tool.InputSchema)})
+	}
+	return started
+}
+
+// checkTools fails if a case lacks one of the Spec's host tools, or has client tools that the Spec rejects. A
+// sub-agent's tools may be missing, because a recorded Run need not have called it.
+func checkTools(definition spec.Spec, c *Case) error {
+	if len(c.ClientTools) > 0 && !definition.ClientTools {
+		return errors.New("the case has client_tools, but the Spec does not accept them")
+	}
+	for _, name := range definition.Tools {
+		if !slices.ContainsFunc(c.HostTools, func(tool evalcase.Tool) bool { return tool.Name == name }) {
+			return fmt.Errorf("the case does not define the host tool %q; add it under host_tools", name)
+		}
+	}
+	return nil
+}
+
+func hostTools(tools []evalcase.Tool) (converted []offer.HostTool) {
+	for _, tool := range tools {
+		converted = append(converted, offer.HostTool{
+			Name: tool.Name, Description: tool.Description, InputSchema: []byte(tool.InputSchema), Class: narrow.Class(tool.Class),
+		})
+	}
+	return converted
+}
+
+// finish executes a Run to its end, and decides for the user whenever it waits.
+func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string) error {
+	for {
+		handle, err := runtime.Resume(ctx, id)
+		if err != nil {
+			return err
+		}
+		if o.Result, o.runErr = handle.Wait(ctx); o.State == "" {
+			return o.runErr
+		} else if o.State != psych.StateSuspended {
+			return nil
+		}
+		for _, wait := range o.Waits {
+			if err := o.decide(ctx, runtime, id, wait); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// decide approves a call unless the case denies it. It answers a client's tool or a question from the case, and
+// declines a question that the case lacks.
+func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID string, wait journal.Suspended) error {
+	runs, id := runtime.Runs(), [2]string{runID, wait.CallID}
+	if wait.Origin.RunID != "" {
+		id = [2]string{wait.Origin.RunID, wait.Origin.CallID}
+	}
+	why, denied := o.player.denies(id, wait.Name, wait.Arguments)
+	switch {
+	case wait.Reason == journal.ReasonApproval && denied:
+		return runs.Deny(ctx, runID, wait.CallID, decider, why)
+	case wait.Reason == journal.ReasonApproval:
+		return runs.Approve(ctx, runID, wait.CallID, decider)
+	case denied:
+		return runs.Decline(ctx, runID, wait.CallID, decider)
+	}
+	answer, recorded := o.player.play(id, wait.Name, wait.Arguments)
+	if wait.ForClient() {
+		result, err := resultOf(answer)
+		if err != nil {
+			result.Text = strings.TrimPrefix(err.Error(), "the client's tool failed: ") // the Run adds it again
+		}
+		return conversation.Of(runtime).ReturnResult(ctx, runID, wait.CallID, decider, result.Text, err != nil)
+	}
+	if recorded {
+		err := Answer(ctx, runs, runID, wait.CallID, decider, answer.Result)
+		if failure.KindOf(err) != failure.KindInvalidArguments {
+			return err
+		}
+		o.player.discard(id) // the answer is not among the options that the model offers now
+	}
+	return runs.Decline(ctx, runID, wait.CallID, decider)
+}

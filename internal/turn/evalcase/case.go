@@ -1,0 +1,184 @@
+// Package evalcase defines the case files of evaluations: it reads them, writes them, and derives one from a
+// recorded Run. docs/guides/testing-agents.md describes the format.
+package evalcase
+
+import (
+	"encoding/base64"
+	"errors"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Case is one task for an agent, with the tools that it sees, their results, and what it is expected to do.
+type Case struct {
+	// Name defaults to the file's name without its extension.
+	Name string `yaml:"name"`
+	// Tenant and Principal select the policy and the rules that apply. Tenant defaults to "local".
+	Tenant    string            `yaml:"tenant"`
+	Principal string            `yaml:"principal"`
+	Metadata  map[string]string `yaml:"metadata"`
+	// Instructions are those that the caller added for the Run.
+	Instructions string `yaml:"instructions"`
+	Input        string `yaml:"input"`
+	Attachments  []Part `yaml:"attachments" blank:"ok"`
+	// Expect holds CEL expressions that must all be true. If it is omitted, it is [DefaultExpect].
+	Expect []string `yaml:"expect"`
+	// ExpectWithFaults replaces Expect while a fault is injected.
+	ExpectWithFaults []string `yaml:"expect_with_faults" blank:"ok"`
+	Calls            []Call   `yaml:"calls" blank:"ok"`
+	// History is the conversation that precedes Input, and Labels names the labels that it carries.
+	History []Message `yaml:"history" blank:"ok"`
+	Labels  []string  `yaml:"labels" blank:"ok"`
+	// Retry means that History already contains Input, and the agent continues where History ends.
+	Retry   bool     `yaml:"retry"`
+	Servers []Server `yaml:"servers" blank:"ok"`
+	// HostTools are the tools of the embedding program, and ClientTools those of the caller.
+	HostTools   []Tool `yaml:"host_tools" blank:"ok"`
+	ClientTools []Tool `yaml:"client_tools" blank:"ok"`
+
+	// Notes are written as comments at the top of the file.
+	Notes []string
+}
+
+// DefaultExpect requires that the Run completes and makes the case's writes, each as often as listed.
+var DefaultExpect = []string{`state == "completed"`, `size(missing_writes) == 0`, `size(extra_writes) == 0`}
+
+// Denied is the outcome of a call that an approver denied, or of a question that the user declined.
+const Denied = "denied"
+
+// Call is a tool call and its result.
+type Call struct {
+	// Tool is the public name.
+	Tool string `yaml:"tool"`
+	// Arguments must equal those of a call, apart from the members in Ignore. If it is omitted, any call matches.
+	Arguments JSON     `yaml:"arguments"`
+	Ignore    []string `yaml:"ignore" blank:"ok"`
+	// Outcome is ok, which is the default, error, unknown or denied.
+	Outcome string `yaml:"outcome"`
+	// Result is the text that the model reads, or the approver's reason.
+	Result     string `yaml:"result"`
+	Structured JSON   `yaml:"structured"`
+	// Parts is the ordered content of a result that has images or files.
+	Parts []Part `yaml:"parts" blank:"ok"`
+}
+
+// Matches reports whether a call with these arguments, which are valid JSON, gets c's result.
+func (c Call) Matches(tool string, arguments []byte) bool {
+	return tool == c.Tool && (c.Arguments == "" || c.digest([]byte(c.Arguments)) == c.digest(arguments))
+}
+
+func (c Call) digest(arguments []byte) rawjson.Digest {
+	kept := []byte{'{'}
+	_ = rawjson.EachMember(arguments, func(name, value []byte) {
+		for _, ignored := range c.Ignore {
+			if ignored == string(name) {
+				return
+			}
+		}
+		kept = rawjson.AppendMember(kept, string(name), value)
+	})
+	return rawjson.DigestOf(append(kept, '}'))
+}
+
+// Server is an MCP server, under the name that the Spec gives it.
+type Server struct {
+	Name        string `yaml:"name"`
+	Description string `yaml:"description"`
+	// Unavailable, if set, is the error with which listing the server's tools fails.
+	Unavailable string `yaml:"unavailable"`
+	Tools       []Tool `yaml:"tools" blank:"ok"`
+}
+
+// Tool is the definition of a tool.
+type Tool struct {
+	Name string `yaml:"name"`
+	// Class is read-only, write, which is the default, or destructive.
+	Class       string `yaml:"class"`
+	Idempotent  bool   `yaml:"idempotent"`
+	Description string `yaml:"description"`
+	InputSchema JSON   `yaml:"input_schema"`
+}
+
+// Message is a message of an earlier Run.
+type Message struct {
+	Role      string     `yaml:"role"`
+	Text      string     `yaml:"text"`
+	Parts     []Part     `yaml:"parts" blank:"ok"`
+	ToolCalls []ToolCall `yaml:"tool_calls" blank:"ok"`
+	CallID    string     `yaml:"call_id"`
+	Failed    bool       `yaml:"failed"`
+}
+
+// ToolCall is a call in a [Message]. Its arguments may be invalid.
+type ToolCall struct {
+	ID        string `yaml:"id"`
+	Name      string `yaml:"name"`
+	Arguments JSON   `yaml:"arguments"`
+}
+
+// Part is text, or an image or file with the text that replaces it for a model that does not accept it.
+type Part struct {
+	Text      string `yaml:"text"`
+	Name      string `yaml:"name"`
+	MediaType string `yaml:"media_type"`
+	Base64    Data   `yaml:"base64"`
+}
+
+// Data is binary content, which a file gives in base64.
+type Data []byte
+
+// UnmarshalText decodes base64 and ignores white space.
+func (d *Data) UnmarshalText(text []byte) (err error) {
+	if *d, err = base64.StdEncoding.DecodeString(strings.Join(strings.Fields(string(text)), "")); err != nil {
+		return errors.New("it is not base64")
+	}
+	return nil
+}
+
+// JSON is encoded JSON. A file gives it as a mapping, or as a string of JSON, which preserves the order of its
+// members and the digits of its numbers.
+type JSON string
+
+// UnmarshalJSON stores data.
+func (j *JSON) UnmarshalJSON(data []byte) error {
+	*j = JSON(data)
+	return nil
+}
+
+// Tools returns the definitions by public name.
+func (c *Case) Tools() map[string]Tool {
+	tools := map[string]Tool{spec.AskUser: {Name: spec.AskUser, Class: string(narrow.ReadOnly)}}
+	for _, server := range c.Servers {
+		for _, tool := range server.Tools {
+			tools[narrow.PublicName(server.Name, tool.Name)] = tool
+		}
+	}
+	for _, tool := range c.HostTools {
+		tools[tool.Name] = tool
+	}
+	for _, tool := range c.ClientTools {
+		tool.Class = string(narrow.Write) // as in a Run
+		tools[journal.ClientToolPrefix+tool.Name] = tool
+	}
+	return tools
+}
+
+// Conversation returns History in the journal's form.
+func (c *Case) Conversation() (messages []model.Message, labels []journal.Label) {
+	for _, one := range c.History {
+		message := model.Message{Role: model.Role(one.Role), Text: one.Text, Parts: ModelParts(one.Parts), CallID: one.CallID, Failed: one.Failed}
+		for _, call := range one.ToolCalls {
+			message.ToolCalls = append(message.ToolCalls, model.ToolCall{ID: call.ID, Name: call.Name, Arguments: string(call.Arguments)})
+		}
+		messages = append(messages, message)
+	}
+	for _, name := range c.Labels {
+		labels = append(labels, journal.Label{Name: name})
+	}
+	return messages, labels
+}

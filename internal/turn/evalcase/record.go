@@ -1,0 +1,248 @@
+package evalcase
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// ErrUnsuitable is the cause of the error for a Run that cannot become a case.
+var ErrUnsuitable = errors.New("the run cannot become a case")
+
+func unsuitable(runID, why string) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s cannot become a case: %s", runID, why), ErrUnsuitable)
+}
+
+// Export returns the case file of a finished Run, which includes the calls of its sub-agents and programs. What it
+// reads stays charged to the context's memory account.
+func Export(ctx context.Context, store journal.Store, runID string) ([]byte, error) {
+	r := &recorder{
+		Case: Case{Expect: DefaultExpect}, definitions: tooldefs.Reader{Store: store}, capacity: document.LargeSize, defined: map[[2]string]bool{},
+	}
+	tooLarge := unsuitable(runID, fmt.Sprintf("it is larger than the %d MiB that a case may have", document.LargeSize>>20))
+	if err := r.addRun(ctx, runID, true); errors.Is(err, runlog.ErrTooLarge) {
+		return nil, tooLarge
+	} else if err != nil {
+		return nil, err
+	}
+	data := r.YAML()
+	if len(data) > document.LargeSize {
+		return nil, tooLarge
+	}
+	return data, nil
+}
+
+// recorder builds a case from a tree of Runs.
+type recorder struct {
+	Case
+	definitions tooldefs.Reader
+	// capacity is how many more bytes of records may be loaded.
+	capacity int64
+	// defined holds the server and the name of each tool in the case.
+	defined map[[2]string]bool
+}
+
+func (r *recorder) note(text string) {
+	if !slices.Contains(r.Notes, text) {
+		r.Notes = append(r.Notes, text)
+	}
+}
+
+func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
+	records, err := runlog.Load(ctx, r.definitions.Store, id, 0, journal.DetailWhole, r.capacity)
+	switch {
+	case err != nil:
+		return runstore.Failure(err)
+	case len(records) == 0 && isRoot:
+		return runlog.UnknownRun(id)
+	case len(records) == 0:
+		return nil // the sub-agent was never started
+	}
+	started, _ := records[0].Entry.(journal.RunStarted)
+	if started.Client != "" {
+		return unsuitable(id, "it is a gateway call, which uses no model")
+	}
+	if isRoot {
+		finished, ok := records[len(records)-1].Entry.(journal.RunFinished)
+		if !ok {
+			return unsuitable(id, "it has not finished")
+		}
+		r.note(fmt.Sprintf("Recorded from %s of the Spec %s. Test it with: runtime eval SPEC FILE", id, started.Spec))
+		if finished.State != journal.StateCompleted {
+			r.note(fmt.Sprintf("The Run's state was %s. Edit the calls to those of a correct Run.", finished.State))
+		}
+	}
+	version, err := spec.Parse("the Spec of run "+id, started.Definition)
+	if err != nil {
+		return failure.New(failure.KindInternal, err.Error(), err)
+	}
+	definition := version.Spec()
+	var log journal.State
+	for _, record := range records {
+		r.capacity -= runlog.Size(record)
+		if turn, ok := record.Entry.(journal.TurnStarted); ok {
+			if isRoot && turn.Turn == 1 {
+				r.setTask(&log)
+			}
+			err = r.addTools(ctx, turn, definition.Tools)
+		}
+		if err == nil {
+			err = log.Apply(record)
+		}
+		if finished, ok := record.Entry.(journal.ToolCallFinished); ok && err == nil {
+			err = r.addCall(ctx, log.Call(finished.CallID), &definition)
+		}
+		if err != nil {
+			return runstore.Failure(err)
+		}
+	}
+	if isRoot && log.Turn == 0 {
+		return unsuitable(id, "it ended before its tools were listed")
+	}
+	if len(log.Received) > 0 {
+		r.note("The user sent further messages during the Run, which a case cannot replay. Add them to the input if they matter:")
+		for _, message := range log.Received {
+			r.note("  " + truncate.Line(message.Input, 1000))
+		}
+	}
+	return nil
+}
+
+// setTask copies what a Run starts from. log is its state just before the first turn.
+func (r *recorder) setTask(log *journal.State) {
+	started, history := log.Started, log.Conversation
+	r.Tenant, r.Principal, r.Metadata = started.Scope.Tenant, started.Scope.Principal, started.Metadata
+	r.Input, r.Attachments, r.Retry = started.Input, caseParts(started.Attachments), started.Retries != ""
+	r.Instructions = started.Instructions
+	for _, tool := range started.ClientTools {
+		r.ClientTools = append(r.ClientTools, Tool{Name: tool.Name, Description: tool.Description, InputSchema: JSON(tool.InputSchema)})
+	}
+	if !r.Retry {
+		history = history[:len(history)-1]
+	}
+	for _, one := range history {
+		message := Message{Role: string(one.Role), Text: one.Text, CallID: one.CallID, Failed: one.Failed}
+		if one.Role != model.RoleAssistant {
+			message.Parts = binaryParts(one.Parts)
+		}
+		for _, call := range one.ToolCalls {
+			message.ToolCalls = append(message.ToolCalls, ToolCall{call.ID, call.Name, JSON(call.Arguments)})
+		}
+		r.History = append(r.History, message)
+	}
+	for _, label := range log.Labels {
+		r.Labels = append(r.Labels, label.Name)
+	}
+}
+
+// addTools adds the tools of a turn. If a definition changed during the Run, the case has the first one.
+func (r *recorder) addTools(ctx context.Context, turn journal.TurnStarted, hostTools []string) error {
+	for i, offered := range turn.Servers {
+		set, err := r.definitions.Server(ctx, turn, i)
+		if err != nil {
+			return err
+		}
+		isNew := !slices.ContainsFunc(r.Servers, func(server Server) bool { return server.Name == offered.Name })
+		server := r.server(offered.Name)
+		if offered.Reachable || isNew {
+			server.Unavailable = offered.Reason
+		}
+		if set != nil && offered.Reachable {
+			server.Description = cmp.Or(server.Description, set.Description)
+			for _, tool := range set.Tools {
+				r.define(offered.Name, tool)
+			}
+		}
+	}
+	others, err := r.definitions.Others(ctx, turn)
+	for _, tool := range cmp.Or(others, &tooldefs.Set{}).Tools {
+		if slices.Contains(hostTools, tool.Name) {
+			r.define("", tool)
+		}
+	}
+	for _, tool := range turn.Tools {
+		if tool.Server != "" || slices.Contains(hostTools, tool.Name) {
+			r.defineByName(tool.Server, cmp.Or(tool.Tool, tool.Name), tool.Class)
+		}
+	}
+	return err
+}
+
+// server returns a server of the case, which it adds if necessary.
+func (r *recorder) server(name string) *Server {
+	i := slices.IndexFunc(r.Servers, func(server Server) bool { return server.Name == name })
+	if i < 0 {
+		i, r.Servers = len(r.Servers), append(r.Servers, Server{Name: name})
+	}
+	return &r.Servers[i]
+}
+
+// define adds a tool unless the case has it. server is "" for a host tool.
+func (r *recorder) define(server string, tool tooldefs.Tool) {
+	key, list := [2]string{server, tool.Name}, &r.HostTools
+	if r.defined[key] {
+		return
+	}
+	if r.defined[key] = true; server != "" {
+		list = &r.server(server).Tools
+	}
+	*list = append(*list, Tool{tool.Name, tool.Class, tool.Idempotent, tool.Description, JSON(tool.InputSchema)})
+}
+
+// defineByName adds a tool whose definition may not have been recorded.
+func (r *recorder) defineByName(server, name, class string) {
+	if !r.defined[[2]string{server, name}] {
+		r.note("The Run did not record its tools' definitions. Add each description and input_schema below.")
+		r.define(server, tooldefs.Tool{Name: name, Class: class})
+	}
+}
+
+// addCall adds a finished call. It skips the calls that an evaluation executes itself: those of built-in tools, and
+// those that the gate rejected.
+func (r *recorder) addCall(ctx context.Context, call *journal.Call, definition *spec.Spec) error {
+	finished, started := call.Finished, call.Started
+	denied := call.Decision != nil && !call.Decision.Approved
+	recorded := Call{Tool: finished.Name, Arguments: RequestedArguments(call)}
+	server, tool, class := finished.Server, finished.Tool, finished.Class
+	switch {
+	case started != nil && started.Child != "":
+		return r.addRun(ctx, started.Child, false)
+	case narrow.Reserved(finished.Name), started == nil && !denied:
+		return nil
+	case started != nil:
+		server, tool, class = started.Server, started.Tool, started.Class
+	}
+	isQuestion := definition.AskUser && finished.Name == spec.AskUser
+	switch {
+	case isQuestion:
+		recorded.Arguments = "" // the wording varies, so questions get the answers in order
+	case server != "" || slices.Contains(definition.Tools, finished.Name):
+		r.defineByName(server, cmp.Or(tool, finished.Name), class)
+	case len(r.ClientTools) == 0 || !strings.HasPrefix(finished.Name, journal.ClientToolPrefix):
+		return nil
+	}
+	if denied && (started == nil || isQuestion) {
+		recorded.Outcome, recorded.Result = Denied, call.Decision.Why
+	} else {
+		recorded.Result, recorded.Structured, recorded.Parts = finished.Result, JSON(finished.Structured), binaryParts(finished.Parts)
+		if finished.Outcome != journal.OutcomeOK {
+			recorded.Outcome = string(finished.Outcome)
+		}
+	}
+	r.Calls = append(r.Calls, recorded)
+	return nil
+}
