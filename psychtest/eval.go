@@ -1,0 +1,41 @@
+package psychtest
+
+import (
+	"strings"
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/app/eval"
+)
+
+// Eval runs evaluation cases, as "runtime eval" does, and reports each trial that fails. A path is a case file or a
+// directory of them. options needs a model. Tools are answered from the cases, so options.Tools is not used.
+func Eval(t testing.TB, version psych.Version, options psych.Options, paths ...string) {
+	t.Helper()
+	evaluate(t, eval.Suite{Options: options, Version: version}, paths)
+}
+
+// EvalFaults is like [Eval], but also runs each case with each write's outcome unknown, and with each write failed.
+// Such a trial fails if a write may take effect more often than the case lists it.
+func EvalFaults(t testing.TB, version psych.Version, options psych.Options, paths ...string) {
+	t.Helper()
+	evaluate(t, eval.Suite{Options: options, Version: version, Faults: true}, paths)
+}
+
+func evaluate(t testing.TB, suite eval.Suite, paths []string) {
+	t.Helper()
+	cases, err := eval.Load(paths...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(cases) == 0 {
+		t.Fatal("no case was given")
+	}
+	for _, trial := range suite.Run(t.Context(), cases).Trials {
+		report := t.Logf
+		if trial.Status == eval.Failed {
+			report = t.Errorf
+		}
+		report("%s, %s: %s", trial.Case.Name, trial.Name(), strings.Join(append([]string{string(trial.Status)}, trial.Details()...), "\n  "))
+	}
+}
