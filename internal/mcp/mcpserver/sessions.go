@@ -71,7 +71,7 @@ type verifiedSession struct {
 func NewSessions(store journal.Store, key *sessionkey.Key) *Sessions {
 	notes := storeext.Find[journal.NoteStore](store)
 	if notes == nil && !store.Durable() {
-		notes = &memoryNotes{notes: map[noteKey]note{}}
+		notes = &storeext.MemoryNotes{}
 	}
 	return &Sessions{notes: notes, key: key, verified: map[string]verifiedSession{}, waiting: map[Address]*subscription{}}
 }
