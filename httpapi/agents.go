@@ -1,4 +1,181 @@
 package httpapi
 
-// mountAgentProtocols registers the routes through which other agents call a Spec.
-func (a *API) mountAgentProtocols() {}
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"mime"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/a2aserver"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// mountAgentProtocols registers the A2A routes. Package gateway serves agents to MCP clients.
+func (a *API) mountAgentProtocols() {
+	const calls = "POST /a2a/{spec}"
+	a.mountFunc(calls, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, (*API).callA2A) })
+	a.errorWriters[calls] = func(w http.ResponseWriter, status int, problem journal.Error) {
+		writeA2A(w, status, new(a2aserver.Call).Failure(a2aError(status, problem)))
+	}
+	a.mountFunc("GET /a2a/{spec}/.well-known/agent-card.json", a.serveCard)
+	a.mountFunc("GET /a2a/{spec}", a.serveCard) // the Go SDK takes a URL with a path for the card's own
+}
+
+// ReserveStream counts a long request against its tenant's limit on open streams, until done is called. It is for
+// handlers that are registered with [API.Mount].
+func (a *API) ReserveStream(tenant string) (done func(), err error) { return a.limits.open(tenant) }
+
+// serveCard responds with an agent card. Clients read it to learn how to authenticate, so it needs no token.
+func (a *API) serveCard(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Authorization") == "" {
+		writeJSON(w, http.StatusOK, a2aserver.PublicCard(r.PathValue("spec"), a.agentURL(r)))
+		return
+	}
+	a.serve(w, r, func(a *API, r request) (response, error) {
+		version, err := a.visibleSpec(r, r.PathValue("spec"))
+		return response{body: a2aserver.Card(version, a.agentURL(r.Request))}, err
+	})
+}
+
+// agentURL returns the URL of the agent in a request's path. Forwarding headers are ignored. A false Host header
+// misleads only its sender, because cards are built per request and no response of the API may be cached.
+func (a *API) agentURL(r *http.Request) string {
+	origin := url.URL{Scheme: "http", Host: r.Host}
+	if r.TLS != nil || a.Proxied {
+		origin.Scheme = "https"
+	}
+	return cmp.Or(a.PublicURL, origin.String()) + "/a2a/" + url.PathEscape(r.PathValue("spec"))
+}
+
+func (a *API) callA2A(r request) (response, error) {
+	version, err := a.visibleSpec(r, r.PathValue("spec"))
+	if err != nil {
+		return response{}, err
+	}
+	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" && kind != "application/a2a+json" {
+		return response{}, &httpError{
+			status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments, message: "the body must be JSON; send Content-Type: application/json",
+		}
+	}
+	body, err := r.readBody(maxInputBody)
+	if _, large := errors.AsType[*http.MaxBytesError](err); large {
+		return response{}, tooLarge("the body", maxInputBody)
+	} else if err != nil {
+		return response{}, invalid("the request body is incomplete")
+	}
+	call, err := a2aserver.ParseCall(body, cmp.Or(r.Header.Get(a2a.SvcParamVersion), r.URL.Query().Get(a2a.SvcParamVersion)))
+	handler := &a2aserver.Handler{
+		Agent: agentrun.Agent{Runtime: a.Runtime, Caller: r.caller, Version: version},
+		URL:   a.agentURL(r.Request), LimitWait: a.limitWait,
+	}
+	return response{stream: func(w http.ResponseWriter) {
+		if err == nil {
+			err = a.respondA2A(w, r, call, handler)
+		}
+		if err != nil {
+			status, shown := a.prepareA2AError(w, r, err)
+			writeA2A(w, status, call.Failure(shown))
+		}
+	}}, nil
+}
+
+// limitWait returns a context that is done when a request cannot wait for a Run any longer.
+func (a *API) limitWait(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, stop := a.untilShutdown(ctx)
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	return ctx, func() { cancel(); stop() }
+}
+
+// respondA2A handles a call. It returns an error only if it has written nothing.
+func (a *API) respondA2A(w http.ResponseWriter, r request, call *a2aserver.Call, handler *a2aserver.Handler) error {
+	if call.Waits() {
+		// Reserve the stream slot first, so that a request that exceeds the limit starts no Run.
+		done, err := a.limits.open(r.caller.Scope.Tenant)
+		if err != nil {
+			return err
+		}
+		defer done()
+		_ = r.controller.SetWriteDeadline(time.Now().Add(maxWait + writeTimeout)) // not every writer supports it
+	}
+	if call.Streams() {
+		return a.streamA2A(w, r, call, handler)
+	}
+	result, err := call.Invoke(r.tracedContext(), handler)
+	if err == nil {
+		writeA2A(w, http.StatusOK, result)
+	}
+	return err
+}
+
+// streamA2A starts the stream only after the call's first event, so that a rejection keeps its HTTP status.
+func (a *API) streamA2A(w http.ResponseWriter, r request, call *a2aserver.Call, handler *a2aserver.Handler) error {
+	ctx, cancel := context.WithCancel(r.tracedContext())
+	defer cancel()
+	next, stop := iter.Pull2(call.Stream(ctx, handler))
+	defer stop()
+	event, err, more := next()
+	if err != nil {
+		return err
+	}
+	a.serveSSE(ctx, w, func(open context.Context, stream *sseWriter) {
+		defer context.AfterFunc(open, cancel)()
+		for ; more; event, err, more = next() {
+			if err != nil && ctx.Err() != nil {
+				event = call.Failure(a2a.NewError(a2a.ErrServerError, "the server closed the stream, but the task continues; call SubscribeToTask"))
+			} else if err != nil {
+				_, shown := a.prepareA2AError(w, r, err)
+				event = call.Failure(shown)
+			}
+			stream.printf("data: %s\n\n", visible.JSON(event))
+		}
+	})
+	return nil
+}
+
+// prepareA2AError is like prepareError. An error that concerns only the call has status 200, as clients expect of
+// JSON-RPC.
+func (a *API) prepareA2AError(w http.ResponseWriter, r request, err error) (status int, shown *a2a.Error) {
+	shown, own := errors.AsType[*a2a.Error](err)
+	switch {
+	case own && errors.Is(err, a2a.ErrUnauthorized):
+		return http.StatusForbidden, shown
+	case own:
+		return http.StatusOK, shown
+	}
+	status, problem := a.prepareError(w, r.Request, err)
+	if status == http.StatusBadRequest {
+		return http.StatusOK, a2a.NewError(a2a.ErrInvalidParams, problem.Message)
+	}
+	return status, a2aError(status, problem)
+}
+
+// a2aError returns the protocol's form of one of the API's errors.
+func a2aError(status int, problem journal.Error) *a2a.Error {
+	kind := a2a.ErrServerError
+	switch {
+	case status == http.StatusUnauthorized:
+		kind = a2a.ErrUnauthenticated
+	case status == http.StatusForbidden:
+		kind = a2a.ErrUnauthorized
+	case status == http.StatusInternalServerError:
+		kind = a2a.ErrInternalError
+	case problem.Kind == failure.KindInvalidArguments:
+		kind = a2a.ErrInvalidRequest
+	}
+	return a2a.NewError(kind, problem.Message)
+}
+
+func writeA2A(w http.ResponseWriter, status int, body []byte) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(visible.JSON(body)) // fails only if the client has disconnected
+}

@@ -1,0 +1,226 @@
+package a2aserver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"iter"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+	"github.com/a2aproject/a2a-go/v2/a2asrv"
+	"github.com/a2aproject/a2a-go/v2/errordetails"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+// This file is the protocol's JSON-RPC binding without the HTTP part. The SDK's binding cannot be used: it responds
+// to every error with status 200, sets no write deadlines, and rounds large integers in data parts.
+
+// maxStructured limits the bytes of a request other than its files. Decoding can take many times their size.
+const maxStructured = 1 << 20
+
+// Call is a JSON-RPC request. The zero value stands for a request that could not be read.
+type Call struct {
+	id, params []byte
+	method     string
+}
+
+// ParseCall reads a request. version is its A2A-Version. The Call is valid for [Call.Failure] even after an error.
+func ParseCall(body []byte, version string) (*Call, error) {
+	c := &Call{}
+	if !utf8.Valid(body) || !rawjson.Valid(body) {
+		return c, errorf(a2a.ErrParseError, "the body is not valid JSON")
+	}
+	var envelope string
+	err := rawjson.EachMember(body, func(name, value []byte) {
+		switch string(name) {
+		case "jsonrpc":
+			envelope, _ = rawjson.String(value)
+		case "id":
+			if len(value) <= maxIDBytes && strings.IndexByte(`"-0123456789`, value[0]) >= 0 {
+				c.id = bytes.Clone(value)
+			}
+		case "method":
+			c.method, _ = rawjson.String(value)
+		case "params":
+			c.params = value
+		}
+	})
+	switch {
+	case err != nil || envelope != "2.0" || c.id == nil || c.method == "":
+		return c, errorf(a2a.ErrInvalidRequest, `the body must be one JSON-RPC request, with "jsonrpc": "2.0", an id and a method`)
+	// A request without a version is one of version 0.3, whose method names have a slash.
+	case version == "" && strings.Contains(c.method, "/"), version != "" && !strings.HasPrefix(version+".", string(a2a.Version)+"."):
+		return c, errorf(a2a.ErrVersionNotSupported, "the agent supports only A2A %s", a2a.Version)
+	default:
+		return c, nil
+	}
+}
+
+// Streams reports whether the response is a stream; see [Call.Stream].
+func (c *Call) Streams() bool {
+	return c.method == "SendStreamingMessage" || c.method == "SubscribeToTask"
+}
+
+// Waits reports whether the response may wait for a Run.
+func (c *Call) Waits() bool {
+	return c.Streams() || c.method == "SendMessage" && string(rawjson.Member(rawjson.Member(c.params, "configuration"), "returnImmediately")) != "true"
+}
+
+// Invoke calls a method that does not stream, and returns the response.
+func (c *Call) Invoke(ctx context.Context, h a2asrv.RequestHandler) ([]byte, error) {
+	switch c.method {
+	case "SendMessage":
+		return invoke(ctx, c, func(ctx context.Context, request *a2a.SendMessageRequest) (a2a.StreamResponse, error) {
+			result, err := h.SendMessage(ctx, request)
+			return a2a.StreamResponse{Event: result}, err
+		})
+	case "GetTask":
+		return invoke(ctx, c, h.GetTask)
+	case "ListTasks":
+		return invoke(ctx, c, h.ListTasks)
+	case "CancelTask":
+		return invoke(ctx, c, h.CancelTask)
+	case "GetExtendedAgentCard":
+		return invoke(ctx, c, h.GetExtendedAgentCard)
+	case "CreateTaskPushNotificationConfig":
+		return invoke(ctx, c, h.CreateTaskPushConfig)
+	case "GetTaskPushNotificationConfig":
+		return invoke(ctx, c, h.GetTaskPushConfig)
+	case "ListTaskPushNotificationConfigs":
+		return invoke(ctx, c, h.ListTaskPushConfigs)
+	case "DeleteTaskPushNotificationConfig":
+		return invoke(ctx, c, func(ctx context.Context, request *a2a.DeleteTaskPushConfigRequest) (struct{}, error) {
+			return struct{}{}, h.DeleteTaskPushConfig(ctx, request)
+		})
+	default:
+		return nil, errorf(a2a.ErrMethodNotFound, "there is no method %.80q", c.method)
+	}
+}
+
+func invoke[Request, Result any](ctx context.Context, c *Call, method func(context.Context, *Request) (Result, error)) ([]byte, error) {
+	request := new(Request)
+	if err := c.decode(request); err != nil {
+		return nil, err
+	}
+	result, err := method(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return c.appendResponse(nil, "result", result)
+}
+
+// Stream calls a method that streams, and yields a response for each event. A response is valid until the next one.
+func (c *Call) Stream(ctx context.Context, h a2asrv.RequestHandler) iter.Seq2[[]byte, error] {
+	if c.method == "SubscribeToTask" {
+		return stream(ctx, c, h.SubscribeToTask)
+	}
+	return stream(ctx, c, h.SendStreamingMessage)
+}
+
+func stream[Request any](ctx context.Context, c *Call, method func(context.Context, *Request) iter.Seq2[a2a.Event, error]) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		request := new(Request)
+		if err := c.decode(request); err != nil {
+			yield(nil, err)
+			return
+		}
+		var chunk []byte
+		for event, err := range method(ctx, request) {
+			var response []byte
+			if update, ok := event.(*a2a.TaskArtifactUpdateEvent); ok && isTextChunk(update) {
+				chunk = c.appendTextChunk(chunk[:0], update)
+				response = chunk
+			} else if err == nil {
+				response, err = c.appendResponse(nil, "result", a2a.StreamResponse{Event: event})
+			}
+			if !yield(response, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// decode reads the parameters and releases the request's body.
+func (c *Call) decode(request any) error {
+	params := c.params
+	if c.params = nil; rawjson.Absent(params) {
+		return nil
+	}
+	var data [][]byte
+	structured := len(params)
+	_ = rawjson.EachElement(rawjson.Member(rawjson.Member(params, "message"), "parts"), func(part []byte) { // Unmarshal reports a wrong type
+		if file := rawjson.Member(part, "raw"); rawjson.FirstByte(file) == '"' {
+			structured -= len(file)
+		}
+		if len(data) < maxParts {
+			data = append(data, rawjson.Member(part, "data"))
+		}
+	})
+	if structured > maxStructured {
+		return errorf(a2a.ErrInvalidParams, "params is too large: more than %d bytes, not counting files", maxStructured)
+	}
+	if err := json.Unmarshal(params, request); err != nil {
+		return errorf(a2a.ErrInvalidParams, "params cannot be read: %.300s", err)
+	}
+	switch request := request.(type) {
+	case *a2a.ListTasksRequest:
+		// The SDK reads an unknown state as no filter at all.
+		if status, _ := rawjson.String(rawjson.Member(params, "status")); status != "" && status != request.Status.String() {
+			return errorf(a2a.ErrInvalidParams, "status must be a state such as %s", a2a.TaskStateWorking)
+		}
+	case *a2a.SendMessageRequest:
+		for i, part := range cmp.Or(request.Message, &a2a.Message{}).Parts {
+			if part != nil && part.Data() != nil && i < len(data) && data[i] != nil {
+				part.Content = a2a.Data{Value: json.RawMessage(data[i])} // keeps every digit
+			}
+		}
+	}
+	return nil
+}
+
+// appendHead appends a response up to the value of its last member.
+func (c *Call) appendHead(out []byte, member string) []byte {
+	if out = append(out, `{"jsonrpc":"2.0","id":`...); c.id == nil {
+		out = append(out, "null"...)
+	}
+	return rawjson.AppendMember(append(out, c.id...), member, nil)
+}
+
+func (c *Call) appendResponse(out []byte, member string, value any) ([]byte, error) {
+	encoded, err := json.Marshal(value)
+	return append(append(c.appendHead(out, member), encoded...), '}'), err
+}
+
+func isTextChunk(update *a2a.TaskArtifactUpdateEvent) bool {
+	return update.Append && !update.LastChunk && update.Artifact.Parts[0].Text() != ""
+}
+
+// appendTextChunk encodes the most frequent event directly. The SDK's types would encode its text four times over.
+func (c *Call) appendTextChunk(out []byte, update *a2a.TaskArtifactUpdateEvent) []byte {
+	out = rawjson.AppendQuoted(append(c.appendHead(out, "result"), `{"artifactUpdate":{"append":true,"taskId":`...), string(update.TaskID))
+	out = rawjson.AppendQuoted(append(out, `,"contextId":`...), update.ContextID)
+	out = rawjson.AppendQuoted(append(out, `,"artifact":{"artifactId":`...), string(update.Artifact.ID))
+	out = rawjson.AppendQuoted(append(out, `,"parts":[{"text":`...), update.Artifact.Parts[0].Text())
+	return append(out, `}]}}}}`...)
+}
+
+// codes holds the JSON-RPC codes of the protocol's errors. Those for authentication and authorization are the SDK's.
+var codes = map[error]int{
+	a2a.ErrParseError: -32700, a2a.ErrInvalidRequest: -32600, a2a.ErrMethodNotFound: -32601, a2a.ErrInvalidParams: -32602,
+	a2a.ErrInternalError: -32603, a2a.ErrServerError: -32000, a2a.ErrTaskNotFound: -32001, a2a.ErrTaskNotCancelable: -32002,
+	a2a.ErrPushNotificationNotSupported: -32003, a2a.ErrUnsupportedOperation: -32004, a2a.ErrUnsupportedContentType: -32005,
+	a2a.ErrVersionNotSupported: -32009, a2a.ErrUnauthenticated: -31401, a2a.ErrUnauthorized: -31403,
+}
+
+// Failure returns the response for an error.
+func (c *Call) Failure(err *a2a.Error) []byte {
+	response, _ := c.appendResponse(nil, "error", map[string]any{ // strings and numbers
+		"code": codes[err.Err], "message": err.Message,
+		"data": []*errordetails.Typed{errordetails.NewErrorInfo(a2a.ErrorReason(err.Err), a2a.ProtocolDomain, nil)},
+	})
+	return response
+}

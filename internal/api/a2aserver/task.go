@@ -1,0 +1,174 @@
+package a2aserver
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/a2aproject/a2a-go/v2/a2a"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	// artifactID identifies a task's only artifact.
+	artifactID = "response"
+	// contextLabel is the key in a Run's metadata that holds a context ID chosen by the client.
+	contextLabel = "a2a_context"
+)
+
+func checkHistoryLength(length *int) error {
+	if length != nil && *length < 0 {
+		return errorf(a2a.ErrInvalidParams, "historyLength must not be negative")
+	}
+	return nil
+}
+
+func infoOf(run *agentrun.Snapshot) a2a.TaskInfo {
+	return a2a.TaskInfo{TaskID: a2a.TaskID(run.RunID), ContextID: cmp.Or(run.Started.Metadata[contextLabel], run.ConversationID())}
+}
+
+// taskOf describes a Run. If historyLength is not nil, the history has at most that many messages.
+func taskOf(run *agentrun.Snapshot, historyLength *int) *a2a.Task {
+	info := infoOf(run)
+	task := &a2a.Task{ID: info.TaskID, ContextID: info.ContextID, Status: statusOf(run)}
+	history, result := run.Messages, resultOf(run)
+	if result != nil {
+		task.Artifacts = []*a2a.Artifact{newArtifact(result)}
+		if i := lastResponse(run); i >= 0 {
+			history = slices.Concat(history[:i], history[i+1:]) // the artifact has it
+		}
+	}
+	if historyLength != nil {
+		history = history[max(len(history)-*historyLength, 0):]
+	}
+	for _, one := range history {
+		message := newMessage(info, fmt.Sprint(one.Seq), a2a.NewTextPart(one.Text))
+		if one.FromUser {
+			message.Role = a2a.MessageRoleUser
+		}
+		if id, ok := strings.CutPrefix(one.Key, messageKey(run.Started.Spec, "")); ok {
+			message.ID = id
+		}
+		task.History = append(task.History, message)
+	}
+	return task
+}
+
+// lastResponse returns the index of the model's last message, or -1.
+func lastResponse(run *agentrun.Snapshot) int {
+	for i, message := range slices.Backward(run.Messages) {
+		if !message.FromUser {
+			return i
+		}
+	}
+	return -1
+}
+
+// resultOf returns the content of a task's artifact, or nil if it has none.
+func resultOf(run *agentrun.Snapshot) *a2a.Part {
+	switch end, last := run.Finished, lastResponse(run); {
+	case end == nil && last >= 0:
+		return a2a.NewTextPart(run.Messages[last].Text)
+	case end == nil:
+		return nil
+	case len(end.Output) > 0:
+		return &a2a.Part{Content: a2a.Data{Value: json.RawMessage(end.Output)}, MediaType: jsonType}
+	case end.Text != "":
+		return a2a.NewTextPart(end.Text)
+	default:
+		return nil
+	}
+}
+
+func newArtifact(part *a2a.Part) *a2a.Artifact {
+	return &a2a.Artifact{ID: artifactID, Parts: a2a.ContentParts{part}}
+}
+
+// newMessage returns a message from the agent. suffix distinguishes it from the task's other messages.
+func newMessage(task a2a.TaskInfo, suffix string, parts ...*a2a.Part) *a2a.Message {
+	return &a2a.Message{ID: string(task.TaskID) + "-" + suffix, TaskID: task.TaskID, ContextID: task.ContextID, Role: a2a.MessageRoleAgent, Parts: parts}
+}
+
+// stateOf returns the state of a task whose model has not refused it. kind is that of a finished Run's error.
+func stateOf(standing journal.Standing, kind failure.Kind) a2a.TaskState {
+	switch status := standing.Status; {
+	case status == journal.StatusSuspended && standing.Reason == journal.ReasonAuthorization:
+		return a2a.TaskStateAuthRequired
+	case status == journal.StatusSuspended:
+		return a2a.TaskStateInputRequired
+	case status == journal.Status(journal.StateCompleted):
+		return a2a.TaskStateCompleted
+	case status == journal.Status(journal.StateAborted) && kind == failure.KindCancelled:
+		return a2a.TaskStateCanceled
+	case status.Ended():
+		return a2a.TaskStateFailed
+	case standing.WaitsFor == journal.DependencyConversation:
+		return a2a.TaskStateSubmitted
+	default:
+		return a2a.TaskStateWorking
+	}
+}
+
+func statusOf(run *agentrun.Snapshot) a2a.TaskStatus {
+	var failed journal.Error
+	if run.Finished != nil && run.Finished.Error != nil {
+		failed = *run.Finished.Error
+	}
+	status := a2a.TaskStatus{State: stateOf(run.Standing, failed.Kind), Timestamp: new(run.ChangedAt)}
+	var parts []*a2a.Part
+	switch {
+	case run.Standing.Status == journal.StatusSuspended:
+		parts = describeWaits(run)
+	case status.State == a2a.TaskStateSubmitted:
+		parts = append(parts, a2a.NewTextPart("The task starts when the earlier tasks of its context have finished."))
+	case failed.Message != "":
+		parts = append(parts, &a2a.Part{Content: a2a.Text(failed.Message), Metadata: map[string]any{"kind": failed.Kind}})
+	case status.State == a2a.TaskStateCompleted && run.Refusal != "":
+		status.State, parts = a2a.TaskStateRejected, append(parts, a2a.NewTextPart("The model refused the task: "+run.Refusal))
+	}
+	if len(parts) > 0 {
+		status.Message = newMessage(infoOf(run), fmt.Sprint(run.Seq, "-status"), parts...)
+	}
+	return status
+}
+
+// waitData describes a wait to a program.
+type waitData struct {
+	Reason    journal.Reason  `json:"reason"`
+	CallID    string          `json:"call_id,omitempty"`
+	Name      string          `json:"name,omitempty"`
+	Server    string          `json:"server,omitempty"`
+	Arguments json.RawMessage `json:"arguments,omitempty"`
+	Requests  json.RawMessage `json:"requests,omitempty"`
+	ExpiresAt time.Time       `json:"expires_at"`
+}
+
+// describeWaits returns a text part about the first wait, to which a plain reply applies, and a data part that lists
+// all of them.
+func describeWaits(run *agentrun.Snapshot) []*a2a.Part {
+	waits := run.Waits()
+	if len(waits) == 0 {
+		return nil
+	}
+	text := agentrun.DescribeWait(run.RunID, waits[0])
+	switch waits[0].Reason {
+	case journal.ReasonApproval:
+		text += "\n" + approvalHint
+	case journal.ReasonAuthorization:
+		text += fmt.Sprintf("\nGet its link from POST /v1/specs/%s/servers/%s/authorize.", run.Started.Spec, waits[0].Server)
+	}
+	listed := make([]waitData, len(waits))
+	for i, wait := range waits {
+		listed[i] = waitData{Reason: wait.Reason, CallID: wait.CallID, Name: wait.Name, Server: wait.Server, Arguments: wait.Arguments, ExpiresAt: wait.ExpiresAt}
+		if wait.Input != nil {
+			listed[i].Requests = wait.Input.Requests
+		}
+	}
+	return []*a2a.Part{a2a.NewTextPart(text), {Content: a2a.Data{Value: map[string]any{"waits": listed}}, MediaType: jsonType}}
+}

@@ -1,0 +1,84 @@
+// Package agentrun finds, reads and follows the Runs of one published Spec on behalf of one caller. It has the parts
+// that the A2A server and the gateway's agent tool share.
+package agentrun
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// ErrNotFound is the cause of the error for a Run that does not exist, that the caller may not see, or that belongs
+// to another Spec.
+var ErrNotFound = errors.New("run not found")
+
+// Agent is a published Spec, as one caller uses it.
+type Agent struct {
+	Runtime *psych.Runtime
+	Caller  access.Caller
+	Version spec.Version
+}
+
+// Send delivers the caller's message. It then refunds the context's memory account, because the Run needs the
+// memory that the request used.
+func (a Agent) Send(ctx context.Context, message conversation.Message) (conversation.Delivery, error) {
+	defer memory.From(ctx).Reset()
+	if why := a.Runtime.Ready().Why; why != "" {
+		return conversation.Delivery{}, failure.New(failure.KindBusy, why, nil)
+	}
+	message.Scope, message.Version = a.Caller.Scope, a.Version
+	return conversation.Of(a.Runtime).Send(ctx, message)
+}
+
+// Find describes a Run of the Spec in the caller's tenant, if the caller may see it. Gateway calls and the Runs of
+// sub-agents are not found.
+func (a Agent) Find(ctx context.Context, id string) (journal.RunInfo, error) {
+	filter := a.Filter()
+	filter.RunID, filter.Principal, filter.Limit = id, "", 1
+	if isID(id) {
+		found, err := a.Runtime.Runs().Search(ctx, filter)
+		if err != nil {
+			return journal.RunInfo{}, err
+		}
+		if len(found) == 1 && found[0].Scope.Tenant == a.Caller.Scope.Tenant && a.Caller.Sees(found[0].Scope) {
+			return found[0], nil
+		}
+	}
+	return journal.RunInfo{}, NotFound(id)
+}
+
+// NotFound returns the error of [Agent.Find] for a Run that it does not find.
+func NotFound(id string) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf("the agent has no run %.80q", id), ErrNotFound)
+}
+
+// HasConversation reports whether id names a conversation between the caller and the Spec.
+func (a Agent) HasConversation(ctx context.Context, id string) (bool, error) {
+	if !isID(id) {
+		return false, nil
+	}
+	filter := a.Filter()
+	filter.Conversation, filter.Limit = id, 1
+	found, err := a.Runtime.Runs().Search(ctx, filter)
+	return len(found) > 0 && found[0].Scope == a.Caller.Scope, err
+}
+
+// Filter selects the caller's own Runs of the Spec.
+func (a Agent) Filter() journal.Filter {
+	return journal.Filter{
+		Query: journal.Query{Tenant: a.Caller.Scope.Tenant, Principal: a.Caller.Scope.Principal}, Spec: a.Version.Name(), Kind: journal.KindAgent,
+	}
+}
+
+// isID reports whether id could be that of a Run. In a query, an empty ID would match every Run, and PostgreSQL
+// rejects a NUL character.
+func isID(id string) bool { return strings.HasPrefix(id, "run_") && !strings.ContainsRune(id, 0) }

@@ -1,0 +1,143 @@
+package agentrun
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// DescribeWait returns the text with which to ask a user for what a Run waits for.
+func DescribeWait(runID string, wait journal.Suspended) string {
+	switch {
+	case wait.Reason == journal.ReasonAuthorization:
+		return visible.Line(fmt.Sprintf("The server %s needs the user's OAuth consent.", wait.Server))
+	case wait.Input != nil:
+		return describeInput(wait)
+	default:
+		return describeApproval(runID, wait)
+	}
+}
+
+// describeApproval shows the complete arguments, and escapes line breaks as well as invisible characters, so that no
+// value can imitate one of its lines.
+func describeApproval(runID string, wait journal.Suspended) string {
+	class := wait.Class
+	if class == string(narrow.Write) {
+		class = "a write tool"
+	}
+	lines := []string{fmt.Sprintf("%s is %s and requires approval.", wait.Name, class), "Held by: " + wait.Because}
+	for _, label := range wait.Labels {
+		lines = append(lines, "Label: "+gate.DescribeLabel(label, runID))
+	}
+	return fmt.Sprintf("%s\nAllow the call with %s?", joinLines(lines), visible.Arguments(wait.Arguments))
+}
+
+func describeInput(wait journal.Suspended) string {
+	requests, _ := elicitation.Parse(wait.Input.Requests) // validated before it was recorded
+	var lines []string
+	for _, request := range requests {
+		if wait.Server != "" {
+			request.Message = wait.Name + " asks: " + request.Message
+		}
+		lines = append(lines, request.Message)
+		if request.URL != nil {
+			lines = append(lines, "Open "+request.URL.String())
+		}
+		for _, field := range request.Fields {
+			var values []string
+			for _, option := range field.Options {
+				values = append(values, option.Value)
+			}
+			if len(values) > 0 {
+				lines = append(lines, fmt.Sprintf("Options for %s: %s", field.Name, strings.Join(values, ", ")))
+			}
+		}
+	}
+	return joinLines(lines)
+}
+
+func joinLines(lines []string) string {
+	for i, line := range lines {
+		lines[i] = visible.Line(line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// DescribeEvent returns a line that reports the start or the progress of a tool call, or "" for any other event.
+func DescribeEvent(event psych.Event) string {
+	if call, ok := event.Record.Entry.(journal.ToolCallStarted); ok {
+		return "Calling " + call.Name
+	}
+	switch report := event.Progress; {
+	case event.Type != psych.EventToolProgress:
+		return ""
+	case report.Message != "":
+		return report.Tool + ": " + visible.Line(report.Message)
+	case report.Total > 0:
+		return fmt.Sprintf("%s: %g of %g", report.Tool, report.Progress, report.Total)
+	default:
+		return fmt.Sprintf("%s: %g", report.Tool, report.Progress)
+	}
+}
+
+// ParseConsent reads a reply that consists of one word for yes or no.
+func ParseConsent(text string) (yes, ok bool) {
+	switch strings.ToLower(strings.Trim(text, " \t\r\n.!")) {
+	case "approve", "approved", "yes":
+		return true, true
+	case "deny", "denied", "no":
+		return false, true
+	default:
+		return false, false
+	}
+}
+
+// AnswerFromText converts a plain reply to the answer that an input wait accepts. That is possible if the wait has
+// one request with at most one field.
+func AnswerFromText(wait journal.Suspended, text string) (json.RawMessage, error) {
+	requests, _ := elicitation.Parse(wait.Input.Requests) // validated before it was recorded
+	if len(requests) != 1 || len(requests[0].Fields) > 1 {
+		return nil, failure.New(failure.KindInvalidArguments, wait.Name+" asks for several values, so plain text cannot answer it", nil)
+	}
+	response := map[string]any{"action": "accept"}
+	switch request := requests[0]; {
+	case len(request.Fields) == 1:
+		response["content"] = map[string]any{request.Fields[0].Name: fieldValue(request.Fields[0], text)}
+	default:
+		yes, ok := ParseConsent(text)
+		if !ok {
+			return nil, failure.New(failure.KindInvalidArguments, wait.Name+` asks for a confirmation; reply "yes" or "no"`, nil)
+		}
+		if !yes {
+			response["action"] = "decline"
+		} else if request.URL == nil {
+			response["content"] = struct{}{}
+		}
+	}
+	answer, _ := json.Marshal(map[string]any{requests[0].Key: response}) // fieldValue returns only valid JSON
+	return answer, elicitation.Check(requests, answer)
+}
+
+// fieldValue converts text to a field's type. If that fails it returns the text, which validation then rejects.
+func fieldValue(field elicitation.Field, text string) any {
+	switch yes, isConsent := ParseConsent(text); {
+	case field.Type == elicitation.Text:
+		return text
+	case field.Type == elicitation.Choice:
+		return strings.TrimSpace(text)
+	case field.Type == elicitation.Boolean && isConsent:
+		return yes
+	case json.Valid([]byte(text)):
+		return json.RawMessage(text)
+	default:
+		return text
+	}
+}
