@@ -54,11 +54,11 @@ func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte,
 		defer cancel()
 		defer v.sessions.Subscribe(ctx, v.address(m.ID, true), func([]byte) { cancel() })()
 	}
-	c.options = []psych.StartOption{c.byClient(), c.tracedBy()}
-	if m.ProgressToken != nil {
-		defer c.relayProgress()()
+	execute := c.execute
+	if v.asAgent {
+		execute = c.executeAgent
 	}
-	result, err := c.execute(ctx)
+	result, err := execute(ctx)
 	if err != nil && ctx.Err() != nil {
 		return nil, errCancelled
 	}
@@ -70,8 +70,12 @@ func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte,
 
 // execute starts or resumes the Run, and follows it until there is a result for the client.
 func (c *toolCall) execute(ctx context.Context) (_ []byte, err error) {
+	c.options = []psych.StartOption{c.byClient(), psych.TracedBy(c.traceContext())}
+	if c.message.ProgressToken != nil {
+		defer c.relayProgress()()
+	}
 	var run *psych.Run
-	if state := c.message.RequestState; state == nil || string(state) == `""` {
+	if !c.isContinuation() {
 		run, err = c.Runtime.Start(ctx, c.caller.Scope, c.version, c.message.Name, c.options...)
 	} else {
 		run, err = c.continueRun(ctx)
@@ -100,7 +104,7 @@ func (c *toolCall) execute(ctx context.Context) (_ []byte, err error) {
 			err = c.elicit(ctx, pending)
 		}
 		if err != nil {
-			c.abort(ctx, pending)
+			c.abort(ctx, pending.runID)
 			break
 		}
 		run, err = c.Runtime.Resume(ctx, run.ID(), c.options...)
@@ -119,11 +123,11 @@ func (c *toolCall) byClient() psych.StartOption {
 	return psych.ByClient(cmp.Or(c.client.Name, "an MCP client"), call)
 }
 
-func (c *toolCall) tracedBy() psych.StartOption {
+func (c *toolCall) traceContext() (parent, state string) {
 	if c.message.TraceParent != "" {
-		return psych.TracedBy(c.message.TraceParent, c.message.TraceState)
+		return c.message.TraceParent, c.message.TraceState
 	}
-	return psych.TracedBy(c.request.Header.Get("Traceparent"), strings.Join(c.request.Header["Tracestate"], ","))
+	return c.request.Header.Get("Traceparent"), strings.Join(c.request.Header["Tracestate"], ",")
 }
 
 // paramHeaders holds the headers that mirror a call's arguments (SEP-2243). They must match the
@@ -161,11 +165,15 @@ func (c *toolCall) relayProgress() (stop func()) {
 				continue
 			}
 			last = report.Progress
-			params, _ := json.Marshal(mcp.ProgressNotificationParams{ // the numbers are finite
-				ProgressToken: json.RawMessage(c.message.ProgressToken), Progress: report.Progress, Total: report.Total, Message: report.Message,
-			})
-			c.response.Send(nil, "notifications/progress", params)
+			c.sendProgress(*report)
 		}
 	}()
 	return func() { queue <- nil; <-done }
+}
+
+func (c *toolCall) sendProgress(report psych.Progress) {
+	params, _ := json.Marshal(mcp.ProgressNotificationParams{ // the numbers are finite
+		ProgressToken: json.RawMessage(c.message.ProgressToken), Progress: report.Progress, Total: report.Total, Message: report.Message,
+	})
+	c.response.Send(nil, "notifications/progress", params)
 }

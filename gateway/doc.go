@@ -7,6 +7,9 @@
 // progress, cancellation and elicitation are relayed. Any process that shares the journal can
 // serve any request.
 //
+// At /mcp/SPEC/agent, the client sees one tool instead, which gives a task to the agent. Such a
+// call is an ordinary Run with a model, and can continue a conversation.
+//
 // # Authentication
 //
 // Every request needs a bearer token; see package access. The token is never forwarded:
@@ -17,5 +20,6 @@
 //
 // If a call needs approval, the caller is an approver and the client supports elicitation,
 // the gateway prompts the user and records the decision. Otherwise it
-// rejects the call immediately, with the reason.
+// rejects the call immediately, with the reason. The Run of an agent is not rejected: it stays
+// suspended, and the result names it and what it waits for.
 package gateway

@@ -24,6 +24,11 @@ type Door interface {
 	Refuse(w http.ResponseWriter, r *http.Request, err error)
 }
 
+// streamLimiter is an optional interface of a [Door] that limits the calls of agents in progress.
+type streamLimiter interface {
+	ReserveStream(tenant string) (done func(), err error)
+}
+
 // Options configures a [Gateway].
 type Options struct {
 	Runtime *psych.Runtime
@@ -60,6 +65,9 @@ type Gateway struct {
 const (
 	Path     = "/mcp/{spec}"
 	Metadata = "/.well-known/oauth-protected-resource/mcp/{spec}"
+	// AgentPath serves the whole agent as one tool. It needs a process that calls psych.Runtime.Serve.
+	AgentPath     = Path + "/agent"
+	AgentMetadata = Metadata + "/agent"
 )
 
 // New returns a gateway for a runtime.
@@ -72,14 +80,16 @@ func New(options Options) *Gateway {
 		g.authority.Erasures = stored.Registry
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
+	g.mux.Handle(AgentPath, accesswatch.Handler(http.HandlerFunc(g.serve)))
 	g.mux.HandleFunc("GET "+Metadata, g.serveMetadata)
+	g.mux.HandleFunc("GET "+AgentMetadata, g.serveMetadata)
 	return g
 }
 
 // ServeHTTP implements [http.Handler].
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.mux.ServeHTTP(w, r) }
 
-// EndListening closes all notification streams, so that their clients reconnect elsewhere.
+// EndListening closes all notification streams and stops waiting for agents, so that clients reconnect elsewhere.
 func (g *Gateway) EndListening() { g.shutdownOnce.Do(func() { close(g.shutdown) }) }
 
 // writeError writes an error response, with the OAuth challenge if the token is not valid.
@@ -96,7 +106,9 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 		g.writeError(w, r, err)
 		return
 	}
-	v := &clientRequest{Gateway: g, caller: caller, name: r.PathValue("spec"), request: r, writer: w, stateless: mcpserver.IsStateless(r)}
+	v := &clientRequest{
+		Gateway: g, caller: caller, name: r.PathValue("spec"), request: r, writer: w, asAgent: isForAgent(r), stateless: mcpserver.IsStateless(r),
+	}
 	switch {
 	case !g.Proxied && mcpserver.IsRebound(r):
 		http.Error(w, "a loopback listener accepts only a loopback Host header; behind a proxy, set http.behind_proxy", http.StatusForbidden)

@@ -26,14 +26,27 @@ const (
 
 var errForeignState = mcpserver.Errorf(mcpserver.CodeInvalidParams, "requestState was not issued to this caller")
 
+// isContinuation reports whether the client repeats a call that returned input_required.
+func (c *toolCall) isContinuation() bool {
+	return c.message.RequestState != nil && string(c.message.RequestState) != `""`
+}
+
+// requestState returns the Run and the sequence number of the prompt that a repeated call answers.
+func (c *toolCall) requestState() (runID string, seen int64, err error) {
+	token, _ := rawjson.String(c.message.RequestState)
+	runID, last, _ := strings.Cut(token, "/")
+	if seen, err = strconv.ParseInt(last, 10, 64); err != nil || seen <= 0 {
+		return "", 0, errForeignState
+	}
+	return runID, seen, nil
+}
+
 // continueRun handles a call that the client has repeated with the user's answers: it records the answers and
 // resumes the call's Run. If an answer is missing, the Run stays suspended and the client is prompted again.
 func (c *toolCall) continueRun(ctx context.Context) (*psych.Run, error) {
-	token, _ := rawjson.String(c.message.RequestState)
-	id, last, _ := strings.Cut(token, "/")
-	seen, err := strconv.ParseInt(last, 10, 64)
-	if err != nil || seen <= 0 {
-		return nil, errForeignState
+	id, seen, err := c.requestState()
+	if err != nil {
+		return nil, err
 	}
 	state, err := runstore.Summarize(ctx, c.Runtime.Runs().Store(), id)
 	if failure.KindOf(err) == failure.KindInvalidArguments {
@@ -58,7 +71,7 @@ func (c *toolCall) continueRun(ctx context.Context) (*psych.Run, error) {
 // decide records each of the user's responses in the Run as an answer, an approval or a denial, in the
 // caller's name.
 func (c *toolCall) decide(ctx context.Context, p *prompt, responses []byte) (err error) {
-	runs, by, seen := c.Runtime.Runs(), c.caller.Scope.Principal, psych.Seen(p.seen)
+	runs, by, seen := c.Runtime.Runs(), c.caller.Name(), psych.Seen(p.seen)
 	for _, wait := range p.waits {
 		switch {
 		case wait.Input != nil:
@@ -86,17 +99,26 @@ func (c *toolCall) decline(ctx context.Context, p *prompt) error {
 	return c.decide(ctx, p, responses.Encode())
 }
 
-// elicit prompts a client older than 2026-07-28 on the call's stream, one question at a time.
+// elicit prompts a client older than 2026-07-28, and records the user's responses.
 func (c *toolCall) elicit(ctx context.Context, p *prompt) error {
+	responses, err := c.collect(ctx, p)
+	if err != nil {
+		return err
+	}
+	return c.decide(ctx, p, responses)
+}
+
+// collect sends a prompt's questions on the call's stream, one at a time, and returns the responses.
+func (c *toolCall) collect(ctx context.Context, p *prompt) ([]byte, error) {
 	responses := mcpserver.Object{}
 	for _, q := range p.questions {
 		response, err := c.ask(ctx, q, p.waits[0].ExpiresAt)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		responses[q.key] = response
 	}
-	return c.decide(ctx, p, responses.Encode())
+	return responses.Encode(), nil
 }
 
 func (c *toolCall) ask(ctx context.Context, q question, expires time.Time) (json.RawMessage, error) {
@@ -121,9 +143,9 @@ func (c *toolCall) ask(ctx context.Context, q question, expires time.Time) (json
 	return nil, err
 }
 
-// abort ends a suspended Run that no client will continue.
-func (c *toolCall) abort(ctx context.Context, p *prompt) {
+// abort cancels a Run that no client will continue.
+func (c *toolCall) abort(ctx context.Context, runID string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 	defer cancel()
-	_ = c.Runtime.Runs().Cancel(ctx, p.runID, c.caller.Scope.Principal) // otherwise its wait expires
+	_ = c.Runtime.Runs().Cancel(ctx, runID, c.caller.Name()) // otherwise its deadline or its wait expires
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // serveMetadata serves the protected resource metadata of a Spec (RFC 9728, section 3). It responds alike for
@@ -15,7 +16,7 @@ func (g *Gateway) serveMetadata(w http.ResponseWriter, r *http.Request) {
 		Servers  []string `json:"authorization_servers,omitempty"`
 		Scopes   []string `json:"scopes_supported,omitempty"`
 		Methods  []string `json:"bearer_methods_supported"`
-	}{Resource: g.externalURL(r, "/mcp/"+r.PathValue("spec")), Scopes: g.Scopes, Methods: []string{"header"}}
+	}{Resource: g.externalURL(r, resourcePath(r)), Scopes: g.Scopes, Methods: []string{"header"}}
 	if g.Issuer != "" {
 		metadata.Servers = []string{g.Issuer}
 	}
@@ -26,7 +27,18 @@ func (g *Gateway) serveMetadata(w http.ResponseWriter, r *http.Request) {
 
 // challenge returns the WWW-Authenticate value for an unauthenticated request (RFC 9728, section 5.1).
 func (g *Gateway) challenge(r *http.Request) string {
-	return fmt.Sprintf(`Bearer resource_metadata="%s"`, g.externalURL(r, "/.well-known/oauth-protected-resource/mcp/"+r.PathValue("spec")))
+	return fmt.Sprintf(`Bearer resource_metadata="%s"`, g.externalURL(r, "/.well-known/oauth-protected-resource"+resourcePath(r)))
+}
+
+// isForAgent reports whether a request matched [AgentPath] or [AgentMetadata].
+func isForAgent(r *http.Request) bool { return strings.HasSuffix(r.Pattern, AgentPath) }
+
+// resourcePath returns the path of the MCP server that a request concerns.
+func resourcePath(r *http.Request) string {
+	if isForAgent(r) {
+		return "/mcp/" + r.PathValue("spec") + "/agent"
+	}
+	return "/mcp/" + r.PathValue("spec")
 }
 
 // externalURL returns the URL at which the client reaches a path.

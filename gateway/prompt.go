@@ -2,19 +2,15 @@ package gateway
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/base/visible"
-	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/narrow"
 )
 
 // prompt is what a suspended Run needs from the client's user: approvals, or a server's input.
@@ -47,27 +43,10 @@ func newPrompt(runID string, seen int64, waits []journal.Suspended) *prompt {
 		}
 		p.questions = append(p.questions, question{wait.CallID, wait.CallID, mcpserver.Object{
 			"mode": "form", "requestedSchema": json.RawMessage(`{"type":"object","properties":{}}`),
-			"message": approvalMessage(runID, wait),
+			"message": agentrun.DescribeWait(runID, wait),
 		}.Encode()})
 	}
 	return p
-}
-
-// approvalMessage asks the user to approve a call. It shows the complete arguments, and escapes line breaks as well as
-// invisible characters, so that no value can imitate one of its lines.
-func approvalMessage(runID string, wait journal.Suspended) string {
-	class := wait.Class
-	if class == string(narrow.Write) {
-		class = "a write tool"
-	}
-	lines := []string{fmt.Sprintf("%s is %s and requires approval.", wait.Name, class), "Held by: " + wait.Because}
-	for _, label := range wait.Labels {
-		lines = append(lines, "Label: "+gate.DescribeLabel(label, runID))
-	}
-	for i, line := range lines {
-		lines[i] = visible.Line(line)
-	}
-	return fmt.Sprintf("%s\nAllow the call with %s?", strings.Join(lines, "\n"), visible.Arguments(wait.Arguments))
 }
 
 // withoutRelatedTask removes the reference to a server's task from a question's params. The gateway polls that

@@ -31,6 +31,8 @@ type clientRequest struct {
 	request  *http.Request
 	writer   http.ResponseWriter
 	response *mcpserver.Response
+	// asAgent means that the request came through [AgentPath], where the Spec itself is the only tool.
+	asAgent bool
 	// stateless means revision 2026-07-28 or later. Older clients may have a session.
 	stateless bool
 	session   mcpserver.Session
@@ -128,6 +130,10 @@ func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) ([]b
 		return nil, err
 	}
 	switch {
+	case m.Method == "tools/call" && v.asAgent:
+		return v.call(ctx, m)
+	case m.Method == "tools/list" && v.asAgent:
+		return v.listAgent(), nil
 	case m.Method == "tools/call":
 		return v.call(tracecontext.WithRequest(ctx, v.identify(m)), m)
 	case m.Method == "tools/list":

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -11,7 +12,7 @@ import (
 )
 
 func (v *clientRequest) owner() mcpserver.Owner {
-	return mcpserver.Owner{Scope: v.caller.Scope, Spec: v.name}
+	return mcpserver.Owner{Scope: v.caller.Scope, Spec: strings.TrimPrefix(resourcePath(v.request), "/mcp/")}
 }
 
 // upstreamSession returns the value of psych.Client.Session, which selects the sessions that the request uses

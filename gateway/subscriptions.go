@@ -58,12 +58,14 @@ func (v *clientRequest) listen(ctx context.Context, m *mcpserver.Message) ([]byt
 		return nil, err
 	}
 	defer leave()
-	first, err := v.offered(ctx, nil)
-	if err != nil {
-		return nil, err
+	var first *offer.Offer
+	if !v.asAgent {
+		if first, err = v.offered(ctx, nil); err != nil {
+			return nil, err
+		}
 	}
 	accepted := mcpserver.Object{}
-	if string(rawjson.Member(wanted, "toolsListChanged")) == "true" {
+	if !v.asAgent && string(rawjson.Member(wanted, "toolsListChanged")) == "true" {
 		accepted["toolsListChanged"] = true
 	}
 	tagged := mcpserver.Object{"_meta": mcpserver.Object{mcp.MetaKeySubscriptionID: json.RawMessage(m.ID)}}.Encode()

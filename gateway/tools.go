@@ -55,6 +55,10 @@ func (v *clientRequest) discover(ctx context.Context) ([]byte, error) {
 
 // completeHandshake completes a handshake's result with the capabilities and the servers' instructions.
 func (v *clientRequest) completeHandshake(ctx context.Context, result mcpserver.Object) ([]byte, error) {
+	if v.asAgent {
+		result["capabilities"] = mcpserver.Object{"tools": mcpserver.Object{}}
+		return result.Encode(), nil
+	}
 	found, err := v.offered(ctx, nil)
 	if err != nil {
 		return nil, err

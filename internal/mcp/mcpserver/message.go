@@ -56,7 +56,7 @@ type Message struct {
 	Arguments, RequestState, InputResponses []byte
 	// The remaining fields are members of _meta.
 	ProgressToken, ClientInfo, Capabilities []byte
-	Version, TraceParent, TraceState        string
+	Version, TraceParent, TraceState, Key   string
 }
 
 // IsRequest reports whether the client expects a response.
@@ -145,6 +145,8 @@ func (m *Message) setMeta(name, value []byte) {
 		}
 	case "traceparent":
 		m.TraceParent, _ = rawjson.String(value)
+	case "psych/idempotency-key":
+		m.Key, _ = rawjson.String(value)
 	case "tracestate":
 		m.TraceState, _ = rawjson.String(value)
 	case mcp.MetaKeyProtocolVersion:

@@ -1,0 +1,293 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	// heartbeat is the longest time between two progress notifications. Clients restart their timeout at each one.
+	heartbeat = 15 * time.Second
+	maxKey    = 255
+)
+
+// agentCall is a call of the tool that stands for a whole agent. Unlike other calls, its Run does not depend on this
+// request or this process.
+type agentCall struct {
+	*toolCall
+
+	agent agentrun.Agent
+	// mu guards reports, the number of progress notifications sent.
+	mu      sync.Mutex
+	reports int
+}
+
+// executeAgent starts or continues a Run, and follows it until there is a result for the client.
+func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
+	if c.message.Name != c.name {
+		return nil, unknownTool(c.message.Name, nil)
+	}
+	if limiter, ok := c.Door.(streamLimiter); ok {
+		done, err := limiter.ReserveStream(c.caller.Scope.Tenant)
+		if err != nil {
+			return nil, &mcpserver.Error{Code: mcpserver.CodeInternal, Message: err.Error(), Status: http.StatusTooManyRequests}
+		}
+		defer done()
+	}
+	a := &agentCall{toolCall: c, agent: agentrun.Agent{Runtime: c.Runtime, Caller: c.caller, Version: c.version}}
+	run, err := a.open(ctx)
+	if run == nil {
+		return nil, hideInternal(err)
+	}
+	var result []byte
+	if err == nil {
+		result, err = a.follow(ctx, run)
+	}
+	// The context has another cause if the caller has lost access. The Run then continues, as on other routes.
+	if errors.Is(context.Cause(ctx), context.Canceled) && !c.isShutDown() {
+		c.abort(ctx, run.RunID)
+	}
+	if err != nil && ctx.Err() == nil {
+		return agentResult(run, hideInternal(err)), nil
+	}
+	return result, err
+}
+
+// hideInternal replaces an error whose message may reveal databases and files.
+func hideInternal(err error) error {
+	if _, isProtocol := errors.AsType[*mcpserver.Error](err); !isProtocol && failure.KindOf(err) == failure.KindInternal {
+		return mcpserver.Errorf(mcpserver.CodeInternal, "internal error; try again later")
+	}
+	return err
+}
+
+func (g *Gateway) isShutDown() bool {
+	select {
+	case <-g.shutdown:
+		return true
+	default:
+		return false
+	}
+}
+
+// open applies the call's message or answers, and returns the state of its Run. If the Run exists but rejects an
+// answer, open returns both its state and the error.
+func (a *agentCall) open(ctx context.Context) (*agentrun.Snapshot, error) {
+	if a.isContinuation() {
+		return a.applyResponses(ctx)
+	}
+	arguments, err := parseAgentArguments(a.message.Arguments)
+	switch {
+	case err != nil:
+		return nil, err
+	case arguments.RunID != "":
+		return a.applyInput(ctx, arguments)
+	default:
+		return a.start(ctx, arguments)
+	}
+}
+
+func (a *agentCall) start(ctx context.Context, arguments agentArguments) (*agentrun.Snapshot, error) {
+	if id := arguments.Conversation; id != "" {
+		if known, err := a.agent.HasConversation(ctx, id); !known {
+			return nil, cmp.Or(err, invalidArguments("there is no conversation %.80q; omit conversation to start a new one", id))
+		}
+	}
+	message := conversation.Message{Conversation: arguments.Conversation}
+	message.Input = arguments.Input
+	message.TraceParent, message.TraceState = a.traceContext()
+	if key := cmp.Or(a.message.Key, a.request.Header.Get("Idempotency-Key")); len(key) > maxKey {
+		return nil, invalidArguments("the idempotency key must have at most %d bytes", maxKey)
+	} else if key != "" {
+		message.Key = "mcp:" + a.name + ":" + key
+	}
+	delivered, err := a.agent.Send(ctx, message)
+	if err != nil {
+		return nil, err
+	}
+	// Without the Run's state, a cancellation that arrives now could not be applied to it.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	if delivered.Repeated {
+		return a.agent.Load(ctx, delivered.RunID, agentrun.Latest)
+	}
+	return a.agent.Load(ctx, delivered.RunID, delivered.Seq)
+}
+
+// loadOwn loads one of the caller's own Runs. Approvers cannot join the Runs of others, because a disconnection
+// would cancel them.
+func (a *agentCall) loadOwn(ctx context.Context, id string, until int64) (*agentrun.Snapshot, error) {
+	info, err := a.agent.Find(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if info.Scope != a.caller.Scope {
+		return nil, agentrun.NotFound(id)
+	}
+	return a.agent.Load(ctx, id, until)
+}
+
+// applyInput answers a Run's question with the call's input, if there is any. The input may come from a model, so it
+// never decides an approval.
+func (a *agentCall) applyInput(ctx context.Context, arguments agentArguments) (*agentrun.Snapshot, error) {
+	run, err := a.loadOwn(ctx, arguments.RunID, agentrun.Latest)
+	switch {
+	case err != nil:
+		return nil, err
+	case arguments.Conversation != "" && arguments.Conversation != run.ConversationID():
+		return nil, invalidArguments("run %s belongs to another conversation", run.RunID)
+	case strings.TrimSpace(arguments.Input) == "":
+		return run, nil
+	}
+	waits := run.Waits()
+	i := firstQuestion(waits)
+	if i < 0 || run.Finished != nil {
+		return nil, invalidArguments("run %s is not waiting for an answer; send an empty input to get its result, or omit run_id to send a message", run.RunID)
+	}
+	answer, err := agentrun.AnswerFromText(waits[i], arguments.Input)
+	if err == nil {
+		err = a.Runtime.Runs().Answer(ctx, run.RunID, waits[i].CallID, a.caller.Name(), answer, psych.Seen(run.Seq))
+	}
+	if err != nil {
+		return run, err
+	}
+	return a.agent.Load(ctx, run.RunID, agentrun.Latest)
+}
+
+// applyResponses records the user's responses to the prompt that the call's requestState names.
+func (a *agentCall) applyResponses(ctx context.Context) (*agentrun.Snapshot, error) {
+	id, seen, err := a.requestState()
+	if err != nil {
+		return nil, err
+	}
+	run, err := a.loadOwn(ctx, id, seen)
+	if errors.Is(err, agentrun.ErrNotFound) || err == nil && run.Seq != seen {
+		return nil, errForeignState
+	} else if err != nil {
+		return nil, err
+	}
+	if pending := a.nextPrompt(run); pending != nil && pending.answeredBy(a.message.InputResponses) {
+		if err := a.decide(ctx, pending, a.message.InputResponses); err != nil {
+			return run, err
+		}
+	}
+	return a.agent.Load(ctx, id, agentrun.Latest)
+}
+
+// nextPrompt returns the first wait that the client's user can resolve, or nil. Waits are prompted one at a time,
+// because the questions of different calls may have the same keys.
+func (a *agentCall) nextPrompt(run *agentrun.Snapshot) *prompt {
+	if run.Standing.Status != journal.StatusSuspended {
+		return nil
+	}
+	for _, wait := range run.Waits() {
+		if wait.Input != nil && !wait.ForClient() || wait.Reason == journal.ReasonApproval && a.caller.Approves(a.caller.Scope) {
+			if pending := newPrompt(run.RunID, run.Seq, []journal.Suspended{wait}); pending.supportedBy(a.client) {
+				return pending
+			}
+		}
+	}
+	return nil
+}
+
+// follow returns the call's result. It keeps *run up to date for the caller's error message.
+func (a *agentCall) follow(ctx context.Context, run *agentrun.Snapshot) ([]byte, error) {
+	memory.From(ctx).Reset() // the Run needs the memory that the request used
+	waiting, stop := context.WithCancel(ctx)
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer stop()
+	a.report("Waiting for run " + run.RunID)
+	id := run.RunID
+	background.Go(func() { a.keepAlive(waiting, id, stop) })
+	for range maxRounds {
+		rested, err := a.agent.Await(waiting, run, func(event psych.Event) { a.report(agentrun.DescribeEvent(event)) })
+		if err != nil && ctx.Err() == nil && a.isShutDown() {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		*run = *rested
+		pending := a.nextPrompt(run)
+		if pending == nil {
+			break
+		} else if a.stateless {
+			return pending.inputRequired(), nil
+		}
+		if err := a.elicitUntilChange(waiting, pending); err != nil && !errors.Is(err, errCancelled) {
+			return nil, err
+		}
+		current, err := a.agent.Load(ctx, run.RunID, agentrun.Latest)
+		if err != nil {
+			return nil, err
+		} else if current.Seq == run.Seq { // the client has disconnected, or the gateway is shutting down
+			break
+		}
+		*run = *current
+	}
+	return agentResult(run, nil), nil
+}
+
+// elicitUntilChange prompts the user, and withdraws the prompt if the Run changes first, as it does when an approver
+// decides in the console.
+func (a *agentCall) elicitUntilChange(ctx context.Context, pending *prompt) error {
+	prompting, withdraw := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer withdraw()
+	watching.Go(func() {
+		for _, err := range a.Runtime.Watch(prompting, pending.runID, pending.seen, journal.DetailOutline) {
+			if err == nil {
+				withdraw()
+			}
+		}
+	})
+	responses, err := a.collect(prompting, pending)
+	if err != nil {
+		return err
+	}
+	withdraw()
+	watching.Wait()
+	return a.decide(ctx, pending, responses)
+}
+
+// keepAlive reports progress regularly until ctx is done. It calls stop if the gateway shuts down.
+func (a *agentCall) keepAlive(ctx context.Context, runID string, stop func()) {
+	ticks := time.NewTicker(heartbeat)
+	defer ticks.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.shutdown:
+			stop()
+			return
+		case <-ticks.C:
+			a.report("Waiting for run " + runID)
+		}
+	}
+}
+
+// report sends a progress notification, unless the message is empty or the client wants none.
+func (a *agentCall) report(message string) {
+	if message == "" || a.message.ProgressToken == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.reports++
+	a.sendProgress(psych.Progress{Progress: float64(a.reports), Message: message})
+}

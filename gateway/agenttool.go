@@ -1,0 +1,116 @@
+package gateway
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// agentSchema describes agentArguments.
+const agentSchema = `{"type":"object","properties":{` +
+	`"input":{"type":"string","description":"The task or message for the agent."},` +
+	`"conversation":{"type":"string","description":"The conversation from an earlier result, to continue it. Omit it to start a new one."},` +
+	`"run_id":{"type":"string","description":"The unfinished run from an earlier result, to get its result. ` +
+	`input is then the answer to its question, or empty."}` +
+	`},"required":["input"],"additionalProperties":false}`
+
+type agentArguments struct {
+	Input        string `json:"input"`
+	Conversation string `json:"conversation"`
+	RunID        string `json:"run_id"`
+}
+
+func parseAgentArguments(raw []byte) (arguments agentArguments, err error) {
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	decoder.DisallowUnknownFields()
+	if raw != nil && decoder.Decode(&arguments) != nil {
+		return arguments, invalidArguments("the arguments are the strings input, conversation and run_id")
+	}
+	if arguments.RunID == "" && strings.TrimSpace(arguments.Input) == "" {
+		return arguments, invalidArguments("input is missing: set it to the task for the agent")
+	}
+	return arguments, nil
+}
+
+func invalidArguments(format string, arguments ...any) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, arguments...), nil)
+}
+
+// listAgent lists the agent's tool, which has the name of the Spec.
+func (v *clientRequest) listAgent() []byte {
+	tool := mcpserver.Object{
+		"name": v.name, "inputSchema": json.RawMessage(agentSchema),
+		"description": "Gives a task to the agent " + v.name + ", which works on it with its own tools, and returns the agent's response.",
+	}
+	// Before 2026-07-28, structured content must be an object.
+	if schema := []byte(v.version.Spec().OutputSchema); len(schema) > 0 && (v.stateless || string(rawjson.Member(schema, "type")) == `"object"`) {
+		tool["outputSchema"] = json.RawMessage(schema)
+	}
+	result := v.newResult()
+	result["tools"] = []mcpserver.Object{tool}
+	return result.Encode()
+}
+
+// agentResult describes a Run in any state. Its first text block is the response, or the reason why there is none.
+// The second tells a model how to continue, and _meta tells a program.
+func agentResult(run *agentrun.Snapshot, problem error) []byte {
+	meta := mcpserver.Object{"psych/run": run.RunID, "psych/conversation": run.ConversationID(), "psych/status": run.Standing.Status}
+	result := mcpserver.Object{"_meta": meta, "isError": true}
+	text := fmt.Sprintf("Run %s has not finished yet.", run.RunID)
+	next := fmt.Sprintf("To get its result, call this tool with run_id %q and an empty input.", run.RunID)
+	if run.Finished != nil {
+		next = fmt.Sprintf("To continue this conversation, call this tool with conversation %q.", run.ConversationID())
+	}
+	switch end, waits := run.Finished, run.Waits(); {
+	case end != nil && end.Error != nil:
+		text = fmt.Sprintf("Run %s did not complete (%s): %s", run.RunID, end.State, end.Error.Message)
+	case end != nil && run.Refusal != "":
+		text = strings.TrimSpace("The model refused the task: " + run.Refusal + "\n" + end.Text)
+	case end != nil:
+		text, result["isError"] = end.Text, end.State != journal.StateCompleted
+		if len(end.Output) > 0 {
+			text, result["structuredContent"] = string(end.Output), json.RawMessage(end.Output)
+		}
+	case len(waits) > 0:
+		text, meta["psych/waits"] = describeWaits(run, waits), waits
+	}
+	if problem != nil {
+		text = problem.Error() + "\n" + text
+	}
+	result["content"] = []mcp.Content{&mcp.TextContent{Text: text}, &mcp.TextContent{Text: next}}
+	return result.Encode()
+}
+
+func describeWaits(run *agentrun.Snapshot, waits []journal.Suspended) string {
+	var paragraphs []string
+	for i, wait := range waits {
+		var remedy string
+		switch {
+		case wait.Reason == journal.ReasonAuthorization:
+			remedy = fmt.Sprintf("The user gets its link from POST /v1/specs/%s/servers/%s/authorize.", run.Started.Spec, wait.Server)
+		case wait.Input == nil:
+			remedy = fmt.Sprintf("An approver decides in the console, or with POST /v1/runs/%s/approve or /deny.", run.RunID)
+		case i == firstQuestion(waits):
+			remedy = fmt.Sprintf("To answer, call this tool with run_id %q and the answer as input, or use POST /v1/runs/%[1]s/answer.", run.RunID)
+		default:
+			remedy = "Answer the earlier question first."
+		}
+		paragraphs = append(paragraphs, fmt.Sprintf("Run %s waits for %s.\n%s\n%s", run.RunID, wait.Reason, agentrun.DescribeWait(run.RunID, wait), remedy))
+	}
+	return strings.Join(paragraphs, "\n\n")
+}
+
+// firstQuestion returns the index of the wait that a call's input answers, or -1.
+func firstQuestion(waits []journal.Suspended) int {
+	return slices.IndexFunc(waits, func(wait journal.Suspended) bool { return wait.Input != nil })
+}
