@@ -14,7 +14,7 @@ type Append struct {
 	Expected int64
 	// Records is never empty.
 	Records []journal.Stored
-	// Types has the type of each record, tagged with its format; see docs/guides/upgrading.md.
+	// Types has the type of each record, tagged with its format; see docs/internals/storage.md.
 	Types []string
 	// First is the Run's first entry if this append starts the log, and nil otherwise.
 	First *journal.RunStarted

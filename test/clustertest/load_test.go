@@ -37,6 +37,8 @@ type load struct {
 	admitted map[string]admitted
 	// consents counts how often a user had to consent again.
 	consents int
+	// unconfirmed counts the admissions that failed, whose Runs may have been stored nevertheless.
+	unconfirmed int
 }
 
 type admitted struct {
@@ -105,13 +107,14 @@ func (l *load) admit(ctx context.Context, tenant int) string {
 	scope, number := scopeOf(tenant), int(l.lastNumber.Add(1))
 	id, err := l.runtime.Admit(context.WithoutCancel(ctx), scope, l.version, fmt.Sprintf("%s %d", scope.Tenant, number),
 		psych.Key(fmt.Sprint(number)))
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if err != nil {
+		l.unconfirmed++
 		l.t.Logf("the run %d of %s was not admitted: %v", number, scope.Tenant, err)
 		return ""
 	}
-	l.mu.Lock()
 	l.admitted[id] = admitted{scope.Tenant, number, time.Now()}
-	l.mu.Unlock()
 	return id
 }
 

@@ -100,6 +100,9 @@ func (o *servers) charges() int {
 // steps is the number of turns with tool calls in a Run; each has two calls.
 const steps = 3
 
+// Every delegateEvery-th Run passes its task to the sub-agent clerk, which is also the name of that agent's model.
+const delegateEvery, clerk = 4, "clerk"
+
 // respond implements the model. It derives the next step from the conversation.
 func (o *servers) respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if request.Model == poisonModel {
@@ -124,7 +127,11 @@ func (o *servers) respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 			withheld = withheld || strings.Contains(message.Content, "is withheld for the rest of this run")
 		}
 	}
-	if results >= 2*steps || withheld {
+	delegates := args.Run%delegateEvery == 0 && request.Model != clerk
+	if delegates && results == 0 {
+		return mcptest.Ask(mcptest.ModelCall{ID: "delegation", Name: clerk, Arguments: fmt.Sprintf(`{"task":"%s %d"}`, args.Tenant, args.Run)})
+	}
+	if results >= 2*steps || withheld || delegates {
 		o.finished.Add(1)
 		return mcptest.Say("done")
 	}
@@ -193,6 +200,17 @@ mcp_servers:
   - name: ledger
     url: $TOOLS
     oauth: {grant: authorization_code}
+agents:
+  - name: clerk
+    description: Charges for you.
+    spec:
+      name: clerk
+      model: {model: clerk}
+      mcp_servers:
+        - name: ledger
+          url: $TOOLS
+          oauth: {grant: authorization_code}
+      limits: {max_turns: 10, deadline: 15m}
 limits: {max_turns: 10, deadline: 15m}
 `, "$TOOLS", tools)
 }

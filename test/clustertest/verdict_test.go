@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 // verdict is the result of comparing the servers' request logs with the journal.
 type verdict struct {
-	runs, calls, refreshes, consents int
+	runs, children, calls, refreshes, consents int
 	// resent counts refresh tokens that their owner resent after getting no response.
 	resent   int
 	outcomes map[string]int
@@ -66,6 +67,10 @@ func verify(t *testing.T, o *servers, l *load, nodes []*node) *verdict {
 	}
 	for id, one := range l.all() {
 		v.checkRun(t, o, l, id, one)
+	}
+	stored, err := psych.NewRuns(l.store).Stats(t.Context(), journal.Filter{Kind: journal.KindChild, Since: time.Now().Add(-24 * time.Hour), Until: time.Now()}, 48*time.Hour)
+	if err != nil || len(stored) != 1 || stored[0].Runs < int64(v.children) || stored[0].Runs > int64(v.children+l.unconfirmed) {
+		v.violate("the calls name %d children, but the store has %+v (%v)", v.children, stored, err)
 	}
 	return v
 }
@@ -119,10 +124,18 @@ func (v *verdict) checkRun(t *testing.T, o *servers, l *load, id string, one adm
 	for _, record := range records {
 		switch entry := record.Entry.(type) {
 		case journal.ToolCallStarted:
-			started[entry.CallID] = record.At
+			if started[entry.CallID] = record.At; entry.Child != "" {
+				v.children++
+				v.checkRun(t, o, l, entry.Child, one)
+			}
 		case journal.ToolCallFinished:
 			v.calls++
-			outcomes[entry.CallID]++
+			if outcomes[entry.CallID]++; entry.Name == clerk {
+				if entry.Outcome != journal.OutcomeOK {
+					v.violate("the delegation of the run %s is %s: %s", id, entry.Outcome, entry.Result)
+				}
+				continue
+			}
 			outcome := string(entry.Outcome)
 			if entry.Error != nil {
 				outcome += " " + string(entry.Error.Kind)
@@ -186,7 +199,7 @@ func (v *verdict) checkCall(o *servers, one admitted, done journal.ToolCallFinis
 
 func (v *verdict) String() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%d runs, %d calls, %d refreshes, %d sent again by their owner, %d consents given again, the longest call %s\n", v.runs, v.calls, v.refreshes, v.resent, v.consents, v.longest.Round(time.Millisecond))
+	fmt.Fprintf(&text, "%d runs (%d of them children), %d calls, %d refreshes, %d sent again by their owner, %d consents given again, the longest call %s\n", v.runs, v.children, v.calls, v.refreshes, v.resent, v.consents, v.longest.Round(time.Millisecond))
 	fmt.Fprintf(&text, "%d failed, %d stranded, %d double writes, %d foreign tokens, %d process exits\n", v.failed, v.stranded, v.doubleWrites, v.foreignTokens, v.exits)
 	fmt.Fprintf(&text, "unknown but never received: %d by the Run's own process, %d after a takeover, %d as the server stopped\n", len(v.unsentUnknown), v.takenOver, v.interrupted)
 	for _, counted := range []map[string]int{v.states, v.outcomes} {

@@ -148,9 +148,10 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 // deliver searches forward from a Run for the message's place.
 func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
 	var (
-		// previous is the Run before id, and current the first unfinished one.
-		previous, current string
-		queued            int
+		// previous is the Run before id, and current the first unfinished one. active is current unless that is still
+		// queued: cancelling it would withdraw its message.
+		previous, current, active string
+		queued                    int
 	)
 	for conflicts := 0; conflicts < maxConflicts; {
 		run, err := runstore.Find(ctx, d.store, id)
@@ -170,7 +171,7 @@ func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
 		case run == nil:
 			at := admission.Position{ID: id, Conversation: d.Conversation, Queued: current != ""}
 			if d.Mode == Interrupt {
-				at.Interrupts = current
+				at.Interrupts = active
 			}
 			delivered, err = d.create(ctx, at, previous)
 		case d.isIn(run):
@@ -179,10 +180,12 @@ func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
 			delivered, err = d.steer(ctx, run)
 		default:
 			if queued++; !run.Queued {
-				queued, current = 0, "" // a Run gets its history only after all earlier ones have finished
+				queued, current, active = 0, "", "" // a Run gets its history only after all earlier ones have finished
 			}
 			if run.Finished == nil {
-				current = cmp.Or(current, id)
+				if current = cmp.Or(current, id); !run.Queued {
+					active = id
+				}
 			}
 			previous, id = id, runstore.NextID(id)
 			continue

@@ -5,5 +5,5 @@
 // Run's state or append to it. A Run's row also has the format of the process that last
 // scheduled it, and Orphans omits Runs of a newer format.
 //
-// docs/guides/upgrading.md states the rule and how to add a format.
+// docs/internals/storage.md states the rule and how to add a format.
 package journalformat

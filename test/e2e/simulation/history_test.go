@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -72,6 +73,8 @@ type call struct {
 	tool                    string
 	requestedAt, finishedAt time.Time
 	outcomes                []journal.ToolCallFinished
+	// stopped means that a message or the token limit ended the call's Run.
+	stopped bool
 }
 
 // callsOf groups a Run's records by call. An outcome without a request has an empty tool.
@@ -83,6 +86,9 @@ func callsOf(records []journal.Record) map[string]*call {
 			for _, requested := range entry.ToolCalls {
 				c := &call{requestedAt: record.At}
 				_, c.tool, _ = strings.Cut(requested.Name, "__")
+				if requested.Name == toolAgent {
+					c.tool, c.ID = toolAgent, requested.CallID
+				}
 				_ = json.Unmarshal([]byte(requested.Arguments), &c.arguments)
 				calls[requested.CallID] = c
 			}
@@ -107,11 +113,13 @@ func (h *history) violations() (found []string) {
 	recorded := map[string]bool{}
 	for _, records := range h.runs {
 		first, last := records[0], records[len(records)-1]
-		if end, ok := last.Entry.(journal.RunFinished); ok && end.Error != nil && h.isCalm(first.At, last.At) {
+		end, _ := last.Entry.(journal.RunFinished)
+		stopped := end.Error != nil && (end.Error.Kind == failure.KindCancelled || end.Error.Kind == failure.KindBudgetExceeded)
+		if end.Error != nil && !stopped && h.isCalm(first.At, last.At) {
 			found = append(found, fmt.Sprintf("%s: run %s failed with %s", failsOnlyOwn, first.RunID, jsonOf(end.Error)))
 		}
 		for _, c := range callsOf(records) {
-			recorded[c.ID] = true
+			recorded[c.ID], c.stopped = true, stopped
 			if broken := h.checkCall(c); broken != "" {
 				found = append(found, fmt.Sprintf("%s: call %s of %q in run %s was executed %d times and has the outcomes %s",
 					broken, c.ID, c.tool, records[0].RunID, h.executions[c.ID], jsonOf(c.outcomes)))
@@ -138,6 +146,9 @@ func (h *history) checkCall(c *call) string {
 	if c.tool == "" || len(c.outcomes) != 1 {
 		return oneOutcome
 	}
+	if c.tool == toolAgent {
+		return "" // see treeViolations
+	}
 	outcome, executions := c.outcomes[0].Outcome, h.executions[c.ID]
 	badResponse := c.tool == toolLost || c.tool == toolGarbled
 	denied := c.tool == toolDelete && !h.approved[c.ID]
@@ -153,7 +164,7 @@ func (h *history) checkCall(c *call) string {
 		return notRepeated
 	case denied && executions > 0:
 		return needsApproval
-	case h.isCalm(c.requestedAt, c.finishedAt) && !badResponse && !denied && outcome != journal.OutcomeOK:
+	case h.isCalm(c.requestedAt, c.finishedAt) && !badResponse && !denied && !c.stopped && outcome != journal.OutcomeOK:
 		return failsOnlyOwn
 	}
 	return ""

@@ -58,10 +58,19 @@ func (s *simulation) startPeers() {
 	s.old = mcptest.NewServer(s.t, mcptest.Tools(tools...), mcptest.Legacy(mcptest.Version20251125))
 	s.sdk = mcptest.NewHost(s.t, mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return sdk }, &mcp.StreamableHTTPOptions{Stateless: true}))
 	s.peers = map[string]peer{"authority": s.authority, "crm": s.crm, "old": s.old, "sdk": s.sdk}
-	s.version = harness.Agent(s.t, func(agent *spec.Spec) { agent.Limits.Deadline = 5 * time.Minute },
-		spec.Server{Name: "crm", URL: s.crm.URL(), OAuth: harness.UserGrant},
-		spec.Server{Name: "old", URL: s.old.URL(), Credential: "key"},
-		spec.Server{Name: "sdk", URL: s.sdk.URL(), Credential: "key"})
+	servers := []spec.Server{
+		{Name: "crm", URL: s.crm.URL(), OAuth: harness.UserGrant},
+		{Name: "old", URL: s.old.URL(), Credential: "key"},
+		{Name: "sdk", URL: s.sdk.URL(), Credential: "key"},
+	}
+	var helpers []spec.Agent
+	for range 2 {
+		helper := &spec.Spec{Name: toolAgent, Model: spec.Model{Model: "m"}, MCPServers: servers, Agents: helpers}
+		helpers = []spec.Agent{{Name: toolAgent, Description: "Helps.", Spec: helper}}
+	}
+	s.version = harness.Agent(s.t, func(agent *spec.Spec) {
+		agent.Limits.Deadline, agent.Limits.MaxTokens, agent.Agents = 5*time.Minute, treeTokens, helpers
+	}, servers...)
 }
 
 // The ways in which the mock servers respond to toolLost and toolGarbled.
@@ -146,21 +155,26 @@ func (c consent) Begin(ctx context.Context, about psych.Authorization) (psych.Re
 	return c.Consent.Begin(ctx, about)
 }
 
-// Generate implements [model.Port]. The input of a Run is its caller and its number. A response
-// depends only on that input, the turn and the seed.
+// Generate implements [model.Port]. A user's message is its caller and a number. A response depends only on the latest
+// message, the turns since then and the seed.
 func (s *simulation) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
-	caller, run, _ := strings.Cut(request.Messages[0].Text, " ")
+	var caller, run string
 	turn := 0
 	for _, message := range request.Messages {
 		if message.Role == model.RoleAssistant {
 			turn++
+		} else if message.Role == model.RoleUser {
+			caller, run, _ = strings.Cut(message.Text, " ")
+			turn = 0
 		}
 	}
 	random := s.randomFor(fmt.Sprint(run, ".", turn))
+	response := model.Response{Usage: model.Usage{Input: new(int64(requestTokens)), Output: new(int64(0))}}
 	if turn > random.IntN(4) {
-		return harness.Say("done"), nil
+		response.Text = "done " + run
+		return response, nil
 	}
-	var response model.Response
+	delegates := slices.ContainsFunc(request.Tools, func(tool model.Tool) bool { return tool.Name == toolAgent })
 	for i := range 1 + random.IntN(4) {
 		server := pick(random, "crm", "crm", "old", "sdk")
 		tool := pick(random, toolRead, toolRead, toolWrite, toolWrite, toolWrite, toolWrite, toolDelete, toolLost, toolGarbled)
@@ -168,7 +182,11 @@ func (s *simulation) Generate(_ context.Context, request model.Request, _ func(s
 			tool = toolWrite // the SDK always responds correctly
 		}
 		args := arguments{ID: fmt.Sprintf("%s.%d.%d", run, turn, i), Caller: caller}
-		response.ToolCalls = append(response.ToolCalls, harness.Call(args.ID, server+"__"+tool, jsonOf(args)))
+		call := harness.Call(args.ID, server+"__"+tool, jsonOf(args))
+		if delegates && random.IntN(10) == 0 {
+			call = harness.Call(args.ID, toolAgent, jsonOf(map[string]string{"task": caller + " " + args.ID}))
+		}
+		response.ToolCalls = append(response.ToolCalls, call)
 	}
 	return response, nil
 }

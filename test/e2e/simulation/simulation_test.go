@@ -30,7 +30,7 @@ import (
 
 const (
 	episodes        = 6 // with the pauses between them, about three days
-	stepsPerEpisode = 16
+	stepsPerEpisode = 10
 	maxReported     = 20
 )
 
@@ -49,7 +49,9 @@ type simulation struct {
 	random   *rand.Rand
 	schedule []string
 	counts   map[string]int
-	admitted int
+	// admitted counts the messages, including those that start a conversation.
+	admitted      int
+	conversations []*conversation
 
 	options   psych.Options
 	version   spec.Version
@@ -126,6 +128,7 @@ func (s *simulation) runEpisode(faulty, last bool) {
 	serving.Go(func() { _ = runtime.Serve(ctx) })
 	for range stepsPerEpisode {
 		s.admit(runtime)
+		s.sendMessage(runtime)
 		if faulty {
 			s.disruptPeer()
 		}
@@ -197,9 +200,13 @@ func (s *simulation) admit(runtime *psych.Runtime) {
 	scope := pick(s.random, scopes...)
 	s.admitted++
 	// Admit fails during an outage of the journal.
-	if _, err := runtime.Admit(s.t.Context(), scope, s.version, fmt.Sprint(nameOf(scope), " ", s.admitted)); err != nil {
+	text := fmt.Sprint(nameOf(scope), " ", s.admitted)
+	id, err := runtime.Admit(s.t.Context(), scope, s.version, text)
+	if err != nil {
 		s.counts["runs not admitted"]++
+		return
 	}
+	s.conversations = append(s.conversations, &conversation{id, scope, []message{{text: text, acknowledged: true}}})
 }
 
 // disruptPeer occasionally restarts a server, or invalidates its tokens or sessions.
@@ -224,21 +231,20 @@ func (s *simulation) disruptPeer() {
 func (s *simulation) decideApprovals() {
 	runs, ctx := psych.NewRuns(s.options.Store), s.t.Context()
 	for _, run := range s.list(journal.StatusSuspended) {
-		records, err := runs.Records(ctx, run.RunID, 0)
-		s.must(err)
-		for _, record := range records {
-			wait, ok := record.Entry.(journal.Suspended)
-			if !ok || wait.Reason != journal.ReasonApproval {
+		// A child's request is decided on the child or on its root, whichever is listed first.
+		result, _ := runs.Get(ctx, run.RunID)
+		for _, wait := range result.Waits {
+			if wait.Reason != journal.ReasonApproval {
 				continue
 			}
 			var args arguments
 			s.must(json.Unmarshal(wait.Arguments, &args))
 			// Both decisions fail for a call that is no longer waiting.
 			if s.randomFor("approval "+args.ID).IntN(4) == 0 {
-				if runs.Deny(ctx, run.RunID, wait.CallID, "operator", "") == nil {
+				if runs.Deny(ctx, run.RunID, wait.CallID, "operator", "", psych.Seen(result.Seq)) == nil {
 					s.counts["denials"]++
 				}
-			} else if runs.Approve(ctx, run.RunID, wait.CallID, "operator") == nil {
+			} else if runs.Approve(ctx, run.RunID, wait.CallID, "operator", psych.Seen(result.Seq)) == nil {
 				s.history.approved[args.ID] = true
 				s.counts["approvals"]++
 			}
@@ -271,13 +277,27 @@ func (s *simulation) check() {
 		}
 	}
 	s.history.requests = s.requests()
-	violations := s.history.violations()
+	states := foldRuns(s.t, s.history.runs)
+	violations := append(s.history.violations(), treeViolations(s.history.runs, states)...)
+	for _, c := range s.conversations {
+		line, err := psych.NewRuns(s.options.Store).Line(s.t.Context(), c.id)
+		s.must(err)
+		violations = append(violations, c.violations(states[line[len(line)-1]])...)
+	}
+	for _, state := range states {
+		s.counts["steering messages"] += len(state.Received)
+		for what, is := range map[string]bool{"children": state.Started.Parent != nil, "queued messages": state.Started.Queued, "interrupts": state.Started.Interrupts != ""} {
+			if is {
+				s.counts[what]++
+			}
+		}
+	}
 	for _, violation := range violations[:min(len(violations), maxReported)] {
 		s.t.Error(violation)
 	}
 	required := []string{
 		"runs completed", "calls ok", "calls unknown", "calls refused", "calls in calm episodes",
-		"approvals", "denials", "outages", "token refreshes",
+		"approvals", "denials", "outages", "token refreshes", "children", "queued messages", "steering messages", "interrupts",
 	}
 	for _, actor := range faults.Actors {
 		required = append(required, "faults in "+actor)
