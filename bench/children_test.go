@@ -33,7 +33,7 @@ func (delegatingModel) Generate(_ context.Context, request model.Request, _ func
 		}
 	}
 	for i := 0; i < childCount && len(request.Messages) == 1; i++ {
-		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: fmt.Sprint(i), Name: "worker", Arguments: `{"task":"go"}`})
+		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: fmt.Sprint(i), Name: "worker", Arguments: fmt.Sprintf(`{"task":"go %d"}`, i)})
 	}
 	return response, nil
 }
@@ -49,7 +49,7 @@ func measureChildren(t testing.TB, e effort) []row {
 	})
 	must(t, err)
 	defer agents.Close(context.WithoutCancel(ctx))
-	worker := spec.Spec{Name: "worker", Model: spec.Model{Model: "none"}, MCPServers: []spec.Server{{Name: "s", URL: origin + "/mcp"}}}
+	worker := spec.Spec{Name: "worker", Model: spec.Model{Model: "none"}, MCPServers: []spec.Server{{Name: "s", URL: origin + "/small"}}}
 	alone, err := spec.New(worker)
 	must(t, err)
 	parent, err := spec.New(spec.Spec{
@@ -68,7 +68,7 @@ func measureChildren(t testing.TB, e effort) []row {
 			return nil
 		}
 		return func() float64 {
-			before, batches := self.cpu(t), sized(1, 8)
+			before, batches := self.cpu(t), sized(1, 4)
 			for range batches {
 				var group errgroup.Group
 				for range runs {

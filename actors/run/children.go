@@ -15,7 +15,7 @@ import (
 
 const (
 	// maxRootChildren limits the children of a root, and maxChildren those of any other Run.
-	maxRootChildren, maxChildren = 100, 10
+	maxRootChildren, maxChildren = runstore.MaxChildren, 10
 	// A waiting parent is woken by a [journal.ChildChanged] record. In case a crash loses that record, it also polls
 	// its children, with a delay from minChildPoll to maxChildPoll.
 	minChildPoll, maxChildPoll = 5 * time.Second, time.Minute

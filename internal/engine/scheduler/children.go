@@ -93,7 +93,7 @@ func (m *machine) onAdopt(e adopt) {
 // afterAttempt follows the end of an execution or inspection, which found the Run with the given status. It wakes the
 // Runs that wait for it, and repeats an adoption that arrived during the attempt.
 func (m *machine) afterAttempt(r *entry, status journal.Status, waiting relatives) {
-	if waiting.parent != nil && status.Rests() {
+	if waiting.parent != nil && status.Rests() && !m.executesChildOf(waiting.parent.RunID) {
 		m.emit(wakeParent{r.id, r.tenant, waiting.parent})
 	} else if waiting.mayHaveNext && status.Ended() {
 		m.emit(wakeNext{r.id, r.tenant})
@@ -103,6 +103,17 @@ func (m *machine) afterAttempt(r *entry, status journal.Status, waiting relative
 			m.onAdopt(adopt{r.id, r.tenant})
 		}
 	}
+}
+
+// executesChildOf reports whether a child of a Run executes here. That child wakes the parent when it stops, so the
+// others need not read their siblings' states.
+func (m *machine) executesChildOf(parent string) bool {
+	for n := 1; n <= runstore.MaxChildren; n++ {
+		if r := m.runs[runstore.ChildID(parent, n)]; r != nil && r.phase == executing {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *Scheduler) wakeParent(e wakeParent) {

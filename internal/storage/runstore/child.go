@@ -25,6 +25,9 @@ import (
 // share a prefix.
 const childSeparator = "-"
 
+// MaxChildren limits the children of any Run.
+const MaxChildren = 100
+
 // ChildID returns the ID of a Run's nth child, counted from 1. The parent records it before the child is created,
 // and only one append can create a Run, so each call has exactly one child.
 func ChildID(parentID string, n int) string { return parentID + childSeparator + strconv.Itoa(n) }

@@ -102,7 +102,11 @@ func Interrupt(ctx context.Context, store journal.Store, queued *journal.RunStar
 	if queued.Interrupts == "" {
 		return nil
 	}
-	err := Cancel(ctx, store, queued.Interrupts, queued.Scope.Principal)
+	by := queued.Scope.Principal
+	if queued.Delegate != "" {
+		by += " (via " + queued.Delegate + ")"
+	}
+	err := Cancel(ctx, store, queued.Interrupts, by)
 	if errors.Is(err, errFinished) || errors.Is(err, runlog.ErrUnknownRun) {
 		return nil
 	}
