@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
@@ -228,7 +229,7 @@ type noSecrets struct{}
 
 func (noSecrets) Resolve(_ context.Context, scope messages.Scope, name string) (secret.Credential, error) {
 	return secret.Credential{}, failure.New(failure.KindCredentialNotFound,
-		fmt.Sprintf("no credential named %q is known for %s", name, scope), nil)
+		fmt.Sprintf("no credential named %s is known for %s", secretname.Quote(name), scope), nil)
 }
 
 // noSandbox rejects all programs. It is the default of Options.Sandbox.

@@ -173,7 +173,7 @@ func New(options Options) (*Runtime, error) {
 		}
 	}
 	r.admitter = &admission.Admitter{
-		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Register: r.Register, Gate: r.gate,
+		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Secrets: r.admin.Secrets, Register: r.Register, Gate: r.gate,
 		Models: ports, HistoryLimit: r.memory.HistoryLimit(), HasApprovalPolicy: options.Policy != nil,
 	}
 	r.system = supervision.NewSystem(options.Logger)

@@ -3,12 +3,12 @@ package offer
 import (
 	"encoding/json"
 
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
 )
 
-var taskSchema = json.RawMessage(`{"type":"object","properties":{"task":{"type":"string","minLength":1,` +
-	`"description":"The complete task. The agent sees nothing else of this conversation."}},"required":["task"],"additionalProperties":false}`)
+var taskSchema = json.RawMessage(toolcall.AgentSchema)
 
 var askUser = HostTool{
 	Name: spec.AskUser, Class: narrow.ReadOnly,

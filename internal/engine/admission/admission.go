@@ -24,6 +24,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -38,6 +39,7 @@ type Admitter struct {
 	Features storeext.Features
 	Registry *registry.Registry
 	Planes   *policy.Planes
+	Secrets  secret.Resolver
 	// Register checks that the runtime is open and can execute a Spec.
 	Register func(spec.Version) error
 	// Gate returns the rules for a tenant's calls.
@@ -68,6 +70,7 @@ func (a *Admitter) Check(ctx context.Context, r *Request, owner string) ([]journ
 		{true, func() error { return a.Planes.AdmitSpec(r.Scope.Tenant, r.Version.Name()) }},
 		{true, func() error { return a.Registry.CheckErasure(r.Scope) }},
 		{true, func() error { return a.checkStoreFeatures(r.Scope.Tenant) }},
+		{true, func() error { return policy.CheckPasted(ctx, r.Version, a.Secrets, r.Scope) }},
 		{r.Call == nil, func() error { return a.checkEndpoints(r) }},
 		{r.Follows != "" && !r.Position.Queued, func() error { return a.loadFollowed(ctx, r) }},
 	} {
