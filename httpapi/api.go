@@ -95,6 +95,8 @@ var operations = map[string]operation{
 	"GET /v1/runs/{run}/records":                        (*API).readRecords,
 	"GET /v1/runs/{run}/events":                         (*API).readEvents,
 	"GET /v1/runs/{run}/parts/{digest}":                 (*API).readPart,
+	"GET /v1/runs/{run}/turns/{n}/request":              (*API).readTurnRequest,
+	"GET /v1/runs/{run}/case":                           (*API).readCase,
 	"GET /v1/stats":                                     (*API).readStats,
 	"GET /v1/conversations":                             (*API).listConversations,
 	"GET /v1/conversations/{conversation}":              (*API).readConversation,

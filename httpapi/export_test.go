@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 )
 
 // Operations returns the patterns of all operations.
@@ -28,4 +30,5 @@ func SetMaxStreams(t *testing.T, limit int) {
 // ResponseTypes holds the Go types of the document's schemas, by name.
 var ResponseTypes = map[string]reflect.Type{
 	"Run": reflect.TypeFor[run](), "RunInfo": reflect.TypeFor[listedRun](), "TextDelta": reflect.TypeFor[liveEvent](),
+	"TurnRequest": reflect.TypeFor[rebuild.Turn](),
 }

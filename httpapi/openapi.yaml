@@ -320,6 +320,26 @@ paths:
           content: {image/png: {}, image/jpeg: {}, image/gif: {}, image/webp: {}, application/octet-stream: {}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/runs/{run}/turns/{n}/request:
+    parameters: [{$ref: "#/components/parameters/Run"}, {name: "n", in: path, required: true, schema: {type: integer, minimum: 1}}]
+    get:
+      operationId: readTurnRequest
+      summary: Get the instructions, messages and tools that the model received in a turn
+      description: It omits credentials, binary data and provider state. A turn that the Run does not have gives 404.
+      responses:
+        "200": {description: The request, content: {application/json: {schema: {$ref: "#/components/schemas/TurnRequest"}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/runs/{run}/case:
+    parameters: [{$ref: "#/components/parameters/Run"}]
+    get:
+      operationId: readCase
+      summary: Download a finished Run as a case for runtime eval
+      description: An unfinished Run, a gateway call and a Run that is too large for a case give 409.
+      responses:
+        "200": {description: The case, content: {application/yaml: {schema: {type: string}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/follow-up:
     parameters: [{$ref: "#/components/parameters/Run"}]
     post:
@@ -1461,6 +1481,7 @@ components:
         tools:
           type: [array, "null"]
           items: {type: object, required: [name, server, tool, class], properties: {name: {type: string}, server: {type: string}, tool: {type: string}, class: {type: string}}}
+        definitions: {type: array, items: {type: string}, description: The digests of the stored tool definitions; see readTurnRequest}
         servers: {type: [array, "null"], items: {$ref: "#/components/schemas/OfferedServer"}}
     ModelCallFinished:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Spending"}]
@@ -1564,11 +1585,7 @@ components:
         session: {type: string, description: A random label of the Run's own MCP session}
         request: {$ref: "#/components/schemas/MCPRequest"}
         abridged: {type: boolean, description: Some content is omitted}
-        full:
-          type: object
-          description: Describes the whole text if result is an excerpt
-          required: [digest, bytes, head, tail, lines]
-          properties: {digest: {type: string}, bytes: {type: integer}, head: {type: integer}, tail: {type: integer}, lines: {type: integer}}
+        full: {$ref: "#/components/schemas/FullText"}
     ChildChanged:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}]
       type: object
@@ -1707,6 +1724,58 @@ components:
       description: A tool that the endpoint could not be offered
       required: [name, reason]
       properties: {name: {type: string}, reason: {type: string}}
+    FullText:
+      type: object
+      description: Describes the whole text of a tool result that is given as an excerpt
+      required: [digest, bytes, head, tail, lines]
+      properties: {digest: {type: string}, bytes: {type: integer}, head: {type: integer}, tail: {type: integer}, lines: {type: integer}}
+    TurnRequest:
+      type: object
+      required: [run_id, turn, turns, endpoint, model, responded, instructions, messages, tools, settings]
+      properties:
+        run_id: {type: string}
+        turn: {type: integer}
+        turns: {type: integer, description: The number of turns that the Run has}
+        endpoint: {type: string}
+        model: {type: string}
+        responded: {type: boolean, description: The model responded to this request}
+        instructions: {type: string, description: The whole system prompt}
+        messages:
+          type: array
+          items:
+            type: object
+            required: [role]
+            properties:
+              role: {enum: [user, assistant, tool]}
+              text: {type: string}
+              parts: {type: array, items: {$ref: "#/components/schemas/Part"}}
+              tool_calls:
+                type: array
+                items: {type: object, required: [id, name, arguments], properties: {id: {type: string}, name: {type: string}, arguments: {type: string}}}
+              call_id: {type: string, description: The call whose result a tool message contains}
+              failed: {type: boolean}
+              full: {$ref: "#/components/schemas/FullText"}
+        tools:
+          type: array
+          description: An older Run has only the names
+          items: {type: object, required: [name], properties: {name: {type: string}, description: {type: string}, input_schema: {}}}
+        omitted_tools: {type: array, items: {$ref: "#/components/schemas/OmittedTool"}}
+        settings:
+          type: object
+          properties: {temperature: {type: number}, top_p: {type: number}, max_output_tokens: {type: integer}, reasoning_effort: {type: string}, output_schema: {}}
+        missing: {type: array, items: {type: string}, description: What is not known about the request}
+        change:
+          type: object
+          description: The difference from the previous turn's request
+          required: [kept_messages, removed_messages]
+          properties:
+            kept_messages: {type: integer, description: The number of leading messages that are unchanged}
+            removed_messages: {type: integer, description: The number of the previous turn's messages after those}
+            previous_instructions: {type: string, description: Present if they differ}
+            previous_model: {type: string, description: Present if it differs}
+            added_tools: {type: array, items: {type: string}}
+            removed_tools: {type: array, items: {type: string}}
+            changed_tools: {type: array, items: {type: string}}
     Tools:
       type: object
       additionalProperties: false

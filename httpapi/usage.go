@@ -47,7 +47,7 @@ func (a *API) readUsage(r request) (response, error) {
 // budgets returns the budget of the queried tenant, and those of the tenants in the rows. It omits unlimited ones.
 func (a *API) budgets(queried string, rows []journal.UsageTotal) map[string]model.Budget {
 	budgets := map[string]model.Budget{}
-	planes := a.Access.(registry.Authenticator).Planes
+	planes := a.Runtime.Authenticator(nil).(registry.Authenticator).Planes
 	add := func(tenant string) {
 		if budget := planes.Budget(tenant); tenant != "" && budget != (model.Budget{}) {
 			budgets[tenant] = budget

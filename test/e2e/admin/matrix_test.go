@@ -84,6 +84,8 @@ var matrix = []struct {
 	{pattern: "GET /v1/runs/{run}/records", want: viewers},
 	{pattern: "GET /v1/runs/{run}/events", want: viewers},
 	{pattern: "GET /v1/runs/{run}/parts/{digest}", want: viewers},
+	{pattern: "GET /v1/runs/{run}/turns/{n}/request", want: viewers, request: "GET /v1/runs/{run}/turns/1/request"},
+	{pattern: "GET /v1/runs/{run}/case", want: viewers},
 	{pattern: "POST /v1/runs/{run}/approve", want: approvers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/deny", want: viewers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/answer", want: viewers, permitted: 409, body: `{"decline":true}`},
