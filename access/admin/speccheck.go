@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -71,7 +72,7 @@ func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {
 	for i, server := range definition.MCPServers {
 		use, err := policy.UseOfServer(tenant, server)
 		if err = cmp.Or(err, current.Check(use)); err != nil && (!c.isOperator() || !errors.Is(err, policy.ErrServerClosed)) {
-			return inField(fmt.Sprintf("mcp_servers[%d]", i), err)
+			return inField(definition.ServerField(i), err)
 		}
 	}
 	return nil
@@ -93,15 +94,15 @@ func (c Client) checkTenantAuthor(tenant string, definition spec.Spec, markers [
 	for i, server := range definition.MCPServers {
 		use, err := policy.UseOfServer(tenant, server)
 		if err = cmp.Or(err, current.CheckAlias(use)); err != nil {
-			return nil, inField(fmt.Sprintf("mcp_servers[%d].name", i), err)
+			return nil, inField(definition.ServerField(i)+".name", err)
 		}
 		for _, name := range append(use.Secrets, use.Credential) {
 			if name == "" {
 				continue
 			}
 			if !own[name] && !current.Binds(tenant, name) {
-				return nil, denied("mcp_servers[%d]: credential %q is not a secret that the tenant's admin has stored; "+
-					"store it first, or have an operator list this URL for it in the tenant's credentials setting", i, name)
+				return nil, denied("%s: credential %s is not a secret that the tenant's admin has stored; "+
+					"store it first, or have an operator list this URL for it in the tenant's credentials setting", definition.ServerField(i), secretname.Quote(name))
 			}
 			marker := registry.SecretUse(tenant, name, use.URL)
 			listed := slices.ContainsFunc(markers, func(other journal.Resource) bool { return other.ResourceKey == marker.ResourceKey })

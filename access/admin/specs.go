@@ -169,11 +169,12 @@ func (c Client) publish(ctx context.Context, verb, tenant string, version spec.V
 		return Spec{}, err
 	}
 	key := specKey(tenant, version.Name())
+	pasted := c.host.CheckPasted(ctx, tenant, version) // outside the write, because a lookup may be slow
 	entry, err := c.write(ctx, verb, key, func(detail *string) ([]journal.Resource, error) {
 		markers, err := c.checkSpec(tenant, version)
 		*detail = "version " + version.Hash()
 		published := journal.Resource{ResourceKey: key, Data: version.Canonical(), Versioned: true}
-		return append([]journal.Resource{published}, markers...), cmp.Or(err, c.checkPut(key, etag), c.checkSize(key, published.Data))
+		return append([]journal.Resource{published}, markers...), cmp.Or(err, pasted, c.checkPut(key, etag), c.checkSize(key, published.Data))
 	})
 	if err != nil {
 		return Spec{}, err

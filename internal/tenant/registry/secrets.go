@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/seal"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
@@ -74,7 +75,7 @@ func (s *Secrets) ResolveFor(ctx context.Context, scope messages.Scope, name, ur
 	credential, byTenant, err := s.resolve(ctx, scope, name)
 	if err == nil && !byTenant && s.Restricted(scope.Tenant, name, url) {
 		return secret.Credential{}, failure.New(failure.KindAccessDenied, fmt.Sprintf(
-			"credential %q belongs to the operator, but the tenant chose this server; an operator must list the URL in the tenant's credentials setting", name), nil)
+			"credential %s belongs to the operator, but the tenant chose this server; an operator must list the URL in the tenant's credentials setting", secretname.Quote(name)), nil)
 	}
 	return credential, err
 }
@@ -101,5 +102,5 @@ func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string
 		}
 	}
 	return secret.Credential{}, false, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
-		"cannot decrypt stored credential %q; add its key to secrets.former_token_keys, or write it again", name), nil)
+		"cannot decrypt stored credential %s; add its key to secrets.former_token_keys, or write it again", secretname.Quote(name)), nil)
 }
