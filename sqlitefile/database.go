@@ -121,6 +121,7 @@ func connect(path string, options Options) (*File, error) {
 	opened.writing = sqliteconn.Open(opened.reading.Driver(), source)
 	opened.writing.SetMaxOpenConns(1)
 	opened.reading.SetMaxOpenConns(maxReaders)
+	opened.reading.SetMaxIdleConns(maxReaders) // a new connection has to parse the schema and prepare its statements again
 	opened.close = sync.OnceValue(func() error {
 		opened.closed.Store(true)
 		return errors.Join(opened.reading.Close(), opened.writing.Close())
