@@ -1,4 +1,234 @@
 package httpapi
 
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agui"
+	"github.com/psych-systems/psych-go/internal/api/aisdk"
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// The patterns of the chat routes.
+const (
+	routeCompletions = "POST /v1/chat/completions"
+	routeModels      = "GET /v1/models"
+	routeModel       = "GET /v1/models/{spec}"
+	routeAGUI        = "POST /v1/specs/{spec}/ag-ui"
+	routeAISDK       = "POST /v1/specs/{spec}/ai-sdk"
+	routeAISDKStream = "GET /v1/specs/{spec}/ai-sdk/{thread}/stream"
+)
+
+// chatOperations holds the routes of chat front ends.
+var chatOperations = map[string]operation{
+	routeCompletions: (*API).createCompletion,
+	routeModels:      (*API).listModels,
+	routeModel:       (*API).readModel,
+	routeAGUI:        (*API).runAGUI,
+	routeAISDK:       (*API).runAISDK,
+	routeAISDKStream: (*API).resumeAISDK,
+}
+
 // mountChatProtocols registers the routes of chat front ends.
-func (a *API) mountChatProtocols() {}
+func (a *API) mountChatProtocols() {
+	for pattern, do := range chatOperations {
+		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
+	}
+	for _, pattern := range []string{routeCompletions, routeModels, routeModel} {
+		a.errorWriters[pattern] = writeOpenAIError
+	}
+	a.errorWriters[routeAISDK], a.errorWriters[routeAISDKStream] = writeTextError, writeTextError
+}
+
+// writeTextError writes only the message, because the AI SDK shows the body of an error response to the user.
+func writeTextError(w http.ResponseWriter, status int, problem journal.Error) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = io.WriteString(w, problem.Message) // fails only if the client has disconnected
+}
+
+// chatTurn is one request of a chat client, and the response to it.
+type chatTurn struct {
+	chat.Service
+
+	// request is nil once run is known.
+	request *chat.Request
+	run     string
+	encoder chat.Encoder
+	// events holds the encoder's output. For a response that is not streamed it is nil, and respond is set.
+	events  *chat.Events
+	respond func(http.ResponseWriter, chat.End)
+	// header holds the response headers that the protocol requires.
+	header http.Header
+}
+
+var aiSDKHeader = http.Header{"X-Vercel-Ai-Ui-Message-Stream": {"v1"}}
+
+func (a *API) chatService(r request, version spec.Version) chat.Service {
+	return chat.Service{Runtime: a.Runtime, Caller: r.caller, Version: version}
+}
+
+func (a *API) runAGUI(r request) (response, error) { return a.runChat(r, agui.Parse, nil) }
+
+func (a *API) runAISDK(r request) (response, error) { return a.runChat(r, aisdk.Parse, aiSDKHeader) }
+
+// runChat serves a protocol that names the Spec in its path and always streams.
+func (a *API) runChat(r request, parse func([]byte, *chat.Events) (*chat.Request, chat.Encoder, error), header http.Header) (response, error) {
+	version, err := a.visibleSpec(r, r.PathValue("spec"))
+	if err != nil {
+		return response{}, err
+	}
+	var body json.RawMessage
+	if err := r.readUpTo(&body, maxInputBody); err != nil {
+		return response{}, err
+	}
+	turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: header}
+	if turn.request, turn.encoder, err = parse(body, turn.events); err != nil {
+		return response{}, err
+	}
+	return a.respondToChat(r, turn)
+}
+
+// resumeAISDK replays the unfinished Run of a thread, and follows it.
+func (a *API) resumeAISDK(r request) (response, error) {
+	version, err := a.visibleSpec(r, r.PathValue("spec"))
+	if err != nil {
+		return response{}, err
+	}
+	turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: aiSDKHeader}
+	if turn.run, err = turn.Unfinished(r.Context(), r.PathValue("thread")); err != nil || turn.run == "" {
+		return response{stream: func(w http.ResponseWriter) { w.WriteHeader(http.StatusNoContent) }}, err
+	}
+	turn.encoder = aisdk.NewReplay(turn.events)
+	return a.respondToChat(r, turn)
+}
+
+// cancelsOnDisconnect reports whether the Run is cancelled if the client disconnects. That is how chat clients stop a
+// response, so it is the default unless the request shows that the client reconnects.
+func (r request) cancelsOnDisconnect() (bool, error) {
+	switch r.Header.Get("Psych-Disconnect") {
+	case "":
+		return r.Method == http.MethodPost && r.Header.Get("Idempotency-Key") == "", nil
+	case "cancel":
+		return true, nil
+	case "continue":
+		return false, nil
+	default:
+		return false, invalid("Psych-Disconnect must be cancel or continue")
+	}
+}
+
+func (a *API) respondToChat(r request, turn *chatTurn) (response, error) {
+	cancels, err := r.cancelsOnDisconnect()
+	if err := cmp.Or(err, a.accepting()); err != nil {
+		return response{}, err
+	}
+	return response{stream: func(w http.ResponseWriter) {
+		if err := a.serveChat(w, r, turn, cancels); err != nil {
+			a.writeError(w, r.Request, err)
+		}
+	}}, nil
+}
+
+func (a *API) serveChat(w http.ResponseWriter, r request, turn *chatTurn, cancelsOnDisconnect bool) error {
+	// Reserve the stream slot first, so that a request that exceeds the limit starts no Run.
+	done, err := a.limits.open(r.caller.Scope.Tenant)
+	if err != nil {
+		return err
+	}
+	defer done()
+	known, reconnects, err := turn.open(r)
+	if err != nil {
+		return err
+	}
+	maps.Copy(w.Header(), turn.header)
+	w.Header().Set("Psych-Run", turn.run)
+	end := a.followChat(w, r, turn, known)
+	// A request's context has another cause if its caller has lost access. The Run then continues, as on other routes.
+	cause := context.Cause(r.Context())
+	disconnected := errors.Is(cause, context.Canceled) && !a.streamsEnded()
+	// A client that cannot reconnect would start a second Run when it repeats a request whose text was retracted.
+	unreachable := !reconnects && end.Unfinished && end.Error.Kind == failure.KindModelError
+	if end.Unfinished && disconnected && cancelsOnDisconnect || unreachable {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), runstore.Timeout)
+		defer cancel()
+		if err := turn.Cancel(ctx, turn.run); err != nil {
+			a.Logger.Warn("cannot cancel the run of a disconnected client", zap.String("run", turn.run), zap.Error(err))
+		}
+	}
+	switch {
+	case turn.events == nil:
+		// The OpenAI SDKs retry most errors, which must not start another Run.
+		w.Header().Set("X-Should-Retry", strconv.FormatBool(end.Unfinished && reconnects))
+		turn.respond(w, end)
+	case cause != nil && !errors.Is(cause, context.Canceled):
+		panic(http.ErrAbortHandler) // the terminal event cannot be sent, so the client must see a failed transfer
+	}
+	return nil
+}
+
+// open finds or starts the turn's Run. It returns what the client has of that Run, and whether a repeated request
+// would find the Run.
+func (t *chatTurn) open(r request) (known chat.Known, reconnects bool, err error) {
+	if t.request == nil {
+		return chat.Known{}, true, nil
+	}
+	request := t.request
+	t.request = nil // the response may take a long time
+	request.Key = cmp.Or(r.Header.Get("Idempotency-Key"), request.Key)
+	t.run, err = t.Open(r.tracedContext(), request)
+	memory.From(r.Context()).Reset() // the Run needs the memory that the upload used
+	if unknown, ok := errors.AsType[*chat.UnknownRun](err); ok {
+		err = notFound(unknown.Error())
+	}
+	return request.Known, request.Thread != "" || request.Key != "" || request.Known.Run != "", err
+}
+
+// followChat streams the Run or, for a response that is not streamed, waits for it.
+func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn, known chat.Known) (end chat.End) {
+	var err error
+	if turn.events != nil {
+		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
+			end, err = turn.Follow(ctx, turn.run, known, turn.encoder, func() {
+				if events := turn.events.Take(); len(events) > 0 {
+					stream.printf("%s", events)
+				}
+			})
+		})
+	} else {
+		_ = r.controller.SetWriteDeadline(time.Now().Add(maxWait + writeTimeout)) // not every writer supports it
+		ctx, stop := a.untilShutdown(r.Context())
+		defer stop()
+		ctx, cancel := context.WithTimeout(ctx, maxWait)
+		defer cancel()
+		end, err = turn.Follow(ctx, turn.run, known, turn.encoder, func() {})
+	}
+	if err != nil && r.Context().Err() == nil {
+		a.Logger.Warn("cannot follow a run", zap.String("run", turn.run), zap.Error(err))
+	}
+	return end
+}
+
+// streamsEnded reports whether [API.EndStreams] has been called.
+func (a *API) streamsEnded() bool {
+	select {
+	case <-a.streamsDone:
+		return true
+	default:
+		return false
+	}
+}

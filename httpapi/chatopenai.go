@@ -1,0 +1,67 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/api/openaichat"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+func writeOpenAIError(w http.ResponseWriter, status int, problem journal.Error) {
+	writeJSON(w, status, openaichat.Error(status, problem))
+}
+
+func (a *API) listModels(r request) (response, error) {
+	models := []any{}
+	for page := (admin.Page{}); ; {
+		specs, next, err := a.admin(r).UsableSpecs(r.caller.Scope.Tenant, page)
+		for _, one := range specs {
+			models = append(models, openaichat.Model(one.Name))
+		}
+		if page.After = next; next == "" {
+			return response{body: chat.Object{"object": "list", "data": models}}, err
+		}
+	}
+}
+
+func (a *API) readModel(r request) (response, error) {
+	_, err := a.visibleSpec(r, r.PathValue("spec"))
+	return response{body: openaichat.Model(r.PathValue("spec"))}, err
+}
+
+func (a *API) createCompletion(r request) (response, error) {
+	var body json.RawMessage
+	if err := r.readUpTo(&body, maxInputBody); err != nil {
+		return response{}, err
+	}
+	parsed, err := openaichat.Parse(body)
+	if err != nil {
+		return response{}, err
+	}
+	version, err := a.visibleSpec(r, parsed.Model)
+	if err != nil {
+		return response{}, err
+	}
+	definition := version.Spec()
+	if err := parsed.Check(definition.Model); err != nil {
+		return response{}, err
+	}
+	parsed.Thread = r.Header.Get("Psych-Thread")
+	encoder := &openaichat.Encoder{Model: parsed.Model, IncludeUsage: parsed.IncludeUsage, Structured: definition.OutputSchema != ""}
+	if parsed.Stream {
+		encoder.Events = &chat.Events{}
+	}
+	return a.respondToChat(r, &chatTurn{
+		Service: a.chatService(r, version), request: &parsed.Request, encoder: encoder, events: encoder.Events,
+		respond: func(w http.ResponseWriter, end chat.End) {
+			if end.Error != nil {
+				writeOpenAIError(w, openaichat.Status(end), *end.Error)
+				return
+			}
+			writeJSON(w, http.StatusOK, encoder.Completion())
+		},
+	})
+}

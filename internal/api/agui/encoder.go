@@ -1,0 +1,156 @@
+package agui
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const protocolVersion = "1.0"
+
+// approvalSchema describes the payload that resolves an approval.
+var approvalSchema = json.RawMessage(`{"type":"object","required":["approved"],"properties":{` +
+	`"approved":{"type":"boolean"},"reason":{"type":"string"},"editedArgs":{"type":"object"}}}`)
+
+// encoder implements [chat.Encoder]. Each model response is one assistant message.
+type encoder struct {
+	events        *chat.Events
+	thread, runID string
+	// declaresVersion is set if the client sent a protocol version.
+	declaresVersion bool
+	transcript      *transcript
+	// open is the response whose text is streaming, or zero. deltaPrefix is the start of its events.
+	open        chat.ID
+	deltaPrefix string
+}
+
+func newEncoder(in input, events *chat.Events) *encoder {
+	return &encoder{events: events, thread: in.ThreadID, runID: in.RunID, declaresVersion: in.ProtocolVersion != "", transcript: newTranscript(in.Messages)}
+}
+
+// resultID returns the ID of the message that holds a call's result.
+func resultID(call chat.ID) string { return call.String() + "-result" }
+
+func (e *encoder) Start(run string) {
+	event := chat.Object{"type": "RUN_STARTED", "threadId": e.thread, "runId": e.runID, "metadata": chat.Object{"psych": chat.Object{"run_id": run}}}
+	if e.declaresVersion {
+		event["protocolVersion"] = protocolVersion
+	}
+	e.events.Add(event)
+}
+
+func (*encoder) Detail() journal.Detail { return journal.DetailJSON }
+
+// Live is false without a transcript, because streamed text could then not be retracted.
+func (e *encoder) Live() bool { return !e.transcript.dropped }
+
+func (e *encoder) Text(response chat.ID, delta string) {
+	if e.open != response {
+		e.endText()
+		e.open, e.deltaPrefix = response, `{"type":"TEXT_MESSAGE_CONTENT","messageId":"`+response.String()+`","delta":`
+		e.events.AddText(`{"type":"TEXT_MESSAGE_START","role":"assistant","messageId":`, response.String(), "}")
+	}
+	e.events.AddText(e.deltaPrefix, delta, "}")
+	e.transcript.addText(response, delta)
+}
+
+func (e *encoder) endText() {
+	if e.open != (chat.ID{}) {
+		e.events.AddText(`{"type":"TEXT_MESSAGE_END","messageId":`, e.open.String(), "}")
+		e.open = chat.ID{}
+	}
+}
+
+// Retract sends all messages except the response, which is the protocol's only way to remove text.
+func (e *encoder) Retract(response chat.ID) bool {
+	if e.transcript.dropped {
+		return false
+	}
+	e.endText()
+	e.transcript.remove(response)
+	e.events.Add(chat.Object{"type": "MESSAGES_SNAPSHOT", "messages": e.transcript.messages()})
+	return true
+}
+
+func (e *encoder) Call(call chat.Call) {
+	e.endText()
+	if strings.TrimSpace(call.Arguments) == "" {
+		call.Arguments = "{}"
+	}
+	e.events.Add(chat.Object{"type": "TOOL_CALL_START", "toolCallId": call.ID, "toolCallName": call.Name, "parentMessageId": call.ID.Response()})
+	e.events.AddText(`{"type":"TOOL_CALL_ARGS","toolCallId":"`+call.ID.String()+`","delta":`, call.Arguments, "}")
+	e.events.AddText(`{"type":"TOOL_CALL_END","toolCallId":`, call.ID.String(), "}")
+	e.transcript.addCall(call)
+}
+
+func (e *encoder) Result(result chat.Result) {
+	e.endText()
+	e.events.Add(chat.Object{"type": "TOOL_CALL_RESULT", "messageId": resultID(result.Call), "toolCallId": result.Call, "role": "tool", "content": result.Text})
+	e.transcript.addResult(result)
+}
+
+func (*encoder) Decided(chat.ID, journal.Resumed) {}
+
+func (e *encoder) End(end chat.End) {
+	e.endText()
+	if end.Error != nil && !end.Cancelled {
+		e.events.Add(chat.Object{"type": "RUN_ERROR", "message": end.Error.Message, "code": end.Error.Kind})
+		return
+	}
+	event := chat.Object{"type": "RUN_FINISHED", "threadId": e.thread, "runId": e.runID, "outcome": outcome(end)}
+	if end.Output != "" && end.Output != "null" {
+		event["result"] = json.RawMessage(end.Output)
+	}
+	if input, output := end.Tokens(); input+output > 0 {
+		event["usage"] = []chat.Object{{"inputTokens": input, "outputTokens": output, "totalTokens": input + output}}
+	}
+	e.events.Add(event)
+}
+
+// outcome describes how a run ended. The protocol counts a run that stops for client tools as a success.
+func outcome(end chat.End) chat.Object {
+	var interrupts []chat.Object
+	var pending []chat.ID
+	for _, wait := range end.Waits {
+		if wait.ForClient() {
+			pending = append(pending, wait.ID)
+		} else {
+			interrupts = append(interrupts, interrupt(wait))
+		}
+	}
+	switch {
+	case end.Cancelled:
+		return chat.Object{"type": "cancelled"}
+	case len(interrupts) > 0:
+		return chat.Object{"type": "interrupt", "interrupts": interrupts}
+	case len(pending) > 0:
+		return chat.Object{"type": "success", "pendingToolCallIds": pending}
+	default:
+		return chat.Object{"type": "success"}
+	}
+}
+
+func interrupt(wait chat.Wait) chat.Object {
+	result := chat.Object{"id": wait.ID, "message": wait.Message(), "metadata": chat.Object{"psych": wait.Suspended}}
+	hasCall := wait.Call != chat.ID{}
+	switch {
+	case wait.Reason == journal.ReasonAuthorization:
+		result["reason"] = "psych:authorization"
+	case wait.Reason == journal.ReasonInput:
+		result["reason"], result["responseSchema"] = "input_required", wait.AnswerSchema()
+	case hasCall:
+		result["reason"], result["responseSchema"] = "tool_call", approvalSchema
+	default:
+		result["reason"], result["responseSchema"] = "confirmation", approvalSchema
+	}
+	if hasCall {
+		result["toolCallId"] = wait.Call
+	}
+	if !wait.ExpiresAt.IsZero() {
+		result["expiresAt"] = wait.ExpiresAt.UTC().Format(time.RFC3339)
+	}
+	return result
+}

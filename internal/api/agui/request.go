@@ -1,0 +1,195 @@
+// Package agui adapts the AG-UI 1.0 protocol to package chat.
+package agui
+
+import (
+	"cmp"
+	"encoding/json"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// input is the protocol's RunAgentInput. It omits forwardedProps, which has no defined meaning.
+type input struct {
+	ThreadID        string            `json:"threadId"`
+	RunID           string            `json:"runId"`
+	ProtocolVersion string            `json:"protocolVersion"`
+	State           json.RawMessage   `json:"state"`
+	Messages        []json.RawMessage `json:"messages"`
+	Resume          []resumeEntry     `json:"resume"`
+	Tools           []struct {
+		Name        string          `json:"name"`
+		Description string          `json:"description"`
+		Parameters  json.RawMessage `json:"parameters"`
+	} `json:"tools"`
+	Context []struct {
+		Description string `json:"description"`
+		Value       string `json:"value"`
+	} `json:"context"`
+}
+
+type resumeEntry struct {
+	InterruptID string          `json:"interruptId"`
+	Status      string          `json:"status"`
+	Payload     json.RawMessage `json:"payload"`
+}
+
+type message struct {
+	ID         string          `json:"id"`
+	Role       string          `json:"role"`
+	Content    json.RawMessage `json:"content,omitempty"`
+	ToolCalls  []toolCall      `json:"toolCalls,omitempty"`
+	ToolCallID string          `json:"toolCallId,omitempty"`
+	Error      string          `json:"error,omitempty"`
+}
+
+type toolCall struct {
+	ID       string   `json:"id"`
+	Type     string   `json:"type"`
+	Function function `json:"function"`
+}
+
+type function struct {
+	Name      string `json:"name"`
+	Arguments string `json:"arguments"`
+}
+
+type part struct {
+	Type   string `json:"type"`
+	Text   string `json:"text"`
+	Source struct {
+		Type     string `json:"type"`
+		Value    string `json:"value"`
+		MimeType string `json:"mimeType"`
+	} `json:"source"`
+}
+
+// maxRunID limits the client's run ID, in bytes.
+const maxRunID = 256
+
+// Parse parses a request body, and returns the encoder of its response.
+func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error) {
+	var in input
+	if err := chat.Decode(body, &in); err != nil {
+		return nil, nil, err
+	}
+	switch {
+	case in.ThreadID == "" || in.RunID == "" || len(in.RunID) > maxRunID:
+		return nil, nil, chat.Invalid("threadId and runId are required, and limited to %d bytes", maxRunID)
+	case !chat.IsEmpty(in.State):
+		return nil, nil, chat.Invalid("state is not supported, because the agent has no shared state; send the data as context")
+	}
+	r := &chat.Request{Thread: in.ThreadID, Key: in.RunID}
+	for _, tool := range in.Tools {
+		r.AddTool(tool.Name, tool.Description, tool.Parameters)
+	}
+	for i, raw := range in.Messages {
+		if err := addMessage(r, raw); err != nil {
+			return nil, nil, chat.Invalid("messages[%d]: %v", i, err)
+		}
+	}
+	for _, item := range in.Context {
+		r.AddInstructions(item.Description + ":\n" + item.Value)
+	}
+	for i, entry := range in.Resume {
+		if err := addResume(r, entry); err != nil {
+			return nil, nil, chat.Invalid("resume[%d]: %v", i, err)
+		}
+	}
+	return r, newEncoder(in, events), nil
+}
+
+func addMessage(r *chat.Request, raw json.RawMessage) error {
+	var m message
+	if err := chat.Decode(raw, &m); err != nil {
+		return err
+	}
+	if m.Role == "activity" || m.Role == "reasoning" {
+		return nil
+	}
+	text, files, err := parseContent(m.Content)
+	if err != nil {
+		return err
+	}
+	switch m.Role {
+	case "system", "developer":
+		r.AddInstructions(text)
+	case "user":
+		r.AddUserMessage(m.ID, text, files)
+	case "assistant":
+		id, ours := chat.ParseID(m.ID)
+		if r.Messages = append(r.Messages, chat.Message{Role: model.RoleAssistant, Text: text, Run: id.Run}); ours {
+			r.Known.AddText(id, text)
+		}
+		for _, call := range m.ToolCalls {
+			if id, ok := chat.ParseID(call.ID); ok {
+				r.Known.Add(id, false)
+			}
+		}
+	case "tool":
+		// Some clients add their own result to a call that was interrupted. The real result must still be sent.
+		if id, ok := chat.ParseID(m.ToolCallID); ok && id.Wait > 0 {
+			r.Known.Add(id, true)
+			r.Replies = append(r.Replies, chat.Reply{Wait: id, Result: cmp.Or(m.Error, text), Cancelled: m.Error != ""})
+		} else if ok && m.ID == resultID(id) {
+			r.Known.Add(id, true)
+		}
+	default:
+		return chat.Invalid("the role %.40q is not supported", m.Role)
+	}
+	return nil
+}
+
+func parseContent(content json.RawMessage) (text string, files []chat.File, err error) {
+	if text, ok := rawjson.String(content); ok || rawjson.Absent(content) {
+		return text, nil, nil
+	}
+	var parts []part
+	if json.Unmarshal(content, &parts) != nil {
+		return "", nil, chat.Invalid("content must be a string or an array of parts")
+	}
+	var texts []string
+	for _, p := range parts {
+		switch {
+		case p.Type == "text":
+			texts = append(texts, p.Text)
+		case p.Source.Type == "data":
+			files = append(files, chat.File{MediaType: p.Source.MimeType, Base64: p.Source.Value})
+		case p.Source.Type == "url":
+			files = append(files, chat.File{MediaType: p.Source.MimeType, URL: p.Source.Value})
+		default:
+			return "", nil, chat.Invalid("content of type %.40q needs a source of type data", p.Type)
+		}
+	}
+	return strings.Join(texts, "\n\n"), files, nil
+}
+
+func addResume(r *chat.Request, entry resumeEntry) error {
+	id, ok := chat.ParseID(entry.InterruptID)
+	switch {
+	case !ok || id.Wait == 0:
+		return chat.Invalid("interruptId is not that of an interrupt from this server")
+	case entry.Status != "resolved" && entry.Status != "cancelled":
+		return chat.Invalid("status must be resolved or cancelled")
+	}
+	reply := chat.Reply{Wait: id, Cancelled: entry.Status == "cancelled", Answer: entry.Payload}
+	var decision struct {
+		Approved   *bool           `json:"approved"`
+		Reason     string          `json:"reason"`
+		EditedArgs json.RawMessage `json:"editedArgs"`
+	}
+	if json.Unmarshal(entry.Payload, &decision) == nil && decision.Approved != nil {
+		reply.Approval = &chat.Approval{Approved: *decision.Approved, Reason: decision.Reason}
+		if !rawjson.Absent(decision.EditedArgs) {
+			reply.Approval.Arguments = decision.EditedArgs
+		}
+	}
+	r.Replies = append(r.Replies, reply)
+	if r.Known.Run == "" || r.Known.Implied { // the client sent the reply without the Run's messages
+		r.Known.Add(id, false)
+		r.Known.Implied = true
+	}
+	return nil
+}

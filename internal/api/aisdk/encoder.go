@@ -1,0 +1,218 @@
+package aisdk
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// inputTool is the tool that a question appears as, because the protocol has no other way to get an answer.
+const inputTool = "request_input"
+
+// encoder implements [chat.Encoder]. A Run is one assistant message whose ID is the Run's, and a turn is a step.
+//
+// The client's sendAutomaticallyWhen helpers look only at the last step. They send a request when all its calls have a
+// result or a decision, so every wait must appear in the last step, and a finished Run must not end with such a step.
+type encoder struct {
+	events *chat.Events
+
+	// continued is the Run whose message the client sent last, or "". hasLooseText is set if that message ends with
+	// a step that has only text. That text may be incomplete, so it is removed and sent again.
+	continued    string
+	hasLooseText bool
+	// announced holds the calls and approvals that the client has, and denied the calls that it has denied.
+	announced, denied map[chat.ID]bool
+
+	// step is the turn of the client's last step. stepOpen is set if this stream has started a step, and
+	// stepEmpty while that step has no content.
+	step                int
+	stepOpen, stepEmpty bool
+	// textID is the ID of the text part that is streaming, or "". deltaPrefix is the start of its chunks.
+	textID, deltaPrefix string
+}
+
+func newEncoder(events *chat.Events) *encoder {
+	return &encoder{events: events, announced: map[chat.ID]bool{}, denied: map[chat.ID]bool{}}
+}
+
+// NewReplay returns the encoder for a client that has none of the Run's output.
+func NewReplay(events *chat.Events) chat.Encoder { return newEncoder(events) }
+
+func (e *encoder) add(chunkType string) { e.events.AddText(`{"type":`, chunkType, "}") }
+
+func (e *encoder) Start(run string) {
+	e.events.AddText(`{"type":"start","messageId":`, run, "}")
+	if e.continued != run {
+		e.continued, e.step = "", 0
+	} else if e.hasLooseText {
+		e.add("reset-step")
+		e.stepOpen, e.stepEmpty = true, true
+	}
+}
+
+func (*encoder) Detail() journal.Detail { return journal.DetailJSON }
+
+func (*encoder) Live() bool { return true }
+
+// enter makes a turn's step the current one.
+func (e *encoder) enter(turn int) {
+	if e.step != turn {
+		e.startStep()
+	}
+	e.step, e.stepEmpty = turn, false
+}
+
+func (e *encoder) startStep() {
+	if !e.stepEmpty {
+		e.finishStep()
+		e.add("start-step")
+		e.stepOpen, e.stepEmpty = true, true
+	}
+}
+
+func (e *encoder) finishStep() {
+	if e.endText(); e.stepOpen {
+		e.add("finish-step")
+	}
+}
+
+func (e *encoder) Text(response chat.ID, delta string) {
+	e.enter(response.Turn)
+	e.addText(response, delta)
+}
+
+func (e *encoder) addText(id chat.ID, delta string) {
+	if e.textID == "" {
+		e.textID = id.String()
+		e.deltaPrefix = `{"type":"text-delta","id":"` + e.textID + `","delta":`
+		e.events.AddText(`{"type":"text-start","id":`, e.textID, "}")
+	}
+	e.events.AddText(e.deltaPrefix, delta, "}")
+}
+
+func (e *encoder) endText() {
+	if e.textID != "" {
+		e.events.AddText(`{"type":"text-end","id":`, e.textID, "}")
+		e.textID = ""
+	}
+}
+
+func (e *encoder) Retract(chat.ID) bool {
+	e.add("reset-step")
+	e.textID = ""
+	return true
+}
+
+func (e *encoder) Call(call chat.Call) {
+	e.enter(call.ID.Turn)
+	e.addCall(call.ID, call.Name, input(call.Arguments), call.ForClient)
+}
+
+// addCall announces a call. The client does not know the server's tools, so they are dynamic.
+func (e *encoder) addCall(id chat.ID, name string, input any, forClient bool) {
+	e.endText()
+	chunk := chat.Object{"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
+	if !forClient {
+		chunk["providerExecuted"], chunk["dynamic"] = true, true
+	}
+	e.events.Add(chunk)
+}
+
+// input returns a call's arguments as JSON, or as a string if they are not valid JSON.
+func input(arguments string) any {
+	switch {
+	case strings.TrimSpace(arguments) == "":
+		return chat.Object{}
+	case json.Valid([]byte(arguments)):
+		return json.RawMessage(arguments)
+	default:
+		return arguments
+	}
+}
+
+func (e *encoder) Result(result chat.Result) {
+	id := `","toolCallId":"` + result.Call.String() + `"`
+	switch {
+	case !result.Failed:
+		e.events.AddText(`{"type":"tool-output-available`+id+`,"output":`, result.Text, "}")
+	case e.denied[result.Call]:
+		e.events.AddText(`{"type":"tool-output-denied","toolCallId":`, result.Call.String(), "}")
+	default:
+		e.events.AddText(`{"type":"tool-output-error`+id+`,"errorText":`, result.Text, "}")
+	}
+}
+
+// Decided finishes a call that stands for a wait; see addWaits.
+func (e *encoder) Decided(wait chat.ID, decision journal.Resumed) {
+	verb := "Denied"
+	switch {
+	case decision.Reason == journal.ReasonInput:
+		verb = "Answered"
+	case decision.Approved:
+		verb = "Approved"
+	}
+	e.Result(chat.Result{Call: wait, Text: verb + " by " + decision.By, Failed: !decision.Approved})
+}
+
+// addWaits reports the waits that the client does not have. Usually an approval is attached to its call. But a
+// question, or the call of a sub-agent or program, leaves another call without a result. Then the waits go into a new
+// step, each as a call of its own.
+func (e *encoder) addWaits(waits []chat.Wait) {
+	waits = slices.DeleteFunc(slices.Clone(waits), func(wait chat.Wait) bool { return wait.ForClient() || e.announced[wait.ID] })
+	separate := slices.ContainsFunc(waits, func(wait chat.Wait) bool { return wait.Reason != journal.ReasonApproval || wait.Call == chat.ID{} })
+	if separate {
+		e.startStep()
+	}
+	for _, wait := range waits {
+		switch wait.Reason {
+		case journal.ReasonAuthorization:
+			e.addText(wait.ID, wait.Message())
+			e.endText()
+		case journal.ReasonInput:
+			e.addCall(wait.ID, inputTool, chat.Object{"message": wait.Message(), "schema": wait.AnswerSchema()}, true)
+		default:
+			if separate {
+				wait.Call = wait.ID
+				e.addCall(wait.Call, wait.Name, input(string(wait.Arguments)), false)
+			}
+			e.events.Add(chat.Object{"type": "tool-approval-request", "approvalId": wait.ID, "toolCallId": wait.Call})
+		}
+	}
+}
+
+func (e *encoder) End(end chat.End) {
+	e.endText()
+	e.addWaits(end.Waits)
+	if len(end.Waits) == 0 && e.continued != "" && !e.stepOpen {
+		e.startStep() // otherwise the client would send its results again
+	}
+	if end.Output != "" {
+		e.events.Add(chat.Object{"type": "data-output", "id": "output", "data": json.RawMessage(end.Output)})
+	}
+	e.finishStep()
+	switch {
+	case end.Cancelled:
+		e.events.AddText(`{"type":"abort","reason":`, end.Error.Message, "}")
+	case end.Error != nil:
+		e.events.AddText(`{"type":"error","errorText":`, end.Error.Message, "}")
+	default:
+		e.events.AddText(`{"type":"finish","finishReason":`, finishReason(end), "}")
+	}
+	e.events.AddDone()
+}
+
+func finishReason(end chat.End) string {
+	switch {
+	case len(end.Waits) > 0:
+		return "tool-calls"
+	case end.Refused:
+		return "content-filter"
+	case end.Truncated:
+		return "length"
+	default:
+		return "stop"
+	}
+}

@@ -1,0 +1,164 @@
+// Package aisdk adapts the UI message stream protocol of Vercel's AI SDK to package chat.
+package aisdk
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// body is what DefaultChatTransport sends, with the fields that applications commonly add.
+type body struct {
+	ID       string    `json:"id"`
+	Trigger  string    `json:"trigger"`
+	Messages []message `json:"messages"`
+	// Message replaces Messages in applications that send only the last message.
+	Message *message `json:"message"`
+	System  string   `json:"system"`
+	Tools   map[string]struct {
+		Description string          `json:"description"`
+		InputSchema json.RawMessage `json:"inputSchema"`
+		Parameters  json.RawMessage `json:"parameters"`
+	} `json:"tools"`
+}
+
+// accepted lists the fields of body, and those that do not affect the result.
+var accepted = []string{"id", "trigger", "messages", "message", "system", "tools", "messageId", "metadata"}
+
+type message struct {
+	ID    string `json:"id"`
+	Role  string `json:"role"`
+	Parts []part `json:"parts"`
+}
+
+type part struct {
+	Type       string          `json:"type"`
+	Text       string          `json:"text"`
+	URL        string          `json:"url"`
+	MediaType  string          `json:"mediaType"`
+	Filename   string          `json:"filename"`
+	ToolCallID string          `json:"toolCallId"`
+	State      string          `json:"state"`
+	Output     json.RawMessage `json:"output"`
+	ErrorText  string          `json:"errorText"`
+	Approval   struct {
+		ID       string `json:"id"`
+		Approved *bool  `json:"approved"`
+		Reason   string `json:"reason"`
+	} `json:"approval"`
+}
+
+// Parse parses a request body, and returns the encoder of its response.
+func Parse(data []byte, events *chat.Events) (*chat.Request, chat.Encoder, error) {
+	var b body
+	if err := cmp.Or(chat.Decode(data, &b), b.check(data)); err != nil {
+		return nil, nil, err
+	}
+	r := &chat.Request{Thread: b.ID, Regenerate: b.Trigger == "regenerate-message"}
+	r.AddInstructions(b.System)
+	for _, name := range slices.Sorted(maps.Keys(b.Tools)) {
+		tool := b.Tools[name]
+		if tool.InputSchema == nil {
+			tool.InputSchema = tool.Parameters
+		}
+		r.AddTool(name, tool.Description, tool.InputSchema)
+	}
+	if b.Message != nil {
+		b.Messages = append(b.Messages, *b.Message)
+	}
+	e := newEncoder(events)
+	for i, m := range b.Messages {
+		text, files := m.content()
+		switch m.Role {
+		case "system":
+			r.AddInstructions(text)
+		case "user":
+			r.AddUserMessage(m.ID, text, files)
+		case "assistant":
+			r.Messages = append(r.Messages, chat.Message{Role: model.RoleAssistant, Text: text, Run: m.ID})
+			if i == len(b.Messages)-1 && chat.IsRunID(m.ID) {
+				addLastResponse(r, e, m)
+			}
+		default:
+			return nil, nil, chat.Invalid("messages[%d]: the role %.40q is not supported", i, m.Role)
+		}
+	}
+	return r, e, nil
+}
+
+func (b *body) check(data []byte) (err error) {
+	switch {
+	case b.ID == "":
+		return chat.Invalid("id is missing; set it to the chat's ID")
+	case b.Trigger != "" && b.Trigger != "submit-message" && b.Trigger != "regenerate-message":
+		return chat.Invalid("trigger must be submit-message or regenerate-message")
+	}
+	_ = rawjson.EachMember(data, func(name, value []byte) { // it has an id, so it is an object
+		if !slices.Contains(accepted, string(name)) && !chat.IsEmpty(value) {
+			err = chat.Invalid("the field %.80s is not supported; remove it from the transport's body", name)
+		}
+	})
+	return err
+}
+
+func (m message) content() (string, []chat.File) {
+	var texts []string
+	var files []chat.File
+	for _, p := range m.Parts {
+		switch p.Type {
+		case "text":
+			texts = append(texts, p.Text)
+		case "file":
+			files = append(files, chat.File{Name: p.Filename, MediaType: p.MediaType, URL: p.URL})
+		}
+	}
+	return strings.Join(texts, "\n\n"), files
+}
+
+// addLastResponse reads the assistant message that the stream will continue.
+func addLastResponse(r *chat.Request, e *encoder, m message) {
+	r.Known, e.continued = chat.Known{Run: m.ID}, m.ID
+	for _, p := range m.Parts {
+		id, isCall := chat.ParseID(p.ToolCallID)
+		switch {
+		case p.Type == "step-start":
+			e.hasLooseText = false
+		case p.Type == "text":
+			e.hasLooseText = true
+		case isCall && id.Run == m.ID:
+			e.hasLooseText = false
+			addCall(r, e, id, p)
+		}
+	}
+	e.step = r.Known.Turn
+}
+
+func addCall(r *chat.Request, e *encoder, id chat.ID, p part) {
+	r.Known.Add(id, strings.HasPrefix(p.State, "output-"))
+	e.announced[id] = true
+	if wait, ok := chat.ParseID(p.Approval.ID); ok && wait.Run == id.Run {
+		e.announced[wait] = true
+		if approved := p.Approval.Approved; approved != nil {
+			e.denied[id] = !*approved
+			r.Replies = append(r.Replies, chat.Reply{Wait: wait, Approval: &chat.Approval{Approved: *approved, Reason: p.Approval.Reason}})
+		}
+		return
+	}
+	switch {
+	case id.Wait == 0:
+	case p.State == "output-error":
+		r.Replies = append(r.Replies, chat.Reply{Wait: id, Result: p.ErrorText, Cancelled: true})
+	case p.State == "output-available":
+		text, isText := rawjson.String(p.Output)
+		if !isText {
+			text = string(p.Output)
+		}
+		r.Replies = append(r.Replies, chat.Reply{Wait: id, Result: text, Answer: p.Output})
+	}
+}

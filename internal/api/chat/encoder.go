@@ -1,0 +1,109 @@
+package chat
+
+import (
+	"encoding/json"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Encoder writes a Run's progress in one protocol. It receives only what the client does not have yet.
+type Encoder interface {
+	// Start is called first.
+	Start(run string)
+	// Detail returns how much of each record the encoder needs.
+	Detail() journal.Detail
+	// Live reports whether the client gets text as it streams. Otherwise it gets each response once that is recorded.
+	Live() bool
+	// Text appends to the text of a response.
+	Text(response ID, delta string)
+	// Retract removes the text of the current response, because a retried model request produced different text. It
+	// reports false if the protocol cannot do that.
+	Retract(response ID) bool
+	// Call announces a call.
+	Call(Call)
+	// Result reports the outcome of a call that was announced.
+	Result(Result)
+	// Decided reports the decision on a wait that the client has and that has no result.
+	Decided(wait ID, decision journal.Resumed)
+	// End is called exactly once, last.
+	End(End)
+}
+
+// Call is a tool call.
+type Call struct {
+	ID   ID
+	Name string
+	// Arguments is verbatim from the model, and may be invalid JSON.
+	Arguments string
+	// ForClient is set if the client must execute the call.
+	ForClient bool
+}
+
+// Result is the outcome of a call.
+type Result struct {
+	Call   ID
+	Text   string
+	Failed bool
+}
+
+// End is the reason why a response ends. With neither Waits nor Error, the Run has completed.
+type End struct {
+	// Waits is set if the Run is suspended.
+	Waits []Wait
+	// Error is set if the Run failed or was cancelled, or if Unfinished is set.
+	Error *journal.Error
+	// Unfinished reports that the Run continues, but this response cannot.
+	Unfinished bool
+	Cancelled  bool
+	// Output is the result of a Spec that has an output schema.
+	Output journal.JSON
+	// Refused and Truncated describe the last model response.
+	Refused, Truncated bool
+	// Usage totals the model responses that are new to the client.
+	Usage model.Usage
+}
+
+// Tokens returns the counts of input tokens, including cached ones, and of output tokens.
+func (e End) Tokens() (input, output int64) {
+	if e.Usage.Output != nil {
+		output = *e.Usage.Output
+	}
+	return e.Usage.Tokens() - output, output
+}
+
+// Object is a JSON object.
+type Object = map[string]any
+
+// Events collects server-sent events until they are written.
+type Events struct{ buffer []byte }
+
+// Add adds an event whose data is value as JSON.
+func (e *Events) Add(value any) {
+	data, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // encoders pass only strings, numbers and validated JSON
+	}
+	e.buffer = append(append(append(e.buffer, "data: "...), data...), "\n\n"...)
+}
+
+// AddText adds an event whose data is prefix, text as a JSON string, and suffix. It is faster than [Events.Add].
+func (e *Events) AddText(prefix, text, suffix string) {
+	e.buffer = append(append(e.buffer, "data: "...), prefix...)
+	e.buffer = append(append(rawjson.AppendQuoted(e.buffer, text), suffix...), "\n\n"...)
+}
+
+// AddDone adds the marker that ends a stream of the OpenAI and AI SDK protocols.
+func (e *Events) AddDone() { e.buffer = append(e.buffer, "data: [DONE]\n\n"...) }
+
+// Take removes and returns the events. The result is valid until the next event is added.
+func (e *Events) Take() []byte {
+	const maxReused = 16 << 10
+	taken := e.buffer
+	if e.buffer = e.buffer[:0]; cap(taken) > maxReused {
+		e.buffer = nil
+	}
+	return visible.JSON(taken)
+}

@@ -1,0 +1,235 @@
+package chat
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxValues limits the array elements and object members of a body. Without it, a large body of empty
+	// messages would decode to many times its size.
+	maxValues = 200_000
+	// maxText limits the new message, in bytes.
+	maxText = 1 << 20
+	// maxName limits a thread ID, and a file's name and media type, in bytes.
+	maxName  = 256
+	maxFiles = 100
+)
+
+// Request is a client's request in a form that is independent of its protocol.
+type Request struct {
+	// Thread is the client's name for the conversation; empty if it has none.
+	Thread string
+	// Messages holds the user and assistant messages, oldest first.
+	Messages []Message
+	// Positional is set if the protocol has no message IDs. A user message is then identified, within its
+	// thread, by the user messages up to and including it.
+	Positional bool
+	// Key identifies the request, and is the same when the client retries it. It may be empty.
+	Key string
+	// Regenerate requests a new response to the last user message.
+	Regenerate bool
+	// Instructions holds the system messages.
+	Instructions []string
+	Tools        []journal.ClientTool
+	Metadata     map[string]string
+	// Replies holds the client's responses to waits. Those that were applied earlier are ignored.
+	Replies []Reply
+	// Known is what the messages after the last user message contain.
+	Known Known
+}
+
+// Message is a message of the user or the assistant.
+type Message struct {
+	ID    string
+	Role  model.Role
+	Text  string
+	Files []File
+	// Run is the Run that produced an assistant message, if the message reveals it.
+	Run string
+}
+
+// File is an attachment. It is decoded only if its message starts a Run.
+type File struct {
+	Name, MediaType string
+	// URL or Base64 holds the content. Only data URLs are accepted.
+	URL, Base64 string
+}
+
+// Known is the part of a Run's output that the client has already received.
+type Known struct {
+	Run string
+	// Turn is the latest turn of which the client has something. It has all earlier turns.
+	Turn int
+	// Partial is set if the client has nothing of Turn but Text, which may be incomplete.
+	Partial bool
+	Text    string
+	// Announced holds the calls and waits that the client has, and Finished those for which it has a result.
+	Announced, Finished map[ID]bool
+	// Implied is set if Run and Turn come from a reply instead of from messages. The client then has every call
+	// of Turn, although Announced does not list them.
+	Implied bool
+}
+
+// Add records that the client has a call or wait, and whether it has the result.
+func (k *Known) Add(id ID, finished bool) {
+	k.advance(id)
+	k.Announced[id] = true
+	if finished {
+		k.Finished[id] = true
+	}
+	if id.Turn == k.Turn {
+		k.Partial, k.Text = false, ""
+	}
+}
+
+// AddText records that the client has some or all of a response's text. Call it before adding the response's calls.
+func (k *Known) AddText(id ID, text string) {
+	if k.advance(id) {
+		k.Partial, k.Text = true, text
+	}
+}
+
+// advance moves to the Run and turn of id, and reports whether that turn is new.
+func (k *Known) advance(id ID) bool {
+	if k.Run != id.Run || k.Announced == nil {
+		*k = Known{Run: id.Run, Announced: map[ID]bool{}, Finished: map[ID]bool{}}
+	}
+	later := id.Turn > k.Turn
+	k.Turn = max(k.Turn, id.Turn)
+	return later
+}
+
+// AddUserMessage appends a user message. It discards Known and Replies, which then concern an earlier Run.
+func (r *Request) AddUserMessage(id, text string, files []File) {
+	r.Messages = append(r.Messages, Message{ID: id, Role: model.RoleUser, Text: text, Files: files})
+	r.Known, r.Replies = Known{}, nil
+}
+
+// AddInstructions appends a system message, unless it is blank.
+func (r *Request) AddInstructions(text string) {
+	if strings.TrimSpace(text) != "" {
+		r.Instructions = append(r.Instructions, text)
+	}
+}
+
+// AddTool appends a tool that runs in the client.
+func (r *Request) AddTool(name, description string, schema json.RawMessage) {
+	if IsEmpty(schema) {
+		schema = json.RawMessage(`{"type":"object"}`)
+	}
+	r.Tools = append(r.Tools, journal.ClientTool{Name: name, Description: description, InputSchema: schema})
+}
+
+// Decode decodes a request body, ignoring unknown fields.
+func Decode(body []byte, into any) error {
+	if len(body) > maxValues && countCommas(body) > maxValues {
+		return Invalid("the body has more than %d JSON values; send fewer messages", maxValues)
+	}
+	err := json.Unmarshal(body, into)
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
+		return Invalid("%s must not be a JSON %s", mismatch.Field, mismatch.Value)
+	}
+	if err != nil {
+		return Invalid("the body cannot be read: %v", err)
+	}
+	return nil
+}
+
+// countCommas counts the commas of a JSON text that are outside its strings.
+func countCommas(text []byte) (commas int) {
+	quoted := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case c == ',' && !quoted:
+			commas++
+		}
+	}
+	return commas
+}
+
+// IsEmpty reports whether a JSON value is absent, null, or an empty string, array or object.
+func IsEmpty(value []byte) bool {
+	return rawjson.Absent(value) || string(value) == `""` ||
+		(value[0] == '{' || value[0] == '[') && strings.TrimSpace(string(value[1:len(value)-1])) == ""
+}
+
+// Join joins the text parts of a message.
+func Join(text, next string) string {
+	if text == "" || next == "" {
+		return text + next
+	}
+	return text + "\n\n" + next
+}
+
+// Invalid returns an error of kind [failure.KindInvalidArguments].
+func Invalid(format string, arguments ...any) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, arguments...), nil)
+}
+
+// attachments decodes the message's files.
+func (m Message) attachments() ([]model.Part, error) {
+	if len(m.Files) > maxFiles {
+		return nil, Invalid("the message has more than %d files", maxFiles)
+	}
+	var parts []model.Part
+	total := 0
+	for i, file := range m.Files {
+		part, err := file.decode()
+		if err != nil {
+			return nil, Invalid("file %d of the message: %v", i+1, err)
+		}
+		if total += len(part.Data); total > content.MaxUploadBytes {
+			return nil, Invalid("the message's files are too large: more than %d bytes", content.MaxUploadBytes)
+		}
+		parts = append(parts, part)
+	}
+	return parts, nil
+}
+
+func (f File) decode() (model.Part, error) {
+	data, err := f.data()
+	if err != nil {
+		return model.Part{}, err
+	}
+	if max(len(f.Name), len(f.MediaType)) > maxName {
+		return model.Part{}, fmt.Errorf("its name and media type are limited to %d bytes", maxName)
+	}
+	return content.Upload(f.Name, f.MediaType, data)
+}
+
+// data returns the content. It takes a missing media type from the data URL.
+func (f *File) data() ([]byte, error) {
+	encoded := f.Base64
+	if encoded == "" {
+		rest, isData := strings.CutPrefix(f.URL, "data:")
+		header, payload, hasPayload := strings.Cut(rest, ",")
+		if !isData || !hasPayload {
+			return nil, errors.New("files are not downloaded; send the content, for example in a data: URL")
+		}
+		mediaType, isBase64 := strings.CutSuffix(header, ";base64")
+		if f.MediaType == "" {
+			f.MediaType = mediaType
+		}
+		if !isBase64 {
+			text, err := url.PathUnescape(payload)
+			return []byte(text), err
+		}
+		encoded = payload
+	}
+	return base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=\r\n"))
+}

@@ -1,0 +1,214 @@
+package openaichat
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Encoder implements [chat.Encoder]. The protocol has no place for the calls that the Run makes itself, so the
+// client sees only text and the calls that it must execute.
+type Encoder struct {
+	// Events receives the chunks of a streamed completion. If it is nil, call [Encoder.Completion] at the end.
+	Events       *chat.Events
+	Model        string
+	IncludeUsage bool
+	// Structured is set if the Spec has an output schema. The content is then the validated output alone.
+	Structured bool
+
+	run     string
+	created int64
+	// deltaPrefix is the start of each chunk that holds text.
+	deltaPrefix string
+	// response is the latest model response that had text, and text is that text unless it was streamed.
+	response   chat.ID
+	text       string
+	completion chat.Object
+}
+
+// Start implements [chat.Encoder].
+func (e *Encoder) Start(run string) {
+	e.run, e.created = run, time.Now().Unix()
+	if e.Events != nil {
+		head, _ := json.Marshal(e.head()) // it has only strings and numbers
+		e.deltaPrefix = string(head[:len(head)-1]) + `,"choices":[{"index":0,"finish_reason":null,"delta":{`
+		e.Events.AddText(e.deltaPrefix+`"role":"assistant","content":`, "", "}}]}")
+		e.deltaPrefix += `"content":`
+	}
+}
+
+func (e *Encoder) head() chat.Object {
+	kind := "chat.completion"
+	if e.Events != nil {
+		kind += ".chunk"
+	}
+	return chat.Object{"id": "chatcmpl-" + e.run, "object": kind, "created": e.created, "model": e.Model}
+}
+
+// Detail implements [chat.Encoder].
+func (*Encoder) Detail() journal.Detail { return journal.DetailOutline }
+
+// Live implements [chat.Encoder].
+func (e *Encoder) Live() bool { return e.Events != nil && !e.Structured }
+
+// Text implements [chat.Encoder].
+func (e *Encoder) Text(response chat.ID, delta string) {
+	if !e.Live() {
+		e.text = delta
+		return
+	}
+	if e.response != response && e.response.Run != "" {
+		delta = "\n\n" + delta
+	}
+	e.response = response
+	e.Events.AddText(e.deltaPrefix, delta, "}}]}")
+}
+
+// Retract implements [chat.Encoder]. A stream cannot remove text.
+func (*Encoder) Retract(chat.ID) bool { return false }
+
+// Call implements [chat.Encoder].
+func (*Encoder) Call(chat.Call) {}
+
+// Result implements [chat.Encoder].
+func (*Encoder) Result(chat.Result) {}
+
+// Decided implements [chat.Encoder].
+func (*Encoder) Decided(chat.ID, journal.Resumed) {}
+
+// End implements [chat.Encoder].
+func (e *Encoder) End(end chat.End) {
+	if end.Error != nil {
+		if e.Events != nil {
+			e.Events.Add(Error(Status(end), *end.Error))
+		}
+		return
+	}
+	content, calls := cmp.Or(string(end.Output), e.text), clientCalls(end.Waits)
+	if len(end.Waits) > 0 && len(calls) == 0 {
+		content = chat.Join(content, e.notice(end.Waits))
+	}
+	message, last := chat.Object{"role": "assistant", "content": content, "refusal": nil}, e.head()
+	if len(calls) > 0 {
+		message["tool_calls"] = calls
+	}
+	if len(end.Waits) > 0 {
+		last["psych"] = chat.Object{"run_id": e.run, "status": journal.StatusSuspended, "waits": suspensions(end.Waits)}
+	}
+	input, output := end.Tokens()
+	usage := chat.Object{"prompt_tokens": input, "completion_tokens": output, "total_tokens": input + output}
+	choice := chat.Object{"index": 0, "finish_reason": finishReason(end, len(calls) > 0), "logprobs": nil}
+	last["choices"] = []chat.Object{choice}
+	if e.Events == nil {
+		choice["message"], last["usage"], e.completion = message, usage, last
+		return
+	}
+	if content != "" {
+		if e.response.Run != "" {
+			content = "\n\n" + content
+		}
+		e.Events.AddText(e.deltaPrefix, content, "}}]}")
+	}
+	for i, call := range calls {
+		call["index"] = i
+		chunk := e.head()
+		chunk["choices"] = []chat.Object{{"index": 0, "finish_reason": nil, "delta": chat.Object{"tool_calls": calls[i : i+1]}}}
+		e.Events.Add(chunk)
+	}
+	choice["delta"] = chat.Object{}
+	e.Events.Add(last)
+	if e.IncludeUsage {
+		chunk := e.head()
+		chunk["choices"], chunk["usage"] = []chat.Object{}, usage
+		e.Events.Add(chunk)
+	}
+	e.Events.AddDone()
+}
+
+// Completion returns the body of a response that is not streamed and has no error.
+func (e *Encoder) Completion() any { return e.completion }
+
+func clientCalls(waits []chat.Wait) (calls []chat.Object) {
+	for _, wait := range waits {
+		if wait.ForClient() {
+			call := wait.ClientCall()
+			calls = append(calls, chat.Object{"id": call.ID, "type": "function", "function": chat.Object{"name": call.Name, "arguments": call.Arguments}})
+		}
+	}
+	return calls
+}
+
+// notice describes waits, for which the protocol has no mechanism.
+func (e *Encoder) notice(waits []chat.Wait) string {
+	lines := make([]string, 0, len(waits)+1)
+	for _, wait := range waits {
+		lines = append(lines, wait.Message())
+	}
+	return strings.Join(append(lines, "Run "+e.run+" is waiting for "+string(waits[0].Reason)+"."), "\n")
+}
+
+func suspensions(waits []chat.Wait) []journal.Suspended {
+	entries := make([]journal.Suspended, len(waits))
+	for i, wait := range waits {
+		entries[i] = wait.Suspended
+	}
+	return entries
+}
+
+func finishReason(end chat.End, hasCalls bool) string {
+	switch {
+	case hasCalls:
+		return "tool_calls"
+	case end.Refused:
+		return "content_filter"
+	case end.Truncated:
+		return "length"
+	default:
+		return "stop"
+	}
+}
+
+// Status returns the HTTP status for a response that ends with an error.
+func Status(end chat.End) int {
+	switch kind := end.Error.Kind; {
+	case end.Cancelled:
+		return http.StatusConflict
+	case kind == failure.KindBusy:
+		return http.StatusServiceUnavailable
+	case kind == failure.KindBudgetExceeded:
+		return http.StatusTooManyRequests
+	case kind == failure.KindDeadlineExceeded:
+		return http.StatusGatewayTimeout
+	case kind == failure.KindAccessDenied:
+		return http.StatusForbidden
+	default:
+		return http.StatusBadGateway
+	}
+}
+
+// Error returns the protocol's form of an error. Its code is the error's kind.
+func Error(status int, problem journal.Error) any {
+	class := "invalid_request_error"
+	switch {
+	case status == http.StatusUnauthorized:
+		class = "authentication_error"
+	case status == http.StatusForbidden:
+		class = "permission_error"
+	case status == http.StatusTooManyRequests:
+		class = "rate_limit_error"
+	case status >= http.StatusInternalServerError:
+		class = "server_error"
+	}
+	return chat.Object{"error": chat.Object{"message": problem.Message, "type": class, "code": problem.Kind, "param": nil}}
+}
+
+// Model describes a Spec as a model.
+func Model(name string) any {
+	return chat.Object{"id": name, "object": "model", "created": 0, "owned_by": "psych"}
+}

@@ -1,0 +1,204 @@
+// Package openaichat adapts the OpenAI chat completions protocol to package chat. A model is a Spec.
+package openaichat
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Request is a parsed request for a chat completion.
+type Request struct {
+	chat.Request
+
+	Model                string
+	Stream, IncludeUsage bool
+	// settings holds the fields that would change how the model responds.
+	settings []setting
+}
+
+type setting struct {
+	name  string
+	value []byte
+}
+
+type body struct {
+	Model         string            `json:"model"`
+	Messages      []message         `json:"messages"`
+	Metadata      map[string]string `json:"metadata"`
+	Stream        bool              `json:"stream"`
+	StreamOptions struct {
+		IncludeUsage bool `json:"include_usage"`
+	} `json:"stream_options"`
+	Tools []struct {
+		Type     string `json:"type"`
+		Function struct {
+			Name        string          `json:"name"`
+			Description string          `json:"description"`
+			Parameters  json.RawMessage `json:"parameters"`
+		} `json:"function"`
+	} `json:"tools"`
+}
+
+// accepted lists the fields of body, and those that do not affect the result.
+var accepted = []string{
+	"model", "messages", "metadata", "stream", "stream_options", "tools",
+	"user", "safety_identifier", "store", "service_tier", "prediction", "prompt_cache_key", "prompt_cache_options", "prompt_cache_retention",
+}
+
+type message struct {
+	Role       string          `json:"role"`
+	Content    json.RawMessage `json:"content"`
+	ToolCallID string          `json:"tool_call_id"`
+	ToolCalls  []struct {
+		ID string `json:"id"`
+	} `json:"tool_calls"`
+}
+
+type part struct {
+	Type     string `json:"type"`
+	Text     string `json:"text"`
+	ImageURL struct {
+		URL string `json:"url"`
+	} `json:"image_url"`
+	File struct {
+		Name string `json:"filename"`
+		Data string `json:"file_data"`
+	} `json:"file"`
+}
+
+// Parse parses a request body. The caller must also call [Request.Check].
+func Parse(data []byte) (*Request, error) {
+	var b body
+	if err := chat.Decode(data, &b); err != nil {
+		return nil, err
+	}
+	if b.Model == "" {
+		return nil, chat.Invalid("model is missing; set it to the name of a Spec, as listed by GET /v1/models")
+	}
+	r := &Request{Model: b.Model, Stream: b.Stream, IncludeUsage: b.StreamOptions.IncludeUsage}
+	r.Positional, r.Metadata = true, b.Metadata
+	for i, tool := range b.Tools {
+		if tool.Type != "function" {
+			return nil, chat.Invalid("tools[%d]: only the type function is supported", i)
+		}
+		r.AddTool(tool.Function.Name, tool.Function.Description, tool.Function.Parameters)
+	}
+	for i, one := range b.Messages {
+		if err := r.add(one); err != nil {
+			return nil, chat.Invalid("messages[%d]: %v", i, err)
+		}
+	}
+	return r, rawjson.EachMember(data, func(name, value []byte) {
+		if !slices.Contains(accepted, string(name)) && !chat.IsEmpty(value) {
+			r.settings = append(r.settings, setting{string(name), value})
+		}
+	})
+}
+
+func (r *Request) add(m message) error {
+	text, files, err := parseContent(m.Content)
+	if err != nil {
+		return err
+	}
+	switch m.Role {
+	case "system", "developer":
+		r.AddInstructions(text)
+	case "user":
+		r.AddUserMessage("", text, files)
+	case "assistant":
+		r.Messages = append(r.Messages, chat.Message{Role: model.RoleAssistant, Text: text})
+		for _, call := range m.ToolCalls {
+			if id, ok := chat.ParseID(call.ID); ok {
+				r.Known.Add(id, false)
+			}
+		}
+	case "tool":
+		id, ok := chat.ParseID(m.ToolCallID)
+		if !ok { // it counts as a message, so that it cannot end the request, but its text is not imported
+			r.Messages = append(r.Messages, chat.Message{Role: model.RoleAssistant})
+			return nil
+		}
+		r.Known.Add(id, true)
+		r.Replies = append(r.Replies, chat.Reply{Wait: id, Result: text})
+	default:
+		return chat.Invalid("the role %.40q is not supported", m.Role)
+	}
+	return nil
+}
+
+func parseContent(content json.RawMessage) (text string, files []chat.File, err error) {
+	if text, ok := rawjson.String(content); ok || rawjson.Absent(content) {
+		return text, nil, nil
+	}
+	var parts []part
+	if json.Unmarshal(content, &parts) != nil {
+		return "", nil, chat.Invalid("content must be a string or an array of parts")
+	}
+	var texts []string
+	for _, p := range parts {
+		switch {
+		case p.Type == "text":
+			texts = append(texts, p.Text)
+		case p.Type == "refusal":
+		case p.Type == "image_url":
+			files = append(files, chat.File{URL: p.ImageURL.URL})
+		case p.Type == "file" && strings.HasPrefix(p.File.Data, "data:"):
+			files = append(files, chat.File{Name: p.File.Name, URL: p.File.Data})
+		case p.Type == "file":
+			files = append(files, chat.File{Name: p.File.Name, Base64: p.File.Data})
+		default:
+			return "", nil, chat.Invalid("content of type %.40q is not supported", p.Type)
+		}
+	}
+	return strings.Join(texts, "\n\n"), files, nil
+}
+
+// Check rejects the fields that request something other than what the Spec does. It accepts the protocol's default
+// values, which many clients send unasked.
+func (r *Request) Check(settings spec.Model) error {
+	for _, s := range r.settings {
+		if !s.isNeutral(settings) {
+			return chat.Invalid("%.80s is not supported with this value, because the Spec %s determines how the model responds; remove the field", s.name, r.Model)
+		}
+	}
+	r.settings = nil // they refer to the body
+	return nil
+}
+
+func (s setting) isNeutral(settings spec.Model) bool {
+	number, err := strconv.ParseFloat(string(s.value), 64)
+	isNumber, one := err == nil, 1.0
+	compact := strings.Join(strings.Fields(string(s.value)), "")
+	switch s.name {
+	case "temperature":
+		return isNumber && number == *cmp.Or(settings.Temperature, &one)
+	case "top_p":
+		return isNumber && number == *cmp.Or(settings.TopP, &one)
+	case "max_tokens", "max_completion_tokens":
+		return settings.MaxOutputTokens > 0 && number >= float64(settings.MaxOutputTokens)
+	case "frequency_penalty", "presence_penalty", "top_logprobs":
+		return isNumber && number == 0
+	case "n":
+		return number == 1
+	case "logprobs":
+		return compact == "false"
+	case "parallel_tool_calls":
+		return compact == "true"
+	case "tool_choice":
+		return compact == `"auto"`
+	case "modalities":
+		return compact == `["text"]`
+	case "response_format":
+		return compact == `{"type":"text"}`
+	default:
+		return false
+	}
+}
