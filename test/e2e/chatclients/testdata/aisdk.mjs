@@ -1,0 +1,157 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
+import * as ai from "ai";
+import { bearer, drain, first, reaches, release, runsWith, second } from "./common.mjs";
+
+class Chat extends ai.AbstractChat {
+  constructor({ token = "cho", headers, body, ...options } = {}) {
+    const target = { node: first };
+    const transport = new ai.DefaultChatTransport({
+      api: "/v1/specs/support/ai-sdk", headers: { ...bearer(token), ...headers }, body, fetch: (path, init) => fetch(target.node + path, init),
+    });
+    const state = {
+      status: "ready",
+      messages: [],
+      pushMessage: (message) => state.messages.push(structuredClone(message)),
+      replaceMessage: (i, message) => (state.messages[i] = structuredClone(message)),
+      snapshot: structuredClone,
+    };
+    const sendAutomaticallyWhen = (all) => ai.lastAssistantMessageIsCompleteWithApprovalResponses(all) || ai.lastAssistantMessageIsCompleteWithToolCalls(all);
+    super({ transport, state, sendAutomaticallyWhen, ...options });
+    this.target = target;
+  }
+
+  get lines() {
+    return this.messages.flatMap(({ parts }) => parts.map((part) => (ai.isToolUIPart(part) ? `${ai.getToolName(part)} ${part.state}` : part.text))).filter(Boolean);
+  }
+
+  get lastCall() {
+    return this.lastMessage.parts.findLast(ai.isToolUIPart);
+  }
+
+  decide(approved) {
+    return this.addToolApprovalResponse({ id: this.lastCall.approval.id, approved });
+  }
+
+  /** Waits until the last line matches. @param {RegExp} pattern */
+  async shows(pattern, status = "ready") {
+    while (this.status !== status || !pattern.test(this.lines.at(-1))) {
+      assert.ok(status === "error" || !this.error, this.error);
+      await setTimeout(10);
+    }
+  }
+}
+
+test("keeps tool results in the thread, and branches for edits and regeneration", async () => {
+  const chat = new Chat();
+  await chat.sendMessage({ text: "find" });
+  assert.deepEqual(chat.lines, ["find", "Looking.", "shop__find output-available", "I read: a teapot"]);
+  await chat.sendMessage({ text: "mistake" });
+  await chat.sendMessage({ text: "history", messageId: chat.messages[2].id });
+  const { lines } = chat;
+  assert.deepEqual(lines.slice(4), ["history", "find|Looking.|a teapot|I read: a teapot|history"]);
+  await chat.sendMessage();
+  assert.deepEqual([chat.lines, await runsWith(chat.lastMessage.id)], [lines, 3]);
+  await chat.regenerate();
+  assert.deepEqual([chat.lines, await runsWith(chat.lastMessage.id)], [lines, 4]);
+  await ai.validateUIMessages({ messages: chat.messages });
+});
+
+test("approves on another node, and denies", async () => {
+  const chat = new Chat();
+  await chat.sendMessage({ text: "both" });
+  chat.target.node = second;
+  await chat.decide(true);
+  await chat.shows(/I read/);
+  assert.deepEqual(chat.lines, ["both", "shop__find output-available", "shop__drop output-available", "I read: dropped"]);
+  await chat.sendMessage({ text: "drop" });
+  await chat.decide(false);
+  await chat.shows(/I read/);
+  assert.equal(chat.lastCall.state, "output-denied");
+  await ai.validateUIMessages({ messages: chat.messages });
+});
+
+test("requires the approver role", async () => {
+  const chat = new Chat({ token: "ann" });
+  await chat.sendMessage({ text: "drop" });
+  await chat.decide(true);
+  await chat.shows(/shop__drop/, "error");
+  assert.match(chat.error.message, /^only an approver/);
+  await reaches(chat.lastMessage.id, "suspended");
+});
+
+test("stops sending a decision for a Run that was cancelled", async () => {
+  const chat = new Chat();
+  await chat.sendMessage({ text: "drop" });
+  await fetch(`${second}/v1/runs/${chat.lastMessage.id}/cancel`, { method: "POST", headers: bearer("cho") });
+  await chat.decide(true);
+  await chat.shows(/output-error/);
+});
+
+test("approves the call of a sub-agent", async () => {
+  const chat = new Chat();
+  await chat.sendMessage({ text: "delegate" });
+  assert.equal(chat.lines.at(-1), "shop__drop approval-requested");
+  await chat.decide(true);
+  await chat.shows(/I read: .*I read: dropped/s);
+  assert.deepEqual(chat.lines.slice(1, 3), ["helper output-available", "shop__drop output-available"]);
+});
+
+test("answers a question", async () => {
+  const chat = new Chat({ token: "ann" });
+  await chat.sendMessage({ text: "ask" });
+  assert.equal(chat.lastCall.input.message, "Which color?");
+  await chat.addToolOutput({ tool: "request_input", toolCallId: chat.lastCall.toolCallId, output: "blue" });
+  await chat.shows(/I read: .*blue/);
+});
+
+test("runs a client tool once", async () => {
+  const called = [];
+  const chat = new Chat({
+    body: { tools: { locate: { description: "Finds the user.", inputSchema: { type: "object" } } } },
+    onToolCall({ toolCall: { toolName: tool, toolCallId } }) {
+      called.push(tool);
+      void chat.addToolOutput({ tool, toolCallId, output: { city: "Oslo" } });
+    },
+  });
+  await chat.sendMessage({ text: "locate" });
+  await chat.shows(/I read/);
+  assert.deepEqual([called, chat.lines], [["locate"], ["locate", "locate output-available", 'I read: {"city":"Oslo"}']]);
+});
+
+test("removes the text of a response that was retried", async () => {
+  const chat = new Chat();
+  void chat.sendMessage({ text: "flaky" });
+  await chat.shows(/Broken/, "streaming");
+  await release();
+  await chat.shows(/I read/);
+  assert.deepEqual(chat.lines, ["flaky", "I read: flaky"]);
+});
+
+test("cancels the Run on stop", async () => {
+  const chat = new Chat();
+  void chat.sendMessage({ text: "slow" });
+  await chat.shows(/shop__slow/, "streaming");
+  await chat.stop();
+  await reaches(chat.lastMessage.id, "aborted");
+});
+
+test("resumes the stream on another node", async () => {
+  const chat = new Chat({ headers: { "Psych-Disconnect": "continue" } });
+  void chat.sendMessage({ text: "slow" });
+  await chat.shows(/shop__slow/, "streaming");
+  await chat.stop();
+  void chat.resumeStream();
+  await chat.shows(/shop__slow/, "streaming");
+  await drain();
+  await chat.shows(/shop__slow/, "error");
+  chat.target.node = second;
+  chat.clearError();
+  void chat.resumeStream();
+  await chat.shows(/shop__slow/, "streaming");
+  await release();
+  await chat.shows(/I read/);
+  await chat.resumeStream(); // nothing is left to resume
+  assert.deepEqual(chat.lines, ["slow", "Working.", "shop__slow output-available", "I read: finished"]);
+});
