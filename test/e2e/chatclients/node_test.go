@@ -1,0 +1,142 @@
+package chatclients_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest/browser"
+	"github.com/psych-systems/psych-go/mcptest/npm"
+)
+
+// recentNode returns the path of Node.js 22 or newer, which the clients require.
+func recentNode(t *testing.T) string {
+	t.Helper()
+	testenv.Heavy(t, "needs Node.js")
+	for _, node := range []string{"node", testenv.Path(".cache", "bin", "node22")} {
+		if exec.CommandContext(t.Context(), node, "-e", "process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)").Run() == nil {
+			return node
+		}
+	}
+	testenv.Unavailable(t, "this test needs Node.js 22 or newer; run tools/need-node")
+	return ""
+}
+
+// run runs a program, and fails the test with its output if it fails.
+func run(t *testing.T, directory, program string, arguments ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	command := exec.CommandContext(ctx, program, arguments...)
+	command.Dir = directory
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", program, err, output)
+	}
+}
+
+// Each script in testdata holds the scenarios of one client.
+func TestNodeClients(t *testing.T) {
+	node, files := recentNode(t), os.DirFS("testdata")
+	directory := npm.Install(t, "chatclients", files)
+	scripts := filepath.Join(directory, npm.Scripts(t, directory, files))
+	for _, name := range []string{"openai", "agui", "aisdk"} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			control := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/drain" {
+					f.apis[0].EndStreams()
+					return
+				}
+				select {
+				case f.release <- struct{}{}:
+				case <-r.Context().Done():
+				}
+			}))
+			defer control.Close()
+			run(t, scripts, node, name+".mjs", f.urls[0], f.urls[1], control.URL)
+		})
+	}
+}
+
+// buildExample type-checks and bundles examples/usechat, and returns the directory of the page.
+func buildExample(t *testing.T) string {
+	t.Helper()
+	files := fstest.MapFS{}
+	for _, name := range []string{"package.json", "package-lock.json", "tsconfig.json", "index.html", "app.tsx"} {
+		data, err := os.ReadFile(testenv.Path("examples", "usechat", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[name] = &fstest.MapFile{Data: data}
+	}
+	directory := npm.Install(t, "usechat", files)
+	page, programs := filepath.Join(directory, npm.Scripts(t, directory, files)), filepath.Join(directory, "node_modules", ".bin")
+	run(t, page, filepath.Join(programs, "tsc"))
+	run(t, page, filepath.Join(programs, "esbuild"), "app.tsx", "--bundle", "--outdir=.")
+	return page
+}
+
+func TestUseChat_ApprovesStopsAndReconnects(t *testing.T) {
+	tab := browser.Start(t).Open(t, browser.Look{})
+	site := httptest.NewServer(http.FileServer(http.Dir(buildExample(t))))
+	defer site.Close()
+	f := newFixture(t)
+	var node atomic.Int32
+	balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { f.apis[node.Load()].ServeHTTP(w, r) }))
+	defer balancer.Close()
+	defer balancer.CloseClientConnections()
+	const helpers = `
+		const click = (name) => page.getByRole("button", {name, exact: true}).click();
+		const idle = () => page.locator("[aria-busy=false]").waitFor({state: "attached"});
+		const say = async (text) => { await idle(); await page.getByLabel("Message").fill(text); await click("Send"); };`
+	tab.Do(helpers+`
+		await page.goto(given[0]);
+		await page.getByText("Settings").click();
+		await page.getByLabel("API").fill(given[1]);
+		await page.getByLabel("Token").fill("cho");
+		await say("both");
+		await click("Approve");
+		await page.getByText("I read: dropped").waitFor();
+		await say("ask");
+		await page.getByLabel("Which color?").fill("blue");
+		await page.keyboard.press("Enter");
+		await page.getByText("I read: ").nth(1).waitFor();
+		await say("slow");
+		await page.getByText("shop__slow").waitFor();
+		await click("Stop");`, []string{site.URL, balancer.URL}, nil)
+	f.awaitStatus(f.all()[0].RunID, journal.Status(journal.StateAborted))
+	tab.Do(helpers+`
+		await idle();
+		await click("Regenerate");
+		await page.locator("[aria-busy=true]").getByText("shop__slow").waitFor();`, nil, nil)
+	node.Store(1)
+	f.apis[0].EndStreams()
+	tab.Do(helpers+`await click("Reconnect");`, nil, nil)
+	f.release <- struct{}{}
+	var got []string
+	tab.Do(`
+		await page.getByText("I read: finished").waitFor();
+		return page.locator("[role=log] p").allTextContents();`, nil, &got)
+	want := []string{
+		"both", "shop__find: done", "shop__drop: done", "I read: dropped",
+		"ask", "ask_user: done", "request_input: done", "I read: blue",
+		"slow", "Working.", "shop__slow: done", "I read: finished",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the page shows %q, want %q", got, want)
+	}
+	f.wantRuns(4)
+	if violations := tab.Violations(); len(violations) > 0 {
+		t.Errorf("accessibility: %v", violations)
+	}
+}
