@@ -101,11 +101,15 @@ func (a *agentCall) open(ctx context.Context) (*agentrun.Snapshot, error) {
 }
 
 func (a *agentCall) start(ctx context.Context, arguments agentArguments) (*agentrun.Snapshot, error) {
+	if why := a.Runtime.Ready().Why; why != "" {
+		return nil, &mcpserver.Error{Code: mcpserver.CodeInternal, Message: why, Status: http.StatusServiceUnavailable}
+	}
 	if id := arguments.Conversation; id != "" {
 		if known, err := a.agent.HasConversation(ctx, id); !known {
 			return nil, cmp.Or(err, invalidArguments("there is no conversation %.80q; omit conversation to start a new one", id))
 		}
 	}
+	defer memory.From(ctx).Reset() // the Run needs the memory that the request used
 	message := conversation.Message{Conversation: arguments.Conversation}
 	message.Input = arguments.Input
 	message.TraceParent, message.TraceState = a.traceContext()
@@ -205,7 +209,6 @@ func (a *agentCall) nextPrompt(run *agentrun.Snapshot) *prompt {
 
 // follow returns the call's result. It keeps *run up to date for the caller's error message.
 func (a *agentCall) follow(ctx context.Context, run *agentrun.Snapshot) ([]byte, error) {
-	memory.From(ctx).Reset() // the Run needs the memory that the request used
 	waiting, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -215,7 +218,7 @@ func (a *agentCall) follow(ctx context.Context, run *agentrun.Snapshot) ([]byte,
 	background.Go(func() { a.keepAlive(waiting, id, stop) })
 	for range maxRounds {
 		rested, err := a.agent.Await(waiting, run, func(event psych.Event) { a.report(agentrun.DescribeEvent(event)) })
-		if err != nil && ctx.Err() == nil && a.isShutDown() {
+		if err != nil && ctx.Err() == nil && waiting.Err() != nil { // keepAlive has ended the wait
 			break
 		} else if err != nil {
 			return nil, err
@@ -264,11 +267,12 @@ func (a *agentCall) elicitUntilChange(ctx context.Context, pending *prompt) erro
 	return a.decide(ctx, pending, responses)
 }
 
-// keepAlive reports progress regularly until ctx is done. It calls stop if the gateway shuts down.
+// keepAlive reports progress regularly until ctx is done. It calls stop if the gateway shuts down, or some time
+// after the client has disconnected: a client older than 2026-07-28 may still send a cancellation.
 func (a *agentCall) keepAlive(ctx context.Context, runID string, stop func()) {
 	ticks := time.NewTicker(heartbeat)
 	defer ticks.Stop()
-	for {
+	for disconnected := false; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -276,6 +280,11 @@ func (a *agentCall) keepAlive(ctx context.Context, runID string, stop func()) {
 			stop()
 			return
 		case <-ticks.C:
+			if disconnected {
+				stop()
+				return
+			}
+			disconnected = a.request.Context().Err() != nil
 			a.report("Waiting for run " + runID)
 		}
 	}

@@ -75,7 +75,7 @@ func (a *API) callA2A(r request) (response, error) {
 	call, err := a2aserver.ParseCall(body, cmp.Or(r.Header.Get(a2a.SvcParamVersion), r.URL.Query().Get(a2a.SvcParamVersion)))
 	handler := &a2aserver.Handler{
 		Agent: agentrun.Agent{Runtime: a.Runtime, Caller: r.caller, Version: version},
-		URL:   a.agentURL(r.Request), LimitWait: a.limitWait,
+		URL:   a.agentURL(r.Request), Accepting: a.accepting, LimitWait: a.limitWait,
 	}
 	return response{stream: func(w http.ResponseWriter) {
 		if err == nil {
@@ -91,8 +91,9 @@ func (a *API) callA2A(r request) (response, error) {
 // limitWait returns a context that is done when a request cannot wait for a Run any longer.
 func (a *API) limitWait(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := a.untilShutdown(ctx)
+	ctx, stopChecking := a.whileWorkersExist(ctx)
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
-	return ctx, func() { cancel(); stop() }
+	return ctx, func() { cancel(); stopChecking(); stop() }
 }
 
 // respondA2A handles a call. It returns an error only if it has written nothing.

@@ -18,7 +18,6 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -103,7 +102,6 @@ func (h *Handler) decideAgain(ctx context.Context, message *a2a.Message, seen in
 
 // record applies decisions to the waits of run, and returns the task's new state.
 func (h *Handler) record(ctx context.Context, run *agentrun.Snapshot, decisions []decision, repeated bool) (*agentrun.Snapshot, error) {
-	defer memory.From(ctx).Reset()
 	runs, by, seen := h.Runtime.Runs(), h.Caller.Name(), psych.Seen(run.Seq)
 	for _, d := range decisions {
 		var err error

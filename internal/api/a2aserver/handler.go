@@ -27,6 +27,8 @@ type Handler struct {
 
 	// URL is the agent's external URL.
 	URL string
+	// Accepting fails if this process accepts no new Runs.
+	Accepting func() error
 	// LimitWait returns a child of ctx that is done when a blocking request must respond with the task's current state.
 	LimitWait func(ctx context.Context) (context.Context, context.CancelFunc)
 }

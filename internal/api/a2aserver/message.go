@@ -11,6 +11,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
@@ -36,6 +37,7 @@ func checkID(field, id string) error {
 // receive delivers a message and returns the state of the task that it started or continued. It gives the request a
 // configuration if it has none, and removes the message, because the request may then wait for a long time.
 func (h *Handler) receive(ctx context.Context, request *a2a.SendMessageRequest) (*agentrun.Snapshot, error) {
+	defer memory.From(ctx).Reset() // the Run needs the memory that the request used
 	if request.Config == nil {
 		request.Config = &a2a.SendMessageConfig{}
 	}
@@ -132,6 +134,8 @@ func (h *Handler) continueTask(ctx context.Context, message *a2a.Message) (*agen
 		return h.decide(ctx, message, run)
 	case run.Started.Scope != h.Caller.Scope:
 		return nil, errorf(a2a.ErrUnauthorized, "task %s is not waiting for a decision, and only its owner may send it other messages", run.RunID)
+	case run.Queued: // the message would steer the task in progress instead
+		return nil, errorf(a2a.ErrUnsupportedOperation, "task %s has not started; to queue another task, send contextId without taskId", run.RunID)
 	}
 	next := conversation.Message{Conversation: run.ConversationID(), Mode: conversation.Steer}
 	if id, ok := run.Started.Metadata[contextLabel]; ok { // the message starts a Run if it comes too late for this one
@@ -142,6 +146,9 @@ func (h *Handler) continueTask(ctx context.Context, message *a2a.Message) (*agen
 
 // send fills in next with the content of message, and delivers it.
 func (h *Handler) send(ctx context.Context, message *a2a.Message, next conversation.Message) (*agentrun.Snapshot, error) {
+	if err := h.Accepting(); err != nil {
+		return nil, err
+	}
 	for _, id := range message.ReferenceTasks {
 		info, err := h.find(ctx, "", id)
 		if err != nil {

@@ -11,7 +11,6 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -28,13 +27,8 @@ type Agent struct {
 	Version spec.Version
 }
 
-// Send delivers the caller's message. It then refunds the context's memory account, because the Run needs the
-// memory that the request used.
+// Send delivers the caller's message.
 func (a Agent) Send(ctx context.Context, message conversation.Message) (conversation.Delivery, error) {
-	defer memory.From(ctx).Reset()
-	if why := a.Runtime.Ready().Why; why != "" {
-		return conversation.Delivery{}, failure.New(failure.KindBusy, why, nil)
-	}
 	message.Scope, message.Version = a.Caller.Scope, a.Version
 	return conversation.Of(a.Runtime).Send(ctx, message)
 }
