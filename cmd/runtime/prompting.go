@@ -11,6 +11,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/app/chat"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
@@ -122,16 +123,41 @@ func (p *program) decideInline(ctx context.Context, w *worker, id string, scope 
 	return true, nil
 }
 
+// resumeDecided continues a Run after its decisions. If a serving process on the same store has claimed it first, it
+// waits until that process has finished or suspended the Run.
+func (p *program) resumeDecided(ctx context.Context, w *worker, id string, options []psych.StartOption) (*psych.Run, error) {
+	for noted := false; ; noted = true {
+		resumed, err := w.Resume(ctx, id, options...)
+		if failure.KindOf(err) != failure.KindBusy {
+			return resumed, err
+		}
+		if !noted {
+			p.note("another process continues this run; waiting for it")
+		}
+		if _, err := w.Wait(ctx, id); ctx.Err() != nil { // Resume reports the Run's own error
+			return nil, err
+		}
+	}
+}
+
 // authorizeOptional lets the user at the terminal authorize the optional servers of a Spec and its sub-agents. A Run
 // does not wait long enough for that. It reports a server's other errors itself.
 func (p *program) authorizeOptional(ctx context.Context, rt *deployment.Runtime, scope messages.Scope, version spec.Version) {
 	for _, member := range version.Tree() {
 		for _, server := range member.Spec().MCPServers {
 			if p.interactive && server.Optional && server.OAuth != nil && server.OAuth.Grant == spec.GrantAuthorizationCode {
-				target := targetOf(server)
-				target.ListOnly = true
-				_, _ = p.probeWith(ctx, rt, scope, target)
+				p.authorize(ctx, rt, scope, server)
 			}
 		}
 	}
+}
+
+func (p *program) authorize(ctx context.Context, rt *deployment.Runtime, scope messages.Scope, server spec.Server) {
+	if p.live != nil {
+		p.live.Follow(func(time.Time) string { return "  connecting to " + server.Name })
+		defer p.live.Leave()
+	}
+	target := targetOf(server)
+	target.ListOnly = true
+	_, _ = p.probeWith(ctx, rt, scope, target)
 }

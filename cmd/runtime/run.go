@@ -108,7 +108,7 @@ func (p *program) runToCompletion(ctx context.Context, w *worker, asJSON bool, s
 	progress := func(r psych.Progress) { activity.Progress(r.CallID, r.Progress, r.Total, r.Message) }
 	options := []psych.StartOption{psych.OnText(activity.Say), psych.OnTextReset(activity.Reset), psych.OnProgress(progress)}
 	started, err := start(options...)
-	for ; err == nil; started, err = w.Resume(ctx, started.ID(), options...) {
+	for ; err == nil; started, err = p.resumeDecided(ctx, w, started.ID(), options) {
 		if err := printer.follow(started); err != nil {
 			return err
 		}
@@ -133,6 +133,9 @@ func (p *program) runToCompletion(ctx context.Context, w *worker, asJSON bool, s
 func suspendedMessage(id string, result psych.Result, config string) string {
 	where := configSuffix(config)
 	for _, wait := range result.Waits {
+		if wait.ForClient() {
+			return fmt.Sprintf("the run %s waits for its client to return the result of %s (%s)", id, wait.CallID, wait.Name)
+		}
 		switch wait.Reason {
 		case journal.ReasonAuthorization:
 			return fmt.Sprintf("the run %s waits for an authorization of the server %q: %s; continue with: runtime runs resume %s%s",

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -129,7 +128,10 @@ func (p *program) explainSignIn(settings config.HTTP, address string) {
 	if settings.TLS.Certificate != "" {
 		origin = "https://" + address
 	}
-	p.note("the console is at %s%s", cmp.Or(settings.PublicURL, origin), console.Path)
+	if settings.PublicURL != "" && !strings.HasSuffix(settings.PublicURL, ":0") { // port 0 selects a free one
+		origin = settings.PublicURL
+	}
+	p.note("the console is at %s%s", origin, console.Path)
 	if settings.Tokens != "" {
 		p.note("sign in with a token, such as the one that runtime init printed; to create one, run: runtime token --scope %s/NAME --role operator,approver --into %s",
 			localTenant, settings.Tokens)

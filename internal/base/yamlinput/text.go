@@ -100,9 +100,20 @@ func Hint(text []byte, line int) string {
 		return "this line has a non-breaking space (U+00A0); replace it with a space"
 	case bytes.HasPrefix(content, []byte("```")):
 		return "remove the Markdown code fence"
+	case hasSlashComment(lines[:line]):
+		return `comments start with "#", also in a JSON file`
 	case flowReference.Match(content):
 		return `inside { } or [ ], put quotes around a value that contains "${"`
 	default:
 		return ""
 	}
+}
+
+// hasSlashComment reports whether one of the last two lines is a comment of JSONC. The parser takes such a comment for
+// text, and often fails only on the next line.
+func hasSlashComment(lines [][]byte) bool {
+	return slices.ContainsFunc(lines[max(len(lines)-2, 0):], func(line []byte) bool {
+		line = bytes.TrimSpace(line)
+		return bytes.HasPrefix(line, []byte("//")) || bytes.HasPrefix(line, []byte("/*"))
+	})
 }

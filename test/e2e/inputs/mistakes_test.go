@@ -24,6 +24,7 @@ func TestCheck_NamesTheRealMistake(t *testing.T) {
 		"store: sqlite:a.db\nallow_http: true":                    "set it under egress",
 		"store: sqlite:a.db\nhttp: {core: {}}":                    `did you mean "cors"?`,
 		"store: sqlite:a.db\nhttp: {mode: a}":                     "its fields are",
+		"// note\n{\"name\": \"a\"}":                              `comments start with "#"`,
 		agent + "max_turns: 3":                                    "set it under limits",
 		agent + "name: b":                                         `3: duplicate key "name"`,
 		agent + "limits: {max_turns: 12.5}":                       "must be an integer",
