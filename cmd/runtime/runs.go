@@ -32,7 +32,7 @@ or answer. A serving process then continues the Run, or resume continues it here
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.SuggestionsMinimumDistance = 2
-	cmd.AddCommand(p.listCommand(), p.showCommand(), p.recordsCommand(), p.approveCommand(), p.denyCommand(),
+	cmd.AddCommand(p.listCommand(), p.showCommand(), p.recordsCommand(), p.requestCommand(), p.approveCommand(), p.denyCommand(),
 		p.answerCommand(), p.cancelCommand(), p.resumeCommand(), p.retryCommand(), p.removeCommand())
 	return cmd
 }

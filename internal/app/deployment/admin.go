@@ -10,6 +10,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -75,7 +76,7 @@ func (d *Deployment) tokenKeys() (keys []secret.Text, err error) {
 			_, err = tokenstore.Seal(nil, key) // checks its length
 		}
 		if err != nil {
-			return nil, d.Errorf("the token key %q cannot be used: %v", name, err)
+			return nil, d.Errorf("the token key %s cannot be used: %v", secretname.Quote(name), err)
 		}
 		keys = append(keys, key)
 	}

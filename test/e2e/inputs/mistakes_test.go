@@ -64,3 +64,13 @@ func TestProbe_FindsServerOfSubAgent(t *testing.T) {
 	contains(t, p.run(0, "probe", server.URL(), "--spec", "same.yaml", "--config", "runtime.yaml"), "lists 1 tool")
 	contains(t, p.run(2, "probe", server.URL(), "--spec", "differ.yaml", "--config", "runtime.yaml"), "2 servers with this URL")
 }
+
+func TestCheck_WarnsAboutPastedSecrets(t *testing.T) {
+	t.Parallel()
+	const pasted = "ghp_" + "hunter2Xq7Lm9Zr4Tb8Kd3Vw6Yn1Pc5Hs0Ja" // p.run fails if a command prints it
+	p := newProject(t, map[string]string{
+		"a.yaml":       "name: a\nmodel: m\nmcp_servers: [{name: s, url: 'https://example.com', credential: " + pasted + "}]",
+		"runtime.yaml": "model: {credential: " + pasted + "}\nlaunchers: {l: {command: [sh], env: {KEY: {credential: " + pasted + "}}}}",
+	})
+	contains(t, p.run(0, "check", "."), "warning: a.yaml: ", "model.credential", `launcher "l": the credential of KEY`)
+}
