@@ -159,13 +159,7 @@ func (x *peerExchange) poll(ctx context.Context) ([]byte, *Fault) {
 	}
 	switch given, accepted := question.Response(call.GetInputResponse().GetResponses()); {
 	case accepted:
-		_, fault := x.send(ctx, x.endpoint.Answer(question, call.GetIdempotencyKey(), call.GetInputResponse().GetResponses()))
-		// An agent that notices the authorization by itself need not accept a message.
-		if fault != nil && (!question.Authorization || !rejectsTaskRequest(fault)) {
-			return nil, fault
-		}
-		x.answered.markAnswered(x.message.Name, question.Key)
-		return task.Status(), nil
+		return x.answer(ctx, task, question)
 	case given:
 		return x.abandon(ctx, question, "the user declined")
 	case !call.GetDetach() && !call.GetRelayInput():
@@ -173,6 +167,27 @@ func (x *peerExchange) poll(ctx context.Context) ([]byte, *Fault) {
 	default:
 		return question.Ask(), nil
 	}
+}
+
+// answer sends the user's answer to the agent.
+func (x *peerExchange) answer(ctx context.Context, task a2abridge.Task, question a2abridge.Question) ([]byte, *Fault) {
+	call := x.message.Call.call
+	_, rejection := x.send(ctx, x.endpoint.Answer(question, call.GetIdempotencyKey(), call.GetInputResponse().GetResponses()))
+	switch {
+	case rejection != nil && !rejectsTaskRequest(rejection) && (rejection.Status != http.StatusForbidden || rejection.tokenStatus != 0):
+		return nil, rejection
+	case rejection == nil, question.Authorization: // an agent that notices an authorization by itself need not accept a message
+		x.answered.markAnswered(x.message.Name, question.Key)
+		return task.Status(), nil
+	}
+	current, fault := x.send(ctx, x.endpoint.Get(x.message.Name))
+	if fault != nil {
+		return nil, fault
+	}
+	if open, _ := a2abridge.Task(current).Question(); open.Key != question.Key { // the task has continued without the answer
+		return a2abridge.Task(current).Status(), nil
+	}
+	return x.abandon(ctx, question, "the answer was rejected ("+rejection.Error()+")")
 }
 
 // abandon cancels a task whose question gets no answer, and returns a result that quotes the question.

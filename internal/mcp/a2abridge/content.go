@@ -59,15 +59,17 @@ func (c *content) addBlock(words string) {
 	c.blocks = append(rawjson.AppendQuoted(append(c.blocks, `,{"type":"text","text":`...), words), '}')
 }
 
-// plainText returns the text and data parts of an array as lines of text.
+// plainText returns the text parts of an array as lines, or its data parts if it has no text.
 func plainText(parts []byte) string {
-	var lines strings.Builder
+	var words, data strings.Builder
 	each(parts, func(part []byte) {
-		if line := cmp.Or(text(part, "text"), rawjson.ValidText(member(part, "data"))); line != "" {
-			lines.WriteString(line + "\n")
+		if line := text(part, "text"); line != "" {
+			words.WriteString(line + "\n")
+		} else if value := member(part, "data"); value != nil {
+			data.WriteString(rawjson.ValidText(value) + "\n")
 		}
 	})
-	return strings.TrimSpace(lines.String())
+	return strings.TrimSpace(cmp.Or(words.String(), data.String()))
 }
 
 // fileBlock returns the block for a part that holds a file or links to one, or nil. A link is not followed.

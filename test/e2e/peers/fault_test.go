@@ -149,3 +149,23 @@ func TestCard_IsRejectedIfUnusable(t *testing.T) {
 		t.Errorf("the other origin received %d requests", len(requests))
 	}
 }
+
+func TestAnswer_RejectedByFinishedTaskKeepsResult(t *testing.T) {
+	t.Parallel()
+	var finished atomic.Bool
+	peer := scriptedPeer(t, func(request gjson.Result) string {
+		switch message := request.Get("params.message"); {
+		case message.Get("taskId").Exists():
+			finished.Store(true)
+			return `"error":{"code":-32004,"message":"the task has finished"}`
+		case message.Exists():
+			return submitted
+		case finished.Load():
+			return `"result":{"id":"t","status":{"state":"TASK_STATE_COMPLETED"},"artifacts":[{"parts":[{"text":"booked"}]}]}`
+		default:
+			return `"result":{"id":"t","status":{"state":"TASK_STATE_INPUT_REQUIRED"}}`
+		}
+	})
+	runtime := harness.Start(t, options(harness.NewStore(t)))
+	expect(t, answer(t, runtime, start(t, runtime, peer, "book"), "", `{"answer":"yes"}`), journal.OutcomeOK, "booked")
+}
