@@ -115,10 +115,12 @@ func connect(path string, options Options) (*File, error) {
 	}
 	source := (&url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: pragmas.Encode()}).String()
 	opened := &File{name: storeName(options.What), path: absolute, known: options.Known}
-	if opened.reading, err = sql.Open("sqlite", source); err != nil {
+	plain, err := sql.Open("sqlite", source)
+	if err != nil {
 		return nil, err
 	}
-	opened.writing = sqliteconn.Open(opened.reading.Driver(), source)
+	_ = plain.Close() // only its driver is needed, and it has no connections
+	opened.reading, opened.writing = sqliteconn.Open(plain.Driver(), source), sqliteconn.Open(plain.Driver(), source)
 	opened.writing.SetMaxOpenConns(1)
 	opened.reading.SetMaxOpenConns(maxReaders)
 	opened.reading.SetMaxIdleConns(maxReaders) // a new connection has to parse the schema and prepare its statements again

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
@@ -84,6 +85,9 @@ func (s *session) Exec(ctx context.Context, statement string, args ...any) (int6
 type readers struct{ *sql.DB }
 
 func (r readers) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	if !strings.Contains(query, "ORDER BY sort_time") { // listings have too many variants to cache
+		args = []any{&sqliteconn.Cached{Args: args}}
+	}
 	return r.DB.QueryContext(ctx, translate(query), args...)
 }
 

@@ -45,11 +45,13 @@ type Delegation struct {
 	Call     journal.Call
 	// Labels holds the labels that flow down with the task.
 	Labels []journal.Label
+	// likelyRests means that the parent was woken by a child, so checking this one's status first would save nothing.
+	likelyRests bool
 }
 
 // NewDelegation returns the delegation of a started call.
 func NewDelegation(parent *journal.State, call journal.Call) Delegation {
-	return Delegation{parent.RunID, parent.Started, call, parent.LabelsFor(call.ParentCallID)}
+	return Delegation{parent.RunID, parent.Started, call, parent.LabelsFor(call.ParentCallID), parent.ChildChangedSeq == parent.Seq-1}
 }
 
 // Delegations returns the calls of sub-agents that have no outcome yet.
@@ -97,6 +99,11 @@ type ChildReport struct {
 
 // Poll reads the child's state. It first passes on a decision that was recorded on the parent for the child's wait.
 func (d Delegation) Poll(ctx context.Context, store journal.Store) (ChildReport, error) {
+	if d.likelyRests {
+		if report, err := d.read(ctx, store); report.Outcome != nil || err != nil {
+			return report, err
+		}
+	}
 	found, err := store.Runs(ctx, journal.Query{RunID: d.ID(), Limit: 1})
 	switch {
 	case err != nil:
