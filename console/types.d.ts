@@ -8,7 +8,7 @@ interface Query<T> { data?: T; error?: string }
 interface ViewProps { caller: Caller; id: string; params: Record<string, string>; waiting: Query<RunRow[]> }
 
 interface Scope { tenant: string; principal: string }
-interface Caller { scope: Scope; roles: string[] }
+interface Caller { scope: Scope; roles: string[]; currency?: string }
 interface Failure { kind: string; message: string }
 interface Usage { input?: number; output?: number; cache_read?: number; cache_write?: number; reasoning?: number }
 interface Part { type: string; name?: string; media_type: string; digest: string }
@@ -22,7 +22,8 @@ interface Summary {
 
 /** A store without search returns only the Summary. */
 interface RunRow extends Summary {
-  input_preview?: string; client?: string; duration_ms?: number; tokens?: number; cost?: number; outcome?: string; error_kind?: string;
+  kind?: string; input_preview?: string; client?: string; duration_ms?: number; tokens?: number; cost?: number;
+  outcome?: string; error_kind?: string; error_message?: string;
 }
 
 interface Run extends Summary {
@@ -48,13 +49,16 @@ interface UsageRow {
   input_tokens: number; output_tokens: number; cache_read_tokens: number; cache_write_tokens: number;
 }
 
+interface Allowance { max_tokens?: number; max_cost?: number }
+interface UsageReport { usage: UsageRow[]; total: UsageRow; budgets?: Record<string, { daily?: Allowance; monthly?: Allowance }> }
+
 // Events. Arguments and output are JSON text; see exact.js.
 
 interface CallRef { call_id: string; parent_call_id: string; name: string }
 interface Progress { call_id: string; progress: number; total?: number; message?: string }
 
 interface Entries {
-  run_started: { client?: string };
+  run_started: { client?: string; conversation?: string; delegate?: string; parent?: { run_id: string; root: string; agent: string } };
   turn_started: { turn: number; tools: object[]; servers: OfferedServer[] };
   model_call_finished: {
     turn: number; text: string; usage: Usage; duration_ms: number; tool_calls: { call_id: string; name: string; arguments: string }[];
@@ -62,7 +66,7 @@ interface Entries {
     parts?: Part[]; endpoint?: string; model?: string; omitted_tools?: { name: string; reason: string }[];
   };
   model_call_discarded: { usage: Usage; cost?: number; usage_estimated?: boolean };
-  tool_call_started: CallRef & { arguments: string; rule?: string; labels?: string[] };
+  tool_call_started: CallRef & { arguments: string; rule?: string; labels?: string[]; child?: string };
   tool_call_finished: CallRef & { outcome: string; result: string; parts?: Part[]; error: Failure | null; rule?: string; arguments?: string };
   suspended: Wait;
   resumed: { reason: string; call_id: string; approved: boolean; by: string; why?: string; arguments?: string };
@@ -110,6 +114,6 @@ interface Managed { name: string; source: "file" | "store"; etag?: string; updat
 interface Tenant extends Managed { policy: object }
 interface Spec extends Managed { tenant: string; version: string; servers: Server[] }
 interface SpecVersion extends Managed { tenant: string; version: string; definition: object }
-interface Token extends Managed { principal: string; roles?: string[]; expires_at?: string }
-interface Secret extends Managed { principal: string }
+interface Token extends Managed { tenant: string; principal: string; roles?: string[]; expires_at?: string }
+interface Secret extends Managed { tenant: string; principal: string }
 interface AuditRecord { id: number; at: string; actor: Scope; action: string; tenant: string; target: string; detail?: string }

@@ -74,6 +74,39 @@ export const getRun = async (id, signal) => parseExact(await (await request("GET
 /** @type {(params: Params, signal: AbortSignal) => Promise<RunRow[]>} */
 export const listRuns = (params, signal) => get("/runs" + query(params), signal).then((body) => body.runs);
 
+const waitingPageSize = 200;
+
+/**
+ * Lists suspended Runs, without those of sub-agents, whose waits appear on their roots.
+ * @param {Params} params @param {number} limit @param {AbortSignal} signal
+ */
+export async function listWaiting(params, limit, signal) {
+  /** @type {RunRow[]} */
+  const roots = [];
+  for (let { before } = params; ;) {
+    const page = await listRuns({ ...params, before, status: "suspended", limit: waitingPageSize }, signal);
+    roots.push(...page.filter((run) => run.kind !== "child"));
+    if (roots.length >= limit || page.length < waitingPageSize) return roots.slice(0, limit);
+    before = page[page.length - 1].run_id;
+  }
+}
+
+/**
+ * Returns the tenants that have a policy or a recent Run, sorted by name. Other tenants may exist.
+ * @param {AbortSignal} signal
+ */
+export async function listTenantNames(signal) {
+  const names = (await listRuns({}, signal)).map(({ scope }) => scope.tenant);
+  let after;
+  do {
+    /** @type {{tenants: Tenant[], next?: string}} */
+    const page = await get("/tenants" + query({ after }), signal).catch(() => ({ tenants: [] })); // not every store keeps policies
+    names.push(...page.tenants.map(({ name }) => name));
+    after = page.next;
+  } while (after);
+  return [...new Set(names)].filter((name) => name !== "*").toSorted();
+}
+
 /** @type {(signal: AbortSignal) => Promise<Spec[]>} */
 export const listSpecs = (signal) => get("/specs", signal).then((body) => body.specs);
 

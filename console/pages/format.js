@@ -18,16 +18,36 @@ export const compact = (n) => compactFormat.format(n);
 /** @param {number} n @param {string} noun */
 export const plural = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 
+/** @param {string} currency */
+function moneyFormats(currency) {
+  /** @param {Intl.NumberFormatOptions} options */
+  const format = (options) => new Intl.NumberFormat("en", { style: "currency", currency, ...options });
+  return { large: format({}), small: format({ maximumFractionDigits: 4 }), short: format({ notation: "compact", maximumSignificantDigits: 3 }) };
+}
+
+let formats = moneyFormats("USD");
+
+/** @param {string} currency The ISO 4217 code of the deployment's prices. */
+export function setCurrency(currency) {
+  formats = moneyFormats(currency);
+}
+
+const smallestAmount = 0.0001;
+
+/** @param {number} amount */
+export function money(amount) {
+  if (amount > 0 && amount < smallestAmount) return "<" + formats.small.format(smallestAmount);
+  return (amount < 1 ? formats.small : formats.large).format(amount);
+}
+
+/** @param {number} amount */
+export const shortMoney = (amount) => formats.short.format(amount);
+
 /**
- * Formats a cost. It has no symbol, because prices can be configured in any currency.
+ * Formats a cost, which is 0 or absent for a model without a price.
  * @param {number} [amount]
  */
-export function cost(amount) {
-  if (!amount) return none;
-  if (amount < 0.0001) return "<0.0001";
-  const digits = amount < 1 ? 4 : 2;
-  return amount.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
-}
+export const cost = (amount) => (amount ? money(amount) : none);
 
 /** @param {number} ms */
 export function duration(ms) {

@@ -43,7 +43,7 @@ export function useQuery(load, keyParts, intervalMS) {
     }
     void poll();
     return () => controller.abort();
-  }, [key, generation]);
+  }, [key, generation, intervalMS]);
   return state.key === key ? state : {};
 }
 

@@ -1,6 +1,7 @@
 // The entry point: signs the user in and renders the console.
 import { clearToken, get, hasToken, messageOf, storeToken } from "./api.js";
 import { completeAuthorization } from "./consent.js";
+import { setCurrency } from "./format.js";
 import { Fragment, h, render } from "./lib/preact.js";
 import { Shell, logo } from "./shell.js";
 import { Form, Notification, field, notify } from "./ui/controls.js";
@@ -39,6 +40,7 @@ async function enter() {
   try {
     /** @type {Caller} */
     const caller = await get("/caller");
+    if (caller.currency) setCurrency(caller.currency);
     const result = await completeAuthorization();
     show(h(Shell, { caller, signOut: () => signOut() }));
     notify(result);

@@ -4,7 +4,7 @@ import { Secrets } from "./admin/secrets.js";
 import { SpecView, Specs } from "./admin/specs.js";
 import { Tenants } from "./admin/tenants.js";
 import { Tokens } from "./admin/tokens.js";
-import { get, listRuns, messageOf } from "./api.js";
+import { listTenantNames, listWaiting, messageOf } from "./api.js";
 import { scopeName } from "./format.js";
 import { useEvent, useQuery } from "./hooks.js";
 import { h, useErrorBoundary, useLayoutEffect, useState } from "./lib/preact.js";
@@ -69,7 +69,7 @@ export function Shell({ caller, signOut }) {
     scrollTo(0, 0);
   }, [view, id, params.before]);
   const waiting = useQuery(async (signal) => {
-    const runs = await listRuns({ tenant: params.tenant, status: "suspended", limit: maxCounted }, signal);
+    const runs = await listWaiting({ tenant: params.tenant }, maxCounted, signal);
     return runs.filter((run) => canDecide(run, run.reason, caller));
   }, [params.tenant], 5000);
   return h("div", { class: "shell" },
@@ -112,11 +112,7 @@ function Boundary({ view, props }) {
 function TenantPicker({ tenant = "" }) {
   const [draft, setDraft] = useState(tenant);
   useLayoutEffect(() => setDraft(tenant), [tenant]);
-  const { data: names = [] } = useQuery(async (signal) => {
-    /** @type {[{tenants: Tenant[]}, RunRow[]]} */
-    const [{ tenants }, runs] = await Promise.all([get("/tenants", signal).catch(() => ({ tenants: [] })), listRuns({}, signal)]);
-    return [...new Set([...tenants.map(({ name }) => name), ...runs.map(({ scope }) => scope.tenant)])].filter((name) => name !== "*").toSorted();
-  }, []);
+  const { data: names = [] } = useQuery(listTenantNames, []);
   return h("div", null,
     h("label", null, h("span", { class: "label" }, "Tenant"), h("input", {
       type: "search", list: "tenants", placeholder: "All tenants", autocomplete: "off", value: draft,

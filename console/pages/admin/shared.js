@@ -1,13 +1,14 @@
 // What the administration pages share: paged lists, ETags and the document editor.
-import { get, query, request } from "../api.js";
+import { get, listTenantNames, path, query, request } from "../api.js";
 import { none } from "../format.js";
 import { refresh, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { dump } from "../lib/yaml.js";
+import { link } from "../router.js";
 import { Form, field, notify } from "../ui/controls.js";
 import { loaded, pager } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
-import { block, time } from "../ui/text.js";
+import { block, text, time } from "../ui/text.js";
 
 /** @param {Caller} caller */
 export const isAdmin = (caller) => caller.roles.includes("admin");
@@ -44,6 +45,51 @@ export function useList(route, member, { before, ...params }, whenEmpty, show) {
   /** @type {Query<Record<string, T[]> & {next?: string}>} */
   const list = useQuery((signal) => get(url, signal), [url]);
   return loaded(list, (page) => [page[member].length > 0 ? show(page[member]) : whenEmpty, pager(before, page.next)]);
+}
+
+const tenantsPerPage = 20;
+
+/**
+ * Returns the tenant that a page shows. It is undefined if an operator has selected all tenants.
+ * @param {ViewProps} props
+ */
+export const selectedTenant = ({ caller, params }) => params.tenant || (caller.roles.includes("operator") ? undefined : caller.scope.tenant);
+
+/** @param {string | undefined} tenant */
+export const tenantLabel = (tenant) => (tenant ? h("strong", null, text(tenant)) : "all tenants that have a policy or a recent Run");
+
+/**
+ * Returns the field that names the tenant of a new item, unless a tenant is selected.
+ * @param {string | undefined} tenant @param {Caller} caller
+ */
+export const tenantField = (tenant, caller) => !tenant && field("Tenant", h("input", { name: "tenant", list: "tenants", required: true, defaultValue: caller.scope.tenant }));
+
+/**
+ * Loads and shows one page of a list that each tenant has. For all tenants, a page has the start of several
+ * tenants' lists, with links to the rest.
+ * @template T
+ * @param {ViewProps} props @param {"tokens" | "secrets"} member
+ * @param {Children} whenEmpty @param {(items: (T & {tenant: string})[]) => Children} show
+ */
+export function useTenantList(props, member, whenEmpty, show) {
+  const selected = selectedTenant(props);
+  const { before } = props.params;
+  const list = useQuery(async (signal) => {
+    const names = selected ? [selected]
+      : [...new Set([props.caller.scope.tenant, ...await listTenantNames(signal)])].toSorted().filter((name) => name > (before ?? ""));
+    const pages = await Promise.all(names.slice(0, tenantsPerPage).map(async (tenant) => {
+      /** @type {Record<string, T[]> & {next?: string}} */
+      const page = await get(path`/tenants/${tenant}/${member}` + query({ after: selected && before, limit: 50 }), signal);
+      return { tenant, next: page.next, items: page[member].map((item) => ({ ...item, tenant })) };
+    }));
+    return { pages, next: selected ? pages[0].next : names[tenantsPerPage] && names[tenantsPerPage - 1] };
+  }, [selected, before]);
+  return loaded(list, ({ pages, next }) => [
+    pages.some(({ items }) => items.length > 0) ? show(pages.flatMap(({ items }) => items)) : whenEmpty,
+    !selected && pages.map((page) => page.next &&
+      h("a", { href: link("/" + member, { tenant: page.tenant, before: page.next }) }, `More ${member} of `, text(page.tenant))),
+    pager(before, next),
+  ]);
 }
 
 /**

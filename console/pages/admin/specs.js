@@ -10,6 +10,7 @@ import { Page, Panel, empty, icon, loaded, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { code, facts, text } from "../ui/text.js";
 import { Editor, ifMatch, isAdmin, isWritable, remove, source, toYAML, updated, useList, yamlBlock } from "./shared.js";
+import { inNaturalOrder } from "./specorder.js";
 
 const template = `name: assistant
 instructions: You are a helpful assistant.
@@ -28,7 +29,7 @@ const audience = (tenant) => (tenant === "*" ? "all tenants" : text(tenant));
 
 /** @type {(tenant: string, item?: SpecVersion) => (close: () => void) => Children} */
 const editor = (tenant, item) => (close) => h(Editor, {
-  label: "Definition", yaml: item ? toYAML(item.definition) : template, item, close, nameOf,
+  label: "Definition", yaml: item ? toYAML(inNaturalOrder(item.definition)) : template, item, close, nameOf,
   route: (name) => path`/specs/${name}` + query({ tenant }),
   hint: "YAML or JSON. Runs that have already started keep their Version.",
 });
@@ -64,7 +65,7 @@ export function SpecView({ id, caller, params: { owner, before } }) {
   ];
   const subtitle = spec && facts(["Published for ", audience(spec.tenant)], h("a", { href: link("/runs", { spec: id }) }, "View Runs"));
   return h(Page, { title: id || "Spec", status: spec && source(spec), subtitle, actions }, loaded(current, (shown) => [
-    h(Panel, { title: "Definition" }, h("div", { class: "padded" }, yamlBlock(shown.definition, "Current definition"))),
+    h(Panel, { title: "Definition" }, h("div", { class: "padded" }, yamlBlock(inNaturalOrder(shown.definition), "Current definition"))),
     h(History, { spec: shown, caller, before }),
   ]));
 }
@@ -76,7 +77,7 @@ function History({ spec, caller, before }) {
   const actions = ({ version, definition }) => [
     isWritable(spec, caller) && version !== spec.version && confirmButton("Roll back", `to ${version.slice(0, 12)}`, "New Runs will use this Version.",
       () => post(path`/specs/${name}/rollback` + query({ tenant }), { version }, ifMatch(spec))),
-    h(DialogButton, { title: `View ${version.slice(0, 12)}`, class: "small", content: () => yamlBlock(definition, "Definition") }, "View"),
+    h(DialogButton, { title: `View ${version.slice(0, 12)}`, class: "small", content: () => yamlBlock(inNaturalOrder(definition), "Definition") }, "View"),
   ];
   return h(Panel, { title: "History" },
     useList(path`/specs/${name}/versions`, "versions", { tenant, before }, null, (/** @type {SpecVersion[]} */ versions) =>

@@ -1,4 +1,4 @@
-// A tenant's API tokens.
+// The API tokens of the selected tenant, or of all tenants.
 import { path, post } from "../api.js";
 import { none } from "../format.js";
 import { refresh } from "../hooks.js";
@@ -7,7 +7,7 @@ import { DialogButton, Form, confirmButton, copyButton, field } from "../ui/cont
 import { Page, empty, icon, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { RelativeTime, block, text } from "../ui/text.js";
-import { isAdmin, isWritable, remove, updated, useList } from "./shared.js";
+import { isAdmin, isWritable, remove, selectedTenant, tenantField, tenantLabel, updated, useTenantList } from "./shared.js";
 
 const lifetimes = [["30d", "In 30 days"], ["1d", "In 1 day"], ["90d", "In 90 days"], ["365d", "In 1 year"], ["", "Never"]];
 
@@ -17,26 +17,32 @@ function expiry({ expires_at: at }) {
   return Date.parse(at) < Date.now() ? badge("expired", "bad") : h(RelativeTime, { at });
 }
 
+/** @param {string} tenant */
+const route = (tenant) => path`/tenants/${tenant}/tokens`;
+
 /** @param {ViewProps} props */
-export function Tokens({ caller, params: { tenant = caller.scope.tenant, before } }) {
-  const route = path`/tenants/${tenant}/tokens`;
-  const content = () => h(CreateToken, { route, caller });
+export function Tokens(props) {
+  const { caller } = props;
+  const tenant = selectedTenant(props);
+  const content = () => h(CreateToken, { tenant, caller });
   const actions = isAdmin(caller) && h(DialogButton, { title: "Create token", class: "primary", content }, icon("plus"), "Create token");
-  return h(Page, { title: "Tokens", subtitle: ["API tokens of ", h("strong", null, text(tenant)), "."], actions },
-    useList(route, "tokens", { before }, empty("This tenant has no stored tokens.", "Tokens from the tokens file are not listed."), (/** @type {Token[]} */ tokens) =>
-      table("Tokens", tokens, (token) => token.name, [
+  const whenEmpty = empty(tenant ? "This tenant has no stored tokens." : "These tenants have no stored tokens.", "Tokens from the tokens file are not listed.");
+  return h(Page, { title: "Tokens", subtitle: ["API tokens of ", tenantLabel(tenant), "."], actions },
+    useTenantList(props, "tokens", whenEmpty, (/** @type {Token[]} */ tokens) =>
+      table("Tokens", tokens, (token) => `${token.tenant}/${token.name}`, [
         ["Name", (token) => text(token.name), "main"],
+        ["Tenant", (token) => text(token.tenant)],
         ["User", (token) => text(token.principal)],
         ["Roles", (token) => token.roles?.join(", ") || none],
         ["Expires", expiry],
         ["Created", updated],
         ["Actions", (token) => isWritable(token, caller) && confirmButton("Revoke", token.name,
-          "Requests with this token will be rejected. This cannot be undone.", () => remove(route + path`/${token.name}`, token)), "actions"],
+          "Requests with this token will be rejected. This cannot be undone.", () => remove(route(token.tenant) + path`/${token.name}`, token)), "actions"],
       ])));
 }
 
-/** @param {{route: string, caller: Caller}} props */
-function CreateToken({ route, caller }) {
+/** @param {{tenant?: string, caller: Caller}} props */
+function CreateToken({ tenant: selected, caller }) {
   const [token, setToken] = useState("");
   if (token) {
     return h("div", { class: "stack" },
@@ -44,13 +50,14 @@ function CreateToken({ route, caller }) {
   }
   return h(Form, {
     label: "Create",
-    async submit({ name, principal, lifetime }, data) {
+    async submit({ tenant = selected ?? "", name, principal, lifetime }, data) {
       /** @type {{token: string}} */
-      const created = await post(route, { name, principal, roles: data.getAll("roles"), expires_in: lifetime || undefined });
+      const created = await post(route(tenant.trim()), { name, principal, roles: data.getAll("roles"), expires_in: lifetime || undefined });
       setToken(created.token);
       refresh();
     },
   },
+  tenantField(selected, caller),
   field("Name", h("input", { name: "name", required: true, autocomplete: "off" })),
   field("User", h("input", { name: "principal", required: true }), "The principal that the token acts as."),
   field("Expires", h("select", { name: "lifetime" }, lifetimes.map(([value, label]) => h("option", { value }, label)))),

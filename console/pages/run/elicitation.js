@@ -54,6 +54,9 @@ function choices(schema) {
   return (schema.oneOf ?? schema.anyOf ?? []).map((one) => ({ value: one.const, title: one.title ?? String(one.const) }));
 }
 
+// A required choice shows all of its options, up to this many.
+const maxRadios = 10;
+
 /** @type {Record<string, string>} */
 const inputTypes = { email: "email", uri: "url", date: "date" };
 
@@ -77,6 +80,13 @@ function input(title, schema, required, name) {
       view: h("fieldset", null, h("legend", null, label), h("p", { class: "muted" }, hint),
         options.map((option, i) => checkbox(text(option.title), i, [schema.default].flat().includes(option.value)))),
       read: (data) => data.getAll(name).map((i) => options[Number(i)].value),
+    };
+  }
+  if (options.length > 0 && options.length <= maxRadios && required) {
+    return {
+      view: h("fieldset", null, h("legend", null, label), h("p", { class: "muted" }, hint), options.map((option, i) => h("label", { class: "check" },
+        h("input", { type: "radio", name, value: i, required, defaultChecked: option.value === schema.default }), text(option.title)))),
+      read: (data) => options[Number(data.get(name))].value,
     };
   }
   if (options.length > 0) {

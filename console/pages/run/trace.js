@@ -8,6 +8,8 @@ import { totalTokens } from "../format.js";
  * @property {number} start Unix milliseconds.
  * @property {number} [end] Absent while the span is open.
  * @property {string} [outcome]
+ * @property {boolean} [idle] Set for a wait during which neither the Run nor its sub-agents work.
+ * @property {string} [child] The Run that a call of a sub-agent started.
  * @property {string} [callID]
  * @property {string} [arguments]
  * @property {string} [rule] The check that let the call start, or stopped it.
@@ -16,12 +18,19 @@ import { totalTokens } from "../format.js";
  * @property {Span[]} children The calls that a program made.
  */
 
+/** @type {Record<string, string>} */
+const waitNames = { task: "Waiting for a task", agent: "Waiting for sub-agents", conversation: "Queued" };
+
 export class Trace {
   /** @type {Span[]} */ spans = [];
   /** @type {RunRecord[]} */ records = [];
   /** @type {RecordOf<"run_started"> | undefined} */ started;
   /** @type {RecordOf<"run_finished"> | undefined} */ finished;
+  /** The Run's own calls and usage. */
   totals = { modelCalls: 0, toolCalls: 0, tokens: 0, cost: 0 };
+  /** The number of sub-agents that the Run has started, and the usage of the finished ones' subtrees. */
+  children = 0;
+  childUsage = { tokens: 0, cost: 0 };
   /** @type {Map<string, Span>} */ #open = new Map();
   /** @type {Map<string, string>} The requested arguments by call ID. A refused call has no others. */
   #requested = new Map();
@@ -35,8 +44,9 @@ export class Trace {
   add(record) {
     this.records.push(record);
     if ("usage" in record) {
-      this.totals.tokens += totalTokens(record.usage);
-      this.totals.cost += record.cost ?? 0;
+      const totals = record.type === "child_finished" ? this.childUsage : this.totals;
+      totals.tokens += totalTokens(record.usage);
+      totals.cost += record.cost ?? 0;
     }
     switch (record.type) {
       case "run_started":
@@ -50,7 +60,8 @@ export class Trace {
         this.#finishModel(record);
         break;
       case "tool_call_started":
-        Object.assign(this.#call(record), { arguments: record.arguments, labels: record.labels });
+        Object.assign(this.#call(record), { arguments: record.arguments, labels: record.labels, child: record.child });
+        if (record.child) this.children++;
         break;
       case "tool_call_finished":
         this.#call(record);
@@ -60,7 +71,8 @@ export class Trace {
         break;
       case "suspended":
         // A wait is recorded again each time the Run suspends.
-        this.#span("wait " + record.call_id, "wait", `Waiting for ${record.reason}`, record).records = [record];
+        this.#close("retry", record);
+        Object.assign(this.#span("wait " + record.call_id, "wait", `Waiting for ${record.reason}`, record), { records: [record], idle: true });
         break;
       case "resumed":
         if (record.arguments) this.#requested.set(record.call_id, record.arguments);
@@ -155,7 +167,7 @@ export class Trace {
     const last = this.spans.at(-1);
     const previous = last?.records[0];
     if (last && previous?.type === record.type && previous.dependency === record.dependency) this.#open.set("retry", last);
-    const name = record.dependency === "task" ? "Waiting for a task" : record.dependency === "agent" ? "Waiting for sub-agents" : "Waiting to retry";
-    Object.assign(this.#span("retry", "wait", name, record), { records: [record], end: undefined });
+    const span = this.#span("retry", "wait", waitNames[record.dependency] ?? "Waiting to retry", record);
+    Object.assign(span, { records: [record], end: undefined, idle: record.dependency !== "agent" });
   }
 }

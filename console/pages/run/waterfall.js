@@ -3,15 +3,17 @@ import { prettyJSON } from "../exact.js";
 import { cost, duration, number, plural, timestamp } from "../format.js";
 import { useNow } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
+import { runLink } from "../router.js";
 import { empty, icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
 import { dependency, nextAttempt, statusBadge } from "../ui/status.js";
 import { block, code, exact, facts, plain, text } from "../ui/text.js";
 import { attachments } from "./parts.js";
+import { timeScale } from "./scale.js";
 import { whyHeld } from "./wait.js";
 
 /** @import { Span, Trace } from "./trace.js" */
-/** @typedef {{start: number, end: number, progress: Map<string, Progress>}} Axis */
+/** @typedef {import("./scale.js").Scale & {start: number, end: number, progress: Map<string, Progress>}} Axis */
 
 const icons = /** @type {const} */ ({ model: "bot", tool: "wrench", wait: "clock", event: "info" });
 
@@ -22,24 +24,26 @@ export function Waterfall({ trace, progress }) {
   const start = Date.parse(trace.records[0].at);
   // The browser's clock may be behind the server's.
   const end = Math.max(start + 1, Date.parse(trace.records[trace.records.length - 1].at), trace.finished ? 0 : now);
+  const axis = { start, end, progress, ...timeScale(trace.spans, start, end) };
   return h("div", { class: "waterfall" },
     h("div", { class: "axis", "aria-hidden": true }, h("span", null, "Step"),
       h("span", { class: "ticks" }, h("span", null, "0"), h("span", null, duration(end - start))), h("span", { class: "number" }, "Duration")),
-    h("ol", null, trace.spans.map((span) => h(Row, { span, axis: { start, end, progress }, expanded: Boolean(trace.started?.client) }))));
+    h("ol", null, trace.spans.map((span) => h(Row, { span, axis, expanded: Boolean(trace.started?.client) }))),
+    axis.shortened.length > 0 && h("p", { class: "scale-note muted" }, "Striped waits are shortened, and everything else is to scale."));
 }
 
 /** @param {{span: Span, axis: Axis, expanded?: boolean}} props @returns {import("preact").VNode<any>} */
 function Row({ span, axis, expanded = false }) {
   const [open, setOpen] = useState(expanded);
   const length = (span.end ?? axis.end) - span.start;
-  /** @param {number} ms */
-  const percent = (ms) => `${Math.min(100, Math.max(0, (100 * ms) / (axis.end - axis.start)))}%`;
+  const [left, right] = [span.start, span.start + length].map((time) => 100 * axis.position(time));
+  const shortened = span.idle && axis.shortened.some(({ from, to }) => from <= span.start && span.start < to);
   const problem = span.outcome !== "ok" && span.outcome;
   const progress = !span.end && axis.progress.get(span.callID ?? "");
-  return h("li", { "data-kind": span.kind, "data-failed": Boolean(problem), "data-running": !span.end },
+  return h("li", { "data-kind": span.kind, "data-failed": Boolean(problem), "data-running": !span.end, "data-shortened": Boolean(shortened) },
     h("button", { class: "span", "aria-expanded": open, onClick: () => setOpen(!open) },
       h("span", { class: "name", title: plain(span.name) }, icon(icons[span.kind]), exact(span.name), problem && statusBadge(problem)),
-      h("span", { class: "track" }, h("i", { style: { left: percent(span.start - axis.start), width: percent(length) } })),
+      h("span", { class: "track" }, h("i", { style: { left: `${left}%`, width: `${right - left}%` } })),
       h("span", { class: "number muted" }, span.kind !== "event" && duration(length))),
     h("div", { class: "note" }, note(span), progress && h("p", { class: "row" },
       h("progress", { "aria-label": "Progress", ...(progress.total && { max: progress.total, value: progress.progress }) }), text(progress.message))),
@@ -57,16 +61,17 @@ const section = (title, name, value, show) => [h("h3", { class: "label" }, title
  * Returns what is shown without expanding the row.
  * @param {Span} span
  */
-function note({ kind, records, children }) {
+function note({ kind, records, children, child }) {
   const [first] = records;
   const last = records[records.length - 1];
-  const subject = first.type === "suspended" && code(first.name ?? first.server);
+  const subject = first.type === "suspended" && [code(first.name ?? first.server), first.origin && [" of the sub-agent ", code(first.origin.agent)]];
   switch (last.type) {
     case "turn_started":
       return kind === "event" && last.servers.map((server) => !server.reachable && h("p", null, text(server.reason)));
     case "tool_call_started":
     case "tool_call_finished":
       return [
+        child && h("a", { href: runLink(child) }, "View the sub-agent's Run"),
         children.length > 0 && h("p", null, `${plural(children.length, "call")} from this program`),
         "error" in last && last.error && h("p", null, text(last.error.message)),
       ];
@@ -75,7 +80,7 @@ function note({ kind, records, children }) {
       return h("p", null, text(last.by), ` ${last.approved ? yes : no} `, subject, last.arguments && " with edited arguments", last.why && [": ", exact(last.why)]);
     }
     case "retry_scheduled":
-      return text(last.because);
+      return last.dependency !== "agent" && text(last.because);
     case "output_rejected":
       return text(last.feedback);
     case "cancel_requested":

@@ -10,6 +10,8 @@ const darkMode = matchMedia("(prefers-color-scheme: dark)");
  * @typedef {object} Props
  * @property {string} label A summary for screen readers.
  * @property {number[]} times Evenly spaced Unix times in seconds.
+ * @property {number} step The spacing of the times in seconds.
+ * @property {boolean} [daily] Labels the times as dates.
  * @property {{label: string, color: string, values: (number | null)[]}[]} series Each color names a CSS variable.
  * @property {(value: number) => string} format
  * @property {boolean} [lines] Draws lines instead of bars.
@@ -20,24 +22,33 @@ const darkMode = matchMedia("(prefers-color-scheme: dark)");
 /** @param {string} name */
 const color = (name) => () => getComputedStyle(document.documentElement).getPropertyValue("--" + name);
 
-/** @param {number} seconds @param {number} spacing */
-function tickLabel(seconds, spacing) {
+const day = 86_400;
+const dayIncrements = [1, 2, 3, 5, 7, 10, 15, 30, 60, 90, 180, 365].map((count) => count * day);
+
+/** @param {number} seconds @param {boolean} [asDate] */
+function tickLabel(seconds, asDate) {
   const date = new Date(seconds * 1000);
-  return spacing >= 86_400 ? date.toLocaleDateString("en", { month: "short", day: "numeric" }) : date.toTimeString().slice(0, 5);
+  return asDate ? date.toLocaleDateString("en", { month: "short", day: "numeric" }) : date.toTimeString().slice(0, 5);
 }
 
 /** @param {Props} props @returns {Omit<uPlot.Options, "width">} */
-function options({ times, series, format, lines, integers }) {
+function options({ step, daily, series, format, lines, integers }) {
   const axis = { stroke: color("muted"), font: "11px Inter, system-ui, sans-serif", ticks: { show: false } };
-  const margin = (times[1] - times[0]) / 2;
+  const margin = step / 2;
   return {
     height, padding: [10, 16, 0, 0], legend: { show: false },
     cursor: { y: false, drag: { x: false }, points: { show: false }, sync: { key: "time" } },
-    scales: { x: { range: (_, min, max) => [min - margin, max + margin] }, y: { range: (_, __, max) => [0, Math.max(max || 1, integers ? 4 : 0) * 1.1] } },
+    scales: {
+      x: { range: ({ data: [times] }) => [times[0] - margin, times[times.length - 1] + margin] },
+      y: { range: (_, __, max) => [0, Math.max(max || 1, integers ? 4 : 0) * 1.1] },
+    },
     axes: [
-      { ...axis, size: 26, space: 64, grid: { show: false }, values: (_, ticks) => ticks.map((at) => tickLabel(at, ticks[1] - ticks[0] + 3600)) },
       {
-        ...axis, size: 56, grid: { stroke: color("line"), width: 1 },
+        ...axis, size: 26, space: 64, grid: { show: false }, ...(daily && { incrs: dayIncrements }),
+        values: (_, ticks) => ticks.map((at) => tickLabel(at, daily || ticks[1] - ticks[0] + 3600 >= day)),
+      },
+      {
+        ...axis, size: 62, grid: { stroke: color("line"), width: 1 },
         values: (_, ticks) => ticks.map((n) => (integers && n % 1 ? "" : n && format(n))),
       },
     ],
@@ -51,8 +62,8 @@ function options({ times, series, format, lines, integers }) {
  * Only the times and values may change while the chart is mounted.
  * @param {Props} props
  */
-export function Chart(props) {
-  const { label, times, series, format, open } = props;
+function Chart(props) {
+  const { label, times, daily, series, format, open } = props;
   const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
   const plot = useRef(/** @type {uPlot | null} */ (null));
   const [cursor, setCursor] = useState(-1);
@@ -78,6 +89,16 @@ export function Chart(props) {
     h("p", { class: "legend" }, series.map((one) => {
       const value = one.values[cursor];
       return h("span", null, h("i", { style: { background: `var(--${one.color})` } }), one.label, " ",
-        cursor >= 0 && h("strong", null, value === null ? none : format(value)));
-    }), cursor >= 0 && timestamp(times[cursor] * 1000)));
+        cursor >= 0 && h("strong", null, value === null || value === undefined ? none : format(value)));
+    }), cursor >= 0 && (daily ? tickLabel(times[cursor], true) : timestamp(times[cursor] * 1000))));
+}
+
+/**
+ * Returns a chart below its headline figure.
+ * @param {string} title @param {string} value @param {string} note @param {Omit<Props, "label">} props
+ */
+export function chartPanel(title, value, note, props) {
+  return h("section", { class: "panel" },
+    h("div", { class: "metric" }, h("h2", { class: "label" }, title), h("strong", null, value), h("span", { class: "muted" }, note)),
+    h(Chart, { ...props, key: props.step, label: `${title} over time. The data is also available as a table.` }));
 }

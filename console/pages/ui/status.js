@@ -1,6 +1,7 @@
 // Status badges for Runs, tools and connections.
+import { duration } from "../format.js";
 import { h } from "../lib/preact.js";
-import { RelativeTime } from "./text.js";
+import { RelativeTime, plain, text } from "./text.js";
 
 /** @param {Children} label @param {Tone} [tone] */
 export const badge = (label, tone = "neutral") => h("span", { class: `badge ${tone}` }, label);
@@ -16,7 +17,10 @@ const tones = {
 export const statusBadge = (status) => badge(status, tones[status]);
 
 /** @type {Record<string, string>} */
-const dependencies = { model: "the model", mcp_server: "an MCP server", token_store: "the token store", lease: "a lease", task: "an MCP task", memory: "memory", agent: "a sub-agent" };
+const dependencies = {
+  model: "the model", mcp_server: "an MCP server", token_store: "the token store", lease: "a lease", task: "an MCP task", memory: "memory",
+  agent: "a sub-agent",
+};
 
 /** @param {string} name */
 export const dependency = (name) => dependencies[name] ?? name;
@@ -34,14 +38,39 @@ export function runBadge(run, outcome) {
 /** @param {Summary} run */
 export const isFinished = (run) => !["running", "suspended", "cancelling"].includes(run.status);
 
-/** @param {{retry_at?: string}} wait */
-export const nextAttempt = ({ retry_at: at }) => at && ["next attempt ", h(RelativeTime, { at })];
+/** @param {RunRow} run */
+export const elapsed = (run) => duration(isFinished(run) ? run.duration_ms ?? 0 : Date.now() - Date.parse(run.started_at));
+
+/**
+ * Returns why a listed Run or gateway call did not succeed.
+ * @param {RunRow} run
+ */
+export function failureReason({ error_kind: kind, error_message: message }) {
+  const reason = [kind, message].filter(Boolean).join(": ");
+  return reason && h("p", { class: "reason truncate", title: plain(reason) }, text(reason));
+}
+
+/**
+ * A Run that waits for other Runs continues when they finish, so its retry time is not shown.
+ * @param {{retry_at?: string, waits_for?: string, dependency?: string}} wait
+ */
+export const nextAttempt = ({ retry_at: at, waits_for, dependency: name = waits_for }) => at && name !== "agent" && name !== "conversation" &&
+  ["next attempt ", h(RelativeTime, { at })];
 
 /** @param {Connection} connection */
 export function isFailing({ state, breaker, last_error, grant }) {
   if (grant?.state === "needs-authorization") return false;
   return breaker !== "closed" || state === "backing-off" || grant?.state === "backing-off" || (state !== "ready" && last_error !== "");
 }
+
+/**
+ * Groups the failing connections by their server's URL.
+ * @param {Connection[]} connections
+ */
+export const failingServers = (connections) => Map.groupBy(connections.filter(isFailing).toSorted((a, b) => a.url.localeCompare(b.url)), ({ url }) => url);
+
+/** @param {Connection} [connection] */
+export const problemOf = (connection) => connection?.grant?.why || connection?.last_error;
 
 /** @param {Connection} connection */
 export function connectionBadge(connection) {

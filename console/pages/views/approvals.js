@@ -1,5 +1,5 @@
 // The queue of approvals, input requests and authorizations.
-import { getRun, listRuns, statusOf } from "../api.js";
+import { getRun, listWaiting, statusOf } from "../api.js";
 import { useQuery } from "../hooks.js";
 import { h, useRef } from "../lib/preact.js";
 import { canDecide, waitCard } from "../run/wait.js";
@@ -12,7 +12,7 @@ export function Approvals({ caller, params: { tenant, before } }) {
   // Runs keep their position, so that a new card never moves another one under the pointer.
   const shown = useRef(/** @type {Map<string, {changed: string, run: Run}>} */ (new Map()));
   const queue = useQuery(async (signal) => {
-    const rows = await listRuns({ tenant, before, status: "suspended", limit: pageSize }, signal);
+    const rows = await listWaiting({ tenant, before }, pageSize, signal);
     const next = new Map([...shown.current].filter(([id]) => rows.some((row) => row.run_id === id)));
     const stale = rows.filter((row) => next.get(row.run_id)?.changed !== row.changed_at).toReversed();
     const runs = await Promise.all(stale.map((row) => getRun(row.run_id, signal).catch((error) => {

@@ -1,11 +1,12 @@
 // One Run: its totals, pending decisions, conversation and timeline.
 import { getRun, path, post } from "../api.js";
-import { cost, duration, none, number, scopeName } from "../format.js";
+import { cost, duration, none, number, scopeName, sum } from "../format.js";
 import { refresh, useNow, useQuery } from "../hooks.js";
 import { h, useEffect } from "../lib/preact.js";
 import { link, runLink } from "../router.js";
 import { Conversation } from "../run/conversation.js";
 import { useLiveRun } from "../run/stream.js";
+import { descendsFrom, treePanel, useTree } from "../run/tree.js";
 import { isOwn, waitCard } from "../run/wait.js";
 import { Waterfall } from "../run/waterfall.js";
 import { Button, copyButton } from "../ui/controls.js";
@@ -25,34 +26,39 @@ export function RunView({ id, caller }) {
   }, [live.statusChanges, live.disconnected]);
   // Only the stream tells whether this is a gateway call, and whether that call succeeded.
   const run = trace.started ? details.data : undefined;
+  const tree = useTree(trace);
   const client = trace.started?.client;
   const connection = live.disconnected ? badge("Connection lost. Reconnecting…", "warn") : !trace.finished && badge("live", "busy");
   const error = details.error || live.error || (!run && live.disconnected ? "The Run's events cannot be loaded. Reconnecting…" : "");
   return h(Page, {
-    title: run?.spec ?? "Run", status: run && runBadge(run, trace.outcome), subtitle: run && summary(run, client), actions: run && actions(run, caller, client),
+    title: run?.spec ?? "Run", status: run && runBadge(run, trace.outcome), subtitle: run && summary(run, trace), actions: run && actions(run, caller, trace),
   }, loaded({ data: run, error }, (shown) => [
-    h(Totals, { run: shown, trace }),
+    h(Totals, { run: shown, trace, tree: tree.data }),
     errorBox(shown.error ? `${shown.error.kind}: ${shown.error.message}` : ""),
     shown.waits.map((wait) => waitCard(shown, wait, caller)),
+    errorBox(tree.error), tree.data?.length ? treePanel(tree.data, id) : null,
     h("div", { class: client ? "" : "columns run" },
       !client && h(Conversation, { run: shown, live, caller }),
       h(Panel, { title: "Timeline", aside: h("span", { role: "status" }, connection) }, h(Waterfall, { trace, progress }))),
   ]));
 }
 
-/** @param {Run} run @param {string} [client] */
-function summary(run, client) {
+/** @param {Run} run @param {Trace} trace */
+function summary(run, { started }) {
+  const { client, parent, delegate } = started ?? {};
   return h("div", { class: "row" },
     facts([code(run.run_id), copyButton(run.run_id, "Run ID")], text(scopeName(run.scope)), time(run.started_at),
       ["Version ", code(run.version.slice(0, 8))], client && ["gateway call from ", text(client)], nextAttempt(run),
+      delegate && ["started by ", text(delegate), " for this user"],
+      parent && h("a", { href: runLink(parent.run_id) }, "called by its parent as ", text(parent.agent)),
       run.retries && h("a", { href: runLink(run.retries) }, "retries an earlier Run"),
       run.follows && h("a", { href: runLink(run.follows) }, "follows an earlier Run")),
     Object.entries(run.metadata ?? {}).map(([key, value]) =>
       h("a", { class: "chip", href: link("/runs", { ["metadata." + key]: value }) }, text(`${key}: ${value}`))));
 }
 
-/** @param {Run} run @param {Caller} caller @param {string} [client] */
-function actions(run, caller, client) {
+/** @param {Run} run @param {Caller} caller @param {Trace} trace */
+function actions(run, caller, { started }) {
   if (!isFinished(run)) return h(Button, { key: "cancel", action: () => post(path`/runs/${run.run_id}/cancel`).finally(refresh) }, "Cancel Run");
   async function retry() {
     /** @type {Run} */
@@ -60,17 +66,22 @@ function actions(run, caller, client) {
     location.hash = runLink(next.run_id);
   }
   const permitted = isOwn(run, caller) || caller.roles.includes("operator");
-  return permitted && !client && run.status !== "completed" && h(Button, { key: "retry", class: "primary", action: retry }, "Retry");
+  return permitted && !started?.client && !started?.parent && run.status !== "completed" && h(Button, { key: "retry", class: "primary", action: retry }, "Retry");
 }
 
-/** @param {{run: Run, trace: Trace}} props */
-function Totals({ run, trace: { finished, totals } }) {
+/** @param {{run: Run, trace: Trace, tree?: RunRow[]}} props */
+function Totals({ run, trace: { finished, totals, children, childUsage }, tree = [] }) {
   const now = useNow(finished ? 0 : 500);
+  // The Run's records have the usage of finished sub-agents only. The tree also has that of running ones, but may lag.
+  const descendants = tree.filter((other) => descendsFrom(other, run.run_id));
+  /** @param {"tokens" | "cost"} metric */
+  const total = (metric) => totals[metric] + Math.max(childUsage[metric], sum(descendants, (other) => other[metric] ?? 0));
+  const scope = children > 0 ? " with sub-agents" : "";
   return definitions("totals", [
     ["Duration", duration((finished ? Date.parse(finished.at) : now) - Date.parse(run.started_at))],
     ["Model calls", number(totals.modelCalls)],
     ["Tool calls", number(totals.toolCalls)],
-    ["Tokens", totals.tokens ? number(totals.tokens) : none],
-    ["Cost", cost(totals.cost)],
+    ["Tokens" + scope, total("tokens") ? number(total("tokens")) : none],
+    ["Cost" + scope, cost(total("cost"))],
   ]);
 }

@@ -1,26 +1,28 @@
 // The table of Runs. Its search, filters and page are URL parameters.
 import { listRuns, listSpecs } from "../api.js";
-import { cost, duration, none, number, ranges, scopeName, timestamp } from "../format.js";
+import { cost, none, number, ranges, scopeName, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, linkWith, runLink, setParams } from "../router.js";
 import { startButton } from "../run/composer.js";
 import { DialogButton, Form, Search, field, select } from "../ui/controls.js";
 import { Page, empty, icon, loaded, pager, table } from "../ui/layout.js";
-import { badge, isFinished, nextAttempt, runBadge } from "../ui/status.js";
+import { badge, elapsed, failureReason, nextAttempt, runBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
 
 const pageSize = 50;
+// Unlike the status "failed", this choice includes gateway calls that did not succeed.
+const failures = "failed or refused";
 const statuses = ["running", "suspended", "cancelling", "completed", "failed", "aborted", "abandoned"];
 
 /** @param {ViewProps} props */
 export function Runs({ params }) {
-  const { range, tenant, before, q, status, spec, kind, ...others } = params;
+  const { range, tenant, before, q, status, failed, spec, kind, ...others } = params;
   const specs = useQuery(listSpecs, []).data ?? [];
   const runs = useQuery((signal) => {
     const seconds = ranges.find(({ id }) => id === range)?.seconds;
     const since = seconds && new Date(Date.now() - seconds * 1000).toISOString();
-    return listRuns({ since, ...others, tenant, before, q: q?.trim(), status, spec, kind, limit: pageSize + 1 }, signal);
+    return listRuns({ since, ...others, tenant, before, q: q?.trim(), status, failed, spec, kind, limit: pageSize + 1 }, signal);
   }, [params], q ? 15_000 : 3000); // a text search may scan many Runs
   const filtered = Object.keys(params).some((name) => name !== "tenant" && name !== "before");
   /** @type {(label: string, name: string, all: string, options: string[][]) => Children} */
@@ -28,7 +30,8 @@ export function Runs({ params }) {
   return h(Page, { title: "Runs", actions: startButton() },
     h("div", { class: "row toolbar" },
       h(Search, { label: "Search by input or Run ID", value: q }),
-      filter("Status", "status", "Any status", statuses.map((name) => [name])),
+      select("Status", failed ? failures : status, [["", "Any status"], [failures], ...statuses.map((name) => [name])],
+        (value) => setParams(value === failures ? { status: "", failed: "true" } : { status: value, failed: "" })),
       filter("Spec", "spec", "Any Spec", specs.map(({ name }) => [name])),
       filter("Kind", "kind", "Any kind", [["agent", "Agent Runs"], ["gateway", "Gateway calls"], ["child", "Sub-agent Runs"]]),
       select("Time range", range, [["", "Any time"], ...ranges.map(({ id, label }) => [id, label])], (id) => setParams({ range: id, since: "", until: "" })),
@@ -72,13 +75,16 @@ function moreFilters(close) {
 /** @param {RunRow[]} rows */
 function runTable(rows) {
   return table("Runs", rows, (run) => run.run_id, [
-    ["Input", (run) => h("a", { class: "truncate", href: runLink(run.run_id), title: plain(run.input_preview ?? "") },
-      run.client && [badge("gateway"), " "], text(run.input_preview || run.run_id)), "main"],
-    ["Status", (run) => h("div", { title: run.error_kind }, runBadge(run, run.outcome), run.retry_at && h("p", { class: "muted" }, nextAttempt(run)))],
+    ["Input", (run) => [
+      h("a", { class: "truncate", href: runLink(run.run_id), title: plain(run.input_preview ?? "") },
+        run.client && [badge("gateway"), " "], run.kind === "child" && [badge("sub-agent"), " "], text(run.input_preview || run.run_id)),
+      failureReason(run),
+    ], "main"],
+    ["Status", (run) => [runBadge(run, run.outcome), nextAttempt(run) && h("p", { class: "muted" }, nextAttempt(run))]],
     ["Spec", (run) => text(run.spec)],
     ["User", (run) => text(scopeName(run.scope))],
     ["Started", (run) => time(run.started_at)],
-    ["Duration", (run) => duration(isFinished(run) ? run.duration_ms ?? 0 : Date.now() - Date.parse(run.started_at)), "number"],
+    ["Duration", elapsed, "number"],
     ["Tokens", (run) => (run.tokens ? number(run.tokens) : none), "number"],
     ["Cost", (run) => cost(run.cost), "number"],
   ]);

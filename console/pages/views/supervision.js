@@ -7,7 +7,7 @@ import { setParams } from "../router.js";
 import { isOwn } from "../run/wait.js";
 import { Button, Search, confirmButton, notify, select } from "../ui/controls.js";
 import { Page, definitions, empty, icon, loaded } from "../ui/layout.js";
-import { badge, connectionBadge, isFailing } from "../ui/status.js";
+import { badge, connectionBadge, isFailing, problemOf } from "../ui/status.js";
 import { RelativeTime, code, facts, plain, text } from "../ui/text.js";
 
 const maxShown = 200;
@@ -64,7 +64,7 @@ function leaf(one, caller) {
     notify(`${subject} now lists ${plural(tools, "tool")}.`);
     refresh();
   }
-  const problem = grant?.why || one.last_error;
+  const problem = problemOf(one);
   return h("li", { key: one.id, class: "connection" },
     h("div", null,
       h("div", { class: "row" }, h("strong", null, text(one.server)), text(scope.principal || "all users"), connectionBadge(one)),
