@@ -42,6 +42,20 @@ interface Wait {
 
 type InputRequest = { message?: string } & ({ mode: "url"; url: string } | { mode?: "form"; requestedSchema: Schema });
 
+interface ModelMessage {
+  role: string; text?: string; parts?: Part[]; tool_calls?: { id: string; name: string; arguments: string }[]; call_id?: string; failed?: boolean;
+}
+
+interface TurnRequest {
+  turn: number; turns: number; endpoint: string; model: string; responded: boolean; instructions: string; messages: ModelMessage[];
+  tools: ToolDefinition[]; omitted_tools?: { name: string; reason: string }[]; settings?: Record<string, unknown>; missing?: string[]; change?: TurnChange;
+}
+
+interface TurnChange {
+  kept_messages: number; removed_messages: number; previous_instructions?: string; previous_model?: string;
+  added_tools?: string[]; removed_tools?: string[]; changed_tools?: string[];
+}
+
 interface Bucket { start: string; runs: number; failed: number; tokens: number; cost: number; p50_ms: number; p95_ms: number }
 
 interface UsageRow {
@@ -97,7 +111,8 @@ interface Connection {
   tools: number; catalogue_age_ms: number; calls_in_flight: number; calls_waiting: number; restarts: number; grant: Grant | null;
 }
 
-interface Tool { name: string; class: string; deferred: boolean; callable: boolean; excluded_by: string; why?: string; description?: string; input_schema?: Schema }
+interface ToolDefinition { name: string; description?: string; input_schema?: Schema }
+interface Tool extends ToolDefinition { class: string; deferred: boolean; callable: boolean; excluded_by: string; why?: string }
 
 interface PinChange { server: string; tool: string; kind: "new" | "changed" | "removed" | "instructions"; diff: string }
 

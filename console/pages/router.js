@@ -25,6 +25,9 @@ export const link = (route, params) => "#" + route + query({ tenant: currentRout
 /** @param {string} id */
 export const runLink = (id) => link(path`/run/${id}`);
 
+/** @param {string} id @param {number} n */
+export const turnLink = (id, n) => link(path`/turn/${id}`, { n });
+
 /**
  * Returns a link to the current view with some parameters changed, and on its first page.
  * @param {Params} changes

@@ -21,14 +21,15 @@ import { Runs } from "./views/runs.js";
 import { Servers } from "./views/servers.js";
 import { Supervision } from "./views/supervision.js";
 import { Tools } from "./views/tools.js";
+import { TurnView } from "./views/turn.js";
 import { UsageView } from "./views/usage.js";
 
 /** @typedef {import("preact").FunctionComponent<ViewProps>} View */
 
 /** @type {Record<string, View>} */
 const views = {
-  overview: Overview, runs: Runs, run: RunView, waiting: Approvals, servers: Servers, supervision: Supervision, tools: Tools,
-  usage: UsageView, tenants: Tenants, specs: Specs, spec: SpecView, tokens: Tokens, secrets: Secrets, audit: Audit,
+  overview: Overview, runs: Runs, run: RunView, turn: TurnView, waiting: Approvals, servers: Servers, supervision: Supervision,
+  tools: Tools, usage: UsageView, tenants: Tenants, specs: Specs, spec: SpecView, tokens: Tokens, secrets: Secrets, audit: Audit,
 };
 
 /** @type {{title: string, roles?: string[], links: [view: string, label: string, icon: import("./ui/layout.js").IconName][]}[]} */
@@ -43,6 +44,9 @@ const menu = [
     ],
   },
 ];
+
+/** @type {Record<string, string>} The menu entry that each detail view belongs to. */
+const listOf = { run: "runs", turn: "runs", spec: "specs" };
 
 const maxCounted = 100;
 
@@ -90,8 +94,7 @@ function navigation(current, caller, waiting) {
   const sections = menu.filter(({ roles }) => roles?.some((role) => caller.roles.includes(role)) ?? true);
   return h("nav", { "aria-label": "Console" }, sections.map(({ title, links }) => [
     h("span", { class: "label" }, title),
-    // A detail view, such as "run", belongs to the list with the plural name.
-    links.map(([view, label, symbol]) => h("a", { href: link("/" + view), "aria-current": [current, current + "s"].includes(view) ? "page" : undefined },
+    links.map(([view, label, symbol]) => h("a", { href: link("/" + view), "aria-current": view === (listOf[current] ?? current) ? "page" : undefined },
       icon(symbol), label, view === "waiting" && waiting > 0 && badge(waiting < maxCounted ? waiting : "99+", "warn"))),
   ]));
 }

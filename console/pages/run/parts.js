@@ -8,9 +8,12 @@ import { facts, plain, text } from "../ui/text.js";
 // SVG is excluded: a blob has the console's origin, and an SVG document can contain scripts.
 const imageTypes = new Set(["image/png", "image/jpeg", "image/gif", "image/webp"]);
 
-/** @param {string} run @param {Part} part @param {string} type @param {AbortSignal} [signal] */
-async function blobURL(run, part, type, signal) {
-  const response = await request("GET", path`/runs/${run}/parts/${part.digest}`, { signal });
+/** @param {string} run @param {Part} part */
+const routeOf = (run, part) => path`/runs/${run}/parts/${part.digest}`;
+
+/** @param {string} route @param {string} type @param {AbortSignal} [signal] */
+async function blobURL(route, type, signal) {
+  const response = await request("GET", route, { signal });
   return URL.createObjectURL(new Blob([await response.blob()], { type }));
 }
 
@@ -20,7 +23,7 @@ function Picture({ run, part }) {
   const [error, setError] = useState("");
   useEffect(() => {
     const controller = new AbortController();
-    blobURL(run, part, part.media_type, controller.signal).then(setSource, (cause) => setError(messageOf(cause)));
+    blobURL(routeOf(run, part), part.media_type, controller.signal).then(setSource, (cause) => setError(messageOf(cause)));
     return () => controller.abort();
   }, [run, part.digest]);
   useEffect(() => () => URL.revokeObjectURL(src), [src]);
@@ -28,10 +31,13 @@ function Picture({ run, part }) {
   return errorBox(error) ?? (src ? h("img", { src, alt: plain(part.name ?? "Attachment"), onError }) : null);
 }
 
-/** @param {string} run @param {Part} part */
-async function download(run, part) {
-  const href = await blobURL(run, part, "application/octet-stream");
-  Object.assign(document.createElement("a"), { href, download: part.name ?? "attachment" }).click();
+/**
+ * Saves a response of the API as a file.
+ * @param {string} route @param {string} name
+ */
+export async function download(route, name) {
+  const href = await blobURL(route, "application/octet-stream");
+  Object.assign(document.createElement("a"), { href, download: name }).click();
   URL.revokeObjectURL(href);
 }
 
@@ -43,5 +49,5 @@ export function attachments(run, parts = []) {
   return parts.filter(isAttachment).map((part) => h("figure", null,
     imageTypes.has(part.media_type) && h(Picture, { run, part }),
     h("figcaption", { class: "row" }, icon("paperclip"), facts(part.name && text(part.name), text(part.media_type)),
-      h(Button, { class: "quiet small", action: () => download(run, part) }, "Download"))));
+      h(Button, { class: "quiet small", action: () => download(routeOf(run, part), part.name ?? "attachment") }, "Download"))));
 }

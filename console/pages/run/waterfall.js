@@ -3,7 +3,7 @@ import { prettyJSON } from "../exact.js";
 import { cost, duration, number, plural, timestamp } from "../format.js";
 import { useNow } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
-import { runLink } from "../router.js";
+import { runLink, turnLink } from "../router.js";
 import { empty, icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
 import { dependency, nextAttempt, statusBadge } from "../ui/status.js";
@@ -97,7 +97,8 @@ const tokenCounts = (usage = {}) => Object.entries(usage).map(([name, count]) =>
 function details(record) {
   switch (record.type) {
     case "turn_started":
-      return facts(`turn ${record.turn}`, `${plural(record.tools.length, "tool")} offered`);
+      return facts(`turn ${record.turn}`, `${plural(record.tools.length, "tool")} offered`,
+        h("a", { href: turnLink(record.run_id, record.turn) }, "View the request"));
     case "model_call_finished":
       return [
         facts(record.endpoint && text(`endpoint ${record.endpoint}`), ...tokenCounts(record.usage), record.cost && `cost ${cost(record.cost)}`),

@@ -49,6 +49,12 @@ export const code = (value) => h("code", null, exact(value));
  */
 export const block = (value, label, show = text) => h("pre", { class: "block", tabIndex: 0, role: "group", "aria-label": plain(label) }, show(value));
 
+/** @type {Record<string, string>} */
+const diffStyles = { "+": "added", "-": "removed" };
+
+/** @param {string} diff */
+export const diffLines = (diff) => diff.trimEnd().split("\n").map((line) => h("span", { class: `diff-line ${diffStyles[line[0]] ?? ""}` }, exact(line)));
+
 /**
  * Returns a line of short facts, without the absent ones.
  * @param {...Children} items

@@ -5,6 +5,7 @@ import { refresh, useNow, useQuery } from "../hooks.js";
 import { h, useEffect } from "../lib/preact.js";
 import { link, runLink } from "../router.js";
 import { Conversation } from "../run/conversation.js";
+import { download } from "../run/parts.js";
 import { useLiveRun } from "../run/stream.js";
 import { descendsFrom, treePanel, useTree } from "../run/tree.js";
 import { isOwn, waitCard } from "../run/wait.js";
@@ -66,7 +67,10 @@ function actions(run, caller, { started }) {
     location.hash = runLink(next.run_id);
   }
   const permitted = isOwn(run, caller) || caller.roles.includes("operator");
-  return permitted && !started?.client && !started?.parent && run.status !== "completed" && h(Button, { key: "retry", class: "primary", action: retry }, "Retry");
+  return !started?.client && [
+    h(Button, { key: "case", action: () => download(path`/runs/${run.run_id}/case`, `${run.run_id}.yaml`) }, "Download as a case"),
+    permitted && !started?.parent && run.status !== "completed" && h(Button, { key: "retry", class: "primary", action: retry }, "Retry"),
+  ];
 }
 
 /** @param {{run: Run, trace: Trace, tree?: RunRow[]}} props */

@@ -7,7 +7,7 @@ import { link } from "../router.js";
 import { Search, select } from "../ui/controls.js";
 import { Page, Panel, empty, errorBox, loaded, noSpecs, table } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
-import { block, code, exact, text } from "../ui/text.js";
+import { block, code, diffLines, text } from "../ui/text.js";
 
 /** @type {Record<string, string>} */
 const exclusions = {
@@ -44,18 +44,12 @@ function ToolList({ spec, filter }) {
       }, changes.map(pinChange)),
       h(Panel, { title: `${plural(offered.length, "tool")} offered` },
         offered.length === 0 && empty(filter ? "No tools match." : "This Spec offers you no tools."),
-        offered.map((tool) => h(ToolRow, { key: tool.name, tool }))),
+        offered.map((tool) => h(ToolRow, { key: tool.name, tool }, tool.deferred && badge("on demand"), statusBadge(tool.class)))),
       excluded.length > 0 && h(Panel, { title: `${plural(excluded.length, "tool")} excluded` }, h("ul", { class: "list" },
         excluded.map((tool) => h("li", { class: "row spread" }, code(tool.name), h("span", { class: "muted" }, tool.why ? text(`Withheld: ${tool.why}.`) : exclusions[tool.excluded_by]))))),
     ];
   }));
 }
-
-/** @type {Record<string, string>} */
-const diffStyles = { "+": "added", "-": "removed" };
-
-/** @param {string} diff */
-const diffLines = (diff) => diff.trimEnd().split("\n").map((line) => h("span", { class: `diff-line ${diffStyles[line[0]] ?? ""}` }, exact(line)));
 
 /** @param {PinChange} change */
 function pinChange({ server, tool, kind, diff }) {
@@ -67,14 +61,13 @@ function pinChange({ server, tool, kind, diff }) {
 
 /**
  * Descriptions are shown verbatim: Markdown could hide instructions that the model reads.
- * @param {{tool: Tool}} props
+ * @param {{tool: ToolDefinition, children?: Children}} props The children are badges.
  */
-function ToolRow({ tool }) {
+export function ToolRow({ tool, children }) {
   const [open, setOpen] = useState(false);
   const onToggle = (/** @type {Event} */ event) => setOpen(/** @type {HTMLDetailsElement} */ (event.currentTarget).open);
   return h("details", { class: "tool", onToggle },
-    h("summary", null, code(tool.name), h("span", { class: "muted truncate grow" }, !open && text(tool.description)),
-      tool.deferred && badge("on demand"), statusBadge(tool.class)),
+    h("summary", null, code(tool.name), h("span", { class: "muted truncate grow" }, !open && text(tool.description)), children),
     open && h("div", { class: "columns padded" },
       h("div", { class: "stack" }, h("h3", { class: "label" }, "Description"), h("p", { class: "verbatim" }, text(tool.description || none)), parameters(tool)),
       h("div", { class: "stack" }, h("h3", { class: "label" }, "Input schema"),
@@ -83,7 +76,7 @@ function ToolRow({ tool }) {
 
 /**
  * The schema comes from a server and may be invalid.
- * @param {Tool} tool
+ * @param {ToolDefinition} tool
  */
 function parameters({ name, input_schema: schema }) {
   const rows = Object.entries(schema?.properties ?? {});
