@@ -28,8 +28,10 @@ interface RunRow extends Summary {
 
 interface Run extends Summary {
   seq: number; input: string; text: string; error: Failure | null; waits: Wait[];
-  attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>;
+  attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>; messages?: SteeringMessage[];
 }
+
+interface SteeringMessage { at: string; input: string; attachments?: Part[] }
 
 interface Label { name: string; run_id: string; call_id: string; tool: string }
 
@@ -72,7 +74,12 @@ interface CallRef { call_id: string; parent_call_id: string; name: string }
 interface Progress { call_id: string; progress: number; total?: number; message?: string }
 
 interface Entries {
-  run_started: { client?: string; conversation?: string; delegate?: string; parent?: { run_id: string; root: string; agent: string } };
+  run_started: {
+    client?: string; conversation?: string; delegate?: string; parent?: { run_id: string; root: string; agent: string };
+    interrupts?: string; instructions?: string; imported?: number; client_tools?: { name: string }[];
+  };
+  message_received: { input: string; attachments?: Part[]; delegate?: string };
+  history_joined: { from?: string };
   turn_started: { turn: number; tools: object[]; servers: OfferedServer[] };
   model_call_finished: {
     turn: number; text: string; usage: Usage; duration_ms: number; tool_calls: { call_id: string; name: string; arguments: string }[];

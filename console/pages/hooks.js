@@ -17,14 +17,18 @@ export function useEvent(name, listener) {
   });
 }
 
+// How soon a failed first load is repeated, if its data would have set the interval.
+const retryMS = 5000;
+
 /**
  * Loads data when the key changes, on refresh, and at an interval while the tab is visible.
  * A failed reload keeps the data. Data that belongs to another key is never returned.
  * @template T
- * @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} keyParts @param {number} [intervalMS]
+ * @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} keyParts
+ * @param {number | ((data: T) => number)} [interval] In milliseconds; 0 stops the polling.
  * @returns {Query<T>}
  */
-export function useQuery(load, keyParts, intervalMS) {
+export function useQuery(load, keyParts, interval = 0) {
   const key = JSON.stringify(keyParts);
   const [state, setState] = useState(/** @type {Query<T> & {key: string}} */ ({ key }));
   const [generation, setGeneration] = useState(0);
@@ -33,17 +37,19 @@ export function useQuery(load, keyParts, intervalMS) {
     const controller = new AbortController();
     const { signal } = controller;
     async function poll() {
+      let intervalMS = typeof interval === "number" ? interval : retryMS;
       while (!signal.aborted) {
         const result = await load(signal).then((data) => ({ data, error: "" }), (error) => ({ error: messageOf(error) }));
         if (signal.aborted) return;
         setState((old) => ({ ...(old.key === key && old), key, ...result }));
+        if ("data" in result && typeof interval !== "number") intervalMS = interval(result.data);
         if (!intervalMS) return;
         do await sleep(intervalMS, signal); while (document.hidden && !signal.aborted);
       }
     }
     void poll();
     return () => controller.abort();
-  }, [key, generation, intervalMS]);
+  }, [key, generation]);
   return state.key === key ? state : {};
 }
 

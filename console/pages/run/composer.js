@@ -1,6 +1,6 @@
-// The forms that start a Run or send a follow-up.
+// The forms that start a Run or send a message to a conversation.
 import { listSpecs, post } from "../api.js";
-import { useQuery } from "../hooks.js";
+import { refresh, useQuery } from "../hooks.js";
 import { Fragment, h, useRef } from "../lib/preact.js";
 import { runLink } from "../router.js";
 import { DialogButton, Form, field } from "../ui/controls.js";
@@ -17,24 +17,33 @@ function encode(file) {
   });
 }
 
+const modes = [["queue", "Queue for later"], ["steer", "Steer the agent"], ["interrupt", "Interrupt the agent"]];
+
 /**
- * Posts a message and opens the new Run. Sending the same message again reuses its idempotency
- * key, so a lost response cannot start a second Run.
- * @param {{route: string, label: string, action: string, children?: Children}} props
+ * Posts a message, and opens its Run unless an earlier one continues. Repeating a failed request reuses its
+ * idempotency key, so a lost response cannot deliver the message twice.
+ * @param {{route: string, label: string, action: string, busy?: boolean, children?: Children}} props If busy is
+ *   true, the conversation has an unfinished Run, and the user chooses what the message does to it.
  */
-export function Composer({ route, label, action, children }) {
+export function Composer({ route, label, action, busy, children }) {
   const last = useRef({ body: "", key: "" });
-  /** @param {Record<string, string>} values @param {FormData} data */
-  async function submit({ spec, input }, data) {
+  /** @type {import("../ui/controls.js").Submit} */
+  async function submit({ spec, input, mode }, data, form) {
     const files = /** @type {File[]} */ (data.getAll("files")).filter((file) => file.name);
     const message = { spec, input, attachments: await Promise.all(files.map(encode)) };
     const body = JSON.stringify(message);
     if (body !== last.current.body) last.current = { body, key: "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-") };
     /** @type {Run} */
-    const run = await post(route, message, { "Idempotency-Key": last.current.key });
-    location.hash = runLink(run.run_id);
+    const run = await post(route, { ...message, mode }, { "Idempotency-Key": last.current.key });
+    if (!mode || mode === "interrupt") return location.assign(runLink(run.run_id));
+    last.current = { body: "", key: "" };
+    form.reset();
+    refresh();
   }
-  const extra = h("input", { type: "file", name: "files", multiple: true, "aria-label": "Attach images or files" });
+  const extra = [
+    busy && h("select", { name: "mode", "aria-label": "Delivery" }, modes.map(([value, title]) => h("option", { value }, title))),
+    h("input", { type: "file", name: "files", multiple: true, "aria-label": "Attach images or files" }),
+  ];
   return h(Form, { submit, label: action, extra }, children,
     field(label, h("textarea", { name: "input", rows: 2, required: true, placeholder: "Ctrl+Enter sends" })));
 }

@@ -1,94 +1,74 @@
-// The messages of a Run, between those of the other Runs in its conversation.
-import { get, path, query, statusOf } from "../api.js";
+// The branch of a conversation that contains a Run, links to the other branches, and the form for the next message.
+import { path } from "../api.js";
+import { plural } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useLayoutEffect, useRef } from "../lib/preact.js";
 import { link, runLink } from "../router.js";
-import { Panel, errorBox, icon } from "../ui/layout.js";
-import { Markdown } from "../ui/markdown.js";
-import { isFinished, runBadge, statusBadge } from "../ui/status.js";
-import { block, code, facts, text, time } from "../ui/text.js";
+import { Panel, errorBox } from "../ui/layout.js";
+import { badge, isFinished } from "../ui/status.js";
+import { facts, text, time } from "../ui/text.js";
+import { branchesOf, loadConversation } from "./branches.js";
 import { Composer } from "./composer.js";
-import { attachments } from "./parts.js";
+import { firstMessage, otherRun, responses } from "./messages.js";
 import { isOwn } from "./wait.js";
 
 /** @import { LiveRun } from "./stream.js" */
 
-/**
- * Loads all pages of a conversation. It is empty if the store does not support conversations.
- * @param {string} id @param {AbortSignal} signal
- */
-async function loadConversation(id, signal) {
-  /** @type {Run[]} */
-  const runs = [];
-  try {
-    for (;;) {
-      /** @type {{id: string, run_count: number, runs: Run[]}} */
-      const page = await get(path`/conversations/${id}` + query({ before: runs[0]?.run_id }), signal);
-      runs.unshift(...page.runs);
-      if (page.runs.length === 0 || runs.length >= page.run_count) return { id: page.id, runs };
-    }
-  } catch (error) {
-    if (statusOf(error) !== 400) throw error;
-    return { id, runs };
-  }
-}
-
 /** @param {{run: Run, live: LiveRun, caller: Caller}} props */
 export function Conversation({ run, live, caller }) {
-  const { data, error } = useQuery((signal) => loadConversation(run.run_id, signal), [run.run_id]);
-  const runs = data?.runs ?? [];
-  const position = runs.findIndex((other) => other.run_id === run.run_id);
-  const later = runs.slice(position + 1);
-  const latest = later.at(-1) ?? run;
+  const id = run.run_id;
+  const { started } = live.trace;
+  // The stream reports the changes of this Run, so only the others need polling. A sub-agent sees only its task.
+  const { data, error } = useQuery(async (signal) => (started?.parent ? { id, runs: [], line: undefined } : loadConversation(id, signal)), [id],
+    ({ runs }) => (runs.some((other) => other.run_id !== id && !isFinished(other)) ? 2000 : 0));
+  const branches = branchesOf(data?.runs.map((other) => (other.run_id === id ? run : other)) ?? []);
+  const shown = branches.find((branch) => branch.includes(run)) ?? [run];
+  const position = shown.indexOf(run);
+  const later = shown.slice(position + 1);
+  const line = shown === branches[0] && data?.line;
   const current = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const isEarlier = later.length > 0 && isFinished(run);
   useLayoutEffect(() => {
-    if (later.length > 0) current.current?.closest(".transcript")?.scrollTo(0, current.current.offsetTop - 16);
-  }, [later.length > 0]);
-  const aside = runs.length > 1 && h("a", { href: link("/runs", { conversation: data?.id }) }, `Run ${position + 1} of ${runs.length}`);
-  return h(Panel, { title: "Conversation", aside },
+    if (isEarlier) current.current?.closest(".transcript")?.scrollTo(0, current.current.offsetTop - 16);
+  }, [data === undefined]);
+  /** @param {Run} one */
+  const other = (one) => otherRun(one, Boolean(line && one.status !== "completed" && !line.includes(one.run_id)));
+  const aside = shown.length > 1 && h("a", { href: link("/runs", { conversation: data?.id }) }, `Run ${position + 1} of ${shown.length}`);
+  return h(Panel, { title: started?.parent ? "Task" : "Conversation", aside },
     errorBox(error),
+    branches.length > 1 && otherBranches(branches, shown),
     h("div", { class: "transcript", tabIndex: 0, role: "group", "aria-label": "Messages" }, h("div", { class: "stack padded messages" },
-      runs.slice(0, Math.max(position, 0)).map(otherRun),
-      h("div", { ref: current }, userMessage(run)), agentMessage(run, runs.length > 1 && "this Run", response(run, live)),
-      later.map(otherRun))),
-    isFinished(latest) && isOwn(latest, caller) && h("div", { class: "padded composer" },
-      h(Composer, { route: path`/runs/${latest.run_id}/follow-up`, label: "Follow-up message", action: "Send follow-up" })));
+      shown.slice(0, position).map(other),
+      h("div", { ref: current }, firstMessage(run, started)), responses(run, live, shown.length > 1 && "this Run"),
+      later.map(other))),
+    data && !started?.parent && isOwn(run, caller) && composer(shown, line ? data.id : undefined, branches.length > 1));
 }
 
-/** @param {Run} run */
-function userMessage(run) {
-  return h("div", { class: "message user" }, icon("user"), h("div", { class: "stack" },
-    facts(h("strong", null, text(run.scope.principal || run.scope.tenant)), time(run.started_at), run.retries && "retry"),
-    h("p", { class: "verbatim" }, text(run.input)), attachments(run.run_id, run.attachments)));
+/**
+ * Returns the form for the next message. Only the line accepts one while a Run is unfinished.
+ * @param {Run[]} branch @param {string | undefined} conversation Set if the branch is the line. @param {boolean} branched
+ */
+function composer(branch, conversation, branched) {
+  const busy = !branch.every(isFinished);
+  const route = conversation ? path`/conversations/${conversation}/messages` : path`/runs/${branch[branch.length - 1].run_id}/follow-up`;
+  const action = (busy && "Send message") || (branched && !conversation ? "Continue this branch" : "Send follow-up");
+  return (conversation || !busy) && h("div", { class: "padded composer" }, h(Composer, { route, label: "Follow-up message", action, busy }));
 }
 
-/** @param {Run} run @param {Children} note @param {Children} content */
-function agentMessage(run, note, content) {
-  return h("div", { class: "message" }, icon("bot"), h("div", { class: "stack" }, facts(h("strong", null, text(run.spec)), note), content));
-}
-
-/** @param {Run} run */
-function otherRun(run) {
-  return [userMessage(run), agentMessage(run, h("a", { href: runLink(run.run_id) }, "View Run"), [
-    h(Markdown, { source: run.text }), run.status !== "completed" && h("p", null, runBadge(run)),
-  ])];
-}
-
-/** @param {Run} run @param {LiveRun} live */
-function response(run, { trace, draft }) {
-  const { records, finished } = trace;
-  const lastText = records.findLast((record) => record.type === "model_call_finished")?.text;
-  return [
-    records.map((record) => {
-      if (record.type === "model_call_finished") return [record.text && h(Markdown, { source: record.text }), attachments(run.run_id, record.parts)];
-      return record.type === "tool_call_finished" && !record.parent_call_id && [
-        h("p", { class: "row muted" }, icon("wrench"), code(record.name), statusBadge(record.outcome)), attachments(run.run_id, record.parts),
-      ];
-    }),
-    draft && h(Markdown, { source: draft }),
-    !finished && run.status === "running" && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
-    finished?.text && finished.text !== lastText && h(Markdown, { source: finished.text }),
-    finished?.output && [h("h3", { class: "label" }, "Validated output"), block(finished.output, "Validated output")],
-    finished && finished.state !== "completed" && h("p", null, statusBadge(finished.state)),
-  ];
+/**
+ * Names each other branch by its first message that the shown branch lacks.
+ * @param {Run[][]} branches The line is the first. @param {Run[]} shown
+ */
+function otherBranches(branches, shown) {
+  const isLine = shown === branches[0];
+  const count = branches.length - 1;
+  return h("details", { class: "branches", open: !isLine },
+    h("summary", null, isLine ? `${count} other ${count === 1 ? "branch" : "branches"}, which the model does not see` : "This is not the current branch"),
+    h("ul", { class: "list" }, branches.filter((branch) => branch !== shown).map((branch) => {
+      const own = branch.filter((run) => !shown.includes(run));
+      const last = own[own.length - 1];
+      return h("li", { key: last.run_id },
+        h("a", { class: "truncate", href: runLink(last.run_id) }, branch === branches[0] && [badge("current", "good"), " "], text(own[0].input || last.run_id)),
+        facts(plural(own.length, "Run"), time(last.started_at)));
+    })));
 }

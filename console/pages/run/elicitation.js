@@ -2,7 +2,8 @@
 import { h } from "../lib/preact.js";
 import { Button, Form, field } from "../ui/controls.js";
 import { errorBox } from "../ui/layout.js";
-import { plain, text } from "../ui/text.js";
+import { block, exact, plain, text } from "../ui/text.js";
+import { isForClient } from "./trace.js";
 
 /** @typedef {{view: Children, read: (data: FormData) => unknown}} Control */
 
@@ -17,10 +18,17 @@ export function answerForm(wait, decide) {
     },
     extra: h(Button, { action: () => decide("answer", { decline: true }, "Request declined.") }, "Decline"),
   },
-  h("p", { class: "muted" }, wait.server
-    ? [text(wait.server), " requests this input. Your answer is sent to that server."]
-    : "The agent asks this. Your answer is sent to its model."),
-  requests.map(({ control }) => control.view));
+  purpose(wait), requests.map(({ control }) => control.view));
+}
+
+/** @param {Wait} wait */
+function purpose(wait) {
+  if (wait.server) return h("p", { class: "muted" }, text(wait.server), " requests this input. Your answer is sent to that server.");
+  if (!isForClient(wait)) return h("p", { class: "muted" }, "The agent asks this. Your answer is sent to its model.");
+  return [
+    h("p", { class: "muted" }, "The application that started this Run executes this tool and returns its result. If it cannot, you can enter a result for the model."),
+    wait.arguments && [h("h3", { class: "label" }, "Arguments"), block(wait.arguments, `Arguments of ${wait.name}`, exact)],
+  ];
 }
 
 /** @param {InputRequest} params @param {string} prefix @returns {Control} */

@@ -9,7 +9,7 @@ const maxBackoffMS = 10_000;
 const renderDelayMS = 40;
 
 // These records can change a Run's status or its waits.
-const statusRecords = new Set(["suspended", "resumed", "cancel_requested", "run_continued", "retry_scheduled", "run_finished"]);
+const statusRecords = new Set(["suspended", "resumed", "cancel_requested", "run_continued", "retry_scheduled", "history_joined", "run_finished"]);
 
 /** The state of a Run according to its stream. */
 export class LiveRun {

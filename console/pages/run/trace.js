@@ -21,6 +21,12 @@ import { totalTokens } from "../format.js";
 /** @type {Record<string, string>} */
 const waitNames = { task: "Waiting for a task", agent: "Waiting for sub-agents", conversation: "Queued" };
 
+/**
+ * Reports whether a wait is for the result of a tool that the Run's client executes.
+ * @param {Wait} wait
+ */
+export const isForClient = (wait) => wait.reason === "input" && !wait.server && Boolean(wait.name?.startsWith("client__"));
+
 export class Trace {
   /** @type {Span[]} */ spans = [];
   /** @type {RunRecord[]} */ records = [];
@@ -31,6 +37,8 @@ export class Trace {
   /** The number of sub-agents that the Run has started, and the usage of the finished ones' subtrees. */
   children = 0;
   childUsage = { tokens: 0, cost: 0 };
+  /** @type {Map<number, string>} The questions of ask_user, by the sequence number of their result. */
+  questions = new Map();
   /** @type {Map<string, Span>} */ #open = new Map();
   /** @type {Map<string, string>} The requested arguments by call ID. A refused call has no others. */
   #requested = new Map();
@@ -65,14 +73,16 @@ export class Trace {
         break;
       case "tool_call_finished":
         this.#call(record);
+        this.#noteQuestion(record);
         this.#close("call " + record.call_id, record, record.outcome);
         this.#close("wait " + record.call_id, record);
         this.totals.toolCalls++;
         break;
       case "suspended":
         // A wait is recorded again each time the Run suspends.
+        Object.assign(this.#span("wait " + record.call_id, "wait", `Waiting for ${isForClient(record) ? "the client" : record.reason}`, record),
+          { records: [record], idle: true });
         this.#close("retry", record);
-        Object.assign(this.#span("wait " + record.call_id, "wait", `Waiting for ${record.reason}`, record), { records: [record], idle: true });
         break;
       case "resumed":
         if (record.arguments) this.#requested.set(record.call_id, record.arguments);
@@ -82,6 +92,10 @@ export class Trace {
       case "retry_scheduled":
         this.#retry(record);
         break;
+      case "message_received":
+        this.#event("Steering message", record);
+        break;
+      case "history_joined":
       case "run_continued":
         this.#close("retry", record);
         break;
@@ -156,6 +170,14 @@ export class Trace {
     span.rule = record.rule ?? span.rule;
     span.records = [record];
     return span;
+  }
+
+  /** @param {RecordOf<"tool_call_finished">} record */
+  #noteQuestion({ name, call_id, seq, outcome }) {
+    if (name !== "ask_user" || outcome !== "ok") return;
+    const wait = this.records.findLast((record) => record.type === "suspended" && record.call_id === call_id);
+    const question = wait?.type === "suspended" && wait.input?.requests.question?.params.message;
+    if (question) this.questions.set(seq, question);
   }
 
   /**

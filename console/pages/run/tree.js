@@ -5,7 +5,7 @@ import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { runLink } from "../router.js";
 import { Panel, table } from "../ui/layout.js";
-import { elapsed, failureReason, runBadge } from "../ui/status.js";
+import { elapsed, failureReason, isFinished, runBadge } from "../ui/status.js";
 import { plain, text } from "../ui/text.js";
 
 /** @import { Trace } from "./trace.js" */
@@ -35,12 +35,13 @@ async function loadTree(root, conversation, signal) {
 }
 
 /**
- * Loads the tree of a Run that has a parent or children, and reloads it while the Run is unfinished.
+ * Loads the tree of a Run that has a parent or children, and reloads it while any of its Runs is unfinished.
  * @param {Trace} trace
  */
-export function useTree({ started, finished, children }) {
+export function useTree({ started, children }) {
   const root = started?.parent?.root ?? (children > 0 ? started?.run_id : undefined);
-  return useQuery(async (signal) => (root ? loadTree(root, started?.conversation ?? root, signal) : []), [root], root && !finished ? 2000 : 0);
+  return useQuery(async (signal) => (root ? loadTree(root, started?.conversation ?? root, signal) : []), [root],
+    (runs) => (runs.every(isFinished) ? 0 : 2000));
 }
 
 /** @param {RunRow[]} runs @param {string} current The ID of the Run whose page this is. */

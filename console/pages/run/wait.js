@@ -11,6 +11,7 @@ import { badge, statusBadge } from "../ui/status.js";
 import { RelativeTime, block, code, escapeJSON, exact, facts, text } from "../ui/text.js";
 import { answerForm } from "./elicitation.js";
 import { attachments } from "./parts.js";
+import { isForClient } from "./trace.js";
 
 /** @typedef {(operation: string, body: object, confirmation: string, edited?: string) => Promise<void>} Decide */
 /** @typedef {{run: Run, wait: Wait, caller: Caller}} Props */
@@ -59,7 +60,7 @@ function WaitCard({ run, wait, caller }) {
   return h("article", { ref, class: "panel wait", "aria-labelledby": id },
     h("div", { class: "panel-head" },
       h("h2", { id, class: "row", tabIndex: -1 }, code(wait.name ?? wait.server),
-        wait.reason === "approval" ? statusBadge(wait.class ?? "approval") : badge(wait.reason, "warn")),
+        wait.reason === "approval" ? statusBadge(wait.class ?? "approval") : badge(isForClient(wait) ? "client tool" : wait.reason, "warn")),
       facts(wait.origin && h("a", { href: runLink(wait.origin.run_id) }, "From the sub-agent ", text(wait.origin.agent)),
         h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)), ["expires ", h(RelativeTime, { at: wait.expires_at })])),
     h("div", { class: "columns padded" },

@@ -10,6 +10,7 @@ import { dependency, nextAttempt, statusBadge } from "../ui/status.js";
 import { block, code, exact, facts, plain, text } from "../ui/text.js";
 import { attachments } from "./parts.js";
 import { timeScale } from "./scale.js";
+import { isForClient } from "./trace.js";
 import { whyHeld } from "./wait.js";
 
 /** @import { Span, Trace } from "./trace.js" */
@@ -76,11 +77,14 @@ function note({ kind, records, children, child }) {
         "error" in last && last.error && h("p", null, text(last.error.message)),
       ];
     case "resumed": {
-      const [yes, no] = last.reason === "input" ? ["answered", "declined"] : ["approved", "denied"];
+      const answered = first.type === "suspended" && isForClient(first) ? "returned the result of" : "answered";
+      const [yes, no] = last.reason === "input" ? [answered, "declined"] : ["approved", "denied"];
       return h("p", null, text(last.by), ` ${last.approved ? yes : no} `, subject, last.arguments && " with edited arguments", last.why && [": ", exact(last.why)]);
     }
     case "retry_scheduled":
-      return last.dependency !== "agent" && text(last.because);
+      return last.dependency !== "agent" && last.dependency !== "conversation" && text(last.because);
+    case "message_received":
+      return h("p", { class: "truncate" }, last.delegate && ["via ", text(last.delegate), ": "], text(last.input));
     case "output_rejected":
       return text(last.feedback);
     case "cancel_requested":

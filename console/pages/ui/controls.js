@@ -78,7 +78,7 @@ export function Search({ label, value = "" }) {
   });
 }
 
-/** @typedef {(values: Record<string, string>, data: FormData) => Promise<unknown>} Submit */
+/** @typedef {(values: Record<string, string>, data: FormData, form: HTMLFormElement) => Promise<unknown>} Submit */
 
 /** @param {KeyboardEvent} event */
 function submitOnControlEnter(event) {
@@ -94,8 +94,9 @@ export function Form({ submit, label, danger, extra, children }) {
   /** @param {Event} event */
   function onSubmit(event) {
     event.preventDefault();
-    const data = new FormData(/** @type {HTMLFormElement} */ (event.currentTarget));
-    void run(() => submit(Object.fromEntries([...data].map(([name, value]) => [name, typeof value === "string" ? value : value.name])), data));
+    const form = /** @type {HTMLFormElement} */ (event.currentTarget);
+    const data = new FormData(form);
+    void run(() => submit(Object.fromEntries([...data].map(([name, value]) => [name, typeof value === "string" ? value : value.name])), data, form));
   }
   return h("form", { class: "stack", onSubmit, onKeyDown: submitOnControlEnter }, children, errorBox(error),
     h("div", { class: "row" }, h("button", { class: danger ? "danger" : "primary", "aria-disabled": busy }, label), extra));

@@ -19,7 +19,7 @@ export const statusBadge = (status) => badge(status, tones[status]);
 /** @type {Record<string, string>} */
 const dependencies = {
   model: "the model", mcp_server: "an MCP server", token_store: "the token store", lease: "a lease", task: "an MCP task", memory: "memory",
-  agent: "a sub-agent",
+  agent: "a sub-agent", conversation: "an earlier Run",
 };
 
 /** @param {string} name */
@@ -31,6 +31,7 @@ export const dependency = (name) => dependencies[name] ?? name;
  */
 export function runBadge(run, outcome) {
   if (outcome && outcome !== "ok") return badge(outcome === "unknown" ? "outcome unknown" : outcome, "bad");
+  if (run.waits_for === "conversation") return badge("queued", "warn");
   if (run.waits_for) return badge(`waiting for ${dependency(run.waits_for)}`, "warn");
   return run.status === "suspended" ? badge(`waiting for ${run.reason}`, "warn") : statusBadge(run.status);
 }

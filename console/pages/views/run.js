@@ -11,7 +11,7 @@ import { descendsFrom, treePanel, useTree } from "../run/tree.js";
 import { isOwn, waitCard } from "../run/wait.js";
 import { Waterfall } from "../run/waterfall.js";
 import { Button, copyButton } from "../ui/controls.js";
-import { Page, Panel, definitions, errorBox, loaded } from "../ui/layout.js";
+import { Page, Panel, definitions, errorBox, icon, loaded } from "../ui/layout.js";
 import { badge, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { code, facts, text, time } from "../ui/text.js";
 
@@ -36,12 +36,19 @@ export function RunView({ id, caller }) {
   }, loaded({ data: run, error }, (shown) => [
     h(Totals, { run: shown, trace, tree: tree.data }),
     errorBox(shown.error ? `${shown.error.kind}: ${shown.error.message}` : ""),
-    shown.waits.map((wait) => waitCard(shown, wait, caller)),
+    waits(shown, trace, caller),
     errorBox(tree.error), tree.data?.length ? treePanel(tree.data, id) : null,
     h("div", { class: client ? "" : "columns run" },
       !client && h(Conversation, { run: shown, live, caller }),
       h(Panel, { title: "Timeline", aside: h("span", { role: "status" }, connection) }, h(Waterfall, { trace, progress }))),
   ]));
+}
+
+/** @param {Run} run @param {Trace} trace @param {Caller} caller */
+function waits(run, { started }, caller) {
+  if (!started?.parent) return run.waits.map((wait) => waitCard(run, wait, caller));
+  return run.waits.length > 0 && h("div", { class: "row notice" }, icon("info"), h("p", null, `This sub-agent waits for ${run.reason}. `,
+    h("a", { href: runLink(started.parent.root) }, "Decide on the root Run"), ", once its other sub-agents have finished or suspended."));
 }
 
 /** @param {Run} run @param {Trace} trace */

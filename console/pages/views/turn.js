@@ -48,11 +48,12 @@ function diff(before, after) {
   return [...removed.slice(start).map((line) => "-" + line), ...added.slice(start).map((line) => "+" + line)].join("\n");
 }
 
+/** @param {string} label @param {string[]} [names] */
+const toolList = (label, names = []) => names.length > 0 && h("p", null, `${label}: `, code(names.join(", ")));
+
 /** @param {TurnRequest} turn @param {TurnChange} change */
 function changes(turn, change) {
   const added = turn.messages.length - change.kept_messages;
-  /** @param {string} label @param {string[]} [names] */
-  const toolList = (label, names = []) => names.length > 0 && h("p", null, `${label}: `, code(names.join(", ")));
   return [
     h("p", null, `Messages: ${number(change.kept_messages)} unchanged, ${number(added)} new`,
       change.removed_messages > 0 && `, ${number(change.removed_messages)} removed or rewritten`, "."),
