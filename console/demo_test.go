@@ -41,7 +41,7 @@ func TestDemo_AdministrationWorksAndEveryPageIsAccessible(t *testing.T) {
 	url, token := startDemo(t)
 	page := browser.Open(t, drive.Look{})
 	signIn(t, page, url, token)
-	for _, step := range []string{"manageTenant", "manageSpec", "manageToken", "pickTenant"} {
+	for _, step := range []string{"manageTenant", "manageSpec", "manageToken", "openFailures", "pickTenant"} {
 		scenario(t, page, "demo.js", step, nil, nil)
 	}
 	var names []string

@@ -40,6 +40,8 @@ var (
 	operator = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "root"}, Roles: []access.Role{access.Operator}}
 )
 
+var loopback = egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, AllowHTTP: true}
+
 // markup is a tool result that tries to inject HTML into the page.
 const markup = `<img src=x onerror="document.title='mine'"><b id="forged">bold</b> ` + "evil\u202etxt.exe\u0007"
 
@@ -50,6 +52,7 @@ type fixture struct {
 	url, apiURL string
 	runtime     *psych.Runtime
 	store       journal.Store
+	specs       map[string]spec.Version
 	shop        *mcptest.Server
 	crm         *mcptest.Server
 	authority   *mcptest.AuthorizationServer
@@ -119,24 +122,15 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	s.runtime, err = psych.New(psych.Options{
 		Model: psych.UseModel(s), MCP: &psych.MCP{TokenStore: tokens, Redirect: consents, Elicitation: true}, Store: store,
 		Approvals: approval.Rules{}, Sandbox: bubblewrap.New(bubblewrap.Options{}),
-		Egress: egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, AllowHTTP: true},
+		Egress: loopback, Prices: map[string]model.Prices{"default": {"*": {Input: 1000, Output: 1000}}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	specs := map[string]spec.Version{}
-	publish := func(name string, programs *spec.CodeExecution, servers ...spec.Server) {
-		version, err := spec.New(spec.Spec{Name: name, Model: spec.Model{Model: "gpt-5"}, MCPServers: servers, CodeExecution: programs})
-		if err != nil {
-			t.Fatal(err)
-		}
-		specs[name] = version
-	}
-	publish("support", &spec.CodeExecution{}, spec.Server{Name: "shop", URL: s.shop.URL()})
-	publish("sales", nil, spec.Server{Name: "crm", URL: s.crm.URL(), OAuth: &spec.OAuth{Grant: spec.GrantAuthorizationCode}})
-	publish("archive", nil, spec.Server{Name: "shop", URL: s.shop.URL(), Allow: []string{"find"}}, spec.Server{Name: "old", URL: gone.URL(), Optional: true})
+	s.publishSpecs(gone.URL())
 	api := httpapi.New(httpapi.Options{
-		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "root": operator}, Consents: consents, Specs: func() map[string]spec.Version { return specs },
+		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "root": operator}, Consents: consents,
+		Specs: func() map[string]spec.Version { return s.specs }, Currency: "EUR",
 	})
 	api.Mount("GET "+console.Path, console.Pages())
 	listening, err := api.Listen(t.Context(), httpapi.Listening{Address: "127.0.0.1:0"})
@@ -167,12 +161,38 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	return s
 }
 
+func (s *fixture) publishSpecs(unreachableURL string) {
+	gpt := spec.Model{Model: "gpt-5"}
+	shop := []spec.Server{{Name: "shop", URL: s.shop.URL()}}
+	crm := []spec.Server{{Name: "crm", URL: s.crm.URL(), OAuth: &spec.OAuth{Grant: spec.GrantAuthorizationCode}}}
+	s.specs = map[string]spec.Version{}
+	for _, one := range []spec.Spec{
+		{Name: "support", MCPServers: shop, CodeExecution: &spec.CodeExecution{}},
+		{Name: "sales", MCPServers: crm},
+		{Name: "archive", MCPServers: []spec.Server{{Name: "shop", URL: s.shop.URL(), Allow: []string{"find"}}, {Name: "old", URL: unreachableURL, Optional: true}}},
+		{Name: "team", Instructions: "Lead the <b>team</b>.", ClientTools: true, AcceptInstructions: true, AcceptHistory: true, Agents: []spec.Agent{
+			{Name: "crm_agent", Description: "Finds contacts.", Spec: &spec.Spec{Model: gpt, MCPServers: crm}},
+			{Name: "shop_agent", Description: "Looks after the shop.", Spec: &spec.Spec{Model: gpt, AskUser: true, Agents: []spec.Agent{
+				{Name: "stock_agent", Description: "Changes the stock.", Spec: &spec.Spec{Model: gpt, MCPServers: shop}},
+			}}},
+		}},
+	} {
+		one.Model = gpt
+		version, err := spec.New(one)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		s.specs[one.Name] = version
+	}
+}
+
 // Generate is the fixture's model. It calls the tool that the user names, or else repeats the last message. If
 // that starts with "pause", it waits for resumeModel in the middle of the response.
 func (s *fixture) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	usage := model.Usage{Input: new(int64(100)), Output: new(int64(10))}
 	last := request.Messages[len(request.Messages)-1]
 	if name, arguments, ok := strings.Cut(last.Text, " "); ok && last.Role == model.RoleUser && strings.Contains(name, "_") {
-		return model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: name, Arguments: arguments}}}, nil
+		return model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: name, Arguments: arguments}}, Usage: usage}, nil
 	}
 	if strings.HasPrefix(last.Text, "pause") {
 		onText("I read: ")
@@ -183,7 +203,7 @@ func (s *fixture) Generate(ctx context.Context, request model.Request, onText fu
 			return model.Response{}, ctx.Err()
 		}
 	}
-	return model.Response{Text: "I read: " + last.Text}, nil
+	return model.Response{Text: "I read: " + last.Text, Usage: usage}, nil
 }
 
 // signIn opens the console and signs in with a user's name, which is also the user's token.

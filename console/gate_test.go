@@ -2,14 +2,12 @@ package console_test
 
 import (
 	"fmt"
-	"net/netip"
 	"strings"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
-	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/mcptest"
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
@@ -25,7 +23,7 @@ func TestApprovals_ShowRuleAndLabelsAndAcceptEdits(t *testing.T) {
 			{Name: "no-leaks", Tools: []string{"shop__drop"}, When: "'untrusted' in labels", Then: "ask", Reason: "May delete\u202e data."},
 			{Name: "keep-root", Tools: []string{"shop__drop"}, When: "args.path == '/'", Then: "deny"},
 		},
-	}, egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, AllowHTTP: true})
+	}, loopback)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,6 +34,7 @@ func TestApprovals_ShowRuleAndLabelsAndAcceptEdits(t *testing.T) {
 	}
 	s.signIn("cho", drive.Look{}).Do(capture+`
 		await page.goto(given.url + "#/run/" + given.id);
+		await page.getByText("Send follow-up").waitFor();
 		await page.getByLabel("Follow-up message").fill(given.input);
 		await page.keyboard.press("Control+Enter");
 		const card = page.getByRole("article", { name: "shop__drop" });

@@ -13,6 +13,13 @@ import (
 // record stores a Run that consists of its start, its first turn and entries.
 func (s *fixture) record(id string, entries ...journal.Entry) {
 	s.t.Helper()
+	s.recordEach(id, func(int) time.Duration { return 0 }, entries...)
+}
+
+// recordEach is like record, and dates each record, counted from 0, by its offset from the start.
+func (s *fixture) recordEach(id string, offset func(int) time.Duration, entries ...journal.Entry) {
+	s.t.Helper()
+	start := time.Now().Add(-offset(len(entries) + 1))
 	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "gpt-5"}})
 	if err != nil {
 		s.t.Fatal(err)
@@ -22,7 +29,7 @@ func (s *fixture) record(id string, entries ...journal.Entry) {
 		journal.RunStarted{Spec: "support", Version: version.Hash(), Definition: version.Canonical(), Scope: ann.Scope, Input: "hello", Owner: "other"},
 		journal.TurnStarted{Turn: 1, Tools: []journal.OfferedTool{}, Servers: []journal.OfferedServer{}},
 	}, entries...) {
-		records = append(records, journal.Record{RunID: id, Seq: int64(i + 1), At: time.Now(), Entry: entry})
+		records = append(records, journal.Record{RunID: id, Seq: int64(i + 1), At: start.Add(offset(i)), Entry: entry})
 	}
 	if err := s.store.Append(s.t.Context(), id, 0, records); err != nil {
 		s.t.Fatal(err)

@@ -21,7 +21,7 @@ export async function approveFollowUp(page) {
   await press(page, "Approve");
   await see(page, "I read: dropped");
   await see(page, "I read: pause before the end");
-  await page.getByLabel("Follow-up message").waitFor();
+  await see(page, "Send follow-up");
   return page.url().split("/").at(-1);
 }
 

@@ -1,6 +1,6 @@
 // Scenarios for demo_test.go.
 import assert from "node:assert/strict";
-import { followUp, press, see, startRun, submit, visit } from "./helpers.js";
+import { followUp, press, see, seeRows, startRun, submit, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -19,6 +19,9 @@ export async function manageTenant(page) {
   await press(page, "Add secret");
   await submit(page, "Save", { Name: "desk-token", Value: "example" });
   await page.getByRole("button", { name: "Replace desk-token" }).waitFor();
+  await page.getByRole("combobox", { name: "Tenant" }).fill("");
+  await see(page, "Credentials of all tenants");
+  await page.getByRole("row", { name: "desk-token initech" }).waitFor();
 }
 
 /** @type {Scenario} */
@@ -29,6 +32,7 @@ export async function manageSpec(page) {
   await page.getByRole("link", { name: "assistant" }).click();
   await press(page, "Edit assistant");
   const definition = await page.getByRole("textbox", { name: "Definition" }).inputValue();
+  assert.deepEqual(definition.match(/^\w+/gm), ["name", "instructions", "model", "limits"]);
   await submit(page, "Save", { Definition: definition.replace("helpful", "concise") });
   await page.getByLabel("Current definition").getByText("concise").waitFor();
   await press(page, /^Roll back to/);
@@ -45,9 +49,11 @@ export async function manageToken(page) {
   const caller = () => page.request.get(new URL("/v1/caller", page.url()).href, { headers });
   assert.deepEqual((await (await caller()).json()).scope, { tenant: "initech", principal: "deploy" });
   await page.keyboard.press("Escape");
+  await visit(page, "tokens");
+  await see(page, "API tokens of all tenants");
   await press(page, "Revoke ci");
   await submit(page, "Revoke");
-  await see(page, "This tenant has no stored tokens.");
+  await see(page, "These tenants have no stored tokens.");
   assert.equal((await caller()).status(), 401);
 }
 
@@ -63,6 +69,32 @@ export async function pickTenant(page) {
   assert.equal(await page.getByRole("cell", { name: "acme/" }).count(), 0);
 }
 
+/**
+ * The demo's older failures are failed Runs and refused gateway calls.
+ * @type {Scenario}
+ */
+export async function openFailures(page) {
+  await visit(page, "overview");
+  const chart = page.locator(".chart", { has: page.getByRole("img", { name: "Failures over time" }) });
+  const plot = chart.locator(".u-over");
+  await plot.scrollIntoViewIfNeeded();
+  const box = await plot.boundingBox();
+  assert.ok(box);
+  let count = 0;
+  for (let bar = 0; !count; bar++) {
+    assert.ok(bar < 24, "no bar has failures");
+    await plot.hover({ position: { x: (box.width * (bar + 0.5)) / 24, y: 50 } });
+    await page.evaluate(() => new Promise(requestAnimationFrame));
+    count = Number(await chart.locator(".legend strong").innerText());
+  }
+  await page.mouse.down();
+  await page.mouse.up();
+  await page.waitForURL(/failed=true/);
+  await page.getByRole("group", { name: "Runs" }).waitFor();
+  await seeRows(page, count);
+  assert.equal(await page.locator("tbody .reason").count(), count);
+}
+
 /** @type {(route: string, ...texts: string[]) => (page: Page) => Promise<void>} */
 const view = (route, ...texts) => async (page) => {
   await visit(page, route);
@@ -73,6 +105,7 @@ const view = (route, ...texts) => async (page) => {
 const pages = {
   overview: view("overview", "warehouse", "Please refund it", "Chart data"),
   runs: view("runs", "Next page"),
+  failures: view("runs?failed=true", "output token limit", "refused"),
   approvals: view("waiting", "acme/demo asked", "Please refund it"),
   empty: view("runs?q=nothing", "No Runs match."),
   async run(page) {
@@ -89,6 +122,11 @@ const pages = {
     await see(page, "notes.txt");
     await page.getByRole("img", { name: "Attachment" }).waitFor();
     await see(page, "Send follow-up");
+  },
+  async turn(page) {
+    await page.getByRole("button", { name: /^demo-large/ }).last().click();
+    await page.getByRole("link", { name: "View the request" }).click();
+    await see(page, "Change from turn 1");
   },
   async refused(page) {
     await visit(page, "runs?kind=gateway&q=delete_order&status=completed");

@@ -12,6 +12,17 @@ export const see = (page, text) => page.getByText(text).filter({ visible: true }
 /** @param {Page} page @param {string | RegExp} name */
 export const press = (page, name) => page.getByRole("button", { name, exact: true }).first().click();
 
+/** @param {Page} page @param {string} name */
+export const follow = (page, name) => page.getByRole("link", { name }).first().click();
+
+/**
+ * Saves a screenshot if the -screenshots flag is set.
+ * @param {Page} page @param {Record<string, string>} given @param {string} name
+ */
+export async function capture(page, { screenshots }, name) {
+  if (screenshots) await page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
+}
+
 /**
  * Fills in the open dialog and presses one of its buttons.
  * @param {Page} page @param {string} button @param {Record<string, string>} [fields]
@@ -31,6 +42,7 @@ export async function startRun(page, input) {
 
 /** @param {Page} page @param {string} input */
 export async function followUp(page, input) {
+  await see(page, "Send follow-up");
   await page.getByLabel("Follow-up message").fill(input);
   await page.keyboard.press("Control+Enter");
 }

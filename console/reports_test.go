@@ -1,0 +1,34 @@
+package console_test
+
+import (
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/journal"
+	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	"github.com/psych-systems/psych-go/model"
+)
+
+func TestReports_ShowBudgetSharedFailuresAndShortenedWaits(t *testing.T) {
+	s := newFixture(t)
+	budget := model.Budget{Monthly: model.Allowance{MaxCost: new(2.0), MaxTokens: new(int64(5000))}}
+	if err := s.runtime.Reload(map[string]psych.Tenant{"*": {Budget: budget}}, approval.Rules{}, loopback); err != nil {
+		t.Fatal(err)
+	}
+	s.start("ann", "archive", "hello") // one of its servers is down
+	s.recordEach("run_slow", func(i int) time.Duration { return []time.Duration{0, 0, 1, 1, 901, 901, 902, 902}[i] * time.Second },
+		journal.ModelCallFinished{Turn: 1, Model: "small", DurationMS: 1000, ToolCalls: []journal.RequestedCall{{CallID: "call", Name: "shop__drop", Arguments: "{}"}}},
+		journal.Suspended{Reason: journal.ReasonApproval, CallID: "call", Name: "shop__drop"},
+		journal.Resumed{Reason: journal.ReasonApproval, CallID: "call", Approved: true, By: "cho"},
+		journal.ToolCallStarted{CallID: "call", Name: "shop__drop", Arguments: []byte("{}")},
+		journal.ToolCallFinished{CallID: "call", Name: "shop__drop", Outcome: journal.OutcomeOK},
+		journal.RunFinished{State: journal.StateCompleted})
+	page := s.signIn("root", drive.Look{})
+	given := object{"screenshots": *screenshots}
+	for _, step := range []string{"viewLongWait", "compareFailingServers", "viewUsage"} {
+		scenario(t, page, "reports.js", step, given, nil)
+	}
+	checkAccessible(t, page)
+}

@@ -1,0 +1,73 @@
+// Scenarios for conversation_test.go. A Run that waits for an approval stands for one that is busy.
+import assert from "node:assert/strict";
+import { capture, follow, followUp, press, see, visit } from "./helpers.js";
+
+/** @import { Page } from "playwright-core" */
+/** @import { Scenario } from "./helpers.js" */
+
+/** @param {Page} page @param {string} mode @param {string} input */
+async function send(page, mode, input) {
+  await page.getByLabel("Delivery").selectOption(mode);
+  await page.getByLabel("Follow-up message").fill(input);
+  await press(page, "Send message");
+  await page.locator(".message", { hasText: input }).first().waitFor();
+  await page.waitForFunction(() => document.querySelector("textarea")?.value === "");
+}
+
+/** @type {Scenario} */
+export async function queueAndSteer(page, given) {
+  await visit(page, "run/" + given.id);
+  await see(page, "Approve");
+  await send(page, "queue", "Then <b>wrap</b> it.");
+  await send(page, "steer", "Mind the lid.");
+  await see(page, "queued");
+  await see(page, "waits for the next turn");
+  await capture(page, given, "queued");
+  await press(page, "Approve");
+  await see(page, "I read: Then <b>wrap</b> it.");
+  const texts = await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts();
+  assert.deepEqual(texts.map((one) => one.trim()),
+    ["shop__drop {}", "Mind the lid.", "I read: Mind the lid.", "Then <b>wrap</b> it.", "I read: Then <b>wrap</b> it."]);
+  await capture(page, given, "steered");
+}
+
+/** @type {Scenario} */
+export async function interrupt(page, given) {
+  await followUp(page, "shop__drop {}");
+  await see(page, "Approve");
+  await send(page, "interrupt", "Stop that.");
+  await see(page, "I read: Stop that.");
+  await see(page, "interrupted a Run");
+  await see(page, "aborted");
+  await see(page, "Mind the lid.");
+  await capture(page, given, "interrupted");
+}
+
+/** @type {Scenario} */
+export async function branch(page, given) {
+  const route = new URL(`/v1/runs/${given.id}/follow-up`, page.url()).href;
+  const response = await page.request.post(route, { headers: { Authorization: "Bearer cho" }, data: { input: "Start over." } });
+  await visit(page, "run/" + (await response.json()).run_id);
+  await see(page, "I read: Start over.");
+  await page.getByText("1 other branch").click();
+  assert.equal(await page.getByText("Stop that.").count(), 0);
+  await capture(page, given, "line");
+  await follow(page, "Then <b>wrap</b> it.");
+  await see(page, "This is not the current branch");
+  await capture(page, given, "branch");
+  await page.getByLabel("Follow-up message").fill("Back again.");
+  await press(page, "Continue this branch");
+  await see(page, "I read: Back again.");
+  await see(page, "1 other branch");
+  await see(page, "Run 5 of 5");
+}
+
+/** @type {Scenario} */
+export async function returnClientResult(page, given) {
+  await visit(page, "run/" + given.id);
+  for (const text of ["started by helpdesk", "Be <b>brief</b>.", "2 earlier messages", "Waiting for the client"]) await see(page, text);
+  await page.getByRole("article", { name: "client tool" }).getByRole("textbox", { name: "Result" }).fill("Oslo");
+  await capture(page, given, "client-tool");
+  await press(page, "Send");
+  await see(page, "I read: Oslo");
+}
