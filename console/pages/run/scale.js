@@ -1,7 +1,5 @@
 // The time axis of the waterfall. It shortens long waits, which would otherwise leave no room for the calls.
 
-/** @import { Span } from "./trace.js" */
-
 /**
  * @typedef {object} Scale
  * @property {(time: number) => number} position Maps a time to a fraction of the axis.
@@ -9,28 +7,12 @@
  */
 
 /**
- * Returns the periods in which a Run was idle, in order and without overlaps.
- * @param {Span[]} spans In the order of their start. @param {number} end
- */
-function idlePeriods(spans, end) {
-  /** @type {Scale["shortened"]} */
-  const periods = [];
-  for (const span of spans.filter(({ idle }) => idle)) {
-    const last = periods.at(-1);
-    const to = span.end ?? end;
-    if (last && span.start <= last.to) last.to = Math.max(last.to, to);
-    else periods.push({ from: span.start, to });
-  }
-  return periods;
-}
-
-/**
  * Returns a linear scale, unless the Run was idle for most of its time. The idle periods then share less than a
  * third of the axis.
- * @param {Span[]} spans @param {number} start @param {number} end @returns {Scale}
+ * @param {import("./trace.js").Trace["idle"]} periods @param {number} start @param {number} end @returns {Scale}
  */
-export function timeScale(spans, start, end) {
-  const idle = idlePeriods(spans, end);
+export function timeScale(periods, start, end) {
+  const idle = periods.map(({ from, to = end }) => ({ from, to }));
   const active = Math.max(1, idle.reduce((rest, { from, to }) => rest - (to - from), end - start));
   const longest = active / (2 * idle.length + 2);
   const shortened = end - start > 2 * active ? idle.filter(({ from, to }) => to - from > longest) : [];

@@ -8,7 +8,6 @@ import { totalTokens } from "../format.js";
  * @property {number} start Unix milliseconds.
  * @property {number} [end] Absent while the span is open.
  * @property {string} [outcome]
- * @property {boolean} [idle] Set for a wait during which neither the Run nor its sub-agents work.
  * @property {string} [child] The Run that a call of a sub-agent started.
  * @property {string} [callID]
  * @property {string} [arguments]
@@ -37,6 +36,8 @@ export class Trace {
   /** The number of sub-agents that the Run has started, and the usage of the finished ones' subtrees. */
   children = 0;
   childUsage = { tokens: 0, cost: 0 };
+  /** @type {{from: number, to?: number}[]} The periods in which neither the Run nor its sub-agents worked. */
+  idle = [];
   /** @type {Map<number, string>} The questions of ask_user, by the sequence number of their result. */
   questions = new Map();
   /** @type {Map<string, Span>} */ #open = new Map();
@@ -51,6 +52,7 @@ export class Trace {
   /** @param {RunRecord} record */
   add(record) {
     this.records.push(record);
+    this.#trackIdle(record);
     if ("usage" in record) {
       const totals = record.type === "child_finished" ? this.childUsage : this.totals;
       totals.tokens += totalTokens(record.usage);
@@ -80,8 +82,7 @@ export class Trace {
         break;
       case "suspended":
         // A wait is recorded again each time the Run suspends.
-        Object.assign(this.#span("wait " + record.call_id, "wait", `Waiting for ${isForClient(record) ? "the client" : record.reason}`, record),
-          { records: [record], idle: true });
+        this.#span("wait " + record.call_id, "wait", `Waiting for ${isForClient(record) ? "the client" : record.reason}`, record).records = [record];
         this.#close("retry", record);
         break;
       case "resumed":
@@ -98,6 +99,8 @@ export class Trace {
       case "history_joined":
       case "run_continued":
         this.#close("retry", record);
+        // An authorization has no record of its own.
+        for (const [key, { records: [first] }] of this.#open) if (first.type === "suspended" && first.reason === "authorization") this.#close(key, record);
         break;
       case "context_compacted":
         this.#event("Context compacted", record);
@@ -115,6 +118,15 @@ export class Trace {
         this.finished = record;
         for (const key of this.#open.keys()) this.#close(key, record, record.state);
     }
+  }
+
+  /** @param {RunRecord} record */
+  #trackIdle(record) {
+    if (record.type === "message_received") return; // it does not end a wait
+    const last = this.idle.at(-1);
+    const waits = record.type === "suspended" || (record.type === "retry_scheduled" && record.dependency !== "agent");
+    if (!waits && last) last.to ??= Date.parse(record.at);
+    if (waits && (!last || last.to)) this.idle.push({ from: Date.parse(record.at) });
   }
 
   /**
@@ -189,7 +201,6 @@ export class Trace {
     const last = this.spans.at(-1);
     const previous = last?.records[0];
     if (last && previous?.type === record.type && previous.dependency === record.dependency) this.#open.set("retry", last);
-    const span = this.#span("retry", "wait", waitNames[record.dependency] ?? "Waiting to retry", record);
-    Object.assign(span, { records: [record], end: undefined, idle: record.dependency !== "agent" });
+    Object.assign(this.#span("retry", "wait", waitNames[record.dependency] ?? "Waiting to retry", record), { records: [record], end: undefined });
   }
 }

@@ -25,7 +25,7 @@ export function Waterfall({ trace, progress }) {
   const start = Date.parse(trace.records[0].at);
   // The browser's clock may be behind the server's.
   const end = Math.max(start + 1, Date.parse(trace.records[trace.records.length - 1].at), trace.finished ? 0 : now);
-  const axis = { start, end, progress, ...timeScale(trace.spans, start, end) };
+  const axis = { start, end, progress, ...timeScale(trace.idle, start, end) };
   return h("div", { class: "waterfall" },
     h("div", { class: "axis", "aria-hidden": true }, h("span", null, "Step"),
       h("span", { class: "ticks" }, h("span", null, "0"), h("span", null, duration(end - start))), h("span", { class: "number" }, "Duration")),
@@ -38,10 +38,10 @@ function Row({ span, axis, expanded = false }) {
   const [open, setOpen] = useState(expanded);
   const length = (span.end ?? axis.end) - span.start;
   const [left, right] = [span.start, span.start + length].map((time) => 100 * axis.position(time));
-  const shortened = span.idle && axis.shortened.some(({ from, to }) => from <= span.start && span.start < to);
+  const shortened = span.kind === "wait" && axis.shortened.some(({ from, to }) => from < span.start + length && span.start < to);
   const problem = span.outcome !== "ok" && span.outcome;
   const progress = !span.end && axis.progress.get(span.callID ?? "");
-  return h("li", { "data-kind": span.kind, "data-failed": Boolean(problem), "data-running": !span.end, "data-shortened": Boolean(shortened) },
+  return h("li", { "data-kind": span.kind, "data-failed": Boolean(problem), "data-running": !span.end, "data-shortened": shortened },
     h("button", { class: "span", "aria-expanded": open, onClick: () => setOpen(!open) },
       h("span", { class: "name", title: plain(span.name) }, icon(icons[span.kind]), exact(span.name), problem && statusBadge(problem)),
       h("span", { class: "track" }, h("i", { style: { left: `${left}%`, width: `${right - left}%` } })),
