@@ -32,7 +32,7 @@ export async function manageSpec(page) {
   await page.getByRole("link", { name: "assistant" }).click();
   await press(page, "Edit assistant");
   const definition = await page.getByRole("textbox", { name: "Definition" }).inputValue();
-  assert.deepEqual(definition.match(/^\w+/gm), ["name", "instructions", "model", "limits"]);
+  assert.deepEqual(definition.match(/^\w+/gm), ["name", "instructions", "model"]);
   await submit(page, "Save", { Definition: definition.replace("helpful", "concise") });
   await page.getByLabel("Current definition").getByText("concise").waitFor();
   await press(page, /^Roll back to/);
