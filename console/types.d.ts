@@ -29,6 +29,7 @@ interface RunRow extends Summary {
 interface Run extends Summary {
   seq: number; input: string; text: string; error: Failure | null; waits: Wait[];
   attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>; messages?: SteeringMessage[];
+  warnings?: string[];
 }
 
 interface SteeringMessage { at: string; input: string; attachments?: Part[] }

@@ -65,6 +65,7 @@ export async function branch(page, given) {
 /** @type {Scenario} */
 export async function returnClientResult(page, given) {
   await visit(page, "run/" + given.id);
+  await press(page, "Approve"); // a client's tool counts as a write
   for (const text of ["started by helpdesk", "Be <b>brief</b>.", "2 earlier messages", "Waiting for the client"]) await see(page, text);
   await page.getByRole("article", { name: "client tool" }).getByRole("textbox", { name: "Result" }).fill("Oslo");
   await capture(page, given, "client-tool");

@@ -30,8 +30,10 @@ export async function viewUsage(page, given) {
   await see(page, "110 of 5,000");
   await page.getByRole("img", { name: "Cost over time" }).waitFor();
   await capture(page, given, "budget");
-  await page.getByLabel("Date range").selectOption("Last month");
+  await visit(page, "usage?from=2020-01-01&to=2020-01-31");
   await see(page, "No model usage is recorded in this period.");
+  await page.getByLabel("Date range").selectOption("Last 7 days");
+  await page.getByRole("cell", { name: "archive" }).waitFor();
   await page.getByLabel("First day").fill("2999-01-01");
   await see(page, "The first day is after the last day.");
 }

@@ -2,11 +2,13 @@
 
 /** @type {Record<string, string>} The fields of each part of a Spec, by the key under which the part appears. */
 const fields = {
-  spec: "name instructions model mcp_servers tools agents ask_user client_tools accept_instructions accept_history code_execution limits output_schema",
+  spec: "name instructions model mcp_servers peers tools agents ask_user client_tools accept_instructions accept_history code_execution limits " +
+    "output_schema",
   model: "model endpoint temperature top_p max_output_tokens reasoning_effort context_tokens extra_body fallback",
   fallback: "endpoint model",
   mcp_servers: "name url transport launcher credential credential_header credential_scheme headers client_certificate client_key allow optional " +
     "preload session oauth timeout",
+  peers: "name url credential credential_header credential_scheme headers client_certificate client_key oauth optional timeout",
   oauth: "grant preregistered_client_id client_secret_credential issuer scopes token_endpoint_auth_method private_key_credential cimd_url " +
     "allow_dynamic_registration application_type client_name redirect_uris assertion_credential identity_provider dpop",
   identity_provider: "issuer client_id client_secret_credential id_token_credential",

@@ -65,7 +65,8 @@ function WaitCard({ run, wait, caller }) {
         h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)), ["expires ", h(RelativeTime, { at: wait.expires_at })])),
     h("div", { class: "columns padded" },
       h("div", { class: "stack" }, h("h3", { class: "label" }, text(scopeName(run.scope)), " asked"),
-        h("blockquote", { class: "request verbatim", tabIndex: 0 }, text(run.input)), attachments(run.run_id, run.attachments),
+        [run, ...run.messages ?? []].map((message) =>
+          [h("blockquote", { class: "request verbatim", tabIndex: 0 }, text(message.input)), attachments(run.run_id, message.attachments)]),
         run.follows && h("a", { href: runLink(run.run_id) }, "Read the earlier messages")),
       wait.reason === "approval" && h(Approval, { wait, caller, decide }),
       wait.reason === "input" && answerForm(wait, decide),

@@ -43,6 +43,9 @@ export function errorBox(message, action) {
   return message ? h("div", { class: "error", role: "alert" }, icon("info"), h("p", null, text(message)), action) : null;
 }
 
+/** @param {...Children} content */
+export const notice = (...content) => h("div", { class: "row notice" }, icon("info"), h("p", null, content));
+
 /**
  * Shows a query's error, and its data or a placeholder.
  * @template T

@@ -11,7 +11,7 @@ import { descendsFrom, treePanel, useTree } from "../run/tree.js";
 import { isOwn, waitCard } from "../run/wait.js";
 import { Waterfall } from "../run/waterfall.js";
 import { Button, copyButton } from "../ui/controls.js";
-import { Page, Panel, definitions, errorBox, icon, loaded } from "../ui/layout.js";
+import { Page, Panel, definitions, errorBox, loaded, notice } from "../ui/layout.js";
 import { badge, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { code, facts, text, time } from "../ui/text.js";
 
@@ -36,6 +36,7 @@ export function RunView({ id, caller }) {
   }, loaded({ data: run, error }, (shown) => [
     h(Totals, { run: shown, trace, tree: tree.data }),
     errorBox(shown.error ? `${shown.error.kind}: ${shown.error.message}` : ""),
+    shown.warnings?.map((warning) => notice(text(warning))),
     waits(shown, trace, caller),
     errorBox(tree.error), tree.data?.length ? treePanel(tree.data, id) : null,
     h("div", { class: client ? "" : "columns run" },
@@ -47,8 +48,8 @@ export function RunView({ id, caller }) {
 /** @param {Run} run @param {Trace} trace @param {Caller} caller */
 function waits(run, { started }, caller) {
   if (!started?.parent) return run.waits.map((wait) => waitCard(run, wait, caller));
-  return run.waits.length > 0 && h("div", { class: "row notice" }, icon("info"), h("p", null, `This sub-agent waits for ${run.reason}. `,
-    h("a", { href: runLink(started.parent.root) }, "Decide on the root Run"), ", once its other sub-agents have finished or suspended."));
+  return run.waits.length > 0 && notice(`This sub-agent waits for ${run.reason}. `,
+    h("a", { href: runLink(started.parent.root) }, "Decide on the root Run"), ", once its other sub-agents have finished or suspended.");
 }
 
 /** @param {Run} run @param {Trace} trace */

@@ -5,7 +5,7 @@ import { number, plural } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { runLink, turnLink } from "../router.js";
-import { Page, Panel, icon, loaded } from "../ui/layout.js";
+import { Page, Panel, icon, loaded, notice } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { block, code, diffLines, exact, facts, text } from "../ui/text.js";
 import { ToolRow } from "./tools.js";
@@ -23,7 +23,7 @@ export function TurnView({ id, params: { n = "1" } }) {
     data.turn < data.turns && h("a", { key: "next", class: "button", href: turnLink(id, data.turn + 1) }, "Next turn"),
   ];
   return h(Page, { title: data ? `Request of turn ${data.turn} of ${data.turns}` : "Request", subtitle, actions }, loaded(request, (turn) => [
-    turn.missing?.map((sentence) => h("p", { class: "row notice" }, icon("info"), text(sentence))),
+    turn.missing?.map((sentence) => notice(text(sentence))),
     turn.change && h(Panel, { title: `Change from turn ${turn.turn - 1}` }, h("div", { class: "stack padded" }, changes(turn, turn.change))),
     h(Panel, { title: "Instructions" }, h("div", { class: "padded" },
       turn.instructions ? block(turn.instructions, "Instructions") : h("p", { class: "muted" }, "There are no instructions."))),
