@@ -17,7 +17,11 @@ function encode(file) {
   });
 }
 
-const modes = [["queue", "Queue for later"], ["steer", "Steer the agent"], ["interrupt", "Interrupt the agent"]];
+const modes = [
+  ["queue", "Queue", "Starts a Run after the earlier ones have finished."],
+  ["steer", "Steer", "The model reads it at its next turn."],
+  ["interrupt", "Interrupt", "Cancels the Run in progress and starts the next."],
+];
 
 /**
  * Posts a message, and opens its Run unless an earlier one continues. Repeating a failed request reuses its
@@ -41,7 +45,7 @@ export function Composer({ route, label, action, busy, children }) {
     refresh();
   }
   const extra = [
-    busy && h("select", { name: "mode", "aria-label": "Delivery" }, modes.map(([value, title]) => h("option", { value }, title))),
+    busy && h("select", { name: "mode", "aria-label": "Delivery" }, modes.map(([value, name, title]) => h("option", { value, title }, name))),
     h("input", { type: "file", name: "files", multiple: true, "aria-label": "Attach images or files" }),
   ];
   return h(Form, { submit, label: action, extra }, children,
