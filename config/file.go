@@ -69,7 +69,7 @@ func (written) WhyNot(field string) string {
 		return "set it under model or models.NAME"
 	case "mcpServers":
 		return "import an MCP client's file with: runtime init --from FILE"
-	case "mcp_servers", "instructions", "limits", "tools", "code_execution":
+	case "mcp_servers", "agents", "peers", "instructions", "limits", "tools", "code_execution":
 		return "set it in a Spec"
 	default:
 		return ""

@@ -68,7 +68,7 @@ URL in the Spec or in one of its sub-agents. On a terminal, the command prompts 
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&transport, "transport", string(messages.TransportHTTP), "http (Streamable HTTP) or sse (the older HTTP+SSE)")
+	flags.StringVar(&transport, "transport", string(messages.TransportHTTP), "http (Streamable HTTP), sse (the older HTTP+SSE) or a2a (a remote agent)")
 	flags.StringVar(&credential, "credential", "", "the `NAME` of the credential to send (default: none)")
 	flags.StringVar(&settings, "spec", "", "take the server's settings from the Spec in a `FILE`")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
@@ -78,7 +78,7 @@ URL in the Spec or in one of its sub-agents. On a terminal, the command prompts 
 	cmd.MarkFlagsMutuallyExclusive("spec", "transport")
 	cmd.MarkFlagsMutuallyExclusive("spec", "credential")
 	_ = cmd.MarkFlagFilename("spec", "yaml", "yml", "json")
-	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions([]string{"http", "sse"}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions([]string{"http", "sse", "a2a"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 

@@ -40,7 +40,7 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	api := httpapi.New(httpapi.Options{
 		Runtime: runtime.Runtime, Access: callers, Specs: specs.all, Consents: runtime.consents, Metrics: runtime.telemetry.Handler(runtime.Runtime),
 		Rate: settings.Rate, Burst: settings.Burst, CORSOrigins: origins, Logger: logger,
-		PrincipalHeader: settings.PrincipalHeader, Currency: d.Config.Currency,
+		PrincipalHeader: settings.PrincipalHeader, Currency: d.Config.Currency, PublicURL: settings.PublicURL, Proxied: settings.BehindProxy,
 	})
 	provider := cmp.Or(settings.OIDC, &config.OIDC{})
 	clients := gateway.New(gateway.Options{
@@ -48,7 +48,7 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 		Secure: settings.TLS.Certificate != "", Proxied: settings.BehindProxy,
 	})
 	for pattern, handler := range map[string]http.Handler{
-		gateway.Path: clients, gateway.Metadata: clients,
+		gateway.Path: clients, gateway.Metadata: clients, gateway.AgentPath: clients, gateway.AgentMetadata: clients,
 		"GET " + console.Path: console.Pages(), "GET /{$}": http.RedirectHandler(console.Path, http.StatusFound),
 	} {
 		api.Mount(pattern, handler)

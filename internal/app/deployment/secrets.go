@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -60,11 +61,11 @@ func (d *Deployment) processSecret(name string) (secret.Text, error) {
 		}
 	}
 	var alternative string
-	if d.Config.Secrets.Environment && envref.IsName(name) {
+	if d.Config.Secrets.Environment && envref.IsName(name) && !secretname.LooksLikeValue(name) {
 		alternative = "set the environment variable " + name + ", or "
 	}
 	return secret.Text{}, failure.New(failure.KindCredentialNotFound,
-		fmt.Sprintf(`process credential %q not found; %sadd it to the secrets file under tenant "*" and principal "*"`, name, alternative), nil)
+		fmt.Sprintf(`process credential %s not found; %sadd it to the secrets file under tenant "*" and principal "*"`, secretname.Quote(name), alternative), nil)
 }
 
 // CheckSecrets reports any problem in the secrets file, if there is one.

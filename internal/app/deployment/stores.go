@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
@@ -109,7 +110,7 @@ func (d *Deployment) tokens(ctx context.Context) (tokenstore.Store, error) {
 	sealed, err := tokenstore.Seal(store, keys[0], keys[1:]...)
 	if err != nil {
 		_ = store.Close()
-		return nil, d.Errorf("the token key %q cannot be used: %v", d.Config.Secrets.TokenKey, err)
+		return nil, d.Errorf("the token key %s cannot be used: %v", secretname.Quote(d.Config.Secrets.TokenKey), err)
 	}
 	return sealed, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -168,6 +169,9 @@ func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) 
 		return err
 	}
 	result.Version, c.specs = version.Hash(), append(c.specs, version.Tree()...)
+	for _, pasted := range policy.PastedSecrets(version) {
+		c.warn("%s: %s", in.path, pasted.Warning())
+	}
 	for _, one := range members("", version, 0) {
 		c.warnAboutSpec(strings.TrimSuffix(in.path+": "+one.prefix, ": "), one.Spec)
 	}
