@@ -116,7 +116,7 @@ func (h *Handler) await(ctx context.Context, run *agentrun.Snapshot) (*agentrun.
 	ctx, stop := h.LimitWait(ctx)
 	defer stop()
 	rested, err := h.Await(ctx, run, nil)
-	if err != nil && ctx.Err() != nil {
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return run, nil
 	}
 	return rested, err
