@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/aisdk"
 	"github.com/psych-systems/psych-go/internal/api/chat"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -194,6 +195,8 @@ func (t *chatTurn) open(r request) (known chat.Known, reconnects bool, err error
 	memory.From(r.Context()).Reset() // the Run needs the memory that the upload used
 	if unknown, ok := errors.AsType[*chat.UnknownRun](err); ok {
 		err = notFound(unknown.Error())
+	} else if errors.Is(err, conversation.ErrQueueFull) {
+		err = &httpError{status: http.StatusTooManyRequests, kind: failure.KindBusy, message: err.Error(), retryAfter: 1}
 	}
 	return request.Known, request.Thread != "" || request.Key != "" || request.Known.Run != "", err
 }

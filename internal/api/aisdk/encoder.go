@@ -2,6 +2,7 @@ package aisdk
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -23,8 +24,10 @@ type encoder struct {
 	// a step that has only text. That text may be incomplete, so it is removed and sent again.
 	continued    string
 	hasLooseText bool
-	// announced holds the calls and approvals that the client has, and denied the calls that it has denied.
+	// announced holds the calls and approvals that the client sent, and denied the calls that it has denied.
 	announced, denied map[chat.ID]bool
+	// stepCalls holds the calls of the client's last step, and unfinished those of any step that have no result.
+	stepCalls, unfinished map[chat.ID]bool
 
 	// step is the turn of the client's last step. stepOpen is set if this stream has started a step, and
 	// stepEmpty while that step has no content.
@@ -35,7 +38,7 @@ type encoder struct {
 }
 
 func newEncoder(events *chat.Events) *encoder {
-	return &encoder{events: events, announced: map[chat.ID]bool{}, denied: map[chat.ID]bool{}}
+	return &encoder{events: events, announced: map[chat.ID]bool{}, denied: map[chat.ID]bool{}, stepCalls: map[chat.ID]bool{}, unfinished: map[chat.ID]bool{}}
 }
 
 // NewReplay returns the encoder for a client that has none of the Run's output.
@@ -46,7 +49,7 @@ func (e *encoder) add(chunkType string) { e.events.AddText(`{"type":`, chunkType
 func (e *encoder) Start(run string) {
 	e.events.AddText(`{"type":"start","messageId":`, run, "}")
 	if e.continued != run {
-		e.continued, e.step = "", 0
+		*e = *newEncoder(e.events)
 	} else if e.hasLooseText {
 		e.add("reset-step")
 		e.stepOpen, e.stepEmpty = true, true
@@ -69,6 +72,7 @@ func (e *encoder) startStep() {
 	if !e.stepEmpty {
 		e.finishStep()
 		e.add("start-step")
+		clear(e.stepCalls)
 		e.stepOpen, e.stepEmpty = true, true
 	}
 }
@@ -106,14 +110,18 @@ func (e *encoder) Retract(chat.ID) bool {
 	return true
 }
 
+// Call leaves the calls that the client must execute to addWaits.
 func (e *encoder) Call(call chat.Call) {
-	e.enter(call.ID.Turn)
-	e.addCall(call.ID, call.Name, input(call.Arguments), call.ForClient)
+	if !call.ForClient {
+		e.enter(call.ID.Turn)
+		e.addCall(call.ID, call.Name, input(call.Arguments), false)
+	}
 }
 
 // addCall announces a call. The client does not know the server's tools, so they are dynamic.
 func (e *encoder) addCall(id chat.ID, name string, input any, forClient bool) {
 	e.endText()
+	e.stepCalls[id], e.unfinished[id], e.stepEmpty = true, true, false
 	chunk := chat.Object{"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
 	if !forClient {
 		chunk["providerExecuted"], chunk["dynamic"] = true, true
@@ -134,6 +142,7 @@ func input(arguments string) any {
 }
 
 func (e *encoder) Result(result chat.Result) {
+	delete(e.unfinished, result.Call)
 	id := `","toolCallId":"` + result.Call.String() + `"`
 	switch {
 	case !result.Failed:
@@ -145,7 +154,7 @@ func (e *encoder) Result(result chat.Result) {
 	}
 }
 
-// Decided finishes a call that stands for a wait; see addWaits.
+// Decided finishes a call that stands for a wait; see addWaits and addApprovals.
 func (e *encoder) Decided(wait chat.ID, decision journal.Resumed) {
 	verb := "Denied"
 	switch {
@@ -157,37 +166,74 @@ func (e *encoder) Decided(wait chat.ID, decision journal.Resumed) {
 	e.Result(chat.Result{Call: wait, Text: verb + " by " + decision.By, Failed: !decision.Approved})
 }
 
-// addWaits reports the waits that the client does not have. Usually an approval is attached to its call. But a
-// question, or the call of a sub-agent or program, leaves another call without a result. Then the waits go into a new
-// step, each as a call of its own.
+// addWaits reports the waits that the client does not have. Approvals come first, and the other waits only once there
+// are none, because the helper for tool results ignores pending approvals and would send requests in a loop.
 func (e *encoder) addWaits(waits []chat.Wait) {
-	waits = slices.DeleteFunc(slices.Clone(waits), func(wait chat.Wait) bool { return wait.ForClient() || e.announced[wait.ID] })
-	separate := slices.ContainsFunc(waits, func(wait chat.Wait) bool { return wait.Reason != journal.ReasonApproval || wait.Call == chat.ID{} })
-	if separate {
+	approvals := slices.DeleteFunc(slices.Clone(waits), func(wait chat.Wait) bool { return wait.Reason != journal.ReasonApproval })
+	if len(approvals) > 0 {
+		e.addApprovals(approvals)
+		return
+	}
+	waits = slices.DeleteFunc(slices.Clone(waits), func(wait chat.Wait) bool { return e.announced[wait.ID] })
+	if slices.ContainsFunc(waits, func(wait chat.Wait) bool { return wait.Reason == journal.ReasonAuthorization }) {
 		e.startStep()
 	}
 	for _, wait := range waits {
-		switch wait.Reason {
-		case journal.ReasonAuthorization:
+		switch {
+		case wait.Reason == journal.ReasonAuthorization:
 			e.addText(wait.ID, wait.Message())
 			e.endText()
-		case journal.ReasonInput:
-			e.addCall(wait.ID, inputTool, chat.Object{"message": wait.Message(), "schema": wait.AnswerSchema()}, true)
+		case wait.ForClient():
+			e.enter(wait.ID.Turn)
+			e.addCall(wait.ID, wait.ClientCall().Name, input(string(wait.Arguments)), true)
 		default:
-			if separate {
-				wait.Call = wait.ID
-				e.addCall(wait.Call, wait.Name, input(string(wait.Arguments)), false)
-			}
-			e.events.Add(chat.Object{"type": "tool-approval-request", "approvalId": wait.ID, "toolCallId": wait.Call})
+			e.addCall(wait.ID, inputTool, chat.Object{"message": wait.Message(), "schema": wait.AnswerSchema()}, true)
 		}
+	}
+}
+
+// addApprovals attaches each approval to its call, if those calls are exactly the unfinished ones of the last step.
+// Otherwise, as when a sub-agent waits, it starts a step in which a call of its own stands for each approval.
+func (e *encoder) addApprovals(waits []chat.Wait) {
+	others := maps.Clone(e.stepCalls)
+	maps.DeleteFunc(others, func(id chat.ID, _ bool) bool { return !e.unfinished[id] })
+	separate := false
+	for _, wait := range waits {
+		separate = separate || !e.announced[wait.ID] && !others[wait.Call]
+		delete(others, wait.Call)
+		delete(others, wait.ID)
+	}
+	waits = slices.DeleteFunc(waits, func(wait chat.Wait) bool { return e.announced[wait.ID] })
+	if separate = separate || len(others) > 0; separate && len(waits) > 0 {
+		e.startStep()
+	}
+	for _, wait := range waits {
+		if separate {
+			wait.Call = wait.ID
+			e.addCall(wait.Call, wait.Name, input(string(wait.Arguments)), false)
+		}
+		e.events.Add(chat.Object{"type": "tool-approval-request", "approvalId": wait.ID, "toolCallId": wait.Call})
+	}
+}
+
+// settle leaves nothing in the message of a finished Run that the client would show as pending or send again.
+func (e *encoder) settle() {
+	for id, unfinished := range e.unfinished {
+		if unfinished {
+			e.Result(chat.Result{Call: id, Text: "the run has finished", Failed: true})
+		}
+	}
+	if len(e.stepCalls) > 0 {
+		e.startStep()
 	}
 }
 
 func (e *encoder) End(end chat.End) {
 	e.endText()
-	e.addWaits(end.Waits)
-	if len(end.Waits) == 0 && e.continued != "" && !e.stepOpen {
-		e.startStep() // otherwise the client would send its results again
+	if len(end.Waits) > 0 {
+		e.addWaits(end.Waits)
+	} else if !end.Unfinished {
+		e.settle()
 	}
 	if end.Output != "" {
 		e.events.Add(chat.Object{"type": "data-output", "id": "output", "data": json.RawMessage(end.Output)})

@@ -18,6 +18,8 @@ type body struct {
 	ID       string    `json:"id"`
 	Trigger  string    `json:"trigger"`
 	Messages []message `json:"messages"`
+	// MessageID is the message that the response replaces or continues.
+	MessageID string `json:"messageId"`
 	// Message replaces Messages in applications that send only the last message.
 	Message *message `json:"message"`
 	System  string   `json:"system"`
@@ -71,6 +73,9 @@ func Parse(data []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 	}
 	if b.Message != nil {
 		b.Messages = append(b.Messages, *b.Message)
+	}
+	if i := slices.IndexFunc(b.Messages, func(m message) bool { return m.ID == b.MessageID && chat.IsRunID(m.ID) }); i >= 0 {
+		b.Messages = b.Messages[:i+1]
 	}
 	e := newEncoder(events)
 	for i, m := range b.Messages {
@@ -129,6 +134,7 @@ func addLastResponse(r *chat.Request, e *encoder, m message) {
 		switch {
 		case p.Type == "step-start":
 			e.hasLooseText = false
+			clear(e.stepCalls)
 		case p.Type == "text":
 			e.hasLooseText = true
 		case isCall && id.Run == m.ID:
@@ -140,8 +146,9 @@ func addLastResponse(r *chat.Request, e *encoder, m message) {
 }
 
 func addCall(r *chat.Request, e *encoder, id chat.ID, p part) {
-	r.Known.Add(id, strings.HasPrefix(p.State, "output-"))
-	e.announced[id] = true
+	finished := strings.HasPrefix(p.State, "output-")
+	r.Known.Add(id, finished)
+	e.announced[id], e.stepCalls[id], e.unfinished[id] = true, true, !finished
 	if wait, ok := chat.ParseID(p.Approval.ID); ok && wait.Run == id.Run {
 		e.announced[wait] = true
 		if approved := p.Approval.Approved; approved != nil {

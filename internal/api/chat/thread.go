@@ -226,7 +226,7 @@ func (a *alignment) repeated(ctx context.Context) (string, error) {
 	switch {
 	case a.Regenerate, current.Metadata[labelContent] != a.content:
 		return "", nil
-	case !current.Status.Ended(), len(a.Replies) > 0:
+	case !current.Status.Ended() && current.Status != journal.StatusCancelling, len(a.Replies) > 0:
 		return current.RunID, nil
 	case a.request != "": // a new request for a message that has its response
 		return "", nil
@@ -266,8 +266,9 @@ func (a *alignment) send(ctx context.Context) (string, error) {
 		message.Imported = a.history()
 	}
 	delivery, err := conversation.Of(a.Runtime).Send(ctx, message)
-	if err == nil && message.Branch && !a.latest.Status.Ended() && a.latest.RunID != delivery.RunID {
-		err = a.Cancel(ctx, a.latest.RunID) // the client no longer shows it
+	if err == nil && !delivery.Repeated && a.latest != nil && !a.latest.Status.Ended() {
+		// The interrupt reaches neither a Run on another branch nor one that is still queued.
+		err = a.Cancel(ctx, a.latest.RunID)
 	}
 	return delivery.RunID, err
 }
@@ -348,13 +349,16 @@ func (a *alignment) branchPoint(ctx context.Context) (branch bool, follows strin
 	return true, follows, err
 }
 
-// predecessor returns the Run whose conversation a Run continues, or "".
+// predecessor returns the Run whose conversation a Run continues, or "" if there is none or it has been deleted.
 func (a *alignment) predecessor(ctx context.Context, run string) (string, error) {
-	summary, err := runstore.Summarize(ctx, a.Runtime.Runs().Store(), run)
-	if err != nil {
+	started, err := runstore.Start(ctx, a.Runtime.Runs().Store(), run)
+	if started == nil || started.Follows == "" {
 		return "", err
 	}
-	return summary.Started.Follows, nil
+	if earlier, err := runstore.Start(ctx, a.Runtime.Runs().Store(), started.Follows); earlier == nil {
+		return "", err
+	}
+	return started.Follows, nil
 }
 
 // history returns the text of the messages before the last user message.

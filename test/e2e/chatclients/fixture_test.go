@@ -127,6 +127,8 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Ask(call("shop__drop", "{}"))
 	case "both":
 		return mcptest.Ask(call("shop__find", "{}"), call("shop__drop", "{}"))
+	case "mixed":
+		return mcptest.Ask(call("shop__drop", "{}"), call("ask_user", `{"question":"Which color?"}`), call("client__locate", "{}"))
 	case "locate", "erase":
 		return mcptest.Ask(call("client__"+last, "{}"))
 	case "ask":

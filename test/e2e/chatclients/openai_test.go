@@ -181,3 +181,13 @@ func TestOpenAI_DisconnectCancelsUnlessKeyed(t *testing.T) {
 	}
 	f.wantRuns(2)
 }
+
+func TestOpenAI_RegeneratesAfterPredecessorIsDeleted(t *testing.T) {
+	f := newFixture(t)
+	first := f.complete(dialog("one"), "I read: one", inThread)
+	f.complete(dialog("one", "shown", "history"), "one|I read: one|history", inThread)
+	if err := f.runs.Delete(t.Context(), first, "root"); err != nil {
+		t.Fatal(err)
+	}
+	f.complete(dialog("one", "shown", "history"), "one|shown|history", inThread, option.WithHeader("Idempotency-Key", "k"))
+}

@@ -128,6 +128,16 @@ test("removes the text of a response that was retried", async () => {
   assert.deepEqual(agent.lines, ["find", "Looking.", "shop__find", "a teapot", "I read: a teapot", "flaky", "I read: flaky"]);
 });
 
+test("completes or replaces a message that the client has in part", async () => {
+  const agent = new Agent();
+  await agent.say("hello");
+  for (const content of ["I re", "Something else"]) {
+    agent.messages[1].content = content;
+    await agent.runAgent();
+    assert.deepEqual(agent.lines, ["hello", "I read: hello"]);
+  }
+});
+
 test("returns structured output, and reports a failure", async () => {
   assert.deepEqual((await new Agent("ann", "structured").say("json")).result, { count: 1 });
   const agent = new Agent();

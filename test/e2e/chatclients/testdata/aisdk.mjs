@@ -120,6 +120,27 @@ test("runs a client tool once", async () => {
   assert.deepEqual([called, chat.lines], [["locate"], ["locate", "locate output-available", 'I read: {"city":"Oslo"}']]);
 });
 
+test("takes an approval, a question and a client tool of one turn in two requests", async () => {
+  let responses = 0;
+  const chat = new Chat({ body: { tools: { locate: { description: "Finds the user." } } }, onFinish: () => responses++ });
+  await chat.sendMessage({ text: "mixed" });
+  await chat.decide(true);
+  await chat.shows(/locate input-available/);
+  for (const { type, toolCallId } of chat.lastMessage.parts.slice(-2)) await chat.addToolOutput({ tool: type.slice(5), toolCallId, output: "Oslo" });
+  await chat.shows(/I read: Oslo/);
+  assert.deepEqual([responses, chat.lastMessage.parts.filter((part) => ai.isToolUIPart(part) && part.state !== "output-available")], [3, []]);
+});
+
+test("reports a decision that a newer message has made obsolete in its own message", async () => {
+  const chat = new Chat();
+  await chat.sendMessage({ text: "drop" });
+  const { id } = chat.lastCall.approval;
+  await chat.sendMessage({ text: "hello" });
+  await chat.addToolApprovalResponse({ id, approved: true });
+  await chat.sendMessage();
+  assert.deepEqual(chat.lines, ["drop", "shop__drop output-error", "hello", "I read: hello"]);
+});
+
 test("removes the text of a response that was retried", async () => {
   const chat = new Chat();
   void chat.sendMessage({ text: "flaky" });

@@ -1,0 +1,68 @@
+package chat
+
+import (
+	"strings"
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const testRun = "run_0123456789abcdef0123456789abcdef"
+
+// textLog records text, with "!" for each retraction.
+type textLog struct {
+	Encoder
+
+	steps []string
+}
+
+func (*textLog) Live() bool { return true }
+
+func (l *textLog) Text(_ ID, delta string) { l.steps = append(l.steps, delta) }
+
+func (l *textLog) Retract(ID) bool {
+	l.steps = append(l.steps, "!")
+	return true
+}
+
+func TestTranslator_RetractsOnlyTextThatRetryChanges(t *testing.T) {
+	for _, test := range []struct{ known, events, final, want string }{
+		{"", "ab ! a bc d", "abcd", "ab c d"},
+		{"", "ab ! a x", "ax", "ab ! ax"},
+		{"", "abc ! ab", "ab", "abc ! ab"},
+		{"", "ab !", "", "ab !"},
+		{"ab", "a bc", "abc", "c"},
+		{"ab", "x", "x", "! x"},
+	} {
+		var known Known
+		known.AddText(ID{Run: testRun, Turn: 1}, test.known)
+		log := &textLog{}
+		translator := newTranslator(testRun, known, log)
+		translator.applyRecord(journal.Record{Entry: journal.TurnStarted{Turn: 1}})
+		for text := range strings.FieldsSeq(test.events) {
+			event := psych.Event{Type: psych.EventTextDelta, Text: text}
+			if text == "!" {
+				event = psych.Event{Type: psych.EventTextReset}
+			}
+			translator.apply(event)
+		}
+		translator.applyRecord(journal.Record{Entry: journal.ModelCallFinished{Turn: 1, Text: test.final}})
+		if got := strings.Join(log.steps, " "); got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
+
+func TestParseID_AcceptsOnlyWhatStringReturns(t *testing.T) {
+	for _, id := range []ID{{Run: testRun}, {Run: testRun, Turn: 2, Call: 3}, {Run: testRun, Turn: 2, Wait: 17}} {
+		if got, ok := ParseID(id.String()); !ok || got != id {
+			t.Errorf("%s: got %+v", id, got)
+		}
+	}
+	for _, text := range []string{"", "call_1", testRun, testRun + "-01", testRun + "-1-c0", testRun + "-1-w-1", testRun + "-1-c1-result", `run_"-1`} {
+		if id, ok := ParseID(text); ok {
+			t.Errorf("%q was parsed as %+v", text, id)
+		}
+	}
+}
