@@ -25,20 +25,23 @@ import (
 )
 
 var (
-	_                 = registerGroup("agentadapters", measureAgentAdapters)
-	agentAdaptersRole = registerRole("agentadapters", serveAgentAdapters)
+	_            = registerGroup("adapters", measureAdapters)
+	adaptersRole = registerRole("adapters", serveAdapters)
 )
 
-// agentRoute is one way to start a Run and follow it to its end.
-type agentRoute struct {
+// adapterRoute is one way to start a Run and follow it to its end.
+type adapterRoute struct {
 	name, path string
-	// body has the placeholder UNIQUE for a message ID. completed appears in the response if the Run completes.
+	// body has the placeholder UNIQUE for a message or thread ID. completed appears in the response if the Run completes.
 	body, completed string
 }
 
-// agentRoutes starts with the baseline.
-var agentRoutes = []agentRoute{
+// adapterRoutes starts with the baseline.
+var adapterRoutes = []adapterRoute{
 	{"events", "/v1/runs", `{"spec":"chat","input":"go","stream":true}`, `"state":"completed"`},
+	{"OpenAI chat completions", "/v1/chat/completions", `{"model":"chat","stream":true,"messages":[{"role":"user","content":"go"}]}`, `"finish_reason":"stop"`},
+	{"AG-UI", "/v1/specs/chat/ag-ui", `{"threadId":"UNIQUE","runId":"r","messages":[{"id":"m","role":"user","content":"go"}]}`, `"type":"success"`},
+	{"the AI SDK stream", "/v1/specs/chat/ai-sdk", `{"id":"UNIQUE","messages":[{"id":"m","role":"user","parts":[{"type":"text","text":"go"}]}]}`, `"finishReason":"stop"`},
 	{
 		"A2A", "/a2a/chat",
 		`{"jsonrpc":"2.0","id":1,"method":"SendStreamingMessage","params":{"message":{"messageId":"UNIQUE","role":"ROLE_USER","parts":[{"text":"go"}]}}}`,
@@ -51,8 +54,8 @@ var agentRoutes = []agentRoute{
 	},
 }
 
-// serveAgentAdapters serves the HTTP API and the gateway. Its arguments are a database file and a model's URL.
-func serveAgentAdapters(args []string) error {
+// serveAdapters serves the HTTP API and the gateway. Its arguments are a database file and a model's URL.
+func serveAdapters(args []string) error {
 	ctx := context.Background()
 	store, err := sqlite.Open(ctx, args[0])
 	if err != nil {
@@ -85,17 +88,17 @@ func serveAgentAdapters(args []string) error {
 	return err
 }
 
-// measureAgentAdapters compares the server's CPU time for the same Runs on each route. The routes take turns on one
+// measureAdapters compares the server's CPU time for the same Runs on each route. The routes take turns on one
 // server.
-func measureAgentAdapters(t testing.TB, e effort) (rows []row) {
+func measureAdapters(t testing.TB, e effort) (rows []row) {
 	runs, deltas := sized(2, 40), sized(4, 80)
 	e.rounds = sized(1, 9)
 	model := httptest.NewServer(pacedWords(deltas))
 	t.Cleanup(model.Close)
-	server := startRole(t, agentAdaptersRole, filepath.Join(t.TempDir(), "agents.db"), model.URL)
+	server := startRole(t, adaptersRole, filepath.Join(t.TempDir(), "adapters.db"), model.URL)
 	origin := "http://" + server.readLine(t)
 	var sides []func() []float64
-	for _, route := range agentRoutes {
+	for _, route := range adapterRoutes {
 		side := func() []float64 {
 			before := server.cpu(t)
 			var clients sync.WaitGroup
@@ -113,7 +116,7 @@ func measureAgentAdapters(t testing.TB, e effort) (rows []row) {
 		sides = append(sides, side)
 	}
 	medians := e.alternateAll(sides...)
-	for i, route := range agentRoutes[1:] {
+	for i, route := range adapterRoutes[1:] {
 		ours, baseline := medians[i+1][0], medians[0][0]
 		rows = append(rows, atMost("Server CPU of a Run through "+route.name+", relative to the event stream", ours/baseline, 1.1, times).
 			with("%.2f ms against %.2f ms; %d concurrent Runs of %d deltas; one node, SQLite", ours, baseline, runs, deltas))
@@ -136,9 +139,10 @@ func pacedWords(words int) http.HandlerFunc {
 	}
 }
 
-func (r agentRoute) run(origin string) error {
+func (r adapterRoute) run(origin string) error {
 	request, _ := http.NewRequest("POST", origin+r.path, strings.NewReader(strings.Replace(r.body, "UNIQUE", rand.Text(), 1)))
 	request.Header = http.Header{"Authorization": {"Bearer token"}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}}
+	request.Header.Set("Psych-Thread", rand.Text()) // only chat completions read it
 	response, err := (&http.Client{Timeout: time.Minute}).Do(request)
 	if err != nil {
 		return err
