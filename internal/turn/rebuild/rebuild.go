@@ -3,6 +3,7 @@
 package rebuild
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -11,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -18,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/model/endpoint"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
@@ -32,8 +35,9 @@ const maxLogBytes = 256 << 20
 // ErrNoTurn is the cause of the error for a turn that a Run does not have.
 var ErrNoTurn = errors.New("no such turn")
 
-// Turn is the request of one turn, before a provider's adapter encodes it. If the turn took several requests, it
-// is the one whose response was recorded. It has no credentials, extra_body, binary data or provider state.
+// Turn is the request of one turn, without the adaptations that are specific to one API. If the turn took
+// several requests, it is the one whose response was recorded. It has no credentials, extra_body, binary data or
+// provider state.
 type Turn struct {
 	RunID string `json:"run_id"`
 	// Turn counts from 1, and Turns is the number of turns so far.
@@ -191,10 +195,21 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 	out.Messages = withoutPayloads(request.Messages)
 	for _, tool := range request.Tools {
 		if !slices.ContainsFunc(out.OmittedTools, func(omitted model.OmittedTool) bool { return omitted.Name == tool.Name }) {
-			out.Tools = append(out.Tools, Tool(tool))
+			out.Tools = append(out.Tools, asSent(tool))
 		}
 	}
 	return out, nil
+}
+
+// asSent applies the changes that the adapters of all APIs make to a schema, such as merging a top-level oneOf.
+func asSent(tool model.Tool) Tool {
+	sent, body := Tool(tool), bytes.NewBufferString("{")
+	if tool.Description != "" || len(tool.InputSchema) > 0 { // otherwise it was not recorded
+		if (endpoint.ToolForm{Schema: "input_schema"}).WriteTool(body, tool) == nil {
+			sent.InputSchema = rawjson.Member(append(body.Bytes(), '}'), "input_schema")
+		}
+	}
+	return sent
 }
 
 // offered returns the description of the servers and the tools of the current turn, and reports whether all
