@@ -2,7 +2,9 @@ package eval
 
 import (
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -64,13 +66,13 @@ func compare(c *Case, o *observed) (result comparison) {
 }
 
 // differences describes how the calls differ from the case. With a fault, missing writes are to be expected.
-func (c comparison) differences(withMissing bool) (lines []string) {
+func (c comparison) differences(of *Case, withMissing bool) (lines []string) {
 	for _, call := range c.calls {
 		switch {
 		case call.isUnrecorded() && call.isWrite():
-			lines = append(lines, "unrecorded write: "+call.String())
+			lines = append(lines, "unrecorded write: "+call.String()+nearest(of, call))
 		case call.isUnrecorded():
-			lines = append(lines, "unrecorded call: "+call.String())
+			lines = append(lines, "unrecorded call: "+call.String()+nearest(of, call))
 		case call.repeated && call.isWrite():
 			lines = append(lines, "repeated write: "+call.String())
 		case call.Outcome == journal.OutcomeRefused && call.outcome == "":
@@ -83,6 +85,20 @@ func (c comparison) differences(withMissing bool) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// nearest names the arguments in which an unrecorded call differs from the case's most similar call, or returns "".
+func nearest(of *Case, call comparedCall) (hint string) {
+	fewest := math.MaxInt
+	for i, entry := range of.Calls {
+		if entry.Tool != call.Tool || entry.Arguments == "" {
+			continue
+		}
+		if names := entry.Differences([]byte(call.Arguments)); len(names) > 0 && len(names) < fewest {
+			fewest, hint = len(names), fmt.Sprintf(" (differs from call %d in %s)", i+1, truncate.Line(strings.Join(names, ", "), 100))
+		}
+	}
+	return hint
 }
 
 // duplicates describes the writes that may have taken effect more often than the case lists them. It exempts

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"slices"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/run"
@@ -28,7 +27,11 @@ func newRuntime(options psych.Options, simulate func(run.Hosts, []string) *Simul
 	options.AdminStore = policiesOf(cmp.Or(options.AdminStore, options.Store))
 	options.Store = &scratchStore{Store: journalmemory.New(0), onAppend: onAppend}
 	hooks := testhook.Get(options)
-	hooks.Simulate = func(hosts run.Hosts, names []string) testhook.Simulation { return simulate(hosts, names) }
+	hooks.Simulate = func(hosts run.Hosts, names []string) testhook.Simulation {
+		simulation := simulate(hosts, names)
+		simulation.store = options.Store
+		return simulation
+	}
 	return psych.New(testhook.With(options, hooks))
 }
 
@@ -63,31 +66,25 @@ func Calls(ctx context.Context, runs psych.Runs, runID string) (calls []Call, tu
 	if err != nil {
 		return nil, 0, err
 	}
-	var log journal.State
-	var requested []journal.Call
 	for _, record := range records {
 		if record.Entry.Type() == journal.TypeTurnStarted {
-			requested = append(requested, log.Calls...)
-		}
-		if err := log.Apply(record); err != nil {
-			return nil, 0, err
+			turns++
 		}
 	}
-	for _, top := range append(requested, log.Calls...) {
-		for _, call := range slices.Insert(slices.Clone(top.Nested), 0, top) {
-			if call.Finished != nil {
-				calls = append(calls, callOf(runID, &call))
+	own, err := evalcase.RunCalls(records)
+	for _, call := range own {
+		if call.Finished != nil {
+			calls = append(calls, callOf(runID, &call))
+		}
+		if call.Started != nil && call.Started.Child != "" {
+			ofChild, _, err := Calls(ctx, runs, call.Started.Child)
+			if err != nil {
+				return nil, 0, err
 			}
-			if call.Started != nil && call.Started.Child != "" {
-				ofChild, _, err := Calls(ctx, runs, call.Started.Child)
-				if err != nil {
-					return nil, 0, err
-				}
-				calls = append(calls, ofChild...)
-			}
+			calls = append(calls, ofChild...)
 		}
 	}
-	return calls, log.Turn, nil
+	return calls, turns, err
 }
 
 func callOf(runID string, logged *journal.Call) Call {

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,8 +14,11 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
@@ -32,7 +36,8 @@ type Simulation struct {
 	// [toolcall.InfoFrom].
 	Answer func(ctx context.Context, scope messages.Scope, tool string, arguments json.RawMessage) (run.HostResult, error)
 
-	work *async.Group
+	store journal.Store
+	work  *async.Group
 }
 
 // Offered implements [run.Hosts].
@@ -51,8 +56,8 @@ func (s *Simulation) Call(ctx context.Context, scope messages.Scope, name string
 }
 
 // Target implements [run.Targets]. The target has neither a URL nor a credential.
-func (s *Simulation) Target(_ context.Context, scope messages.Scope, server spec.Server, _ string) (*messages.Target, error) {
-	return &messages.Target{Server: server.Name, Key: &messages.Key{Tenant: scope.Tenant, Principal: scope.Principal}}, nil
+func (s *Simulation) Target(_ context.Context, _ messages.Scope, server spec.Server, _ string) (*messages.Target, error) {
+	return &messages.Target{Server: server.Name}, nil
 }
 
 // reply is a message for the Run that made a call.
@@ -100,12 +105,14 @@ func (s *Simulation) list(alias string) (*messages.Snapshot, error) {
 }
 
 func (s *Simulation) call(sender *actor.PID, call *messages.CallTool) {
-	target := call.GetTarget()
-	scope := messages.Scope{Tenant: target.GetKey().GetTenant(), Principal: target.GetKey().GetPrincipal()}
 	async.Go(s.work, max(time.Until(time.UnixMilli(call.GetDeadlineUnixMs())), time.Millisecond),
 		func(ctx context.Context) (run.HostResult, error) {
-			ctx = toolcall.WithInfo(ctx, toolcall.Info{RunID: call.GetRunId(), CallID: call.GetCallId()})
-			return s.Answer(ctx, scope, narrow.PublicName(target.GetServer(), call.GetTool()), call.GetArguments())
+			started, err := runstore.Start(ctx, s.store, call.GetRunId())
+			if started == nil {
+				return run.HostResult{}, cmp.Or(err, runlog.UnknownRun(call.GetRunId()))
+			}
+			ctx = toolcall.WithInfo(ctx, toolcall.Info{RunID: call.GetRunId(), CallID: call.GetCallId(), Metadata: started.Metadata})
+			return s.Answer(ctx, started.Scope, narrow.PublicName(call.GetTarget().GetServer(), call.GetTool()), call.GetArguments())
 		},
 		func(result run.HostResult, err error) any {
 			return reply{sender, callDone(call.GetCallId(), result, err)}

@@ -157,7 +157,7 @@ func (s Suite) run(ctx context.Context, t *Trial) {
 // judge applies a case's expectations to an execution.
 func (s Suite) judge(ctx context.Context, t *Trial, o *observed) {
 	compared, expectations, withFault := compare(t.Case, o), t.Case.expect, t.Fault.Outcome != ""
-	t.Turns, t.Tokens, t.Cost, t.Differences = o.turns, o.Usage.Tokens(), o.Cost, compared.differences(!withFault)
+	t.Turns, t.Tokens, t.Cost, t.Differences = o.turns, o.Usage.Tokens(), o.Cost, compared.differences(t.Case, !withFault)
 	if o.runErr != nil {
 		t.Differences = append(t.Differences, fmt.Sprintf("the Run %s: %v", o.State, o.runErr))
 	}

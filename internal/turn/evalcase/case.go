@@ -5,6 +5,7 @@ package evalcase
 import (
 	"encoding/base64"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -72,15 +73,27 @@ func (c Call) Matches(tool string, arguments []byte) bool {
 	return tool == c.Tool && (c.Arguments == "" || c.digest([]byte(c.Arguments)) == c.digest(arguments))
 }
 
+// Differences returns the sorted names of the arguments that keep a call from matching c.
+func (c Call) Differences(arguments []byte) (names []string) {
+	own := []byte(c.Arguments)
+	for _, object := range [][]byte{own, arguments} {
+		_ = rawjson.EachMember(object, func(member, _ []byte) {
+			name := string(member)
+			if !slices.Contains(c.Ignore, name) && rawjson.DigestOf(rawjson.Member(own, name)) != rawjson.DigestOf(rawjson.Member(arguments, name)) {
+				names = append(names, name)
+			}
+		})
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 func (c Call) digest(arguments []byte) rawjson.Digest {
 	kept := []byte{'{'}
 	_ = rawjson.EachMember(arguments, func(name, value []byte) {
-		for _, ignored := range c.Ignore {
-			if ignored == string(name) {
-				return
-			}
+		if !slices.Contains(c.Ignore, string(name)) {
+			kept = rawjson.AppendMember(kept, string(name), value)
 		}
-		kept = rawjson.AppendMember(kept, string(name), value)
 	})
 	return rawjson.DigestOf(append(kept, '}'))
 }

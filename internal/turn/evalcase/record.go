@@ -103,9 +103,6 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 		if err == nil {
 			err = log.Apply(record)
 		}
-		if finished, ok := record.Entry.(journal.ToolCallFinished); ok && err == nil {
-			err = r.addCall(ctx, log.Call(finished.CallID), &definition)
-		}
 		if err != nil {
 			return runstore.Failure(err)
 		}
@@ -113,13 +110,21 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 	if isRoot && log.Turn == 0 {
 		return unsuitable(id, "it ended before its tools were listed")
 	}
+	calls, err := RunCalls(records)
+	for i := 0; i < len(calls) && err == nil; i++ {
+		if call := &calls[i]; call.Started != nil && call.Started.Child != "" {
+			err = r.addRun(ctx, call.Started.Child, false)
+		} else {
+			r.addCall(call, &definition)
+		}
+	}
 	if len(log.Received) > 0 {
 		r.note("The user sent further messages during the Run, which a case cannot replay. Add them to the input if they matter:")
 		for _, message := range log.Received {
 			r.note("  " + truncate.Line(message.Input, 1000))
 		}
 	}
-	return nil
+	return runstore.Failure(err)
 }
 
 // setTask copies what a Run starts from. log is its state just before the first turn.
@@ -213,16 +218,14 @@ func (r *recorder) defineByName(server, name, class string) {
 
 // addCall adds a finished call. It skips the calls that an evaluation executes itself: those of built-in tools, and
 // those that the gate rejected.
-func (r *recorder) addCall(ctx context.Context, call *journal.Call, definition *spec.Spec) error {
+func (r *recorder) addCall(call *journal.Call, definition *spec.Spec) {
 	finished, started := call.Finished, call.Started
 	denied := call.Decision != nil && !call.Decision.Approved
 	recorded := Call{Tool: finished.Name, Arguments: RequestedArguments(call)}
 	server, tool, class := finished.Server, finished.Tool, finished.Class
 	switch {
-	case started != nil && started.Child != "":
-		return r.addRun(ctx, started.Child, false)
 	case narrow.Reserved(finished.Name), started == nil && !denied:
-		return nil
+		return
 	case started != nil:
 		server, tool, class = started.Server, started.Tool, started.Class
 	}
@@ -233,7 +236,7 @@ func (r *recorder) addCall(ctx context.Context, call *journal.Call, definition *
 	case server != "" || slices.Contains(definition.Tools, finished.Name):
 		r.defineByName(server, cmp.Or(tool, finished.Name), class)
 	case len(r.ClientTools) == 0 || !strings.HasPrefix(finished.Name, journal.ClientToolPrefix):
-		return nil
+		return
 	}
 	if denied && (started == nil || isQuestion) {
 		recorded.Outcome, recorded.Result = Denied, call.Decision.Why
@@ -244,5 +247,4 @@ func (r *recorder) addCall(ctx context.Context, call *journal.Call, definition *
 		}
 	}
 	r.Calls = append(r.Calls, recorded)
-	return nil
 }

@@ -1,0 +1,44 @@
+package evalcase
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// RunCalls returns the calls of a Run that have finished or started a sub-agent, in the order in which they
+// were requested. The calls of a program follow the call that ran it.
+func RunCalls(records []journal.Record) (calls []journal.Call, err error) {
+	var log journal.State
+	addTurn := func() {
+		for _, call := range log.Calls {
+			calls = append(append(calls, call), call.Nested...)
+		}
+	}
+	for _, record := range records {
+		if record.Entry.Type() == journal.TypeTurnStarted {
+			addTurn()
+		}
+		if err := log.Apply(record); err != nil {
+			return nil, err
+		}
+	}
+	addTurn()
+	return slices.DeleteFunc(calls, func(call journal.Call) bool { return call.Finished == nil && !call.Delegated() }), nil
+}
+
+// RequestedArguments returns the arguments that a model or a program gave a tool, before any edit by an approver.
+// For call_tool, they are those of its target. It returns {} if they are not a JSON object.
+func RequestedArguments(call *journal.Call) JSON {
+	arguments := []byte(strings.TrimSpace(call.Arguments))
+	if call.Name == narrow.CallTool && rawjson.IsObject(arguments) {
+		arguments = rawjson.Member(arguments, "arguments")
+	}
+	if !rawjson.IsObject(arguments) {
+		return "{}"
+	}
+	return JSON(arguments)
+}

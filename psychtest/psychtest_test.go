@@ -1,0 +1,105 @@
+package psychtest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model/scripted"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/psychtest"
+)
+
+// recordingT is a test that collects its errors.
+type recordingT struct {
+	testing.TB
+	errors   []string
+	cleanups []func()
+}
+
+func (*recordingT) Helper()                  {}
+func (*recordingT) Logf(string, ...any)      {}
+func (*recordingT) Context() context.Context { return context.Background() }
+func (t *recordingT) Cleanup(f func())       { t.cleanups = append(t.cleanups, f) }
+func (t *recordingT) Fatal(args ...any)      { t.Fatalf("%s", fmt.Sprint(args...)) }
+
+func (t *recordingT) Errorf(format string, args ...any) {
+	t.errors = append(t.errors, fmt.Sprintf(format, args...))
+}
+
+func (t *recordingT) Fatalf(format string, args ...any) {
+	t.Errorf(format, args...)
+	runtime.Goexit()
+}
+
+func errorsOf(test func(t testing.TB)) []string {
+	t := &recordingT{}
+	var running sync.WaitGroup
+	running.Go(func() { test(t) })
+	running.Wait()
+	for _, cleanup := range t.cleanups {
+		cleanup()
+	}
+	return t.errors
+}
+
+func support(t testing.TB, tool psych.HostTool, turns ...scripted.Turn) *psychtest.Agent {
+	return psychtest.New(t, psychtest.Load(t, "testdata/support.yaml"), psych.Options{Model: psychtest.Script(turns...), Tools: []psych.HostTool{tool}})
+}
+
+func TestRun_DecidesEachWait(t *testing.T) {
+	refund := psychtest.Call("shop__refund", `{"order":7}`)
+	run := support(t, psychtest.Fake("shop__refund", errors.New("the bank is closed")),
+		psychtest.Call("ask_user", `{"question":"Which order?"}`),
+		scripted.Turn{Expect: "number 7", ToolCalls: slices.Repeat(refund.ToolCalls, 2)},
+		scripted.Turn{Expect: "the bank is closed", Text: "Sorry."},
+	).Run("Refund it.").Answer("number 7")
+	if run = run.Deny("not twice"); len(run.Waits) != 1 {
+		t.Fatalf("after one of two decisions, the Run is %+v", run.Result)
+	}
+	run = run.Approve(psych.WithArguments([]byte(`{"order":8}`)))
+	if run.State != journal.StateCompleted || !slices.Equal(run.Calls("shop__refund"), []string{`{"order":8}`}) {
+		t.Errorf("run = %+v", run)
+	}
+}
+
+func TestRun_ToolWithRenamedPublicNameSeesMetadata(t *testing.T) {
+	seen := ""
+	tool := psych.NewTool("shop__orders.find", "", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
+		seen = psych.RunMetadata(ctx)["ticket"]
+		return "found", nil
+	})
+	run := support(t, tool.ReadOnly(), psychtest.Call(narrow.PublicName("shop", "orders.find"), nil), psychtest.Say("Found.")).
+		Run("Find it.", psych.Metadata(map[string]string{"ticket": "12"}))
+	if run.Err != nil || seen != "12" {
+		t.Errorf("the tool saw %q; err = %v", seen, run.Err)
+	}
+}
+
+func TestAgent_ReportsMistakes(t *testing.T) {
+	options := psych.Options{Model: psychtest.Script(psychtest.Say("No."))}
+	for want, test := range map[string]func(testing.TB){
+		"does not wait for approval; its state is completed": func(t testing.TB) {
+			psychtest.New(t, psychtest.Load(t, "testdata/support.yaml"), options).Run("Hi").Approve()
+		},
+		`host tool "clock", which is not in Options.Tools`: func(t testing.TB) {
+			version, _ := psych.ParseSpec("a.yaml", []byte("{name: a, model: {model: m}, tools: [clock]}"))
+			psychtest.New(t, version, options)
+		},
+		"missing write: shop__refund": func(t testing.TB) {
+			psychtest.Eval(t, psychtest.Load(t, "testdata/support.yaml"), options, "testdata/refund.yaml")
+		},
+		"no case was given": func(t testing.TB) { psychtest.Eval(t, psychtest.Load(t, "testdata/support.yaml"), options) },
+	} {
+		if got := errorsOf(test); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("errors = %q, want %q", got, want)
+		}
+	}
+}
