@@ -40,7 +40,7 @@ type Options struct {
 	// The defaults are 100 and 200.
 	Rate, Burst int
 	// CORSOrigins lists the origins, such as https://app.example.com, whose pages may call the
-	// /v1 routes. "*" allows all origins.
+	// /v1 and /a2a routes. "*" allows all origins.
 	CORSOrigins []string
 	// PrincipalHeader is the header in which a token with the delegate role names the principal that it acts for.
 	// The default is Psych-Principal.

@@ -10,10 +10,10 @@ import (
 
 const apiHeaders = "Authorization, Cache-Control, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, traceparent, tracestate, baggage"
 
-// handleCORS adds the CORS headers of the /v1 routes, and reports whether the request was a
+// handleCORS adds the CORS headers of the /v1 and /a2a routes, and reports whether the request was a
 // preflight, to which it has responded. Credentials are never allowed: the API uses no cookies.
 func (a *API) handleCORS(w http.ResponseWriter, r *http.Request) (preflight bool) {
-	if !strings.HasPrefix(r.URL.Path, "/v1/") {
+	if !strings.HasPrefix(r.URL.Path, "/v1/") && !strings.HasPrefix(r.URL.Path, "/a2a/") {
 		return false
 	}
 	header, from := w.Header(), r.Header.Get("Origin")

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/gateway"
+
 	"github.com/goccy/go-yaml"
 	"github.com/google/jsonschema-go/jsonschema"
 
@@ -127,17 +129,19 @@ func (d apiDocument) check(t testing.TB, request *http.Request, sent []byte, res
 }
 
 func TestOpenAPI_ListsExactlyTheRoutes(t *testing.T) {
-	open := []string{"GET /healthz", "GET /readyz", "GET /v1/openapi.yaml"}
 	var got []string
 	for path, methods := range readDocument(t).Paths {
 		for method := range methods {
-			if one := strings.ToUpper(method) + " " + path; method != "parameters" && !slices.Contains(open, one) {
-				got = append(got, one)
+			if method != "parameters" {
+				got = append(got, strings.ToUpper(method)+" "+path)
 			}
 		}
 	}
+	routes := append(httpapi.New(httpapi.Options{}).Routes(), "POST "+gateway.Path, "POST "+gateway.AgentPath)
+	routes = slices.DeleteFunc(routes, func(pattern string) bool { return pattern == "/v1/" }) // the handler of unknown routes
 	slices.Sort(got)
-	if done := httpapi.Operations(); !slices.Equal(got, done) {
-		t.Errorf("documented:\n%v\nimplemented:\n%v", got, done)
+	slices.Sort(routes)
+	if !slices.Equal(got, routes) {
+		t.Errorf("documented:\n%v\nimplemented:\n%v", got, routes)
 	}
 }

@@ -957,6 +957,58 @@ paths:
               schema: {type: object, required: [records], properties: {records: {type: array, items: {$ref: "#/components/schemas/AuditRecord"}}, next: {type: string}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
+  /a2a/{spec}/.well-known/agent-card.json:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    get:
+      operationId: readAgentCard
+      summary: Get a Spec's A2A agent card
+      description: Without a token, the card is the same for every name and only says how to authenticate.
+      security: [{}, {bearer: []}]
+      responses:
+        "200": {description: The agent card, content: {application/json: {schema: {type: object, additionalProperties: true}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /a2a/{spec}:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    get:
+      operationId: readAgent
+      summary: Get the same card at the agent's own URL
+      description: Without a token, the card is the same for every name and only says how to authenticate.
+      security: [{}, {bearer: []}]
+      responses:
+        "200": {description: The agent card, content: {application/json: {schema: {type: object, additionalProperties: true}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: callA2A
+      summary: Call a method of A2A 1.0
+      description: A task is a Run, and a context is a conversation.
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/JSONRPC"}
+        "4XX": {$ref: "#/components/responses/JSONRPC"}
+        default: {$ref: "#/components/responses/JSONRPC"}
+  /mcp/{spec}:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    post:
+      operationId: callGateway
+      summary: Use a Spec's tools over MCP Streamable HTTP
+      description: A program that embeds the API serves the MCP routes only if it mounts the gateway.
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/JSONRPC"}
+        "202": {description: A notification or response was accepted}
+        "4XX": {description: "An error of the API, or of the protocol"}
+  /mcp/{spec}/agent:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    post:
+      operationId: callAgentTool
+      summary: Use the whole agent as one tool over MCP Streamable HTTP
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/JSONRPC"}
+        "202": {description: A notification or response was accepted}
+        "4XX": {description: "An error of the API, or of the protocol"}
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer}
@@ -1011,6 +1063,9 @@ components:
       content: {application/json: {schema: {$ref: "#/components/schemas/Run"}}}
     Deleted: {description: Deleted, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
     Malformed: {description: The HTTP request is malformed or its header is too large, content: {text/plain: {schema: {type: string}}}}
+    JSONRPC:
+      description: A JSON-RPC response, or a stream of messages
+      content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}, text/event-stream: {schema: {$ref: "#/components/schemas/JSONRPC"}}}
     Closed:
       description: How many connections were closed
       content:
@@ -1044,6 +1099,12 @@ components:
       type: object
       required: [action]
       properties: {action: {enum: [accept, decline, cancel]}, content: {type: object, additionalProperties: true, description: The values of the form}}
+    JSONRPC:
+      type: object
+      description: A JSON-RPC 2.0 message, whose content the protocol's own specification defines
+      additionalProperties: true
+      required: [jsonrpc]
+      properties: {jsonrpc: {const: "2.0"}, method: {type: string}}
     Role: {enum: [operator, approver, admin, delegate]}
     Tenant:
       type: object
@@ -1857,7 +1918,7 @@ components:
         scope: {$ref: "#/components/schemas/Scope"}
         server: {type: string}
         url: {type: string}
-        transport: {enum: [http, sse, stdio]}
+        transport: {enum: [http, sse, stdio, a2a]}
         state: {enum: [idle, connecting, ready, backing-off, closed]}
         revision: {type: string}
         tools: {type: integer}

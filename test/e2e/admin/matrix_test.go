@@ -25,6 +25,7 @@ var (
 	public          = statuses{yes, yes, yes, yes, yes, yes, yes, yes, yes, yes}
 	anyCaller       = statuses{401, yes, yes, yes, yes, yes, yes, yes, yes, 403}
 	tenantMembers   = statuses{401, yes, yes, yes, yes, 404, 404, 404, 404, 403}
+	cardReaders     = statuses{yes, yes, yes, yes, yes, 404, 404, 404, 404, 403}
 	viewers         = statuses{401, yes, 404, yes, 404, 404, 404, yes, yes, 403}
 	ownerOnly       = statuses{401, yes, 404, 403, 404, 404, 404, 403, 403, 403}
 	ownerOrOperator = statuses{401, yes, 404, 403, 404, 404, 404, yes, yes, 403}
@@ -59,6 +60,12 @@ var matrix = []struct {
 	{pattern: "/.well-known/oauth-protected-resource/mcp/{spec}", want: public, request: "GET /.well-known/oauth-protected-resource/mcp/{spec}"},
 	{pattern: "/mcp/{spec}", want: tenantMembers, request: "POST /mcp/{spec}", body: listTools},
 	{pattern: "/mcp/{spec}", want: anyCaller, request: "POST /mcp/support", body: listTools},
+	// Package agentclients has the matrices of the A2A and MCP methods.
+	{pattern: "/.well-known/oauth-protected-resource/mcp/{spec}/agent", want: public, request: "GET /.well-known/oauth-protected-resource/mcp/{spec}/agent"},
+	{pattern: "/mcp/{spec}/agent", want: tenantMembers, request: "POST /mcp/{spec}/agent", body: listTools},
+	{pattern: "POST /a2a/{spec}", want: tenantMembers, body: `{"jsonrpc":"2.0","id":1,"method":"ListTasks"}`},
+	{pattern: "GET /a2a/{spec}", want: cardReaders},
+	{pattern: "GET /a2a/{spec}/.well-known/agent-card.json", want: cardReaders},
 	{pattern: "GET /metrics", want: operators},
 	{pattern: "GET /v1/caller", want: anyCaller},
 	{pattern: "GET /v1/stats", want: anyCaller},
@@ -146,6 +153,16 @@ func TestAuthorization_Matrix(t *testing.T) {
 		headers := anyETag
 		if row.permitted == 201 {
 			headers = nil
+		}
+		if row.want != public {
+			// A delegate with every role may do exactly what the user may, and no other token may name a user.
+			const peerColumn = 2
+			for token, want := range map[string]int{"backend": cmp.Or(row.want[peerColumn], row.permitted, 200), "root": 403} {
+				route := f.expand(cmp.Or(row.request, row.pattern))
+				if got := n.send(token, route, f.expand(cmp.Or(row.body, "{}")), "Psych-Principal", "peer"); got.status != want {
+					t.Errorf("%s as %q for peer: got %d %.200s, want %d", route, token, got.status, got.text, want)
+				}
+			}
 		}
 		for i, token := range tokens {
 			route := f.expand(cmp.Or(row.request, row.pattern))

@@ -65,6 +65,7 @@ func newPlatform(t *testing.T, store string) *platform {
 	for _, c := range callers {
 		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: %q, principal: %s, roles: [%s]}\n", sha256.Sum256([]byte(c.token)), c.tenant, c.token, c.roles)
 	}
+	fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: acme, principal: backend, roles: [delegate, approver, admin, operator]}\n", sha256.Sum256([]byte("backend")))
 	p.write("runtime.yaml", fmt.Sprintf(configuration, store))
 	p.write("tokens.yaml", tokens.String())
 	p.write("secrets.yaml", secrets)
