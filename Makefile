@@ -164,3 +164,4 @@ peers:
 	@tools/need chromium chromium
 	@tools/need curl curl
 	@tools/need-helm
+	@tools/need-node

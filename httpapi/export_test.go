@@ -1,12 +1,17 @@
 package httpapi
 
 import (
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 )
+
+// Operations returns the patterns of all operations.
+func Operations() []string { return slices.Sorted(maps.Keys(operations)) }
 
 // SetTimeouts sets the timeouts for reading a request and writing an event, until the test ends.
 func SetTimeouts(t *testing.T, timeout time.Duration) {

@@ -957,6 +957,102 @@ paths:
               schema: {type: object, required: [records], properties: {records: {type: array, items: {$ref: "#/components/schemas/AuditRecord"}}, next: {type: string}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/models:
+    get:
+      operationId: listModels
+      summary: List the caller's Specs as OpenAI models
+      responses:
+        "200":
+          description: The models
+          content: {application/json: {schema: {type: object, required: [object, data], properties: {object: {const: list}, data: {type: array, items: {$ref: "#/components/schemas/OpenAIModel"}}}}}}
+        "4XX": {$ref: "#/components/responses/OpenAIError"}
+        default: {$ref: "#/components/responses/OpenAIError"}
+  /v1/models/{spec}:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    get:
+      operationId: readModel
+      summary: Get a Spec as an OpenAI model
+      responses:
+        "200": {description: The model, content: {application/json: {schema: {$ref: "#/components/schemas/OpenAIModel"}}}}
+        "4XX": {$ref: "#/components/responses/OpenAIError"}
+        default: {$ref: "#/components/responses/OpenAIError"}
+  /v1/chat/completions:
+    post:
+      operationId: createChatCompletion
+      summary: Send a message with the OpenAI chat completions protocol
+      parameters:
+        - {name: Psych-Thread, in: header, schema: {type: string, maxLength: 256}, description: The client's name for the conversation}
+        - {$ref: "#/components/parameters/IdempotencyKey"}
+        - {$ref: "#/components/parameters/Disconnect"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: true
+              required: [model, messages]
+              properties:
+                model: {type: string, description: A Spec's name}
+                messages: {$ref: "#/components/schemas/ChatMessages"}
+                stream: {type: [boolean, "null"]}
+      responses:
+        "200":
+          description: A chat completion, or with stream its chunks
+          headers: {Psych-Run: {schema: {type: string}, description: The Run's ID}}
+          content:
+            application/json: {schema: {type: object, additionalProperties: true}}
+            text/event-stream: {schema: {type: string}}
+        "4XX": {$ref: "#/components/responses/OpenAIError"}
+        default: {$ref: "#/components/responses/OpenAIError"}
+  /v1/specs/{spec}/ag-ui:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    post:
+      operationId: runAgUi
+      summary: Send a message or resume a Run with AG-UI 1.0
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: true
+              required: [threadId, runId, messages]
+              properties: {threadId: {type: string}, runId: {type: string}, messages: {$ref: "#/components/schemas/ChatMessages"}}
+      responses:
+        "200": {$ref: "#/components/responses/ChatStream"}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/ai-sdk:
+    parameters: [{$ref: "#/components/parameters/Spec"}]
+    post:
+      operationId: sendAiSdk
+      summary: Send a message or resume a Run with the AI SDK's UI message stream
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: true
+              required: [id]
+              properties: {id: {type: string, description: The thread}, messages: {$ref: "#/components/schemas/ChatMessages"}}
+      responses:
+        "200": {$ref: "#/components/responses/ChatStream"}
+        "4XX": {$ref: "#/components/responses/TextError"}
+        default: {$ref: "#/components/responses/TextError"}
+  /v1/specs/{spec}/ai-sdk/{thread}/stream:
+    parameters: [{$ref: "#/components/parameters/Spec"}, {name: thread, in: path, required: true, schema: {type: string}}]
+    get:
+      operationId: resumeAiSdk
+      summary: Replay and follow the unfinished Run of a thread
+      responses:
+        "200": {$ref: "#/components/responses/ChatStream"}
+        "204": {description: The thread has no unfinished Run}
+        "4XX": {$ref: "#/components/responses/TextError"}
+        default: {$ref: "#/components/responses/TextError"}
   /a2a/{spec}/.well-known/agent-card.json:
     parameters: [{$ref: "#/components/parameters/Spec"}]
     get:
@@ -1039,6 +1135,7 @@ components:
     FilterText: {name: q, in: query, schema: {type: string}, description: "Text in the ID or the first 1,024 bytes of the input, ignoring case"}
     FilterBefore: {name: before, in: query, schema: {type: string}, description: Only Runs that are older than this one}
     FilterLimit: {name: limit, in: query, schema: {type: integer, minimum: 0, default: 100}, description: At most 1000}
+    Disconnect: {name: Psych-Disconnect, in: header, schema: {enum: [cancel, continue]}, description: "What happens to the Run if the client disconnects. The default is cancel, or continue with an Idempotency-Key"}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -1066,6 +1163,11 @@ components:
     JSONRPC:
       description: A JSON-RPC response, or a stream of messages
       content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}, text/event-stream: {schema: {$ref: "#/components/schemas/JSONRPC"}}}
+    ChatStream: {description: The protocol's events, headers: {Psych-Run: {schema: {type: string}, description: The Run's ID}}, content: {text/event-stream: {schema: {type: string}}}}
+    TextError: {description: The error message, content: {text/plain: {schema: {type: string}}}}
+    OpenAIError:
+      description: The error
+      content: {application/json: {schema: {type: object, required: [error], properties: {error: {type: object, required: [message, type, code], properties: {message: {type: string}, type: {type: string}, code: {type: string}, param: {type: "null"}}}}}}}
     Closed:
       description: How many connections were closed
       content:
@@ -1105,6 +1207,8 @@ components:
       additionalProperties: true
       required: [jsonrpc]
       properties: {jsonrpc: {const: "2.0"}, method: {type: string}}
+    ChatMessages: {type: array, items: {type: object, additionalProperties: true}, description: Messages in the protocol's own format}
+    OpenAIModel: {type: object, required: [id, object, created, owned_by], properties: {id: {type: string}, object: {const: model}, created: {type: integer}, owned_by: {type: string}}}
     Role: {enum: [operator, approver, admin, delegate]}
     Tenant:
       type: object

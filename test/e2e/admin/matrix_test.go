@@ -102,6 +102,13 @@ var matrix = []struct {
 	{pattern: "DELETE /v1/runs/{run}", want: ownerOrAdmin},
 	{pattern: "POST /v1/runs", want: tenantMembers, permitted: 202, body: `{"spec":"{spec}","input":"crm__whoami"}`},
 
+	{pattern: "GET /v1/models", want: anyCaller},
+	{pattern: "GET /v1/models/{spec}", want: tenantMembers},
+	{pattern: "POST /v1/chat/completions", want: tenantMembers, body: `{"model":"{spec}","messages":[{"role":"user","content":"crm__whoami"}]}`},
+	{pattern: "POST /v1/specs/{spec}/ag-ui", want: tenantMembers, body: `{"threadId":"a","runId":"r","messages":[{"id":"m","role":"user","content":"crm__whoami"}]}`},
+	{pattern: "POST /v1/specs/{spec}/ai-sdk", want: tenantMembers, body: `{"id":"b","messages":[{"id":"m","role":"user","parts":[{"type":"text","text":"crm__whoami"}]}]}`},
+	{pattern: "GET /v1/specs/{spec}/ai-sdk/{thread}/stream", want: tenantMembers, permitted: 204, request: "GET /v1/specs/{spec}/ai-sdk/c/stream"},
+
 	{pattern: "GET /v1/audit", want: adminRead, request: "GET /v1/audit?tenant=acme"},
 	{pattern: "GET /v1/specs/{spec}", want: adminRead, request: "GET /v1/specs/{spec}?tenant=acme"},
 	{pattern: "GET /v1/specs/{spec}", want: platformRead, request: "GET /v1/specs/support?tenant=*"},
