@@ -6,6 +6,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -75,5 +76,16 @@ func TestUsage_HasTheBudgetOfTheCallersTenant(t *testing.T) {
 	}
 	if got := s.do("cho", "GET", "/v1/usage", nil); got.Get("budgets").Raw != `{"acme":{"daily":{"max_tokens":5000}}}` {
 		t.Errorf("got %s", got.Raw)
+	}
+}
+
+func TestRun_HasListingFieldsWithoutSearch(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	want := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "find", "metadata": object{"a": "b"}, "wait": true})
+	basic := idleAPI{t: t, store: struct{ journal.Store }{s.store}}
+	basic.api = httpapi.New(httpapi.Options{Runtime: basic.newRuntime(psych.Options{}), Access: callers})
+	if _, got := basic.do("GET", want.header.Get("Location"), ""); got.Raw != want.Raw {
+		t.Errorf("got  %s\nwant %s", got.Raw, want.Raw)
 	}
 }
