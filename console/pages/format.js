@@ -22,7 +22,10 @@ export const plural = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 function moneyFormats(currency) {
   /** @param {Intl.NumberFormatOptions} options */
   const format = (options) => new Intl.NumberFormat("en", { style: "currency", currency, ...options });
-  return { large: format({}), small: format({ maximumFractionDigits: 4 }), short: format({ notation: "compact", maximumSignificantDigits: 3 }) };
+  return {
+    usual: format({}), small: format({ maximumFractionDigits: 4 }), padded: format({ minimumFractionDigits: 4 }),
+    short: format({ notation: "compact", maximumSignificantDigits: 3 }),
+  };
 }
 
 let formats = moneyFormats("USD");
@@ -37,11 +40,13 @@ const smallestAmount = 0.0001;
 /** @param {number} amount */
 export function money(amount) {
   if (amount > 0 && amount < smallestAmount) return "<" + formats.small.format(smallestAmount);
-  return (amount < 1 ? formats.small : formats.large).format(amount);
+  if (amount >= 1) return formats.usual.format(amount);
+  // Fractions of a cent get all four digits, so that a column of them lines up.
+  return (Math.round(amount / smallestAmount) % 100 ? formats.padded : formats.small).format(amount);
 }
 
 /** @param {number} amount */
-export const shortMoney = (amount) => formats.short.format(amount);
+export const shortMoney = (amount) => (amount >= smallestAmount && amount < 1 ? formats.small : formats.short).format(amount);
 
 /**
  * Formats a cost, which is 0 or absent for a model without a price.

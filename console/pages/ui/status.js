@@ -48,7 +48,7 @@ export const elapsed = (run) => duration(isFinished(run) ? run.duration_ms ?? 0 
  */
 export function failureReason({ error_kind: kind, error_message: message }) {
   const reason = [kind, message].filter(Boolean).join(": ");
-  return reason && h("p", { class: "reason truncate", title: plain(reason) }, text(reason));
+  return reason && h("p", { class: "reason", title: plain(reason) }, text(reason));
 }
 
 /**
