@@ -1,12 +1,14 @@
 package bench_test
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -36,7 +38,9 @@ type agentTools struct {
 	count int
 	// keepAlive is the value of the Keep-Alive header. If it is empty, the header is not sent.
 	keepAlive string
-	calls     atomic.Int64
+	// result is the text of each result. The default is agentResult.
+	result string
+	calls  atomic.Int64
 }
 
 func (s *agentTools) list() string {
@@ -67,7 +71,7 @@ func (s *agentTools) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		result = `"ttlMs":3600000,"cacheScope":"private","tools":[` + s.list() + `]`
 	case request.Method == "tools/call" && strings.HasPrefix(request.Params.Arguments["field_0"], "order "):
 		s.calls.Add(1)
-		result = `"content":[{"type":"text","text":"` + agentResult + `"}]`
+		result = `"content":[{"type":"text","text":` + strconv.Quote(cmp.Or(s.result, agentResult)) + `}]`
 	default:
 		http.NotFound(w, r)
 		return
@@ -86,6 +90,9 @@ type agentModel struct {
 	tools, turns, calls, chunks int
 	// pause delays the end of a response that requests tool calls. interval delays each chunk of text.
 	pause, interval time.Duration
+	// tokens, if set, has the text of each chunk. result is the expected tool result; see [agentTools].
+	tokens []string
+	result string
 	// onRequest, if not nil, is called when a request arrives.
 	onRequest func()
 
@@ -96,7 +103,12 @@ type agentModel struct {
 	gaps []time.Duration
 }
 
-func (m *agentModel) text() string { return strings.Repeat(agentToken, m.chunks) }
+func (m *agentModel) text() string {
+	if m.tokens != nil {
+		return strings.Join(m.tokens, "")
+	}
+	return strings.Repeat(agentToken, m.chunks)
+}
 
 func (m *agentModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // turnOf rejects a truncated body
@@ -131,7 +143,7 @@ func (m *agentModel) turnOf(body []byte) (turn int, err error) {
 		switch {
 		case message.Role == "assistant" && message.Content == m.text():
 			turn++
-		case message.Role == "tool" && message.Content == agentResult:
+		case message.Role == "tool" && message.Content == cmp.Or(m.result, agentResult):
 			results++
 		case message.Role != "system" && message.Role != "user":
 			return 0, fmt.Errorf("unexpected message %+v", message)
@@ -153,9 +165,13 @@ func (m *agentModel) stream(w http.ResponseWriter, turn int) {
 	}
 	delta := func(members string) { send("null", `{"index":0,"delta":{`+members+`},"finish_reason":null}`) }
 	delta(`"role":"assistant","content":""`)
-	for range m.chunks {
+	for i := range m.chunks {
 		time.Sleep(m.interval)
-		delta(`"content":"` + agentToken + `"`)
+		token := agentToken
+		if m.tokens != nil {
+			token = m.tokens[i]
+		}
+		delta(`"content":"` + token + `"`)
 	}
 	reason := "stop"
 	if turn < m.turns {

@@ -22,7 +22,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
+	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -37,9 +39,12 @@ var (
 // finalTextVariable holds the text that each Run must return.
 const finalTextVariable = "BENCH_FINAL_TEXT"
 
+// databaseVariable holds the URL of the worker's PostgreSQL database. If it is empty, the runtime uses the memory store.
+const databaseVariable = "BENCH_DATABASE"
+
 // startAgent serves the model and starts a worker process. The program argument is either a name from
 // [registerRole] or the path of an executable.
-func startAgent(t testing.TB, program string, model *agentModel, toolsURL string) *process {
+func startAgent(t testing.TB, program string, model *agentModel, toolsURL string, variables ...string) *process {
 	t.Helper()
 	if runtime.GOOS != "linux" {
 		t.Skip("workers trust the test certificate through SSL_CERT_FILE, which requires Linux")
@@ -54,7 +59,7 @@ func startAgent(t testing.TB, program string, model *agentModel, toolsURL string
 		program, env = self, append(env, roleVariable+"="+program)
 	}
 	command := exec.Command(program, endpoint.URL, toolsURL)
-	command.Env = env
+	command.Env = append(env, variables...)
 	agent := startProcess(t, command)
 	expectAgentLine(t, agent.readLine(t), "ready")
 	return agent
@@ -105,8 +110,17 @@ func runAgents(run func() error, count, concurrency int) error {
 
 func serveRuntimeAgent(args []string) error {
 	ctx := context.Background()
+	var store journal.Store = memory.New(64)
+	if url := os.Getenv(databaseVariable); url != "" {
+		durable, err := postgres.Open(ctx, url)
+		if err != nil {
+			return err
+		}
+		defer durable.Close()
+		store = durable
+	}
 	agents, err := psych.New(psych.Options{
-		Model: psych.OpenAI(args[0], nil), MCP: &psych.MCP{}, Store: memory.New(64),
+		Model: psych.OpenAI(args[0], nil), MCP: &psych.MCP{}, Store: store,
 		Egress: egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}},
 	})
 	if err != nil {

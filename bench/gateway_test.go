@@ -40,7 +40,7 @@ func measureGateway(t testing.TB, e effort) []row {
 		startProxy(t, upstream), startProxy(t, upstream, "pooled"),
 	}
 	e.rounds = sized(1, 7)
-	var headline, worst, scaling, garbage row
+	var headline, large, worst, scaling, garbage row
 	for i, load := range gatewayLoads {
 		load.calls = sized(load.callers, load.calls)
 		var sides []func() []float64
@@ -56,6 +56,9 @@ func measureGateway(t testing.TB, e effort) []row {
 			worst = atMost("The worst of {5, 351 tools} × {100 B, 50 KB} × {1, 32 callers}", ratio, 10, times).
 				with("%d B, callers: %d; %s", load.size, load.callers, details)
 		}
+		if load.size == largeResult && load.callers == 32 {
+			large = atMost("The same with a 50 KB result", few/proxy, 6, times).with("%s", details)
+		}
 		if i > 0 {
 			continue
 		}
@@ -64,7 +67,7 @@ func measureGateway(t testing.TB, e effort) []row {
 		few, many = hops[0].allocationPerCall(t, load), hops[1].allocationPerCall(t, load)
 		garbage = atMost("Allocation per 100 B call", max(few, many), 40, "KB").with("%.1f KB with 5 tools, %.1f KB with 351", few, many)
 	}
-	return []row{headline, worst, scaling, garbage}
+	return []row{headline, large, worst, scaling, garbage}
 }
 
 func TestGateway_Profile(t *testing.T) {
@@ -168,7 +171,7 @@ func (h *hop) send(ctx context.Context, method, path string, header http.Header,
 	}
 	defer response.Body.Close()
 	got, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
+	if err == nil && response.StatusCode/100 != 2 {
 		err = fmt.Errorf("%s %s: %s: %.400s", method, path, response.Status, got)
 	}
 	return got, err

@@ -142,25 +142,29 @@ func startProxy(t testing.TB, args ...string) *hop {
 // settings holds further lines of its configuration.
 func startGateway(t testing.TB, binary, upstream string, count int, settings ...string) *hop {
 	t.Helper()
+	config := append([]string{"store: sqlite:psych.db", `model: {api: openai, base_url: "` + upstream + `/unused"}`}, settings...)
+	return startServer(t, binary, strings.Join(config, "\n"),
+		fmt.Sprintf(`mcp_servers: [{name: github, url: "%s/%d", credential: github, preload: true}]`, upstream, count))
+}
+
+// startServer runs "runtime serve" with the Spec "dev". config sets at least the store and the model, and servers
+// is the Spec's mcp_servers field.
+func startServer(t testing.TB, binary, config, servers string) *hop {
+	t.Helper()
 	dir := t.TempDir()
 	const token = "psych_bench"
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(token)))
 	must(t, os.Mkdir(filepath.Join(dir, "specs"), 0o700))
 	for name, text := range map[string]string{
 		"runtime.yaml": `
-store: sqlite:psych.db
-model: {api: openai, base_url: "` + upstream + `/unused"}
 specs: specs
 http: {listen: "127.0.0.1:0", tokens: tokens.yaml, rate: 1000000, burst: 1000000}
 secrets: {file: secrets.yaml}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
-` + strings.Join(settings, "\n"),
-		"tokens.yaml":  `- {sha256: "` + digest + `", tenant: acme, principal: ann, roles: [operator]}`,
-		"secrets.yaml": "acme: {ann: {github: " + upstreamToken + "}}",
-		"specs/dev.yaml": fmt.Sprintf(`
-name: dev
-model: {model: unused}
-mcp_servers: [{name: github, url: "%s/%d", credential: github, preload: true}]`, upstream, count),
+` + config,
+		"tokens.yaml":    `- {sha256: "` + digest + `", tenant: acme, principal: ann, roles: [operator]}`,
+		"secrets.yaml":   "acme: {ann: {github: " + upstreamToken + "}}",
+		"specs/dev.yaml": "name: dev\nmodel: {model: unused}\n" + servers,
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}

@@ -82,9 +82,15 @@ func (p *process) cpu(t testing.TB) time.Duration {
 	if runtime.GOOS != "linux" {
 		t.Skip("reading another process's CPU clock requires Linux")
 	}
+	used, err := cpuOf(p.pid)
+	must(t, err)
+	return used
+}
+
+func cpuOf(pid int) (time.Duration, error) {
 	var used unix.Timespec
-	must(t, unix.ClockGettime(int32(^p.pid<<3|2), &used)) // the ID that clock_getcpuclockid(3) returns
-	return time.Duration(used.Nano())
+	err := unix.ClockGettime(int32(^pid<<3|2), &used) // the ID that clock_getcpuclockid(3) returns
+	return time.Duration(used.Nano()), err
 }
 
 func must(t testing.TB, err error) {

@@ -11,13 +11,11 @@ import (
 type effort struct {
 	// rounds is how often each side is measured.
 	rounds int
-	// calls is the total number of calls that one side makes in a round.
-	calls int
 }
 
 var (
-	full  = effort{rounds: 9, calls: 4000}
-	short = effort{rounds: 1, calls: 64}
+	full  = effort{rounds: 9}
+	short = effort{rounds: 1}
 )
 
 func median[T time.Duration | float64 | int64](values []T) T {

@@ -1,0 +1,180 @@
+package bench_test
+
+import (
+	"database/sql"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
+)
+
+var _ = registerGroup("durable", measureDurable)
+
+// measureDurable compares a Run on PostgreSQL with the same agent loop on DBOS Transact.
+func measureDurable(t testing.TB, e effort) []row {
+	server := startDatabase(t)
+	us := newDurableSide(t, runtimeAgent, server)
+	if !*measuring { // CI does not compile DBOS, so check only the runtime's side
+		us.round(t, 2, 2)
+		return nil
+	}
+	dbos := filepath.Join(t.TempDir(), "dbos")
+	if output, err := exec.Command("go", "build", "-C", "frameworks/dbos", "-o", dbos, ".").CombinedOutput(); err != nil {
+		t.Fatalf("building the DBOS worker: %v\n%s", err, output)
+	}
+	them := newDurableSide(t, dbos, server)
+	compare := func(rounds, runs, concurrency int) (ours, theirs []float64) {
+		side := func(s *durableSide) func() []float64 {
+			s.round(t, runs, concurrency) // warm-up
+			return func() []float64 { return s.round(t, runs, concurrency) }
+		}
+		medians := effort{rounds: rounds}.alternateAll(side(us), side(them))
+		if a, b := medians[0][requestKB], medians[1][requestKB]; math.Abs(a/b-1) > 0.02 {
+			t.Errorf("model requests differ by more than 2%%: %.1f KB per Run against %.1f KB", a, b)
+		}
+		return medians[0], medians[1]
+	}
+	ours, theirs := compare(7, 64, 32)
+	oursAlone, theirsAlone := compare(2*e.rounds+1, 5, 1)
+	return []row{
+		atMost("CPU of worker and database per Run against an agent loop on DBOS: PostgreSQL, 32 concurrent Runs", ours[totalMS]/theirs[totalMS], 0.42, times).
+			with("%.1f ms against %.1f ms; the database's part is %.1f ms against %.1f ms", ours[totalMS], theirs[totalMS], ours[databaseMS], theirs[databaseMS]),
+		atMost("Latency of one Run alone against DBOS", oursAlone[elapsedMS]/theirsAlone[elapsedMS], 0.85, times).
+			with("%.1f ms against %.1f ms; %.0f commits against %.0f", oursAlone[elapsedMS], theirsAlone[elapsedMS], oursAlone[commits], theirsAlone[commits]),
+		atMost("WAL bytes per Run against DBOS, 32 concurrent Runs", ours[walKB]/theirs[walKB], 1, times).
+			with("%.1f KB against %.1f KB; alone, %.1f KB against %.1f KB", ours[walKB], theirs[walKB], oursAlone[walKB], theirsAlone[walKB]),
+	}
+}
+
+// The figures of a round, each per Run.
+const (
+	totalMS = iota
+	databaseMS
+	elapsedMS
+	walKB
+	commits
+	requestKB
+)
+
+// durableSide is a worker with its own database, model and MCP server.
+type durableSide struct {
+	worker *process
+	server *databaseServer
+	tools  *agentTools
+	model  *agentModel
+}
+
+func newDurableSide(t testing.TB, program string, server *databaseServer) *durableSide {
+	random := rand.New(rand.NewPCG(1, 2))
+	tools := &agentTools{count: 40, result: issueList(random, 1500)}
+	model := &agentModel{t: t, tools: tools.count, turns: 4, calls: 3, chunks: 300, result: tools.result}
+	model.tokens = randomWords(random, model.chunks)
+	worker := startAgent(t, program, model, serveHTTPS(t, tools, 0, "h2", "http/1.1").URL, databaseVariable+"="+server.Database())
+	return &durableSide{worker, server, tools, model}
+}
+
+func (s *durableSide) round(t testing.TB, runs, concurrency int) []float64 {
+	wal, transactions := s.server.written(t)
+	database, worker, start := s.server.cpu(t), s.worker.cpu(t), time.Now()
+	expectAgentLine(t, s.worker.request(t, "runs", runs, concurrency), "done")
+	elapsed := time.Since(start)
+	worker, database = s.worker.cpu(t)-worker, s.server.cpu(t)-database
+	walAfter, transactionsAfter := s.server.written(t)
+	if got, want := int(s.tools.calls.Swap(0)), runs*s.model.turns*s.model.calls; got != want {
+		t.Errorf("the server received %d calls, want %d", got, want)
+	}
+	s.model.mu.Lock()
+	defer s.model.mu.Unlock()
+	figures := []float64{
+		totalMS: (worker + database).Seconds() * 1000, databaseMS: database.Seconds() * 1000, elapsedMS: elapsed.Seconds() * 1000,
+		walKB: (walAfter - wal) / 1000, commits: transactionsAfter - transactions, requestKB: float64(s.model.requestBytes) / 1000,
+	}
+	s.model.requestBytes = 0
+	for i := range figures {
+		figures[i] /= float64(runs)
+	}
+	return figures
+}
+
+var vocabulary = strings.Fields(`the of and to in is that for it as with was on be by at this have from or had not but what all were when we
+	there can an your which their if do will each about how up out them then many some so these would other into has more two like see time could
+	no make than first been its now people made over did down only way find use may long little very after called just where most know get through
+	back much before also around another came work three must because does part even place well such here take why help put different away again
+	upload timeout request server customer invoice order payment account report release build branch review failed pending missing update error
+	shipping address refund schedule version network storage retry delivery message support contract quarter budget warehouse supplier balance`)
+
+// randomWords returns tokens of text. A repeated word would compress far better than real text.
+func randomWords(random *rand.Rand, count int) []string {
+	words := make([]string, count)
+	for i := range words {
+		words[i] = " " + vocabulary[random.IntN(len(vocabulary))]
+	}
+	return words
+}
+
+// issueList returns a tool's result: lines of JSON with random numbers, times and words.
+func issueList(random *rand.Rand, size int) string {
+	var text strings.Builder
+	for text.Len() < size {
+		fmt.Fprintf(&text, `{"id":%d,"state":"open","author":"user%d","updated_at":%q,"title":%q,"body":%q}`+"\n",
+			random.Uint32(), random.IntN(1000), time.Unix(1780000000+random.Int64N(1e7), 0).UTC().Format(time.RFC3339),
+			strings.Join(randomWords(random, 6), ""), strings.Join(randomWords(random, 24), ""))
+	}
+	return text.String()[:size]
+}
+
+// databaseServer is a PostgreSQL server with default settings.
+type databaseServer struct {
+	*postgrestest.Server
+	db         *sql.DB
+	postmaster int
+}
+
+func startDatabase(t testing.TB) *databaseServer {
+	s := &databaseServer{Server: postgrestest.Start(t)}
+	var err error
+	s.db, err = sql.Open("pgx", s.Database())
+	must(t, err)
+	t.Cleanup(func() { _ = s.db.Close() })
+	must(t, s.db.QueryRowContext(t.Context(), `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::integer`).Scan(&s.postmaster))
+	return s
+}
+
+// written returns the server's position in its write-ahead log, and its count of writing transactions.
+func (s *databaseServer) written(t testing.TB) (bytes, transactions float64) {
+	must(t, s.db.QueryRowContext(t.Context(), `SELECT (pg_current_wal_insert_lsn() - '0/0')::float8,
+		pg_snapshot_xmax(pg_current_snapshot())::text::float8`).Scan(&bytes, &transactions))
+	return bytes, transactions
+}
+
+// cpu returns the CPU time of all the server's processes, including those that have exited.
+func (s *databaseServer) cpu(t testing.TB) time.Duration {
+	total := (&process{pid: s.postmaster}).cpu(t)
+	files, err := filepath.Glob("/proc/[0-9]*/stat")
+	must(t, err)
+	for _, file := range files {
+		stat, _ := os.ReadFile(file) // the process may have exited
+		switch fields := strings.Fields(string(stat)); {
+		case len(fields) < 17 || fields[1] != "(postgres)":
+		case integer(fields[0]) == s.postmaster:
+			total += time.Duration(integer(fields[15])+integer(fields[16])) * 10 * time.Millisecond // cutime and cstime
+		case integer(fields[3]) == s.postmaster:
+			used, _ := cpuOf(integer(fields[0]))
+			total += used
+		}
+	}
+	return total
+}
+
+func integer(text string) int {
+	n, _ := strconv.Atoi(text) // the kernel wrote it
+	return n
+}
