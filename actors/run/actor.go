@@ -55,7 +55,7 @@ type run struct {
 	// called when the machine emits stopWork.
 	cancels  []func()
 	deadline time.Time
-	// timeouts maps each scheduled catalogueOverdue and callOverdue message to the function that stops its
+	// timeouts maps each scheduled catalogueOverdue, callOverdue and flushDue message to the function that stops its
 	// timer.
 	timeouts map[any]func()
 	optional slowServers
@@ -134,6 +134,8 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 		r.do(ctx, r.machine.turn.onModelDone(message, r.deps.Clock()))
 	case retryDue:
 		r.do(ctx, r.machine.waits.onRetryDue(r.deps.Clock()))
+	case flushDue:
+		r.do(ctx, r.machine.journal.onFlushDue())
 	case hostToolDone:
 		r.do(ctx, r.machine.calls.onHostToolDone(message.callID, message.result, message.err, r.deps.Clock()))
 	case sandboxChecked:
@@ -273,6 +275,7 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 	for _, one := range effects {
 		switch e := one.(type) {
 		case appendEntries:
+			r.stopTimer(flushDue{})
 			r.charges.onAppend()
 			r.append(e)
 		case readRecords:
@@ -286,6 +289,8 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 			}
 		case armRetry:
 			r.work.After(e.at.Sub(r.deps.Clock()), retryDue{})
+		case armFlush:
+			r.setTimer(maxFlushDelay, flushDue{})
 		case findTarget:
 			r.findTarget(e)
 		case findTargetLater:

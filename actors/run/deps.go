@@ -142,6 +142,8 @@ type rules struct {
 	hosts            []offer.HostTool
 	budget           int
 	trustAnnotations bool
+	// hasPolicy means that an application's policy inspects each call, and may read the response that requested it.
+	hasPolicy bool
 	// hasClientTools means that hosts includes tools that the Run's caller executes.
 	hasClientTools bool
 	// hasRoom reports whether a Run of the given size in bytes may stay in memory. maxBytes is the maximum
@@ -163,6 +165,6 @@ func (d Deps) rules(scope messages.Scope, definition spec.Spec) rules {
 		tenant:   func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
 		describe: func(alias string) string { return planes.Describe(scope, alias) },
 		owner:    d.Owner, waitTimeout: d.Patience, durable: d.Store.Durable(), hosts: append(d.Hosts.Offered(definition.Tools), offer.AgentTools(definition)...),
-		budget: d.BudgetChars, trustAnnotations: d.TrustAnnotations, jitter: rand.Float64,
+		budget: d.BudgetChars, trustAnnotations: d.TrustAnnotations, hasPolicy: d.Policy != nil, jitter: rand.Float64,
 	}
 }

@@ -59,6 +59,9 @@
 // it. If two try, one append fails, and that process stops without writing anything. Other processes
 // may append only cancellations and decisions, which the owner reads when its next append conflicts.
 //
+// A durable Run needs two commits per turn (batching.go). An entry waits up to 3 ms for those that are
+// about to follow, and the machine applies a response or a turn's last outcomes before they are stored.
+//
 // # Outages
 //
 // When a dependency is unavailable, a durable Run lets its calls in flight finish. It then records the time of

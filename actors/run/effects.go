@@ -33,6 +33,8 @@ type (
 	armDeadline struct{ at time.Time }
 	// armRetry sets the retry timer for a short wait, during which the actor keeps running.
 	armRetry struct{ at time.Time }
+	// armFlush sets the timer that ends the delay of an append.
+	armFlush struct{}
 	// findTarget resolves a server's credential and pool key.
 	findTarget struct {
 		purpose purpose
@@ -156,6 +158,7 @@ func (readRecords) isEffect()     {}
 func (published) isEffect()       {}
 func (armDeadline) isEffect()     {}
 func (armRetry) isEffect()        {}
+func (armFlush) isEffect()        {}
 func (findTarget) isEffect()      {}
 func (findTargetLater) isEffect() {}
 func (getCatalogue) isEffect()    {}

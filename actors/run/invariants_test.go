@@ -55,6 +55,18 @@ func (w *world) checkAppend(entries []journal.Entry) {
 	}
 }
 
+// checkAppliedState checks that applying entries early has led to the state that a new owner would compute.
+func (w *world) checkAppliedState() {
+	got := w.machine.log
+	if len(w.machine.journal.early) > 0 {
+		return
+	}
+	want, err := journal.Fold(slices.Values(w.journal[:got.Seq]))
+	if err != nil || !reflect.DeepEqual(got.Conversation, want.Conversation) || len(got.Unread) != len(want.Unread) || got.Turn != want.Turn {
+		w.t.Fatalf("the machine has state %+v, but its records give %+v (%v)", got, want, err)
+	}
+}
+
 // checkSuspension checks that no call of a suspended Run already has a decision. The exceptions are a Run that
 // waits for consent, and a nondeterministic program that did not repeat the call.
 func (w *world) checkSuspension() {

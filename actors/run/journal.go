@@ -19,6 +19,7 @@ type journalWriter struct {
 	// writing holds the entries of the append in flight, and queued those of the next one. Only one
 	// append is in flight, so that records are in the order of the machine's decisions.
 	writing, queued []journal.Entry
+	batching
 	// conflicted means that an append failed on a conflict, and the newer records are being read.
 	conflicted bool
 	// deadOwner is a previous owner that is known to be dead, or "".
@@ -74,7 +75,14 @@ func (j *journalWriter) apply(record journal.Record) error {
 // onAppended applies the records of a successful append, and starts the work that waited for them.
 func (j *journalWriter) onAppended(records []journal.Record) []effect {
 	effects := make([]effect, 0, len(records)+2)
+	early := len(j.early)
+	j.early = nil
 	for i, record := range records {
+		if i < early {
+			j.log.Seq, j.recordedAt = record.Seq, record.At
+			effects = append(effects, published{&records[i]})
+			continue
+		}
 		var expired *journal.Suspended
 		if record.Entry.Type() == journal.TypeRunContinued { // which clears authorization waits
 			expired = j.log.Expired(record.At)
@@ -109,7 +117,7 @@ func (j *journalWriter) onAppended(records []journal.Record) []effect {
 }
 
 // busy reports whether any entry is queued or being appended.
-func (j *journalWriter) busy() bool { return len(j.writing)+len(j.queued) > 0 }
+func (j *journalWriter) busy() bool { return len(j.early)+len(j.writing)+len(j.queued) > 0 }
 
 // hasPendingOutcome reports whether a call's outcome is queued or being appended.
 func (j *journalWriter) hasPendingOutcome(callID string) bool {
@@ -132,10 +140,17 @@ func (j *journalWriter) flush() []effect {
 	if !j.loaded || len(j.writing) > 0 || j.state == Finished {
 		return nil
 	}
+	switch {
+	case !j.canDelay():
+	case j.canApplyEarly():
+		return j.applyEarly()
+	case j.expectsEntries():
+		return j.delay()
+	}
 	j.writing, j.queued = j.queued, nil
 	if len(j.writing) == 0 && j.isOvertaken() {
 		j.state, j.ending = Loading, nil
-		return j.proceed()
+		return append(j.proceed(), j.flush()...)
 	}
 	if len(j.writing) == 0 && j.ending != nil && !j.table.has(phasesActive) {
 		if open := openTasks(j.log); len(open) > 0 && j.calls.cleanup != cleanupDone {
@@ -149,7 +164,10 @@ func (j *journalWriter) flush() []effect {
 		}
 		j.writing = j.children.stopped.Amend(journal.Settle(j.log, *j.ending))
 	}
-	if len(j.writing) == 0 {
+	j.delayed, j.overdue = false, false
+	if len(j.early) > 0 {
+		j.writing = slices.Concat(j.early, j.writing)
+	} else if len(j.writing) == 0 {
 		return nil
 	}
 	return []effect{appendEntries{expected: j.log.Seq, entries: j.writing}}
@@ -239,7 +257,7 @@ func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Tim
 // retryAppend repeats an append that failed on a conflict. If the append claimed or suspended the Run, its
 // entries are computed again, because a new decision or cancellation may have changed them.
 func (j *journalWriter) retryAppend(now time.Time) []effect {
-	rejected := j.writing
+	rejected := j.writing[min(len(j.early), len(j.writing)):]
 	j.writing = nil
 	if len(rejected) > 0 && rejected[0].Type() == journal.TypeRunContinued {
 		return j.claim(now)
@@ -251,6 +269,10 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 	}
 	if j.isOvertaken() {
 		rejected = slices.DeleteFunc(rejected, func(entry journal.Entry) bool { return entry.Type() == journal.TypeRunFinished })
+	}
+	if len(j.early) > 0 && j.log.Cancelled != nil && len(rejected) > 0 && rejected[len(rejected)-1].Type() == journal.TypeRunFinished {
+		// The cancellation precedes the entries from which the machine derived this ending.
+		rejected, j.state, j.ending = nil, Loading, nil
 	}
 	j.queued = append(rejected, j.queued...)
 	j.dropDuplicateCancel()

@@ -45,7 +45,8 @@ type machine struct {
 	client *Client
 
 	state State
-	// log is the state derived from the journal. It never includes an unrecorded entry.
+	// log is the state derived from the journal. The only unrecorded entries that it includes are those of
+	// [batching.early].
 	log   *journal.State
 	table callTable
 	// ending is the Run's final record. It is set when the state becomes Finishing.
@@ -95,6 +96,8 @@ func (m *machine) proceed() []effect {
 		return m.end(journal.StateCompleted, nil)
 	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
 		return m.fail(runlog.TooLarge(m.rules.maxBytes))
+	case m.state == Resolving && m.turn.isListed() && (m.waits.listing != nil || m.waits.nextRetry != nil):
+		return m.waits.suspend() // the listing failed while an append was pending
 	case m.log.Turn == 0 || answered && settled:
 		if err := budget.CheckTree(m.spec.Limits, m.log); err != nil {
 			return m.fail(err)

@@ -167,7 +167,7 @@ func awaitsAuthorization(log *journal.State) bool {
 // or news of a child has arrived in the meantime, the Run continues instead.
 func (w *waiter) suspend() []effect {
 	if w.ending != nil || w.journal.busy() || w.table.has(phasesActive) {
-		return nil
+		return w.journal.reconsiderDelay()
 	}
 	if w.children.scheduleWait(); !w.anyHeld() && w.nextRetry == nil {
 		return nil
@@ -305,7 +305,7 @@ func (w *waiter) onHandOver() []effect {
 // flight have finished and their outcomes are recorded.
 func (w *waiter) handOver() []effect {
 	if w.ending != nil || !w.journal.loaded || w.journal.busy() || w.state == Resting || w.state == Finished || w.table.has(phasesStarted) {
-		return nil
+		return w.journal.reconsiderDelay()
 	}
 	if used := w.turn.interruptModel(); len(used) > 0 {
 		return w.journal.write(used...)

@@ -155,9 +155,19 @@ func (w *world) take(effects []effect) {
 	if err := w.machine.table.illegal; err != nil {
 		w.t.Fatal(err)
 	}
+	w.checkAppliedState()
 	for _, one := range effects {
 		switch e := one.(type) {
-		case published, armDeadline:
+		case published:
+			if e.record.Seq > int64(len(w.journal)) {
+				w.t.Fatalf("record %d was published before it was stored", e.record.Seq)
+			}
+		case askModel:
+			if w.machine.log.Seq > int64(len(w.journal)) || len(w.machine.journal.early) > 0 {
+				w.t.Fatal("the model was called before its history was stored")
+			}
+			w.pending = append(w.pending, one)
+		case armDeadline:
 		case stop:
 			w.ends++
 		case suspended, handedOver:
@@ -219,6 +229,8 @@ func (w *world) step() {
 		if call.Wait.Reason != journal.ReasonAuthorization {
 			w.appendExternal(journal.Resumed{Reason: call.Wait.Reason, CallID: call.CallID, Approved: rapid.Bool().Draw(w.t, "approved"), By: "bob", Answer: []byte(`{}`)})
 		}
+	case (chance == 49 || chance == 50) && w.state().Finished == nil && w.state().Started.Client == "":
+		w.appendExternal(journal.MessageReceived{Input: "and this"})
 	case chance == 46:
 		w.take(w.machine.waits.onHandOver())
 	case chance == 47 && !w.takenOver && w.state().Finished == nil:
@@ -321,6 +333,8 @@ func (w *world) complete(one effect) []effect {
 			return w.machine.turn.onModelDone(modelDone{request: e.request, err: err}, w.now)
 		}
 		return w.respond(e, w.modelResponse(model.Request{Messages: e.step.History.Render()}))
+	case armFlush:
+		return w.machine.journal.onFlushDue()
 	case armRetry:
 		return w.machine.waits.onRetryDue(w.now)
 	case prepareCall:
