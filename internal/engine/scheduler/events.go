@@ -51,10 +51,13 @@ type (
 		limited bool
 		// optional means that the Run can be queued instead, so the process's limit applies too.
 		optional bool
+		// claims means that the Run is for any serving process, so the conditions of a claim apply too.
+		claims bool
 	}
 	started struct {
 		request
-		drive  run.Drive
+		drive run.Drive
+		// handle is nil if no caller follows the Run.
 		handle Handle
 	}
 	startFailed struct {

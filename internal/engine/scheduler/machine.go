@@ -133,7 +133,7 @@ func (m *machine) step(event any, current conditions) {
 	case tick:
 		m.onTick(e)
 	case serve:
-		m.servers += e.delta
+		m.servers, m.backlog = m.servers+e.delta, backlogUnlisted
 		m.pollSoon()
 	case admitted:
 		m.pollSoon()
@@ -158,7 +158,8 @@ func (m *machine) onReserve(e reserve) error {
 	switch {
 	case m.refusal != nil:
 		return m.refusal
-	case e.limited && (m.byTenant[e.tenant] >= m.maxPerTenant || !m.hasMemory(e.tenant)), e.optional && !m.hasCapacity(e.tenant):
+	case e.limited && (m.byTenant[e.tenant] >= m.maxPerTenant || !m.hasMemory(e.tenant)), e.optional && !m.hasCapacity(e.tenant),
+		e.claims && !m.claimsNext(e.id):
 		return errTenantFull
 	}
 	m.starting[e.id]++
@@ -175,10 +176,13 @@ func (m *machine) unreserve(id, tenant string) {
 
 func (m *machine) onStarted(e started) Handle {
 	m.unreserve(e.drive.RunID, e.drive.Scope.Tenant)
-	if existing := m.handleOf(e.drive.RunID, true); existing != nil {
+	if existing := m.handleOf(e.drive.RunID, e.handle != nil); existing != nil {
 		return existing // a caller with the same key resumed it first
 	}
-	m.execute(m.attach(e.drive, e.handle), e.drive)
+	if e.handle != nil {
+		m.attach(e.drive, e.handle)
+	}
+	m.execute(m.entry(journal.Orphan{RunID: e.drive.RunID, Tenant: e.drive.Scope.Tenant}), e.drive)
 	if m.draining {
 		m.stopAll()
 	}
@@ -323,7 +327,8 @@ func (m *machine) freeSlot(r *entry) {
 		return
 	}
 	if m.slots >= m.maxRuns || m.byTenant[r.tenant] >= m.maxPerTenant {
-		m.pollSoon() // Runs may be queued for this slot
+		m.backlog = backlogUnlisted // Runs may be queued for this slot
+		m.pollSoon()
 	}
 	r.hasSlot = false
 	m.count(r.tenant, -1)

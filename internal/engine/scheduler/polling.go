@@ -29,12 +29,23 @@ const (
 	withdrawnRounds = 600
 )
 
+// backlog indicates whether the store may hold Runs that wait for a slot which has become free.
+type backlog int
+
+const (
+	noBacklog backlog = iota
+	// backlogUnlisted lasts until a listing starts, and backlogListing until that listing has filled the free slots.
+	backlogUnlisted
+	backlogListing
+)
+
 // polling is the state of the two periodic store listings. At most one of each is in flight.
 type polling struct {
 	// servers is the number of active Serve calls.
 	servers              int
 	pollAt, reconcileAt  time.Time
 	listing, reconciling bool
+	backlog              backlog
 	// tickDue means that an extra tick is scheduled.
 	tickDue bool
 	// reconciledAttempt is the last attempt that started before the current reconciliation.
@@ -117,6 +128,9 @@ func (m *machine) poll() {
 			full = append(full, tenant)
 		}
 	}
+	if m.backlog == backlogUnlisted {
+		m.backlog = backlogListing
+	}
 	m.listing, m.pollAt = true, m.now.Add(pollInterval)
 	m.emit(listOrphans{limit: m.maxRuns - m.slots + len(m.parked) + lookahead, except: full})
 }
@@ -125,6 +139,9 @@ func (m *machine) onOrphans(e orphansListed) {
 	m.listing = false
 	if e.err != nil || m.servers == 0 || !m.mayClaim() {
 		return
+	}
+	if m.backlog == backlogListing {
+		m.backlog = noBacklog
 	}
 	if m.pollAt.IsZero() {
 		m.pollSoon() // requested while this listing was in flight
