@@ -211,7 +211,7 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 		return nil, err
 	}
 	same := slices.EqualFunc(stored, one.Records, func(a, b journal.Stored) bool {
-		return a.Type == b.Type && a.At == b.At && bytes.Equal(a.Body, b.Body)
+		return a.Type == b.Type && a.At == b.At && bytes.Equal(a.Body, padded(b.Body))
 	})
 	if !same {
 		return one.Conflict(at), nil
@@ -324,7 +324,7 @@ func (r *rows) queueRecords(batch *pgx.Batch) {
 		for i, record := range one.Records {
 			continues = append(continues, one.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != one.RunID))
 			ids, seqs = append(ids, one.RunID), append(seqs, one.Expected+int64(i)+1)
-			ats, types, bodies = append(ats, record.At), append(types, one.Types[i]), append(bodies, record.Body)
+			ats, types, bodies = append(ats, record.At), append(types, one.Types[i]), append(bodies, padded(record.Body))
 		}
 	}
 	batch.Queue(addRecords, ids, seqs, ats, types, bodies, continues)
