@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -246,8 +247,20 @@ func TestChat_OffersToRepeatAuthorization(t *testing.T) {
 	s := p.onTerminal("chat", "--consent-timeout", "1ms")
 	s.answer(idlePrompt, "go")
 	const again = `Try again to authorize desk for helper\? \[y/N\]`
-	s.answer("authorization of the server desk by the agent helper.*"+again, "y")
-	s.answer(again+" y.*requests your authorization.*"+again, "n")
+	s.expect("authorization of the server desk by the agent helper.*" + again + "$")
+	// An attempt during the connection's backoff fails without a new request for authorization.
+	for deadline := time.Now().Add(screenTimeout); strings.Count(s.screen(), "requests your authorization") < 2; {
+		if time.Now().After(deadline) {
+			t.Fatalf("the authorization is not repeated:\n%s", s.screen())
+		}
+		prompts := strings.Count(s.screen(), "Try again")
+		s.press("y\r")
+		for strings.Count(s.screen(), "Try again") == prompts {
+			check(t, s.readMore())
+		}
+		s.expect(again + "$")
+	}
+	s.press("n\r")
 	s.answer("requires authorization for helper.*"+idlePrompt, "/exit")
 	s.exit(0)
 }
