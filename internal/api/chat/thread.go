@@ -62,14 +62,15 @@ func (s Service) Open(ctx context.Context, r *Request) (string, error) {
 	case run != "":
 		return run, s.reply(ctx, run, r.Replies)
 	}
-	run, err = a.send(ctx)
-	if failure.KindOf(err) == failure.KindInvalidArguments {
-		// A concurrent request may have sent the same message with another request key.
-		if winner, _ := a.repeated(ctx); winner != "" {
-			return winner, nil
+	if a.latest == nil && r.Thread != "" {
+		if run, err = a.startThread(ctx); err == nil && run == "" {
+			run, err = a.repeated(ctx) // a concurrent request started the thread, possibly with this message
+		}
+		if err != nil || run != "" {
+			return run, err
 		}
 	}
-	return run, err
+	return a.send(ctx)
 }
 
 // Unfinished returns the latest Run of a thread, or "" if there is none or it has finished.
@@ -249,6 +250,17 @@ func (a *alignment) saidAgain(ctx context.Context) (bool, error) {
 	}
 	runs, err := a.search(ctx, "", "", len(a.attempts)+1)
 	return len(runs) > len(a.attempts), err
+}
+
+// startThread admits the thread's first Run. It returns "" if the thread has one by now.
+func (a *alignment) startThread(ctx context.Context) (string, error) {
+	message, err := a.newMessage()
+	if err != nil {
+		return "", err
+	}
+	message.Imported = a.history()
+	delivery, err := conversation.Of(a.Runtime).StartThread(ctx, message)
+	return delivery.RunID, err
 }
 
 // send admits a Run for the last user message.
