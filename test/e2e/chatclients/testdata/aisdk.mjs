@@ -4,6 +4,8 @@ import { setTimeout } from "node:timers/promises";
 import * as ai from "ai";
 import { bearer, drain, first, reaches, release, runsWith, second } from "./common.mjs";
 
+const sendAutomaticallyWhen = (all) => ai.lastAssistantMessageIsCompleteWithApprovalResponses(all) || ai.lastAssistantMessageIsCompleteWithToolCalls(all);
+
 class Chat extends ai.AbstractChat {
   constructor({ token = "cho", headers, body, ...options } = {}) {
     const target = { node: first };
@@ -17,7 +19,6 @@ class Chat extends ai.AbstractChat {
       replaceMessage: (i, message) => (state.messages[i] = structuredClone(message)),
       snapshot: structuredClone,
     };
-    const sendAutomaticallyWhen = (all) => ai.lastAssistantMessageIsCompleteWithApprovalResponses(all) || ai.lastAssistantMessageIsCompleteWithToolCalls(all);
     super({ transport, state, sendAutomaticallyWhen, ...options });
     this.target = target;
   }
