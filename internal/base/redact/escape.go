@@ -8,9 +8,6 @@ import (
 	"unicode/utf8"
 )
 
-// probeBytes is how much of the end of each pattern [Set.MayOccur] looks for.
-const probeBytes = 32
-
 // MayOccur reports whether data may contain a secret in its original case. It does not
 // allocate, so that a large result without a secret is never copied.
 func (s *Set) MayOccur(data []byte) bool {
@@ -20,7 +17,7 @@ func (s *Set) MayOccur(data []byte) bool {
 	if s.probe(data) {
 		return true
 	}
-	if !hasEscapes(data) {
+	if !s.mayHide(data) {
 		return false
 	}
 	var buffer [2 << 10]byte
@@ -37,15 +34,6 @@ func (s *Set) MayOccur(data []byte) bool {
 			return true
 		}
 		window = append(buffer[:0], window[max(0, len(window)-probeBytes):]...)
-	}
-	return false
-}
-
-func (s *Set) probe(data []byte) bool {
-	for _, p := range s.patterns {
-		if bytes.Contains(data, p.text[max(0, len(p.text)-probeBytes):]) {
-			return true
-		}
 	}
 	return false
 }

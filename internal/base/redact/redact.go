@@ -32,6 +32,7 @@ var publicSchemes = []string{"basic", "bearer", "dpop", "token"}
 // Set is an immutable set of secrets. The nil Set is empty.
 type Set struct {
 	patterns []pattern
+	filter   gramFilter
 }
 
 type pattern struct {
@@ -105,6 +106,7 @@ func (s *Set) add(secret string) {
 func (s *Set) addPattern(p pattern) {
 	if len(p.text) >= minWord && !slices.ContainsFunc(s.patterns, func(q pattern) bool { return bytes.Equal(p.text, q.text) }) {
 		s.patterns = append(s.patterns, p)
+		s.filter.add(p.tail())
 	}
 }
 

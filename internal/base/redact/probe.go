@@ -1,0 +1,77 @@
+package redact
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strings"
+)
+
+const (
+	// probeBytes is how much of the end of each pattern [Set.MayOccur] looks for.
+	probeBytes = 32
+	// gramBytes is the length of the substrings by which a [gramFilter] recognizes a pattern. No pattern is shorter.
+	gramBytes = minWord
+	// gramBits is the size of a substring's hash.
+	gramBits = 12
+)
+
+// gramFilter lets one pass over a text rule out all patterns, although it reads only part of the text.
+type gramFilter struct {
+	// seen has a bit for the hash of each substring of gramBytes in the patterns.
+	seen [1 << gramBits / 64]uint64
+	// stride is the distance between the positions that are checked. Each occurrence of a pattern covers one.
+	stride int
+	// hasEscapable means that a pattern contains a quote or a control character.
+	hasEscapable bool
+}
+
+func (p pattern) tail() []byte { return p.text[max(0, len(p.text)-probeBytes):] }
+
+func hashGram(text []byte) uint32 {
+	return binary.LittleEndian.Uint32(text) * 2654435761 >> (32 - gramBits) // multiplicative hashing
+}
+
+func (f *gramFilter) add(text []byte) {
+	grams := len(text) - gramBytes + 1
+	if f.stride == 0 || grams < f.stride {
+		f.stride = grams
+	}
+	for i := range grams {
+		hash := hashGram(text[i:])
+		f.seen[hash/64] |= 1 << (hash % 64)
+	}
+	f.hasEscapable = f.hasEscapable || bytes.ContainsAny(text, "\"\b\f\n\r\t")
+}
+
+// probe reports whether data contains the tail of a pattern.
+func (s *Set) probe(data []byte) bool {
+	for i := 0; i+gramBytes <= len(data); i += s.filter.stride {
+		if hash := hashGram(data[i:]); s.filter.seen[hash/64]&(1<<(hash%64)) == 0 {
+			continue
+		}
+		around := data[max(0, i-probeBytes):min(len(data), i+probeBytes)]
+		for _, p := range s.patterns {
+			if bytes.Contains(around, p.tail()) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayHide reports whether an escape in data may be part of a secret. Most escapes stand for quotes and line breaks,
+// which few secrets contain.
+func (s *Set) mayHide(data []byte) bool {
+	if bytes.IndexByte(data, '%') >= 0 {
+		return true
+	}
+	for {
+		i := bytes.IndexByte(data, '\\')
+		if i < 0 || i+1 == len(data) {
+			return false
+		}
+		if data = data[i+1:]; s.filter.hasEscapable || data[0] != '"' && strings.IndexByte(`\bfnrt`, data[0]) < 0 {
+			return true
+		}
+	}
+}
