@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
@@ -20,6 +21,11 @@ func (r *rows) queueReferences(batch *pgx.Batch) {
 				supplied[document.Digest] = true
 			}
 			for _, digest := range sqljournal.Roots(record) {
+				if offer, tracked := r.offers[one.RunID]; tracked && record.Type == journal.TypeTurnStarted {
+					if r.offers[one.RunID] = digest; offer == digest {
+						continue
+					}
+				}
 				runs, roots = append(runs, one.RunID), append(roots, digest)
 			}
 		}
@@ -33,9 +39,10 @@ func (r *rows) queueReferences(batch *pgx.Batch) {
 		}
 	}
 	if len(runs) > 0 {
+		// The subqueries hide the length of the arrays. The server would otherwise plan the statement each time.
 		batch.Queue(`INSERT INTO psych_journal.run_documents
 			SELECT (SELECT id FROM psych_journal.runs WHERE run_id = added.run_id COLLATE "C"), digest
-			FROM unnest($1::text[], $2::text[]) AS added (run_id, digest) ON CONFLICT DO NOTHING`, runs, roots)
+			FROM unnest((SELECT $1::text[]), (SELECT $2::text[])) AS added (run_id, digest) ON CONFLICT DO NOTHING`, runs, roots)
 	}
 	if len(sources) > 0 {
 		batch.Queue(`INSERT INTO psych_journal.document_links SELECT source, target

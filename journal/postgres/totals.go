@@ -28,6 +28,9 @@ func (r *rows) queueTotals(batch *pgx.Batch) {
 		for ; i < len(r.records) && r.records[i].RunID == id; i++ {
 			totals.Add(r.records[i].Records...)
 		}
+		if _, isAgent := r.offers[id]; isAgent {
+			totals.Outcome, totals.CallError = "", "" // only a gateway call lists them
+		}
 		if totals != (runindex.Totals{}) {
 			ids, tokens, costs = append(ids, id), append(tokens, totals.Tokens), append(costs, totals.Cost)
 			outcomes, callErrors, runErrors = append(outcomes, totals.Outcome), append(callErrors, totals.CallError), append(runErrors, totals.RunError)

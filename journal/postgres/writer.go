@@ -64,10 +64,16 @@ type writer struct {
 	// caches the digests that are stored. Both are cleared when they exceed maxCached.
 	seqs      map[string]int64
 	documents map[string]bool
+	// offers has an entry for each agent's Run that this writer started, until the Run's scheduling state
+	// changes. Its value is the offer document that the Run is known to reference, or "".
+	offers map[string]string
 }
 
 func newWriter(database *pgdatabase.Database) *writer {
-	return &writer{database: database, features: sqljournal.New(adapter{database}), seqs: map[string]int64{}, documents: map[string]bool{}}
+	return &writer{
+		database: database, features: sqljournal.New(adapter{database}), seqs: map[string]int64{}, documents: map[string]bool{},
+		offers: map[string]string{},
+	}
 }
 
 // commit is the store's [group.Commit]. An append that the server rejects does not fail the others.
@@ -96,9 +102,13 @@ func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
 
 // writeGroup writes a group atomically, with retries.
 func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []error, err error) {
-	retries := 0
+	retries, first := 0, true
 	err = w.database.Patiently(context.Background(), func(ctx context.Context) error {
 		for {
+			if first && !slices.Contains(inDoubt, true) {
+				w.assumeNew(appends)
+			}
+			first = false
 			refused, err = w.try(ctx, appends, inDoubt)
 			if !isStale(err) || retries == maxStaleRetries {
 				return err
@@ -109,12 +119,24 @@ func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []
 	return refused, err
 }
 
+// assumeNew saves the query for the logs of Runs with random IDs. If such a log exists, the commit fails on its primary
+// key and is retried.
+func (w *writer) assumeNew(appends []*group.Append) {
+	for _, one := range appends {
+		_, known := w.seqs[one.RunID]
+		if first := one.First; !known && first != nil && first.Key == "" && first.Conversation == "" && first.Parent == nil {
+			w.seqs[one.RunID] = 0
+		}
+	}
+}
+
 func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []bool) (refused []error, err error) {
 	defer func() {
 		if err != nil || len(w.seqs) > maxCached || len(w.documents) > maxCached {
 			// After an error, the caches may describe rows that were never written.
 			clear(w.seqs)
 			clear(w.documents)
+			clear(w.offers)
 		}
 	}()
 	if err := w.loadSeqs(ctx, appends); err != nil {
@@ -138,7 +160,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	if len(accepted) == 0 {
 		return refused, nil
 	}
-	rows := newRows(w.documents)
+	rows := newRows(w.documents, w.offers)
 	for _, i := range accepted {
 		rows.add(appends[i])
 	}
@@ -221,7 +243,9 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 
 // rows holds what one commit writes.
 type rows struct {
-	known     map[string]bool
+	known map[string]bool
+	// offers is the writer's cache of that name, which is cleared if the commit fails.
+	offers    map[string]string
 	first     []*group.Append
 	documents []journal.Document
 	digests   []string
@@ -239,8 +263,8 @@ type standing struct {
 	changedAt int64
 }
 
-func newRows(known map[string]bool) *rows {
-	return &rows{known: known, standings: map[string]standing{}}
+func newRows(known map[string]bool, offers map[string]string) *rows {
+	return &rows{known: known, offers: offers, standings: map[string]standing{}}
 }
 
 func (r *rows) add(one *group.Append) {
@@ -255,7 +279,11 @@ func (r *rows) add(one *group.Append) {
 	switch {
 	case one.First != nil:
 		r.first = append(r.first, one)
+		if delete(r.offers, one.RunID); one.First.Client == "" && !one.Rests() {
+			r.offers[one.RunID] = ""
+		}
 	case one.Changed:
+		delete(r.offers, one.RunID)
 		now := standing{Standing: one.Standing, runID: one.RunID, changedAt: one.ChangedAt()}
 		if one.KeepsOwner {
 			now.owner = r.standings[one.RunID].owner
