@@ -60,10 +60,10 @@ func (r *Runtime) enqueue(ctx context.Context, request *admission.Request) (stri
 	if err != nil {
 		return request.ID, err
 	}
-	if err := r.admitter.Write(ctx, request, records); err != nil && !errors.Is(err, admission.ErrExists) {
+	err = r.scheduler.Admit(request.Version, records, func(log []journal.Record) error { return r.admitter.Write(ctx, request, log) })
+	if err != nil && !errors.Is(err, admission.ErrExists) {
 		return request.ID, err
 	}
-	r.scheduler.Admitted()
 	return request.ID, nil
 }
 

@@ -240,7 +240,7 @@ func (d *delivery) create(ctx context.Context, at admission.Position, follows st
 		records = append(records, journal.Record{RunID: first.RunID, Seq: 2, At: first.At, Entry: runstore.QueueWait(follows, 1, first.At)})
 	}
 	delivered := Delivery{RunID: request.ID, Conversation: cmp.Or(at.Conversation, request.ID), Seq: 1}
-	err = d.Admitter.Write(ctx, &request, records)
+	err = d.Scheduler.Admit(request.Version, records, func(log []journal.Record) error { return d.Admitter.Write(ctx, &request, log) })
 	if delivered.Repeated = errors.Is(err, admission.ErrExists); err != nil && !delivered.Repeated {
 		return Delivery{}, err
 	}
@@ -252,10 +252,10 @@ func (d *delivery) create(ctx context.Context, at admission.Position, follows st
 // afterCreation starts a new Run as early as possible. It ignores errors, because the message is stored, and a queued
 // Run repeats these steps at its retry time.
 func (d *delivery) afterCreation(ctx context.Context, started *journal.RunStarted) {
-	defer d.Scheduler.Admitted()
 	if !started.Queued {
 		return
 	}
+	defer d.Scheduler.Admitted()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
 	if started.Interrupts != "" && runstore.Interrupt(ctx, d.store, started) == nil {
