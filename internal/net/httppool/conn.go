@@ -21,6 +21,8 @@ type conn struct {
 	// http2 reports whether the connection uses HTTP/2. Such connections need no idle limit, because the
 	// server's GOAWAY identifies the unprocessed requests.
 	http2 bool
+	// ahead buffers reads over HTTP/2. Over HTTP/1.1, it would hide unexpected data from [isSilent].
+	ahead readAhead
 
 	used    atomic.Bool
 	written atomic.Int64
@@ -143,7 +145,7 @@ func (c *conn) endProbe() {
 // Read implements [net.Conn].
 func (c *conn) Read(p []byte) (int, error) {
 	if c.http2 {
-		return c.Conn.Read(p)
+		return c.ahead.read(c.Conn, p)
 	}
 	if c.idle.Load() {
 		c.signalDrained()
