@@ -29,11 +29,14 @@ type definition struct {
 		TopP            *float64 `json:"top_p"`
 		MaxOutputTokens int      `json:"max_output_tokens"`
 	} `json:"model"`
-	OutputSchema json.RawMessage `json:"output_schema"`
-	Servers      []struct {
-		Name string `json:"name"`
-		URL  string `json:"url"`
-	} `json:"mcp_servers"`
+	OutputSchema json.RawMessage    `json:"output_schema"`
+	Servers      []serverDefinition `json:"mcp_servers"`
+	Peers        []serverDefinition `json:"peers"`
+}
+
+type serverDefinition struct {
+	Name string `json:"name"`
+	URL  string `json:"url"`
 }
 
 // spanBuilder derives the spans of a Run and its tool calls from the journal.
@@ -143,8 +146,12 @@ func (b *spanBuilder) toolCall(record journal.Record, entry journal.ToolCallFini
 		semconv.GenAIToolCallID(entry.CallID), semconv.GenAIToolType("function"), attribute.String("psych.outcome", string(entry.Outcome)))
 	if call.Server != "" {
 		span.Kind = trace.Span_SPAN_KIND_CLIENT
-		annotate(span, append(b.transport(call.Server), semconv.McpMethodNameToolsCall)...)
-		annotate(span, mcpRequestAttributes(cmp.Or(entry.Request, b.taskRequests[entry.CallID]))...)
+		if url := urlOf(b.definition.Peers, call.Server); url != "" { // a peer does not speak MCP
+			annotate(span, transport(url)...)
+		} else {
+			annotate(span, append(transport(urlOf(b.definition.Servers, call.Server)), semconv.McpMethodNameToolsCall)...)
+			annotate(span, mcpRequestAttributes(cmp.Or(entry.Request, b.taskRequests[entry.CallID]))...)
+		}
 	}
 	if entry.ParentCallID != "" {
 		parent := b.run.CallSpanID(entry.ParentCallID)
@@ -158,12 +165,20 @@ func mcpRequestAttributes(request journal.MCPRequest) []attribute.KeyValue {
 	return []attribute.KeyValue{semconv.JSONRPCRequestID(request.ID), semconv.McpProtocolVersion(request.ProtocolVersion)}
 }
 
-// transport describes how a server is reached.
-func (b *spanBuilder) transport(alias string) []attribute.KeyValue {
-	for _, server := range b.definition.Servers {
-		if server.Name == alias && server.URL != "" {
-			return append(serverAttributes(server.URL), semconv.NetworkTransportTCP, semconv.NetworkProtocolName("http"))
+// urlOf returns the URL of the server with an alias, or "" if there is none.
+func urlOf(servers []serverDefinition, alias string) string {
+	for _, server := range servers {
+		if server.Name == alias {
+			return server.URL
 		}
+	}
+	return ""
+}
+
+// transport describes how a server is reached. A stdio server has no URL.
+func transport(url string) []attribute.KeyValue {
+	if url != "" {
+		return append(serverAttributes(url), semconv.NetworkTransportTCP, semconv.NetworkProtocolName("http"))
 	}
 	return []attribute.KeyValue{semconv.NetworkTransportPipe}
 }
