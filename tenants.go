@@ -112,7 +112,7 @@ func (r *Runtime) Authenticator(others access.Authenticator) access.Authenticato
 	if others == nil {
 		others = access.Chain{}
 	}
-	return registry.Authenticator{Registry: r.admin.Registry, Planes: r.planes, Others: others, SessionKey: r.data.SessionKey}
+	return registry.Authenticator{Registry: r.admin.Registry, Planes: r.planes, Others: others, SessionKey: r.data.SessionKey, Logger: r.options.Logger}
 }
 
 // loadAdmin loads the stored policies. It must run early, so that nothing acts on the configured policies

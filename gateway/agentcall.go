@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
@@ -22,6 +24,8 @@ const (
 	// heartbeat is the longest time between two progress notifications. Clients restart their timeout at each one.
 	heartbeat = 15 * time.Second
 	maxKey    = 255
+	// maxAgentCalls limits a tenant's concurrent calls of agents in this process.
+	maxAgentCalls = 1000
 )
 
 // agentCall is a call of the tool that stands for a whole agent. Unlike other calls, its Run does not depend on this
@@ -40,17 +44,16 @@ func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
 	if c.message.Name != c.name {
 		return nil, unknownTool(c.message.Name, nil)
 	}
-	if limiter, ok := c.Door.(streamLimiter); ok {
-		done, err := limiter.ReserveStream(c.caller.Scope.Tenant)
-		if err != nil {
-			return nil, &mcpserver.Error{Code: mcpserver.CodeInternal, Message: err.Error(), Status: http.StatusTooManyRequests}
+	if !c.agentCalls.acquire(c.caller.Scope.Tenant, maxAgentCalls) {
+		return nil, &mcpserver.Error{
+			Code: mcpserver.CodeInternal, Message: "the tenant has too many calls of agents in progress; try again later", Status: http.StatusTooManyRequests,
 		}
-		defer done()
 	}
+	defer c.agentCalls.release(c.caller.Scope.Tenant)
 	a := &agentCall{toolCall: c, agent: agentrun.Agent{Runtime: c.Runtime, Caller: c.caller, Version: c.version}}
 	run, err := a.open(ctx)
 	if run == nil {
-		return nil, hideInternal(err)
+		return nil, c.hideInternal(ctx, err)
 	}
 	var result []byte
 	if err == nil {
@@ -61,17 +64,20 @@ func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
 		c.abort(ctx, run.RunID)
 	}
 	if err != nil && ctx.Err() == nil {
-		return agentResult(run, hideInternal(err)), nil
+		return agentResult(run, c.hideInternal(ctx, err)), nil
 	}
 	return result, err
 }
 
-// hideInternal replaces an error whose message may reveal databases and files.
-func hideInternal(err error) error {
-	if _, isProtocol := errors.AsType[*mcpserver.Error](err); !isProtocol && failure.KindOf(err) == failure.KindInternal {
-		return mcpserver.Errorf(mcpserver.CodeInternal, "internal error; try again later")
+// hideInternal logs and replaces an error whose message may reveal databases and files.
+func (c *toolCall) hideInternal(ctx context.Context, err error) error {
+	if _, isProtocol := errors.AsType[*mcpserver.Error](err); isProtocol || failure.KindOf(err) != failure.KindInternal {
+		return err
 	}
-	return err
+	if ctx.Err() == nil {
+		c.logger.Error("request failed", zap.String("path", c.request.URL.Path), zap.Error(err))
+	}
+	return mcpserver.Errorf(mcpserver.CodeInternal, "internal error; see the process log for details")
 }
 
 func (g *Gateway) isShutDown() bool {

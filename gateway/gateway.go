@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"sync"
 
+	"go.uber.org/zap"
+
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
@@ -22,11 +24,6 @@ type Door interface {
 	Admit(r *http.Request) (access.Caller, error)
 	// Refuse writes an error response, keeping any challenge that is already set.
 	Refuse(w http.ResponseWriter, r *http.Request, err error)
-}
-
-// streamLimiter is an optional interface of a [Door] that limits the calls of agents in progress.
-type streamLimiter interface {
-	ReserveStream(tenant string) (done func(), err error)
 }
 
 // Options configures a [Gateway].
@@ -55,7 +52,10 @@ type Gateway struct {
 	// authority admits requests, and ends them when their caller loses access.
 	authority accesswatch.Authority
 	// listeners counts each caller's open subscriptions.
-	listeners listeners
+	listeners slots[messages.Scope]
+	// agentCalls counts each tenant's calls of agents in progress.
+	agentCalls slots[string]
+	logger     *zap.Logger
 	// shutdown is closed by EndListening.
 	shutdown     chan struct{}
 	shutdownOnce sync.Once
@@ -72,12 +72,12 @@ const (
 
 // New returns a gateway for a runtime.
 func New(options Options) *Gateway {
-	g := &Gateway{Options: options, mux: http.NewServeMux(), shutdown: make(chan struct{}), listeners: listeners{count: map[messages.Scope]int{}}}
+	g := &Gateway{Options: options, mux: http.NewServeMux(), shutdown: make(chan struct{})}
 	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.writeError}
 	if options.Runtime != nil { // the metadata needs no runtime
 		stored := options.Runtime.Authenticator(nil).(registry.Authenticator)
 		g.sessions = mcpserver.NewSessions(options.Runtime.Runs().Store(), stored.SessionKey)
-		g.authority.Erasures = stored.Registry
+		g.authority.Erasures, g.logger = stored.Registry, stored.Logger
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
 	g.mux.Handle(AgentPath, accesswatch.Handler(http.HandlerFunc(g.serve)))

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -13,7 +12,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
 )
 
@@ -25,41 +23,19 @@ const (
 	maxListeners         = 32
 )
 
-type listeners struct {
-	mu    sync.Mutex
-	count map[messages.Scope]int
-}
-
-// join reserves a subscription slot until leave is called.
-func (l *listeners) join(scope messages.Scope) (leave func(), err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.count[scope] >= maxListeners {
-		return nil, failure.New(failure.KindBusy, fmt.Sprintf("the caller already has %d listening clients", maxListeners), nil)
-	}
-	l.count[scope]++
-	return func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if l.count[scope]--; l.count[scope] == 0 {
-			delete(l.count, scope)
-		}
-	}, nil
-}
-
 // listen serves subscriptions/listen. It returns when the subscription ends.
 func (v *clientRequest) listen(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
 	wanted := rawjson.Member(m.Params, "notifications")
 	if rawjson.FirstByte(wanted) != '{' {
 		return nil, mcpserver.Errorf(mcpserver.CodeInvalidParams, "notifications must be an object")
 	}
-	leave, err := v.listeners.join(v.caller.Scope)
-	if err != nil {
-		return nil, err
+	if !v.listeners.acquire(v.caller.Scope, maxListeners) {
+		return nil, failure.New(failure.KindBusy, fmt.Sprintf("the caller already has %d listening clients", maxListeners), nil)
 	}
-	defer leave()
+	defer v.listeners.release(v.caller.Scope)
 	var first *offer.Offer
 	if !v.asAgent {
+		var err error
 		if first, err = v.offered(ctx, nil); err != nil {
 			return nil, err
 		}

@@ -30,10 +30,6 @@ func (a *API) mountAgentProtocols() {
 	a.mountFunc("GET /a2a/{spec}", a.serveCard) // the Go SDK takes a URL with a path for the card's own
 }
 
-// ReserveStream counts a long request against its tenant's limit on open streams, until done is called. It is for
-// handlers that are registered with [API.Mount].
-func (a *API) ReserveStream(tenant string) (done func(), err error) { return a.limits.open(tenant) }
-
 // serveCard responds with an agent card. Clients read it to learn how to authenticate, so it needs no token.
 func (a *API) serveCard(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Authorization") == "" {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -33,6 +35,8 @@ type Authenticator struct {
 	Others   access.Authenticator
 	// SessionKey authenticates the gateway's session IDs.
 	SessionKey *sessionkey.Key
+	// Logger receives the errors that the gateway hides from its clients.
+	Logger *zap.Logger
 }
 
 // Authenticate implements [access.Authenticator].

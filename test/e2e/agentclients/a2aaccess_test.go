@@ -104,19 +104,6 @@ func TestA2A_RejectsBadRequests(t *testing.T) {
 	equal(t, "runs", len(f.runs()), 0)
 }
 
-func TestAgents_StreamLimitStartsNoRun(t *testing.T) {
-	f := newFixture(t)
-	for err := error(nil); err == nil; {
-		_, err = f.nodes[1].api.ReserveStream("acme")
-	}
-	for _, method := range []string{"SendMessage", "SendStreamingMessage"} {
-		got := f.rpc("ann", "/a2a/support", method, `{"message":{"messageId":"1","role":"ROLE_USER","parts":[{"text":"hi"}]}}`)
-		equal(t, method, got.outcome()+" "+got.header.Get("Retry-After"), "429 -32000 1")
-	}
-	equal(t, "MCP", f.rpc("ann", "/mcp/support/agent", "tools/call", `{"name":"support","arguments":{"input":"hi"}}`).outcome(), "429 -32603")
-	equal(t, "runs", len(f.runs()), 0)
-}
-
 func TestA2A_CardRevealsNothingAndIgnoresOtherRequests(t *testing.T) {
 	f := newFixture(t)
 	card := func(token, spec string, headers ...string) response {
