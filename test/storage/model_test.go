@@ -110,6 +110,7 @@ func (m *machine) query() {
 			func() { f.Text = pick(m, "äRGER", "%", "_", "\x00", m.id()) },
 			func() { f.Principal = "ann" },
 			func() { f.Spec = "crm" },
+			func() { f.Failed = true },
 			func() { f.Since = m.time() },
 			func() { f.Until = pick(m, m.time(), epoch.AddDate(5000, 0, 0)) },
 			func() { f.Limit = pick(m, 1, 2, -1) },
