@@ -13,7 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -26,6 +25,8 @@ const (
 	maxSteering = 32
 	// keyLifetime is how long a repeated message is recognized by its key.
 	keyLifetime = 7 * 24 * time.Hour
+	// maxRecalled limits the Runs that are searched for a key if the store has no notes.
+	maxRecalled = 100
 	// maxConflicts limits the appends of one message that lose a race.
 	maxConflicts = 200
 )
@@ -112,7 +113,7 @@ func (d *delivery) origin(ctx context.Context) (string, error) {
 // agree returns the value that the first request with this key proposed.
 func (d *delivery) agree(ctx context.Context, proposed string) (string, error) {
 	if d.Notes == nil {
-		return "", storeext.Unsupported("idempotency keys of messages")
+		return d.recall(ctx, proposed)
 	}
 	name := "messages/" + digest(d.Conversation, d.Key)
 	if err := d.Notes.PutNote(ctx, d.Scope, name, []byte(proposed), keyLifetime); err != nil {
@@ -120,6 +121,21 @@ func (d *delivery) agree(ctx context.Context, proposed string) (string, error) {
 	}
 	agreed, err := d.Notes.Note(ctx, d.Scope, name)
 	return cmp.Or(string(agreed), proposed), runstore.Failure(err)
+}
+
+// recall replaces the note in a store without notes. It returns the recent Run that has a message with this one's key,
+// or else proposed. Concurrent requests may start at different Runs of a line, but the Runs before each start have
+// finished, so a message in one of them is found here.
+func (d *delivery) recall(ctx context.Context, proposed string) (string, error) {
+	recent, err := d.Admitter.Features.Searcher.Search(ctx, journal.Filter{
+		Query: journal.Query{Tenant: d.Scope.Tenant, Principal: d.Scope.Principal, Limit: maxRecalled}, Conversation: d.Conversation, Kind: journal.KindAgent,
+	})
+	for _, info := range recent {
+		if run, err := runstore.Find(ctx, d.store, info.RunID); err != nil || run != nil && info.Scope == d.Scope && d.isIn(run) {
+			return info.RunID, err
+		}
+	}
+	return proposed, runstore.Failure(err)
 }
 
 // branch starts a Run after the given one, which must belong to the conversation.

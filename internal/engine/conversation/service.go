@@ -24,7 +24,7 @@ type Service struct {
 	Admitter  *admission.Admitter
 	Scheduler *scheduler.Scheduler
 	Memory    *memory.Budget
-	// Notes remembers idempotency keys. If it is nil, messages with a key are rejected.
+	// Notes remembers idempotency keys. If it is nil, a key is looked up in the conversation's newest Runs.
 	Notes journal.NoteStore
 }
 

@@ -28,6 +28,9 @@ func Delete(ctx context.Context, store journal.Store, deleter journal.Deleter, l
 	case !found[0].Status.Ended():
 		err = journal.ErrUnfinished
 	default:
+		if err := checkNotInQueue(ctx, store, id); err != nil {
+			return err
+		}
 		record := journal.AuditRecord{Actor: actor, Action: "run.delete", Tenant: found[0].Scope.Tenant, Target: id}
 		err = AuditTo(log).Do(ctx, record, func() error {
 			// Cancelling the deletion would leave its outcome unknown.

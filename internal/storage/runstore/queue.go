@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
@@ -49,6 +50,21 @@ func Predecessor(ctx context.Context, store journal.Store, id string) (*runlog.S
 		id = found.Started.Follows
 	}
 	return nil, nil
+}
+
+// checkNotInQueue fails for a withdrawn Run through which the next Run finds its [Predecessor]. If it were deleted, that
+// Run would start out of turn and without the conversation.
+func checkNotInQueue(ctx context.Context, store journal.Store, id string) error {
+	next, err := Find(ctx, store, NextID(id))
+	if next == nil || !next.Queued {
+		return err
+	}
+	run, err := Find(ctx, store, id)
+	if run == nil || !Withdrawn(&run.State) {
+		return err
+	}
+	return failure.New(failure.KindInvalidArguments,
+		"cannot delete "+id+": run "+next.RunID+" was queued after it and has not started; wait until it starts, or delete it first", nil)
 }
 
 // History returns what a Run inherits from a finished one. It includes the messages that arrived too late for that

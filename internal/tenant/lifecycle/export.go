@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -221,7 +222,7 @@ func (m *Manager) exportContext(ctx context.Context, record journal.Record, part
 	started, _ := record.Entry.(journal.RunStarted)
 	joined, _ := record.Entry.(journal.HistoryJoined)
 	parent := cmp.Or(started.Retries, started.Follows, joined.From)
-	orphaned := started.Imported > 0 || parent != "" && m.deleted(ctx, parent, w)
+	orphaned := started.Imported > 0 || parent != "" && !started.Queued && m.sourceDeleted(ctx, parent, w)
 	if !orphaned && len(runlog.Parts(record)) == 0 {
 		return parts, nil
 	}
@@ -269,6 +270,18 @@ func (m *Manager) unlessDeleted(ctx context.Context, id string, err error, w *Wr
 		return w.err
 	}
 	return err
+}
+
+// sourceDeleted reports whether the Run that gave its history to the follow-ups of a Run is missing from the store. That
+// is the Run itself, unless it was withdrawn from a queue. A store error is recorded in w.
+func (m *Manager) sourceDeleted(ctx context.Context, id string, w *Writer) bool {
+	found, err := m.Store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+	if w.err = cmp.Or(w.err, err); len(found) == 0 || found[0].Status == journal.Status(journal.StateCompleted) {
+		return len(found) == 0
+	}
+	source, err := runstore.Predecessor(ctx, m.Store, id)
+	w.err = cmp.Or(w.err, err)
+	return source == nil
 }
 
 // deleted reports whether a Run is missing from the store. It records a store error in w, which fails the

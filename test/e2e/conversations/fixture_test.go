@@ -88,14 +88,19 @@ func durable(t *testing.T, change func(*psych.Options, *spec.Spec), test func(*f
 	harness.Virtual(t, func(t testing.TB) { test(newFixture(t, harness.NewStore(t), change)) })
 }
 
-// send sends a message and lets the runtime act on it.
+// send sends a message and lets the runtime act on it. It needs virtual time.
 func (f *fixture) send(conversation, input string, options ...psych.StartOption) string {
+	f.t.Helper()
+	defer synctest.Wait()
+	return f.admit(conversation, input, options...)
+}
+
+func (f *fixture) admit(conversation, input string, options ...psych.StartOption) string {
 	f.t.Helper()
 	id, err := f.Send(f.t.Context(), harness.Acme, conversation, f.version, input, options...)
 	if err != nil {
 		f.t.Fatalf("Send(%q): %v", input, err)
 	}
-	synctest.Wait()
 	return id
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -188,33 +187,7 @@ func TestSend_LimitsQueueAndChecksScopeAndKey(t *testing.T) {
 }
 
 func TestSend_DeliversConcurrentMessagesOnceFromAnyProcess(t *testing.T) {
-	durable(t, nil, func(f *fixture) {
-		first := f.send("", "start")
-		var want []string
-		var senders sync.WaitGroup
-		nodes := []*psych.Runtime{f.Runtime, harness.Start(f.t, f.options)}
-		for i := range 12 {
-			text := fmt.Sprintf("m%02d", i)
-			want = append(want, text)
-			for _, node := range nodes {
-				senders.Go(func() {
-					options := []psych.StartOption{psych.Key(text)}
-					if i%2 == 0 {
-						options = append(options, psych.Steer())
-					}
-					if _, err := node.Send(f.t.Context(), harness.Acme, first, f.version, text, options...); err != nil {
-						f.t.Error(err)
-					}
-				})
-			}
-		}
-		senders.Wait()
-		result, err := f.Wait(f.t.Context(), f.send(first, "z"))
-		seen := strings.Split(result.Text, ",")
-		if slices.Sort(seen); !slices.Equal(seen, append(want, "start", "z")) {
-			f.t.Errorf("the model saw %q, %v", result.Text, err)
-		}
-	})
+	durable(t, nil, func(f *fixture) { f.expectDeliveredOnce(harness.Start(f.t, f.options)) })
 }
 
 func TestQueuedRun_StartsIfItsWakeUpIsLost(t *testing.T) {
