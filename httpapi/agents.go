@@ -87,9 +87,8 @@ func (a *API) callA2A(r request) (response, error) {
 // limitWait returns a context that is done when a request cannot wait for a Run any longer.
 func (a *API) limitWait(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := a.untilShutdown(ctx)
-	ctx, stopChecking := a.whileWorkersExist(ctx)
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
-	return ctx, func() { cancel(); stopChecking(); stop() }
+	return ctx, func() { cancel(); stop() }
 }
 
 // respondA2A handles a call. It returns an error only if it has written nothing.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -50,8 +49,7 @@ type Options struct {
 	// Proxied indicates that a proxy in front of the API serves HTTPS and preserves the Host header.
 	Proxied bool
 	// AdmitOnly declares that this process leaves Runs to other processes that call [psych.Runtime.Serve]. Without
-	// it, a process that does not serve warns about each unclaimed Run, and is not ready while no process executes
-	// the queued ones.
+	// it, a process that does not serve warns in its log, in /readyz and in each unclaimed Run.
 	AdmitOnly bool
 	// Currency is the ISO 4217 code of the models' prices, with which clients label costs. Empty means USD.
 	Currency string
@@ -75,10 +73,9 @@ type API struct {
 	// Readiness is cached separately with and without the model check, so that a slow model does not delay
 	// requests that exclude it.
 	health, healthWithoutModel health
-	// queuesRuns is set by the first request to queue a Run. Until then the API needs no worker.
-	queuesRuns     atomic.Bool
-	streamsDone    chan struct{}
-	endStreamsOnce sync.Once
+	noWorkerOnce               sync.Once
+	streamsDone                chan struct{}
+	endStreamsOnce             sync.Once
 }
 
 type operation func(*API, request) (response, error)

@@ -72,11 +72,7 @@ func (a *API) readiness(ctx context.Context, h *health, checks func(context.Cont
 		}
 	}
 	if a.lacksWorker() {
-		h.latest.Warnings = []string{"this process executes no Runs; " + serveAdvice}
-		if check := a.checkWorkers(ctx); check.Why != "" {
-			h.latest.Ready, h.latest.Checks = false, append(h.latest.Checks, check)
-			a.Logger.Warn("readiness check failed", zap.String("what", check.What), zap.String("why", check.Why))
-		}
+		h.latest.Warnings = []string{noWorkerWarning}
 	}
 	h.at = time.Now()
 	return h.latest

@@ -99,10 +99,10 @@ func (a *API) findRoot(r request, operation string) (journal.Summary, error) {
 
 // accepting returns an error if the runtime is not accepting new Runs. Each route that queues a Run calls it first.
 func (a *API) accepting() error {
-	a.queuesRuns.Store(true)
 	if why := a.Runtime.Ready().Why; why != "" {
 		return &httpError{status: http.StatusServiceUnavailable, kind: failure.KindBusy, message: why, retryAfter: 1}
 	}
+	a.warnWithoutWorker()
 	return nil
 }
 

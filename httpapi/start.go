@@ -95,8 +95,6 @@ func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMod
 func (a *API) await(r request, id string) {
 	ctx, stop := a.untilShutdown(r.Context())
 	defer stop()
-	ctx, stopChecking := a.whileWorkersExist(ctx)
-	defer stopChecking()
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	for event, err := range a.Runtime.Watch(ctx, id, 0, journal.DetailOutline) {

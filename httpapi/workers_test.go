@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/tidwall/gjson"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/httpapi"
@@ -25,6 +27,7 @@ type idleAPI struct {
 	t     testing.TB
 	api   *httpapi.API
 	store journal.Store
+	log   *observer.ObservedLogs
 }
 
 func newIdleAPI(t testing.TB, admitOnly bool) idleAPI {
@@ -33,15 +36,16 @@ func newIdleAPI(t testing.TB, admitOnly bool) idleAPI {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	idle := idleAPI{t: t, store: store}
-	options := httpapi.Options{Runtime: idle.newRuntime(psych.Options{}), Access: callers, AdmitOnly: admitOnly}
+	core, log := observer.New(zap.WarnLevel)
+	idle := idleAPI{t: t, store: store, log: log}
+	options := httpapi.Options{Runtime: idle.newRuntime(psych.Options{}), Access: callers, AdmitOnly: admitOnly, Logger: zap.New(core)}
 	withSpec(t, "")(&options)
 	idle.api = httpapi.New(options)
 	return idle
 }
 
 func (i idleAPI) newRuntime(options psych.Options) *psych.Runtime {
-	options.Model, options.Store = psych.UseModel(slowModel{}), i.store
+	options.Model, options.Store = psych.UseModel(doneModel{}), i.store
 	runtime, err := psych.New(options)
 	if err != nil {
 		i.t.Fatal(err)
@@ -50,9 +54,9 @@ func (i idleAPI) newRuntime(options psych.Options) *psych.Runtime {
 	return runtime
 }
 
-// serve starts another runtime that executes one Run at a time.
+// serve starts another runtime that executes the Runs.
 func (i idleAPI) serve() {
-	worker := i.newRuntime(psych.Options{MaxRunsPerTenant: 1})
+	worker := i.newRuntime(psych.Options{})
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = worker.Serve(i.t.Context()) })
 	i.t.Cleanup(serving.Wait)
@@ -65,12 +69,11 @@ func (i idleAPI) do(method, path, body string) (int, gjson.Result) {
 	return response.Code, gjson.Parse(response.Body.String())
 }
 
-// slowModel never responds.
-type slowModel struct{}
+// doneModel responds with "done".
+type doneModel struct{}
 
-func (slowModel) Generate(ctx context.Context, _ model.Request, _ func(string)) (model.Response, error) {
-	<-ctx.Done()
-	return model.Response{}, ctx.Err()
+func (doneModel) Generate(context.Context, model.Request, func(string)) (model.Response, error) {
+	return model.Response{Text: "done"}, nil
 }
 
 func TestWorkers_MissingServeIsVisible(t *testing.T) {
@@ -79,24 +82,33 @@ func TestWorkers_MissingServeIsVisible(t *testing.T) {
 		if status, got := idle.do("GET", "/readyz", ""); status != http.StatusOK || !strings.Contains(got.Get("warnings.0").Str, "Runtime.Serve") {
 			t.Errorf("before the first Run: %d %s", status, got.Raw)
 		}
-		start := time.Now()
-		status, got := idle.do("POST", "/v1/runs", `{"spec":"extra","input":"hello","wait":true}`)
-		if status != http.StatusAccepted || !strings.Contains(got.Get("warnings.0").Str, "Runtime.Serve") || time.Since(start) > 10*time.Second {
-			t.Errorf("after %v: %d %s", time.Since(start), status, got.Raw)
+		status, got := idle.do("POST", "/v1/runs", `{"spec":"extra","input":"hello"}`)
+		if status != http.StatusAccepted || !strings.Contains(got.Get("warnings.0").Str, "Runtime.Serve") {
+			t.Errorf("the queued Run: %d %s", status, got.Raw)
 		}
-		if status, got := idle.do("GET", "/readyz", ""); status != http.StatusServiceUnavailable || !got.Get(`checks.#(what=="workers")`).Exists() {
+		idle.do("POST", "/v1/runs", `{"spec":"extra","input":"again"}`)
+		if n := idle.log.FilterMessageSnippet("Runtime.Serve").Len(); n != 1 {
+			t.Errorf("the log has %d warnings, want 1", n)
+		}
+	})
+}
+
+func TestWorkers_ScaledToZeroStaysReadyAndWaits(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		idle := newIdleAPI(t, false)
+		var waiting sync.WaitGroup
+		defer waiting.Wait()
+		waiting.Go(func() {
+			status, got := idle.do("POST", "/v1/runs", `{"spec":"extra","input":"hello","wait":true}`)
+			if status != http.StatusOK || got.Get("text").Str != "done" || got.Get("warnings").Exists() {
+				t.Errorf("the Run: %d %s", status, got.Raw)
+			}
+		})
+		time.Sleep(time.Minute)
+		if status, got := idle.do("GET", "/readyz", ""); status != http.StatusOK {
 			t.Errorf("without a worker: %d %s", status, got.Raw)
 		}
-
 		idle.serve()
-		_, queued := idle.do("POST", "/v1/runs", `{"spec":"extra","input":"this Run waits for the busy worker"}`)
-		time.Sleep(15 * time.Second)
-		if _, got := idle.do("GET", "/v1/runs/"+queued.Get("run_id").Str, ""); got.Get("status").Str != "running" || got.Get("owner").Exists() {
-			t.Fatalf("the Run is not queued: %s", got.Raw)
-		}
-		if status, got := idle.do("GET", "/readyz", ""); status != http.StatusOK {
-			t.Errorf("with a busy worker: %d %s", status, got.Raw)
-		}
 	})
 }
 
