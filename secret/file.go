@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
@@ -51,20 +52,29 @@ func NewFile(path string, identities Identities) *File {
 // SetLogger logs the file's problems now, and once after each change.
 func (f *File) SetLogger(logger *zap.Logger) { f.source.SetLogger(logger) }
 
-// Check returns the file's first invalid entry or unresolvable reference. The error contains
+// Check returns an invalid entry or an unresolvable reference of the file, if there is one. The error contains
 // no secret.
 func (f *File) Check() error {
 	file, problems, err := f.source.Read()
 	if err != nil {
 		return unavailable(err)
 	}
-	err = cmp.Or(problems...)
-	for _, check := range file.references {
-		if err == nil {
-			err = check()
+	if len(problems) > 0 {
+		return problems[0]
+	}
+	var unset secretname.UnsetError
+	for _, ref := range file.references {
+		switch _, err := ref.load(); {
+		case errors.Is(err, envref.ErrUnset) && ref.tenant != anyPrincipal:
+			unset = append(unset, secretname.Unset{Name: ref.name, Err: ref.describe(err)})
+		case err != nil:
+			return ref.describe(err)
 		}
 	}
-	return err
+	if len(unset) > 0 {
+		return unset
+	}
+	return nil
 }
 
 // Warnings returns a warning for each literal secret that looks like a variable reference. A warning gives the

@@ -53,6 +53,8 @@ func (e entry) find(tenant, principal, name string) entry {
 type fileReader struct {
 	parsedFile
 	path string
+	// keys holds the tenant, principal and name of the entry that is being read.
+	keys [fileLevels]string
 	// problems describes the invalid entries.
 	problems []error
 }
@@ -60,8 +62,7 @@ type fileReader struct {
 // parsedFile is the content of a secrets file.
 type parsedFile struct {
 	entry
-	// references has one function per reference, which reports whether it resolves now.
-	references []func() error
+	references []referringSecret
 	warnings   []string
 }
 
@@ -178,6 +179,7 @@ func (r *fileReader) readMapping(pairs []*ast.MappingValueNode, level int) entry
 		case duplicate:
 			children[key] = r.reject(pair, "duplicate key in "+levelNames[level])
 		default:
+			r.keys[level] = key
 			children[key] = r.read(pair.Value, level+1)
 		}
 	}

@@ -20,6 +20,14 @@ import (
 // reference loads a secret that is stored outside the secrets file.
 type reference func() (string, error)
 
+// referringSecret is an entry of the secrets file whose value is a reference.
+type referringSecret struct {
+	tenant, name string
+	load         reference
+	// describe adds the entry's file and line to an error of load.
+	describe func(error) error
+}
+
 // shellVariable matches $VAR and %VAR%, the variable syntax of sh and cmd.exe. These forms are not expanded
 // and cause a warning.
 var shellVariable = regexp.MustCompile(`^(\$[A-Z_][A-Z0-9_]*|%[A-Z_][A-Z0-9_]*%)$`)
@@ -30,11 +38,9 @@ func (r *fileReader) readSecret(node ast.Node) entry {
 	load := r.referenceOf(node)
 	switch {
 	case load != nil:
-		r.references = append(r.references, func() error {
-			if _, err := load(); err != nil {
-				return r.at(node.GetToken(), err.Error())
-			}
-			return nil
+		r.references = append(r.references, referringSecret{
+			tenant: r.keys[0], name: r.keys[fileLevels-1], load: load,
+			describe: func(err error) error { return r.at(node.GetToken(), err.Error()) },
 		})
 		return entry{load: load}
 	case trimLine(value) == "":

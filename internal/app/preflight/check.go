@@ -40,6 +40,7 @@ type checker struct {
 	seen map[string]bool
 	// specs holds the valid Specs and those of their sub-agents.
 	specs []spec.Version
+	unset []unsetSecrets
 }
 
 func (c *checker) warn(format string, args ...any) {
@@ -71,6 +72,7 @@ func Check(paths []string, configFile string) Report {
 			c.checkSpec(in, deployed)
 		}
 	}
+	c.checkUnsetSecrets()
 	if len(c.Results) == 0 {
 		c.Results = []Result{{Err: errors.New("found no Spec or configuration; create them with: runtime init")}}
 	}
@@ -111,7 +113,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	}
 	c.Warnings = append(c.Warnings, d.SecretWarnings()...)
 	// The author of a Spec need not have the deployment's tokens file or model keys.
-	if err := d.CheckSecrets(); err != nil || c.SingleSpec {
+	if err := c.checkSecrets(d); err != nil || c.SingleSpec {
 		return d, err
 	}
 	if _, err := d.Pins(); err != nil {

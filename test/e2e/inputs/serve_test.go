@@ -116,6 +116,12 @@ func TestInit_BrokenServersLeaveOthersUsable(t *testing.T) {
 	model := p.useModel(callFind, mcptest.Say("done"))
 	contains(t, p.run(0, "run"), causes...)
 	contains(t, lastMessage(model), "works")
+	contains(t, p.run(0, "check", "."), causes...)
+	contains(t, p.run(0, "check"), "IN_ENV", "IN_HEADER")
+	agent := p.read("agent.yaml")
+	p.write("agent.yaml", strings.ReplaceAll(agent, "optional: true", "optional: false"))
+	contains(t, p.run(2, "check", "."), "secrets.yaml:", "is not set")
+	p.write("agent.yaml", agent)
 	p.env = append(p.env, "IN_ENV=a", "IN_HEADER=b")
 	contains(t, p.run(0, "check", "."), `launcher "absent" cannot start`, `launcher "argument" cannot start`)
 
