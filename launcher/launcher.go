@@ -23,6 +23,9 @@ type Config struct {
 	// Optional makes an unset environment variable in command, env or dir disable only this
 	// launcher. By default it makes the configuration file invalid.
 	Optional bool `yaml:"optional"`
+	// WaitForStart makes a turn wait up to the connect timeout for this server even if the Spec marks it as optional.
+	// It suits a program that downloads itself on first use. By default the turn waits three seconds.
+	WaitForStart bool `yaml:"wait_for_start"`
 	// Unavailable, unless empty, is the error message with which every start fails. Loading a
 	// configuration file sets it; see Optional.
 	Unavailable string

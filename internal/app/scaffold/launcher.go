@@ -32,7 +32,8 @@ func (s *server) convertLocal(from clientServer) {
 	s.spec.add("launcher", s.alias)
 	command := s.command(from, dir)
 	s.launcher = mapping{
-		{"command", command}, {"optional", true}, {"sandbox", false}, {"dir", envref.Escape(dir)}, {"env", s.environment(from)},
+		{"command", command}, {"optional", true}, {"wait_for_start", true}, {"sandbox", false},
+		{"dir", envref.Escape(dir)}, {"env", s.environment(from)},
 	}
 	s.checkProgram(command[0], string(from.Env["PATH"]))
 	s.note("its launcher has sandbox: false, so it can access your files and is outside the egress policy; review it in %s", ConfigFile)

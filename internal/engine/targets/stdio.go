@@ -25,6 +25,16 @@ func (t *Targets) AdmitLauncher(use policy.Use) error {
 	return cmp.Or(t.planes.Admit(use), err)
 }
 
+// WaitsForStart reports whether a target is a stdio server whose launcher has WaitForStart.
+func (t *Targets) WaitsForStart(target *messages.Target) bool {
+	address := target.GetKey().GetUrl()
+	if _, local := messages.LauncherOf(address); !local {
+		return false
+	}
+	config, _ := t.processes.Launcher(address) // an unknown launcher has no target
+	return config.WaitForStart
+}
+
 // environment checks the policy and resolves a launcher's environment for a scope.
 func (t *Targets) environment(ctx context.Context, scope messages.Scope, use policy.Use) (stdio.Environment, error) {
 	if err := t.planes.Admit(use); err != nil {
