@@ -118,11 +118,17 @@ type chatDecoder struct {
 	calls         calls
 	reasoning     reasoning
 	usage         model.Usage
+	template      chunkTemplate
 }
 
 // Take implements [endpoint.Answer].
 func (a *chatDecoder) Take(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
+	if text, ok := a.template.match(bytes.TrimSpace(data)); ok {
+		a.addDelta(&delta{Content: content{text: text}}, onText)
+		return false, nil
+	}
 	if d, ok := scanChunk(data); ok {
+		a.template.learn(bytes.TrimSpace(data), d.Content.text)
 		a.addDelta(&d, onText)
 		return false, nil
 	}
