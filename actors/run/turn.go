@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -43,6 +44,8 @@ type turnRunner struct {
 	usage  *budget.Step
 	meter  modelcall.Meter
 	guards history.Guards
+	// memo holds the encoded history of a long Run. Only its model requests change it.
+	memo provider.Memo
 }
 
 // listing is the state of the turn's request for one server's tools.

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -44,7 +45,7 @@ func (r *run) getCatalogue(ctx actor.Context, e getCatalogue) {
 	deadline, wait := r.deps.Clock().Add(limit), limit+responseGrace
 	if e.optional {
 		first := optionalServerWait
-		if _, local := messages.LauncherOf(e.target.GetKey().GetUrl()); local {
+		if slow, ok := r.deps.Targets.(interface{ WaitsForStart(*messages.Target) bool }); ok && slow.WaitsForStart(e.target) {
 			first = wait // a process that cannot start fails immediately, and one that starts may have to download itself
 		}
 		wait = r.optional.wait(e.requestID, e.target.GetServer(), r.machine.log.Servers, first)
@@ -60,15 +61,23 @@ func (r *run) traceContext() tracecontext.Run {
 	return tracecontext.Run{ID: r.drive.RunID, Started: r.machine.log.Started}
 }
 
+// memoMessages is the length of history from which a Run of several turns keeps it encoded. That doubles the history's
+// memory, which is not worthwhile while encoding is a small part of a turn.
+const memoMessages = 128
+
 func (r *run) askModel(e askModel) {
 	traced := r.traceContext()
 	follower := r.drive.Follower
+	var memo *provider.Memo
+	if e.step.Turn > 1 && len(e.step.History.Messages) >= memoMessages {
+		memo = &r.machine.turn.memo
+	}
 	account := r.deps.Memory.Open(r.drive.Scope.Tenant, "")
 	port := modelcall.Loading{Port: r.withTreeLimits(r.meteredModel()), Load: r.store.document}
 	caller := modelcall.Caller{Port: port, OnText: follower.Said, OnReset: func() { resetText(follower) }, Now: r.deps.Clock}
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) ([]journal.Entry, error) {
-			return caller.Do(memory.With(tracecontext.WithRun(ctx, traced), account), e.step)
+			return caller.Do(provider.WithMemo(memory.With(tracecontext.WithRun(ctx, traced), account), memo), e.step)
 		},
 		func(entries []journal.Entry, err error) any {
 			account.HandOff(account)

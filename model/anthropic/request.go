@@ -1,11 +1,13 @@
 package anthropic
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"hash"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -69,20 +71,55 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	if strings.TrimSpace(r.System) != "" {
 		system = p.add(system, client.Typed("text").With("text", r.System))
 	}
-	turns := p.addMessages(r.Quirks.Alternate(r.Messages), r.Quirks.Has(boundThinking) || bindingModel.MatchString(r.Model))
-	if p.err != nil {
-		return nil, nil, p.err
-	}
-	var messages []client.Object
-	for i, t := range turns {
-		marked := t.role == model.RoleUser && (i == len(turns)-1 || i == len(turns)-3)
-		messages = append(messages, client.NewObject("role", t.role).With("content", t.content.list(marked, r.CacheControl)))
+	history, bound := r.Quirks.Alternate(r.Messages), r.Quirks.Has(boundThinking) || bindingModel.MatchString(r.Model)
+	end := unmarkedPrefix(history, r.Reusable(history))
+	messages, state, err := r.Reuse(p.origin()+strconv.FormatBool(bound), history[:end], func(from int, state any) ([]any, any) {
+		p.restore(state)
+		return encodeTurns(p.addMessages(history[from:end], bound), nil), *p
+	})
+	p.restore(state)
+	messages = append(messages, encodeTurns(p.addMessages(history[end:], bound), r.CacheControl)...)
+	if err = cmp.Or(err, p.err); err != nil {
+		return nil, nil, err
 	}
 	body := settings(r).Optional("tools", tools.list(system == nil, r.CacheControl)).Optional("system", system.list(true, r.CacheControl)).
 		With("messages", messages).With("stream", true)
 	return body, func() client.Decoder {
 		return &responseDecoder{Ending: client.Ending{Resettable: r.OnReset != nil}, origin: p.origin(), byKey: map[blockKey]*openBlock{}}
 	}, nil
+}
+
+// restore continues from a saved prefix, which it leaves unchanged. It does nothing if saved is nil.
+func (p *prefix) restore(saved any) {
+	if saved, ok := saved.(prefix); ok {
+		clone, err := saved.hash.(hash.Cloner).Clone()
+		p.hash, p.err = clone, cmp.Or(p.err, saved.err, err)
+	}
+}
+
+// unmarkedPrefix returns the length, at most limit, of a prefix that ends with a whole turn and has no cache mark.
+// At least three turns follow it.
+func unmarkedPrefix(messages []model.Message, limit int) int {
+	hasBlocks := func(message model.Message) bool {
+		return message.Role == model.RoleTool || len(message.ToolCalls) > 0 || len(message.Parts) == 0 && !client.IsBlank(message)
+	}
+	for i, responses := len(messages)-1, 0; i > 0 && limit > 0; i-- {
+		if messages[i].Role == model.RoleAssistant && messages[i-1].Role != model.RoleAssistant && hasBlocks(messages[i]) && hasBlocks(messages[i-1]) {
+			if responses++; responses >= 2 && i <= limit {
+				return i
+			}
+		}
+	}
+	return 0
+}
+
+// encodeTurns returns the API's messages, with cache marks if control is not nil.
+func encodeTurns(turns []turn, control client.Object) (messages []any) {
+	for i, t := range turns {
+		marked := t.role == model.RoleUser && (i == len(turns)-1 || i == len(turns)-3)
+		messages = append(messages, client.NewObject("role", t.role).With("content", t.content.list(marked, control)))
+	}
+	return messages
 }
 
 // list returns the blocks, with a cache mark on the last one if marked is set and control is not nil.

@@ -28,17 +28,9 @@ func chatTool(tool model.Tool) client.Object {
 func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) {
 	r.Quirks |= knownQuirks(r.Model)
 	history := chatHistory(r)
-	var messages []client.Object
-	for _, message := range history {
-		messages = append(messages, chatMessage(message, r.Quirks))
-	}
-	if r.CacheControl != nil {
-		for _, i := range cachePoints(history) {
-			messages[i] = markedMessage(history[i], r)
-		}
-	}
-	if r.Quirks.Has(nameResults) {
-		addResultNames(history, messages)
+	messages, err := chatMessages(history, r)
+	if err != nil {
+		return nil, nil, err
 	}
 	// max_tokens is the default because OpenAI rejects it clearly, while other servers
 	// silently ignore max_completion_tokens.
@@ -56,13 +48,54 @@ func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) 
 	if !r.Quirks.Has(noStreamOptions) {
 		body = body.With("stream_options", client.NewObject("include_usage", true))
 	}
-	return body, func() client.Decoder { return &chatDecoder{Ending: client.Ending{Resettable: r.OnReset != nil}} }, nil
+	ending := client.Ending{Resettable: r.OnReset != nil}
+	return body, func() client.Decoder { return &chatDecoder{Ending: ending} }, nil
+}
+
+// chatMessages encodes the result of chatHistory.
+func chatMessages(history []model.Message, r client.Request) ([]any, error) {
+	var marked []int
+	if r.CacheControl != nil {
+		marked = cachePoints(history)
+	}
+	encode := func(from, to int) (messages []any) {
+		var names []string
+		if r.Quirks.Has(nameResults) {
+			names = resultNames(history)
+		}
+		for i := from; i < to; i++ {
+			var message client.Object
+			if slices.Contains(marked, i) {
+				message = markedMessage(history[i], r)
+			} else {
+				message = chatMessage(history[i], r.Quirks)
+			}
+			if names != nil && history[i].Role == model.RoleTool {
+				message = message.With("name", endpoint.PlainName(names[i]))
+			}
+			messages = append(messages, message)
+		}
+		return messages
+	}
+	// Cache markers move with each request, so only the messages between the system prompt and them are reused.
+	start := 0
+	if r.System != "" {
+		start = 1
+	}
+	end := start + r.Reusable(history[start:])
+	for _, i := range marked {
+		if i >= start {
+			end = min(end, i)
+		}
+	}
+	reused, _, err := r.Reuse("", history[start:end], func(from int, _ any) ([]any, any) { return encode(start+from, end), nil })
+	return slices.Concat(encode(0, start), reused, encode(end, len(history))), err
 }
 
 // chatHistory arranges messages as chat endpoints require. A tool message can hold only
 // text, so its media follow in a user message after the turn's last result.
 func chatHistory(r client.Request) []model.Message {
-	var history []model.Message
+	history := make([]model.Message, 0, len(r.Messages)+1)
 	if r.System != "" {
 		history = append(history, model.Message{Role: roleSystem, Text: r.System})
 	}
@@ -89,17 +122,16 @@ func chatHistory(r client.Request) []model.Message {
 	return r.Quirks.Alternate(history)
 }
 
-// addResultNames adds the name of the tool to each tool message. messages is the encoding of history.
-func addResultNames(history []model.Message, messages []client.Object) {
-	names := map[string]string{}
+// resultNames returns the name of the tool at the index of each tool message.
+func resultNames(history []model.Message) []string {
+	names, byID := make([]string, len(history)), map[string]string{}
 	for i, message := range history {
 		for _, call := range message.ToolCalls {
-			names[call.ID] = call.Name
+			byID[call.ID] = call.Name
 		}
-		if message.Role == model.RoleTool {
-			messages[i] = messages[i].With("name", endpoint.PlainName(names[message.CallID]))
-		}
+		names[i] = byID[message.CallID]
 	}
+	return names
 }
 
 func chatMessage(message model.Message, quirks client.Quirk) client.Object {

@@ -14,18 +14,13 @@ func responsesTool(tool model.Tool) client.Object {
 }
 
 func encodeResponses(r client.Request) (client.Object, func() client.Decoder, error) {
-	input := []any{}
-	for _, message := range r.Quirks.Alternate(r.Messages) {
-		switch {
-		case message.Role == model.RoleTool:
-			input = append(input, client.Typed("function_call_output").
-				With("call_id", callID(message.CallID, r.Quirks)).With("output", inputContent(message)))
-		case message.Role != model.RoleAssistant:
-			input = append(input, client.Typed("message").With("role", message.Role).With("content", inputContent(message)))
-		case !client.IsEmptyReply(message):
-			input = append(input, assistantItems(message, r.Quirks)...)
-		}
+	messages := r.Quirks.Alternate(r.Messages)
+	end := r.Reusable(messages)
+	input, _, err := r.Reuse("", messages[:end], func(from int, _ any) ([]any, any) { return inputItems(messages[from:end], r.Quirks), nil })
+	if err != nil {
+		return nil, nil, err
 	}
+	input = append(input, inputItems(messages[end:], r.Quirks)...)
 	body := client.NewObject("model", r.Model).Optional("instructions", r.System).With("input", input).Optional("tools", r.EncodedTools).
 		Optional("temperature", r.Temperature).Optional("top_p", r.TopP).Optional("max_output_tokens", r.MaxOutputTokens).
 		With("stream", true).With("store", false).Optional(fieldCacheControl, r.CacheControl)
@@ -42,6 +37,21 @@ func encodeResponses(r client.Request) (client.Object, func() client.Decoder, er
 	return body, func() client.Decoder {
 		return &responseDecoder{Ending: client.Ending{Resettable: r.OnReset != nil}, byIndex: map[itemKey]*outputItem{}}
 	}, nil
+}
+
+func inputItems(messages []model.Message, quirks client.Quirk) (input []any) {
+	for _, message := range messages {
+		switch {
+		case message.Role == model.RoleTool:
+			input = append(input, client.Typed("function_call_output").
+				With("call_id", callID(message.CallID, quirks)).With("output", inputContent(message)))
+		case message.Role != model.RoleAssistant:
+			input = append(input, client.Typed("message").With("role", message.Role).With("content", inputContent(message)))
+		case !client.IsEmptyReply(message):
+			input = append(input, assistantItems(message, quirks)...)
+		}
+	}
+	return input
 }
 
 // assistantItems returns the input items of an earlier response. Messages and calls have no

@@ -37,8 +37,11 @@ func (g *Guards) Observe(log *journal.State) {
 	if !g.sawHistory && !log.Queued { // a continued conversation may already contain truncated results
 		g.sawHistory = true
 		g.Truncated = slices.ContainsFunc(log.Conversation, func(message model.Message) bool {
+			if message.Role != model.RoleTool {
+				return false
+			}
 			_, cut := output.Show(message.Text, message.CallID, output.Limits{})
-			return message.Role == model.RoleTool && (cut || message.Full != nil)
+			return cut || message.Full != nil
 		})
 	}
 	if log.Started.Client != "" {

@@ -157,13 +157,24 @@ func withoutForeignState(rendered []model.Message, endpoint string) []model.Mess
 	return rendered
 }
 
+// usedIDs returns the call IDs of the conversation if they matter, which is when a call's own ID may be rejected.
+func (s Step) usedIDs(calls []model.ToolCall) map[string]bool {
+	given, used := map[string]bool{}, map[string]bool{"": true}
+	for _, call := range calls {
+		given[strings.ReplaceAll(call.ID, "/", "_")] = true
+	}
+	if len(given) < len(calls) || given[""] || slices.ContainsFunc(s.History.Messages, func(m model.Message) bool { return given[m.CallID] }) {
+		for _, message := range s.History.Messages {
+			used[message.CallID] = true
+		}
+	}
+	return used
+}
+
 // Record returns the journal entry of a response. Each call gets an ID that is unique in the
 // conversation and has no "/", which marks the calls of a program.
 func (s Step) Record(request model.Request, response model.Response) journal.ModelCallFinished {
-	used := map[string]bool{"": true}
-	for _, message := range s.History.Messages {
-		used[message.CallID] = true
-	}
+	used := s.usedIDs(response.ToolCalls)
 	calls := make([]journal.RequestedCall, len(response.ToolCalls))
 	for i, call := range response.ToolCalls {
 		given := strings.ReplaceAll(call.ID, "/", "_")

@@ -2,8 +2,12 @@ package client
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/sha256"
 	"encoding/base64"
 	"io"
+	"slices"
+	"weak"
 )
 
 // Base64 is a JSON string that consists of Prefix and the encoding of Data. Data is encoded while the
@@ -19,27 +23,87 @@ type body struct {
 	splices []splice
 }
 
-// splice is data whose encoding belongs at an offset of a body's text.
+// splice is data that belongs at an offset of a body's text, in base64 unless it is verbatim.
 type splice struct {
-	at   int
-	data []byte
+	at       int
+	data     []byte
+	verbatim bool
 }
 
 func (b body) length() int64 {
 	length := len(b.text)
 	for _, s := range b.splices {
-		length += base64.StdEncoding.EncodedLen(len(s.data))
+		if s.verbatim {
+			length += len(s.data)
+		} else {
+			length += base64.StdEncoding.EncodedLen(len(s.data))
+		}
 	}
 	return int64(length)
 }
 
+// open returns a reader that stops referring to the body once it reaches the end.
 func (b body) open() io.Reader {
 	var readers []io.Reader
 	start := 0
 	for _, s := range b.splices {
-		readers, start = append(readers, bytes.NewReader(b.text[start:s.at]), &base64Reader{data: s.data}), s.at
+		var data io.Reader = &base64Reader{data: s.data}
+		if s.verbatim {
+			data = bytes.NewReader(s.data)
+		}
+		readers, start = append(readers, bytes.NewReader(b.text[start:s.at]), data), s.at
 	}
 	return io.MultiReader(append(readers, bytes.NewReader(b.text[start:]))...)
+}
+
+// maxHeldBody is the size of the largest body that is held while its response streams. net/http sends such a body in
+// one write with its headers.
+const maxHeldBody = 32 << 10
+
+// encodeBody encodes e.request. The result is the same each time.
+func (e *encoded) encodeBody() (*body, func() Decoder, error) {
+	object, newDecoder, err := e.api.Encode(e.request)
+	if err != nil {
+		return nil, nil, err
+	}
+	if object, err = addExtra(object, e.request.ExtraBody); err != nil {
+		return nil, nil, err
+	}
+	if e.request.Quirks.Has(NoThinking) {
+		object = slices.DeleteFunc(object, func(m member) bool { return m.name == "thinking" })
+	}
+	result, err := object.encode()
+	return &result, newDecoder, err
+}
+
+// open returns a reader of the body, and releases the body, because a response can take minutes. If a retry needs it
+// after it was garbage collected, open encodes it again.
+func (e *encoded) open() io.Reader {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	current := cmp.Or(e.body, e.released.Value())
+	if current == nil {
+		var err error
+		if current, _, err = e.encodeBody(); err != nil {
+			return failingReader{err}
+		}
+	}
+	e.body, e.released = nil, weak.Make(current)
+	return current.open()
+}
+
+type failingReader struct{ err error }
+
+func (r failingReader) Read([]byte) (int, error) { return 0, r.err }
+
+// sameBody reports whether two requests have the same body.
+func sameBody(a, b *encoded) bool {
+	digest := func(e *encoded) []byte {
+		hash := sha256.New()
+		_, _ = io.Copy(hash, e.open()) // the same request was encoded before
+		return hash.Sum(nil)
+	}
+	return a.length == b.length && bytes.Equal(digest(a), digest(b))
 }
 
 // base64Reader encodes data as it is read. The standard library has only a writer.

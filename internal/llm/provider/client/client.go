@@ -8,7 +8,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -65,6 +64,9 @@ type Request struct {
 	Origin string
 	// CacheControl is the value of each prompt cache marker, or nil to send none.
 	CacheControl Object
+
+	// memo is nil unless the Run keeps its encoded messages.
+	memo *provider.Memo
 }
 
 // Client sends requests to one endpoint. It is safe for concurrent use.
@@ -128,8 +130,9 @@ func (s *session) newCall(onText func(string)) *endpoint.Call {
 func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response model.Response, paused bool, err error) {
 	var decoder Decoder
 	call.Begin = func() endpoint.Answer { decoder = e.newDecoder(); return decoder }
-	if call.Body, call.Open = e.body.text, nil; len(e.body.splices) > 0 {
-		call.Open, call.Length = e.body.open, e.body.length()
+	call.Body, call.Open, call.Length = nil, e.open, e.length
+	if e.body != nil && len(e.body.splices) == 0 && e.length <= maxHeldBody {
+		call.Body, call.Open = e.body.text, nil
 	}
 	if err := e.api.Endpoint.Send(ctx, call); err != nil {
 		return model.Response{}, false, err
@@ -149,7 +152,7 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 		if ctx.Err() != nil {
 			return nil, interrupted(ctx.Err())
 		}
-		if err == nil && (!bytes.Equal(next.body.text, rejected.body.text) || next.body.length() != rejected.body.length()) {
+		if err == nil && !sameBody(next, rejected) {
 			s.warn("model endpoint rejected a request; retrying with a change", zap.String("change", remedy.change))
 			return next, nil
 		}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"reflect"
 	"slices"
-	"sync"
 
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -66,19 +65,45 @@ func (o Object) MarshalJSON() ([]byte, error) {
 	return io.ReadAll(encoded.open())
 }
 
-// buffers avoids growing a new buffer to the size of each request.
-var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
-
-const maxPooledBuffer = 1 << 20
-
 func (o Object) encode() (body, error) {
-	out := &writer{Buffer: buffers.Get().(*bytes.Buffer)}
-	out.Reset()
-	if err := write(out, o); err != nil || out.Cap() > maxPooledBuffer {
-		return body{out.Bytes(), out.splices}, err
+	out := &writer{Buffer: bytes.NewBuffer(make([]byte, 0, sizeOf(o)))}
+	err := write(out, o)
+	return body{out.Bytes(), out.splices}, err
+}
+
+// sizeOf estimates the text that write produces, so that a buffer rarely grows.
+func sizeOf(value any) int {
+	const other = 16
+	switch value := value.(type) {
+	case json.RawMessage:
+		return len(value)
+	case string:
+		return len(value) + len(value)/8 + len(`""`)
+	case Object:
+		size := len("{}")
+		for _, m := range value {
+			size += len(m.name) + len(`"":,`) + sizeOf(m.value)
+		}
+		return size
+	case EncodedTool:
+		return len(value.JSON)
+	case []Object:
+		return sizeOfList(value)
+	case []EncodedTool:
+		return sizeOfList(value)
+	case []any:
+		return sizeOfList(value)
+	default:
+		return other
 	}
-	defer buffers.Put(out.Buffer)
-	return body{bytes.Clone(out.Bytes()), out.splices}, nil
+}
+
+func sizeOfList[T any](items []T) int {
+	size := len("[]")
+	for _, item := range items {
+		size += sizeOf(item) + len(",")
+	}
+	return size
 }
 
 // writer collects a [body].
@@ -93,7 +118,14 @@ func write(out *writer, value any) error {
 		out.Write(value)
 		return nil
 	case string:
-		return writeString(out.Buffer, value)
+		writeString(out.Buffer, value)
+		return nil
+	case model.Role:
+		writeString(out.Buffer, string(value))
+		return nil
+	case sharedItems:
+		out.splices = append(out.splices, splice{at: out.Len(), data: value, verbatim: true})
+		return nil
 	case Object:
 		return writeList(out, '{', value, '}')
 	case []Object:
@@ -109,30 +141,16 @@ func write(out *writer, value any) error {
 		if members, ok := value.value.(toolMembers); ok {
 			return members.form.WriteTool(out.Buffer, members.tool)
 		}
-		if err := writeString(out.Buffer, value.name); err != nil {
-			return err
-		}
+		writeString(out.Buffer, value.name)
 		out.WriteByte(':')
 		return write(out, value.value)
 	case Base64:
-		err := writeString(out.Buffer, value.Prefix)
+		writeString(out.Buffer, value.Prefix)
 		out.splices = append(out.splices, splice{at: out.Len() - len(`"`), data: value.Data})
-		return err
+		return nil
 	default:
 		return endpoint.Write(out.Buffer, value)
 	}
-}
-
-// writeString copies printable ASCII directly. A long history has thousands of such names and IDs.
-func writeString(out *bytes.Buffer, text string) error {
-	for i := range len(text) {
-		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			return endpoint.Write(out, text)
-		}
-	}
-	out.WriteByte('"')
-	out.WriteString(text)
-	return out.WriteByte('"')
 }
 
 func writeList[T any](out *writer, start byte, items []T, end byte) error {

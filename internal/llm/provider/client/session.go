@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"weak"
 
 	"github.com/tidwall/gjson"
 
@@ -47,13 +49,18 @@ type encoded struct {
 	plan       plan
 	api        *API
 	request    Request
-	body       body
+	length     int64
 	newDecoder func() Decoder
 	omitted    []model.OmittedTool
 	// state identifies the state parts in the body.
 	state []key
 	// media lists the parts that the body contains unless plan.media omits them.
 	media []mediaPart
+
+	// body is nil once [encoded.open] has released it. An HTTP transport may call open from any goroutine.
+	mu       sync.Mutex
+	body     *body
+	released weak.Pointer[body]
 }
 
 func (c *Client) newSession(request model.Request, ownKey bool) *session {
@@ -127,13 +134,15 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	if p.quirks.Has(AlternateAPI) {
 		e.api = s.alternate
 	}
-	e.request = Request{Request: s.request, Quirks: p.quirks, Origin: s.origin(e.api)}
+	e.request = Request{Request: s.request, Quirks: p.quirks, Origin: s.origin(e.api), memo: provider.MemoFrom(ctx)}
 	if err := s.selectTools(e); err != nil {
 		return nil, err
 	}
 	e.request.Messages = slices.Clone(s.request.Messages)
-	for i, message := range e.request.Messages {
-		e.request.Messages[i].Parts = s.selectState(e, message.Parts)
+	for i := range e.request.Messages {
+		if message := &e.request.Messages[i]; message.Parts != nil {
+			message.Parts = s.selectState(e, message.Parts)
+		}
 	}
 	orderResults(e.request.Messages)
 	s.selectMedia(e)
@@ -144,19 +153,12 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	s.selectCache(e)
 	e.selectSettings()
 
-	body, newDecoder, err := e.api.Encode(e.request)
-	if err != nil {
+	var err error
+	if e.body, e.newDecoder, err = e.encodeBody(); err != nil {
 		return nil, err
 	}
-	if body, err = addExtra(body, s.request.ExtraBody); err != nil {
-		return nil, err
-	}
-	if p.quirks.Has(NoThinking) {
-		body = slices.DeleteFunc(body, func(m member) bool { return m.name == "thinking" })
-	}
-	e.newDecoder = newDecoder
-	e.body, err = body.encode()
-	return e, err
+	e.length = e.body.length()
+	return e, nil
 }
 
 // selectTools encodes the tools that the endpoint has not rejected.
@@ -218,14 +220,32 @@ func (e *encoded) selectSettings() {
 	}
 }
 
+// hasFreshIDs reports whether each call has an ID that no other call has. It allocates nothing for the history.
+func hasFreshIDs(calls []model.ToolCall, history []model.Message) bool {
+	ids := map[string]bool{}
+	for _, call := range calls {
+		ids[call.ID] = true
+	}
+	for i := range history {
+		for _, call := range history[i].ToolCalls {
+			if ids[call.ID] {
+				return false
+			}
+		}
+	}
+	return len(ids) == len(calls) && !ids[""]
+}
+
 // finish completes a decoded response.
 func (e *encoded) finish(response model.Response) model.Response {
-	response.RequestBytes, response.OmittedTools = e.body.length(), e.omitted
+	response.RequestBytes, response.OmittedTools = e.length, e.omitted
 	response.Usage.CacheWrite1h = e.oneHourWrites(response.Usage)
 	if response.Cut == "" && e.reachedLimit(response.Usage) {
 		response.Cut = provider.CutLength
 	}
-	endpoint.GiveIDs(response.ToolCalls, endpoint.TakenIDs(e.request.Request))
+	if !hasFreshIDs(response.ToolCalls, e.request.Messages) {
+		endpoint.GiveIDs(response.ToolCalls, endpoint.TakenIDs(e.request.Request))
+	}
 	hasState := false
 	for i, part := range response.Parts {
 		if len(part.State) > 0 {
