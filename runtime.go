@@ -23,6 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
@@ -140,6 +141,8 @@ func New(options Options) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
+	histories := historycache.New(r.memory)
+	r.features.Deleter = runstore.DroppingFrom(histories, r.features.Deleter)
 	if err := r.loadAdmin(mcp.Secrets); err != nil {
 		r.egress.Close()
 		return nil, err
@@ -174,7 +177,7 @@ func New(options Options) (*Runtime, error) {
 	}
 	r.admitter = &admission.Admitter{
 		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Secrets: r.admin.Secrets, Register: r.Register, Gate: r.gate,
-		Models: ports, HistoryLimit: r.memory.HistoryLimit(), HasApprovalPolicy: options.Policy != nil,
+		Models: ports, HistoryLimit: r.memory.HistoryLimit(), Histories: histories, HasApprovalPolicy: options.Policy != nil,
 	}
 	r.system = supervision.NewSystem(options.Logger)
 	if options.Cluster != nil {
@@ -309,6 +312,7 @@ func (r *Runtime) Close(ctx context.Context) error {
 		}
 	}
 	r.scheduler.Close(ctx)
+	r.admitter.Histories.Clear()
 	if r.cluster != nil {
 		r.cluster.Leave(ctx)
 	} else {

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
@@ -48,6 +49,8 @@ type Admitter struct {
 	Models map[string]model.Port
 	// HistoryLimit is the maximum size, in bytes, of a conversation that a Run continues.
 	HistoryLimit int64
+	// Histories caches the histories of long conversations. It may be nil.
+	Histories *historycache.Cache
 	// HasApprovalPolicy is set if an application's approval policy inspects each call, and so learns the Run's
 	// ID.
 	HasApprovalPolicy bool
@@ -121,6 +124,7 @@ func (a *Admitter) checkEndpoints(r *Request) error {
 
 // loadFollowed loads the conversation that r continues. A Run of another Scope is reported as unknown.
 func (a *Admitter) loadFollowed(ctx context.Context, r *Request) error {
+	ctx = historycache.With(ctx, a.Histories)
 	state, err := runstore.State(ctx, a.Store, r.Follows, a.HistoryLimit)
 	switch {
 	case err != nil:
@@ -190,6 +194,9 @@ func (a *Admitter) Write(ctx context.Context, r *Request, records []journal.Reco
 	// A cancelled append could store a Run that the caller never learns about.
 	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
+	if r.Follows != "" {
+		writing = historycache.With(writing, a.Histories)
+	}
 	err := a.Store.Append(fair.WithTenant(writing, r.Scope.Tenant), r.ID, 0, records)
 	if _, conflict := errors.AsType[*journal.Conflict](err); conflict && r.Position.ID != "" {
 		return err

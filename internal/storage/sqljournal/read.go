@@ -4,11 +4,17 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 )
 
 const (
@@ -58,6 +64,8 @@ type reader struct {
 	loaded, maxBytes int64
 	// history caches the small documents of a history.
 	history map[string][]byte
+	// cached is the history of the start record, if the context's cache had it.
+	cached []model.Message
 	// beforeLarge is the memory account's usage just before the latest charge, so that the charge for a large
 	// body can be refunded.
 	beforeLarge int64
@@ -91,6 +99,10 @@ func (r *reader) page(ctx context.Context, after int64, detail journal.Detail, m
 		decoded, err := decoder.Log(r.runID, max(after, 0)+int64(len(records)), stored)
 		if err != nil {
 			return nil, false, err
+		}
+		if started, ok := decoded[0].Entry.(journal.RunStarted); ok && r.cached != nil {
+			started.History = r.cached
+			decoded[0].Entry = started
 		}
 		records = append(records, decoded...)
 	}
@@ -134,11 +146,28 @@ func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (
 	} else {
 		record.Body, err = r.largeBody(ctx, one, detail == journal.DetailOutline && record.Type == journal.TypeToolCallFinished)
 	}
+	if err == nil && record.Type == journal.TypeRunStarted && detail == journal.DetailAbridged {
+		record.Body, r.cached = splitCached(historycache.From(ctx), record.Body)
+	}
 	hasHistory := record.Type == journal.TypeRunStarted || record.Type == journal.TypeHistoryJoined
 	if err == nil && hasHistory && (detail == journal.DetailWhole || detail == journal.DetailAbridged) {
 		err = r.loadHistory(ctx, record.Body)
 	}
 	return stored, err
+}
+
+// splitCached returns a start record without the reference to its history, and that history, if the cache has it.
+// Otherwise it returns the record unchanged.
+func splitCached(cache *historycache.Cache, start []byte) ([]byte, []model.Message) {
+	if cache == nil {
+		return start, nil
+	}
+	fields := gjson.GetManyBytes(start, "scope.tenant", "scope.principal", "conversation", "last_message")
+	history, last := cache.Get(historycache.Key{Scope: messages.Scope{Tenant: fields[0].Str, Principal: fields[1].Str}, Conversation: fields[2].Str}), fields[3]
+	if last.Str == "" || last.Str != history.Last() {
+		return start, nil
+	}
+	return slices.Concat(start[:last.Index], []byte(`""`), start[last.Index+len(last.Raw):]), history.Messages
 }
 
 // largeBody reads a body that exceeds maxInline. If outline is true, the body is a tool result, and largeBody
