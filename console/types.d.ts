@@ -52,6 +52,7 @@ interface ModelMessage {
 interface TurnRequest {
   turn: number; turns: number; endpoint: string; model: string; responded: boolean; instructions: string; messages: ModelMessage[];
   tools: ToolDefinition[]; omitted_tools?: { name: string; reason: string }[]; settings?: Record<string, unknown>; missing?: string[]; change?: TurnChange;
+  withheld?: boolean;
 }
 
 interface TurnChange {

@@ -4,9 +4,13 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 )
@@ -25,7 +29,33 @@ func (a *API) readTurnRequest(r request) (response, error) {
 	if errors.Is(err, rebuild.ErrNoTurn) {
 		err = notFound(err.Error())
 	}
+	if err == nil && !a.mayReadSpecOf(r, found.RunID) {
+		turn.WithholdSpec()
+	}
 	return response{body: turn}, err
+}
+
+// mayReadSpecOf reports whether the caller could read a Run's Version through the administration API. An operator
+// can read all Versions, and a tenant admin only those of the tenant's own Specs. It reports false on any error.
+func (a *API) mayReadSpecOf(r request, runID string) bool {
+	if !r.caller.Is(access.Admin) || r.caller.Is(access.Operator) {
+		return r.caller.Is(access.Operator)
+	}
+	store := a.Runtime.Runs().Store()
+	started, _ := runstore.Start(r.Context(), store, runID)
+	if started != nil && started.Parent != nil { // a sub-agent's Spec is part of the root's
+		started, _ = runstore.Start(r.Context(), store, started.Parent.Root)
+	}
+	if started == nil {
+		return false
+	}
+	for page := (admin.Page{}); ; {
+		versions, next, _ := a.admin(r).SpecVersions(r.Context(), started.Scope.Tenant, started.Spec, page)
+		found := slices.ContainsFunc(versions, func(one admin.Spec) bool { return one.Version == started.Version })
+		if page.After = next; found || next == "" {
+			return found
+		}
+	}
 }
 
 // readCase responds with an evaluation case that is made from a Run.

@@ -325,7 +325,9 @@ paths:
     get:
       operationId: readTurnRequest
       summary: Get the instructions, messages and tools that the model received in a turn
-      description: It omits credentials, binary data and provider state. A turn that the Run does not have gives 404.
+      description: >-
+        It omits credentials, binary data and provider state. Only operators, and admins of the tenant that owns the Spec,
+        get the instructions and settings. A turn that the Run does not have gives 404.
       responses:
         "200": {description: The request, content: {application/json: {schema: {$ref: "#/components/schemas/TurnRequest"}}}}
         "4XX": {$ref: "#/components/responses/Error"}
@@ -1190,7 +1192,7 @@ components:
                   additionalProperties: false
                   required: [what, why]
                   properties:
-                    what: {enum: [runtime, store, model, workers], description: workers appears only if no process executes the queued Runs}
+                    what: {enum: [runtime, store, model]}
                     why: {type: string}
               warnings: {type: array, items: {type: string}}
   schemas:
@@ -1905,6 +1907,7 @@ components:
         model: {type: string}
         responded: {type: boolean, description: The model responded to this request}
         instructions: {type: string, description: The whole system prompt}
+        withheld: {type: boolean, description: The instructions and settings are empty because the caller may not read the Spec}
         messages:
           type: array
           items:

@@ -38,7 +38,7 @@ export async function viewRequests(page, given) {
   assert.match(await text(await download.createReadStream()), /shop_agent/);
   await press(page, /^gpt-5/);
   await follow(page, "View the request");
-  await page.getByLabel("Instructions").getByText("Lead the <b>team</b>.").waitFor();
+  await see(page, "Only operators and the admins of this Spec can read its instructions.");
   await follow(page, "Next turn");
   await see(page, "Messages: 1 unchanged, 2 new.");
   await page.getByLabel("Message 3", { exact: true }).getByText("I read: I read: dropped").waitFor();

@@ -54,10 +54,20 @@ type Turn struct {
 	// OmittedTools lists the tools that the endpoint could not be offered. They are not in Tools.
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
 	Settings     Settings            `json:"settings"`
+	// Withheld means that Instructions and Settings are empty because the reader may not read the Spec.
+	Withheld bool `json:"withheld,omitempty"`
 	// Missing has a sentence for each thing that the journal does not know.
 	Missing []string `json:"missing,omitempty"`
 	// Change is nil in the first turn.
 	Change *Change `json:"change,omitempty"`
+}
+
+// WithholdSpec removes the instructions and settings, which only readers of the Spec may see.
+func (t *Turn) WithholdSpec() {
+	t.Withheld, t.Instructions, t.Settings = true, "", Settings{}
+	if t.Change != nil {
+		t.Change.PreviousInstructions = nil
+	}
 }
 
 // Tool is a tool as the model saw it. Only Name is set if its definition was not recorded.
