@@ -69,16 +69,19 @@ func (p *player) find(tool string, arguments []byte, withDenied bool) int {
 	return last
 }
 
-// denies reports whether the case denies a call that waits for a user, and with which reason.
-func (p *player) denies(id [2]string, tool string, arguments []byte) (why string, denied bool) {
+// decision returns the case's entry for a call that waits for a user, or the zero value. It marks the entry as used
+// only if it denies the call.
+func (p *player) decision(id [2]string, tool string, arguments []byte) evalcase.Call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := p.find(tool, arguments, true)
-	if i < 0 || p.calls[i].Outcome != evalcase.Denied {
-		return "", false
+	if i < 0 {
+		return evalcase.Call{}
 	}
-	p.used[i], p.log[id] = true, played{entry: i, outcome: journal.OutcomeRefused}
-	return p.calls[i].Result, true
+	if p.calls[i].Outcome == evalcase.Denied {
+		p.used[i], p.log[id] = true, played{entry: i, outcome: journal.OutcomeRefused}
+	}
+	return p.calls[i]
 }
 
 // play returns the case's result for a call, and reports whether it has one.

@@ -17,15 +17,15 @@ import (
 // NewRuntime returns a runtime in which a simulation answers all tool calls. simulate receives options.Tools and
 // their names. Of the stores in options, the runtime only reads the policies and secrets.
 func NewRuntime(options psych.Options, simulate func(hosts run.Hosts, names []string) *Simulation) (*psych.Runtime, error) {
-	return newRuntime(options, simulate, nil)
+	return newRuntime(options, &scratchStore{}, simulate)
 }
 
-func newRuntime(options psych.Options, simulate func(run.Hosts, []string) *Simulation, onAppend func(journal.Entry) journal.Entry) (*psych.Runtime, error) {
+func newRuntime(options psych.Options, store *scratchStore, simulate func(run.Hosts, []string) *Simulation) (*psych.Runtime, error) {
 	mcp := *cmp.Or(options.MCP, &psych.MCP{})
 	mcp.TokenStore, mcp.Redirect = nil, nil
 	options.MCP, options.Cluster, options.Retention = &mcp, nil, journal.Retention{}
 	options.AdminStore = policiesOf(cmp.Or(options.AdminStore, options.Store))
-	options.Store = &scratchStore{Store: journalmemory.New(0), onAppend: onAppend}
+	store.Store, options.Store = journalmemory.New(0), store
 	hooks := testhook.Get(options)
 	hooks.Simulate = func(hosts run.Hosts, names []string) testhook.Simulation {
 		simulation := simulate(hosts, names)

@@ -3,8 +3,11 @@ package eval
 import (
 	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
@@ -19,11 +22,53 @@ type scratchStore struct {
 
 	// onAppend, if not nil, sees each entry before it is stored, and returns the entry to store.
 	onAppend func(journal.Entry) journal.Entry
+
+	mu sync.Mutex
+	// steering holds the messages that the Run with the ID steered has not received yet.
+	steering []evalcase.Steering
+	steered  string
+	// turn is that Run's latest turn with a response. It keeps a retried append from delivering more messages.
+	turn int
+}
+
+// steer selects the Run that receives the steering messages.
+func (s *scratchStore) steer(runID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.steered = runID
+}
+
+// deliver stores the steering messages that are due before the Run's next records. The Run's append then conflicts,
+// as it does when a user's message arrives first, and the Run reads the messages and retries.
+func (s *scratchStore) deliver(ctx context.Context, runID string, seq int64, next []journal.Record) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if runID != s.steered || len(s.steering) == 0 {
+		return nil
+	}
+	turn := 0
+	for _, record := range next {
+		if response, ok := record.Entry.(journal.ModelCallFinished); ok && response.Turn > s.turn {
+			if turn, s.turn = response.Turn, response.Turn; len(response.ToolCalls) == 0 { // the Run would finish without the message
+				turn = max(turn, s.steering[0].AfterTurn)
+			}
+		}
+	}
+	for ; len(s.steering) > 0 && s.steering[0].AfterTurn <= turn; s.steering, seq = s.steering[1:], seq+1 {
+		entry := journal.MessageReceived{Input: s.steering[0].Input, Attachments: evalcase.ModelParts(s.steering[0].Attachments)}
+		if err := s.Store.Append(ctx, runID, seq, []journal.Record{{RunID: runID, Seq: seq + 1, At: time.Now().UTC(), Entry: entry}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (*scratchStore) Durable() bool { return true }
 
 func (s *scratchStore) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	if err := s.deliver(ctx, runID, expected, records); err != nil {
+		return err
+	}
 	if s.onAppend != nil {
 		original := records
 		records = make([]journal.Record, len(original))

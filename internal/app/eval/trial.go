@@ -46,9 +46,7 @@ func execute(ctx context.Context, options psych.Options, version spec.Version, c
 	defer abandon(nil)
 	o := &observed{player: newPlayer(c.Calls, fault)}
 	options.Tools = nil
-	runtime, err := newRuntime(options, func(run.Hosts, []string) *Simulation {
-		return &Simulation{Servers: c.Servers, Hosts: hostTools(c.HostTools), Answer: o.player.answer}
-	}, func(entry journal.Entry) journal.Entry {
+	store := &scratchStore{steering: c.Steering, onAppend: func(entry journal.Entry) journal.Entry {
 		if retry, ok := entry.(journal.RetryScheduled); ok && retry.Dependency != journal.DependencyAgent && retry.Attempt > maxModelRetries {
 			abandon(errors.New(retry.Because))
 		}
@@ -56,6 +54,9 @@ func execute(ctx context.Context, options psych.Options, version spec.Version, c
 			return withContext(started, c.Case)
 		}
 		return entry
+	}}
+	runtime, err := newRuntime(options, store, func(run.Hosts, []string) *Simulation {
+		return &Simulation{Servers: c.Servers, Hosts: hostTools(c.HostTools), Answer: o.player.answer}
 	})
 	if err != nil {
 		return nil, err
@@ -71,6 +72,7 @@ func execute(ctx context.Context, options psych.Options, version spec.Version, c
 	if err != nil {
 		return nil, err
 	}
+	store.steer(id)
 	if err := o.finish(running, runtime, id); running.Err() != nil {
 		return nil, context.Cause(running)
 	} else if err != nil {
@@ -134,17 +136,20 @@ func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string
 	}
 }
 
-// decide approves a call unless the case denies it. It answers a client's tool or a question from the case, and
-// declines a question that the case lacks.
+// decide approves a call, with the case's edit, unless the case denies it. It answers a client's tool or a question
+// from the case, and declines a question that the case lacks.
 func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID string, wait journal.Suspended) error {
 	runs, id := runtime.Runs(), [2]string{runID, wait.CallID}
 	if wait.Origin.RunID != "" {
 		id = [2]string{wait.Origin.RunID, wait.Origin.CallID}
 	}
-	why, denied := o.player.denies(id, wait.Name, wait.Arguments)
+	entry := o.player.decision(id, wait.Name, wait.Arguments)
+	denied := entry.Outcome == evalcase.Denied
 	switch {
 	case wait.Reason == journal.ReasonApproval && denied:
-		return runs.Deny(ctx, runID, wait.CallID, decider, why)
+		return runs.Deny(ctx, runID, wait.CallID, decider, entry.Result)
+	case wait.Reason == journal.ReasonApproval && entry.Edited != "":
+		return runs.Approve(ctx, runID, wait.CallID, decider, psych.WithArguments([]byte(entry.Edited)))
 	case wait.Reason == journal.ReasonApproval:
 		return runs.Approve(ctx, runID, wait.CallID, decider)
 	case denied:

@@ -27,6 +27,8 @@ type Case struct {
 	Instructions string `yaml:"instructions"`
 	Input        string `yaml:"input"`
 	Attachments  []Part `yaml:"attachments" blank:"ok"`
+	// Steering holds the messages that the user sends during the Run.
+	Steering []Steering `yaml:"steering" blank:"ok"`
 	// Expect holds CEL expressions that must all be true. If it is omitted, it is [DefaultExpect].
 	Expect []string `yaml:"expect"`
 	// ExpectWithFaults replaces Expect while a fault is injected.
@@ -46,6 +48,14 @@ type Case struct {
 	Notes []string
 }
 
+// Steering is a user's message to a Run in progress.
+type Steering struct {
+	// AfterTurn is the number of turns that precede the message. An agent that would finish sooner gets it then.
+	AfterTurn   int    `yaml:"after_turn"`
+	Input       string `yaml:"input"`
+	Attachments []Part `yaml:"attachments" blank:"ok"`
+}
+
 // DefaultExpect requires that the Run completes and makes the case's writes, each as often as listed.
 var DefaultExpect = []string{`state == "completed"`, `size(missing_writes) == 0`, `size(extra_writes) == 0`}
 
@@ -59,6 +69,8 @@ type Call struct {
 	// Arguments must equal those of a call, apart from the members in Ignore. If it is omitted, any call matches.
 	Arguments JSON     `yaml:"arguments"`
 	Ignore    []string `yaml:"ignore" blank:"ok"`
+	// Edited, if set, replaces the arguments when the call is approved. A call with these arguments also matches.
+	Edited JSON `yaml:"edited"`
 	// Outcome is ok, which is the default, error, unknown or denied.
 	Outcome string `yaml:"outcome"`
 	// Result is the text that the model reads, or the approver's reason.
@@ -70,7 +82,8 @@ type Call struct {
 
 // Matches reports whether a call with these arguments, which are valid JSON, gets c's result.
 func (c Call) Matches(tool string, arguments []byte) bool {
-	return tool == c.Tool && (c.Arguments == "" || c.digest([]byte(c.Arguments)) == c.digest(arguments))
+	equal := func(own JSON) bool { return c.digest([]byte(own)) == c.digest(arguments) }
+	return tool == c.Tool && (c.Arguments == "" || equal(c.Arguments) || c.Edited != "" && equal(c.Edited))
 }
 
 // Differences returns the sorted names of the arguments that keep a call from matching c.

@@ -55,6 +55,18 @@ func (c *Case) checkTask(found *document.Problems) {
 		found.Add("$.expect", "expect is empty, so the case could never fail; add an expectation, or remove the key for the defaults")
 	}
 	checkParts("$.attachments", c.Attachments, found)
+	earliest := 0
+	for i, message := range c.Steering {
+		path := document.Index("$.steering", i)
+		if strings.TrimSpace(message.Input) == "" {
+			found.Add(path, "a steering message needs an input")
+		}
+		if message.AfterTurn < earliest {
+			found.Add(path+".after_turn", "after_turn must be at least %d; list the messages in the order in which they arrive", earliest)
+		}
+		earliest = max(earliest, message.AfterTurn)
+		checkParts(path+".attachments", message.Attachments, found)
+	}
 }
 
 func checkParts(path string, parts []Part, found *document.Problems) {
@@ -149,6 +161,9 @@ func (c *Case) checkCalls(found *document.Problems) {
 		}
 		if call.Arguments != "" && !rawjson.IsObject([]byte(call.Arguments)) {
 			found.Add(path+".arguments", "arguments must be a mapping, or a string that holds a JSON object")
+		}
+		if call.Edited != "" && !rawjson.IsObject([]byte(call.Edited)) {
+			found.Add(path+".edited", "edited must be a mapping, or a string that holds a JSON object")
 		}
 		if call.Structured != "" && !json.Valid([]byte(call.Structured)) {
 			found.Add(path+".structured", "structured must be a mapping, or a string that holds JSON")

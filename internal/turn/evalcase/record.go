@@ -10,7 +10,6 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
@@ -100,6 +99,9 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 			}
 			err = r.addTools(ctx, turn, definition.Tools)
 		}
+		if message, ok := record.Entry.(journal.MessageReceived); ok && isRoot {
+			r.Steering = append(r.Steering, Steering{log.Turn, message.Input, caseParts(message.Attachments)})
+		}
 		if err == nil {
 			err = log.Apply(record)
 		}
@@ -116,12 +118,6 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 			err = r.addRun(ctx, call.Started.Child, false)
 		} else {
 			r.addCall(call, &definition)
-		}
-	}
-	if len(log.Received) > 0 {
-		r.note("The user sent further messages during the Run, which a case cannot replay. Add them to the input if they matter:")
-		for _, message := range log.Received {
-			r.note("  " + truncate.Line(message.Input, 1000))
 		}
 	}
 	return runstore.Failure(err)
@@ -237,6 +233,9 @@ func (r *recorder) addCall(call *journal.Call, definition *spec.Spec) {
 		r.defineByName(server, cmp.Or(tool, finished.Name), class)
 	case len(r.ClientTools) == 0 || !strings.HasPrefix(finished.Name, journal.ClientToolPrefix):
 		return
+	}
+	if call.Edit != nil {
+		recorded.Edited = JSON(call.Edit.Arguments)
 	}
 	if denied && (started == nil || isQuestion) {
 		recorded.Outcome, recorded.Result = Denied, call.Decision.Why

@@ -35,7 +35,7 @@ func writeFields(out *bytes.Buffer, value reflect.Value, first, indent string) {
 			continue
 		}
 		out.WriteString(first + name + ":")
-		writeValue(out, member, indent+"  ", name == "arguments")
+		writeValue(out, member, indent+"  ", name == "arguments" || name == "edited")
 		first = indent
 	}
 }
@@ -43,8 +43,8 @@ func writeFields(out *bytes.Buffer, value reflect.Value, first, indent string) {
 // writeValue writes what follows a colon or a dash. If inline is set, JSON is written as a mapping where possible.
 func writeValue(out *bytes.Buffer, value reflect.Value, indent string, inline bool) {
 	switch typed := value.Interface().(type) {
-	case bool:
-		fmt.Fprintf(out, " %t\n", typed)
+	case bool, int:
+		fmt.Fprintf(out, " %v\n", typed)
 	case string:
 		out.WriteString(" " + scalar(typed, indent) + "\n")
 	case JSON:
