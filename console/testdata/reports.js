@@ -37,3 +37,21 @@ export async function viewUsage(page, given) {
   await page.getByLabel("First day").fill("2999-01-01");
   await see(page, "The first day is after the last day.");
 }
+
+/** @type {Scenario} */
+export async function viewOlderRequest(page, given) {
+  await visit(page, "turn/run_older?n=2");
+  await see(page, "The descriptions and schemas of the tools were not recorded.");
+  await see(page, "shop__find");
+  await capture(page, given, "older-request");
+}
+
+/** @type {Scenario} */
+export async function viewChangedRequest(page, given) {
+  await visit(page, "turn/run_changed?n=3");
+  for (const line of ["Added tools: shop__order", "Removed tools: shop__drop", "Changed tools: shop__find"]) await see(page, line);
+  const change = await page.getByLabel("Change of the instructions").innerText();
+  assert.deepEqual(change.split("\n").filter(Boolean), ["-shop sells <b>tea</b>", "+shop sells coffee"]);
+  await page.getByLabel("Instructions", { exact: true }).getByText("shop sells coffee").waitFor();
+  await capture(page, given, "changed-request");
+}
