@@ -24,6 +24,8 @@ const (
 	// idleTimeout limits the wait for a connection to become idle, which is checked every idlePoll.
 	idleTimeout = time.Second
 	idlePoll    = 20 * time.Millisecond
+	// continueTimeout limits the wait until resumed Runs have recorded that they continue.
+	continueTimeout = 5 * time.Second
 	// maxResumed limits the Runs that one consent resumes. The next consent resumes the rest.
 	maxResumed = 100
 )
@@ -181,15 +183,40 @@ func (a *API) authorized(r request) (response, error) {
 		return response{}, err
 	}
 	resumed, err := a.resume(ctx, r.caller.Scope)
+	a.awaitContinued(ctx, resumed)
+	ids := make([]string, len(resumed))
+	for i, run := range resumed {
+		ids[i] = run.RunID
+	}
 	return response{body: struct {
 		Resumed []string `json:"resumed"`
-	}{resumed}}, err
+	}{ids}}, err
+}
+
+// awaitContinued waits until each resumed Run has left its suspension. Until then, a client that reads the Run
+// would be asked for the consent that it has just given. The Runs continue whether or not the wait succeeds.
+func (a *API) awaitContinued(ctx context.Context, resumed []journal.Summary) {
+	ctx, cancel := context.WithTimeout(ctx, continueTimeout)
+	defer cancel()
+	for _, before := range resumed {
+		for {
+			now, err := a.Runtime.Runs().List(ctx, journal.Query{RunID: before.RunID, Limit: 1})
+			if err != nil || len(now) == 0 || now[0].Status != before.Status || !now[0].ChangedAt.Equal(before.ChangedAt) {
+				break
+			}
+			select {
+			case <-time.After(idlePoll):
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
 }
 
 // resume resumes a user's Runs that wait for consent, because nothing else notifies them. It pages through all
 // suspended Runs, so those that wait for something else cannot hide them.
-func (a *API) resume(ctx context.Context, scope messages.Scope) ([]string, error) {
-	resumed := []string{}
+func (a *API) resume(ctx context.Context, scope messages.Scope) ([]journal.Summary, error) {
+	var resumed []journal.Summary
 	query := journal.Query{Tenant: scope.Tenant, Principal: scope.Principal, Status: journal.StatusSuspended}
 	for {
 		waiting, err := a.Runtime.Runs().List(ctx, query)
@@ -205,7 +232,7 @@ func (a *API) resume(ctx context.Context, scope messages.Scope) ([]string, error
 				a.Logger.Warn("cannot resume run after consent", zap.String("run", one.RunID), zap.Error(err))
 				continue
 			}
-			if resumed = append(resumed, one.RunID); len(resumed) == maxResumed {
+			if resumed = append(resumed, one); len(resumed) == maxResumed {
 				return resumed, nil
 			}
 		}
