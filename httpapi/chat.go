@@ -66,9 +66,9 @@ func writeTextError(w http.ResponseWriter, status int, problem journal.Error) {
 type chatTurn struct {
 	chat.Service
 
-	// request is nil once run is known.
+	// request is nil once the cursor is known.
 	request *chat.Request
-	run     string
+	cursor  chat.Cursor
 	encoder chat.Encoder
 	// events holds the encoder's output. For a response that is not streamed it is nil, and respond is set.
 	events  *chat.Events
@@ -111,7 +111,7 @@ func (a *API) resumeAISDK(r request) (response, error) {
 		return response{}, err
 	}
 	turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: aiSDKHeader}
-	if turn.run, err = turn.Unfinished(r.Context(), r.PathValue("thread")); err != nil || turn.run == "" {
+	if turn.cursor.Run, err = turn.Unfinished(r.Context(), r.PathValue("thread")); err != nil || turn.cursor.Run == "" {
 		return response{stream: func(w http.ResponseWriter) { w.WriteHeader(http.StatusNoContent) }}, err
 	}
 	turn.encoder = aisdk.NewReplay(turn.events)
@@ -152,13 +152,13 @@ func (a *API) serveChat(w http.ResponseWriter, r request, turn *chatTurn, cancel
 		return err
 	}
 	defer done()
-	known, reconnects, err := turn.open(r)
+	reconnects, err := turn.open(r)
 	if err != nil {
 		return err
 	}
 	maps.Copy(w.Header(), turn.header)
-	w.Header().Set("Psych-Run", turn.run)
-	end := a.followChat(w, r, turn, known)
+	w.Header().Set("Psych-Run", turn.cursor.Run)
+	end := a.followChat(w, r, turn)
 	// A request's context has another cause if its caller has lost access. The Run then continues, as on other routes.
 	cause := context.Cause(r.Context())
 	disconnected := errors.Is(cause, context.Canceled) && !a.streamsEnded()
@@ -167,8 +167,8 @@ func (a *API) serveChat(w http.ResponseWriter, r request, turn *chatTurn, cancel
 	if end.Unfinished && disconnected && cancelsOnDisconnect || unreachable {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), runstore.Timeout)
 		defer cancel()
-		if err := turn.Cancel(ctx, turn.run); err != nil {
-			a.Logger.Warn("cannot cancel the run of a disconnected client", zap.String("run", turn.run), zap.Error(err))
+		if err := turn.Cancel(ctx, turn.cursor.Run); err != nil {
+			a.Logger.Warn("cannot cancel the run of a disconnected client", zap.String("run", turn.cursor.Run), zap.Error(err))
 		}
 	}
 	switch {
@@ -182,31 +182,30 @@ func (a *API) serveChat(w http.ResponseWriter, r request, turn *chatTurn, cancel
 	return nil
 }
 
-// open finds or starts the turn's Run. It returns what the client has of that Run, and whether a repeated request
-// would find the Run.
-func (t *chatTurn) open(r request) (known chat.Known, reconnects bool, err error) {
+// open finds or starts the turn's Run. It reports whether a repeated request would find the Run.
+func (t *chatTurn) open(r request) (reconnects bool, err error) {
 	if t.request == nil {
-		return chat.Known{}, true, nil
+		return true, nil
 	}
 	request := t.request
 	t.request = nil // the response may take a long time
 	request.Key = cmp.Or(r.Header.Get("Idempotency-Key"), request.Key)
-	t.run, err = t.Open(r.tracedContext(), request)
+	t.cursor, err = t.Open(r.tracedContext(), request)
 	memory.From(r.Context()).Reset() // the Run needs the memory that the upload used
 	if unknown, ok := errors.AsType[*chat.UnknownRun](err); ok {
 		err = notFound(unknown.Error())
 	} else if errors.Is(err, conversation.ErrQueueFull) {
 		err = &httpError{status: http.StatusTooManyRequests, kind: failure.KindBusy, message: err.Error(), retryAfter: 1}
 	}
-	return request.Known, request.Thread != "" || request.Key != "" || request.Known.Run != "", err
+	return request.Thread != "" || request.Key != "" || request.Known.Run != "", err
 }
 
 // followChat streams the Run or, for a response that is not streamed, waits for it.
-func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn, known chat.Known) (end chat.End) {
+func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn) (end chat.End) {
 	var err error
 	if turn.events != nil {
 		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
-			end, err = turn.Follow(ctx, turn.run, known, turn.encoder, func() {
+			end, err = turn.Follow(ctx, turn.cursor, turn.encoder, func() {
 				if events := turn.events.Take(); len(events) > 0 {
 					stream.printf("%s", events)
 				}
@@ -218,10 +217,10 @@ func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn, known
 		defer stop()
 		ctx, cancel := context.WithTimeout(ctx, maxWait)
 		defer cancel()
-		end, err = turn.Follow(ctx, turn.run, known, turn.encoder, func() {})
+		end, err = turn.Follow(ctx, turn.cursor, turn.encoder, func() {})
 	}
 	if err != nil && r.Context().Err() == nil {
-		a.Logger.Warn("cannot follow a run", zap.String("run", turn.run), zap.Error(err))
+		a.Logger.Warn("cannot follow a run", zap.String("run", turn.cursor.Run), zap.Error(err))
 	}
 	return end
 }

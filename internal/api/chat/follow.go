@@ -2,6 +2,7 @@ package chat
 
 import (
 	"context"
+	"errors"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -10,16 +11,17 @@ import (
 )
 
 // Follow reports a Run to an encoder until the Run finishes or is suspended, or ctx is done. It calls flush
-// whenever the encoder may have output. It returns the value that it passed to [Encoder.End], and the error that
-// prevented reading the Run, which it does not reveal to the client.
-func (s Service) Follow(ctx context.Context, run string, known Known, encoder Encoder, flush func()) (End, error) {
-	encoder.Start(run)
+// whenever the encoder may have output. It returns the value that it passed to [Encoder.End], and any error of
+// the store, which it does not reveal to the client.
+func (s Service) Follow(ctx context.Context, at Cursor, encoder Encoder, flush func()) (End, error) {
+	encoder.Start(at.Run)
 	flush()
-	t := newTranslator(run, known, encoder)
+	t := newTranslator(at.Run, at.Known, encoder)
 	err := s.watch(ctx, t, flush)
 	if !t.ended {
-		t.abandon(failure.KindBusy, "this server stopped following run "+run+", which continues; repeat the request to reconnect")
+		t.abandon(failure.KindBusy, "this server stopped following run "+at.Run+", which continues; repeat the request to reconnect")
 	}
+	err = errors.Join(err, s.noteEnd(ctx, at, t.end))
 	encoder.End(t.end)
 	flush()
 	return t.end, err
@@ -44,7 +46,7 @@ func (s Service) watch(ctx context.Context, t *translator, flush func()) error {
 			}
 		}
 		if stored != nil && stored.Seq == seq {
-			if waits := waitsOf(&stored.State); stored.Resting && len(waits) > 0 {
+			if waits := waitsOf(stored); stored.Resting && len(waits) > 0 {
 				t.suspend(waits)
 				return nil
 			}

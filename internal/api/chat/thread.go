@@ -1,7 +1,6 @@
 package chat
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -45,32 +44,34 @@ type Service struct {
 	Version spec.Version
 }
 
+// Cursor is a client's position in a Run.
+type Cursor struct {
+	Run   string
+	Known Known
+	// lone is set if the request was a lone message, and repeated if it found an existing Run.
+	lone, repeated bool
+}
+
 // Open returns the Run that responds to a request. For a new, edited or regenerated message it admits a Run. Otherwise it
 // finds the existing Run and applies the request's replies.
-func (s Service) Open(ctx context.Context, r *Request) (string, error) {
+func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 	if len(r.Thread) > maxName {
-		return "", Invalid("the thread ID is longer than %d bytes", maxName)
+		return Cursor{}, Invalid("the thread ID is longer than %d bytes", maxName)
 	}
 	a := s.align(r)
 	run, err := a.continued(ctx)
 	if err == nil && run == "" {
 		run, err = a.repeated(ctx)
 	}
+	at := Cursor{Run: run, Known: r.Known, lone: a.isLone(), repeated: run != ""}
 	switch {
 	case err != nil:
-		return "", err
-	case run != "":
-		return run, s.reply(ctx, run, r.Replies)
+	case at.repeated:
+		err = s.reply(ctx, run, r.Replies)
+	default:
+		at.Run, err = a.admit(ctx)
 	}
-	if a.latest == nil && r.Thread != "" {
-		if run, err = a.startThread(ctx); err == nil && run == "" {
-			run, err = a.repeated(ctx) // a concurrent request started the thread, possibly with this message
-		}
-		if err != nil || run != "" {
-			return run, err
-		}
-	}
-	return a.send(ctx)
+	return at, err
 }
 
 // Unfinished returns the latest Run of a thread, or "" if there is none or it has finished.
@@ -216,8 +217,15 @@ func (a *alignment) repeated(ctx context.Context) (string, error) {
 		}
 	}
 	if a.Positional && a.request != "" { // the key is then the caller's Idempotency-Key
-		if used, err := a.search(ctx, labelRequest, a.request, 1); err != nil || len(used) > 0 {
-			return "", cmp.Or(err, Invalid("the idempotency key was used for another message of this thread"))
+		used, err := a.search(ctx, labelRequest, a.request, 1)
+		switch {
+		case err != nil:
+			return "", err
+		case len(used) == 0:
+		case used[0].Metadata[labelMessage] == a.message: // a concurrent request has admitted it since the search above
+			return used[0].RunID, nil
+		default:
+			return "", Invalid("the idempotency key was used for another message of this thread")
 		}
 	}
 	if len(a.attempts) == 0 {
@@ -231,25 +239,28 @@ func (a *alignment) repeated(ctx context.Context) (string, error) {
 		return current.RunID, nil
 	case a.request != "": // a new request for a message that has its response
 		return "", nil
-	case !a.Positional:
-		return current.RunID, nil
-	case current.Status != journal.Status(journal.StateCompleted):
+	case a.Positional && current.Status != journal.Status(journal.StateCompleted):
 		return "", nil // the client has no other way to try again
-	}
-	if said, err := a.saidAgain(ctx); said || err != nil {
-		return "", err
+	case a.isLone():
+		if awaited, err := a.awaited(ctx, current); !awaited || err != nil {
+			return "", err
+		}
 	}
 	return current.RunID, nil
 }
 
-// saidAgain reports whether a message without an ID or history is new although an earlier one had the same text. That
-// is so once the thread has another message, because the client evidently sends one message at a time.
-func (a *alignment) saidAgain(ctx context.Context) (bool, error) {
-	if !a.Positional || a.previous >= 0 {
-		return false, nil
+// admit starts a Run for the last user message, unless a concurrent request does.
+func (a *alignment) admit(ctx context.Context) (string, error) {
+	if a.latest == nil && a.Thread != "" {
+		run, err := a.startThread(ctx)
+		if err == nil && run == "" {
+			run, err = a.repeated(ctx) // a concurrent request started the thread, possibly with this message
+		}
+		if err != nil || run != "" {
+			return run, err
+		}
 	}
-	runs, err := a.search(ctx, "", "", len(a.attempts)+1)
-	return len(runs) > len(a.attempts), err
+	return a.send(ctx)
 }
 
 // startThread admits the thread's first Run. It returns "" if the thread has one by now.
@@ -354,8 +365,8 @@ func (a *alignment) branchPoint(ctx context.Context) (branch bool, follows strin
 			return true, before.RunID, nil
 		}
 	}
-	if said, err := a.saidAgain(ctx); len(a.attempts) == 0 || said || err != nil {
-		return false, "", err
+	if len(a.attempts) == 0 || a.isLone() {
+		return false, "", nil
 	}
 	follows, err = a.predecessor(ctx, a.attempts[len(a.attempts)-1].RunID)
 	return true, follows, err

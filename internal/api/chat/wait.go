@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -27,6 +29,8 @@ type Wait struct {
 	// Call is the announced call that waits. It is zero if the client has not been sent that call, which is so for
 	// client tools and for the calls of sub-agents and programs.
 	Call ID
+	// spec is the name of the Run's Spec.
+	spec string
 }
 
 // Reply is a client's response to a wait. The wait's reason determines which fields apply.
@@ -51,12 +55,13 @@ type Approval struct {
 }
 
 // waitsOf returns the pending waits of a Run.
-func waitsOf(state *journal.State) (waits []Wait) {
+func waitsOf(run *runlog.Summary) (waits []Wait) {
+	state, spec := &run.State, run.Started.Spec
 	if state.Wait != nil {
-		waits = append(waits, Wait{Suspended: *state.Wait, ID: ID{Run: state.RunID, Turn: state.Turn, Wait: state.Seq}})
+		waits = append(waits, Wait{Suspended: *state.Wait, ID: ID{Run: state.RunID, Turn: state.Turn, Wait: state.Seq}, spec: spec})
 	}
 	for _, call := range state.Waiting() {
-		wait := Wait{Suspended: *call.Wait, ID: ID{Run: state.RunID, Turn: state.Turn, Wait: call.WaitSeq}}
+		wait := Wait{Suspended: *call.Wait, ID: ID{Run: state.RunID, Turn: state.Turn, Wait: call.WaitSeq}, spec: spec}
 		if call.ParentCallID == "" && wait.Origin == (journal.Origin{}) && !isClientTool(call.Name) {
 			position := slices.IndexFunc(state.Calls, func(other journal.Call) bool { return other.CallID == call.CallID })
 			wait.Call = ID{Run: state.RunID, Turn: state.Turn, Call: position + 1}
@@ -79,7 +84,7 @@ func (w Wait) Message() string {
 	case journal.ReasonApproval:
 		return fmt.Sprintf("The call of %s with %s needs approval.", visible.Line(w.Name), visible.Arguments(w.Arguments))
 	case journal.ReasonAuthorization:
-		return fmt.Sprintf("The server %s needs your authorization.", w.Server)
+		return fmt.Sprintf("The server %s needs your authorization. POST /v1/specs/%s/servers/%[1]s/authorize returns the link.", w.Server, w.spec)
 	}
 	var lines []string
 	for _, request := range w.requests() {
@@ -113,7 +118,7 @@ func (w Wait) AnswerSchema() any {
 	if len(requests) == 1 {
 		return forms[requests[0].Key]
 	}
-	return map[string]any{"type": "object", "properties": forms}
+	return map[string]any{"type": "object", "properties": forms, "required": slices.Sorted(maps.Keys(forms))}
 }
 
 // answer converts a value of [Wait.AnswerSchema] to the answer that [psych.Runs.Answer] takes. For a form with one
@@ -161,7 +166,7 @@ func (s Service) reply(ctx context.Context, run string, replies []Reply) error {
 		}
 		latest[reply.Wait] = reply
 	}
-	waits := slices.DeleteFunc(waitsOf(&summary.State), func(wait Wait) bool { return latest[wait.ID].Wait != wait.ID })
+	waits := slices.DeleteFunc(waitsOf(summary), func(wait Wait) bool { return latest[wait.ID].Wait != wait.ID })
 	for _, wait := range waits {
 		switch reply := latest[wait.ID]; {
 		case wait.Reason != journal.ReasonApproval, reply.Cancelled:

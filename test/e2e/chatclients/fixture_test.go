@@ -4,6 +4,7 @@ package chatclients_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -52,7 +53,7 @@ func newFixture(t *testing.T, change ...func(*httpapi.Options)) *fixture {
 	specs, store := f.specs(), harness.NewStore(t)
 	for i := range f.apis {
 		runtime := harness.Start(t, psych.Options{
-			Store: store, Model: psych.OpenAI(endpoint.URL+"/v1", nil), MCP: &psych.MCP{},
+			Store: store, Model: psych.OpenAI(endpoint.URL+"/v1", nil), MCP: &psych.MCP{Elicitation: true},
 			Approvals: approval.Rules{Never: []string{"client__locate"}, Labels: map[string][]string{"private": {"crm__read"}}},
 		})
 		options := httpapi.Options{Runtime: runtime, Access: callers, CORSOrigins: []string{"*"}, Rate: 10_000, Specs: func() map[string]spec.Version { return specs }}
@@ -83,6 +84,7 @@ func (f *fixture) specs() map[string]spec.Version {
 	shop := mcptest.NewServer(f.t, mcptest.Tools(
 		mcptest.Tool{Name: "find", Annotations: readOnly, Call: returns("a teapot")},
 		mcptest.Tool{Name: "drop", Annotations: `{"destructiveHint":true}`, Call: returns("dropped")},
+		mcptest.Tool{Name: "order", Annotations: readOnly, Call: order},
 		mcptest.Tool{Name: "slow", Annotations: readOnly, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
 			f.awaitRelease(ctx)
 			return mcptest.Text("finished")
@@ -106,6 +108,17 @@ func (f *fixture) specs() map[string]spec.Version {
 	return versions
 }
 
+// order asks for two forms in one question, and returns the answers.
+func order(_ context.Context, call mcptest.Call) mcptest.Result {
+	const form = `{"method":"elicitation/create","params":{"message":"Which %s?","requestedSchema":` +
+		`{"type":"object","properties":{"%[1]s":{"type":"string"}},"required":["%[1]s"]}}}`
+	if len(call.InputResponses) == 0 {
+		return mcptest.Wants(`{"a":`+fmt.Sprintf(form, "size")+`,"b":`+fmt.Sprintf(form, "color")+`}`, "")
+	}
+	answers := gjson.ParseBytes(call.InputResponses)
+	return mcptest.Text(answers.Get("a.content.size").Str + " " + answers.Get("b.content.color").Str)
+}
+
 func (f *fixture) awaitRelease(ctx context.Context) {
 	select {
 	case <-f.release:
@@ -123,8 +136,8 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Say("Looking.").And(call("shop__find", "{}"))
 	case "slow":
 		return mcptest.Say("Working.").And(call("shop__slow", "{}"))
-	case "drop":
-		return mcptest.Ask(call("shop__drop", "{}"))
+	case "drop", "order":
+		return mcptest.Ask(call("shop__"+last, "{}"))
 	case "both":
 		return mcptest.Ask(call("shop__find", "{}"), call("shop__drop", "{}"))
 	case "mixed":

@@ -80,10 +80,29 @@ func TestOpenAI_ThreadUsesJournalAndBranchesOnEdit(t *testing.T) {
 
 func TestOpenAI_ThreadAcceptsOneMessageAtATime(t *testing.T) {
 	f := newFixture(t)
-	for _, text := range []string{"a", "yes", "yes", "a"} {
-		f.complete(dialog(text), "I read: "+text, inThread)
+	f.complete(dialog("a"), "I read: a", inThread)
+	f.complete(dialog("a"), "I read: a", inThread)
+	for range 2 {
+		f.complete(dialog("a"), "I read: a", inThread, option.WithHeader("Idempotency-Key", "k"))
 	}
-	f.complete(dialog("history"), "a|I read: a|yes|I read: yes|yes|I read: yes|a|I read: a|history", inThread)
+	f.complete(dialog("b"), "I read: b", inThread)
+	f.complete(dialog("a"), "I read: a", inThread)
+	f.complete(dialog("history"), strings.Repeat("a|I read: a|", 3)+"b|I read: b|a|I read: a|history", inThread)
+}
+
+// Repeating a message to get the outcome of an approval must not repeat its Run. Afterwards the same text is new.
+func TestOpenAI_LoneMessageRepeatsUntilItsRunIsDelivered(t *testing.T) {
+	f := newFixture(t)
+	f.complete(dialog("hi"), "I read: hi", inThread)
+	run := f.say("ann", completions, "drop").run
+	f.do("cho", "POST /v1/runs/"+run+"/approve", "{}")
+	f.awaitStatus(run, journal.Status(journal.StateCompleted))
+	if got := f.say("ann", completions, "drop"); got.run != run || !strings.Contains(got.body, "dropped") {
+		t.Errorf("the repeated message got run %s, want %s: %s", got.run, run, got.body)
+	}
+	if got := f.say("ann", completions, "drop"); got.run == run || !strings.Contains(got.body, "needs approval") {
+		t.Errorf("the new message got run %s: %s", got.run, got.body)
+	}
 }
 
 func TestOpenAI_ImportsHistoryAsLabelledText(t *testing.T) {

@@ -86,7 +86,11 @@ func TestRepeatedMessage_StartsOneRun(t *testing.T) {
 		var requests sync.WaitGroup
 		for range 6 {
 			requests.Go(func() {
-				if got := f.say("ann", route, "find"); got.status != http.StatusOK || !strings.Contains(got.body, "teapot") {
+				var headers []string
+				if route == completions { // its messages have no IDs
+					headers = []string{"Psych-Thread", "t", "Idempotency-Key", "k"}
+				}
+				if got := f.do("ann", route, fmt.Sprintf(protocols[route], "find", "", ""), headers...); got.status != http.StatusOK || !strings.Contains(got.body, "teapot") {
 					t.Errorf("%s returned %d %s", route, got.status, got.body)
 				}
 			})
@@ -187,4 +191,15 @@ func TestRevocation_BreaksStreamAndKeepsRun(t *testing.T) {
 	}
 	close(f.release)
 	f.awaitStatus(response.Header.Get("Psych-Run"), journal.Status(journal.StateCompleted))
+}
+
+// The server keeps no copy of a large thread, so it must not send text that a retry could retract.
+func TestAGUI_LargeThreadGetsWholeResponses(t *testing.T) {
+	f := newFixture(t)
+	close(f.release)
+	large := `,{"id":"a","role":"activity","content":"` + strings.Repeat("x", 512<<10) + `"}`
+	got := f.do("ann", agUI, fmt.Sprintf(protocols[agUI], "flaky", large, ""))
+	if strings.Count(got.body, "TEXT_MESSAGE_CONTENT") != 1 || !strings.Contains(got.body, `"I read: flaky"`) || !strings.Contains(got.body, "RUN_FINISHED") {
+		t.Errorf("got %d %.2000s", got.status, got.body)
+	}
 }

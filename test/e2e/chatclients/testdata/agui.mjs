@@ -84,6 +84,16 @@ test("answers a question", async () => {
   assert.match(agent.lines.at(-1), /I read: .*blue/);
 });
 
+test("answers several forms of one question", async () => {
+  const agent = new Agent();
+  await agent.say("order");
+  const [{ message, responseSchema }] = agent.pendingInterrupts;
+  assert.deepEqual([message, responseSchema.required, responseSchema.properties.b.required], ["Which size?\nWhich color?", ["a", "b"], ["color"]]);
+  await assert.rejects(agent.resolve({ a: { size: "large" } }), /color/);
+  await agent.resolve({ a: { size: "large" }, b: { color: "blue" } });
+  assert.equal(agent.lines.at(-1), "I read: large blue");
+});
+
 test("abandons an approval for a new message", async () => {
   const agent = new Agent();
   await agent.say("drop");
