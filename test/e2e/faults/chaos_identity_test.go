@@ -179,6 +179,9 @@ func openFiles() int {
 // the number of secrets that it could check.
 func (w *chaos) checkStdioCalls(got harness.Transcript, scope messages.Scope) (checked int) {
 	for _, call := range got.Finished {
+		if _, result, lost := strings.Cut(call.Result, "State from earlier calls is gone.]\n"); lost {
+			call.Result = result // the process was replaced between the Run's calls
+		}
 		switch {
 		case call.Outcome != journal.OutcomeOK:
 		case call.Name == "local__id":
