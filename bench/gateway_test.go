@@ -27,8 +27,8 @@ var _ = registerGroup("gateway", measureGateway)
 // gatewayLoad is one round of calls.
 type gatewayLoad struct{ size, callers, calls int }
 
-// gatewayLoads lists the loads to measure. The table's headline rows report the first one.
-var gatewayLoads = []gatewayLoad{{smallResult, 32, 6400}, {smallResult, 1, 800}, {largeResult, 32, 960}, {largeResult, 1, 400}}
+// gatewayLoads lists the loads to measure. The table's headline rows report those with 32 callers.
+var gatewayLoads = []gatewayLoad{{smallResult, 32, 2560}, {smallResult, 1, 240}, {largeResult, 32, 480}, {largeResult, 1, 120}}
 
 func measureGateway(t testing.TB, e effort) []row {
 	upstream, binary := startGitHub(t), *gatewayBinary
