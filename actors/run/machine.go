@@ -192,7 +192,7 @@ func (m *machine) becomeFinished() []effect {
 
 // footprint returns the bytes that the Run holds, plus a reserve for the results of its unfinished calls.
 func (m *machine) footprint() int64 {
-	bytes := m.journal.bytes
+	bytes := m.journal.bytes + m.turn.memo.Size()
 	for i := range m.log.Calls {
 		if m.log.Calls[i].Finished == nil && m.client == nil {
 			bytes += excerpt.MaxWhole

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
@@ -33,11 +34,11 @@ type Append struct {
 	abandoned func() error
 }
 
-func newAppend(encoder *journal.Encoder, runID string, expected int64, records []journal.Record) (*Append, error) {
+func newAppend(ctx context.Context, encoder *journal.Encoder, runID string, expected int64, records []journal.Record) (*Append, error) {
 	one := &Append{RunID: runID, Expected: expected}
 	one.Records, one.Types = make([]journal.Stored, 0, len(records)), make([]string, 0, len(records))
 	for _, record := range records {
-		stored, err := encoder.Encode(record)
+		stored, err := encoder.EncodeContext(ctx, record)
 		if err != nil {
 			return nil, err
 		}

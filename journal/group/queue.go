@@ -54,7 +54,7 @@ func (q *Queue) Append(ctx context.Context, runID string, expected int64, record
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	one, err := newAppend(&q.encoder, runID, expected, records)
+	one, err := newAppend(ctx, &q.encoder, runID, expected, records)
 	if err != nil {
 		return err
 	}
