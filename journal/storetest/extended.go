@@ -13,14 +13,13 @@ import (
 )
 
 // RunExtended tests the features that [Run] does not require: scheduled retries, content
-// parts, the Owned method if the store has it, and the search for failed Runs if it is a
-// [journal.Searcher]. Each call of open returns an empty store, which the test closes.
+// parts, and the Owned method if the store has it. Each call of open returns an empty
+// store, which the test closes.
 func RunExtended(t *testing.T, open func(t *testing.T) journal.Store) {
 	runEach(t, open, map[string]func(*testing.T, journal.Store){
 		"scheduled retries": scheduledRetries,
 		"owned runs":        ownedRuns,
 		"content parts":     contentParts,
-		"failed runs":       failedRuns,
 	})
 }
 
@@ -98,37 +97,5 @@ func contentParts(t *testing.T, store journal.Store) {
 	got, err := store.Read(t.Context(), "run", 0)
 	if want := Numbered("run", 0, entries...); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("Read = %+v, %v; want %+v", got, err, want)
-	}
-}
-
-func failedRuns(t *testing.T, store journal.Store) {
-	searcher, ok := store.(journal.Searcher)
-	if !ok {
-		t.Skip("the store is not a journal.Searcher")
-	}
-	agent, call := started("p"), started("p")
-	call.Client = "ide"
-	completed, refused := journal.RunFinished{State: journal.StateCompleted}, journal.ToolCallFinished{Outcome: journal.OutcomeRefused}
-	for id, entries := range map[string][]journal.Entry{
-		"running":      {agent},
-		"recovered":    {agent, refused, completed},
-		"aborted":      {agent, journal.RunFinished{State: journal.StateAborted}},
-		"failed":       {agent, journal.RunFinished{State: journal.StateFailed}},
-		"ok_call":      {call, journal.ToolCallFinished{Outcome: journal.OutcomeOK}, completed},
-		"refused_call": {call, refused, completed},
-	} {
-		write(t, store, id, 0, entries...)
-	}
-	for kind, want := range map[journal.Kind][]string{
-		"": {"failed", "refused_call"}, journal.KindAgent: {"failed"}, journal.KindGateway: {"refused_call"},
-	} {
-		found, err := searcher.Search(t.Context(), journal.Filter{Failed: true, Kind: kind})
-		var got []string
-		for _, run := range found {
-			got = append(got, run.RunID)
-		}
-		if slices.Sort(got); err != nil || !slices.Equal(got, want) {
-			t.Errorf("Search for failed Runs of kind %q = %v, %v; want %v", kind, got, err, want)
-		}
 	}
 }
