@@ -30,6 +30,8 @@ type longBench struct {
 	tokens             []string
 	modelURL, toolsURL string
 	roots              string
+	// workers holds the latest worker of each role.
+	workers map[string]*process
 }
 
 func measureLong(t testing.TB, e effort) []row {
@@ -37,7 +39,8 @@ func measureLong(t testing.TB, e effort) []row {
 		t.Skip("workers trust the test certificate through SSL_CERT_FILE, which requires Linux")
 	}
 	random := rand.New(rand.NewPCG(1, 2))
-	b := &longBench{t: t, database: startDatabase(t), tokens: randomWords(random, 300), roots: filepath.Join(t.TempDir(), "roots.pem")}
+	b := &longBench{t: t, database: startDatabase(t), tokens: randomWords(random, sized(10, 300)), roots: filepath.Join(t.TempDir(), "roots.pem")}
+	b.workers = map[string]*process{}
 	model := serveHTTPS(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := make([]byte, r.ContentLength)
 		if _, err := io.ReadFull(r.Body, body); err != nil {
@@ -51,14 +54,18 @@ func measureLong(t testing.TB, e effort) []row {
 	return []row{b.followUps(e), b.turns(e), b.waiting()}
 }
 
-// start starts a worker with its own database.
+// start starts a worker with its own database. The short form saves time by reusing workers.
 func (b *longBench) start(role string) *process {
+	if !*measuring && b.workers[role] != nil {
+		return b.workers[role]
+	}
 	self, err := os.Executable()
 	must(b.t, err)
 	command := exec.Command(self, b.modelURL, b.toolsURL, b.database.Database())
 	command.Env = append(os.Environ(), "SSL_CERT_FILE="+b.roots, roleVariable+"="+role, finalTextVariable+"="+strings.Join(b.tokens, ""))
 	worker := startProcess(b.t, command)
 	expectAgentLine(b.t, worker.readLine(b.t), "ready")
+	b.workers[role] = worker
 	return worker
 }
 
