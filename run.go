@@ -146,7 +146,7 @@ func (r *Run) Wait(ctx context.Context) (Result, error) {
 	case errors.Is(err, runlog.ErrUnknownRun):
 		return Result{}, err
 	case err != nil:
-		return result, nil // the store may have been closed
+		return result, nil //nolint:nilerr // the store may have been closed, and the handle's result still holds
 	case current.Standing.Status.Rests():
 		return resultOf(current)
 	}

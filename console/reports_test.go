@@ -19,7 +19,7 @@ func TestReports_ShowBudgetSharedFailuresAndShortenedWaits(t *testing.T) {
 	}
 	s.start("ann", "archive", "hello") // one of its servers is down
 	s.recordEach("run_slow", func(i int) time.Duration {
-		return []time.Duration{0, 0, 1, 1, 901, 901, 901, 902, 902}[i] * time.Second
+		return time.Duration([]int{0, 0, 1, 1, 901, 901, 901, 902, 902}[i]) * time.Second
 	},
 		journal.ModelCallFinished{Turn: 1, Model: "small", DurationMS: 1000, ToolCalls: []journal.RequestedCall{{CallID: "call", Name: "shop__drop", Arguments: "{}"}}},
 		journal.Suspended{Reason: journal.ReasonApproval, CallID: "call", Name: "shop__drop"},

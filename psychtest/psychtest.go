@@ -34,7 +34,7 @@ const (
 // Load reads a Spec file and those of its sub-agents. It fails the test if one is invalid.
 func Load(t testing.TB, file string) psych.Version {
 	t.Helper()
-	data, err := os.ReadFile(file) //nolint:gosec // the test names the file
+	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -52,7 +52,7 @@ func collect(root fs.FS, patterns []string) ([]file, error) {
 			}
 		}
 	}
-	for i := 0; i < len(files); i++ { // files grows in the loop
+	for i := 0; i < len(files); i++ { //nolint:intrange // files grows in the loop
 		page := files[i]
 		if !strings.HasSuffix(page.name, ".md") {
 			continue

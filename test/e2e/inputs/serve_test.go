@@ -97,7 +97,7 @@ func TestServe_PublishesSpecsOfProjectDirectory(t *testing.T) {
 	contains(t, p.run(2, "serve"), "second.yml:")
 
 	// In a directory of its own, a file that is not a Spec remains an error.
-	p.write("specs/typo.yaml", "nmae: a")
+	p.write("specs/typo.yaml", "nmae: a") //nolint:misspell // the mistake under test
 	p.write("runtime.yaml", strings.Replace(p.read("runtime.yaml"), "specs: .", "specs: specs", 1))
 	contains(t, p.run(2, "serve"), "typo.yaml:1")
 }

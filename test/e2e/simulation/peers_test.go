@@ -161,9 +161,10 @@ func (s *simulation) Generate(_ context.Context, request model.Request, _ func(s
 	var caller, run string
 	turn := 0
 	for _, message := range request.Messages {
-		if message.Role == model.RoleAssistant {
+		switch message.Role {
+		case model.RoleAssistant:
 			turn++
-		} else if message.Role == model.RoleUser {
+		case model.RoleUser:
 			caller, run, _ = strings.Cut(message.Text, " ")
 			turn = 0
 		}
