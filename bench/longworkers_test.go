@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"runtime/pprof"
 	"strings"
 	"sync"
 
@@ -60,7 +61,11 @@ func serveLongCommands(run func(onText func()) error, commands map[string]func(a
 				runs.Go(func() error { defer onText(); return run(onText) })
 				<-streaming
 			}
-			fmt.Println(int64(liveBytes()))
+			live := liveBytes()
+			if err := writeHeapProfile(); err != nil {
+				return err
+			}
+			fmt.Println(int64(live))
 			continue
 		}
 		if err := runAgents(func() error { return commands[name](argument) }, 1, 1); err != nil {
@@ -69,6 +74,20 @@ func serveLongCommands(run func(onText func()) error, commands map[string]func(a
 		fmt.Println("done")
 	}
 	return nil
+}
+
+// writeHeapProfile writes to the directory $BENCH_AGENT_PROFILES, if that is set.
+func writeHeapProfile() error {
+	directory := os.Getenv("BENCH_AGENT_PROFILES")
+	if directory == "" {
+		return nil
+	}
+	file, err := os.CreateTemp(directory, fmt.Sprintf("%d-*.heap", os.Getpid()))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return pprof.WriteHeapProfile(file)
 }
 
 func serveLongRuntime(args []string) error {

@@ -22,8 +22,8 @@ import (
 const (
 	// maxErrorBodyBytes limits how much of an error response is read.
 	maxErrorBodyBytes = 64 << 10
-	// readSize is the size of one read from a stream, in bytes.
-	readSize = 16 << 10
+	// readSize is the size of one read from a stream, in bytes. Each waiting Run holds a buffer of this size.
+	readSize = 4 << 10
 	// usageTimeout limits the wait for the usage event that follows a finished response.
 	usageTimeout = 2 * time.Second
 	// drainTimeout limits the wait for EOF, which lets the connection be reused.

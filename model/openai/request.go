@@ -151,7 +151,11 @@ func messageWith(message model.Message, content any, quirks client.Quirk) client
 		return object.With("tool_call_id", callID(message.CallID, quirks))
 	}
 	var calls []client.Object
-	for _, item := range client.Content(message) {
+	var items []client.Item
+	if len(message.Parts)+len(message.ToolCalls) > 0 { // otherwise there is only text
+		items = client.Content(message)
+	}
+	for _, item := range items {
 		switch {
 		case item.Type == model.PartToolCall:
 			// Gemini signs only the first of parallel calls.

@@ -138,7 +138,9 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	if err := s.selectTools(e); err != nil {
 		return nil, err
 	}
-	e.request.Messages = slices.Clone(s.request.Messages)
+	if p.quirks != 0 || slices.ContainsFunc(s.request.Messages, mayChange) {
+		e.request.Messages = slices.Clone(s.request.Messages)
+	}
 	for i := range e.request.Messages {
 		if message := &e.request.Messages[i]; message.Parts != nil {
 			message.Parts = s.selectState(e, message.Parts)
@@ -160,6 +162,9 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	e.length = e.body.length()
 	return e, nil
 }
+
+// mayChange reports whether encode may modify a message, or reorder its results, for a plan without quirks.
+func mayChange(message model.Message) bool { return message.Parts != nil || len(message.ToolCalls) > 1 }
 
 // selectTools encodes the tools that the endpoint has not rejected.
 func (s *session) selectTools(e *encoded) error {
