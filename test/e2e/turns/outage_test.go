@@ -169,7 +169,7 @@ func TestCallWaitingForToken_IsNotSentIfRunIsLostOrCancelled(t *testing.T) {
 				server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "write"}), mcptest.WithoutListChanged())
 				token := &slowToken{release: make(chan struct{})}
 				store := &hookedStore{Store: openStore(t), append: func(entry journal.Entry, write func() error) error {
-					token.armed.Store(entry.Type() == journal.TypeToolCallStarted)
+					token.armed.Store(entry.Type() == journal.TypeModelCallFinished) // the same append starts the call
 					return write()
 				}}
 				runtime := newRuntime(t, calling("s__write"), psych.Options{Store: store, Lease: time.Second, MCP: &psych.MCP{Secrets: token}})
