@@ -18,6 +18,10 @@ func unknownField(key, path string, into reflect.Value, fields map[string]field)
 	}
 	known := slices.Sorted(maps.Keys(fields))
 	if parents := parentsOf(key, known, into.Type(), fields); len(parents) > 0 {
+		// A field of this level with a longer name is the likelier intention.
+		if i := slices.IndexFunc(known, func(name string) bool { return strings.HasSuffix(name, "_"+key) }); i >= 0 {
+			return fmt.Sprintf("%s; did you mean %q?", message, known[i])
+		}
 		return message + "; set it under " + strings.Join(parents, " or ")
 	}
 	if near := nearest(key, known); near != "" {
