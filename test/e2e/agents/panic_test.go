@@ -1,6 +1,7 @@
 package agents_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -50,6 +52,27 @@ func TestParent_SurvivesPanicOnEachMessageAboutChildren(t *testing.T) {
 			if text := f.wait(f.start(`await child(task="crm__write")`), journal.StateCompleted).Text; text != "[write done]" || f.server.Ran()[1] != 1 {
 				t.Errorf("got %s, and the tools ran %v times", text, f.server.Ran())
 			}
+		})
+	}
+}
+
+// The write's outcome waits briefly for the slow call's, so the panic finds it unrecorded.
+func TestRun_SurvivesPanicWhileOutcomeWaitsForCommit(t *testing.T) {
+	for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
+		t.Run(string(what), func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				options := withPanic(t, what, "flushDue")
+				options.Tools = []psych.HostTool{psych.NewTool("slow", "Waits.", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
+					<-ctx.Done()
+					return "", ctx.Err()
+				})}
+				f := newFixture(t, options, func(s *spec.Spec) { s.Tools = []string{"slow"} })
+				got := harness.Follow(t, f.start("crm__write,slow"))
+				write := got.Finished[got.Answers[0].ToolCalls[0].CallID].Outcome
+				if got.End.State != journal.StateCompleted || f.server.Ran()[1] != 1 || write != journal.OutcomeOK && write != journal.OutcomeUnknown {
+					t.Errorf("the Run is %s, the write is %s, and the tools ran %v times", got.End.State, write, f.server.Ran())
+				}
+			})
 		})
 	}
 }

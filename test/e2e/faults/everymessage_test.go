@@ -91,6 +91,8 @@ var testedElsewhere = map[string]string{
 	"run childPolled":     "test/e2e/agents",
 	"run childrenStopped": "test/e2e/agents",
 	"run pauseDue":        "test/e2e/agents",
+	// A scenario in real time produces this message only by chance.
+	"run flushDue": "test/e2e/agents",
 	// These messages occur only in a cluster, when a connection moves to another node.
 	"pool Retire":    "actors/pool",
 	"pool retireDue": "actors/pool",
@@ -120,6 +122,9 @@ func TestActors_SurvivePanicOnEveryMessage(t *testing.T) {
 		}
 	}
 	for message, in := range found {
+		if _, tested := testedElsewhere[message.Where+" "+message.On]; tested {
+			continue
+		}
 		for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
 			fault := faults.Fault{What: what, Where: message.Where, On: message.On, When: faults.Nth(1)}
 			testFault(t, fault, in)
