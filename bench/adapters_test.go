@@ -92,7 +92,7 @@ func serveAdapters(args []string) error {
 // server.
 func measureAdapters(t testing.TB, e effort) (rows []row) {
 	runs, deltas := sized(2, 40), sized(4, 80)
-	e.rounds = sized(1, 9)
+	e.rounds = sized(1, 21) // with nine, results differ by 20% between runs
 	model := httptest.NewServer(pacedWords(deltas))
 	t.Cleanup(model.Close)
 	server := startRole(t, adaptersRole, filepath.Join(t.TempDir(), "adapters.db"), model.URL)

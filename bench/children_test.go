@@ -82,6 +82,7 @@ func measureChildren(t testing.TB, e effort) []row {
 	tree, separate := side(parent, 1), side(alone, childCount)
 	tree()
 	separate()
+	e.rounds = sized(1, 61)
 	ours, theirs := e.alternate(tree, separate)
 	return []row{atMost("CPU of a parent with 50 children, against 50 separate Runs", ours/theirs, 1.3, times).with("%.0f ms against %.0f ms", ours, theirs)}
 }
