@@ -100,7 +100,10 @@ type ChildReport struct {
 // Poll reads the child's state. It first passes on a decision that was recorded on the parent for the child's wait.
 func (d Delegation) Poll(ctx context.Context, store journal.Store) (ChildReport, error) {
 	if d.likelyRests {
-		if report, err := d.read(ctx, store); report.Outcome != nil || err != nil {
+		// An outcome needs only the labels from the first record, so that record and its Spec are not read.
+		var child runlog.Summary
+		_ = child.Add(journal.Record{RunID: d.ID(), Seq: 1, Entry: journal.RunStarted{Labels: d.Labels}}) // a start is always valid
+		if report, err := d.read(ctx, store, child); report.Outcome != nil || err != nil {
 			return report, err
 		}
 	}
@@ -120,7 +123,7 @@ func (d Delegation) Poll(ctx context.Context, store journal.Store) (ChildReport,
 	case !found[0].Status.Rests():
 		return ChildReport{}, nil
 	}
-	return d.read(ctx, store)
+	return d.read(ctx, store, runlog.Summary{})
 }
 
 // relay returns the parent's decision as an entry of the child, unless the child no longer waits for it.
@@ -142,10 +145,10 @@ func (d Delegation) origin(wait journal.Suspended, seq int64) journal.Origin {
 	return origin
 }
 
-func (d Delegation) read(ctx context.Context, store journal.Store) (ChildReport, error) {
-	var child runlog.Summary
+// read reports the child's state, given the summary of its first records.
+func (d Delegation) read(ctx context.Context, store journal.Store, child runlog.Summary) (ChildReport, error) {
 	var writes writeList
-	for record, err := range runlog.Each(ctx, store, d.ID(), 0, journal.DetailOutline) {
+	for record, err := range runlog.Each(ctx, store, d.ID(), child.Seq, journal.DetailOutline) {
 		if err == nil {
 			err = child.Add(record)
 		}
@@ -236,13 +239,15 @@ func (w *writeList) add(writes ...string) {
 	}
 }
 
-// WakeParent tells a Run that its child has finished or suspended. It waits for the last of the Run's children to
-// do so, and reports whether it wrote to the parent. If a crash loses this call, the parent's timer wakes it.
+// WakeParent tells a Run that its child has finished or suspended. It does nothing while a nearby sibling is running,
+// because that one will call it too, and reports whether it wrote to the parent. If a crash loses this call, the parent's timer wakes it.
 func WakeParent(ctx context.Context, store journal.Store, parent *journal.Parent, childID string) (woken bool, err error) {
 	n, _ := strconv.Atoi(strings.TrimPrefix(childID, parent.RunID+childSeparator))
-	// Later siblings are the likeliest to be running, so they come first.
+	// Later siblings are the likeliest to be running, so they come first. Checking all would cost more than waking the
+	// parent early.
+	const nearby = 8
 	for _, step := range []int{1, -1} {
-		for sibling := n + step; sibling > 0; sibling += step {
+		for sibling := n + step; sibling > 0 && (sibling-n)*step <= nearby; sibling += step {
 			found, err := store.Runs(ctx, journal.Query{RunID: ChildID(parent.RunID, sibling), Limit: 1})
 			if err != nil || len(found) > 0 && !found[0].Status.Rests() {
 				return false, Failure(err)
