@@ -86,7 +86,7 @@ type readers struct{ *sql.DB }
 
 func (r readers) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	if !strings.Contains(query, "ORDER BY sort_time") { // listings have too many variants to cache
-		args = []any{&sqliteconn.Cached{Args: args}}
+		args = []any{&sqliteconn.Cached{Args: args, Indexed: strings.Contains(query, "AND seq > $2 ORDER BY seq")}}
 	}
 	return r.DB.QueryContext(ctx, translate(query), args...)
 }

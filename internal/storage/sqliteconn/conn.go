@@ -17,7 +17,12 @@ const maxPrepared = 256
 // Cached holds a statement's positional arguments. If a statement's only argument is a *Cached, the connection
 // keeps the statement prepared. The caller must close the statement's rows before running it again on the same
 // connection.
-type Cached struct{ Args []any }
+type Cached struct {
+	Args []any
+	// Indexed marks a query that finds each row with one index step. database/sql can cancel it between rows, so the
+	// driver need not watch the context, which costs a goroutine per row.
+	Indexed bool
+}
 
 // Open returns a pool of connections that accept [Cached].
 func Open(base driver.Driver, source string) *sql.DB { return sql.OpenDB(connector{base, source}) }
@@ -90,6 +95,11 @@ func (c *conn) ExecContext(ctx context.Context, query string, args []driver.Name
 // QueryContext implements [driver.QueryerContext].
 func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	defer c.releaseArgs()
+	if len(args) == 1 {
+		if cached, ok := args[0].Value.(*Cached); ok && cached.Indexed {
+			ctx = context.WithoutCancel(ctx)
+		}
+	}
 	switch prepared, args, err := c.lookup(ctx, query, args); {
 	case err != nil:
 		return nil, err

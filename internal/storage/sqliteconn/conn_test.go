@@ -29,13 +29,13 @@ func TestCached_WorksAfterErrorsAndWhenCacheIsFull(t *testing.T) {
 		{insert, nil, true},
 		{insert, []any{2}, false},
 	} {
-		if _, err := db.ExecContext(t.Context(), step.query, &Cached{step.args}); (err != nil) != step.fails {
+		if _, err := db.ExecContext(t.Context(), step.query, &Cached{Args: step.args}); (err != nil) != step.fails {
 			t.Fatalf("step %d: error is %v", i, err)
 		}
 	}
 	for i := range 2 * (maxPrepared + 1) {
 		var got int
-		err := db.QueryRowContext(t.Context(), fmt.Sprintf(`SELECT sum(n) + ? + %d FROM t`, i/2), &Cached{[]any{i}}).Scan(&got)
+		err := db.QueryRowContext(t.Context(), fmt.Sprintf(`SELECT sum(n) + ? + %d FROM t`, i/2), &Cached{Args: []any{i}}).Scan(&got)
 		if want := 3 + i + i/2; got != want || err != nil {
 			t.Fatalf("got %d, %v; want %d", got, err, want)
 		}
