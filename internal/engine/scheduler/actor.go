@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -172,7 +173,9 @@ func (s *Scheduler) execute(e execute) {
 	if e.suspect {
 		suspectAfter = int64(len(e.drive.Log))
 	}
-	e.drive.Follower = &execution{Handle: e.handle, scheduler: s, id: id, claimed: e.claimed, suspectAfter: suspectAfter}
+	follower := &execution{Handle: e.handle, scheduler: s, id: id, claimed: e.claimed, suspectAfter: suspectAfter, loaded: int64(len(e.drive.Log))}
+	follower.owns.Store(e.drive.Begun)
+	e.drive.Follower = follower
 	// Deferred, so that the Run starts even if the bookkeeping panics.
 	defer s.deps.Root.Send(s.deps.Runs, e.drive)
 	if e.claimed {
@@ -190,11 +193,17 @@ type execution struct {
 	claimed   bool
 	// suspectAfter is a sequence number. A later record that shows progress ends the Run's [probation].
 	suspectAfter int64
+	// loaded is the length of the log that the actor was given. owns is set once it has started or claimed the Run.
+	loaded int64
+	owns   atomic.Bool
 }
 
 // Recorded implements [run.Follower].
 func (e *execution) Recorded(record journal.Record) {
 	e.Handle.Recorded(record)
+	if record.Seq > e.loaded && record.Entry.Type() == journal.TypeRunContinued {
+		e.owns.Store(true)
+	}
 	if record.Seq > e.suspectAfter && journal.IsProgress(record.Entry) {
 		e.suspectAfter = math.MaxInt64
 		e.scheduler.post(progressed{e.id})
@@ -217,7 +226,8 @@ func (e *execution) Ended(err error) {
 	if len(log) > 0 {
 		first, _ = log[0].Entry.(journal.RunStarted)
 	}
-	defer s.post(stopped{id: e.id, standing: standing, relatives: relativesOf(&first), err: err})
+	_, conflict := errors.AsType[*journal.Conflict](err)
+	defer s.post(stopped{id: e.id, standing: standing, relatives: relativesOf(&first), err: err, stale: conflict && !e.owns.Load()})
 	if e.claimed {
 		s.deps.Placement.Unmark(e.id)
 		s.deps.Logger.Info("run released", zap.String("run", e.id), zap.String("state", string(standing.Status)), zap.Error(err))

@@ -86,6 +86,10 @@ func (m *machine) onStopped(e stopped) {
 	defer m.afterAttempt(r, e.standing.Status, e.relatives)
 	kind := failure.KindOf(e.err)
 	switch {
+	case e.stale && r.held && !r.waited && !m.draining && e.standing.RetryAt.IsZero():
+		// This process may itself have executed the Run since the caller read it.
+		r.lostClaim = e.err
+		m.inspect(r)
 	case !m.durable, e.standing.Status.Ended():
 		m.forget(r, e.err)
 	case r.cancel: // the actor stopped before it saw the cancellation
@@ -120,6 +124,8 @@ func (m *machine) onInspected(e inspected) {
 		return
 	}
 	defer m.afterAttempt(r, e.snapshot.standing.Status, e.snapshot.relatives)
+	lostClaim := r.lostClaim
+	r.lostClaim = nil
 	switch status := e.snapshot.standing.Status; {
 	case e.permanent:
 		m.detach(r, e.err)
@@ -131,6 +137,8 @@ func (m *machine) onInspected(e inspected) {
 		m.forget(r, nil)
 	case r.cancel && !e.snapshot.cancelled:
 		m.inspect(r)
+	case lostClaim != nil && e.snapshot.ownership == ownedElsewhere:
+		m.forget(r, lostClaim)
 	case m.wants(r, e.snapshot):
 		m.claim(r, e.snapshot)
 	default:

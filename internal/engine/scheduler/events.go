@@ -86,6 +86,8 @@ type (
 		standing  journal.Standing
 		relatives relatives
 		err       error
+		// stale means that the execution could not claim the Run, because the log that it was given was out of date.
+		stale bool
 	}
 	inspected struct {
 		id       string

@@ -56,6 +56,9 @@ type entry struct {
 	// adopted means that the Run is claimed even if the process does not serve. adoptAgain means that it was
 	// adopted during the current inspection or execution.
 	adopted, adoptAgain bool
+	// lostClaim is the error of a stale execution while the Run is read again. The caller gets it only if another
+	// process owns the Run.
+	lostClaim error
 	// cancel means that a cancellation has yet to be recorded.
 	cancel bool
 	// suspect is set while the Run waits for its turn to be recovered; see [probation].
