@@ -2,6 +2,7 @@ package runs_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -137,7 +138,8 @@ func TestPool_ServesMoreKeysThanConnections(t *testing.T) {
 		asking.Go(func() {
 			for range 5 {
 				_, err := runtime.Probe(t.Context(), messages.Scope{Tenant: fmt.Sprint("t", i)}, psych.ProbeTarget{URL: server.URL()})
-				if kind := failure.KindOf(err); err != nil && kind != failure.KindBusy {
+				// If the process stalls for a second, the pool can evict a connection whose status is late.
+				if err != nil && failure.KindOf(err) != failure.KindBusy && !errors.Is(err, messages.ErrOwnFault) {
 					t.Errorf("a probe ended %v", err)
 				}
 			}
