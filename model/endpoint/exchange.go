@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/eventstream"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/readahead"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -23,7 +24,7 @@ const (
 	// maxErrorBodyBytes limits how much of an error response is read.
 	maxErrorBodyBytes = 64 << 10
 	// readSize is the size of one read from a stream, in bytes. Each waiting Run holds a buffer of this size.
-	readSize = 4 << 10
+	readSize = 1 << 10
 	// usageTimeout limits the wait for the usage event that follows a finished response.
 	usageTimeout = 2 * time.Second
 	// drainTimeout limits the wait for EOF, which lets the connection be reused.
@@ -160,7 +161,8 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *tim
 		return checkFinished(answer)
 	}
 	seen := false
-	events := eventstream.NewReader(memory.Reader(ctx, body), readSize, eventstream.Limits{Event: maxResponseBytes})
+	// Over HTTP/2, each read of 4 KB or more costs a write, which updates the flow control window.
+	events := eventstream.NewReader(memory.Reader(ctx, &readahead.Reader{Source: body}), readSize, eventstream.Limits{Event: maxResponseBytes})
 	for {
 		event, err := events.Next()
 		if errors.Is(err, io.EOF) {

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/readahead"
 )
 
 var errRejected = errors.New("the idle connection is closed or about to close")
@@ -21,8 +23,9 @@ type conn struct {
 	// http2 reports whether the connection uses HTTP/2. Such connections need no idle limit, because the
 	// server's GOAWAY identifies the unprocessed requests.
 	http2 bool
-	// ahead buffers reads over HTTP/2. Over HTTP/1.1, it would hide unexpected data from [isSilent].
-	ahead readAhead
+	// ahead buffers reads over HTTP/2, because crypto/tls offers only a small buffer if records are small, as they are
+	// in a stream of events. Over HTTP/1.1, it would hide unexpected data from [isSilent].
+	ahead readahead.Reader
 
 	used    atomic.Bool
 	written atomic.Int64
@@ -145,7 +148,7 @@ func (c *conn) endProbe() {
 // Read implements [net.Conn].
 func (c *conn) Read(p []byte) (int, error) {
 	if c.http2 {
-		return c.ahead.read(c.Conn, p)
+		return c.ahead.Read(p)
 	}
 	if c.idle.Load() {
 		c.signalDrained()

@@ -79,6 +79,9 @@ func (t *Transport) dialTLS(ctx context.Context, network, address string) (net.C
 	_ = socket.SetDeadline(time.Time{})
 	c := socket.(*conn)
 	c.setup, c.http2 = time.Since(c.dialed), secured.ConnectionState().NegotiatedProtocol == "h2"
+	if c.http2 {
+		c.ahead.Source = c.Conn
+	}
 	return secured, nil
 }
 

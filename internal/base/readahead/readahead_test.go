@@ -1,4 +1,4 @@
-package httppool
+package readahead
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-func TestReadAhead_DeliversAllDataInFewReads(t *testing.T) {
+func TestReader_DeliversAllDataInFewReads(t *testing.T) {
 	want, reads := make([]byte, 200_000), 0
 	rand.Read(want)
 	data := bytes.NewReader(want)
@@ -20,8 +20,8 @@ func TestReadAhead_DeliversAllDataInFewReads(t *testing.T) {
 		reads++
 		return data.Read(p)
 	})
-	var ahead readAhead
-	got, err := io.ReadAll(iotest.OneByteReader(readerFunc(func(p []byte) (int, error) { return ahead.read(source, p) })))
+	ahead := &Reader{Source: source}
+	got, err := io.ReadAll(iotest.OneByteReader(ahead))
 	if err != nil || !bytes.Equal(got, want) || reads > 6 || ahead.buffer != nil {
 		t.Errorf("got %d bytes in %d reads, %v; holds a buffer: %v", len(got), reads, err, ahead.buffer != nil)
 	}

@@ -1,0 +1,45 @@
+// Package readahead reads a busy source in large pieces, but holds no buffer while the source is idle.
+package readahead
+
+import (
+	"io"
+	"sync"
+)
+
+type buffer [64 << 10]byte
+
+var buffers = sync.Pool{New: func() any { return new(buffer) }}
+
+// Reader reads from Source for a caller with a small buffer. It takes a large buffer after a read has filled the
+// caller's, and returns that buffer once it is consumed.
+type Reader struct {
+	Source io.Reader
+
+	buffer *buffer
+	// unread is the part of buffer that the caller has yet to receive, and err the error that follows it.
+	unread []byte
+	err    error
+	// busy means that the source probably has more data.
+	busy bool
+}
+
+// Read implements [io.Reader].
+func (r *Reader) Read(p []byte) (n int, err error) {
+	if r.buffer == nil && !r.busy {
+		n, err = r.Source.Read(p)
+		r.busy = n == len(p)
+		return n, err
+	}
+	if r.buffer == nil {
+		r.buffer, _ = buffers.Get().(*buffer)
+		n, r.err = r.Source.Read(r.buffer[:])
+		r.unread, r.busy = r.buffer[:n], n == len(r.buffer)
+	}
+	n = copy(p, r.unread)
+	if r.unread = r.unread[n:]; len(r.unread) > 0 {
+		return n, nil
+	}
+	buffers.Put(r.buffer)
+	r.buffer, r.unread = nil, nil
+	return n, r.err
+}
