@@ -9,10 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"go.uber.org/zap"
-
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -67,17 +64,6 @@ func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
 		return agentResult(run, c.hideInternal(ctx, err)), nil
 	}
 	return result, err
-}
-
-// hideInternal logs and replaces an error whose message may reveal databases and files.
-func (c *toolCall) hideInternal(ctx context.Context, err error) error {
-	if _, isProtocol := errors.AsType[*mcpserver.Error](err); isProtocol || failure.KindOf(err) != failure.KindInternal {
-		return err
-	}
-	if ctx.Err() == nil {
-		c.logger.Error("request failed", zap.String("path", c.request.URL.Path), zap.Error(err))
-	}
-	return mcpserver.Errorf(mcpserver.CodeInternal, "internal error; see the process log for details")
 }
 
 func (g *Gateway) isShutDown() bool {

@@ -63,7 +63,7 @@ func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte,
 		return nil, errCancelled
 	}
 	if _, forModel := errors.AsType[failure.Failure](err); forModel {
-		return errorResult(err.Error()), nil
+		return errorResult(v.hideInternal(ctx, err).Error()), nil
 	}
 	return result, err
 }

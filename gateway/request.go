@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"slices"
 
+	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
@@ -117,10 +119,21 @@ func (v *clientRequest) handle(ctx context.Context, m *mcpserver.Message) {
 	switch result, err := v.dispatch(ctx, m); {
 	case errors.Is(err, errCancelled):
 	case err != nil:
-		v.response.Fail(m.ID, err)
+		v.response.Fail(m.ID, v.hideInternal(ctx, err))
 	default:
 		v.response.Result(m.ID, result)
 	}
+}
+
+// hideInternal logs and replaces an error whose message may reveal databases and files.
+func (v *clientRequest) hideInternal(ctx context.Context, err error) error {
+	if _, isProtocol := errors.AsType[*mcpserver.Error](err); isProtocol || failure.KindOf(err) != failure.KindInternal {
+		return err
+	}
+	if ctx.Err() == nil {
+		v.logger.Error("request failed", zap.String("path", v.request.URL.Path), zap.Error(err))
+	}
+	return mcpserver.Errorf(mcpserver.CodeInternal, "internal error; see the process log for details")
 }
 
 const methodInitialize = "initialize"
