@@ -57,7 +57,7 @@ type Decoder interface {
 // and settings that are to be sent.
 type Request struct {
 	model.Request
-	// EncodedTools has one element for each of Tools.
+	// EncodedTools has one element for each of Tools. Neither list may be modified.
 	EncodedTools []EncodedTool
 	Quirks       Quirk
 	// Origin is the prefix of Part.Origin for state from this endpoint, API and model.
@@ -77,7 +77,7 @@ type Client struct {
 	cacheTTL             time.Duration
 	logger               *zap.Logger
 	fixes                fixCache
-	tools                toolCache
+	tools                sizedCache[toolListKey, toolList]
 	scaled               sizedCache[key, scaledImage]
 }
 

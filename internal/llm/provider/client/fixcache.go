@@ -19,7 +19,7 @@ type key [sha256.Size]byte
 // with derives a key from k and fields. The derivation must not change, because stored values of
 // model.Part.Origin depend on it.
 func (k key) with(fields ...string) key {
-	input := append(make([]byte, 0, 2048), k[:]...) // most inputs fit on the stack
+	input := append(make([]byte, 0, 256), k[:]...) // most inputs fit on the stack
 	for _, field := range fields {
 		input = append(strconv.AppendInt(input, int64(len(field)), 10), ':')
 		input = append(input, field...)

@@ -127,23 +127,15 @@ func write(out *writer, value any) error {
 		out.splices = append(out.splices, splice{at: out.Len(), data: value, verbatim: true})
 		return nil
 	case Object:
-		return writeList(out, '{', value, '}')
+		return writeList(out, '{', value, writeMember, '}')
 	case []Object:
-		return writeList(out, '[', value, ']')
+		return writeList(out, '[', value, func(out *writer, o Object) error { return writeList(out, '{', o, writeMember, '}') }, ']')
 	case EncodedTool:
-		out.Write(value.JSON)
-		return nil
+		return writeTool(out, value)
 	case []EncodedTool:
-		return writeList(out, '[', value, ']')
+		return writeList(out, '[', value, writeTool, ']')
 	case []any:
-		return writeList(out, '[', value, ']')
-	case member:
-		if members, ok := value.value.(toolMembers); ok {
-			return members.form.WriteTool(out.Buffer, members.tool)
-		}
-		writeString(out.Buffer, value.name)
-		out.WriteByte(':')
-		return write(out, value.value)
+		return writeList(out, '[', value, write, ']')
 	case Base64:
 		writeString(out.Buffer, value.Prefix)
 		out.splices = append(out.splices, splice{at: out.Len() - len(`"`), data: value.Data})
@@ -153,13 +145,27 @@ func write(out *writer, value any) error {
 	}
 }
 
-func writeList[T any](out *writer, start byte, items []T, end byte) error {
+func writeTool(out *writer, tool EncodedTool) error {
+	out.Write(tool.JSON)
+	return nil
+}
+
+func writeMember(out *writer, m member) error {
+	if members, ok := m.value.(toolMembers); ok {
+		return members.form.WriteTool(out.Buffer, members.tool)
+	}
+	writeString(out.Buffer, m.name)
+	out.WriteByte(':')
+	return write(out, m.value)
+}
+
+func writeList[T any](out *writer, start byte, items []T, writeItem func(*writer, T) error, end byte) error {
 	out.WriteByte(start)
 	for i, item := range items {
 		if i > 0 {
 			out.WriteByte(',')
 		}
-		if err := write(out, item); err != nil {
+		if err := writeItem(out, item); err != nil {
 			return err
 		}
 	}

@@ -125,10 +125,6 @@ func (s *session) exclusion(p plan, k key) string {
 	return cmp.Or(p.excluded[k], s.fixes.get(k).reason)
 }
 
-func (s *session) toolKey(tool model.Tool) key {
-	return s.scope.with("tool", tool.Name, tool.Description, string(tool.InputSchema))
-}
-
 func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	e := &encoded{plan: p, api: s.primary}
 	if p.quirks.Has(AlternateAPI) {
@@ -165,24 +161,6 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 
 // mayChange reports whether encode may modify a message, or reorder its results, for a plan without quirks.
 func mayChange(message model.Message) bool { return message.Parts != nil || len(message.ToolCalls) > 1 }
-
-// selectTools encodes the tools that the endpoint has not rejected.
-func (s *session) selectTools(e *encoded) error {
-	e.request.Tools = make([]model.Tool, 0, len(s.request.Tools))
-	for _, tool := range s.request.Tools {
-		k := s.toolKey(tool)
-		if reason := s.exclusion(e.plan, k); reason != "" {
-			e.omitted = append(e.omitted, model.OmittedTool{Name: tool.Name, Reason: reason})
-			continue
-		}
-		definition, err := s.tools.encode(toolCacheKey{e.api, k, s.request.Principal, e.plan.quirks.Has(simpleSchemas)}, tool)
-		if err != nil {
-			return err
-		}
-		e.request.Tools, e.request.EncodedTools = append(e.request.Tools, tool), append(e.request.EncodedTools, definition)
-	}
-	return nil
-}
 
 // selectState returns a copy of parts without the provider state that was rejected or came from another
 // endpoint, API or model.
@@ -225,20 +203,24 @@ func (e *encoded) selectSettings() {
 	}
 }
 
-// hasFreshIDs reports whether each call has an ID that no other call has. It allocates nothing for the history.
+// hasFreshIDs reports whether each of a few calls has an ID that no other call has. It allocates nothing.
 func hasFreshIDs(calls []model.ToolCall, history []model.Message) bool {
-	ids := map[string]bool{}
-	for _, call := range calls {
-		ids[call.ID] = true
+	const maxCompared = 16 // the search is quadratic
+	if len(calls) > maxCompared {
+		return false
 	}
-	for i := range history {
-		for _, call := range history[i].ToolCalls {
-			if ids[call.ID] {
+	for i, call := range calls {
+		same := func(other model.ToolCall) bool { return other.ID == call.ID }
+		if call.ID == "" || slices.ContainsFunc(calls[:i], same) {
+			return false
+		}
+		for j := range history {
+			if slices.ContainsFunc(history[j].ToolCalls, same) {
 				return false
 			}
 		}
 	}
-	return len(ids) == len(calls) && !ids[""]
+	return true
 }
 
 // finish completes a decoded response.

@@ -2,13 +2,15 @@ package client
 
 import (
 	"encoding/json"
+	"hash/maphash"
+	"slices"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
 // toolCacheBytes is the approximate size limit of a client's tool cache.
-const toolCacheBytes = 16 << 20
+const toolCacheBytes = 32 << 20
 
 // EncodedTool is a tool definition in the format of an API. Requests share it, so it must not
 // be modified.
@@ -18,39 +20,90 @@ type EncodedTool struct {
 	Compact []byte
 }
 
-func (t EncodedTool) size() int { return len(t.JSON) + len(t.Compact) + entryBytes }
+// toolList is the encoded form of a request's tools. Requests share it, so it must not be modified.
+type toolList struct {
+	encoded []EncodedTool
+	// keys has the result of [session.toolKey] for each tool.
+	keys []key
+}
 
-// toolCacheKey includes the Scope, so that response times reveal nothing about another user's
-// tools. It includes the whole definition, so an entry is never stale.
-type toolCacheKey struct {
+func (l toolList) size() int {
+	const perTool = 96
+	size := entryBytes
+	for _, tool := range l.encoded {
+		size += len(tool.JSON) + len(tool.Compact) + perTool
+	}
+	return size
+}
+
+// toolListKey includes the Scope, so that response times reveal nothing about another user's
+// tools. It covers the whole definitions, so an entry is never stale.
+type toolListKey struct {
 	api *API
-	// tool is the digest of the tenant and the definition.
-	tool      key
+	// scope is [session.scope], which identifies the tenant.
+	scope     key
 	principal string
-	// simple selects the simplified schema.
+	// simple selects the simplified schemas.
 	simple bool
+	tools  [2]uint64
 }
 
-// toolCache holds encoded tools.
-type toolCache struct {
-	sizedCache[toolCacheKey, EncodedTool]
+var toolSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+
+// hashTools returns a keyed 128-bit hash, which costs a fraction of SHA-256.
+func hashTools(tools []model.Tool) (sums [2]uint64) {
+	for i, seed := range toolSeeds {
+		for _, tool := range tools {
+			sums[i] = maphash.Comparable(seed, [...]uint64{
+				sums[i], maphash.String(seed, tool.Name), maphash.String(seed, tool.Description), maphash.Bytes(seed, tool.InputSchema),
+			})
+		}
+	}
+	return sums
 }
 
-func (c *toolCache) encode(k toolCacheKey, tool model.Tool) (EncodedTool, error) {
-	if cached, ok := c.get(k); ok {
+// toolKey identifies a tool's definition in the cache of fixes.
+func (s *session) toolKey(tool model.Tool) key {
+	return s.scope.with("tool", tool.Name, tool.Description, string(tool.InputSchema))
+}
+
+// encodeTools returns all of the request's tools, from the cache if possible.
+func (s *session) encodeTools(api *API, simple bool) (list toolList, err error) {
+	if len(s.request.Tools) == 0 {
+		return toolList{}, nil
+	}
+	k := toolListKey{api, s.scope, s.request.Principal, simple, hashTools(s.request.Tools)}
+	if cached, ok := s.tools.get(k); ok {
 		return cached, nil
 	}
-	if k.simple {
-		tool.InputSchema = provider.SimplifySchema(tool.InputSchema)
+	list = toolList{make([]EncodedTool, len(s.request.Tools)), make([]key, len(s.request.Tools))}
+	for i, tool := range s.request.Tools {
+		if list.keys[i] = s.toolKey(tool); simple {
+			tool.InputSchema = provider.SimplifySchema(tool.InputSchema)
+		}
+		encoded := &list.encoded[i]
+		if encoded.JSON, err = api.EncodeTool(tool).MarshalJSON(); err != nil {
+			return toolList{}, err
+		}
+		encoded.Compact, _ = json.Marshal(encoded.JSON) // MarshalJSON has validated the schema
 	}
-	data, err := k.api.EncodeTool(tool).MarshalJSON()
-	if err != nil {
-		return EncodedTool{}, err
-	}
-	encoded := EncodedTool{JSON: data}
-	encoded.Compact, _ = json.Marshal(encoded.JSON) // MarshalJSON has validated the schema
-	c.put(k, encoded)
-	return encoded, nil
+	s.tools.store(k, list, toolCacheBytes)
+	return list, nil
 }
 
-func (c *toolCache) put(k toolCacheKey, tool EncodedTool) { c.store(k, tool, toolCacheBytes) }
+// selectTools sets the tools that the endpoint has not rejected.
+func (s *session) selectTools(e *encoded) error {
+	list, err := s.encodeTools(e.api, e.plan.quirks.Has(simpleSchemas))
+	if e.request.EncodedTools = list.encoded; err != nil || !slices.ContainsFunc(list.keys, func(k key) bool { return s.exclusion(e.plan, k) != "" }) {
+		return err
+	}
+	e.request.Tools, e.request.EncodedTools = nil, nil
+	for i, tool := range s.request.Tools {
+		if reason := s.exclusion(e.plan, list.keys[i]); reason != "" {
+			e.omitted = append(e.omitted, model.OmittedTool{Name: tool.Name, Reason: reason})
+		} else {
+			e.request.Tools, e.request.EncodedTools = append(e.request.Tools, tool), append(e.request.EncodedTools, list.encoded[i])
+		}
+	}
+	return nil
+}

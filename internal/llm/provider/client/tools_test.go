@@ -36,10 +36,10 @@ func TestToolCache_EncodesOncePerScopeAndDefinition(t *testing.T) {
 }
 
 func TestToolCache_LimitsSize(t *testing.T) {
-	var cache toolCache
-	tool := EncodedTool{JSON: make([]byte, 100<<10)}
+	var cache sizedCache[toolListKey, toolList]
+	tool := toolList{encoded: []EncodedTool{{JSON: make([]byte, 100<<10)}}}
 	for i := range 1000 {
-		cache.put(toolCacheKey{principal: fmt.Sprint(i / 2)}, tool)
+		cache.store(toolListKey{principal: fmt.Sprint(i / 2)}, tool, toolCacheBytes)
 	}
 	if got, want := len(cache.entries), toolCacheBytes/tool.size(); got != want {
 		t.Errorf("the cache has %d entries, want %d", got, want)
