@@ -291,7 +291,12 @@ func String(value []byte) (text string, ok bool) {
 	case bytes.IndexByte(inner, '\\') < 0 && json.Valid(value):
 		return ValidText(inner), true
 	}
-	return text, json.Unmarshal(value, &text) == nil
+	if text, ok := unescape(value); ok {
+		return text, true
+	}
+	var decoded string
+	err := json.Unmarshal(value, &decoded)
+	return decoded, err == nil
 }
 
 // IsPlain reports whether text needs no escaping in JSON: it is printable ASCII without quotes,

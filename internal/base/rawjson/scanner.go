@@ -2,7 +2,6 @@ package rawjson
 
 import (
 	"bytes"
-	"encoding/json"
 	"iter"
 	"strings"
 	"unicode/utf8"
@@ -97,9 +96,9 @@ func (s *Scanner) Text() []byte {
 	if bytes.IndexByte(quoted, '\\') < 0 {
 		return quoted[1 : len(quoted)-1]
 	}
-	var text string
+	text, ok := String(quoted)
 	// Decoders differ in how they replace an unpaired surrogate.
-	s.Require(json.Unmarshal(quoted, &text) == nil && !strings.ContainsRune(text, utf8.RuneError))
+	s.Require(ok && !strings.ContainsRune(text, utf8.RuneError))
 	return []byte(text)
 }
 

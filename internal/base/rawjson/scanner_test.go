@@ -10,7 +10,7 @@ import (
 func FuzzScanner_AgreesWithEncodingJSON(f *testing.F) {
 	for _, seed := range []string{
 		``, ` {"a" : [1, -0.5e+3, true, false, null], "B":{}} `, `[1,]`, `[,1]`, `{"a":1,}`, `{"a"}`, `01`, `- 1`, `1.`, `1e`, `nul`, "1\x00",
-		`"\u00e9\n\"\\"`, `"\u12"`, `"\x"`, `"\`, "\"\n\"", "\"\xff\"", `"\ud83d\ude00"`, `"\ud83d"`, strings.Repeat("[", 100),
+		`"\u00e9\n\"\\"`, `"\u12"`, `"a\/\b\f\r\t\u0000é"`, `"\n" `, `"\n"x"`, `"\x"`, `"\`, "\"\n\"", "\"\xff\"", `"\ud83d\ude00"`, `"\ud83d"`, strings.Repeat("[", 100),
 	} {
 		f.Add([]byte(seed))
 	}
@@ -23,6 +23,9 @@ func FuzzScanner_AgreesWithEncodingJSON(f *testing.F) {
 		}
 		s = NewScanner(data)
 		var want string
+		if got, ok := String(data); len(data) > 0 && data[0] == '"' && (ok != (json.Unmarshal(data, &want) == nil) || got != want) {
+			t.Errorf("String of %q = %q, %v; want %q", data, got, ok, want)
+		}
 		if got := s.Text(); s.Done() && (json.Unmarshal(data, &want) != nil || string(got) != want) {
 			t.Errorf("Text of %q = %q, want %q", data, got, want)
 		}
