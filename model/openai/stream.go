@@ -124,7 +124,7 @@ type chatDecoder struct {
 // Take implements [endpoint.Answer].
 func (a *chatDecoder) Take(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
 	if text, ok := a.template.match(bytes.TrimSpace(data)); ok {
-		a.addDelta(&delta{Content: content{text: text}}, onText)
+		a.addText(text, onText)
 		return false, nil
 	}
 	if d, ok := scanChunk(data); ok {
@@ -203,12 +203,19 @@ func (a *chatDecoder) add(data []byte, onText func(string)) *endpoint.Fault {
 	return a.End(string(first.FinishReason))
 }
 
-func (a *chatDecoder) addDelta(d *delta, onText func(string)) {
-	for _, text := range []string{d.Content.text, string(d.Refusal)} {
+// addText appends text to the response, and delivers it without another copy.
+func (a *chatDecoder) addText(text []byte, onText func(string)) {
+	if len(text) > 0 {
+		start := a.text.Len()
 		a.Grow(len(text))
-		a.text.WriteString(text)
-		onText(text)
+		a.text.Write(text)
+		onText(a.text.String()[start:])
 	}
+}
+
+func (a *chatDecoder) addDelta(d *delta, onText func(string)) {
+	a.addText([]byte(d.Content.text), onText)
+	a.addText([]byte(d.Refusal), onText)
 	a.refusal.WriteString(string(d.Refusal))
 	for _, piece := range d.ToolCalls {
 		a.calls.add(piece, &a.Meter)

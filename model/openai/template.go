@@ -31,22 +31,22 @@ type chunkTemplate struct {
 	unused int
 }
 
-// match returns the text of a chunk that fits the template.
-func (t *chunkTemplate) match(data []byte) (text string, ok bool) {
+// match returns the text of a chunk that fits the template. The text may share memory with data.
+func (t *chunkTemplate) match(data []byte) (text []byte, ok bool) {
 	rest, ok := bytes.CutPrefix(data, t.before)
 	if !ok || t.before == nil || len(rest) == 0 {
-		return "", false
+		return nil, false
 	}
 	end := rawjson.TokenEnd(rest, 0)
 	quoted, rest := rest[:end], rest[end:]
 	if t.padded {
 		if rest, ok = cutPadding(rest); !ok {
-			return "", false
+			return nil, false
 		}
 	}
 	s := rawjson.NewScanner(quoted)
-	if text = string(s.Text()); !s.Done() || !bytes.Equal(rest, t.after) {
-		return "", false
+	if text = s.Text(); !s.Done() || !bytes.Equal(rest, t.after) {
+		return nil, false
 	}
 	t.unused = 0
 	return text, true

@@ -26,7 +26,7 @@ func TestChunkTemplate_MatchesChunksWithOtherText(t *testing.T) {
 	for i, format := range templateChunks {
 		var template chunkTemplate
 		template.learn(fmt.Appendf(nil, format, "one", "x"), "one")
-		if text, ok := template.match(fmt.Appendf(nil, format, `t\"wo`, "Yz9")); ok != (i < 2) || ok && text != `t"wo` {
+		if text, ok := template.match(fmt.Appendf(nil, format, `t\"wo`, "Yz9")); ok != (i < 2) || ok && string(text) != `t"wo` {
 			t.Errorf("%s: match returned %q, %v", format, text, ok)
 		}
 	}
