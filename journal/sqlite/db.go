@@ -85,8 +85,8 @@ func (s *session) Exec(ctx context.Context, statement string, args ...any) (int6
 type readers struct{ *sql.DB }
 
 func (r readers) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	if !strings.Contains(query, "ORDER BY sort_time") { // listings have too many variants to cache
-		args = []any{&sqliteconn.Cached{Args: args, Indexed: strings.Contains(query, "AND seq > $2 ORDER BY seq")}}
+	if !strings.Contains(query, sqljournal.HintGenerated) {
+		args = []any{&sqliteconn.Cached{Args: args, Indexed: strings.Contains(query, sqljournal.HintIndexed)}}
 	}
 	return r.DB.QueryContext(ctx, translate(query), args...)
 }

@@ -33,6 +33,14 @@ type Row interface {
 	Scan(dest ...any) error
 }
 
+// Hints are SQL comments that tell a [Querier] how to run the query that contains them.
+const (
+	// HintIndexed marks a query that finds each row with one index step.
+	HintIndexed = `/* indexed */ `
+	// HintGenerated marks a query that has too many variants to stay prepared.
+	HintGenerated = `/* generated */ `
+)
+
 // Querier runs queries.
 type Querier interface {
 	// Query calls the function each once per row of the result. The function must not run another statement.

@@ -123,7 +123,7 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 			err := result.Scan(&one.Seq, &one.At, (*string)(&one.Type), &one.size, &one.Body)
 			rows, total = append(rows, one), total+int64(len(one.Body))
 			return err
-		}, `SELECT seq, at, type, length(body), CASE WHEN length(body) <= $4 THEN body END FROM psych_journal.records
+		}, HintIndexed+`SELECT seq, at, type, length(body), CASE WHEN length(body) <= $4 THEN body END FROM psych_journal.records
 			WHERE `+ofRun+` AND seq > $2 ORDER BY seq LIMIT $3`, r.runID, after, limit, maxInline)
 		if more = errors.Is(err, errPageFull); more {
 			return nil

@@ -196,7 +196,7 @@ func (q *runQuery) page(columns, direction string) string {
 	//
 	// The SQLite driver can cancel a query only until its first row. The unary plus forces a sort, so
 	// that the search has finished by then.
-	return `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
+	return HintGenerated + `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
 		` ORDER BY +started_at ` + direction + `, id ` + direction
 }
 
