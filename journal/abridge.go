@@ -27,8 +27,10 @@ const (
 func (r Record) Abridge() Record {
 	switch entry := r.Entry.(type) {
 	case RunStarted:
-		entry.Attachments, entry.History = abridgeParts(entry.Attachments), abridgeHistory(entry.History)
-		r.Entry = entry
+		if len(entry.Attachments)+len(entry.History) > 0 {
+			entry.Attachments, entry.History = abridgeParts(entry.Attachments), abridgeHistory(entry.History)
+			r.Entry = entry
+		}
 	case HistoryJoined:
 		entry.History = abridgeHistory(entry.History)
 		r.Entry = entry

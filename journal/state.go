@@ -259,7 +259,8 @@ func (s *State) start(record Record, entry RunStarted) string {
 	s.Conversation, s.Compaction = slices.Clip(entry.History), entry.Compaction
 	if entry.Retries == "" {
 		const firstTurn = 3 // the input, a response and a result
-		s.Conversation = append(slices.Grow(s.Conversation, firstTurn), userMessage(entry.Input, entry.Attachments))
+		history := append(make([]model.Message, 0, len(entry.History)+firstTurn), entry.History...)
+		s.Conversation = append(history, userMessage(entry.Input, entry.Attachments))
 	}
 	return ""
 }

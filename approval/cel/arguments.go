@@ -52,7 +52,7 @@ func convert(value any) (_ ref.Val, err error) {
 				return nil, err
 			}
 		}
-		return &object{types.NewStringInterfaceMap(types.DefaultTypeAdapter, value), spellings}, nil
+		return &object{types.NewStringInterfaceMap(types.DefaultTypeAdapter, value), value, spellings}, nil
 	default:
 		return types.DefaultTypeAdapter.NativeToValue(value), nil
 	}
@@ -64,18 +64,24 @@ func fold(name string) string { return strings.ToLower(strings.ToUpper(name)) }
 // Otherwise has(args.cc) would be false for "CC", which the tool may read as cc.
 type object struct {
 	traits.Mapper
+	// members is the content of Mapper. Each is a ref.Val.
+	members map[string]any
 	// spellings holds the names by their folded form.
 	spellings map[string]string
 }
 
 func (o *object) Find(key ref.Val) (ref.Val, bool) {
-	value, found := o.Mapper.Find(key)
-	if name, ok := key.(types.String); ok && !found {
-		if other, present := o.spellings[fold(string(name))]; present {
-			return types.NewErr("the name %.80q differs from %.80q only in case", other, string(name)), true
-		}
+	name, isName := key.(types.String)
+	if !isName {
+		return o.Mapper.Find(key)
 	}
-	return value, found
+	if value, found := o.members[string(name)].(ref.Val); found {
+		return value, true
+	}
+	if other, present := o.spellings[fold(string(name))]; present {
+		return types.NewErr("the name %.80q differs from %.80q only in case", other, string(name)), true
+	}
+	return nil, false
 }
 
 func (o *object) Contains(key ref.Val) ref.Val {

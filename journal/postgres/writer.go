@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -344,10 +345,12 @@ func (r *rows) queueDocuments(batch *pgx.Batch) {
 }
 
 func (r *rows) queueRecords(batch *pgx.Batch) {
-	var ids, types []string
-	var seqs, ats []int64
-	var bodies [][]byte
-	var continues []bool
+	n := 0
+	for _, one := range r.records {
+		n += len(one.Records)
+	}
+	ids, types, seqs, ats := make([]string, 0, n), make([]string, 0, n), make([]int64, 0, n), make([]int64, 0, n)
+	bodies, continues := make(pgtype.FlatArray[[]byte], 0, n), make(pgtype.FlatArray[bool], 0, n) // pgx would use reflection for slices
 	for _, one := range r.records {
 		for i, record := range one.Records {
 			continues = append(continues, one.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != one.RunID))

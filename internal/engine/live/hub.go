@@ -98,7 +98,9 @@ func (t *topic) update(local bool, change func(*state)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	change(&t.state)
-	t.local = t.local || local
+	if t.local = t.local || local; len(t.listeners) == 0 { // cheaper than starting an iteration
+		return
+	}
 	for listener := range t.listeners {
 		listener.notify()
 	}

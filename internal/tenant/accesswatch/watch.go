@@ -115,14 +115,13 @@ func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
 	if w == nil || w.claimed.Swap(true) {
 		return a.Authenticate(r)
 	}
-	original, start := r.Clone(r.Context()), time.Now()
+	original, start := r.Clone(context.WithValue(Detach(r.Context()), recheckKey{}, true)), time.Now()
 	caller, err := a.Authenticate(r)
 	if err != nil {
 		w.claimed.Store(false)
 		return caller, err
 	}
 	w.via.Store(caller.Via)
-	original = original.WithContext(context.WithValue(Detach(r.Context()), recheckKey{}, true))
 	admitted := &admission{Authority: a, request: original, caller: caller, checkedAt: time.Now()}
 	admitted.fastest = admitted.checkedAt.Sub(start)
 	if a.Erasures != nil {
@@ -145,10 +144,22 @@ func IsRecheck(ctx context.Context) bool { return ctx.Value(recheckKey{}) != nil
 // Detach returns a context that is not cancelled when the client disconnects, but is cancelled when the caller
 // loses access or the handler returns. It has the values of ctx, which must come from [Handler].
 func Detach(ctx context.Context) context.Context {
-	lifetime := watchOf(ctx).detached
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	context.AfterFunc(lifetime, func() { cancel(context.Cause(lifetime)) })
-	return ctx
+	return &detached{watchOf(ctx).detached, context.WithoutCancel(ctx)}
+}
+
+// detached is a context with the values of another.
+type detached struct {
+	context.Context
+	values context.Context
+}
+
+// Value implements [context.Context]. Package context also uses it to find the cause of a cancellation, which only
+// the embedded context has.
+func (d *detached) Value(key any) any {
+	if value := d.values.Value(key); value != nil {
+		return value
+	}
+	return d.Context.Value(key)
 }
 
 // Release stops watching a request. A handler calls it so that it can still respond after a change that may
