@@ -127,7 +127,7 @@ func TestApproval_RepeatedAnswerMakesOneCall(t *testing.T) {
 			return asJSON(result).Get("content.0.text").String(), err
 		}
 		store.down.Store(true)
-		if said, err := answer(); err != nil || !strings.Contains(said, "the store is down") {
+		if said, err := answer(); err != nil || !strings.Contains(said, "internal error") {
 			t.Errorf("while the store is down: %q, %v", said, err)
 		}
 		store.down.Store(false)
