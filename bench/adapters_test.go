@@ -39,16 +39,16 @@ type adapterRoute struct {
 // adapterRoutes starts with the baseline.
 var adapterRoutes = []adapterRoute{
 	{"events", "/v1/runs", `{"spec":"chat","input":"go","stream":true}`, `"state":"completed"`},
-	{"OpenAI chat completions", "/v1/chat/completions", `{"model":"chat","stream":true,"messages":[{"role":"user","content":"go"}]}`, `"finish_reason":"stop"`},
+	{"OpenAI", "/v1/chat/completions", `{"model":"chat","stream":true,"messages":[{"role":"user","content":"go"}]}`, `"finish_reason":"stop"`},
 	{"AG-UI", "/v1/specs/chat/ag-ui", `{"threadId":"UNIQUE","runId":"r","messages":[{"id":"m","role":"user","content":"go"}]}`, `"type":"success"`},
-	{"the AI SDK stream", "/v1/specs/chat/ai-sdk", `{"id":"UNIQUE","messages":[{"id":"m","role":"user","parts":[{"type":"text","text":"go"}]}]}`, `"finishReason":"stop"`},
+	{"AI SDK", "/v1/specs/chat/ai-sdk", `{"id":"UNIQUE","messages":[{"id":"m","role":"user","parts":[{"type":"text","text":"go"}]}]}`, `"finishReason":"stop"`},
 	{
 		"A2A", "/a2a/chat",
 		`{"jsonrpc":"2.0","id":1,"method":"SendStreamingMessage","params":{"message":{"messageId":"UNIQUE","role":"ROLE_USER","parts":[{"text":"go"}]}}}`,
 		"TASK_STATE_COMPLETED",
 	},
 	{
-		"the MCP agent tool", "/mcp/chat/agent",
+		"MCP", "/mcp/chat/agent",
 		`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"chat","arguments":{"input":"go"},"_meta":{"progressToken":1}}}`,
 		`"psych/status":"completed"`,
 	},
@@ -118,10 +118,9 @@ func measureAdapters(t testing.TB, e effort) (rows []row) {
 	medians := e.alternateAll(sides...)
 	for i, route := range adapterRoutes[1:] {
 		ours, baseline := medians[i+1][0], medians[0][0]
-		rows = append(rows, atMost("Server CPU of a Run through "+route.name+", relative to the event stream", ours/baseline, 1.1, times).
-			with("%.2f ms against %.2f ms; %d concurrent Runs of %d deltas; one node, SQLite", ours, baseline, runs, deltas))
+		rows = append(rows, atMost(route.name, ours/baseline, 1.1, times).with("%.1f ms", ours))
 	}
-	return rows
+	return worstOf(fmt.Sprintf("Server CPU of a Run through a client protocol, against the event stream's %.1f ms", medians[0][0]), rows...)
 }
 
 // pacedWords returns a model endpoint that streams one word per deltaInterval.

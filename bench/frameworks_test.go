@@ -65,7 +65,7 @@ func measureFrameworks(t testing.TB, e effort) (rows []row) {
 		theirs := newWorker(t, framework.name, command)
 		rows = append(rows, compareRuns(t, e, framework.name, ours, theirs))
 	}
-	return rows
+	return worstOf("Runs per second against Node.js frameworks: memory store, plaintext loopback", rows...)
 }
 
 // compareRuns compares throughput and memory. Each round runs each side with 8 and with 32 concurrent Runs,
@@ -76,6 +76,6 @@ func compareRuns(t testing.TB, e effort, name string, ours, theirs *worker) row 
 		return func() float64 { return max(w.rate(t, "runs", count, 8), w.rate(t, "runs", count, 32)) }
 	}
 	us, them := e.alternate(best(ours, 160), best(theirs, 32))
-	return atLeast("Runs per second against "+name+": plaintext loopback", us/them, 5, times).
-		with("%.0f Runs/s and %.0f MB peak memory; theirs %.0f Runs/s and %.0f MB", us, ours.peakMemory(t), them, theirs.peakMemory(t))
+	return atLeast(name, us/them, 5, times).
+		with("%.0f Runs/s in %.0f MB against %.0f in %.0f MB", us, ours.peakMemory(t), them, theirs.peakMemory(t))
 }

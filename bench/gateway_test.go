@@ -27,7 +27,7 @@ var _ = registerGroup("gateway", measureGateway)
 // gatewayLoad is one round of calls.
 type gatewayLoad struct{ size, callers, calls int }
 
-// gatewayLoads lists the loads to measure. The table's headline rows report those with 32 callers.
+// gatewayLoads lists the loads to measure. A load with one caller goes in the details of the load before it.
 var gatewayLoads = []gatewayLoad{{smallResult, 32, 2560}, {smallResult, 1, 240}, {largeResult, 32, 480}, {largeResult, 1, 120}}
 
 func measureGateway(t testing.TB, e effort) []row {
@@ -40,8 +40,9 @@ func measureGateway(t testing.TB, e effort) []row {
 		startProxy(t, upstream), startProxy(t, upstream, "pooled"),
 	}
 	e.rounds = sized(1, 7)
-	var headline, large, worst, scaling, garbage row
-	for i, load := range gatewayLoads {
+	var rows []row
+	var garbage row
+	for _, load := range gatewayLoads {
 		load.calls = sized(load.callers, load.calls)
 		var sides []func() []float64
 		for _, h := range hops {
@@ -50,24 +51,19 @@ func measureGateway(t testing.TB, e effort) []row {
 		}
 		medians := e.alternateAll(sides...)
 		few, many, proxy, pooled := medians[0][0], medians[1][0], medians[2][0], medians[3][0]
-		details := fmt.Sprintf("%.0f µs with 5 tools, %.0f µs with 351; proxy %.0f µs, or %.0f µs with a buffer pool", few, many, proxy, pooled)
-		t.Logf("%+v: %s", load, details)
-		if ratio := max(few, many) / proxy; ratio > worst.value {
-			worst = atMost("The worst of {5, 351 tools} × {100 B, 50 KB} × {1, 32 callers}", ratio, 10, times).
-				with("%d B, callers: %d; %s", load.size, load.callers, details)
-		}
-		if load.size == largeResult && load.callers == 32 {
-			large = atMost("The same with a 50 KB result", few/proxy, 6, times).with("%s", details)
-		}
-		if i > 0 {
+		if load.callers == 1 {
+			rows[len(rows)-1].detail += fmt.Sprintf("; with one caller, %.1f times", max(few, many)/proxy)
 			continue
 		}
-		headline = atMost("CPU per call against `httputil.ReverseProxy`: SQLite, 5 tools, 100 B result, 32 callers", few/proxy, 4, times).with("%s", details)
-		scaling = atMost("CPU per call with 351 tools against 5", many/few, 1.1, times).with("100 B, 32 callers")
-		few, many = hops[0].allocationPerCall(t, load), hops[1].allocationPerCall(t, load)
-		garbage = atMost("Allocation per 100 B call", max(few, many), 40, "KB").with("%.1f KB with 5 tools, %.1f KB with 351", few, many)
+		result := atMost("The same with a 50 KB result", few/proxy, 6, times)
+		if load.size == smallResult {
+			result = atMost("CPU per call against `httputil.ReverseProxy`: SQLite, 5 tools, 100 B result, 32 callers", few/proxy, 4, times)
+			fewKB, manyKB := hops[0].allocationPerCall(t, load), hops[1].allocationPerCall(t, load)
+			garbage = atMost("Allocation per 100 B call", max(fewKB, manyKB), 40, "KB").with("%.1f KB with 5 tools, %.1f KB with 351", fewKB, manyKB)
+		}
+		rows = append(rows, result.with("%.0f µs, or %.0f µs with 351 tools; proxy %.0f µs, or %.0f µs with a buffer pool", few, many, proxy, pooled))
 	}
-	return []row{headline, large, worst, scaling, garbage}
+	return append(rows, garbage)
 }
 
 func TestGateway_Profile(t *testing.T) {

@@ -57,14 +57,11 @@ func measureNetwork(t testing.TB, _ effort) []row {
 	if opened[4] != 0 {
 		t.Errorf("calls over HTTP/2 opened %d connections, want none", opened[4])
 	}
-	return []row{
-		atMost("Latency of one call over HTTP/1.1 against keep-alive `net/http`: HTTPS, 40 ms round trip, 4 s between turns",
-			max(ms[0]/ms[1], ms[2]/ms[3]), 1.1, times).
-			with("%.1f ms against %.1f ms with a `Keep-Alive` hint, %.1f ms against %.1f ms without; %d and %d new connections in %d turns",
-				ms[0], ms[1], ms[2], ms[3], opened[0], opened[2], turns),
-		atMost("The same with 32 parallel calls over HTTP/2", ms[4]/ms[5], 1.1, times).
-			with("%.1f ms against %.1f ms; %d new connections in %d turns", ms[4], ms[5], opened[4], turns),
+	part := func(name string, i int) row {
+		return atMost(name, ms[i]/ms[i+1], 1.1, times).with("%.1f ms against %.1f ms, %d new connections", ms[i], ms[i+1], opened[i])
 	}
+	return worstOf("Latency of a turn's calls against keep-alive `net/http`: HTTPS, 40 ms round trip, 4 s between turns",
+		part("One call, HTTP/1.1", 0), part("Without a `Keep-Alive` hint", 2), part("32 calls, HTTP/2", 4))
 }
 
 // wait returns the median latency and the number of connections opened for calls.

@@ -1,9 +1,12 @@
 package bench_test
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // times is the unit of a ratio.
@@ -15,23 +18,33 @@ type row struct {
 	value   float64
 	unit    string
 	target  string
-	met     bool
+	// load is 1 if the value equals its target, and higher if it misses it.
+	load float64
 	// detail holds the figures behind the value.
 	detail string
 }
 
 func atMost(measure string, value, bound float64, unit string) row {
-	return row{
-		measure: measure, value: value, unit: unit, target: "at most " + number(bound) + " " + unit,
-		met: value <= bound,
-	}
+	return row{measure: measure, value: value, unit: unit, target: "at most " + number(bound) + " " + unit, load: value / bound}
 }
 
 func atLeast(measure string, value, bound float64, unit string) row {
-	return row{
-		measure: measure, value: value, unit: unit, target: "at least " + number(bound) + " " + unit,
-		met: value >= bound,
+	return row{measure: measure, value: value, unit: unit, target: "at least " + number(bound) + " " + unit, load: bound / value}
+}
+
+// worstOf combines related measurements in one row. It shows the one that does worst against its target, and lists all
+// of them in the details.
+func worstOf(measure string, parts ...row) []row {
+	worst := slices.MaxFunc(parts, func(a, b row) int { return cmp.Compare(a.load, b.load) })
+	details := make([]string, len(parts))
+	for i, part := range parts {
+		if details[i] = part.measure + ": " + number(part.value); part.target != worst.target {
+			details[i] += ", " + part.target
+		}
+		details[i] += " (" + part.detail + ")"
 	}
+	worst.measure, worst.detail = measure, strings.Join(details, ". ")
+	return []row{worst}
 }
 
 func (r row) with(format string, args ...any) row {
@@ -42,7 +55,7 @@ func (r row) with(format string, args ...any) row {
 // String formats the row as Markdown.
 func (r row) String() string {
 	verdict := "yes"
-	if !r.met {
+	if r.load > 1 || math.IsNaN(r.load) {
 		verdict = "**no**"
 	}
 	return fmt.Sprintf("| %s | %s %s | %s | %s | %s |", r.measure, number(r.value), r.unit, r.target, verdict, r.detail)

@@ -42,8 +42,8 @@ func measureRules(t testing.TB, e effort) (rows []row) {
 			ratios[side] = append(ratios[side], cpu[side][round]/cpu[0][round])
 		}
 	}
-	for i, measure := range []string{"CPU per gateway call with 100 rules over 20 tools, against none", "The same with all 100 on the called tool"} {
+	for i, measure := range []string{"Over 20 tools", "All on the called tool"} {
 		rows = append(rows, atMost(measure, median(ratios[i+1]), 1.05, times).with("%.0f µs against %.0f µs", median(cpu[i+1]), median(cpu[0])))
 	}
-	return rows
+	return worstOf("CPU per gateway call with 100 rules, against none", rows...)
 }

@@ -85,7 +85,7 @@ func measureQueries(t testing.TB, e effort, server *postgrestest.Server) []row {
 		}
 	}
 	return []row{
-		atMost("Get one of 1,000,000 Runs, against 20,000", many[get]/few[get], 2, times).with("%.2f ms", many[get]),
-		atMost("Worst filtered list at 1,000,000 Runs, against 20,000", many[worst]/few[worst], 2, times).with("by %s, %.2f ms", lists[worst].name, many[worst]),
+		atMost("Get, ", many[get]/few[get], 2, times).with("%.2f ms", many[get]),
+		atMost("List, ", many[worst]/few[worst], 2, times).with("by %s, %.2f ms", lists[worst].name, many[worst]),
 	}
 }

@@ -126,7 +126,7 @@ func measureRetention(t testing.TB, _ effort, server *postgrestest.Server) []row
 	}
 	idle, sweeping := p99(without), p99(with)
 	return []row{
-		atMost("Peak disk use in retention periods 21-30, against 11-20", late/early, 1.1, times).with("%.1f MB", late),
-		atMost("p99 call latency during a sweep, against none", sweeping/idle, 1.2, times).with("%.1f ms, deleting %.0f Runs/s", sweeping, median(rates)),
+		atMost("Disk, ", late/early, 1.1, times).with("%.1f MB", late),
+		atMost("Latency, ", sweeping/idle, 1.2, times).with("%.1f ms, deleting %.0f Runs/s", sweeping, median(rates)),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"encoding/base64"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
@@ -20,18 +21,19 @@ import (
 
 var _ = registerGroup("store", func(t testing.TB, e effort) []row {
 	server := postgrestest.Start(t)
-	var rows []row
-	for _, measure := range []func(testing.TB, effort, *postgrestest.Server) []row{measureFollowUps, measureRetention, measureQueries} {
-		onSQLite, onPostgres := measure(t, e, nil), measure(t, e, server)
-		for i, a := range onSQLite {
-			b, worse := onPostgres[i], a
-			if b.value > a.value {
-				worse = b
+	onBoth := func(measure func(testing.TB, effort, *postgrestest.Server) []row) (rows []row) {
+		for i, parts := range [][]row{measure(t, e, nil), measure(t, e, server)} {
+			for _, part := range parts {
+				part.measure += []string{"SQLite", "PostgreSQL"}[i]
+				rows = append(rows, part)
 			}
-			rows = append(rows, worse.with("SQLite %s (%s); PostgreSQL %s (%s)", number(a.value), a.detail, number(b.value), b.detail))
 		}
+		return rows
 	}
-	return rows
+	return slices.Concat(
+		worstOf("Bytes stored by 100 follow-ups of 4 KB, against 10", onBoth(measureFollowUps)...),
+		worstOf("Retention: peak disk use in periods 21-30 against 11-20, and p99 call latency during a sweep against none", onBoth(measureRetention)...),
+		worstOf("Getting one Run, and the worst filtered list, at 1,000,000 Runs against 20,000", onBoth(measureQueries)...))
 })
 
 // sqlStore is an empty journal with direct access to its database.
@@ -119,5 +121,5 @@ func measureFollowUps(t testing.TB, _ effort, server *postgrestest.Server) []row
 		return (s.megabytes(t) - empty) / float64(conversations)
 	}
 	few, many := stored(sized(2, 10)), stored(sized(4, 100))
-	return []row{atMost("Bytes stored by 100 follow-ups of 4 KB, against 10", many/few, 12, times).with("%.2f MB against %.2f", many, few)}
+	return []row{atMost("", many/few, 12, times).with("%.2f MB against %.2f", many, few)}
 }

@@ -12,7 +12,9 @@ import (
 const Header = "| Group | Measurement | Result | Target | Met | Details |\n| --- | --- | --- | --- | --- | --- |\n"
 
 // order lists the groups as they appear in the table, realistic workloads first.
-var order = []string{"durable", "start", "long", "gateway", "network", "agent", "events", "store", "frameworks", "memory", "cluster"}
+var order = []string{
+	"durable", "start", "long", "children", "gateway", "rules", "adapters", "events", "store", "cluster", "network", "agent", "frameworks", "memory",
+}
 
 // Update replaces one group's rows in a file. A row is a Markdown table row without the first cell.
 func Update(file, group string, rows []string) error {
