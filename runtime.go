@@ -33,6 +33,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/targets"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
@@ -60,13 +61,14 @@ type Runtime struct {
 	data    *lifecycle.Manager
 	hosts   hosts
 	// registered caches the hashes of the Versions that Register accepted.
-	registered *cache.Cache[string, struct{}]
-	store      journal.Store
-	features   storeext.Features
-	admitter   *admission.Admitter
-	model      model.Port
-	budgets    *budget.Enforcer
-	memory     *memory.Budget
+	registered  *cache.Cache[string, struct{}]
+	store       journal.Store
+	features    storeext.Features
+	admitter    *admission.Admitter
+	model       model.Port
+	modelCaches provider.Caches
+	budgets     *budget.Enforcer
+	memory      *memory.Budget
 	// reloading serializes reloads and guards egressPolicy.
 	reloading    sync.Mutex
 	egressPolicy egress.Policy
@@ -156,7 +158,7 @@ func New(options Options) (*Runtime, error) {
 		r.egress.Close()
 		return nil, err
 	}
-	r.model = options.Faults.Model(modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets))
+	r.model = options.Faults.Model(modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets, &r.modelCaches))
 	r.targets, err = targets.New(targets.Options{
 		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory, ExchangeTimeout: r.hooks.ExchangeTimeout,
 		Elicitation: mcp.Elicitation, Fenced: r.fenced,

@@ -143,6 +143,7 @@ func (r *Runtime) manageData(mcp MCP) error {
 		Store: r.store, Features: r.features, Tokens: mcp.TokenStore, Registry: r.admin.Registry, Planes: r.planes, SessionKey: sessionKey,
 		Launchers: stdio.Normalize(r.options.Launchers, "."), Logger: r.options.Logger,
 		Disconnect: func(ctx context.Context, scope messages.Scope) (err error) {
+			r.modelCaches.Drop(scope)
 			if r.pool != nil {
 				_, err = r.Disconnect(ctx, scope, "")
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -94,8 +95,15 @@ func New(options endpoint.Options, primary, alternate *API) *Client {
 // Reach implements [model.Reacher].
 func (c *Client) Reach(ctx context.Context) error { return c.primary.Endpoint.Reach(ctx) }
 
+// Drop implements [provider.Cache]. The cache of fixes is keyed by digests, and its entries expire.
+func (c *Client) Drop(scope messages.Scope) {
+	c.tools.drop(scope)
+	c.scaled.drop(scope)
+}
+
 // Generate implements [model.Port].
 func (c *Client) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	provider.CachesFrom(ctx).Add(c)
 	s := c.newSession(request, provider.KeyFrom(ctx) != nil)
 	response, err := s.generate(ctx, onText)
 	response.ExtraUsage = s.extra

@@ -91,7 +91,7 @@ func (s *session) scale(ctx context.Context, source imagescale.Image, k key, edg
 		}
 		account.RefundTo(used + int64(len(scaled.data)))
 	}
-	s.scaled.store(k, scaled, imageCacheBytes)
+	s.scaled.store(s.owner(), k, scaled, imageCacheBytes)
 	return scaled, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -73,6 +74,10 @@ func (c *Client) newSession(request model.Request, ownKey bool) *session {
 	shared := key{}.with(request.Model, request.ReasoningEffort, number(request.Temperature), number(request.TopP),
 		fmt.Sprint(request.MaxOutputTokens), string(request.ExtraBody), string(request.OutputSchema))
 	return &session{Client: c, request: request, shared: shared, scope: shared.with(request.Tenant), ownKey: ownKey}
+}
+
+func (s *session) owner() messages.Scope {
+	return messages.Scope{Tenant: s.request.Tenant, Principal: s.request.Principal}
 }
 
 // firstPlan returns the plan for the first attempt.

@@ -87,7 +87,7 @@ func (s *session) encodeTools(api *API, simple bool) (list toolList, err error) 
 		}
 		encoded.Compact, _ = json.Marshal(encoded.JSON) // MarshalJSON has validated the schema
 	}
-	s.tools.store(k, list, toolCacheBytes)
+	s.tools.store(s.owner(), k, list, toolCacheBytes)
 	return list, nil
 }
 
