@@ -14,9 +14,10 @@ import (
 
 const (
 	// configureSession makes acknowledged commits durable, and has the server release the
-	// locks of a disconnected client in 25 seconds rather than two hours.
+	// locks of a disconnected client in 25 seconds rather than two hours. It disables JIT compilation, because the
+	// planner overestimates queries that stop at a LIMIT, and compiling one takes far longer than running it.
 	configureSession = `SELECT set_config('tcp_keepalives_idle', '10', false), set_config('tcp_keepalives_interval', '5', false),
-		set_config('tcp_keepalives_count', '3', false);
+		set_config('tcp_keepalives_count', '3', false), set_config('jit', 'off', false);
 		SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'`
 	// configureTransaction replaces configureSession behind a pooler, where sessions are shared.
 	configureTransaction = `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`

@@ -13,8 +13,9 @@ import (
 var _ journal.Deleter = (*Store)(nil)
 
 // descendantOfRun is the condition that the row "other" belongs to a sub-agent below a row in runs. The IDs of such
-// Runs extend their ancestor's by "-", and "." is the next character.
-const descendantOfRun = `other.run_id > runs.run_id || '-' AND other.run_id < runs.run_id || '.' AND other.kind = 'child'`
+// Runs extend their ancestor's by "-", and "." is the next character. Appending to kind keeps the planner from
+// scanning all children by an index on that column.
+const descendantOfRun = `other.run_id > runs.run_id || '-' AND other.run_id < runs.run_id || '.' AND other.kind || '' = 'child'`
 
 // DeleteRun implements [journal.Deleter].
 func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err error) {

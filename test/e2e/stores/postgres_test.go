@@ -105,6 +105,9 @@ func TestSessions_OverrideAsynchronousCommitAndRecoverFromReadOnly(t *testing.T)
 			for _, table := range []string{"psych_journal.records", "psych_journal.owners", "psych_tokens.records", "psych_cluster.members"} {
 				server.Do(database, "ALTER TABLE "+table+" ADD CHECK (current_setting('synchronous_commit') = 'on') NOT VALID")
 			}
+			if name == "direct" {
+				server.Do(database, "ALTER TABLE psych_journal.records ADD CHECK (current_setting('jit') = 'off') NOT VALID")
+			}
 			for name, write := range writes {
 				if err := write(t.Context()); err != nil {
 					t.Fatalf("%s: %v", name, err)
