@@ -43,6 +43,10 @@ func (j *journalWriter) expectsEntries() bool {
 			} else if i == 0 {
 				awaited |= phaseRunning
 			}
+		case journal.ChildFinished: // precedes the outcome of its call
+			if i == 0 {
+				awaited |= phaseRunning
+			}
 		default:
 			return false
 		}
