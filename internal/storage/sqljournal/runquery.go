@@ -25,6 +25,8 @@ type runQuery struct {
 	limit         int
 	// single is true if at most one Run can match.
 	single bool
+	// hint is [HintGenerated], or "" for the few queries with which each message finds its place in a conversation.
+	hint string
 }
 
 const (
@@ -48,6 +50,10 @@ func (s *Store) newRunQuery(ctx context.Context, f journal.Filter) (*runQuery, e
 	q := &runQuery{
 		dialect: d, from: "psych_journal.runs", conditions: []string{"TRUE"}, branches: []string{"TRUE"},
 		startedAt: "runs.started_at", id: "runs.id", limit: cmp.Or(f.Limit, journal.DefaultLimit),
+	}
+	plain := f.Status == "" && f.Before == "" && f.Text == "" && !f.Failed && f.Since.IsZero() && f.Until.IsZero() && len(labels) <= 1
+	if !plain || f.Conversation == "" || q.limit != 1 && q.limit != journal.DefaultLimit {
+		q.hint = HintGenerated
 	}
 	q.chooseIndex(f, labels)
 	q.equal("runs.run_id", f.RunID)
@@ -196,7 +202,7 @@ func (q *runQuery) page(columns, direction string) string {
 	//
 	// The SQLite driver can cancel a query only until its first row. The unary plus forces a sort, so
 	// that the search has finished by then.
-	return HintGenerated + `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
+	return q.hint + `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
 		` ORDER BY +started_at ` + direction + `, id ` + direction
 }
 
