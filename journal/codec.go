@@ -44,7 +44,7 @@ func (r *Record) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &head); err != nil {
 		return err
 	}
-	entry, err := decodeEntry(head.Type, data)
+	entry, err := decodeEntry(head.Type, data, json.Unmarshal)
 	if err != nil {
 		return fmt.Errorf("record %d of run %s: %w", head.Seq, head.RunID, err)
 	}
@@ -52,58 +52,58 @@ func (r *Record) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-func decodeEntry(kind Type, data []byte) (Entry, error) {
+func decodeEntry(kind Type, data []byte, unmarshal func([]byte, any) error) (Entry, error) {
 	switch kind {
 	case TypeRunStarted:
-		return decode[RunStarted](data)
+		return decode[RunStarted](data, unmarshal)
 	case TypeTurnStarted:
-		return decode[TurnStarted](data)
+		return decode[TurnStarted](data, unmarshal)
 	case TypeModelCallFinished:
-		return decode[ModelCallFinished](data)
+		return decode[ModelCallFinished](data, unmarshal)
 	case TypeToolCallStarted:
-		return decode[ToolCallStarted](data)
+		return decode[ToolCallStarted](data, unmarshal)
 	case TypeToolCallFinished:
 		var finished ToolCallFinished
-		err := json.Unmarshal(data, &finished)
+		err := unmarshal(data, &finished)
 		return finished.Rendered(), err
 	case TypeSuspended:
-		return decode[Suspended](data)
+		return decode[Suspended](data, unmarshal)
 	case TypeResumed:
-		return decode[Resumed](data)
+		return decode[Resumed](data, unmarshal)
 	case TypeCancelRequested:
-		return decode[CancelRequested](data)
+		return decode[CancelRequested](data, unmarshal)
 	case TypeRunContinued:
-		return decode[RunContinued](data)
+		return decode[RunContinued](data, unmarshal)
 	case TypeTakeoverStarted:
-		return decode[TakeoverStarted](data)
+		return decode[TakeoverStarted](data, unmarshal)
 	case TypeRunFinished:
-		return decode[RunFinished](data)
+		return decode[RunFinished](data, unmarshal)
 	case TypeContextCompacted:
-		return decode[ContextCompacted](data)
+		return decode[ContextCompacted](data, unmarshal)
 	case TypeModelCallDiscarded:
-		return decode[ModelCallDiscarded](data)
+		return decode[ModelCallDiscarded](data, unmarshal)
 	case TypeOutputRejected:
-		return decode[OutputRejected](data)
+		return decode[OutputRejected](data, unmarshal)
 	case TypeChildFinished:
-		return decode[ChildFinished](data)
+		return decode[ChildFinished](data, unmarshal)
 	case TypeChildChanged:
-		return decode[ChildChanged](data)
+		return decode[ChildChanged](data, unmarshal)
 	case TypeMessageReceived:
-		return decode[MessageReceived](data)
+		return decode[MessageReceived](data, unmarshal)
 	case TypeHistoryJoined:
-		return decode[HistoryJoined](data)
+		return decode[HistoryJoined](data, unmarshal)
 	case TypeTaskStarted:
-		return decode[TaskStarted](data)
+		return decode[TaskStarted](data, unmarshal)
 	case TypeRetryScheduled:
-		return decode[RetryScheduled](data)
+		return decode[RetryScheduled](data, unmarshal)
 	default:
 		return nil, fmt.Errorf("unknown record type %q", string(kind))
 	}
 }
 
-func decode[E Entry](data []byte) (Entry, error) {
+func decode[E Entry](data []byte, unmarshal func([]byte, any) error) (Entry, error) {
 	var entry E
-	err := json.Unmarshal(data, &entry)
+	err := unmarshal(data, &entry)
 	return entry, err
 }
 

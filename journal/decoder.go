@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"time"
+
+	fastjson "github.com/segmentio/encoding/json"
 )
 
 // Decoder decodes the output of an [Encoder] and caches documents. It is not safe for concurrent
@@ -74,7 +76,7 @@ func (d *Decoder) decode(record *Record, stored Stored) (err error) {
 		record.Entry, err = d.result(stored.Body)
 		return err
 	}
-	if record.Entry, err = decodeEntry(stored.Type, stored.Body); err != nil {
+	if record.Entry, err = decodeEntry(stored.Type, stored.Body, d.unmarshal); err != nil {
 		return err
 	}
 	switch entry := record.Entry.(type) {
@@ -85,6 +87,14 @@ func (d *Decoder) decode(record *Record, stored Stored) (err error) {
 	default:
 		return nil
 	}
+}
+
+// unmarshal decodes a stored body. Outlines are read for every status check and sub-agent, so they use a faster decoder.
+func (d *Decoder) unmarshal(body []byte, into any) error {
+	if d.Detail == DetailOutline {
+		return fastjson.Unmarshal(body, into)
+	}
+	return json.Unmarshal(body, into)
 }
 
 func (d *Decoder) read(digest string) ([]byte, error) {
@@ -137,7 +147,7 @@ func (d *Decoder) join(body []byte) (Entry, error) {
 
 func (d *Decoder) turn(body []byte) (Entry, error) {
 	var turn storedTurn
-	if err := json.Unmarshal(body, &turn); err != nil {
+	if err := d.unmarshal(body, &turn); err != nil {
 		return nil, err
 	}
 	known, found := d.offers[turn.Offer]
