@@ -10,7 +10,7 @@ import (
 
 var unescaped = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
 
-// unescape decodes a JSON string several times faster than encoding/json. It declines invalid strings, invalid UTF-8 and
+// unescape decodes a JSON string without the reflection of encoding/json. It declines invalid strings, invalid UTF-8 and
 // escaped surrogates.
 func unescape(quoted []byte) (text string, ok bool) {
 	if c := (cursor{data: quoted}); !c.validString() || c.at != len(quoted) || !utf8.Valid(quoted) {

@@ -1,4 +1,4 @@
-// Package readahead reads a busy source in large pieces, but holds no buffer while the source is idle.
+// Package readahead reads a busy source in large pieces, with a buffer that it borrows from a pool.
 package readahead
 
 import (
@@ -11,7 +11,8 @@ type buffer [64 << 10]byte
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
 // Reader reads from Source for a caller with a small buffer. It takes a large buffer after a read has filled the
-// caller's, and returns that buffer once it is consumed.
+// caller's, and returns that buffer once it is consumed. An idle Reader therefore holds a buffer only if its last read
+// was exactly full.
 type Reader struct {
 	Source io.Reader
 

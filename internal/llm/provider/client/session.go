@@ -208,7 +208,8 @@ func (e *encoded) selectSettings() {
 	}
 }
 
-// hasFreshIDs reports whether each of a few calls has an ID that no other call has. It allocates nothing.
+// hasFreshIDs reports whether each call is known to have an ID that no other call has. It allocates nothing, and returns
+// false for a response with many calls.
 func hasFreshIDs(calls []model.ToolCall, history []model.Message) bool {
 	const maxCompared = 16 // the search is quadratic
 	if len(calls) > maxCompared {

@@ -50,7 +50,7 @@ type toolListKey struct {
 
 var toolSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 
-// hashTools returns a keyed 128-bit hash, which costs a fraction of SHA-256.
+// hashTools returns a 128-bit hash. Its seeds are random, so a server cannot choose tools that collide.
 func hashTools(tools []model.Tool) (sums [2]uint64) {
 	for i, seed := range toolSeeds {
 		for _, tool := range tools {
