@@ -97,6 +97,8 @@ type MemoryUsage struct {
 	Limit, InFlight, Histories int64
 	// Waiting counts the responses, requests and reads that wait for memory.
 	Waiting int
+	// Cached is the part used by caches, which shrink when executing Runs need the memory.
+	Cached int64
 }
 
 // Memory returns the current use of the memory budget.

@@ -89,8 +89,8 @@ type Options struct {
 	// MaxRuns and MaxRunsPerTenant limit the Runs that [Runtime.Serve] executes concurrently.
 	// They default to 4,000 and half of MaxRuns. Further Runs wait in the store.
 	MaxRuns, MaxRunsPerTenant int
-	// MemoryBytes limits the memory that the process uses for the results, model requests and histories of all
-	// tenants. One tenant may use half of it. Work that would exceed the limit waits. 0 means a quarter of
+	// MemoryBytes limits the memory that the process uses for the results, model requests, histories and caches of
+	// all tenants. One tenant may use half of it. Work that would exceed the limit waits. 0 means a quarter of
 	// GOMEMLIMIT, or else of the cgroup's limit, or else 1 GiB. Histories are limited only if Store is a
 	// [journal.Pager].
 	MemoryBytes int64

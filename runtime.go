@@ -33,7 +33,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/targets"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
-	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
@@ -61,14 +60,13 @@ type Runtime struct {
 	data    *lifecycle.Manager
 	hosts   hosts
 	// registered caches the hashes of the Versions that Register accepted.
-	registered  *cache.Cache[string, struct{}]
-	store       journal.Store
-	features    storeext.Features
-	admitter    *admission.Admitter
-	model       model.Port
-	modelCaches provider.Caches
-	budgets     *budget.Enforcer
-	memory      *memory.Budget
+	registered *cache.Cache[string, struct{}]
+	store      journal.Store
+	features   storeext.Features
+	admitter   *admission.Admitter
+	model      model.Port
+	budgets    *budget.Enforcer
+	memory     *memory.Budget
 	// reloading serializes reloads and guards egressPolicy.
 	reloading    sync.Mutex
 	egressPolicy egress.Policy
@@ -143,7 +141,7 @@ func New(options Options) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
-	histories := historycache.New(r.memory)
+	histories := historycache.Cache{Budget: r.memory}
 	r.features.Deleter = runstore.DroppingFrom(histories, r.features.Deleter)
 	if err := r.loadAdmin(mcp.Secrets); err != nil {
 		r.egress.Close()
@@ -158,7 +156,7 @@ func New(options Options) (*Runtime, error) {
 		r.egress.Close()
 		return nil, err
 	}
-	r.model = options.Faults.Model(modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets, &r.modelCaches))
+	r.model = options.Faults.Model(modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets))
 	r.targets, err = targets.New(targets.Options{
 		Secrets: r.admin.Secrets, Planes: r.planes, Egress: r.egress, Logger: options.Logger, Memory: r.memory, ExchangeTimeout: r.hooks.ExchangeTimeout,
 		Elicitation: mcp.Elicitation, Fenced: r.fenced,
@@ -314,7 +312,7 @@ func (r *Runtime) Close(ctx context.Context) error {
 		}
 	}
 	r.scheduler.Close(ctx)
-	r.admitter.Histories.Clear()
+	r.memory.ClearCache()
 	if r.cluster != nil {
 		r.cluster.Leave(ctx)
 	} else {

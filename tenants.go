@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
@@ -128,6 +129,7 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	if r.admin.Registry, err = registry.Load(context.Background(), store, r.applyStored, r.options.Logger); err != nil {
 		return err
 	}
+	r.admin.Registry.OnErasure = func(scope messages.Scope) { r.memory.DropCached(memory.Scope(scope)) }
 	r.planes.CheckErasure = r.admin.CheckErasure
 	r.admin.Secrets, err = registry.NewSecrets(r.admin.Registry, r.planes, configured, r.options.SecretKeys)
 	return err
@@ -143,7 +145,6 @@ func (r *Runtime) manageData(mcp MCP) error {
 		Store: r.store, Features: r.features, Tokens: mcp.TokenStore, Registry: r.admin.Registry, Planes: r.planes, SessionKey: sessionKey,
 		Launchers: stdio.Normalize(r.options.Launchers, "."), Logger: r.options.Logger,
 		Disconnect: func(ctx context.Context, scope messages.Scope) (err error) {
-			r.modelCaches.Drop(scope)
 			if r.pool != nil {
 				_, err = r.Disconnect(ctx, scope, "")
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/model"
@@ -14,11 +15,12 @@ import (
 // messages of a follow-up's history that the runtime has recently stored.
 func (e *Encoder) EncodeContext(ctx context.Context, record Record) (Stored, error) {
 	entry, _ := record.Entry.(RunStarted)
-	if entry.Follows == "" || len(entry.History) < historycache.MinMessages || historycache.From(ctx) == nil {
+	cache := historycache.From(ctx)
+	if entry.Follows == "" || len(entry.History) < historycache.MinMessages || cache.Budget == nil {
 		return e.Encode(record)
 	}
-	cache, key := historycache.From(ctx), historycache.Key{Scope: entry.Scope, Conversation: entry.Conversation}
-	history, err := extendHistory(cache.Get(key), entry.History)
+	known, _ := cache.Get(memory.Scope(entry.Scope), entry.Conversation)
+	history, err := extendHistory(known, entry.History)
 	if err != nil || history.Last() == "" {
 		return e.Encode(record)
 	}
@@ -32,11 +34,13 @@ func (e *Encoder) EncodeContext(ctx context.Context, record Record) (Stored, err
 	start.Attachments = storeParts(entry.Attachments, new([]Document))
 	start.LastMessage, start.Excerpts = history.Last(), slices.ContainsFunc(history.Messages, func(m model.Message) bool { return m.Full != nil })
 	stored.Documents = slices.Grow(stored.Documents, len(history.Documents))
+	var size int64
 	for _, document := range history.Documents {
 		stored.Documents = append(stored.Documents, Document(document))
+		size += cachedMessageOverhead + 2*int64(len(document.Body)) // a decoded message is no larger than its JSON
 	}
 	history.RunID, history.StartedAt = record.RunID, record.At
-	cache.Put(key, history)
+	cache.Put(memory.Scope(entry.Scope), entry.Conversation, history, size)
 	stored.Body, err = json.Marshal(start)
 	return stored, err
 }
@@ -57,9 +61,6 @@ func extendHistory(known historycache.History, messages []model.Message) (histor
 	history.Documents = slices.Grow(history.Documents, len(added))
 	for _, document := range added {
 		history.Documents = append(history.Documents, historycache.Document(document))
-	}
-	for _, document := range history.Documents {
-		history.Bytes += cachedMessageOverhead + 2*int64(len(document.Body)) // a decoded message is no larger than its JSON
 	}
 	return history, nil
 }

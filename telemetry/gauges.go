@@ -51,7 +51,9 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 	load, err := runtime.Load(ctx)
 	set(err, m.runs, map[string]int{"driven": load.Driven, "waiting": load.Waiting})
 	usage := runtime.Memory()
-	set(nil, m.memory, map[string]int{"limit": int(usage.Limit), "in_flight": int(usage.InFlight), "histories": int(usage.Histories)})
+	set(nil, m.memory, map[string]int{
+		"limit": int(usage.Limit), "in_flight": int(usage.InFlight), "histories": int(usage.Histories), "cached": int(usage.Cached),
+	})
 	set(nil, m.memoryWaiting, map[string]int{"": usage.Waiting})
 	held, err := runtime.Held(ctx)
 	m.setConnections(held, err)

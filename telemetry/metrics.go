@@ -97,7 +97,7 @@ func newMetrics() *metrics {
 		omittedTools:    counter("psych_tools_omitted_total", "Tools omitted from model requests because the endpoint cannot accept them."),
 		waits:           counters("psych_retries_scheduled_total", "Retries scheduled because a dependency was unavailable.", "dependency"),
 		waiting:         gauges("psych_runs_waiting_for", "Runs in the store that wait for an unavailable dependency.", "dependency"),
-		memory:          gauges("psych_memory_bytes", "The memory budget, and its use by data in flight and by histories.", "part"),
+		memory:          gauges("psych_memory_bytes", "The memory budget, and its use by data in flight, histories and caches.", "part"),
 		memoryWaiting:   gauges("psych_memory_waiting", "Responses, requests and reads that wait for memory."),
 		nextRetry:       gauges("psych_next_retry_timestamp_seconds", "Unix time of the earliest scheduled retry, or 0 if there is none.", "dependency"),
 	}

@@ -30,7 +30,7 @@ var labels = map[string][]string{
 	"actor": {"connection", "catalog", "tokenrefresh", "run", "scheduler", "pool", "runs", "router", "carrier"}, "decision": {"restart", "give up"},
 	"gen_ai_operation_name": {"chat", "execute_tool"}, "gen_ai_provider_name": {"_OTHER"}, "gen_ai_request_model": {"gpt-5"},
 	"gen_ai_token_type": {"input", "output"}, "mcp_method_name": {"tools/call"}, "error_type": {"", "tool_error"},
-	"part": {"limit", "in_flight", "histories"},
+	"part": {"limit", "in_flight", "histories", "cached"},
 	"le":   {"#", "+Inf"}, "quantile": {"#"}, "dependency": {"model", "mcp_server", "secrets", "token_store", "lease", "task", "memory", "agent"},
 }
 

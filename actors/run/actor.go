@@ -50,7 +50,6 @@ type run struct {
 	journal, programs *async.Group
 	// running holds the running programs by call ID.
 	running map[string]*runningProgram
-	caches  caches
 	// cancels holds the cancel functions of the model request, host tools and call preparations. They are
 	// called when the machine emits stopWork.
 	cancels  []func()
@@ -66,8 +65,8 @@ type run struct {
 	charges charges
 }
 
-func newRunActor(deps *Deps, drive *Drive, own *sessions, store *runJournal, shared caches) *run {
-	return &run{deps: deps, drive: drive, sessions: own, store: store, caches: shared}
+func newRunActor(deps *Deps, drive *Drive, own *sessions, store *runJournal) *run {
+	return &run{deps: deps, drive: drive, sessions: own, store: store}
 }
 
 // Receive implements [actor.Actor].

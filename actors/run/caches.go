@@ -3,41 +3,32 @@ package run
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/internal/base/cache"
-	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// The cache limits are estimated sizes in bytes. The size of an offer (the set of tools presented to the
-// model) includes its tool lists, although open connections share that memory.
-const (
-	offerCacheLimit  = 512 << 20
-	schemaCacheLimit = 128 << 20
-	entryOverhead    = 1 << 10
-)
+// entryOverhead is the estimated size of a small decoded object, such as a tool or a schema.
+const entryOverhead = 1 << 10
 
 // caches holds the resolved tool sets (offers) and compiled schemas that the Runs of one Scope and Version
 // share. Entries are never invalidated. Instead, each use checks the entry against the current inputs.
 type caches struct {
-	offers  *cache.Cache[cacheKey, *offer.Offer]
-	schemas *cache.Cache[cacheKey, compiledSchema]
+	offers  memory.Cache[cacheKey, *offer.Offer]
+	schemas memory.Cache[cacheKey, compiledSchema]
 }
 
 type cacheKey struct {
-	scope   messages.Scope
 	version string
 	// name is the tool's public name in the schema cache, and the joined server aliases in the offer cache.
 	name string
 }
 
-func newCaches() caches {
-	return caches{cache.New[cacheKey, *offer.Offer](offerCacheLimit), cache.New[cacheKey, compiledSchema](schemaCacheLimit)}
+func (d *Deps) caches() caches {
+	return caches{memory.Cache[cacheKey, *offer.Offer]{Budget: d.Memory}, memory.Cache[cacheKey, compiledSchema]{Budget: d.Memory}}
 }
 
-func (r *run) cacheKey(name string) cacheKey {
-	return cacheKey{r.drive.Scope, r.drive.Version.Hash(), name}
-}
+func (r *run) cacheKey(name string) cacheKey { return cacheKey{r.drive.Version.Hash(), name} }
 
 // aliases joins the names of servers for use in a cache key. The key needs them because a Run for a [Client]
 // uses only a subset of the Spec's servers.
@@ -61,11 +52,12 @@ func (r *run) offerKey() cacheKey {
 // still current.
 func (r *run) loadOffer() {
 	if !r.machine.rules.hasClientTools {
-		r.machine.turn.offer, _ = r.caches.offers.Get(r.offerKey())
+		r.machine.turn.offer, _ = r.deps.caches().offers.Get(memory.Scope(r.drive.Scope), r.offerKey())
 	}
 }
 
-// storeOffer caches the machine's newly resolved tool set, if there is one.
+// storeOffer caches the machine's newly resolved tool set, if there is one. Its size includes the tool lists,
+// which it keeps alive after their connections have closed.
 func (r *run) storeOffer() {
 	m := r.machine
 	if m.turn.newOffer == nil || m.rules.hasClientTools { // no other Run may see those tools
@@ -80,6 +72,6 @@ func (r *run) storeOffer() {
 			size += len(document.Body)
 		}
 	}
-	r.caches.offers.Put(r.offerKey(), m.turn.newOffer, size)
+	r.deps.caches().offers.Put(memory.Scope(r.drive.Scope), r.offerKey(), m.turn.newOffer, int64(size))
 	m.turn.newOffer = nil
 }

@@ -42,7 +42,7 @@ type Deps struct {
 	// block. Both may be nil.
 	Budgets  *budget.Enforcer
 	Webhooks func(tenant string) map[string]journal.Webhook
-	// Memory is the process's memory budget; nil has no limit.
+	// Memory is the process's memory budget; nil has no limit and caches nothing.
 	Memory *memory.Budget
 	// Owner names this process in the journal.
 	Owner string

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
@@ -21,10 +22,10 @@ type preparation struct {
 
 func (r *run) prepareCall(e prepareCall) {
 	p := preparation{e, r.deps, r.drive.RunID, r.machine.log.Started}
-	shared, key, session := r.caches, r.cacheKey(e.tool.Public), r.sessionName()
+	key, session := r.cacheKey(e.tool.Public), r.sessionName()
 	r.onStopWork(async.Go(r.work, prepareTimeout,
 		func(ctx context.Context) (done targetDone, err error) {
-			done.checked, err = p.decide(ctx, shared.schema(key, e.tool.InputSchema))
+			done.checked, err = p.decide(ctx, p.deps.caches().schema(memory.Scope(p.started.Scope), key, e.tool.InputSchema))
 			if err == nil && e.server != nil && done.checked.Verdict != journal.VerdictDeny {
 				done.target, err = p.deps.Targets.Target(ctx, p.started.Scope, *e.server, session)
 			}

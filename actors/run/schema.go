@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 )
 
@@ -14,12 +15,12 @@ type compiledSchema struct {
 }
 
 // schema returns the compiled form of source, from the cache unless the source has changed.
-func (c caches) schema(key cacheKey, source json.RawMessage) *schemacheck.Schema {
-	known, found := c.schemas.Get(key)
+func (c caches) schema(scope memory.Scope, key cacheKey, source json.RawMessage) *schemacheck.Schema {
+	known, found := c.schemas.Get(scope, key)
 	if !found || !bytes.Equal(known.source, source) {
 		known = compiledSchema{source: bytes.Clone(source)} // source may point into a whole tool list
 		known.schema, _ = schemacheck.Compile(source)
-		c.schemas.Put(key, known, entryOverhead*(1+bytes.Count(source, []byte{'{'}))+4*len(source))
+		c.schemas.Put(scope, key, known, int64(entryOverhead*(1+bytes.Count(source, []byte{'{'}))+4*len(source)))
 	}
 	return known.schema
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 )
@@ -72,7 +73,7 @@ func validate(t *testing.T, schema, arguments string) error {
 		return nil // routing rejects them before the gate
 	}
 	err := gate.Rules{Process: holdDestructive}.Decide(gate.Call{
-		Tool: gate.Tool{Public: "s__t"}, Schema: newCaches().schema(cacheKey{}, json.RawMessage(schema)), Arguments: []byte(arguments),
+		Tool: gate.Tool{Public: "s__t"}, Schema: (&Deps{Memory: memory.New(1 << 30)}).caches().schema(memory.Scope{}, cacheKey{}, json.RawMessage(schema)), Arguments: []byte(arguments),
 	}).Err
 	if err != nil && (failure.KindOf(err) != failure.KindInvalidArguments || len(err.Error()) > 4*schemacheck.MaxReason+100 || strings.Contains(err.Error(), "\n")) {
 		t.Fatalf("%.200s with %.200s: %v", schema, arguments, err)

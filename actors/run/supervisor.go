@@ -19,7 +19,7 @@ import (
 // SupervisorProps returns the props of the actor that starts and supervises all Runs of a process. The actor
 // accepts [Drive], [Cancel], [CancelRequested], [CancelAll] and [HandOverAll].
 func SupervisorProps(deps Deps) *actor.Props {
-	return actor.PropsFromProducer(func() actor.Actor { return &runs{deps: deps, caches: newCaches()} },
+	return actor.PropsFromProducer(func() actor.Actor { return &runs{deps: deps} },
 		actor.WithGuardian(supervision.Guardian(supervision.Runs, deps.watch())),
 		actor.WithReceiverMiddleware(supervision.StopsForGood(), protectFollowers(deps.Logger)), actor.WithReceiverMiddleware(deps.SupervisorMiddleware...))
 }
@@ -50,7 +50,6 @@ type runs struct {
 	supervision.Restarts
 
 	deps    Deps
-	caches  caches
 	work    *async.Group
 	running map[string]*supervisedRun
 	names   map[*actor.PID]string
@@ -136,7 +135,7 @@ func (r *runs) drive(ctx actor.Context, drive Drive) {
 		store.store, store.timesOut = drive.Store, true
 	}
 	entry := &supervisedRun{Drive: drive, follower: follower, sessions: &sessions{}, store: store}
-	pid, err := ctx.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newRunActor(&r.deps, &entry.Drive, entry.sessions, store, r.caches) },
+	pid, err := ctx.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newRunActor(&r.deps, &entry.Drive, entry.sessions, store) },
 		actor.WithDispatcher(async.Dispatcher(ctx.ActorSystem())), actor.WithReceiverMiddleware(r.deps.Middleware...)), "run/"+drive.RunID)
 	if err != nil {
 		drive.Follower.Ended(failure.New(failure.KindBusy, fmt.Sprintf("run %s is already executing in this process", drive.RunID), err))

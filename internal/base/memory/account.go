@@ -51,6 +51,14 @@ func (b *Budget) Open(tenant, runID string) *Account {
 	return &Account{budget: b, pool: b.inFlight, tenant: tenant, runID: runID, allowance: free}
 }
 
+// Budget returns the budget of the account.
+func (a *Account) Budget() *Budget {
+	if a == nil {
+		return nil
+	}
+	return a.budget
+}
+
 // Sibling returns a new account of the same tenant.
 func (a *Account) Sibling(runID string) *Account {
 	if a == nil {

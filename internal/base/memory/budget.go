@@ -4,7 +4,7 @@
 // task charges such data to an [Account] before it allocates, and waits if the budget is used up. The other
 // half is for the histories of executing Runs. A history cannot wait for memory, because it shrinks only when
 // its Run stops. A tenant whose share is full therefore starts no further Run, and its Runs are unloaded from
-// memory between steps. One tenant may use at most half of either part.
+// memory between steps. The [Cache] uses what histories leave free. One tenant may use at most half of either part.
 package memory
 
 import (
@@ -46,6 +46,7 @@ func New(total int64) *Budget {
 type Usage struct {
 	Limit, InFlight, Histories int64
 	Waiting                    int
+	Cached                     int64
 }
 
 // Usage returns the current state.
@@ -55,5 +56,8 @@ func (b *Budget) Usage() Usage {
 	_, waitingInRuns := b.perRun.Usage()
 	b.histories.mu.Lock()
 	defer b.histories.mu.Unlock()
-	return Usage{Limit: b.total, InFlight: inFlight + outlines, Histories: b.histories.total, Waiting: waiting + waitingOutlines + waitingInRuns}
+	return Usage{
+		Limit: b.total, InFlight: inFlight + outlines, Histories: b.histories.total, Cached: b.histories.cache.all.bytes,
+		Waiting: waiting + waitingOutlines + waitingInRuns,
+	}
 }

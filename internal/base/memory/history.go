@@ -5,16 +5,18 @@ import (
 	"sync"
 )
 
-// histories counts the bytes that executing Runs hold.
+// histories counts the bytes that executing Runs hold, and keeps the cache in the memory that they leave free.
 type histories struct {
 	mu sync.Mutex
 	// total counts all bytes. shared counts each tenant's bytes only up to the tenant's share, so that a
 	// tenant that exceeds its share does not use up the capacity of the others.
 	total, shared int64
 	byTenant      map[string]int64
+	cache         cached
 }
 
-// AddHistory changes the bytes that a tenant's executing Runs hold. It never waits.
+// AddHistory changes the bytes that a tenant's executing Runs hold. It evicts cached entries if necessary,
+// and never waits.
 func (b *Budget) AddHistory(tenant string, bytes int64) {
 	if b == nil || bytes == 0 {
 		return
@@ -30,6 +32,7 @@ func (b *Budget) AddHistory(tenant string, bytes int64) {
 	if h.byTenant[tenant] += bytes; h.byTenant[tenant] == 0 {
 		delete(h.byTenant, tenant)
 	}
+	b.trimCache(tenant)
 }
 
 // HasRoom reports whether a tenant has enough history memory to execute a Run. The second argument is the
@@ -42,7 +45,8 @@ func (b *Budget) HasRoom(tenant string, own int64) bool {
 	h := &b.histories
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.byTenant[tenant]-own <= b.total/4 && h.shared-own <= b.total/2
+	all, ofTenant := h.cache.reserved(tenant, b.total)
+	return h.byTenant[tenant]+ofTenant-own <= b.total/4 && h.shared+all-own <= b.total/2
 }
 
 // HistoryLimit returns the bytes that one Run may hold.

@@ -49,8 +49,8 @@ type Admitter struct {
 	Models map[string]model.Port
 	// HistoryLimit is the maximum size, in bytes, of a conversation that a Run continues.
 	HistoryLimit int64
-	// Histories caches the histories of long conversations. It may be nil.
-	Histories *historycache.Cache
+	// Histories caches the histories of long conversations.
+	Histories historycache.Cache
 	// HasApprovalPolicy is set if an application's approval policy inspects each call, and so learns the Run's
 	// ID.
 	HasApprovalPolicy bool

@@ -32,9 +32,9 @@ type Policy func(tenant, endpoint string) (credential string, err error)
 
 // New returns a port that routes among ports, which are keyed by canonical name. It is a
 // [model.Reacher] if the default endpoint is one. Named endpoints are not probed, so that
-// one tenant's endpoint cannot make the whole process unready. The ports add their caches to caches.
-func New(ports map[string]model.Port, policy Policy, secrets secret.Resolver, caches *provider.Caches) model.Port {
-	r := &router{ports: ports, policy: policy, secrets: secrets, caches: caches}
+// one tenant's endpoint cannot make the whole process unready.
+func New(ports map[string]model.Port, policy Policy, secrets secret.Resolver) model.Port {
+	r := &router{ports: ports, policy: policy, secrets: secrets}
 	if reacher, ok := ports[""].(model.Reacher); ok {
 		return struct {
 			model.Port
@@ -48,7 +48,6 @@ type router struct {
 	ports   map[string]model.Port
 	policy  Policy
 	secrets secret.Resolver
-	caches  *provider.Caches
 }
 
 // Generate implements [model.Port]. It checks the policy first, so that a restricted tenant
@@ -70,7 +69,7 @@ func (r *router) Generate(ctx context.Context, request model.Request, onText fun
 		}
 		ctx = provider.WithKey(ctx, func(context.Context) (secret.Text, error) { return key.Value, nil })
 	}
-	return port.Generate(provider.WithCaches(ctx, r.caches), request, onText)
+	return port.Generate(ctx, request, onText)
 }
 
 // keyError classifies a resolver's error. It omits the resolver's text, which a tenant

@@ -3,13 +3,14 @@ package runstore
 import (
 	"context"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 // DroppingFrom returns a Deleter that also drops the cached histories of the Runs that it deletes. It returns nil if
 // deleter is nil.
-func DroppingFrom(cache *historycache.Cache, deleter journal.Deleter) journal.Deleter {
+func DroppingFrom(cache historycache.Cache, deleter journal.Deleter) journal.Deleter {
 	if deleter == nil {
 		return nil
 	}
@@ -19,19 +20,19 @@ func DroppingFrom(cache *historycache.Cache, deleter journal.Deleter) journal.De
 // droppingDeleter drops entries even after an error, because the deletion may have been committed.
 type droppingDeleter struct {
 	journal.Deleter
-	cache *historycache.Cache
+	cache historycache.Cache
 }
 
 // DeleteRun implements [journal.Deleter].
 func (d droppingDeleter) DeleteRun(ctx context.Context, runID string) (bool, error) {
-	defer d.cache.Drop(func(_ historycache.Key, history historycache.History) bool { return history.RunID == runID })
+	defer d.cache.DeleteFunc(func(_ memory.Scope, history historycache.History) bool { return history.RunID == runID })
 	return d.Deleter.DeleteRun(ctx, runID)
 }
 
 // DeleteRuns implements [journal.Deleter]. It also drops the entries of Runs that another process has deleted.
 func (d droppingDeleter) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int, error) {
-	defer d.cache.Drop(func(key historycache.Key, history historycache.History) bool {
-		return key.Scope.Tenant == deletion.Tenant && (deletion.Principal == "" || key.Scope.Principal == deletion.Principal) &&
+	defer d.cache.DeleteFunc(func(scope memory.Scope, history historycache.History) bool {
+		return scope.Tenant == deletion.Tenant && (deletion.Principal == "" || scope.Principal == deletion.Principal) &&
 			deletion.Kind != journal.KindGateway && (deletion.FinishedBefore.IsZero() || history.StartedAt.Before(deletion.FinishedBefore))
 	})
 	return d.Deleter.DeleteRuns(ctx, deletion)

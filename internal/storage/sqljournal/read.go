@@ -13,7 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -158,12 +157,13 @@ func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (
 
 // splitCached returns a start record without the reference to its history, and that history, if the cache has it.
 // Otherwise it returns the record unchanged.
-func splitCached(cache *historycache.Cache, start []byte) ([]byte, []model.Message) {
-	if cache == nil {
+func splitCached(cache historycache.Cache, start []byte) ([]byte, []model.Message) {
+	if cache.Budget == nil {
 		return start, nil
 	}
 	fields := gjson.GetManyBytes(start, "scope.tenant", "scope.principal", "conversation", "last_message")
-	history, last := cache.Get(historycache.Key{Scope: messages.Scope{Tenant: fields[0].Str, Principal: fields[1].Str}, Conversation: fields[2].Str}), fields[3]
+	history, _ := cache.Get(memory.Scope{Tenant: fields[0].Str, Principal: fields[1].Str}, fields[2].Str)
+	last := fields[3]
 	if last.Str == "" || last.Str != history.Last() {
 		return start, nil
 	}

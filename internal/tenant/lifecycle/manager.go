@@ -37,7 +37,7 @@ type Manager struct {
 	SessionKey *sessionkey.Key
 	// Launchers holds the normalized configuration of each stdio launcher, by name.
 	Launchers map[string]launcher.Config
-	// Disconnect closes a Scope's connections, drops what model clients cache for it, and deletes and revokes its grants.
+	// Disconnect closes a Scope's connections, and deletes and revokes its grants.
 	Disconnect func(context.Context, messages.Scope) error
 	Logger     *zap.Logger
 

@@ -81,6 +81,23 @@ func (r *Registry) FinishErasure(ctx context.Context, erasure Erasure) error {
 	return err
 }
 
+// reportErasures calls OnErasure for changes that the replica is about to apply.
+func (r *Registry) reportErasures(changes []*Entry) {
+	if r.OnErasure == nil {
+		return
+	}
+	for _, change := range changes {
+		switch change.Kind {
+		case KindPurge: // the marker has only a digest of the principal
+			r.OnErasure(messages.Scope{Tenant: change.Tenant})
+		case kindErasing: // the deletion that finishes an erasure has no data
+			if started := r.Get(change.ResourceKey); started != nil {
+				r.OnErasure(*decodeOrZero[messages.Scope](started.Data))
+			}
+		}
+	}
+}
+
 // Erasure returns the unfinished erasure of exactly this Scope.
 func (r *Registry) Erasure(scope messages.Scope) (Erasure, bool) {
 	if r.Count(kindErasing, All) == 0 { // saves a digest for each new Run

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
@@ -34,6 +35,10 @@ type ApplyTenants func(changed []journal.Resource, reset bool) error
 // Registry is the replica. It is empty if the store is not a [journal.AdminStore]. It is safe for
 // concurrent use.
 type Registry struct {
+	// OnErasure, if set, is called with the tenant when the replica learns that an erasure has started, and with the
+	// erased Scope when it has finished. Set it before [Registry.Start].
+	OnErasure func(messages.Scope)
+
 	store journal.AdminStore
 	// unsupported is the error to return if store is nil.
 	unsupported  error
@@ -193,6 +198,7 @@ func (r *Registry) catchUp(ctx context.Context, head int64) error {
 			return err
 		}
 	}
+	r.reportErasures(entries)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if reset {

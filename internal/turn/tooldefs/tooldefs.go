@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
@@ -35,19 +34,11 @@ type Tool struct {
 	InputSchema json.RawMessage `json:"input_schema"`
 }
 
-// bodies lets the tenants of one server share the memory of its encoded definitions.
-var bodies = cache.New[[sha256.Size]byte, []byte](32 << 20)
-
 // Document returns the set as a document of a tenant. Tenants never share a digest, so erasing one tenant removes
 // all of its documents.
 func (s Set) Document(tenant string) journal.Document {
 	body := s.encode()
 	sum := sha256.Sum256(body)
-	if shared, found := bodies.Get(sum); found {
-		body = shared
-	} else {
-		bodies.Put(sum, body, len(body))
-	}
 	digest := sha256.Sum256(append(sum[:], tenant...))
 	return journal.Document{Digest: "tools-" + hex.EncodeToString(digest[:]), Body: body}
 }

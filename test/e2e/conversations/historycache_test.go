@@ -13,7 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
@@ -37,11 +36,11 @@ func TestHistoryCache_DropsEntry(t *testing.T) {
 				f.expect(f.send(first, "b"), journal.StateCompleted, "a,b")
 				last := f.send(first, "c")
 				f.expect(last, journal.StateCompleted, "a,b,c")
-				if synctest.Wait(); f.Memory().Histories == 0 {
-					f.t.Error("the budget does not count a cached history")
-				}
-				if err := drop(f, last); err != nil || f.Memory().Histories != 0 {
-					f.t.Errorf("%d bytes are still cached (%v)", f.Memory().Histories, err)
+				synctest.Wait()
+				const historyBytes = historycache.MinMessages * 384
+				before := f.Memory().Cached
+				if err := drop(f, last); err != nil || before-f.Memory().Cached < historyBytes {
+					f.t.Errorf("%d of %d bytes are still cached (%v)", f.Memory().Cached, before, err)
 				}
 			})
 		})
@@ -49,7 +48,7 @@ func TestHistoryCache_DropsEntry(t *testing.T) {
 }
 
 func TestHistoryCache_StoresAndReadsTheSame(t *testing.T) {
-	ctx, store := historycache.With(t.Context(), historycache.New(memory.New(1<<30))), harness.NewStore(t)
+	ctx, store := historycache.With(t.Context(), historycache.Cache{Budget: memory.New(1 << 30)}), harness.NewStore(t)
 	version, history := harness.Agent(t, nil), longHistory()
 	branch := slices.Concat(history[:5], history)
 	for i, history := range [][]model.Message{history, append(slices.Clip(history), model.Message{Role: model.RoleUser, Text: "more"}), branch} {
@@ -74,25 +73,5 @@ func TestHistoryCache_StoresAndReadsTheSame(t *testing.T) {
 	}
 	if older, err := runlog.One(ctx, store, "run_0", 1, journal.DetailAbridged); err != nil || !reflect.DeepEqual(older.Entry.(journal.RunStarted).History, history) {
 		t.Errorf("an earlier Run has the history of a later one (%v)", err)
-	}
-}
-
-func TestHistoryCache_LimitsTenantsAndTotal(t *testing.T) {
-	budget := memory.New(3200)
-	cache := historycache.New(budget)
-	key := func(name string) historycache.Key {
-		return historycache.Key{Scope: messages.Scope{Tenant: name[:1]}, Conversation: name}
-	}
-	for _, name := range []string{"z1", "b1", "a1", "a2", "a3", "c1", "d1"} {
-		cache.Put(key(name), historycache.History{RunID: name, Bytes: 40})
-	}
-	cache.Put(key("e1"), historycache.History{RunID: "e1", Bytes: 101})
-	for name, want := range map[string]bool{"z1": false, "b1": true, "a1": false, "a2": true, "a3": true, "c1": true, "d1": true, "e1": false} {
-		if got := cache.Get(key(name)).RunID == name; got != want {
-			t.Errorf("%s is cached: %t, want %t", name, got, want)
-		}
-	}
-	if cache.Clear(); budget.Usage().Histories != 0 {
-		t.Errorf("an empty cache counts %d bytes", budget.Usage().Histories)
 	}
 }

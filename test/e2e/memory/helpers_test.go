@@ -101,8 +101,8 @@ func wait(t *testing.T, run *psych.Run, want journal.RunState) psych.Result {
 
 func wantNothingCharged(t *testing.T, runtime *psych.Runtime) {
 	t.Helper()
-	harness.Eventually(t, "the whole budget is free", func() bool {
+	harness.Eventually(t, "only the cache uses the budget", func() bool {
 		usage := runtime.Memory()
-		return usage == psych.MemoryUsage{Limit: usage.Limit}
+		return usage == psych.MemoryUsage{Limit: usage.Limit, Cached: usage.Cached}
 	})
 }

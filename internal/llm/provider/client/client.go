@@ -18,7 +18,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -78,8 +77,6 @@ type Client struct {
 	cacheTTL             time.Duration
 	logger               *zap.Logger
 	fixes                fixCache
-	tools                sizedCache[toolListKey, toolList]
-	scaled               sizedCache[key, scaledImage]
 }
 
 // New returns a client of the primary API. It uses alternate, which may be nil, for
@@ -95,15 +92,8 @@ func New(options endpoint.Options, primary, alternate *API) *Client {
 // Reach implements [model.Reacher].
 func (c *Client) Reach(ctx context.Context) error { return c.primary.Endpoint.Reach(ctx) }
 
-// Drop implements [provider.Cache]. The cache of fixes is keyed by digests, and its entries expire.
-func (c *Client) Drop(scope messages.Scope) {
-	c.tools.drop(scope)
-	c.scaled.drop(scope)
-}
-
 // Generate implements [model.Port].
 func (c *Client) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	provider.CachesFrom(ctx).Add(c)
 	s := c.newSession(request, provider.KeyFrom(ctx) != nil)
 	response, err := s.generate(ctx, onText)
 	response.ExtraUsage = s.extra

@@ -23,8 +23,6 @@ const (
 	manyImages = 20
 	// minEdge is the lowest limit that is taken from a rejection.
 	minEdge = 256
-
-	imageCacheBytes = 64 << 20
 )
 
 var (
@@ -37,8 +35,6 @@ type scaledImage struct {
 	data      []byte
 	mediaType string
 }
-
-func (s scaledImage) size() int { return len(s.data) + entryBytes }
 
 // scaleImages replaces the request's oversized images with smaller copies. The history keeps the originals.
 func (s *session) scaleImages(ctx context.Context, e *encoded) error {
@@ -61,7 +57,7 @@ func (s *session) scaleImages(ctx context.Context, e *encoded) error {
 		if err != nil || source.Edge() <= edge && (e.plan.imageEdge == 0 || len(part.Data) <= imagescale.MaxBytes) {
 			continue
 		}
-		scaled, err := s.scale(ctx, source, media.own.with(s.request.Principal, strconv.Itoa(edge)), edge)
+		scaled, err := s.scale(ctx, source, media.own.with(strconv.Itoa(edge)), edge)
 		switch {
 		case err != nil:
 			return err
@@ -76,12 +72,13 @@ func (s *session) scaleImages(ctx context.Context, e *encoded) error {
 
 // scale returns an image without data if source is damaged or too large to decode. It fails only if ctx is done.
 func (s *session) scale(ctx context.Context, source imagescale.Image, k key, edge int) (scaledImage, error) {
-	if cached, ok := s.scaled.get(k); ok {
+	account := memory.From(ctx)
+	cache := memory.Cache[key, scaledImage]{Budget: account.Budget()}
+	if cached, ok := cache.Get(s.owner(), k); ok {
 		return cached, nil
 	}
 	var scaled scaledImage
 	if need, err := source.Memory(); err == nil {
-		account := memory.From(ctx)
 		used := account.Used()
 		if err := cmp.Or(ctx.Err(), account.Charge(ctx, need)); err != nil {
 			return scaled, err
@@ -91,7 +88,7 @@ func (s *session) scale(ctx context.Context, source imagescale.Image, k key, edg
 		}
 		account.RefundTo(used + int64(len(scaled.data)))
 	}
-	s.scaled.store(s.owner(), k, scaled, imageCacheBytes)
+	cache.Put(s.owner(), k, scaled, int64(len(scaled.data)))
 	return scaled, nil
 }
 

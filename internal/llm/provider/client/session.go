@@ -13,8 +13,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -76,8 +76,8 @@ func (c *Client) newSession(request model.Request, ownKey bool) *session {
 	return &session{Client: c, request: request, shared: shared, scope: shared.with(request.Tenant), ownKey: ownKey}
 }
 
-func (s *session) owner() messages.Scope {
-	return messages.Scope{Tenant: s.request.Tenant, Principal: s.request.Principal}
+func (s *session) owner() memory.Scope {
+	return memory.Scope{Tenant: s.request.Tenant, Principal: s.request.Principal}
 }
 
 // firstPlan returns the plan for the first attempt.
@@ -136,7 +136,7 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 		e.api = s.alternate
 	}
 	e.request = Request{Request: s.request, Quirks: p.quirks, Origin: s.origin(e.api), memo: provider.MemoFrom(ctx)}
-	if err := s.selectTools(e); err != nil {
+	if err := s.selectTools(ctx, e); err != nil {
 		return nil, err
 	}
 	if p.quirks != 0 || slices.ContainsFunc(s.request.Messages, mayChange) {

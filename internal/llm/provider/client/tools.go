@@ -1,16 +1,15 @@
 package client
 
 import (
+	"context"
 	"encoding/json"
 	"hash/maphash"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
-
-// toolCacheBytes is the approximate size limit of a client's tool cache.
-const toolCacheBytes = 32 << 20
 
 // EncodedTool is a tool definition in the format of an API. Requests share it, so it must not
 // be modified.
@@ -27,22 +26,19 @@ type toolList struct {
 	keys []key
 }
 
-func (l toolList) size() int {
+func (l toolList) size() (size int64) {
 	const perTool = 96
-	size := entryBytes
 	for _, tool := range l.encoded {
-		size += len(tool.JSON) + len(tool.Compact) + perTool
+		size += int64(cap(tool.JSON) + cap(tool.Compact) + perTool)
 	}
 	return size
 }
 
-// toolListKey includes the Scope, so that response times reveal nothing about another user's
-// tools. It covers the whole definitions, so an entry is never stale.
+// toolListKey covers the whole definitions, so an entry is never stale.
 type toolListKey struct {
 	api *API
-	// scope is [session.scope], which identifies the tenant.
-	scope     key
-	principal string
+	// scope is [session.scope], on which the list's keys depend.
+	scope key
 	// simple selects the simplified schemas.
 	simple bool
 	tools  [2]uint64
@@ -68,12 +64,13 @@ func (s *session) toolKey(tool model.Tool) key {
 }
 
 // encodeTools returns all of the request's tools, from the cache if possible.
-func (s *session) encodeTools(api *API, simple bool) (list toolList, err error) {
+func (s *session) encodeTools(ctx context.Context, api *API, simple bool) (list toolList, err error) {
 	if len(s.request.Tools) == 0 {
 		return toolList{}, nil
 	}
-	k := toolListKey{api, s.scope, s.request.Principal, simple, hashTools(s.request.Tools)}
-	if cached, ok := s.tools.get(k); ok {
+	k := toolListKey{api, s.scope, simple, hashTools(s.request.Tools)}
+	cache := memory.Cache[toolListKey, toolList]{Budget: memory.From(ctx).Budget()}
+	if cached, ok := cache.Get(s.owner(), k); ok {
 		return cached, nil
 	}
 	list = toolList{make([]EncodedTool, len(s.request.Tools)), make([]key, len(s.request.Tools))}
@@ -87,13 +84,13 @@ func (s *session) encodeTools(api *API, simple bool) (list toolList, err error) 
 		}
 		encoded.Compact, _ = json.Marshal(encoded.JSON) // MarshalJSON has validated the schema
 	}
-	s.tools.store(s.owner(), k, list, toolCacheBytes)
+	cache.Put(s.owner(), k, list, list.size())
 	return list, nil
 }
 
 // selectTools sets the tools that the endpoint has not rejected.
-func (s *session) selectTools(e *encoded) error {
-	list, err := s.encodeTools(e.api, e.plan.quirks.Has(simpleSchemas))
+func (s *session) selectTools(ctx context.Context, e *encoded) error {
+	list, err := s.encodeTools(ctx, e.api, e.plan.quirks.Has(simpleSchemas))
 	if e.request.EncodedTools = list.encoded; err != nil || !slices.ContainsFunc(list.keys, func(k key) bool { return s.exclusion(e.plan, k) != "" }) {
 		return err
 	}
