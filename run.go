@@ -137,6 +137,11 @@ func (r *Run) Wait(ctx context.Context) (Result, error) {
 	default:
 		return Result{}, ctx.Err()
 	}
+	return r.outcome(ctx)
+}
+
+// outcome implements Wait for a handle that has ended. Its large frame is not on the stack while Wait blocks.
+func (r *Run) outcome(ctx context.Context) (Result, error) {
 	result, started, err := r.result()
 	if result.State != StateSuspended || started.Client != "" || !r.reportedSuspension.Swap(true) {
 		return result, err

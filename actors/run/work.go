@@ -73,7 +73,7 @@ func (r *run) askModel(e askModel) {
 		memo = &r.machine.turn.memo
 	}
 	account := r.deps.Memory.Open(r.drive.Scope.Tenant, "")
-	port := modelcall.Loading{Port: r.withTreeLimits(r.meteredModel()), Load: r.store.document}
+	port := &modelcall.Loading{Port: r.withTreeLimits(r.meteredModel()), Load: r.store.document}
 	caller := modelcall.Caller{Port: port, OnText: follower.Said, OnReset: func() { resetText(follower) }, Now: r.deps.Clock}
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) ([]journal.Entry, error) {

@@ -52,29 +52,38 @@ func (e *Enforcer) NewStep(port model.Port, limits spec.Limits, state *journal.S
 
 // Generate implements [model.Port]. Calls must not overlap.
 func (s *Step) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	f, err := s.admit(ctx, &request)
+	if err != nil {
+		return model.Response{}, err
+	}
+	if f == nil {
+		return s.port.Generate(ctx, request, onText)
+	}
+	return s.send(ctx, f, onText)
+}
+
+// admit checks a request against the limits and the budget. It returns nil if the request need not be metered.
+func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, error) {
 	endpoint, budget := cmp.Or(request.Endpoint, policy.DefaultModel), s.enforcer.Budget(request.Tenant)
 	price, priced := FindPrice((*s.enforcer.prices.Load())[endpoint], request.Model)
 	switch {
 	case priced:
 	case policy.LimitsCost(s.limits, budget):
-		return model.Response{}, failure.New(failure.KindBudgetExceeded, fmt.Sprintf(
+		return nil, failure.New(failure.KindBudgetExceeded, fmt.Sprintf(
 			"model %q has no price, so max_cost cannot be enforced; add it to the prices of model endpoint %q", request.Model, endpoint), nil)
 	case s.limits.MaxTokens == 0 && budget == model.Budget{}:
-		return s.port.Generate(ctx, request, onText)
+		return nil, nil
 	}
 	unrecorded := s.unrecorded()
 	err := checkRun(s.limits, s.recorded.Add(unrecorded))
 	if err == nil && budget != (model.Budget{}) {
-		err = s.enforcer.reserve(ctx, journal.Reservation{Tenant: request.Tenant, RunID: s.runID, Seq: s.seq, Spend: worstCase(request, price)}, unrecorded)
+		err = s.enforcer.reserve(ctx, journal.Reservation{Tenant: request.Tenant, RunID: s.runID, Seq: s.seq, Spend: worstCase(*request, price)}, unrecorded)
 	}
-	if err != nil {
-		return model.Response{}, err
-	}
-	return s.send(ctx, request, price, onText)
+	return &flight{request: *request, price: price}, err
 }
 
-func (s *Step) send(ctx context.Context, request model.Request, price model.Price, onText func(string)) (model.Response, error) {
-	f := &flight{request: request, price: price}
+func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.Response, error) {
+	request, price := &f.request, f.price
 	if !s.update(func() { s.flight, s.metered = f, true }) {
 		return model.Response{}, context.Canceled
 	}
@@ -90,7 +99,7 @@ func (s *Step) send(ctx context.Context, request model.Request, price model.Pric
 			reset()
 		}
 	}
-	response, err := s.port.Generate(ctx, request, func(delta string) {
+	response, err := s.port.Generate(ctx, *request, func(delta string) {
 		s.update(func() { f.delivered += len(delta) })
 		if onText != nil {
 			onText(delta)
@@ -99,13 +108,13 @@ func (s *Step) send(ctx context.Context, request model.Request, price model.Pric
 	s.update(func() {
 		s.flight = nil
 		if response.ExtraUsage.Tokens() > 0 {
-			s.charges = append(s.charges, charge{entry: chargeFor(request, price, response.ExtraUsage, 0)})
+			s.charges = append(s.charges, charge{entry: chargeFor(*request, price, response.ExtraUsage, 0)})
 		}
 		if err != nil {
 			failed()
 			return
 		}
-		s.charges = append(s.charges, charge{chargeFor(request, price, response.Usage, responseBytes(response)), true})
+		s.charges = append(s.charges, charge{chargeFor(*request, price, response.Usage, responseBytes(response)), true})
 	})
 	return response, err
 }

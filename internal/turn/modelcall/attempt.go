@@ -6,16 +6,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
-// attempt is the state of one call of [Caller.Do].
+// attempt is the state of one call of [Caller.Do]. It holds the request and the response, and only short functions
+// wait for the port, because every waiting Run pays for the stack of those functions.
 type attempt struct {
 	Caller
 	step Step
+	// request is the request for the current model, and response the latest response to it.
+	request  model.Request
+	response model.Response
 	// delivered reports that OnText has received text since the last reset.
 	delivered bool
 	// discarded holds the usage of responses that are not recorded.
@@ -24,22 +29,19 @@ type attempt struct {
 	refusals []journal.ModelCallFinished
 }
 
-// try performs the step with one model. It returns a response or a compaction.
-func (a *attempt) try(ctx context.Context, request model.Request) (journal.Entry, error) {
-	if expected := a.step.expectedOverflow(request); expected != nil {
-		if entry, err := a.makeRoom(ctx, request, expected); entry != nil || err != nil {
-			return entry, err
-		}
+// try performs the step with the current model. It returns a response or a compaction.
+func (a *attempt) try(ctx context.Context) (journal.Entry, error) {
+	if entry, err := a.makeRoom(ctx); entry != nil || err != nil {
+		return entry, err
 	}
 	started := a.Now()
-	response, err := a.stream(ctx, request)
-	if err == nil && isEmpty(response) && !a.step.filledWindow(request, response) {
-		a.discard(request.Endpoint, request.Model, response.Usage)
-		a.resetText()
-		response, err = a.stream(ctx, request)
+	err := a.stream(ctx)
+	if err == nil && isEmpty(&a.response) && !a.filledWindow() {
+		a.discardResponse()
+		err = a.stream(ctx)
 	}
 	if overflow, ok := errors.AsType[*model.ContextOverflow](err); ok {
-		if entry, err := a.compact(ctx, a.step, request, overflow); entry != nil || err != nil {
+		if entry, err := a.compact(ctx, overflow); entry != nil || err != nil {
 			return entry, err
 		}
 		return nil, tooLarge(err)
@@ -47,40 +49,45 @@ func (a *attempt) try(ctx context.Context, request model.Request) (journal.Entry
 	if err != nil {
 		return nil, err
 	}
-	if a.step.filledWindow(request, response) {
-		response.Cut = provider.CutWindow
-		if entry, err := a.compactAfter(ctx, request, response); entry != nil || err != nil {
+	if a.filledWindow() {
+		a.response.Cut = provider.CutWindow
+		if entry, err := a.compactAfter(ctx); entry != nil || err != nil {
 			return entry, err
 		}
 	}
-	finished := a.step.Record(request, response)
-	finished.Empty, finished.DurationMS = isEmpty(response), a.Now().Sub(started).Milliseconds()
+	return a.record(started), nil
+}
+
+// record returns the entry of the response.
+func (a *attempt) record(started time.Time) journal.Entry {
+	finished := a.step.Record(a.request, a.response)
+	finished.Empty, finished.DurationMS = isEmpty(&a.response), a.Now().Sub(started).Milliseconds()
 	if finished.Refusal != "" && finished.Cut == "" && a.step.Spec.OutputSchema != "" {
 		finished.Cut = "the model refused to produce the output" // asking for a repair would not help
 	}
 	if finished.Refusal != "" && finished.Cut != "" {
 		finished.Cut += ": " + finished.Refusal // Cut becomes the Run's error
 	}
-	return finished, nil
+	return finished
 }
 
 // isEmpty reports whether a response ended normally without any content other than reasoning.
-func isEmpty(response model.Response) bool {
+func isEmpty(response *model.Response) bool {
 	isMedia := func(part model.Part) bool { return part.Type == model.PartImage || part.Type == model.PartFile }
 	return len(response.ToolCalls) == 0 && response.Cut == "" && response.Refusal == "" &&
 		strings.TrimSpace(withoutReasoning(response.Text)) == "" && !slices.ContainsFunc(response.Parts, isMedia)
 }
 
-// stream sends a request and passes its text to OnText. If the request fails after delivering text, it calls
+// stream sends the request and passes its text to OnText. If the request fails after delivering text, it calls
 // OnReset.
-func (a *attempt) stream(ctx context.Context, request model.Request) (model.Response, error) {
-	request.OnReset = a.resetText
-	response, err := a.Port.Generate(ctx, request, a.deliver)
-	if err != nil && ctx.Err() == nil {
+func (a *attempt) stream(ctx context.Context) (err error) {
+	a.request.OnReset = a.resetText
+	a.response, err = a.Port.Generate(ctx, a.request, a.deliver)
+	if a.request.OnReset = nil; err != nil && ctx.Err() == nil {
 		a.resetText()
 	}
-	a.discard(request.Endpoint, request.Model, response.ExtraUsage)
-	return response, withKind(err)
+	a.discard(a.request.Endpoint, a.request.Model, a.response.ExtraUsage)
+	return withKind(err)
 }
 
 func (a *attempt) deliver(delta string) {
@@ -99,6 +106,22 @@ func (a *attempt) discard(endpoint, name string, usage model.Usage) {
 	if usage != (model.Usage{}) {
 		a.discarded = append(a.discarded, journal.ModelCallDiscarded{Endpoint: endpoint, Model: name, Usage: usage})
 	}
+}
+
+func (a *attempt) discardResponse() {
+	a.discard(a.request.Endpoint, a.request.Model, a.response.Usage)
+	a.resetText()
+}
+
+// passOver sets an entry aside if it is a refusal, and reports whether it was.
+func (a *attempt) passOver(entry journal.Entry) bool {
+	response, ok := entry.(journal.ModelCallFinished)
+	if !ok || response.Refusal == "" {
+		return false
+	}
+	a.refusals = append(a.refusals, response)
+	a.resetText()
+	return true
 }
 
 // lastRefusal returns the entries of a step in which the models after the last refusal failed with err.

@@ -64,17 +64,9 @@ func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 	a := &attempt{Caller: c, step: step}
 	candidates := step.Spec.Model.Candidates()
 	for i, candidate := range candidates {
-		request := step.request(candidate)
-		if candidate.Endpoint != candidates[0].Endpoint {
-			request.ExtraBody = nil // it is specific to one provider
-		}
-		if i < len(candidates)-1 {
-			request.Attempts = cmp.Or(request.Attempts, attemptsBeforeFallback)
-		}
-		entry, err := a.try(ctx, request)
-		if response, ok := entry.(journal.ModelCallFinished); ok && response.Refusal != "" && i < len(candidates)-1 {
-			a.refusals = append(a.refusals, response)
-			a.resetText()
+		a.selectModel(candidates, i)
+		entry, err := a.try(ctx)
+		if i < len(candidates)-1 && a.passOver(entry) {
 			continue
 		}
 		switch {
@@ -96,6 +88,17 @@ func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 		return a.lastRefusal(joinFailures(errs)), nil
 	}
 	return nil, joinFailures(errs)
+}
+
+// selectModel builds the request for candidates[i].
+func (a *attempt) selectModel(candidates []spec.Fallback, i int) {
+	a.request = a.step.request(candidates[i])
+	if candidates[i].Endpoint != candidates[0].Endpoint {
+		a.request.ExtraBody = nil // it is specific to one provider
+	}
+	if i < len(candidates)-1 {
+		a.request.Attempts = cmp.Or(a.request.Attempts, attemptsBeforeFallback)
+	}
 }
 
 // joinFailures combines the errors of a model and its fallbacks.

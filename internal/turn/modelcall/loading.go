@@ -27,12 +27,19 @@ type Loading struct {
 }
 
 // Generate implements [model.Port]. The oldest media beyond maxMediaBytes become placeholders.
-func (l Loading) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	stored, text, media := plan(&request)
+func (l *Loading) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	if err := l.load(ctx, &request); err != nil {
+		return model.Response{}, err
+	}
+	return l.Port.Generate(ctx, request, onText)
+}
+
+func (l *Loading) load(ctx context.Context, request *model.Request) error {
+	stored, text, media := plan(request)
 	account := memory.From(ctx)
 	account.Reset()
 	if err := account.Charge(ctx, text*textCopies+media*mediaCopies); err != nil {
-		return model.Response{}, err
+		return err
 	}
 	account.AllowResponse()
 	loaded := map[string][]byte{}
@@ -40,13 +47,13 @@ func (l Loading) Generate(ctx context.Context, request model.Request, onText fun
 		if loaded[part.Digest] == nil {
 			data, err := l.Load(ctx, part.Digest)
 			if _, missing := errors.AsType[*journal.UnknownDocument](err); err != nil && !missing {
-				return model.Response{}, err
+				return err
 			}
 			loaded[part.Digest] = data
 		}
 		part.Data, part.StoredBytes = loaded[part.Digest], 0
 	}
-	return l.Port.Generate(ctx, request, onText)
+	return nil
 }
 
 func hasStoredPart(message model.Message) bool {

@@ -82,12 +82,17 @@ func textTokens(request model.Request, messages ...model.Message) int {
 // errExceedsWindow marks a request that no fallback can take either, because all share context_tokens.
 var errExceedsWindow = errors.New("the request exceeds context_tokens")
 
-// makeRoom compacts the history for a request that is expected to overflow. It returns nil if the request can
+// makeRoom compacts the history if the request is expected to overflow. It returns nil if the request can
 // be sent as it is, and fails if it cannot be made to fit. Sending it would let a server truncate it silently.
-func (a *attempt) makeRoom(ctx context.Context, request model.Request, expected *model.ContextOverflow) (journal.Entry, error) {
+func (a *attempt) makeRoom(ctx context.Context) (journal.Entry, error) {
+	request := a.request
+	expected := a.step.expectedOverflow(request)
+	if expected == nil {
+		return nil, nil
+	}
 	window, tokens := a.step.Spec.Model.ContextTokens, textTokens(request, a.step.History.Task())
 	if tokens <= window {
-		if entry, err := a.compact(ctx, a.step, request, expected); entry != nil || err != nil {
+		if entry, err := a.compact(ctx, expected); entry != nil || err != nil {
 			return entry, err
 		}
 		if tokens = textTokens(request, request.Messages...); tokens <= window {
@@ -99,13 +104,14 @@ func (a *attempt) makeRoom(ctx context.Context, request model.Request, expected 
 		"shorten the input or instructions, offer fewer tools, or raise context_tokens", tokens, window), errExceedsWindow)
 }
 
-// filledWindow reports whether a response stopped because the context window was full. Most servers report
+// filledWindow reports whether the response stopped because the context window was full. Most servers report
 // that like the output limit, and some like a complete response.
-func (s Step) filledWindow(request model.Request, response model.Response) bool {
+func (a *attempt) filledWindow() bool {
+	response := &a.response
 	if response.Usage.Output == nil {
 		return false
 	}
-	window, limit := int64(s.Spec.Model.ContextTokens), int64(request.MaxOutputTokens)
+	window, limit := int64(a.step.Spec.Model.ContextTokens), int64(a.request.MaxOutputTokens)
 	output, total := *response.Usage.Output, response.Usage.Tokens()
 	switch {
 	case limit > 0 && output >= limit, response.Refusal != "":
@@ -123,14 +129,13 @@ func (s Step) filledWindow(request model.Request, response model.Response) bool 
 
 // compactAfter discards a response that filled the context window, and compacts the history. It returns nil
 // if the history cannot be shortened, or if that was already tried for this response.
-func (a *attempt) compactAfter(ctx context.Context, request model.Request, response model.Response) (journal.Entry, error) {
+func (a *attempt) compactAfter(ctx context.Context) (journal.Entry, error) {
 	if a.step.Meter.compacted {
 		return nil, nil
 	}
-	entry, err := a.compact(ctx, a.step, request, &model.ContextOverflow{})
+	entry, err := a.compact(ctx, &model.ContextOverflow{})
 	if entry != nil || err != nil {
-		a.discard(request.Endpoint, request.Model, response.Usage)
-		a.resetText()
+		a.discardResponse()
 	}
 	return entry, err
 }
@@ -145,7 +150,8 @@ func fixedSize(request model.Request) int {
 }
 
 // compact returns the entry that shortens the history, or nil if it cannot be shortened.
-func (c Caller) compact(ctx context.Context, step Step, request model.Request, overflow *model.ContextOverflow) (journal.Entry, error) {
+func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow) (journal.Entry, error) {
+	step, request := &a.step, a.request
 	fixed, size := fixedSize(request), step.History.Size()
 	window := fixed + size
 	if overflow.Limit > 0 && overflow.Tokens > overflow.Limit {
@@ -155,7 +161,7 @@ func (c Caller) compact(ctx context.Context, step Step, request model.Request, o
 	// history. Give it at least half of its proportional share.
 	room := max(window-fixed, window*size/max(fixed+size, 1)/2)
 
-	writer := summarizer{port: c.Port, base: request, chunk: window / 2}
+	writer := summarizer{port: a.Port, base: request, chunk: window / 2}
 	next, err := step.History.Compact(room, func(previous, transcript string, limit int) (string, error) {
 		return writer.summarize(ctx, previous, transcript, limit)
 	})

@@ -87,9 +87,10 @@ func (b *toolBisection) probe(ctx context.Context, tools []model.Tool) *provider
 	probe.request.Tools, probe.request.MaxOutputTokens, probe.request.OutputSchema = tools, probeTokens, nil
 	request, err := probe.encode(ctx, b.plan)
 	if err == nil {
-		var response model.Response
-		response, _, err = request.send(ctx, probe.newCall(nil))
-		b.extra = b.extra.Add(response.Usage)
+		var response *model.Response
+		if response, _, err = request.send(ctx, probe.newCall(nil)); err == nil {
+			b.extra = b.extra.Add(response.Usage)
+		}
 	}
 	switch rejection, ok := errors.AsType[*provider.Rejection](err); {
 	case ok && rejection.Class == provider.Invalid:

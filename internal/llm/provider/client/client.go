@@ -95,13 +95,15 @@ func (c *Client) Reach(ctx context.Context) error { return c.primary.Endpoint.Re
 // Generate implements [model.Port].
 func (c *Client) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	s := c.newSession(request, provider.KeyFrom(ctx) != nil)
-	response, err := s.generate(ctx, onText)
-	response.ExtraUsage = s.extra
-	return response, err
+	err := s.generate(ctx, onText)
+	if s.whole.ExtraUsage = s.extra; err != nil {
+		return model.Response{ExtraUsage: s.extra}, err
+	}
+	return s.whole, nil
 }
 
 // respond sends the session's request, and adapts it until the endpoint accepts it.
-func (s *session) respond(ctx context.Context, onText func(string)) (response model.Response, paused bool, err error) {
+func (s *session) respond(ctx context.Context, onText func(string)) (response *model.Response, paused bool, err error) {
 	current, err := s.encode(ctx, s.firstPlan())
 	call := s.newCall(onText)
 	for remaining := maxAdaptations + len(s.request.Tools); err == nil; remaining-- {
@@ -125,7 +127,7 @@ func (s *session) newCall(onText func(string)) *endpoint.Call {
 }
 
 // send sends the request without adapting it.
-func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response model.Response, paused bool, err error) {
+func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *model.Response, paused bool, err error) {
 	var decoder Decoder
 	call.Begin = func() endpoint.Answer { decoder = e.newDecoder(); return decoder }
 	call.Body, call.Open, call.Length = nil, e.open, e.length
@@ -133,9 +135,9 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response model
 		call.Body, call.Open = e.body.text, nil
 	}
 	if err := e.api.Endpoint.Send(ctx, call); err != nil {
-		return model.Response{}, false, err
+		return nil, false, err
 	}
-	return e.finish(decoder.Response()), decoder.Paused(), nil
+	return e.finish(decoder), decoder.Paused(), nil
 }
 
 // adapt returns the request to send after one that failed with cause. It tries the remedies in order, and takes

@@ -18,38 +18,44 @@ func isPausedPart(part model.Part) bool {
 	return part.Type == model.PartState && part.Name == PartPaused
 }
 
-// generate returns a whole response. If the endpoint pauses it, generate sends the content back and joins the
+// generate completes s.whole. If the endpoint pauses the response, generate sends the content back and joins the
 // continuations.
-func (s *session) generate(ctx context.Context, onText func(string)) (model.Response, error) {
-	var whole model.Response
+func (s *session) generate(ctx context.Context, onText func(string)) error {
 	if reset := s.request.OnReset; reset != nil && onText != nil {
 		s.request.OnReset = func() {
-			if reset(); whole.Text != "" {
-				onText(whole.Text) // only the continuation is repeated
+			if reset(); s.whole.Text != "" {
+				onText(s.whole.Text) // only the continuation is repeated
 			}
 		}
 	}
 	for pauses := 0; ; pauses++ {
 		response, paused, err := s.respond(ctx, onText)
-		if err != nil {
-			return model.Response{}, err
+		if err != nil || !s.join(response, paused, pauses) {
+			return err
 		}
-		message := model.Message{Role: model.RoleAssistant, Text: response.Text, Parts: response.Parts}
-		if pauses == 0 && !paused {
-			return response, nil
-		}
-		if response.Parts == nil && response.Text != "" {
-			response.Parts = []model.Part{{Type: model.PartText, Text: response.Text}}
-		}
-		response.Text, response.Parts = whole.Text+response.Text, slices.DeleteFunc(slices.Concat(whole.Parts, response.Parts), isPausedPart)
-		whole = response
-		if paused && len(whole.ToolCalls) > 0 { // the results of the calls continue the turn
-			whole.Cut, paused = "", false
-		}
-		if !paused || pauses == maxPauses {
-			return whole, nil
-		}
-		s.extra = s.extra.Add(response.Usage)
-		s.request.Messages = append(slices.Clip(s.request.Messages), message)
 	}
+}
+
+// join adds a response that follows the given number of pauses to s.whole. It reports whether the request must be sent
+// again, for a continuation.
+func (s *session) join(response *model.Response, paused bool, pauses int) bool {
+	if pauses == 0 && !paused {
+		s.whole = *response
+		return false
+	}
+	message := model.Message{Role: model.RoleAssistant, Text: response.Text, Parts: response.Parts}
+	if response.Parts == nil && response.Text != "" {
+		response.Parts = []model.Part{{Type: model.PartText, Text: response.Text}}
+	}
+	response.Text, response.Parts = s.whole.Text+response.Text, slices.DeleteFunc(slices.Concat(s.whole.Parts, response.Parts), isPausedPart)
+	s.whole = *response
+	if paused && len(s.whole.ToolCalls) > 0 { // the results of the calls continue the turn
+		s.whole.Cut, paused = "", false
+	}
+	if !paused || pauses == maxPauses {
+		return false
+	}
+	s.extra = s.extra.Add(response.Usage)
+	s.request.Messages = append(slices.Clip(s.request.Messages), message)
+	return true
 }

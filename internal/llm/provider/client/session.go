@@ -27,6 +27,8 @@ type session struct {
 	// scope also identifies the tenant.
 	shared, scope key
 	ownKey        bool
+	// whole is the response so far.
+	whole model.Response
 	// extra is [model.Response.ExtraUsage].
 	extra model.Usage
 	// probes counts the requests that searched for rejected tools.
@@ -230,7 +232,8 @@ func hasFreshIDs(calls []model.ToolCall, history []model.Message) bool {
 }
 
 // finish completes a decoded response.
-func (e *encoded) finish(response model.Response) model.Response {
+func (e *encoded) finish(decoder Decoder) *model.Response {
+	response := new(decoder.Response())
 	response.RequestBytes, response.OmittedTools = e.length, e.omitted
 	response.Usage.CacheWrite1h = e.oneHourWrites(response.Usage)
 	if response.Cut == "" && e.reachedLimit(response.Usage) {
