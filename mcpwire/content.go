@@ -10,7 +10,7 @@ import (
 // retains the raw bytes.
 func (s *Session) readResult(raw []byte, verbatim bool) (*messages.ToolResult, error) {
 	fields, err := mcpresult.Split(raw)
-	if err != nil || !rawjson.IsObject(raw) {
+	if err != nil {
 		return nil, s.options.malformed("returned a malformed tool result", err)
 	}
 	switch text, ok := rawjson.String(fields.Type); {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"hash/maphash"
 	"maps"
 	"slices"
 
@@ -64,15 +65,25 @@ type writer struct {
 	// seqs caches the last sequence number of each log; other processes may have appended since. documents
 	// caches the digests that are stored. Both are cleared when they exceed maxCached.
 	seqs      map[string]int64
-	documents map[string]bool
+	documents map[documentKey]struct{}
 	// offers has an entry for each agent's Run that this writer started, until the Run's scheduling state
 	// changes. Its value is the offer document that the Run is known to reference, or "".
 	offers map[string]string
 }
 
+// documentKey is a 128-bit hash of a digest, and a fifth of its size. The seeds are random, so a tenant cannot choose
+// documents that collide.
+type documentKey [2]uint64
+
+var documentSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+
+func keyOf(digest string) documentKey {
+	return documentKey{maphash.String(documentSeeds[0], digest), maphash.String(documentSeeds[1], digest)}
+}
+
 func newWriter(database *pgdatabase.Database) *writer {
 	return &writer{
-		database: database, features: sqljournal.New(adapter{database}), seqs: map[string]int64{}, documents: map[string]bool{},
+		database: database, features: sqljournal.New(adapter{database}), seqs: map[string]int64{}, documents: map[documentKey]struct{}{},
 		offers: map[string]string{},
 	}
 }
@@ -177,7 +188,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 		return nil, err
 	}
 	for _, digest := range rows.digests {
-		w.documents[digest] = true
+		w.documents[keyOf(digest)] = struct{}{}
 	}
 	for _, i := range accepted {
 		if appends[i].Rests() {
@@ -244,7 +255,7 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 
 // rows holds what one commit writes.
 type rows struct {
-	known map[string]bool
+	known map[documentKey]struct{}
 	// offers is the writer's cache of that name, which is cleared if the commit fails.
 	offers    map[string]string
 	first     []*group.Append
@@ -264,7 +275,7 @@ type standing struct {
 	changedAt int64
 }
 
-func newRows(known map[string]bool, offers map[string]string) *rows {
+func newRows(known map[documentKey]struct{}, offers map[string]string) *rows {
 	return &rows{known: known, offers: offers, standings: map[string]standing{}}
 }
 
@@ -272,7 +283,7 @@ func (r *rows) add(one *group.Append) {
 	r.records = append(r.records, one)
 	for _, record := range one.Records {
 		for _, document := range record.Documents {
-			if !r.known[document.Digest] {
+			if _, known := r.known[keyOf(document.Digest)]; !known {
 				r.documents = append(r.documents, document)
 			}
 		}

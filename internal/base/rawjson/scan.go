@@ -3,7 +3,7 @@ package rawjson
 
 import (
 	"bytes"
-	"encoding/binary"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -68,29 +68,8 @@ func (c *cursor) text() ([]byte, error) {
 		if slashes%2 == 0 {
 			return c.data[start:end], nil
 		}
-		c.skipEscapedQuotes()
+		c.at += SimpleLen(c.data[c.at:])
 	}
-}
-
-// skipEscapedQuotes advances within a string, eight bytes at a time, while each quote follows
-// exactly one backslash. That is the common case of JSON inside text. c.at must be at least 2.
-func (c *cursor) skipEscapedQuotes() {
-	data, at := c.data, c.at
-	for ; at+8 <= len(data); at += 8 {
-		window := data[at-2 : at+8]
-		if equalBytes(window[2:], '"')&^(equalBytes(window[1:], '\\')&^equalBytes(window, '\\')) != 0 {
-			break
-		}
-	}
-	c.at = at
-}
-
-// equalBytes compares the first eight bytes of data with b. In the result, the high bit of each matching byte
-// is set.
-func equalBytes(data []byte, b uint64) uint64 {
-	const lowBits = 0x7f7f7f7f7f7f7f7f
-	word := binary.LittleEndian.Uint64(data) ^ b*0x0101010101010101
-	return ^((word&lowBits + lowBits) | word | lowBits)
 }
 
 // value consumes one value and returns it.
@@ -149,6 +128,30 @@ func isScalar(b byte) bool {
 // EachMember visits the members of a JSON object in order; a duplicate name is
 // visited each time. Values share memory with object.
 func EachMember(object []byte, visit func(name, value []byte)) error {
+	return eachMember(object, false, visit)
+}
+
+// EachValidMember is like [EachMember], but also fails if object is not valid JSON.
+func EachValidMember(object []byte, visit func(name, value []byte)) error {
+	return eachMember(object, true, visit)
+}
+
+// checkedValue is like value. If validate is true, it also rejects a value that is invalid inside.
+func (c *cursor) checkedValue(validate bool) ([]byte, error) {
+	if !validate {
+		return c.value()
+	}
+	c.next()
+	start := c.at
+	if c.validValue(0) {
+		return c.data[start:c.at], nil
+	}
+	c.at = start
+	_, err := c.value() // it reports excessive depth
+	return nil, cmp.Or(err, errNotJSON)
+}
+
+func eachMember(object []byte, validate bool, visit func(name, value []byte)) error {
 	c := cursor{data: object}
 	if !c.pass('{') {
 		return errNotJSON
@@ -161,9 +164,13 @@ func EachMember(object []byte, visit func(name, value []byte)) error {
 		if err != nil {
 			return err
 		}
+		quoted := c.data[c.at-len(name)-2 : c.at]
+		if validate && !Valid(quoted) {
+			return errNotJSON
+		}
 		if bytes.IndexByte(name, '\\') >= 0 {
 			var decoded string
-			if json.Unmarshal(c.data[c.at-len(name)-2:c.at], &decoded) != nil {
+			if json.Unmarshal(quoted, &decoded) != nil {
 				return errNotJSON
 			}
 			name = []byte(decoded)
@@ -171,7 +178,7 @@ func EachMember(object []byte, visit func(name, value []byte)) error {
 		if !c.pass(':') {
 			return errNotJSON
 		}
-		value, err := c.value()
+		value, err := c.checkedValue(validate)
 		if err != nil {
 			return err
 		}

@@ -56,7 +56,6 @@ func (c *cursor) validItems(closing byte, depth int) bool {
 var shortEscapes = [256]bool{'"': true, '\\': true, '/': true, 'b': true, 'f': true, 'n': true, 'r': true, 't': true}
 
 func (c *cursor) validString() bool {
-	const ones, highBits = 0x0101010101010101, 0x8080808080808080
 	data := c.data
 	for i := c.at + 1; i < len(data); {
 		if i+8 <= len(data) {
@@ -77,6 +76,8 @@ func (c *cursor) validString() bool {
 			return false
 		case b != '\\':
 			i++
+		case i+1 < len(data) && (data[i+1] == '"' || data[i+1] == 'n'):
+			i += 2 + SimpleLen(data[i+2:])
 		case i+1 < len(data) && shortEscapes[data[i+1]]:
 			i += 2
 		case i+5 < len(data) && data[i+1] == 'u' && len(bytes.TrimLeft(data[i+2:i+6], "0123456789abcdefABCDEF")) == 0:

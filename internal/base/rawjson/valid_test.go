@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
 )
 
 const sample = `{"text":"é\"\\\\\" and\n\u00e9 plain words, \\","":[0,-1.5e3,12,true,null,{},[]],"k\"":"v"} `
@@ -14,6 +16,9 @@ func checkValid(t *testing.T, text []byte) {
 	want := json.Valid(text)
 	if Valid(text) != want {
 		t.Fatalf("Valid(%q) = %v", text, !want)
+	}
+	if err := EachValidMember(text, func(_, _ []byte) {}); len(text) < DepthLimit && (err == nil) != (want && FirstByte(text) == '{') {
+		t.Fatalf("EachValidMember(%q) = %v", text, err)
 	}
 	fast, scanner := cursor{data: text}, cursor{data: text}
 	if _, err := scanner.value(); want && len(text) < DepthLimit && (err != nil || !fast.validValue(0) || fast.at != scanner.at) {
@@ -29,6 +34,15 @@ func TestValid_AgreesWithStandardLibraryOnEachMutation(t *testing.T) {
 			checkValid(t, []byte(sample[:at]+string([]byte{byte(b)})+sample[at:]))
 		}
 	}
+}
+
+func TestValid_AgreesWithStandardLibraryOnDenseEscapes(t *testing.T) {
+	pieces := rapid.SampledFrom([]string{`\"`, `\"`, `\n`, `a`, `n`, `words`, `é`, `\\`, `\t`, `\u00e9`})
+	damage := rapid.SampledFrom([]string{"", "", `\`, `"`, "\n", `\x`, `\u00`})
+	rapid.Check(t, func(r *rapid.T) {
+		before, after := rapid.SliceOfN(pieces, 0, 30).Draw(r, "before"), rapid.SliceOfN(pieces, 0, 30).Draw(r, "after")
+		checkValid(t, []byte(`["`+strings.Join(before, "")+damage.Draw(r, "damage")+strings.Join(after, "")+`","next element"]`))
+	})
 }
 
 func FuzzValid(f *testing.F) {

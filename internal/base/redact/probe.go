@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 const (
@@ -11,13 +13,13 @@ const (
 	probeBytes = 32
 	// gramBytes is the length of the substrings by which a [gramFilter] recognizes a pattern. No pattern is shorter.
 	gramBytes = minWord
-	// gramBits is the size of a substring's hash.
+	// gramBits is the size of each of a substring's two hashes.
 	gramBits = 12
 )
 
 // gramFilter lets one pass over a text rule out all patterns, although it reads only part of the text.
 type gramFilter struct {
-	// seen has a bit for the hash of each substring of gramBytes in the patterns.
+	// seen is a Bloom filter of each substring of gramBytes in the patterns.
 	seen [1 << gramBits / 64]uint64
 	// stride is the distance between the positions that are checked. Each occurrence of a pattern covers one.
 	stride int
@@ -27,9 +29,12 @@ type gramFilter struct {
 
 func (p pattern) tail() []byte { return p.text[max(0, len(p.text)-probeBytes):] }
 
-func hashGram(text []byte) uint32 {
-	return binary.LittleEndian.Uint32(text) * 2654435761 >> (32 - gramBits) // multiplicative hashing
+func hashGram(text []byte) (first, second uint64) {
+	product := uint64(binary.LittleEndian.Uint32(text)) * 0x9e3779b97f4a7c15 // multiplicative hashing
+	return product >> (64 - gramBits), product << gramBits >> (64 - gramBits)
 }
+
+func (f *gramFilter) has(hash uint64) bool { return f.seen[hash/64]&(1<<(hash%64)) != 0 }
 
 func (f *gramFilter) add(text []byte) {
 	grams := len(text) - gramBytes + 1
@@ -37,8 +42,9 @@ func (f *gramFilter) add(text []byte) {
 		f.stride = grams
 	}
 	for i := range grams {
-		hash := hashGram(text[i:])
-		f.seen[hash/64] |= 1 << (hash % 64)
+		first, second := hashGram(text[i:])
+		f.seen[first/64] |= 1 << (first % 64)
+		f.seen[second/64] |= 1 << (second % 64)
 	}
 	f.hasEscapable = f.hasEscapable || bytes.ContainsAny(text, "\"\b\f\n\r\t")
 }
@@ -46,7 +52,7 @@ func (f *gramFilter) add(text []byte) {
 // probe reports whether data contains the tail of a pattern.
 func (s *Set) probe(data []byte) bool {
 	for i := 0; i+gramBytes <= len(data); i += s.filter.stride {
-		if hash := hashGram(data[i:]); s.filter.seen[hash/64]&(1<<(hash%64)) == 0 {
+		if first, second := hashGram(data[i:]); !s.filter.has(first) || !s.filter.has(second) {
 			continue
 		}
 		around := data[max(0, i-probeBytes):min(len(data), i+probeBytes)]
@@ -70,8 +76,9 @@ func (s *Set) mayHide(data []byte) bool {
 		if i < 0 || i+1 == len(data) {
 			return false
 		}
-		if data = data[i+1:]; s.filter.hasEscapable || data[0] != '"' && strings.IndexByte(`\bfnrt`, data[0]) < 0 {
+		if next := data[i+1]; s.filter.hasEscapable || next != '"' && strings.IndexByte(`\bfnrt`, next) < 0 {
 			return true
 		}
+		data = data[i+max(1, rawjson.SimpleLen(data[i:])):]
 	}
 }

@@ -17,7 +17,7 @@ func TestMayOccur_MatchesExhaustiveSearch(t *testing.T) {
 			return
 		}
 		cut := rapid.IntRange(0, len(secret)).Draw(t, "cut")
-		pieces := []string{secret[:cut], secret[cut:], `\`, `\"`, `\n`, `\/`, `\u0061`, "%61", "x", strings.Repeat("x", 2040)}
+		pieces := []string{secret[:cut], secret[cut:], `\`, `\"`, `\n`, `\/`, `\u0061`, "%61", "x", `words \"in\" quotes\n`, strings.Repeat("x", 2040)}
 		data := []byte(strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 8).Draw(t, "data"), ""))
 		want := slices.ContainsFunc(set.patterns, func(p pattern) bool {
 			return bytes.Contains(data, p.tail()) || bytes.Contains(unescape(data), p.tail())

@@ -22,10 +22,10 @@ type Fields struct {
 	unknown, hasError bool
 }
 
-// Split finds the members of a result without decoding them.
+// Split finds the members of a result without decoding them. It fails unless raw is a valid JSON object.
 func Split(raw []byte) (Fields, error) {
 	f := Fields{raw: raw}
-	err := rawjson.EachMember(raw, func(name, value []byte) {
+	err := rawjson.EachValidMember(raw, func(name, value []byte) {
 		switch string(name) {
 		case "content":
 			f.Content = value

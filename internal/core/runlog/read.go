@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -43,6 +44,18 @@ func Abridges(store journal.Store) bool {
 // embedsPager detects a wrapper that is a Pager only because it embeds a built-in store.
 func embedsPager(store journal.Store) bool {
 	t := reflect.TypeOf(store)
+	embeds, known := embedders.Load(t)
+	if !known {
+		embeds = hasPagerField(t)
+		embedders.Store(t, embeds)
+	}
+	return embeds == true
+}
+
+// embedders maps a store's type to the result of hasPagerField, which each append needs.
+var embedders sync.Map
+
+func hasPagerField(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
