@@ -10,11 +10,12 @@
 package messages
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -2545,7 +2546,9 @@ type ConnectionStatus struct {
 	// The cluster node that holds the connection. The node that collects the list sets it.
 	Node string `protobuf:"bytes,20,opt,name=node,proto3" json:"node,omitempty"`
 	// A target that the connection has served, if ListConnections asked for it. An older node omits it.
-	Target        *Target `protobuf:"bytes,21,opt,name=target,proto3" json:"target,omitempty"`
+	Target *Target `protobuf:"bytes,21,opt,name=target,proto3" json:"target,omitempty"`
+	// The routed messages that the connection has received, as in ConnectionIdle.
+	Received      uint64 `protobuf:"varint,22,opt,name=received,proto3" json:"received,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2725,6 +2728,13 @@ func (x *ConnectionStatus) GetTarget() *Target {
 		return x.Target
 	}
 	return nil
+}
+
+func (x *ConnectionStatus) GetReceived() uint64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
 }
 
 // Disconnect asks the pool to close connections of a scope; an empty principal
@@ -3426,7 +3436,7 @@ const file_messages_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12E\n" +
 	"\vconnections\x18\x02 \x03(\v2#.psych.messages.v1.ConnectionStatusR\vconnections\x124\n" +
-	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\xed\x05\n" +
+	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\x89\x06\n" +
 	"\x10ConnectionStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x03key\x18\x02 \x01(\v2\x16.psych.messages.v1.KeyR\x03key\x12\x14\n" +
@@ -3452,7 +3462,8 @@ const file_messages_proto_rawDesc = "" +
 	"\vown_session\x18\x13 \x01(\bR\n" +
 	"ownSession\x12\x12\n" +
 	"\x04node\x18\x14 \x01(\tR\x04node\x121\n" +
-	"\x06target\x18\x15 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\"s\n" +
+	"\x06target\x18\x15 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\x12\x1a\n" +
+	"\breceived\x18\x16 \x01(\x04R\breceived\"s\n" +
 	"\n" +
 	"Disconnect\x12\x1d\n" +
 	"\n" +

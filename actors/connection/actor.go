@@ -24,7 +24,7 @@ func Props(key messages.PoolKey, deps Deps) *actor.Props {
 }
 
 // counting returns middleware that counts the messages that the pool routed to this connection, even if
-// handling them fails. The pool compares the count with its own before it closes an idle connection.
+// handling them fails. The pool compares the count with its own before it closes a connection.
 func counting(received *atomic.Uint64) actor.ReceiverMiddleware {
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
@@ -126,6 +126,9 @@ func (c *connection) Receive(ctx actor.Context) {
 		if own, current := c.work.Take(message); current {
 			c.receiveOwn(ctx, own)
 		}
+	}
+	if c.received.Load() != c.status.reported.received && c.work != nil {
+		c.scheduleStatus() // the pool evicts only a connection whose status covers all routed messages
 	}
 }
 

@@ -13,8 +13,7 @@ const statusDelay = 20 * time.Millisecond
 
 // status holds the data that the connection reports to the pool in addition to the machine's state.
 type status struct {
-	// due is true while a report is scheduled. reported is the previous report, kept to suppress duplicates:
-	// most calls finish within statusDelay, and each would otherwise cost the pool a message.
+	// due is true while a report is scheduled. reported is the previous report, kept to suppress duplicates.
 	due      bool
 	reported statusSnapshot
 	// server is the alias in the most recent request.
@@ -33,6 +32,7 @@ type statusSnapshot struct {
 	state, breaker, server, version, lastError string
 	catalogue                                  *messages.Snapshot
 	grant                                      *messages.GrantStatus
+	received                                   uint64
 	running, waiting                           int
 	listing, ownSession                        bool
 }
@@ -79,7 +79,7 @@ func (c *connection) reportStatus(ctx actor.Context) {
 	now := statusSnapshot{
 		state: c.machine.state().String(), breaker: c.breaker.state(), server: c.status.server, version: catalogue.GetProtocolVersion(),
 		catalogue: catalogue, grant: c.status.grant, running: c.machine.running, waiting: c.machine.waiting,
-		listing: c.listing(), ownSession: c.retains(),
+		listing: c.listing(), ownSession: c.retains(), received: c.received.Load(),
 	}
 	if c.machine.lastError != nil {
 		now.lastError = c.machine.lastError.Error()
@@ -99,6 +99,6 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		Etag: catalogue.GetEtag(), CatalogueVersion: catalogue.GetVersion(),
 		CatalogueFetchedUnixMs: catalogue.GetFetchedUnixMs(), CatalogueTtlMs: catalogue.GetTtlMs(),
 		CallsInFlight: int64(now.running), CallsWaiting: int64(now.waiting), Grant: now.grant,
-		Listing: now.listing, OwnSession: now.ownSession,
+		Listing: now.listing, OwnSession: now.ownSession, Received: now.received,
 	})
 }

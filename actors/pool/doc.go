@@ -22,9 +22,10 @@
 //
 // # Limits
 //
-// A full pool evicts an unused connection: one that has no calls, is not dialing or listing tools, and was
-// sent nothing in the last second. It prefers connections without a Run's private session, then those of the
-// requesting tenant, then the least recently used. If all are in use, the request fails with failure.Busy.
+// A full pool evicts an unused connection: one that has no calls, is not dialing or listing tools, was sent
+// nothing in the last second, and has reported that it received every message. It prefers connections without a
+// Run's private session, then those of the requesting tenant, then the least recently used. If all are in use,
+// the request fails with failure.Busy.
 // Each tenant has a quota, which leaves capacity for the others, and a tenant at its quota evicts only its own
 // connections.
 //

@@ -29,8 +29,7 @@ const (
 	maxQueued = 1024
 	// maxClosed limits the statuses kept for connections that failed too often.
 	maxClosed = 256
-	// statusLag is the time after which a connection's status is assumed to reflect the last message routed to
-	// it.
+	// statusLag is the time after which a connection is assumed to have started the work for its last message.
 	statusLag = time.Second
 	// lostAfter is the time after which a routed message that has not arrived counts as lost.
 	lostAfter = time.Minute
@@ -186,9 +185,13 @@ func (m *machine) evictIfFull(tenant string, now time.Time) ([]effect, error) {
 }
 
 func (e *entry) unused(now time.Time) bool {
-	return e.state == Running && now.Sub(e.lastUsed) >= statusLag &&
-		e.status.GetCallsInFlight() == 0 && e.status.GetCallsWaiting() == 0 && !e.status.GetListing() &&
+	return e.state == Running && e.drained(now) && e.status.GetCallsWaiting() == 0 && !e.status.GetListing() &&
 		e.status.GetState() != "connecting"
+}
+
+// hasUndelivered reports whether a routed message may still reach a connection that has received the given number.
+func (e *entry) hasUndelivered(received uint64, now time.Time) bool {
+	return e.routed != received && now.Sub(e.lastUsed) < lostAfter
 }
 
 // evictsBefore reports whether e should be evicted before other to serve tenant. Entries with a Run's private
@@ -215,7 +218,7 @@ func (m *machine) becomeStopping(one *entry) []effect {
 // onIdle stops an idle connection, unless a message to it is still in flight.
 func (m *machine) onIdle(id string, received uint64, now time.Time) []effect {
 	one, known := m.byID[id]
-	if !known || one.routed != received && now.Sub(one.lastUsed) < lostAfter {
+	if !known || one.hasUndelivered(received, now) {
 		return nil
 	}
 	return m.becomeStopping(one)

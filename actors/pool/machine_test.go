@@ -127,7 +127,7 @@ func TestMachine_EvictsSameTenantFirst(t *testing.T) {
 	d.route("b1", request("1"), begin)
 	d.route("a1", request("2"), begin.Add(time.Second))
 	d.route("a2", request("3"), begin.Add(2*time.Second))
-	now := begin.Add(time.Minute)
+	now := begin.Add(time.Hour)
 	expect(t, d.route("a3", request("4"), now), "stop a1", "spawn a3", "route 4 to a3")
 	expect(t, d.route("c1", request("5"), now), "stop b1", "spawn c1", "route 5 to c1")
 	// A stopping connection is neither counted nor evicted again.
@@ -139,7 +139,7 @@ func TestMachine_TenantAtQuotaEvictsOnlyItsOwnConnections(t *testing.T) {
 	d := newFixture(t, 3, "b1", "a1", "a2", "a3", "b2")
 	d.maxPerTenant = 2
 	d.route("b1", request("1"), begin)
-	now := begin.Add(time.Minute)
+	now := begin.Add(time.Hour)
 	d.route("a1", request("2"), now)
 	now = now.Add(time.Millisecond)
 	d.route("a2", request("3"), now)
@@ -158,7 +158,7 @@ func TestMachine_EvictsPrivateSessionsLast(t *testing.T) {
 	d.route("a1", request("1"), begin)
 	d.route("b1", request("2"), begin.Add(time.Second))
 	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready", OwnSession: true})
-	now := begin.Add(time.Minute)
+	now := begin.Add(time.Hour)
 	expect(t, d.route("a2", request("3"), now), "stop b1", "spawn a2", "route 3 to a2")
 	expect(t, d.route("a3", request("4"), now), "stop a1", "spawn a3", "route 4 to a3")
 }
@@ -181,6 +181,17 @@ func TestMachine_DoesNotEvictBusyConnection(t *testing.T) {
 			expect(t, d.route("a2", request("4"), begin.Add(time.Hour)), "stop a1", "spawn a2", "route 4 to a2")
 		})
 	}
+}
+
+func TestMachine_DoesNotEvictConnectionWithOutdatedStatus(t *testing.T) {
+	d := newFixture(t, 1, "a1", "a2")
+	d.route("a1", request("1"), begin)
+	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready", Received: 1})
+	d.route("a1", request("2"), begin)
+	afterStall := begin.Add(10 * time.Second)
+	expect(t, d.route("a2", request("3"), afterStall), "refuse 3: Busy")
+	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready", Received: 2})
+	expect(t, d.route("a2", request("4"), afterStall), "stop a1", "spawn a2", "route 4 to a2")
 }
 
 func TestDisconnect_RespondsAfterAllConnectionsTerminate(t *testing.T) {

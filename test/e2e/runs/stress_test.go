@@ -138,7 +138,7 @@ func TestPool_ServesMoreKeysThanConnections(t *testing.T) {
 		asking.Go(func() {
 			for range 5 {
 				_, err := runtime.Probe(t.Context(), messages.Scope{Tenant: fmt.Sprint("t", i)}, psych.ProbeTarget{URL: server.URL()})
-				// If the process stalls for a second, the pool can evict a connection whose status is late.
+				// If the process stalls for a second, the pool can evict a connection that is about to list tools.
 				if err != nil && failure.KindOf(err) != failure.KindBusy && !errors.Is(err, messages.ErrOwnFault) {
 					t.Errorf("a probe ended %v", err)
 				}
