@@ -37,11 +37,13 @@ const (
 	addDocuments = `INSERT INTO psych_journal.documents (digest, body) SELECT * FROM unnest($1::text[], $2::bytea[]) ON CONFLICT (digest) DO NOTHING`
 	// If the Run was deleted, the subquery yields NULL and the insert fails. It also fails if the Run's ID has
 	// since been reused and the new log is shorter than the one that the writer is appending to.
+	// The subqueries hide the length of the arrays. The server would otherwise plan each small commit again.
 	addRecords = `INSERT INTO psych_journal.records (run, seq, at, type, body, tracked)
 		SELECT (SELECT id FROM psych_journal.runs WHERE run_id = added.run_id COLLATE "C"
 			AND (NOT continues OR (SELECT TRUE FROM psych_journal.records WHERE run = runs.id AND seq = added.seq - 1))
 			FOR KEY SHARE), seq, at, type, body, 1
-		FROM unnest($1::text[], $2::bigint[], $3::bigint[], $4::text[], $5::bytea[], $6::boolean[]) AS added (run_id, seq, at, type, body, continues)`
+		FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[]), (SELECT $3::bigint[]), (SELECT $4::text[]), (SELECT $5::bytea[]),
+			(SELECT $6::boolean[])) AS added (run_id, seq, at, type, body, continues)`
 	setStandings = `UPDATE psych_journal.runs SET status = changed.status, reason = changed.reason, expires_at = 0,
 			suspended_until = changed.suspended_until, waits_for = changed.waits_for, retry_at = changed.retry_at,
 			owner = coalesce(changed.owner, runs.owner), executor = coalesce(changed.executor, runs.executor),
