@@ -312,7 +312,7 @@ func (r *Runtime) Close(ctx context.Context) error {
 		}
 	}
 	r.scheduler.Close(ctx)
-	r.memory.ClearCache()
+	r.memory.DropCached(memory.Scope{})
 	if r.cluster != nil {
 		r.cluster.Leave(ctx)
 	} else {

@@ -25,6 +25,9 @@ type gather struct {
 }
 
 func (m *machine) onGather(asked supervision.Asked, message messages.Question, now time.Time) []effect {
+	if request, ok := message.(*messages.Disconnect); ok { // each node sends one during an erasure
+		m.cache.dropScope(request.GetTenant(), request.GetPrincipal())
+	}
 	made := &gather{asked: asked, message: message, since: now, pending: map[string]*peer{}}
 	id := m.nextID()
 	m.gathers[id] = made

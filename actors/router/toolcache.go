@@ -1,6 +1,7 @@
 package router
 
 import (
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -45,7 +46,27 @@ func newToolCache(limit int) *toolCache {
 // cacheKey identifies the tool list for a request's connection, session and view.
 func cacheKey(one *request) string {
 	req, _ := one.message.(*messages.GetCatalogue)
-	return one.digest + "/" + req.GetTarget().GetSession() + "/" + req.GetView().Digest()
+	key := req.GetTarget().GetKey()
+	return scopePrefix(key.GetTenant(), key.GetPrincipal()) + one.digest + "/" + req.GetTarget().GetSession() + "/" + req.GetView().Digest()
+}
+
+// scopePrefix returns how the keys of a Scope start. A Scope has no control characters. The prefix of a tenant without
+// a principal also matches the keys of its principals.
+func scopePrefix(tenant, principal string) string {
+	if principal == "" {
+		return tenant + "\x00"
+	}
+	return tenant + "\x00" + principal + "\x00"
+}
+
+// dropScope removes the lists of a principal, or of a whole tenant if principal is empty.
+func (k *toolCache) dropScope(tenant, principal string) {
+	prefix := scopePrefix(tenant, principal)
+	for name := range k.lists {
+		if strings.HasPrefix(name, prefix) {
+			k.drop(name)
+		}
+	}
 }
 
 // etag returns the ETag of a cached list, or "".

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -102,4 +103,19 @@ func TestToolCache_TracksSizeWithinLimit(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestToolCache_DropsScopeOnDisconnect(t *testing.T) {
+	m := &machine{cache: newToolCache(1 << 20), gathers: map[string]*gather{}}
+	for _, key := range []*messages.Key{{Tenant: "a"}, {Tenant: "a", Principal: "x"}, {Tenant: "a", Principal: "xy"}, {Tenant: "ab", Principal: "x"}} {
+		m.cache.update(cacheKey(&request{message: &messages.GetCatalogue{Target: &messages.Target{Key: key}}}), listOf("1", "", 10), begin)
+	}
+	for _, step := range []struct {
+		principal string
+		left      int
+	}{{"x", 3}, {"", 1}} {
+		if m.onGather(supervision.Asked{}, &messages.Disconnect{Tenant: "a", Principal: step.principal}, begin); len(m.cache.lists) != step.left {
+			t.Errorf("disconnecting a/%s left %d lists, want %d", step.principal, len(m.cache.lists), step.left)
+		}
+	}
 }

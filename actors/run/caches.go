@@ -8,8 +8,12 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// entryOverhead is the estimated size of a small decoded object, such as a tool or a schema.
-const entryOverhead = 1 << 10
+const (
+	// entryOverhead is the estimated size of a small decoded object, such as a tool or a schema.
+	entryOverhead = 1 << 10
+	// indexedToolBytes is the estimated size of a tool in the search index, which lives as long as its tool list.
+	indexedToolBytes = 4 << 10
+)
 
 // caches holds the resolved tool sets (offers) and compiled schemas that the Runs of one Scope and Version
 // share. Entries are never invalidated. Instead, each use checks the entry against the current inputs.
@@ -68,6 +72,11 @@ func (r *run) storeOffer() {
 		size += proto.Size(server.snapshot) + entryOverhead*len(server.snapshot.GetTools())/2
 	}
 	if m.client == nil {
+		for _, server := range m.turn.newOffer.Servers {
+			if server.Deferred {
+				size += indexedToolBytes * server.ToolCount
+			}
+		}
 		for _, document := range m.turn.newOffer.TurnStarted(r.drive.Scope.Tenant, 0).Documents {
 			size += len(document.Body)
 		}

@@ -70,44 +70,38 @@ func (c Cache[K, V]) Put(scope Scope, key K, value V, bytes int64) {
 	}
 }
 
-// DeleteFunc removes the view's entries for which del returns true. del must not use the budget.
-func (c Cache[K, V]) DeleteFunc(del func(Scope, V) bool) {
-	c.Budget.deleteCached(func(e *cacheEntry) bool {
+// DeleteFunc removes the view's entries of a tenant for which del returns true. An empty tenant matches all, at the
+// cost of visiting the whole cache. del must not use the budget.
+func (c Cache[K, V]) DeleteFunc(tenant string, del func(Scope, V) bool) {
+	c.Budget.deleteCached(tenant, func(e *cacheEntry) bool {
 		_, inView := e.key.(typedKey[K, V])
 		value, _ := e.value.(V)
 		return inView && del(e.scope, value)
 	})
 }
 
-// DropCached removes a Scope's entries from all views. An empty principal matches all of the tenant's principals.
+// DropCached removes a Scope's entries from all views. An empty principal matches all of the tenant's principals, and
+// the zero Scope matches all entries.
 func (b *Budget) DropCached(scope Scope) {
-	h := &b.histories
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	own := h.cache.tenants[scope.Tenant]
-	if own == nil {
-		return
-	}
-	for next := own.Front(); next != nil; {
-		e, _ := next.Value.(*cacheEntry)
-		if next = next.Next(); scope.Principal == "" || e.scope.Principal == scope.Principal {
-			h.cache.remove(e)
-		}
-	}
+	b.deleteCached(scope.Tenant, func(e *cacheEntry) bool { return scope.Principal == "" || e.scope.Principal == scope.Principal })
 }
 
-// ClearCache removes all entries.
-func (b *Budget) ClearCache() { b.deleteCached(func(*cacheEntry) bool { return true }) }
-
-func (b *Budget) deleteCached(del func(*cacheEntry) bool) {
+func (b *Budget) deleteCached(tenant string, del func(*cacheEntry) bool) {
 	if b == nil {
 		return
 	}
 	h := &b.histories
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, e := range h.cache.entries {
-		if del(e) {
+	entries := &h.cache.all
+	if tenant != "" {
+		if entries = h.cache.tenants[tenant]; entries == nil {
+			return
+		}
+	}
+	for next := entries.Front(); next != nil; {
+		e, _ := next.Value.(*cacheEntry)
+		if next = next.Next(); del(e) {
 			h.cache.remove(e)
 		}
 	}

@@ -21,7 +21,7 @@ func fill(cache Cache[string, string], bytes int64, names ...string) {
 func expectCached(t *testing.T, cache Cache[string, string], want ...string) {
 	t.Helper()
 	var got []string
-	cache.DeleteFunc(func(_ Scope, value string) bool { got = append(got, value); return false })
+	cache.DeleteFunc("", func(_ Scope, value string) bool { got = append(got, value); return false })
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("the cache has %v, want %v", got, want)
 	}
@@ -29,7 +29,7 @@ func expectCached(t *testing.T, cache Cache[string, string], want ...string) {
 
 func TestCache_EvictsTenantsOwnEntriesFirst(t *testing.T) {
 	cache := Cache[string, string]{New(8000)}
-	defer cache.Budget.ClearCache()
+	defer cache.Budget.DropCached(Scope{})
 	fill(cache, 1000, "b1", "a1", "a2")
 	cache.Get(Scope{Tenant: "a"}, "a1")
 	fill(cache, 1000, "a3")
@@ -42,7 +42,7 @@ func TestCache_EvictsTenantsOwnEntriesFirst(t *testing.T) {
 
 func TestCache_YieldsToHistoriesDownToReserve(t *testing.T) {
 	budget := New(32000)
-	defer budget.ClearCache()
+	defer budget.DropCached(Scope{})
 	cache := Cache[string, string]{budget}
 	fill(cache, 1000, "a1", "a2", "a3", "b1", "b2")
 	budget.AddHistory("a", 6000)
@@ -69,11 +69,12 @@ func TestCache_SeparatesScopesAndViews(t *testing.T) {
 	budget.DropCached(Scope{"a", "x"})
 	expectCached(t, texts, "a", "ay", "bx")
 	budget.DropCached(Scope{"a", ""})
-	numbers.DeleteFunc(func(Scope, int) bool { return true })
+	texts.DeleteFunc("a", func(Scope, string) bool { return true })
+	numbers.DeleteFunc("b", func(Scope, int) bool { return true })
 	if expectCached(t, texts, "bx"); budget.Usage().Cached != entryOverhead {
 		t.Errorf("one empty entry counts %d bytes", budget.Usage().Cached)
 	}
-	budget.ClearCache()
+	budget.DropCached(Scope{})
 }
 
 func TestCache_ExpiresUnusedEntries(t *testing.T) {
@@ -95,7 +96,7 @@ func TestCache_StaysWithinBudget(t *testing.T) {
 	const total = 64000
 	rapid.Check(t, func(t *rapid.T) {
 		budget, histories := New(total), map[string]int64{}
-		defer budget.ClearCache()
+		defer budget.DropCached(Scope{})
 		cache, tenants := Cache[int, int64]{budget}, rapid.SampledFrom([]string{"a", "b", "c"})
 		t.Repeat(map[string]func(*rapid.T){
 			"put": func(t *rapid.T) {
@@ -111,7 +112,7 @@ func TestCache_StaysWithinBudget(t *testing.T) {
 			"": func(t *rapid.T) {
 				var all int64
 				byTenant, usage := map[string]int64{}, budget.Usage()
-				cache.DeleteFunc(func(scope Scope, bytes int64) bool { all += bytes; byTenant[scope.Tenant] += bytes; return false })
+				cache.DeleteFunc("", func(scope Scope, bytes int64) bool { all += bytes; byTenant[scope.Tenant] += bytes; return false })
 				state := fmt.Sprint("cached ", byTenant, ", histories ", histories, ", usage ", usage)
 				if all != usage.Cached || all > total/16 && all+usage.Histories > total/2 {
 					t.Fatal("the total is wrong or too large: ", state)

@@ -25,14 +25,14 @@ type droppingDeleter struct {
 
 // DeleteRun implements [journal.Deleter].
 func (d droppingDeleter) DeleteRun(ctx context.Context, runID string) (bool, error) {
-	defer d.cache.DeleteFunc(func(_ memory.Scope, history historycache.History) bool { return history.RunID == runID })
+	defer d.cache.DeleteFunc("", func(_ memory.Scope, history historycache.History) bool { return history.RunID == runID })
 	return d.Deleter.DeleteRun(ctx, runID)
 }
 
 // DeleteRuns implements [journal.Deleter]. It also drops the entries of Runs that another process has deleted.
 func (d droppingDeleter) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int, error) {
-	defer d.cache.DeleteFunc(func(scope memory.Scope, history historycache.History) bool {
-		return scope.Tenant == deletion.Tenant && (deletion.Principal == "" || scope.Principal == deletion.Principal) &&
+	defer d.cache.DeleteFunc(deletion.Tenant, func(scope memory.Scope, history historycache.History) bool {
+		return (deletion.Principal == "" || scope.Principal == deletion.Principal) &&
 			deletion.Kind != journal.KindGateway && (deletion.FinishedBefore.IsZero() || history.StartedAt.Before(deletion.FinishedBefore))
 	})
 	return d.Deleter.DeleteRuns(ctx, deletion)

@@ -38,7 +38,8 @@ type charge struct {
 	complete bool
 }
 
-// flight is a request in flight, with the bytes of text that its current attempt has delivered.
+// flight is a request in flight, with the bytes of text that its current attempt has delivered. The
+// request must not change once it is [Step.flight].
 type flight struct {
 	request   model.Request
 	price     model.Price
@@ -84,9 +85,6 @@ func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, erro
 
 func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.Response, error) {
 	request, price := &f.request, f.price
-	if !s.update(func() { s.flight, s.metered = f, true }) {
-		return model.Response{}, context.Canceled
-	}
 	// An attempt that fails before any text is assumed to be free.
 	failed := func() {
 		if f.delivered > 0 {
@@ -98,6 +96,9 @@ func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.
 			s.update(failed)
 			reset()
 		}
+	}
+	if !s.update(func() { s.flight, s.metered = f, true }) {
+		return model.Response{}, context.Canceled
 	}
 	response, err := s.port.Generate(ctx, *request, func(delta string) {
 		s.update(func() { f.delivered += len(delta) })

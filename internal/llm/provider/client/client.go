@@ -69,7 +69,8 @@ type Request struct {
 	memo *provider.Memo
 }
 
-// Client sends requests to one endpoint. It is safe for concurrent use.
+// Client sends requests to one endpoint. It is safe for concurrent use. It caches encoded tools and scaled images in
+// the budget of the context's memory account, so it caches neither outside a Run.
 type Client struct {
 	primary, alternate   *API
 	address              string

@@ -42,7 +42,8 @@ type entry struct {
 	expires time.Time
 }
 
-// fixCache caches what rejections have shown. Losing an entry costs one rejected request.
+// fixCache caches what rejections have shown. Losing an entry costs one rejected request. An erasure leaves it,
+// because it is keyed by digests and its entries expire.
 type fixCache struct {
 	mu      sync.RWMutex
 	entries map[key]entry
