@@ -59,6 +59,8 @@ type entry struct {
 	child address
 	// status is the connection's latest report, or a placeholder before the first.
 	status *messages.ConnectionStatus
+	// uncounted means that the connection reports without a count of its messages, as a custom [Deps.Connection] may.
+	uncounted bool
 	// restarts counts restarts by the supervisor.
 	restarts int64
 	// routed counts the messages sent to the connection. If the connection has received as many, none is in
@@ -249,7 +251,7 @@ func (m *machine) onRetireDue(now time.Time) (effects []effect, again bool) {
 func (m *machine) onStatus(status *messages.ConnectionStatus) {
 	if one, known := m.byID[status.GetId()]; known {
 		status.Restarts = one.restarts
-		one.status = status
+		one.status, one.uncounted = status, status.GetReceived() == 0
 	}
 }
 

@@ -194,6 +194,14 @@ func TestMachine_DoesNotEvictConnectionWithOutdatedStatus(t *testing.T) {
 	expect(t, d.route("a2", request("4"), afterStall), "stop a1", "spawn a2", "route 4 to a2")
 }
 
+func TestMachine_EvictsCustomConnectionThatReportsNoCount(t *testing.T) {
+	d := newFixture(t, 1, "a1", "a2")
+	d.route("a1", request("1"), begin)
+	expect(t, d.route("a2", request("2"), begin.Add(statusLag)), "refuse 2: Busy") // it has not reported yet
+	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), State: "ready"})
+	expect(t, d.route("a2", request("3"), begin.Add(statusLag)), "stop a1", "spawn a2", "route 3 to a2")
+}
+
 func TestDisconnect_RespondsAfterAllConnectionsTerminate(t *testing.T) {
 	d := newFixture(t, 10, "a1", "a2", "b1")
 	for name := range d.keys {

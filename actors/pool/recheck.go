@@ -40,5 +40,6 @@ func (m *machine) onRecheck(check Recheck) {
 
 // drained reports whether the connection has no call in flight.
 func (e *entry) drained(now time.Time) bool {
-	return now.Sub(e.lastUsed) >= statusLag && !e.hasUndelivered(e.status.GetReceived(), now) && e.status.GetCallsInFlight() == 0
+	current := e.uncounted || !e.hasUndelivered(e.status.GetReceived(), now)
+	return current && now.Sub(e.lastUsed) >= statusLag && e.status.GetCallsInFlight() == 0
 }
