@@ -141,20 +141,23 @@ func TestRouter_CancelsCallOnOwningNode(t *testing.T) {
 }
 
 func TestRouter_ChunksLargeArgumentsAndToolLists(t *testing.T) {
-	for name, losses := range map[string]int{"no loss": 0, "some chunks lost": 100} {
+	// The losses are not random, because a second one in a request can exhaust the budget and fail the call.
+	for name, lost := range map[string][]int{"no loss": nil, "a chunk lost in each direction": {2}} {
 		t.Run(name, func(t *testing.T) {
 			withCluster(t, nil, func(t *testing.T, w *world) {
 				l, tenant := w.nodes[0], w.ownedBy(w.nodes[1])
 				arguments := bytes.Repeat([]byte("argument"), 1<<17)
 				tools := []*messages.Tool{{Name: "large", InputSchema: bytes.Repeat([]byte("schema"), 1<<18)}}
-				whole := 0
+				whole, chunks := 0, map[*testNode]int{}
 				w.set(func() {
-					w.tools, w.drops, w.delay = tools, losses, 10*time.Millisecond
-					w.watch = func(_ *testNode, _ *actor.PID, message proto.Message) bool {
-						if _, is := message.(*messages.Piece); is {
-							whole++
+					w.tools, w.delay = tools, 10*time.Millisecond
+					w.watch = func(from *testNode, _ *actor.PID, message proto.Message) bool {
+						if _, is := message.(*messages.Piece); !is {
+							return true
 						}
-						return true
+						whole++
+						chunks[from]++
+						return !slices.Contains(lost, chunks[from])
 					}
 				})
 				l.ask(&messages.GetCatalogue{RequestId: "list", Target: targetOf(t, tenant)})
@@ -167,10 +170,9 @@ func TestRouter_ChunksLargeArgumentsAndToolLists(t *testing.T) {
 					t.Errorf("call outcome = %s", got)
 				}
 				w.set(func() {
-					if w.executed["large"] != 1 || whole < 14 {
+					if w.executed["large"] != 1 || whole < 14+2*len(lost) {
 						t.Errorf("the call ran %d times; %d chunks were sent", w.executed["large"], whole)
 					}
-					w.drops = 0
 				})
 				time.Sleep(2 * time.Minute)
 				if census := l.census(); census.Leaving+census.Coming != 0 {
