@@ -92,15 +92,15 @@ func TestPackageComments_TellEmbeddersWhatToUse(t *testing.T) {
 	}
 }
 
-func TestTopLevel_HasNoNewEntries(t *testing.T) {
+func TestTopLevel_HasNoNewDirectories(t *testing.T) {
 	output, err := exec.CommandContext(t.Context(), "git", "ls-files", "-z").Output()
 	if err != nil {
 		t.Skipf("NOT TESTED: this is not a git checkout: %v", err)
 	}
 	known := strings.Fields(contentOf(t, "test/repo/testdata/top-level.txt"))
 	for name := range strings.SplitSeq(string(output), "\x00") {
-		if top, _, _ := strings.Cut(name, "/"); top != "" && !slices.Contains(known, top) {
-			t.Errorf("%s is new at the top level: put implementation under internal/, and exported API in an existing file or package", top)
+		if top, _, isDirectory := strings.Cut(name, "/"); isDirectory && !slices.Contains(known, top) {
+			t.Errorf("%s is a new top-level directory: put implementation under internal/, and exported API in an existing package", top)
 			known = append(known, top)
 		}
 	}

@@ -1,0 +1,83 @@
+package psych
+
+import (
+	"context"
+	"iter"
+
+	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Follow is like [Runs.Follow], but does not poll the store while the Run executes in this
+// process.
+func (r *Runtime) Follow(ctx context.Context, id string, after int64) iter.Seq2[journal.Record, error] {
+	return func(yield func(journal.Record, error) bool) {
+		if here, ok := r.scheduler.Lookup(ctx, id, false).(*follower); ok {
+			for {
+				record, more := here.await(ctx, int(max(after, 0)))
+				if !more {
+					break
+				}
+				if after = record.Seq; !yield(here.whole(record), nil) || record.Entry.Type() == journal.TypeRunFinished {
+					return
+				}
+			}
+		}
+		for record, err := range r.Runs().Follow(ctx, id, after) {
+			if !yield(record, err) {
+				return
+			}
+		}
+	}
+}
+
+// The types of the events that are not records.
+const (
+	// EventTextDelta appends Text to the current model response.
+	EventTextDelta = live.TextDelta
+	// EventTextReset discards the text of the current model response.
+	EventTextReset = live.TextReset
+	// EventToolProgress carries a server's report on a call in flight.
+	EventToolProgress = live.ToolProgress
+)
+
+// Event is a record or a live update of a Run; see [Runtime.Events].
+type Event struct {
+	// Type is [EventTextDelta], [EventTextReset], [EventToolProgress] or the type of Record.
+	Type journal.Type
+	// Record is zero for a live update.
+	Record journal.Record
+	// Turn is the Run's current turn; 0 before the first.
+	Turn     int
+	Text     string
+	Progress Progress
+}
+
+// Events yields a Run's records after a sequence number, together with the model's text as it
+// streams and the progress of tool calls. It continues while the Run is suspended, and stops
+// when the Run finishes, when ctx is done, or after yielding an error. To continue later, pass
+// the sequence number of the last record received.
+//
+// At each [journal.ModelCallFinished] record, the deltas since the previous response or reset add up to
+// exactly that record's Text. A slow caller receives larger deltas and may miss progress reports; it never
+// delays the Run. If the Run executes neither in this process nor in its cluster, each response arrives as one
+// delta and there are no progress reports.
+func (r *Runtime) Events(ctx context.Context, id string, after int64) iter.Seq2[Event, error] {
+	return r.Watch(ctx, id, after, journal.DetailWhole)
+}
+
+// Watch is like [Runtime.Events], but reads no more of each record than detail requires. A caller that
+// only waits for the Run should pass [journal.DetailOutline].
+func (r *Runtime) Watch(ctx context.Context, id string, after int64, detail journal.Detail) iter.Seq2[Event, error] {
+	read := func(ctx context.Context, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+		return runstore.Page(ctx, r.store, id, after, detail)
+	}
+	return func(yield func(Event, error) bool) {
+		for event, err := range r.events.Events(ctx, read, id, after, detail) {
+			if !yield(Event(event), err) {
+				return
+			}
+		}
+	}
+}

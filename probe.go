@@ -1,0 +1,151 @@
+package psych
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/url"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// ProbeTarget is a server to connect to.
+type ProbeTarget struct {
+	// Name is the server's alias, for the tenant's policy and for messages. Without it, the
+	// policy is checked by URL and messages use the host.
+	Name string
+	// URL is the server's URL, or "stdio:NAME" for a launcher.
+	URL string
+	// Transport is Streamable HTTP when empty.
+	Transport messages.Transport
+	// Credential names the secret to send; "" sends none.
+	Credential string
+	// OAuth holds the server's OAuth settings, as in a Spec; nil disables OAuth.
+	OAuth *spec.OAuth
+	// ListOnly obtains a token only if the server requires one to list its tools.
+	ListOnly bool
+	// Settings, if not nil, supplies the server's other settings, such as headers and a
+	// client certificate. The fields above replace their counterparts in it.
+	Settings *spec.Server
+}
+
+func (t ProbeTarget) server() (spec.Server, error) {
+	server := *cmp.Or(t.Settings, &spec.Server{})
+	server.Name, server.URL, server.Transport = cmp.Or(t.Name, hostOf(t.URL)), t.URL, cmp.Or(t.Transport, messages.TransportHTTP)
+	server.Credential, server.OAuth = t.Credential, t.OAuth
+	if name, ok := messages.LauncherOf(t.URL); ok {
+		if t.Credential != "" || t.OAuth != nil || len(server.Headers) > 0 {
+			return server, failure.New(failure.KindSpecInvalid, "a stdio server takes no credential or header; pass secrets in the launcher's env", nil)
+		}
+		return spec.Server{Name: cmp.Or(t.Name, t.URL), Transport: messages.TransportStdio, Launcher: name}, nil
+	}
+	if t.Settings == nil {
+		return server, nil
+	}
+	return server, server.ValidateHTTP()
+}
+
+// ProbeReport is the result of [Runtime.Probe].
+type ProbeReport struct {
+	ProtocolVersion string
+	Instructions    string
+	Tools           []*messages.Tool
+	FetchedAt       time.Time
+	// Grant is the OAuth grant that was used; nil without one.
+	Grant *Grant
+}
+
+// Probe connects to a server as a Run in that scope would, and lists its tools. It never returns a
+// cached list, and the list that it fetches replaces the cached one. [Options.Pins] do not apply to the report.
+//
+// Some servers require a token only for calls, so Probe also obtains a missing OAuth grant
+// after a successful listing. If that fails, it reports why in the Grant and returns no error.
+func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeTarget) (ProbeReport, error) {
+	if r.isClosed() {
+		return ProbeReport{}, errClosed
+	}
+	server, err := target.server()
+	if err != nil {
+		return ProbeReport{}, err
+	}
+	var found *messages.Target
+	find := func() (*messages.Target, error) {
+		var err error
+		found, err = r.targets.Target(ctx, scope, server, "")
+		return found, err
+	}
+	how := listOptions{fresh: true, unreviewed: true}
+	snapshot, err := r.catalogueAt(ctx, how, find)
+	if err == nil && target.OAuth != nil && !target.ListOnly {
+		// The tools were first listed without requesting a token, so that the server's authentication
+		// challenge, if any, selects the OAuth metadata and scopes.
+		how.authorize = true
+		if authorized, err := r.catalogueAt(ctx, how, find); err == nil {
+			snapshot = authorized
+		} else if ctx.Err() != nil {
+			return ProbeReport{}, err
+		}
+	}
+	report := ProbeReport{
+		ProtocolVersion: snapshot.GetProtocolVersion(), Instructions: snapshot.GetInstructions(),
+		Tools: snapshot.GetTools(), FetchedAt: time.UnixMilli(snapshot.GetFetchedUnixMs()),
+	}
+	if target.OAuth != nil && found != nil {
+		report.Grant = r.grantAt(ctx, found)
+	}
+	if err == nil && report.Grant != nil {
+		report.Grant = r.settled(ctx, found, report.Grant)
+	}
+	return report, err
+}
+
+const (
+	// settleTime limits how long Probe waits for a grant's status, and settlePoll is the polling interval.
+	settleTime = time.Second
+	settlePoll = 10 * time.Millisecond
+)
+
+// settled waits until a grant has left the acquiring state. A server's response can arrive before the status
+// update for the token that the request used.
+func (r *Runtime) settled(ctx context.Context, target *messages.Target, seen *Grant) *Grant {
+	for until := time.Now().Add(settleTime); seen != nil && seen.State == "acquiring" && time.Now().Before(until); seen = r.grantAt(ctx, target) {
+		select {
+		case <-ctx.Done():
+			return seen
+		case <-time.After(settlePoll):
+		}
+	}
+	return seen
+}
+
+// grantAt returns the grant that a target's connection reports, or nil.
+func (r *Runtime) grantAt(ctx context.Context, target *messages.Target) *Grant {
+	key, err := messages.PoolKeyOf(target.GetKey())
+	if err != nil {
+		return nil
+	}
+	connections, _ := r.Connections(ctx, key.Scope().Tenant)
+	for _, one := range connections {
+		if one.ID == key.Digest() {
+			return one.Grant
+		}
+	}
+	return nil
+}
+
+// hostOf returns a display name, host:port, for a server that no Spec names. The name omits the URL's query,
+// which may be confidential. It always has a port, so that the policy cannot mistake it for a server alias.
+func hostOf(raw string) string {
+	parsed, err := url.Parse(raw)
+	if err != nil {
+		return ""
+	}
+	port := "443"
+	if parsed.Scheme == "http" {
+		port = "80"
+	}
+	return net.JoinHostPort(parsed.Hostname(), cmp.Or(parsed.Port(), port))
+}

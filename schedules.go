@@ -1,0 +1,143 @@
+package psych
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/engine/schedules"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// Schedules manages schedules on behalf of one caller; see docs/guides/schedules.md. [Runtime.Serve] starts their Runs.
+// The error for a schedule or Spec that does not exist, or that the caller may not see, matches [admin.ErrNotFound].
+type Schedules struct{ client schedules.Client }
+
+// Schedules returns the schedules of a scope. Those that it creates depend on no token. A scope without a principal
+// may also read, pause and delete the schedules of the tenant's principals.
+func (r *Runtime) Schedules(scope messages.Scope) Schedules {
+	caller := access.Caller{Scope: scope}
+	if scope.Principal == "" {
+		caller.Roles = []access.Role{access.Admin}
+	}
+	return Schedules{schedules.Client{Service: r.schedules, Caller: caller, Trusted: true}}
+}
+
+// SchedulesAs returns the schedules that an authenticated caller may manage. Those that it creates, replaces or resumes
+// depend on the caller's token, which must be stored or be accepted by a [ScheduleSource].
+func (r *Runtime) SchedulesAs(caller access.Caller, token secret.Text) Schedules {
+	return Schedules{schedules.Client{Service: r.schedules, Caller: caller, Token: token}}
+}
+
+// ScheduleSource supplies the Specs and tokens of schedules, in addition to the stored ones. Each field is optional.
+type ScheduleSource struct {
+	// Specs returns Specs by name. It is called before each Run and must not block.
+	Specs func() map[string]spec.Version
+	// Access accepts tokens. If it is an [access.Rechecker], a schedule's token is checked before each Run.
+	Access access.Authenticator
+}
+
+// AddScheduleSource adds a source. Call it before [Runtime.Serve], with the same Specs and tokens in each process.
+// Package httpapi adds its own.
+func (r *Runtime) AddScheduleSource(source ScheduleSource) {
+	r.schedules.Sources.Add(source.Specs, source.Access)
+}
+
+// SchedulePauses returns how many schedules this process has paused because of failures or lost access.
+func (r *Runtime) SchedulePauses() int64 { return r.schedules.Pauses() }
+
+// Create adds a schedule that the caller owns. It fails with [failure.InvalidArguments] for invalid settings, such as
+// an expression that never fires, and with [failure.BudgetExceeded] if a quota is full.
+func (s Schedules) Create(ctx context.Context, settings journal.ScheduleSettings) (journal.Schedule, error) {
+	return s.client.Create(ctx, settings)
+}
+
+// CreateOnce is like [Schedules.Create], but safe to retry: it returns the schedule that the caller has created with the
+// same idempotency key, as long as that exists. It fails with [failure.InvalidArguments] if that call had other settings.
+// The empty key matches no schedule.
+func (s Schedules) CreateOnce(ctx context.Context, key string, settings journal.ScheduleSettings) (journal.Schedule, error) {
+	s.client.Key = key
+	return s.client.Create(ctx, settings)
+}
+
+// Get returns a schedule with the current status of its recent Runs.
+func (s Schedules) Get(ctx context.Context, id string) (journal.Schedule, error) {
+	return s.client.Get(ctx, id)
+}
+
+// List returns at most 100 of an owner's schedules, by ID, and the cursor of the next page or "". The zero Scope selects
+// all that the caller may read in its own tenant.
+func (s Schedules) List(ctx context.Context, owner messages.Scope, page admin.Page) ([]journal.Schedule, string, error) {
+	return s.client.List(ctx, owner, page)
+}
+
+// Replace replaces all settings of the caller's own schedule, and binds it to the caller's token. A paused schedule
+// stays paused.
+func (s Schedules) Replace(ctx context.Context, id string, settings journal.ScheduleSettings) (journal.Schedule, error) {
+	return s.client.Replace(ctx, id, settings)
+}
+
+// Pause stops a schedule from starting Runs. Those that have started continue.
+func (s Schedules) Pause(ctx context.Context, id string) (journal.Schedule, error) {
+	return s.client.Pause(ctx, id)
+}
+
+// Resume continues the caller's own schedule with its next time, and binds it to the caller's token. It also renews an
+// active schedule.
+func (s Schedules) Resume(ctx context.Context, id string) (journal.Schedule, error) {
+	return s.client.Resume(ctx, id)
+}
+
+// Run queues a Run of the caller's own schedule now, even if it is paused, and returns the Run's ID. It fails while an
+// earlier Run is unfinished, unless the schedule allows overlap.
+func (s Schedules) Run(ctx context.Context, id string) (string, error) { return s.client.Run(ctx, id) }
+
+// RunOnce is like [Schedules.Run], but safe to retry: it returns the Run of this schedule that was started with the same
+// idempotency key, as long as that exists. The empty key matches no Run.
+func (s Schedules) RunOnce(ctx context.Context, key, id string) (string, error) {
+	s.client.Key = key
+	return s.client.Run(ctx, id)
+}
+
+// Delete deletes a schedule, but not its Runs.
+func (s Schedules) Delete(ctx context.Context, id string) error { return s.client.Delete(ctx, id) }
+
+func (r *Runtime) newSchedules() *schedules.Service {
+	return &schedules.Service{
+		Store: r.store, Schedules: r.features.Schedules, Admit: r.admitScheduled, Refusal: r.refusal, Webhooks: r.planes.Webhooks,
+		PollInterval: 500 * time.Millisecond, Logger: r.options.Logger,
+		Sources: &schedules.Sources{
+			Sync: r.admin.Sync, StoredToken: r.admin.TokenCaller, PublishedSpec: r.PublishedSpec, PermitsSpec: r.PermitsSpec, Expiry: r.options.ScheduleExpiry,
+		},
+		CheckRun: func(ctx context.Context, request *admission.Request) error {
+			return r.admitter.Precheck(ctx, request, "")
+		},
+		CheckQuota: func(ctx context.Context, scope messages.Scope) error {
+			return cmp.Or(r.data.Quotas.CheckNow(ctx, inventory.ScheduleQuota, scope.Tenant),
+				r.data.Quotas.CheckNow(ctx, inventory.PrincipalScheduleQuota, inventory.Owner(scope.Tenant, scope.Principal)))
+		},
+	}
+}
+
+// admitScheduled is like enqueue, but writes nothing once ctx is done.
+func (r *Runtime) admitScheduled(ctx context.Context, request *admission.Request) error {
+	ctx, done := r.memory.Ensure(ctx, request.Scope.Tenant)
+	defer done()
+	records, err := r.admitter.Check(ctx, request, "")
+	if err != nil {
+		return err
+	}
+	return r.scheduler.Admit(request.Version, records, func(log []journal.Record) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		return r.admitter.Write(ctx, request, log)
+	})
+}
