@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -19,6 +20,8 @@ const defaultKept = 1000
 
 // Store is an in-memory [journal.Store].
 type Store struct {
+	provider
+
 	skills skillstore.Memory
 
 	kept int
@@ -63,6 +66,15 @@ type log struct {
 
 var _ journal.Store = (*Store)(nil)
 
+// provider lets Store embed a Provider without exporting a field.
+type provider = storeext.Provider
+
+// internal implements [storeext.Internal].
+type internal struct {
+	storeext.NoInternal
+	*Store
+}
+
 // New returns an empty store that retains the given number of finished Runs and evicts the
 // oldest; 0 means 1000. Unfinished Runs are never evicted. The Runs of sub-agents count toward the number, and are
 // evicted with their root.
@@ -70,7 +82,9 @@ func New(kept int) *Store {
 	if kept <= 0 {
 		kept = defaultKept
 	}
-	return &Store{kept: kept, runs: map[string]*log{}, owners: map[string]time.Time{}, files: memoryFiles{}}
+	s := &Store{kept: kept, runs: map[string]*log{}, owners: map[string]time.Time{}, files: memoryFiles{}}
+	s.provider = storeext.Provide(internal{Store: s})
+	return s
 }
 
 // Append implements [journal.Store].

@@ -168,7 +168,7 @@ func interruptedDeletion(t *testing.T, db *database) {
 	}
 	must(db.a.DeleteRun(t.Context(), "other"))
 	expect(t, "documents after another deletion", db.number(countDocuments), left)
-	check(db.a.(storeext.Scrubber).CollectGarbage(t.Context()))
+	check(storeext.Resolve(db.a).Internal.CollectGarbage(t.Context()))
 	expect(t, "documents after the sweep", db.number(countDocuments), 0)
 }
 

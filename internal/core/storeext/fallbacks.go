@@ -127,11 +127,6 @@ func (absent) Owned(context.Context, string) ([]journal.Orphan, error) {
 
 func (absent) LiveOwners(context.Context) ([]string, error) { return nil, errors.ErrUnsupported }
 
-func (absent) Rebuild(context.Context) error { return nil }
-
-func (absent) CollectGarbage(context.Context) error { return nil }
-func (absent) ClearLog(context.Context) error       { return nil }
-
 var errNoNotes = Unsupported("this request, which needs a journal.NoteStore")
 
 func (absent) PutNote(context.Context, messages.Scope, string, []byte, time.Duration) error {

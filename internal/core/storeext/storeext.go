@@ -28,24 +28,17 @@ type Features struct {
 	Searcher    journal.Searcher
 	Skills      *skillstore.Library
 	OwnedLister OwnedLister
-	Scrubber    Scrubber
 	KeyMigrator KeyMigrator
+	Internal    Internal
 
 	// Has reports which features are the store's own. It is for rejecting work before it starts, such as the Run
 	// of a tenant with webhooks that could never be delivered.
-	Has struct{ Admin, Counter, Deleter, Feedback, Grouper, Ledger, Memory, Outbox, Schedules, Searcher, OwnedLister, KeyMigrator bool }
+	Has struct{ Admin, Counter, Deleter, Feedback, Grouper, Ledger, Memory, Outbox, Schedules, Searcher, OwnedLister, KeyMigrator, Internal bool }
 }
 
 // OwnedLister lists the unfinished Runs of an owner. It may fail with [errors.ErrUnsupported].
 type OwnedLister interface {
 	Owned(ctx context.Context, owner string) ([]journal.Orphan, error)
-}
-
-// Scrubber removes the copies of deleted data from a SQL store's files.
-type Scrubber interface {
-	CollectGarbage(ctx context.Context) error
-	Rebuild(ctx context.Context) error
-	ClearLog(ctx context.Context) error
 }
 
 // KeyMigrator has the methods that are needed to encrypt the gateway's stored session key. In a store without
@@ -71,7 +64,10 @@ func Resolve(store journal.Store) Features {
 	f.Searcher, f.Has.Searcher = lookup[journal.Searcher](store)
 	f.OwnedLister, f.Has.OwnedLister = lookup[OwnedLister](store)
 	f.KeyMigrator, f.Has.KeyMigrator = lookup[KeyMigrator](store)
-	f.Scrubber, _ = lookup[Scrubber](store)
+	f.Internal = NoInternal{}
+	if provider := Find[interface{ internal() Internal }](store); provider != nil {
+		f.Internal, f.Has.Internal = provider.internal(), true
+	}
 	skills, hasSkills := lookup[journal.SkillStore](store)
 	if !hasSkills && store != nil && !store.Durable() {
 		skills = &skillstore.Memory{}

@@ -11,6 +11,7 @@ import (
 // public API.
 type Store struct {
 	identity
+	provider
 
 	db DB
 	// scans limits the queries whose cost grows with the store.
@@ -23,19 +24,27 @@ type Store struct {
 	definitions definitionScan
 }
 
-// identity lets Store embed an Identity without exporting a field.
-type identity = storeext.Identity
+// These aliases let Store embed the types without exporting a field.
+type (
+	identity = storeext.Identity
+	provider = storeext.Provider
+)
+
+// internal implements [storeext.Internal]. Unlike those of Store, its methods are no public API.
+type internal struct{ *Store }
 
 // Identify records which journal store embeds s; see [storeext.EmbedsBuiltIn]. Call it before the store is shared.
 func Identify(s *Store, store journal.Store) { s.identity = storeext.IdentityOf(store) }
 
 // New returns the Store of a migrated database.
 func New(db DB) *Store {
-	return &Store{
+	s := &Store{
 		db: db, scans: fair.New(fair.Limits{Total: maxScans, PerTenant: 1}), backfilling: fair.New(fair.Limits{Total: 1}),
 		listings:    fair.New(fair.Limits{Total: maxListings, PerTenant: 1}),
 		definitions: definitionScan{lock: fair.New(fair.Limits{Total: 1})},
 	}
+	s.provider = storeext.Provide(internal{s})
+	return s
 }
 
 // Statement is a SQL statement with its arguments.

@@ -130,7 +130,7 @@ func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.T
 // scrub removes the copies of deleted data from SQLite's files. It fails if it cannot empty the write-ahead
 // log. A failed rebuild is only logged, so that a full disk does not block an erasure.
 func (m *Manager) scrub(ctx context.Context) error {
-	store := m.Features.Scrubber
+	store := m.Features.Internal
 	if err := store.ClearLog(ctx); err != nil { // so that retries do not fill the log with rebuilds
 		return err
 	}
@@ -162,7 +162,7 @@ func (m *Manager) deleteLeftovers(ctx context.Context) error {
 		}
 		pace(0).pause(ctx, start)
 	}
-	return cmp.Or(failed, m.Features.Scrubber.CollectGarbage(ctx), m.Features.Scrubber.ClearLog(ctx))
+	return cmp.Or(failed, m.Features.Internal.CollectGarbage(ctx), m.Features.Internal.ClearLog(ctx))
 }
 
 func (m *Manager) removeDirectories(scope messages.Scope) (err error) {

@@ -1,0 +1,38 @@
+package storeext
+
+import "context"
+
+// Internal holds the storage methods that are no public API, and that only the built-in stores have. Callers use
+// [Features.Internal]. To add a method:
+//
+//  1. Declare it here, and its fallback on [NoInternal].
+//  2. Implement it once for SQLite and PostgreSQL, on the type internal of package sqljournal.
+//  3. If the fallback is wrong for the memory store, implement it on the type internal of that package too.
+type Internal interface {
+	// CollectGarbage deletes the documents that nothing references.
+	CollectGarbage(ctx context.Context) error
+	// Rebuild removes the copies of deleted data from a SQLite file, and ClearLog from its write-ahead log.
+	Rebuild(ctx context.Context) error
+	ClearLog(ctx context.Context) error
+}
+
+// NoInternal is the [Internal] of a custom store. A method succeeds if having no data is a correct result, and otherwise
+// fails with [Unsupported].
+type NoInternal struct{}
+
+// CollectGarbage does nothing.
+func (NoInternal) CollectGarbage(context.Context) error { return nil }
+
+// Rebuild does nothing.
+func (NoInternal) Rebuild(context.Context) error { return nil }
+
+// ClearLog does nothing.
+func (NoInternal) ClearLog(context.Context) error { return nil }
+
+// Provider gives the store that embeds it an [Internal], without adding exported methods to the store.
+type Provider struct{ methods Internal }
+
+// Provide returns the Provider of a store's methods.
+func Provide(methods Internal) Provider { return Provider{methods} }
+
+func (p Provider) internal() Internal { return p.methods }
