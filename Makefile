@@ -141,7 +141,7 @@ proto-check: ## check that the protobuf code is up to date
 
 .PHONY: api-check
 api-check: ## compare the exported Go API with each release
-	go -C tools/apidiff run . a953923.api.gz 193c643.api.gz f066085e.api.gz ../..
+	cd tools/apidiff && go run . *.api.gz ../..
 
 .PHONY: conformance
 conformance: peers ## run the official MCP conformance suite

@@ -33,6 +33,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 2 {
 		generateAdministered(old, db, r, peers)
 	}
+	if r.format >= 4 {
+		generateStudio(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -73,6 +76,9 @@ func moveToPresent(t *testing.T, db *database, r release) {
 		for _, name := range column[string](db, `SELECT name FROM notes WHERE name LIKE 'labels/%'`) {
 			db.exec(`UPDATE notes SET name = $1 WHERE name = $2`, fmt.Sprint(path.Dir(name), "/", time.Now().Unix()/(30*24*3600)), name)
 		}
+	}
+	if r.format >= 4 {
+		db.exec(`UPDATE skill_holds SET used_at = used_at + $1`, int64(age))
 	}
 	db.exec(`DELETE FROM owners WHERE owner <> 'newer-version'`)
 }
@@ -126,6 +132,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 3 {
 			checkTeam(current, db, r, peers)
+		}
+		if r.format >= 4 {
+			checkStudio(current, db, r, peers)
 		}
 	})
 }

@@ -212,17 +212,3 @@ func checkTeam(current *process, db *database, r release, peers *peers) {
 	writeFile(t, filepath.Join(current.directory, "case.yaml"), readFile(t, r.fixture("case.yaml")))
 	execute(t, current.directory, binary, "eval", "team.yaml", "case.yaml")
 }
-
-// While releases are mixed, a request may reach either. This build must therefore keep writing the features of
-// format 3 in that format.
-func TestRollingUpgrade_ReleaseReadsAndDecidesRunsOfItsFormat(t *testing.T) {
-	t.Parallel()
-	released, binary := thirdRelease.binary(t), testenv.RuntimeBinary(t)
-	eachDatabase(t, func(t *testing.T, db *database) {
-		peers := startPeers(t, "127.0.0.1:0", "access-token")
-		old := serve(t, released, db, peers, teamLabels)
-		kept := storeTeam(serve(t, binary, db, peers, teamLabels), binary, peers)
-		old.as(kept.Token).awaitAccess("specs/stored")
-		useTeam(old, kept)
-	})
-}

@@ -56,6 +56,7 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 			return mcptest.Say(last.Content)
 		}
 		tool := cmp.Or(gjson.Get(last.Content, "0.text").Str, last.Content) // a message with an attachment is a list
+		tool, _, _ = strings.Cut(tool, "\n\n<context")
 		name, arguments, found := strings.Cut(tool, " ")
 		if !found {
 			name, arguments = "shop__"+tool, "{}"

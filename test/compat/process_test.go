@@ -43,10 +43,11 @@ var (
 	firstRelease  = release{"a953923", 1, http.StatusInternalServerError, "127.0.0.1:23923"}
 	secondRelease = release{"193c643", 2, http.StatusServiceUnavailable, "127.0.0.1:23643"}
 	thirdRelease  = release{"f066085e", 3, http.StatusServiceUnavailable, "127.0.0.1:23085"}
+	lastRelease   = release{testenv.LastRelease, 4, http.StatusServiceUnavailable, "127.0.0.1:23599"}
 )
 
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
-	for _, r := range []release{firstRelease, secondRelease, thirdRelease} {
+	for _, r := range []release{firstRelease, secondRelease, thirdRelease, lastRelease} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

@@ -84,39 +84,49 @@ var (
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session agent_client").
 			since(2, "attachments retries conversation metadata traceparent tracestate compaction webhooks last_message").
 			since(3, "parent labels requires queued interrupts instructions imported client_tools delegate excerpts").
-			with("compaction", compactionFields).with("parent", parentFields).with("labels", labelFields).with("client_tools", since(3, "name description input_schema"))},
-		journal.TypeTurnStarted: {1, since(1, "turn offer")},
+			since(4, "skills file_list saves_files memory context time_zone draft").
+			with("compaction", compactionFields).with("parent", parentFields).with("labels", labelFields).with("client_tools", clientToolFields)},
+		journal.TypeTurnStarted: {1, since(1, "turn offer").since(4, "memory").
+			with("memory", since(4, "memory version text labels").with("labels", labelFields))},
 		journal.TypeModelCallFinished: {1, since(1, "turn text tool_calls usage request_bytes duration_ms cut model").
 			since(2, "parts endpoint cost usage_estimated omitted_tools").since(3, "refusal empty warnings")},
 		journal.TypeToolCallStarted: {1, since(1, "call_id parent_call_id name server tool arguments class verdict rule").
-			since(3, "labels child")},
+			since(3, "labels child").since(4, "atomic")},
 		journal.TypeToolCallFinished: {1, since(1, "call_id parent_call_id name outcome result structured error duration_ms request verdict rule server tool class arguments").
-			since(2, "parts raw raw_error session").since(3, "abridged full rest").with("full", since(3, "digest bytes head tail lines"))},
+			since(2, "parts raw raw_error session").since(3, "abridged full rest").with("full", since(3, "digest bytes head tail lines")).
+			since(4, "files labels skill memory").with("files", fileFields).with("labels", labelFields).with("skill", since(4, "name digest")).
+			with("memory", since(4, "memory path version size labels run_id updated_at replaces").with("labels", labelFields))},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
 			canonical_definition asked input expires_at rule input_schema poll_at reported`).since(2, "webhooks").
-			since(3, "origin labels").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
-		journal.TypeResumed:            {1, since(1, "reason call_id approved by why answer").since(3, "arguments")},
+			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
+		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer").since(3, "arguments").since(4, "context").
+			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
 		journal.TypeCancelRequested:    {1, since(1, "by")},
 		journal.TypeRunContinued:       {1, since(1, "owner")},
 		journal.TypeRunFinished:        {1, since(1, "state text error").since(2, "output webhooks")},
-		journal.TypeContextCompacted:   {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated")},
+		journal.TypeContextCompacted:   {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated").since(4, "kept_from")},
 		journal.TypeOutputRejected:     {2, since(2, "turn feedback")},
 		journal.TypeRetryScheduled:     {2, since(2, "dependency name because attempt retry_at owner unsent")},
 		journal.TypeTaskStarted:        {2, since(2, "call_id task_id request")},
 		journal.TypeModelCallDiscarded: {2, since(2, "endpoint model usage cost usage_estimated")},
 		journal.TypeTakeoverStarted:    {3, since(3, "owner attempt")},
 		journal.TypeChildFinished:      {3, since(3, "call_id child state usage cost labels writes").with("labels", labelFields)},
-		journal.TypeChildChanged:       {3, since(3, "child")},
-		journal.TypeMessageReceived:    {3, since(3, "input attachments key delegate")},
-		journal.TypeHistoryJoined:      {3, since(3, "from compaction labels last_message excerpts").with("labels", labelFields).with("compaction", compactionFields)},
+		journal.TypeChildChanged:       {3, since(3, "child").since(4, "withdrawn")},
+		journal.TypeMessageReceived:    {3, since(3, "input attachments key delegate").since(4, "context time_zone")},
+		journal.TypeHistoryJoined: {3, since(3, "from compaction labels last_message excerpts").since(4, "skills file_list").
+			with("labels", labelFields).with("compaction", compactionFields)},
 	}
-	compactionFields = since(2, "summarized summary old recent")
+	compactionFields = since(2, "summarized summary old recent").since(4, "kept_from")
+	clientToolFields = since(3, "name description input_schema")
 
 	parentFields = since(3, "run_id call_id agent root deadline limits").with("limits", since(3, "run_id max_tokens max_cost"))
-	labelFields  = since(3, "name run_id call_id tool")
+	labelFields  = since(3, "name run_id call_id tool").since(4, "file")
+	fileFields   = since(4, "path digest size media_type labels run_id attached deleted").with("labels", labelFields)
 
 	specFields = withAgents(since(1, "name instructions tools model limits code_execution mcp_servers").since(2, "output_schema").
 			since(3, "peers ask_user client_tools accept_instructions accept_history").
+			since(4, "description context time_zone files file_tools memory skills").
+			with("skills", since(4, "name description digest")).
 			with("model", modelFields).
 			with("limits", since(1, "max_turns deadline").since(2, "max_tokens max_cost")).
 			with("code_execution", since(1, "approvals bindings")).
@@ -126,7 +136,7 @@ var (
 			since(2, "endpoint temperature top_p max_output_tokens reasoning_effort context_tokens extra_body fallback").
 			with("fallback", since(2, "endpoint model"))
 	serverFields = since(1, "name url transport credential allow optional preload session oauth").
-			since(2, "launcher timeout headers credential_header credential_scheme client_certificate client_key").
+			since(2, "launcher timeout headers credential_header credential_scheme client_certificate client_key").since(4, "resources").
 			with("oauth", oauthFields)
 	oauthFields = since(1, `grant preregistered_client_id client_secret_credential issuer scopes token_endpoint_auth_method
 		private_key_credential cimd_url allow_dynamic_registration application_type client_name redirect_uris`).

@@ -21,6 +21,8 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	compaction := journal.Compaction{Summarized: 1, Summary: "s", Old: journal.Truncation{Bytes: 1}, Recent: journal.Truncation{Bytes: 1}}
 	kept := journal.Compaction{Summarized: 2, KeptFrom: 1}
 	labels := []journal.Label{{Name: "n", RunID: "r", CallID: "c", Tool: "t"}}
+	fileLabels := []journal.Label{{Name: "n", File: "/files/a"}}
+	files := []journal.File{{Path: "/files/a", Digest: "d", MediaType: "text/plain", Labels: fileLabels, RunID: "r", Attached: true, Deleted: true}}
 	large := strings.Repeat("x", 1<<20)
 	excerpts := []model.Message{{Role: model.RoleTool, Text: large}}
 	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
@@ -63,6 +65,18 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 		},
 		"@4": {
 			journal.ContextCompacted{Compaction: kept}, journal.RunStarted{Compaction: kept}, journal.HistoryJoined{Compaction: kept},
+			withSpec(`{"description":"d","context":["time"],"time_zone":"UTC","files":true,"file_tools":["read_file"],"memory":{"name":"m"}}`),
+			withSpec(`{"skills":[{"name":"s","description":"d","digest":"x"}],"mcp_servers":[{"resources":true}],"memory":true}`),
+			journal.RunStarted{Skills: []string{"s"}, Files: files, SavesFiles: true, Memory: "m", Context: "c", TimeZone: "UTC", Draft: true},
+			journal.HistoryJoined{Skills: []string{"s"}, Files: files}, journal.MessageReceived{Context: "c", TimeZone: "UTC"},
+			journal.TurnStarted{Memory: &journal.MemoryShown{Name: "m", Labels: fileLabels}}, journal.ToolCallStarted{Atomic: true},
+			journal.ToolCallFinished{Files: files, Labels: fileLabels, Skill: &model.LoadedSkill{Name: "s"}},
+			journal.ToolCallFinished{Memory: &journal.MemoryChange{MemoryFile: journal.MemoryFile{Version: "v", Labels: labels, RunID: "r"}, Replaces: "u"}},
+			journal.Suspended{AgentCallID: "c"}, journal.Suspended{Name: "run_code"}, journal.ChildChanged{Withdrawn: "c"},
+			journal.Resumed{Context: &journal.ClientContext{Instructions: "i", Tools: []journal.ClientTool{{Name: "n"}}}},
+		},
+		"@5": {
+			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
 			withSpec(`{"peers":[{"invented":1}]}`), journal.RunStarted{Requires: "invented"}, journal.Suspended{Reason: "invented"},
 			withSpec(`{"invented":1}`), withSpec(`{"model":{"fallback":[{"invented":1}]}}`),
@@ -100,7 +114,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@4"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@5"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}

@@ -11,14 +11,18 @@ import (
 )
 
 // LastRelease is the commit of the newest release.
-const LastRelease = "f066085e"
+const LastRelease = "5ce99fbd"
 
 // ReleasedBinary marks the test as [Heavy] and returns the path of a release's cmd/runtime.
 // It builds the commit from git history, unless .cache/compat has the binary or the variable
 // PSYCH_RELEASED_BINARY_<commit> names it. In a clone without that commit, it skips the test.
+// A release before [LastRelease] is a [LargePeer].
 func ReleasedBinary(tb testing.TB, commit string) string {
 	tb.Helper()
 	Heavy(tb, "builds release "+commit)
+	if commit != LastRelease {
+		LargePeer(tb, "builds release "+commit)
+	}
 	variable := "PSYCH_RELEASED_BINARY_" + commit
 	if binary := os.Getenv(variable); binary != "" {
 		return binary

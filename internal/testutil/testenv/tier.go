@@ -19,6 +19,15 @@ func Heavy(tb testing.TB, reason string) {
 	}
 }
 
+// LargePeer skips the test except in "make test-peers". It is for a test against a large outside program, such as an old
+// release. The reason completes the sentence "This test", as for [Heavy].
+func LargePeer(tb testing.TB, reason string) {
+	tb.Helper()
+	if os.Getenv("PSYCH_LARGE_PEERS") == "" {
+		tb.Skip(reason + "; run make test-peers")
+	}
+}
+
 // QuickTierOnly skips the test under the race detector and in "make test-slow". It is for a test that runs in full in the
 // quick tier and mostly computes, so that repeating it would find nothing new. Do not combine it with [Heavy].
 func QuickTierOnly(tb testing.TB) {
