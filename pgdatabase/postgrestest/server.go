@@ -108,28 +108,6 @@ func find(tb testing.TB) string {
 	return ""
 }
 
-func (s *Server) initialize(directory string) {
-	s.tb.Helper()
-	password := filepath.Join(directory, "password")
-	if err := os.WriteFile(password, []byte(Password+"\n"), 0o644); err != nil {
-		s.tb.Fatal(err)
-	}
-	if os.Getuid() == 0 {
-		if output, err := exec.CommandContext(s.tb.Context(), "chown", "-R", serverUser, directory).CombinedOutput(); err != nil {
-			s.tb.Fatalf("%v: %s", err, output)
-		}
-	}
-	command := s.command("initdb", "--pgdata="+s.data, "--username="+User, "--pwfile="+password,
-		"--auth=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync")
-	made := exec.CommandContext(s.tb.Context(), command[0], command[1:]...)
-	if output, err := made.CombinedOutput(); err != nil {
-		s.tb.Fatalf("initdb: %v: %s", err, output)
-	}
-	if s.host != loopback {
-		s.appendHBA("host all all all scram-sha-256\n")
-	}
-}
-
 // appendHBA appends a line to pg_hba.conf.
 func (s *Server) appendHBA(line string) {
 	s.tb.Helper()
