@@ -41,7 +41,7 @@ func (r *Runtime) ChecksWithoutModel(ctx context.Context) []Check {
 // enough: a store with a full disk or a locked records table can still list Runs.
 func (r *Runtime) checkStore(ctx context.Context) error {
 	if r.lease != nil {
-		if err := cmp.Or(r.lease.Err(), r.appends.Err()); err != nil {
+		if err := cmp.Or(r.lease.Err(), r.durable.Stalled()); err != nil {
 			return err
 		}
 	}

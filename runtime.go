@@ -24,7 +24,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -37,6 +36,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/storage/failover"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/storage/runtimestore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -85,14 +85,14 @@ type Runtime struct {
 	cluster *clusternode.Node
 	// owner names this runtime in the journal.
 	owner string
-	// lease marks this process as alive in a durable store. appends wraps that store to detect stalled
-	// appends. Both are nil if the store is not durable.
+	// lease marks this process as alive in a durable store. durable is the wrapper of that store, as in the field store.
+	// Both are nil if the store is not durable.
 	lease     *scheduler.Lease
-	appends   *scheduler.Monitor
+	durable   *runtimestore.Store
 	scheduler *scheduler.Scheduler
 	events    live.Hub
 	standby   live.Standby
-	// commits wraps the store to detect lost commits. It is nil if the store cannot fail over.
+	// commits detects lost commits. It is nil if the store cannot fail over.
 	commits *failover.Guard
 	// serving counts the calls of Serve in progress.
 	serving atomic.Int32
@@ -119,7 +119,10 @@ func New(options Options) (*Runtime, error) {
 	r := &Runtime{options: options, hosts: hosts, store: options.Store, owner: newOwner(), ended: make(chan struct{})}
 	r.features = storeext.Resolve(r.store)
 	if r.store.Durable() {
-		r.store = &wakeup.Store{Store: r.store, Wake: r.wake}
+		if r.durable, err = runtimestore.New(r.store, r.wake, failover.Options{Audit: r.features.Admin, Owner: r.owner, Logger: options.Logger}); err != nil {
+			return nil, err
+		}
+		r.store, r.commits = r.durable, r.durable.Guard
 	}
 	r.memory = memory.New(options.MemoryBytes)
 	const cachedVersions = 4096
@@ -178,7 +181,7 @@ func New(options Options) (*Runtime, error) {
 		return nil, err
 	}
 	if r.store.Durable() {
-		if err := r.joinStore(); err != nil {
+		if r.lease, err = scheduler.Acquire(r.store, r.owner, options.Lease, options.Logger); err != nil {
 			r.egress.Close()
 			return nil, err
 		}
@@ -199,19 +202,6 @@ func New(options Options) (*Runtime, error) {
 	r.schedules = r.newSchedules()
 	r.admin.Start()
 	return r, nil
-}
-
-// joinStore wraps a durable store, and takes a lease in it.
-func (r *Runtime) joinStore() (err error) {
-	if r.commits, err = failover.New(r.store, failover.Options{Audit: r.features.Admin, Owner: r.owner, Logger: r.options.Logger}); err != nil {
-		return err
-	} else if r.commits != nil {
-		r.store = r.commits
-	}
-	r.appends = &scheduler.Monitor{Store: r.store}
-	r.store = r.appends
-	r.lease, err = scheduler.Acquire(r.store, r.owner, r.options.Lease, r.options.Logger)
-	return err
 }
 
 // spawn starts the top-level actors.
@@ -249,7 +239,7 @@ func (r *Runtime) spawn(mcp MCP) {
 	}
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
 		Memory: r.memory, Budgets: r.budgets, Webhooks: r.planes.Webhooks,
-		Model: r.model, Store: wakeup.WithoutClaims(r.store), Pool: r.front, Targets: servers, Hosts: hostTools, Sandbox: r.options.Sandbox, Planes: r.planes,
+		Model: r.model, Store: runtimestore.WithoutClaims(r.store), Pool: r.front, Targets: servers, Hosts: hostTools, Sandbox: r.options.Sandbox, Planes: r.planes,
 		Owner: r.owner, Lease: r.options.Lease, LeaseUntil: leaseUntil, Gate: r.gate, Notes: r.features.Notes,
 		MemoryFiles: r.features.Memory, CheckMemoryQuota: r.checkMemoryQuota,
 		CheckFileQuota: r.data.Quotas.CheckFiles, Skills: r.features.Skills.Store,
@@ -432,7 +422,7 @@ func (r *Runtime) background(ctx context.Context, work func(context.Context)) (s
 
 func (r *Runtime) newScheduler() *scheduler.Scheduler {
 	deps := scheduler.Deps{
-		Root: r.system.Root, Runs: r.runs, Store: wakeup.WithoutClaims(r.store), OwnedLister: r.features.OwnedLister,
+		Root: r.system.Root, Runs: r.runs, Store: runtimestore.WithoutClaims(r.store), OwnedLister: r.features.OwnedLister,
 		Owner: r.owner, Lease: r.lease, Memory: r.memory, Changed: r.events.Changed,
 		MaxRuns: r.options.MaxRuns, MaxRunsPerTenant: r.options.MaxRunsPerTenant, Refusal: r.refusal, Register: r.Register, Refresh: r.admin.Sync,
 		NewHandle: r.newUnrequestedFollower,

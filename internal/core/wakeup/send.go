@@ -5,47 +5,23 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Store is a store whose hints go to a scheduler in this process.
-type Store struct {
-	journal.Store
-	// Wake receives the hints. It must not block.
-	Wake func(Hint)
+// Waker is implemented by a store whose hints go to a scheduler in this process.
+type Waker interface {
+	// Wake does not block.
+	Wake(Hint)
 }
 
-// Unwrap returns the wrapped store, which may implement optional interfaces.
-func (s *Store) Unwrap() journal.Store { return s.Store }
-
-// ReadPage forwards to the wrapped store.
-func (s *Store) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
-	return runlog.Page(ctx, s.Store, runID, after, detail)
-}
-
-// WithoutClaims returns a store that drops [Claimable] hints. It is for writers that continue the Run themselves, as a
-// parent does after it has passed an approval to its child. Another process would only compete with them.
-func WithoutClaims(store journal.Store) journal.Store {
-	next := storeext.Find[*Store](store)
-	if next == nil {
-		return store
-	}
-	return &Store{store, func(hint Hint) {
-		if hint.Kind != Claimable {
-			next.Wake(hint)
-		}
-	}}
-}
-
-// Send reports records that were appended to store. A [Store] passes the hint to its scheduler, which notifies other
+// Send reports records that were appended to store. A [Waker] passes the hint to its scheduler, which notifies other
 // processes if it has to. A process without a scheduler, such as "runtime runs approve", notifies them before Send returns.
 func Send(ctx context.Context, store journal.Store, hint Hint) {
 	if held, ok := ctx.Value(heldKey{}).(*held); ok && held.add(heldHint{hint, store}) {
 		return
 	}
-	if local := storeext.Find[*Store](store); local != nil {
+	if local := storeext.Find[Waker](store); local != nil {
 		hint.MayResume = ctx.Value(resumeKey{}) != nil
 		local.Wake(hint)
 	} else if channel := storeext.Find[Channel](store); channel != nil {

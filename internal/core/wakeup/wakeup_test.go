@@ -56,15 +56,21 @@ func TestPeers_LimitAFloodAndServeTenantsInTurn(t *testing.T) {
 	})
 }
 
+type waker struct {
+	journal.Store
+	wake func(Hint)
+}
+
+func (w waker) Wake(hint Hint) { w.wake(hint) }
+
 func TestHold_SendsTheLastHintOfEachRun(t *testing.T) {
 	var got []Hint
-	store := &Store{Wake: func(hint Hint) { got = append(got, hint) }}
+	store := waker{wake: func(hint Hint) { got = append(got, hint) }}
 	outer, release := Hold(t.Context())
 	inner, releaseInner := Hold(outer)
 	Send(inner, store, Hint{"a", "t", Claimable, false})
 	releaseInner()
 	Send(outer, store, Hint{"a", "t", Idle, false})
-	Send(outer, WithoutClaims(store), Hint{"child", "t", Claimable, false})
 	if len(got) > 0 {
 		t.Errorf("sent %v before the release", got)
 	}

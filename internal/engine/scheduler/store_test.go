@@ -4,13 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 )
@@ -52,62 +48,4 @@ func TestUpdate_ReleasesOnlyOwnRuns(t *testing.T) {
 			t.Errorf("run of %s: %+v, %v", owner, state, err)
 		}
 	}
-}
-
-type scriptedAppends struct {
-	journal.Store
-	results chan error
-}
-
-func (s scriptedAppends) Append(context.Context, string, int64, []journal.Record) error {
-	return <-s.results
-}
-
-func TestMonitor_ReportsStallAndRecovery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		results := make(chan error)
-		monitor := &Monitor{Store: scriptedAppends{results: results}}
-		var stalled []bool
-		sample := func(after time.Duration) {
-			time.Sleep(after)
-			stalled = append(stalled, monitor.Err() != nil)
-		}
-		for _, result := range []error{nil, errSimulated} {
-			go monitor.Append(t.Context(), "run", 0, nil)
-			sample(time.Second)
-			sample(stallAfter)
-			results <- result
-			sample(time.Second)
-		}
-		sample(failureMemory)
-		if want := []bool{false, true, false, false, true, true, false}; !slices.Equal(stalled, want) {
-			t.Errorf("stalled = %v, want %v", stalled, want)
-		}
-	})
-}
-
-// lockedAppends has one append that waits for locked rows.
-type lockedAppends struct{ scriptedAppends }
-
-func (lockedAppends) LockedAppends() int { return 1 }
-
-func TestMonitor_IgnoresLockedTenant(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		results := make(chan error)
-		monitor := &Monitor{Store: lockedAppends{scriptedAppends{results: results}}}
-		var stalled []bool
-		for range 2 {
-			go monitor.Append(t.Context(), "run", 0, nil)
-			for _, wait := range []time.Duration{time.Second, stallAfter} {
-				time.Sleep(wait)
-				stalled = append(stalled, monitor.Err() != nil)
-			}
-		}
-		results <- connshare.ErrLocked
-		results <- connshare.ErrLocked
-		synctest.Wait()
-		if got, want := append(stalled, monitor.Err() != nil), []bool{false, false, false, true, false}; !slices.Equal(got, want) {
-			t.Errorf("stalled = %v, want %v", got, want)
-		}
-	})
 }

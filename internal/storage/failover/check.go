@@ -134,7 +134,7 @@ func (g *Guard) find(ctx context.Context) (findings, error) {
 
 // marks returns the marks of a Run's stored records.
 func (g *Guard) marks(ctx context.Context, id string) (log []mark, err error) {
-	for record, err := range runlog.Each(ctx, g.Store, id, 0, journal.DetailOutline) {
+	for record, err := range runlog.Each(ctx, g.store, id, 0, journal.DetailOutline) {
 		if err != nil {
 			return nil, err
 		}

@@ -52,10 +52,9 @@ type Options struct {
 	Logger *zap.Logger
 }
 
-// Guard is a store that detects lost commits. It is safe for concurrent use. Start, Stop and Lost accept a nil Guard.
+// Guard detects the lost commits of the appends that pass through it. It is safe for concurrent use. Start, Stop and Lost accept a nil Guard.
 type Guard struct {
-	journal.Store
-
+	store     journal.Store
 	options   Options
 	servers   storeext.ServerIdentifier
 	scheduler Scheduler
@@ -96,7 +95,7 @@ func New(store journal.Store, options Options) (*Guard, error) {
 		return nil, runstore.Failure(err)
 	}
 	return &Guard{
-		Store: store, options: options, servers: servers, server: server,
+		store: store, options: options, servers: servers, server: server,
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}), vanished: map[string]vanishedRun{},
 	}, nil
 }
@@ -130,15 +129,7 @@ func (g *Guard) Lost() int64 {
 	return g.lost.Load()
 }
 
-// Unwrap returns the wrapped store, which may implement optional interfaces.
-func (g *Guard) Unwrap() journal.Store { return g.Store }
-
-// ReadPage forwards to the wrapped store.
-func (g *Guard) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
-	return runlog.Page(ctx, g.Store, runID, after, detail)
-}
-
-// Append implements [journal.Store]. After a change of server, it waits until the earlier appends have been checked.
+// Append appends to the store. After a change of server, it waits until the earlier appends have been checked.
 func (g *Guard) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
 	for {
 		server, follows, err := g.enter(ctx, runID, expected, records)
@@ -208,7 +199,7 @@ func (g *Guard) await(ctx context.Context, checking *check) error {
 // write performs an append that has entered, and remembers it if it succeeds.
 func (g *Guard) write(ctx context.Context, runID string, expected int64, records []journal.Record, follows int64) error {
 	defer g.inFlight.Done()
-	err := g.Store.Append(ctx, runID, expected, records)
+	err := g.store.Append(ctx, runID, expected, records)
 	if len(records) == 0 {
 		return err
 	}
@@ -233,7 +224,7 @@ func (g *Guard) rememberIfStored(ctx context.Context, a ack) error {
 	if len(a.writes) == 0 {
 		return nil
 	}
-	stored, _, err := runlog.Page(ctx, g.Store, a.runID, a.last-1, journal.DetailOutline)
+	stored, _, err := runlog.Page(ctx, g.store, a.runID, a.last-1, journal.DetailOutline)
 	if len(stored) > 0 && markOf(stored[0]) == a.mark {
 		g.remember(a)
 	}

@@ -37,7 +37,7 @@ func TestGuard_RemembersWriteWhoseAppendTimedOut(t *testing.T) {
 		if _, conflict := errors.AsType[*journal.Conflict](g.Append(ctx, "run", 1, call)); !conflict {
 			t.Fatalf("%s: the retry got no conflict", name)
 		}
-		g.Store = standby
+		g.store = standby
 		found, err := g.find(ctx)
 		var got []string
 		if lost := found.losses["run"]; lost != nil {

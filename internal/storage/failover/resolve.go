@@ -25,7 +25,7 @@ func (g *Guard) resolve(ctx context.Context, l *loss) (err error) {
 		}
 	}
 	for {
-		summary, err := runlog.Summarize(ctx, g.Store, l.runID)
+		summary, err := runlog.Summarize(ctx, g.store, l.runID)
 		switch {
 		case errors.Is(err, runlog.ErrUnknownRun):
 			l.action, err = g.classifyMissing(ctx, l)
@@ -70,7 +70,7 @@ func (l *loss) isDeletedBy(record journal.AuditRecord) bool {
 func (g *Guard) resolveUnfinished(ctx context.Context, l *loss, summary *runlog.Summary) (err error) {
 	ownedElsewhere := false
 	if owner := summary.Owner; owner != "" && owner != g.options.Owner {
-		if ownedElsewhere, err = g.Living(ctx, owner); err != nil {
+		if ownedElsewhere, err = g.store.Living(ctx, owner); err != nil {
 			return err
 		}
 	}
@@ -90,7 +90,7 @@ func (g *Guard) resolveUnfinished(ctx context.Context, l *loss, summary *runlog.
 		return g.fail(ctx, l, summary)
 	case l.hasWrites(), l.stops: // any process may request a cancellation
 		l.action = actionCancelled
-		return runstore.Cancel(ctx, g.Store, l.runID, actorName)
+		return runstore.Cancel(ctx, g.store, l.runID, actorName)
 	default:
 		l.action = actionContinues
 		return nil
@@ -118,14 +118,14 @@ func (g *Guard) fail(ctx context.Context, l *loss, summary *runlog.Summary) erro
 		call.Unsent, call.Wait = false, nil
 	}
 	ending := journal.Settle(&summary.State, journal.RunFinished{State: journal.StateFailed, Error: l.cause()})
-	ending, _, err := runstore.WithChildren(ctx, g.Store, &summary.State, ending)
+	ending, _, err := runstore.WithChildren(ctx, g.store, &summary.State, ending)
 	if err != nil {
 		return err
 	}
 	for _, entry := range ending {
 		records = append(records, journal.Record{RunID: l.runID, Seq: expected + int64(len(records)) + 1, At: now, Entry: entry})
 	}
-	return g.Store.Append(ctx, l.runID, expected, records)
+	return g.store.Append(ctx, l.runID, expected, records)
 }
 
 // restart returns the entries that show a requested call as started, so that its outcome is unknown and not refused.

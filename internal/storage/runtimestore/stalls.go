@@ -1,4 +1,4 @@
-package scheduler
+package runtimestore
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
@@ -21,10 +20,10 @@ const (
 	failureMemory = 10 * time.Second
 )
 
-// Monitor is a store that detects stalled appends. Lease renewals cannot detect them,
+// stalls detects stalled appends. Lease renewals cannot detect them,
 // because they use another table. An append that waits for one tenant's locked rows is not stalled.
-type Monitor struct {
-	journal.Store
+type stalls struct {
+	store journal.Store
 
 	mu       sync.Mutex
 	inFlight int
@@ -33,31 +32,16 @@ type Monitor struct {
 	since, failedAt time.Time
 }
 
-// Unwrap returns the wrapped store, which may implement optional interfaces.
-func (m *Monitor) Unwrap() journal.Store { return m.Store }
-
-// Append implements [journal.Store].
-func (m *Monitor) Append(ctx context.Context, runID string, expected int64, records []journal.Record) (err error) {
-	m.begin()
-	defer func() { m.end(err) }()
-	return m.Store.Append(ctx, runID, expected, records)
-}
-
-// ReadPage forwards to the wrapped store.
-func (m *Monitor) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
-	return runlog.Page(ctx, m.Store, runID, after, detail)
-}
-
 // active reports whether an append is in flight that does not wait for locked rows.
-func (m *Monitor) active() bool {
+func (m *stalls) active() bool {
 	if m.inFlight == 0 {
 		return false
 	}
-	store := storeext.Find[interface{ LockedAppends() int }](m.Store)
+	store := storeext.Find[interface{ LockedAppends() int }](m.store)
 	return store == nil || m.inFlight > store.LockedAppends()
 }
 
-func (m *Monitor) begin() {
+func (m *stalls) begin() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.active() && time.Since(m.failedAt) > failureMemory {
@@ -66,7 +50,7 @@ func (m *Monitor) begin() {
 	m.inFlight++
 }
 
-func (m *Monitor) end(err error) {
+func (m *stalls) end(err error) {
 	_, conflict := errors.AsType[*journal.Conflict](err)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,8 +63,7 @@ func (m *Monitor) end(err error) {
 	}
 }
 
-// Err returns an error while appends are stalled.
-func (m *Monitor) Err() error {
+func (m *stalls) err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	hanging := m.active() && time.Since(m.since) > stallAfter

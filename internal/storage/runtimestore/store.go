@@ -1,0 +1,69 @@
+// Package runtimestore is the one wrapper that a runtime puts around a durable journal. It detects stalled appends,
+// passes appends through the failover guard, and routes hints to the process's scheduler.
+package runtimestore
+
+import (
+	"context"
+
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/wakeup"
+	"github.com/psych-systems/psych-go/internal/storage/failover"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Store is a runtime's journal. It is safe for concurrent use.
+type Store struct {
+	journal.Store
+	// Guard is nil if the store cannot fail over.
+	Guard *failover.Guard
+
+	stalls *stalls
+	wake   func(wakeup.Hint)
+}
+
+// New wraps a store. wake receives the hints, and must not block.
+func New(store journal.Store, wake func(wakeup.Hint), options failover.Options) (*Store, error) {
+	// The guard's own appends bypass it, and are not counted twice.
+	guard, err := failover.New(&Store{Store: store, stalls: &stalls{store: store}, wake: wake}, options)
+	return &Store{Store: store, Guard: guard, stalls: &stalls{store: store}, wake: wake}, err
+}
+
+// WithoutClaims returns a store that drops [wakeup.Claimable] hints. It is for writers that continue the Run themselves,
+// as a parent does after it has passed an approval to its child. Another process would only compete with them.
+func WithoutClaims(store journal.Store) journal.Store {
+	all, ok := store.(*Store)
+	if !ok {
+		return store
+	}
+	some := *all
+	some.wake = func(hint wakeup.Hint) {
+		if hint.Kind != wakeup.Claimable {
+			all.wake(hint)
+		}
+	}
+	return &some
+}
+
+// Unwrap returns the wrapped store, which may implement optional interfaces.
+func (s *Store) Unwrap() journal.Store { return s.Store }
+
+// ReadPage forwards to the wrapped store.
+func (s *Store) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return runlog.Page(ctx, s.Store, runID, after, detail)
+}
+
+// Append implements [journal.Store].
+func (s *Store) Append(ctx context.Context, runID string, expected int64, records []journal.Record) (err error) {
+	s.stalls.begin()
+	defer func() { s.stalls.end(err) }()
+	if s.Guard != nil {
+		return s.Guard.Append(ctx, runID, expected, records)
+	}
+	return s.Store.Append(ctx, runID, expected, records)
+}
+
+// Wake implements [wakeup.Waker].
+func (s *Store) Wake(hint wakeup.Hint) { s.wake(hint) }
+
+// Stalled returns an error while appends are stalled.
+func (s *Store) Stalled() error { return s.stalls.err() }
