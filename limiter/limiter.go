@@ -27,13 +27,13 @@ type Limiter struct {
 	perServer int
 
 	mu      sync.Mutex
-	process fairQueue
+	process slots
 	// servers has an entry for each server with running or waiting work.
 	servers map[string]*server
 }
 
 type server struct {
-	fairQueue
+	slots
 
 	// tickets counts waiting and running work.
 	tickets int
@@ -42,7 +42,7 @@ type server struct {
 // New returns a Limiter with atOnce slots in total and perServer slots for each server. Both must be at least
 // 1.
 func New(atOnce, perServer int) *Limiter {
-	return &Limiter{perServer: perServer, process: fairQueue{free: atOnce}, servers: map[string]*server{}}
+	return &Limiter{perServer: perServer, process: slots{free: atOnce}, servers: map[string]*server{}}
 }
 
 // Enter waits for a slot for a tenant's work at a server. It returns a function that releases the slot, which
@@ -70,7 +70,7 @@ func (l *Limiter) enqueue(v *ticket) {
 	defer l.mu.Unlock()
 	srv, known := l.servers[v.server]
 	if !known {
-		srv = &server{fairQueue: fairQueue{free: l.perServer}}
+		srv = &server{slots: slots{free: l.perServer}}
 		l.servers[v.server] = srv
 	}
 	srv.tickets++
