@@ -145,10 +145,20 @@ func (f *File) Read(ctx context.Context, query func(context.Context, *sql.DB) er
 // Write runs the change function in a transaction, and retries while another process holds the lock. It fails
 // with [failure.Busy] if the disk is full.
 func (f *File) Write(ctx context.Context, change func(context.Context, *sql.Tx) error) error {
+	return f.write(ctx, change, true)
+}
+
+// WriteBulk is like [File.Write], but on a full disk it does not grow the database into the space that is reserved for
+// deletions. It is for frequent writes, which would soon exhaust that space.
+func (f *File) WriteBulk(ctx context.Context, change func(context.Context, *sql.Tx) error) error {
+	return f.write(ctx, change, false)
+}
+
+func (f *File) write(ctx context.Context, change func(context.Context, *sql.Tx) error, mayGrow bool) error {
 	return f.translate(ctx, "written", retryBusy(ctx, func() error {
 		err := transact(ctx, f.writing.BeginTx, change)
 		if isFull(err) {
-			return f.writeWithReserve(ctx, change, err)
+			return f.writeWithReserve(ctx, change, mayGrow, err)
 		}
 		return err
 	}))

@@ -24,7 +24,7 @@ func isFull(err error) bool {
 // writeWithReserve retries a change that failed because the disk is full, using space borrowed from the file's
 // disk reserve. Even a deletion needs space, because it is first written to the log. If there is no reserve,
 // it returns the original error, which the caller passes as the last argument.
-func (f *File) writeWithReserve(ctx context.Context, change func(context.Context, *sql.Tx) error, full error) error {
+func (f *File) writeWithReserve(ctx context.Context, change func(context.Context, *sql.Tx) error, mayGrow bool, full error) error {
 	// Holding the only writing connection keeps other writes out of the borrowed space.
 	conn, err := f.writing.Conn(ctx)
 	switch {
@@ -33,11 +33,14 @@ func (f *File) writeWithReserve(ctx context.Context, change func(context.Context
 	case !isFull(err):
 		return err
 	}
-	loan, ok := diskreserve.Borrow(ctx, f.path)
+	loan, ok := diskreserve.Borrow(f.path)
 	if !ok {
 		return full
 	}
 	defer loan.Return()
+	if !mayGrow {
+		loan.Growth = 0
+	}
 	if conn == nil { // the first connection to a file creates the log's index
 		if conn, err = f.writing.Conn(ctx); err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
-	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -35,10 +34,6 @@ const (
 	// multi-row insert to a temporary table if the target has a trigger.
 	largeBody = 2 << 10
 )
-
-// appendContext prevents appends from growing the database into the space reserved for deletions on a full
-// disk, which they would soon exhaust.
-var appendContext = diskreserve.WithoutGrowth(context.Background())
 
 // cachedRun holds a Run's row ID and last known sequence number. Other processes may have appended since.
 type cachedRun struct {
@@ -89,13 +84,13 @@ func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
 func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 	// The context cannot be cancelled, because the driver would otherwise watch it for each statement. Waiting
 	// for another process's lock still times out.
-	ctx := appendContext
+	ctx := context.Background()
 	if len(w.runs) > maxCached || len(w.documents) > maxCached {
 		w.clearCaches()
 	}
 	refused = make([]error, len(appends))
 	again := false
-	err = w.file.Write(ctx, func(ctx context.Context, raw *sql.Tx) error {
+	err = w.file.WriteBulk(ctx, func(ctx context.Context, raw *sql.Tx) error {
 		tx := &session{conn: &cachedTx{tx: raw}}
 		deletions := w.deletions
 		if err := tx.Query(ctx, func(row sqljournal.Row) error { return row.Scan(&w.deletions) }, `SELECT deletions FROM journal_schema`); err != nil {

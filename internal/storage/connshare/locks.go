@@ -48,22 +48,23 @@ type withoutRetryKey struct{}
 
 // WithoutRetry returns a context whose writes fail with [ErrLocked] instead of waiting. It is for a caller that holds
 // something that other tenants need. For example, the webhook dispatcher releases its slot before it retries.
+// It is a context value because it passes through public store interfaces.
 func WithoutRetry(ctx context.Context) context.Context {
 	return context.WithValue(ctx, withoutRetryKey{}, true)
 }
 
-// WithRetry undoes [WithoutRetry].
-func WithRetry(ctx context.Context) context.Context {
-	return context.WithValue(ctx, withoutRetryKey{}, nil)
+// RetryLocked is [Retry], but calls write only once if ctx is from [WithoutRetry].
+func RetryLocked(ctx context.Context, write func() error) error {
+	if ctx.Value(withoutRetryKey{}) != nil {
+		return write()
+	}
+	return Retry(ctx, write)
 }
 
-// RetryLocked repeats write for up to two minutes while it fails with [ErrLocked]. If ctx ends while the lock is
+// Retry repeats write for up to two minutes while it fails with [ErrLocked]. If ctx ends while the lock is
 // held, the error matches both ErrLocked and the context's error.
-func RetryLocked(ctx context.Context, write func() error) error {
+func Retry(ctx context.Context, write func() error) error {
 	err := write()
-	if !errors.Is(err, ErrLocked) || ctx.Value(withoutRetryKey{}) != nil {
-		return err
-	}
 	for started, n := time.Now(), 1; errors.Is(err, ErrLocked) && time.Since(started) < retryTimeout; n++ {
 		delay := backoff.Exponential(minDelay, maxDelay, n)
 		if err = backoff.Sleep(ctx, delay/2+rand.N(delay/2)); err == nil {

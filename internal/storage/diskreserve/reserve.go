@@ -5,18 +5,8 @@
 // blocks are the space that it holds. It needs Linux and a file system that supports fallocate.
 package diskreserve
 
-import "context"
-
 // Suffix is appended to the path of the database.
 const Suffix = "-reserve"
-
-type noGrowthKey struct{}
-
-// WithoutGrowth returns a context for a write that may use the reserve's space temporarily, but must not grow
-// the database into it.
-func WithoutGrowth(ctx context.Context) context.Context {
-	return context.WithValue(ctx, noGrowthKey{}, true)
-}
 
 // Loan represents a reserve whose disk space has been freed temporarily for one write.
 type Loan struct {

@@ -1,7 +1,6 @@
 package diskreserve
 
 import (
-	"context"
 	"errors"
 	"io"
 	"os"
@@ -46,7 +45,7 @@ func Create(database string) error {
 
 // Borrow frees the disk space of a database's reserve until Loan.Return is called. It returns false if there
 // is no reserve or it cannot be freed.
-func Borrow(ctx context.Context, database string) (Loan, bool) {
+func Borrow(database string) (Loan, bool) {
 	file, err := os.OpenFile(database+Suffix, os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return Loan{}, false
@@ -56,14 +55,10 @@ func Borrow(ctx context.Context, database string) (Loan, bool) {
 		_ = file.Close()
 		return Loan{}, false
 	}
-	loan := Loan{Return: func() {
+	return Loan{Growth: max(stat.Blocks*blockSize-stat.Size/2, 0), Return: func() {
 		_ = allocate(file, stat.Size)
 		_ = file.Close()
-	}}
-	if ctx.Value(noGrowthKey{}) == nil {
-		loan.Growth = max(stat.Blocks*blockSize-stat.Size/2, 0)
-	}
-	return loan, true
+	}}, true
 }
 
 // allocate allocates up to size bytes for file, as far as the disk has space. A full disk is not an error.

@@ -2,10 +2,8 @@
 
 package diskreserve
 
-import "context"
-
 // Create does nothing.
 func Create(string) error { return nil }
 
 // Borrow returns false.
-func Borrow(context.Context, string) (Loan, bool) { return Loan{}, false }
+func Borrow(string) (Loan, bool) { return Loan{}, false }

@@ -37,7 +37,7 @@ func (s Shared) Write(ctx context.Context, write func(context.Context, Tx) error
 	if inDoubt && errors.Is(err, connshare.ErrLocked) && ctx.Err() == nil {
 		// A commit got no response and may hold the lock itself. Only write can detect it, so the caller must not
 		// start over.
-		return connshare.RetryLocked(connshare.WithRetry(ctx), once)
+		return connshare.Retry(ctx, once)
 	}
 	return err
 }
