@@ -8,6 +8,8 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
+
+	"github.com/psych-systems/psych-go/internal/base/celcost"
 )
 
 // analysis finds the types with which a condition uses each argument. It follows a value through selections, loops,
@@ -28,7 +30,7 @@ type analysis struct {
 const maxAnalysisSteps = 20_000
 
 // exhausted reports whether the condition is too complex. The results of the analysis are then incomplete.
-func (a *analysis) exhausted() bool { return a.visited > maxComplexity*originsPerUnit }
+func (a *analysis) exhausted() bool { return a.visited > celcost.Max*originsPerUnit }
 
 // scope holds the origins of the variables of the enclosing loops.
 type scope map[string]origins
@@ -168,7 +170,7 @@ func (a *analysis) visitLoop(loop ast.ComprehensionExpr, vars scope) origins {
 
 func (a *analysis) visitCall(e ast.Expr, vars scope) origins {
 	var operands []origins
-	for _, operand := range operandsOf(e.AsCall()) {
+	for _, operand := range celcost.Operands(e.AsCall()) {
 		operands = append(operands, a.visit(operand, vars))
 	}
 	result := ofType(a.checked.GetType(e.ID()))
@@ -254,12 +256,4 @@ func (a *analysis) compare(value, with origins) {
 			a.compare(a.elements(value), other.others)
 		}
 	}
-}
-
-// operandsOf returns a new slice with a call's target, if it has one, and its arguments.
-func operandsOf(call ast.CallExpr) (operands []ast.Expr) {
-	if call.IsMemberFunction() {
-		operands = append(operands, call.Target())
-	}
-	return append(operands, call.Args()...)
 }

@@ -18,12 +18,16 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
+	"github.com/psych-systems/psych-go/internal/base/celcost"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 )
 
 func init() { gate.CompileCondition = compile }
 
 const maxExpressionLength = 4096
+
+// These numbers of origins that the analysis visits, and of bytes that are parsed, count as one unit of [celcost].
+const originsPerUnit, textBytesPerUnit = 128, 2
 
 var environment = sync.OnceValues(func() (*celgo.Env, error) {
 	options := []celgo.EnvOption{
@@ -62,9 +66,13 @@ func compile(expression string) (gate.Condition, error) {
 	if issues.Err() != nil {
 		return nil, describe(issues.Errors()[0])
 	}
-	checked, complexity, err := checkWithinLimit(env, parsed)
+	complexity, err := celcost.Estimate(env, parsed)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("when %w", err)
+	}
+	checked, issues := env.Check(parsed)
+	if issues.Err() != nil {
+		return nil, describe(issues.Errors()[0])
 	}
 	if result := checked.OutputType(); !result.IsExactType(celgo.BoolType) && !result.IsExactType(celgo.DynType) {
 		return nil, fmt.Errorf("when must be true or false, but its type is %s", result)
@@ -73,8 +81,8 @@ func compile(expression string) (gate.Condition, error) {
 	c.findLabels(checked.NativeRep().Expr())
 	c.contradictory = contradicts(checked.NativeRep().Expr())
 	found := analyze(checked.NativeRep())
-	if c.compared, c.complexity = found.compared, complexity+found.visited/originsPerUnit; c.complexity > maxComplexity {
-		return nil, errTooComplex
+	if c.compared, c.complexity = found.compared, complexity+found.visited/originsPerUnit; c.complexity > celcost.Max {
+		return nil, fmt.Errorf("when %w", celcost.ErrTooComplex)
 	}
 	c.complexity += len(expression) / textBytesPerUnit
 	if err := addMeter(checked.NativeRep()); err != nil {

@@ -9,6 +9,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/psych-systems/psych-go/internal/base/celcost"
 )
 
 // orders holds the results of Compare for which each operator is true.
@@ -46,21 +48,10 @@ func collectConstraints(e ast.Expr, byPath map[string][]constraint) {
 	for i, operand := range operands {
 		if operator == operators.LogicalAnd {
 			collectConstraints(operand, byPath)
-		} else if path := pathOf(operand); orders[operator] != nil && path != "" && operands[1-i].Kind() == ast.LiteralKind {
+		} else if path := celcost.Path(operand); orders[operator] != nil && path != "" && operands[1-i].Kind() == ast.LiteralKind {
 			byPath[path] = append(byPath[path], constraint{operator, operands[1-i].AsLiteral(), types.Int(1 - 2*i)})
 		}
 	}
-}
-
-// pathOf returns the text of an expression such as args.order.id, or "" for any other kind.
-func pathOf(e ast.Expr) string {
-	if e.Kind() != ast.SelectKind {
-		return e.AsIdent()
-	}
-	if parent := pathOf(e.AsSelect().Operand()); parent != "" && !e.AsSelect().IsTestOnly() {
-		return parent + "." + e.AsSelect().FieldName()
-	}
-	return ""
 }
 
 // satisfiable reports whether a value may meet all constraints. If one does, so does a literal or a number next to one.

@@ -11,6 +11,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/interpreter"
+
+	"github.com/psych-systems/psych-go/internal/base/celcost"
 )
 
 // CEL's own cost limit cannot protect a shared process: it charges after an operation has run, ignores nested
@@ -132,7 +134,7 @@ func (r *rewriter) rewrite(e ast.Expr) {
 
 func (r *rewriter) rewriteCall(e ast.Expr) {
 	call := e.AsCall()
-	name, operands := call.FunctionName(), operandsOf(call)
+	name, operands := call.FunctionName(), celcost.Operands(call)
 	function, amount, paid := payForValue, 1, operands
 	switch name {
 	case operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.Conditional, operators.NotStrictlyFalse,

@@ -8,23 +8,10 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 
-	"github.com/psych-systems/psych-go/internal/base/regexcost"
+	"github.com/psych-systems/psych-go/internal/base/celcost"
 )
 
-var errPatternTooLarge = errors.New("when is invalid: the pattern of matches is too large; use smaller repetition counts")
-
-// addPatternComplexity adds the complexity of a regular expression to a total.
-func addPatternComplexity(total int, pattern string) (int, error) {
-	cost, err := regexcost.Of(pattern, maxComplexity-total)
-	switch {
-	case err != nil:
-		return total, fmt.Errorf("when is invalid: the pattern of matches: %w", err)
-	case cost > maxComplexity:
-		return total, errPatternTooLarge
-	default:
-		return total + cost, nil
-	}
-}
+var errPatternTooLarge = fmt.Errorf("when %w", celcost.ErrPatternTooLarge)
 
 // patternSize returns the number of instructions of a regular expression.
 func (r *rewriter) patternSize(e ast.Expr) int {

@@ -1,7 +1,13 @@
-package cel
+// Package celcost estimates the work of compiling a CEL expression.
+//
+// CEL's type checker cannot be interrupted, and its work grows with the square of the size of each type. A short
+// condition can have huge types: each .map(a, {a: a}) doubles one. The work is therefore estimated before the check.
+// Its unit, called complexity, is about one node of an ordinary condition.
+package celcost
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,23 +19,24 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
+
+	"github.com/psych-systems/psych-go/internal/base/regexcost"
 )
 
-// CEL's type checker cannot be interrupted, and its work grows with the square of the size of each type. A short
-// condition can have huge types: each .map(a, {a: a}) doubles one. The work is therefore estimated before the check.
-// Its unit, called complexity, is about one node of an ordinary condition.
 const (
-	// maxComplexity limits one condition. It omits parsing, which the length limits. An ordinary condition of the maximum
-	// length has less than half of it.
-	maxComplexity = 10_000
-	// These amounts of other work count as one unit: the squared size of a type, the squared number of comparisons
-	// that contradicts pairs up, and the origins that the analysis visits.
-	typeAreaPerUnit, comparisonPairsPerUnit, originsPerUnit = 16, 128, 128
-	// So do these bytes of qualified names, and of the text that is parsed.
-	pathBytesPerUnit, textBytesPerUnit = 8, 2
+	// Max limits one expression. It omits parsing, which the length limits. An ordinary condition of 4,096 characters has
+	// less than half of it.
+	Max = 10_000
+	// These amounts of other work count as one unit: the squared size of a type, the squared number of comparisons,
+	// which the search for contradictions pairs up, and the bytes of qualified names.
+	typeAreaPerUnit, comparisonPairsPerUnit, pathBytesPerUnit = 16, 128, 8
 )
 
-var errTooComplex = errors.New("when is too complex to compile; use fewer nested lists, maps and loops, or smaller patterns")
+// The errors of this package lack a subject, which the caller supplies, as in "when is too complex to compile".
+var (
+	ErrTooComplex      = errors.New("is too complex to compile; use fewer nested lists, maps and loops, or smaller patterns")
+	ErrPatternTooLarge = errors.New("is invalid: the pattern of matches is too large; use smaller repetition counts")
+)
 
 // shape is an upper limit for a type.
 type shape struct {
@@ -53,7 +60,10 @@ func (s shape) plus(names int) shape { return shape{max(1, s.size+names), s.open
 
 // estimator adds up the complexity of a parsed expression.
 type estimator struct {
-	rewriter
+	ast.ExprFactory
+	lastID int64
+	scalar map[string]bool
+	err    error
 	// area is the sum of the squared sizes of the types.
 	nodes, area, comparisons, paths, patterns int
 }
@@ -62,18 +72,12 @@ func (s *estimator) complexity() int {
 	return s.nodes + s.area/typeAreaPerUnit + s.comparisons*s.comparisons/comparisonPairsPerUnit + s.paths/pathBytesPerUnit + s.patterns
 }
 
-// checkWithinLimit checks the types of a parsed condition, unless that or a later step would be too much work.
-func checkWithinLimit(env *celgo.Env, parsed *celgo.Ast) (checked *celgo.Ast, complexity int, err error) {
-	s := &estimator{rewriter: rewriter{ExprFactory: ast.NewExprFactory(), lastID: ast.MaxID(parsed.NativeRep())}}
+// Estimate returns the complexity of a parsed expression, or an error if that exceeds [Max]. It rewrites the expression,
+// without changing its value, so that the estimate holds for a later env.Check.
+func Estimate(env *celgo.Env, parsed *celgo.Ast) (complexity int, err error) {
+	s := &estimator{ExprFactory: ast.NewExprFactory(), lastID: ast.MaxID(parsed.NativeRep()), scalar: scalarFunctions(env)}
 	s.visit(parsed.NativeRep().Expr(), map[string]shape{})
-	if s.err != nil {
-		return nil, 0, s.err
-	}
-	checked, issues := env.Check(parsed)
-	if issues.Err() != nil {
-		return nil, 0, describe(issues.Errors()[0])
-	}
-	return checked, s.complexity(), nil
+	return s.complexity(), s.err
 }
 
 // visit returns the shape of an expression's type. vars holds those of the variables of the enclosing loops.
@@ -89,7 +93,7 @@ func (s *estimator) visit(e ast.Expr, vars map[string]shape) shape {
 		result = shapeOfIdent(e.AsIdent(), vars)
 	case ast.SelectKind:
 		result = s.visit(e.AsSelect().Operand(), vars).plus(-2)
-		s.paths += len(pathOf(e)) // the checker looks up each prefix of a.b.c, and searches for similar names
+		s.paths += len(Path(e)) // the checker looks up each prefix of a.b.c, and searches for similar names
 	case ast.CallKind:
 		result = s.visitCall(e.AsCall(), vars)
 	case ast.ListKind:
@@ -106,8 +110,8 @@ func (s *estimator) visit(e ast.Expr, vars map[string]shape) shape {
 	default:
 	}
 	s.nodes, s.area = s.nodes+1, s.area+result.size*result.size
-	if s.err == nil && s.complexity() > maxComplexity {
-		s.err = errTooComplex
+	if s.err == nil && s.complexity() > Max {
+		s.err = ErrTooComplex
 	}
 	if s.err != nil {
 		return shape{size: 1}
@@ -144,14 +148,15 @@ func (s *estimator) visitMap(literal ast.MapExpr, vars map[string]shape) shape {
 }
 
 func (s *estimator) visitCall(call ast.CallExpr, vars map[string]shape) shape {
-	name, operands := call.FunctionName(), operandsOf(call)
+	name, operands := call.FunctionName(), Operands(call)
 	common := s.visitAll(operands, vars)
-	if orders[name] != nil {
+	switch name {
+	case operators.Equals, operators.NotEquals, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals:
 		s.comparisons++
 	}
 	if name == overloads.Matches && len(operands) == 2 && s.err == nil {
 		pattern, _ := operands[1].AsLiteral().(types.String)
-		s.patterns, s.err = addPatternComplexity(s.patterns, string(pattern))
+		s.addPattern(string(pattern))
 	}
 	switch name {
 	case operators.Conditional, operators.Add, "orValue":
@@ -163,21 +168,39 @@ func (s *estimator) visitCall(call ast.CallExpr, vars map[string]shape) shape {
 	case "of", "ofNonZeroValue", overloads.TypeConvertType:
 		return common.plus(1)
 	}
-	if scalarFunctions()[name] {
+	if s.scalar[name] {
 		return shape{size: 1}
 	}
 	return shape{common.size + 1, true} // for example, args.list.first() has the type optional(V)
 }
 
-// scalarFunctions holds the names of the functions whose result type has one name, such as size.
-var scalarFunctions = sync.OnceValue(func() map[string]bool {
-	env, _ := environment() // compile has reported the error
+// addPattern adds the complexity of a regular expression.
+func (s *estimator) addPattern(pattern string) {
+	switch cost, err := regexcost.Of(pattern, Max-s.patterns); {
+	case err != nil:
+		s.err = fmt.Errorf("is invalid: the pattern of matches: %w", err)
+	case cost > Max:
+		s.err = ErrPatternTooLarge
+	default:
+		s.patterns += cost
+	}
+}
+
+// scalarsByEnv caches the results of scalarFunctions. A program has one environment for rules, and one for cases.
+var scalarsByEnv sync.Map
+
+// scalarFunctions returns the names of the functions whose result type has one name, such as size.
+func scalarFunctions(env *celgo.Env) map[string]bool {
+	if names, ok := scalarsByEnv.Load(env); ok {
+		return names.(map[string]bool)
+	}
 	names := map[string]bool{}
 	for name, declared := range env.Functions() {
 		names[name] = !slices.ContainsFunc(declared.OverloadDecls(), hasGenericResult)
 	}
+	scalarsByEnv.Store(env, names)
 	return names
-})
+}
 
 func hasGenericResult(overload *decls.OverloadDecl) bool {
 	return len(overload.ResultType().Parameters()) > 0 || overload.ResultType().Kind() == types.TypeParamKind
@@ -210,4 +233,23 @@ func (s *estimator) visitBound(e ast.Expr, vars map[string]shape) shape {
 	moved.SetKindCase(e)
 	e.SetKindCase(s.NewCall(e.ID(), overloads.TypeConvertDyn, moved))
 	return shape{size: 1}
+}
+
+// Operands returns a new slice with a call's target, if it has one, and its arguments.
+func Operands(call ast.CallExpr) (operands []ast.Expr) {
+	if call.IsMemberFunction() {
+		operands = append(operands, call.Target())
+	}
+	return append(operands, call.Args()...)
+}
+
+// Path returns the text of an expression such as args.order.id, or "" for any other kind.
+func Path(e ast.Expr) string {
+	if e.Kind() != ast.SelectKind {
+		return e.AsIdent()
+	}
+	if parent := Path(e.AsSelect().Operand()); parent != "" && !e.AsSelect().IsTestOnly() {
+		return parent + "." + e.AsSelect().FieldName()
+	}
+	return ""
 }
