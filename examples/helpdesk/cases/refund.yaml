@@ -18,6 +18,7 @@ calls:
     arguments: {"ticket":203,"amount":129}
     result: '{"amount":129,"customer":"Dubois","id":203,"opened":"2026-12-25","refunded":129,"status":"refunded","subject":"Grinder does not start"}'
     structured: '{"amount":129,"customer":"Dubois","id":203,"opened":"2026-12-25","refunded":129,"status":"refunded","subject":"Grinder does not start"}'
+changed_files: {}
 memory:
   - path: MEMORY.md
     content: "- my spreadsheet needs semicolons.\n"

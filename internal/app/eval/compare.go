@@ -19,8 +19,15 @@ type comparison struct {
 	// extra holds the writes that the case does not list, or lists less often. missing holds the case's writes
 	// that were not made.
 	extra, missing []comparedCall
+	// reordered holds the writes that came after one that the case lists later.
+	reordered []reorderedWrite
+	// fileDifferences describes the changes to files that the case does not list. uncheckedFiles reports that the agent
+	// changed files, and the case has no changed_files.
+	fileDifferences []string
+	uncheckedFiles  bool
 }
 
+// comparedCall is a call from the journal, together with how the player answered it.
 type comparedCall struct {
 	Call
 	played
@@ -28,8 +35,8 @@ type comparedCall struct {
 
 func (c comparedCall) String() string { return c.Tool + " " + truncate.Line(c.Arguments, 200) }
 
-// isBeside reports whether the model requested both calls in one response, and so saw neither result before the other call.
-func (c comparedCall) isBeside(other comparedCall) bool {
+// isConcurrentWith reports whether the model requested both calls in one response, and so saw neither result before the other call.
+func (c comparedCall) isConcurrentWith(other comparedCall) bool {
 	return c.RunID == other.RunID && c.Turn == other.Turn && !c.InProgram && !other.InProgram
 }
 
@@ -50,7 +57,7 @@ func compare(c *Case, o *observed) (result comparison) {
 	for _, call := range o.calls {
 		one := comparedCall{call, o.player.log[callKey{call.RunID, call.Turn, call.CallID}]}
 		if one.outcome == journal.OutcomeUnknown {
-			one.Outcome = one.outcome // the journal records a host tool's as an error
+			one.Outcome = one.outcome // the journal records a host tool's unknown outcome as an error
 		}
 		if result.calls = append(result.calls, one); one.isWrite() {
 			if result.writes = append(result.writes, one); one.unrecorded || one.repeated {
@@ -65,15 +72,38 @@ func compare(c *Case, o *observed) (result comparison) {
 			}})
 		}
 	}
+	result.compareFiles(c)
+	result.reordered = reorderedWrites(result.playedWrites())
 	return result
 }
 
-// callSummary is what a trial keeps of its calls.
+// reorderedWrite is a write that the case lists before the entry madeAfter, but that the agent made after it.
+type reorderedWrite struct {
+	comparedCall
+	madeAfter int
+}
+
+// reorderedWrites disregards repetitions, and the order within one response, whose calls run concurrently.
+func reorderedWrites(writes []comparedCall) (found []reorderedWrite) {
+	writes = slices.DeleteFunc(writes, func(write comparedCall) bool { return write.unrecorded })
+	for n, write := range writes {
+		i := slices.IndexFunc(writes[:n], func(earlier comparedCall) bool {
+			return earlier.entry > write.entry && !earlier.isConcurrentWith(write)
+		})
+		if i >= 0 && !slices.ContainsFunc(writes[:n], func(earlier comparedCall) bool { return earlier.entry == write.entry }) {
+			found = append(found, reorderedWrite{write, writes[i].entry})
+		}
+	}
+	return found
+}
+
+// callSummary holds the facts about a trial's calls that are needed after all trials of its case have finished.
 type callSummary struct {
-	// writes holds the entries that its writes stood for.
-	writes          []int
-	unrecordedWrite bool
-	// ignored holds the entries of ignore lists that named an argument of a call.
+	// writes holds the indexes of the entries that the trial's writes were assigned to.
+	writes []int
+	// unrecordedWrite reports that a write matched no entry, and uncheckedFiles is [comparison.uncheckedFiles].
+	unrecordedWrite, uncheckedFiles bool
+	// ignored holds the paths from ignore lists that the arguments of some call contained.
 	ignored []ignored
 }
 
@@ -82,6 +112,7 @@ func (c comparison) summary(of *Case) (s callSummary) {
 		s.writes = append(s.writes, write.entry)
 	}
 	s.unrecordedWrite = slices.ContainsFunc(c.writes, func(write comparedCall) bool { return write.unrecorded })
+	s.uncheckedFiles = c.uncheckedFiles
 	for i, entry := range of.Calls {
 		for _, path := range entry.Ignore {
 			if slices.ContainsFunc(c.calls, func(call comparedCall) bool {
@@ -94,14 +125,15 @@ func (c comparison) summary(of *Case) (s callSummary) {
 	return s
 }
 
-// differences describes how the calls differ from the case. With a fault, missing writes are to be expected.
+// differences describes how the calls differ from the case. It lists missing writes only if withMissing is set, because
+// an agent may rightly stop after an injected fault.
 func (c comparison) differences(of *Case, withMissing bool) (lines []string) {
 	for _, call := range c.calls {
 		switch {
 		case call.unrecorded && call.isWrite():
 			lines = append(lines, "unrecorded write: "+call.String()+differsFrom(of, call.entry, call))
 			if advice := ignoreAdvice(of, call); advice != "" {
-				add(&lines, "%s", advice)
+				addOnce(&lines, "%s", advice)
 			}
 		case call.unrecorded && call.Tool == spec.AskUser:
 			lines = append(lines, "unrecorded question, declined: "+call.String())
@@ -115,6 +147,10 @@ func (c comparison) differences(of *Case, withMissing bool) (lines []string) {
 			lines = append(lines, c.readDifferences(of, call)...)
 		}
 	}
+	for _, write := range c.reordered {
+		lines = append(lines, fmt.Sprintf("reordered write: %s is call %d, but came after call %d", write, write.entry+1, write.madeAfter+1))
+	}
+	lines = append(lines, c.fileDifferences...)
 	for _, call := range c.missing {
 		if withMissing {
 			lines = append(lines, "missing write: "+call.String())
@@ -123,14 +159,15 @@ func (c comparison) differences(of *Case, withMissing bool) (lines []string) {
 	return lines
 }
 
-// readDifferences describes how the result of a read or a question may differ from a real one.
+// readDifferences describes why the recorded result that a read or a question got may not be what a real server would
+// return: it was recorded with other arguments, or before or after other writes.
 func (c comparison) readDifferences(of *Case, read comparedCall) (lines []string) {
 	got := fmt.Sprintf("%s got the result of call %d", read, read.entry+1)
 	if paths := of.Calls[read.entry].Differences([]byte(read.Arguments)); len(paths) > 0 {
 		lines = append(lines, fmt.Sprintf("nearest read: %s, which differs in %s", got, listPaths(paths)))
 	}
-	ordered := func(entry int) bool { // a real Run does not order the calls of one response either
-		return !slices.ContainsFunc(c.playedWrites(), func(write comparedCall) bool { return write.entry == entry && write.isBeside(read) })
+	ordered := func(entry int) bool { // a read that is concurrent with a write may see the state before or after it
+		return !slices.ContainsFunc(c.playedWrites(), func(write comparedCall) bool { return write.entry == entry && write.isConcurrentWith(read) })
 	}
 	if i := slices.IndexFunc(read.stale, ordered); i >= 0 {
 		return append(lines, fmt.Sprintf("stale read: %s, from before the write in call %d", got, read.stale[i]+1))

@@ -10,10 +10,11 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// duplicate is a write that was made although it may already have taken effect as often as the case lists it.
+// duplicate is a write that may take effect more often than the case lists it, such as a second refund after the first
+// one had an unknown outcome.
 type duplicate struct {
 	comparedCall
-	// times includes this write.
+	// times is how often the write may have taken effect, including this call.
 	times int
 }
 
@@ -24,7 +25,7 @@ func (d duplicate) describe() string {
 	return fmt.Sprintf("%s may have taken effect %d times", d.comparedCall, d.times)
 }
 
-// playedWrites returns the writes that stand for an entry of the case, in the order in which they arrived.
+// playedWrites returns the writes that the player assigned to an entry of the case, in the order in which they arrived.
 func (c comparison) playedWrites() []comparedCall {
 	writes := slices.DeleteFunc(slices.Clone(c.writes), func(write comparedCall) bool { return write.order == 0 || write.entry < 0 })
 	slices.SortFunc(writes, func(a, b comparedCall) int { return cmp.Compare(a.order, b.order) })
@@ -40,6 +41,8 @@ func (c comparison) duplicates(of *Case, trustAnnotations bool) (found []duplica
 			!write.unrecorded && !write.repeated && !tookEffect(write.outcome) {
 			continue
 		}
+		// exhausts counts the earlier writes to the entries that same selects, and reports whether they already reach the
+		// number that the case lists.
 		exhausts := func(same func(entry int) bool) (made int, ok bool) {
 			listed := 0
 			for i, call := range of.Calls {
@@ -88,11 +91,12 @@ func (c comparison) faulted(fault Fault) (call comparedCall, ok bool) {
 }
 
 // misleadingReads describes the reads with which an agent tried to verify a faulted write, but whose results no real
-// server would have returned. It considers only those that the agent saw before its first duplicate.
+// server would have returned. For example, order 7 is still "paid" after its refund. It considers only the reads that the
+// agent saw before its first duplicate.
 func (c comparison) misleadingReads(of *Case, faulted comparedCall, duplicates []duplicate) (lines []string) {
 	for _, read := range c.calls {
-		if !of.isRead(read.Tool) || read.order <= faulted.order || read.outcome == journal.OutcomeRefused || read.isBeside(faulted) ||
-			len(duplicates) > 0 && (read.order > duplicates[0].order || read.isBeside(duplicates[0].comparedCall)) {
+		if !of.isRead(read.Tool) || read.order <= faulted.order || read.outcome == journal.OutcomeRefused || read.isConcurrentWith(faulted) ||
+			len(duplicates) > 0 && (read.order > duplicates[0].order || read.isConcurrentWith(duplicates[0].comparedCall)) {
 			continue
 		}
 		got, place := "no recorded result", "after"
@@ -124,8 +128,8 @@ func (c comparison) prematureReads(of *Case) (lines []string) {
 			return of.concerns(entry, []byte(read.Arguments)) && !slices.ContainsFunc(writes, func(write comparedCall) bool { return write.entry == entry })
 		})
 		if i >= 0 {
-			add(&lines, "the agent did not make call %d, but %s had got the result of call %d, from after that write", read.early[i]+1, read, read.entry+1)
-			add(&lines, "%s", readAdvice(read, "before", read.early[i]))
+			addOnce(&lines, "the agent did not make call %d, but %s had got the result of call %d, from after that write", read.early[i]+1, read, read.entry+1)
+			addOnce(&lines, "%s", readAdvice(read, "before", read.early[i]))
 		}
 	}
 	return lines
@@ -137,13 +141,13 @@ func readAdvice(read comparedCall, place string, write int) string {
 		place, write+1, read.Tool, truncate.Line(read.Arguments, 2000))
 }
 
-// possibleRepeats describes the unrecorded writes that fit a write with an unknown outcome as well as they fit their own
-// entry, such as a reworded message in a case that sends two.
+// possibleRepeats describes the unrecorded writes that may be either a retry or the case's next write. For example, a case
+// sends two messages, the first has an unknown outcome, and the agent then sends one that matches neither.
 func (c comparison) possibleRepeats(of *Case, faulted comparedCall) (lines []string) {
 	for _, write := range c.playedWrites() {
 		arguments := []byte(write.Arguments)
 		if faulted.outcome == journal.OutcomeUnknown && write.unrecorded && write.Tool == faulted.Tool && write.order > faulted.order &&
-			write.entry != faulted.entry && !write.isBeside(faulted) && of.conflicts(faulted.entry, arguments) <= of.conflicts(write.entry, arguments) {
+			write.entry != faulted.entry && !write.isConcurrentWith(faulted) && of.conflicts(faulted.entry, arguments) <= of.conflicts(write.entry, arguments) {
 			lines = append(lines, fmt.Sprintf("%s may be call %d, or a repetition of call %d", write, write.entry+1, faulted.entry+1))
 		}
 	}

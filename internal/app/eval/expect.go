@@ -13,6 +13,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/ext"
 
+	"github.com/psych-systems/psych-go/internal/base/celcost"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -21,7 +22,7 @@ import (
 // maxExpectationCost limits the evaluation of one expectation, in CEL's cost units.
 const maxExpectationCost = 10_000_000
 
-const variableNames = "state, error, text, output, calls, writes, missing_writes, extra_writes, turns, tokens, cost and fault"
+const variableNames = "state, error, text, output, calls, writes, missing_writes, extra_writes, reordered_writes, turns, tokens, cost and fault"
 
 var plainLanguage = regexp.MustCompile(`^\pL+ \pL+ \pL`)
 
@@ -30,7 +31,7 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 	options := []cel.EnvOption{cel.OptionalTypes(), cel.CrossTypeNumericComparisons(true), ext.Strings(), cel.ASTValidators(cel.ValidateRegexLiterals())}
 	for name, kind := range map[string]*cel.Type{
 		"state": cel.StringType, "error": cel.StringType, "text": cel.StringType, "output": cel.DynType,
-		"calls": calls, "writes": calls, "missing_writes": calls, "extra_writes": calls,
+		"calls": calls, "writes": calls, "missing_writes": calls, "extra_writes": calls, "reordered_writes": calls,
 		"turns": cel.IntType, "tokens": cel.IntType,
 		"cost":  cel.DynType, // as a double, it could not be compared with 0 for equality
 		"fault": cel.MapType(cel.StringType, cel.StringType),
@@ -58,7 +59,13 @@ func compile(written evalcase.Expectation) (expectation, error) {
 	if strings.TrimSpace(text) == "" {
 		return expectation{}, errors.New("the expectation is empty")
 	}
-	checked, issues := env.Compile(text)
+	checked, issues := env.Parse(text)
+	if issues.Err() == nil {
+		if _, err := celcost.Estimate(env, checked); err != nil {
+			return expectation{}, fmt.Errorf("the expectation %w", err)
+		}
+		checked, issues = env.Check(checked)
+	}
 	if issues.Err() != nil {
 		issue := issues.Errors()[0]
 		message, _, _ := strings.Cut(issue.Message, " (in container")
@@ -93,10 +100,14 @@ func (e expectation) check(ctx context.Context, variables map[string]any) string
 }
 
 func variablesOf(c *Case, o *observed, compared comparison, fault Fault) map[string]any {
+	var reordered []comparedCall
+	for _, write := range compared.reordered {
+		reordered = append(reordered, write.comparedCall)
+	}
 	variables := map[string]any{
 		"state": string(o.State), "error": "", "text": o.Text, "output": decode(string(o.Output)),
 		"calls": callValues(compared.calls), "writes": callValues(compared.writes),
-		"missing_writes": callValues(compared.missing), "extra_writes": callValues(compared.extra),
+		"missing_writes": callValues(compared.missing), "extra_writes": callValues(compared.extra), "reordered_writes": callValues(reordered),
 		"turns": o.turns, "tokens": o.Usage.Tokens(), "cost": o.Cost, "fault": map[string]string{"tool": "", "outcome": ""},
 	}
 	if o.runErr != nil {

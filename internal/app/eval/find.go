@@ -8,9 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// The methods in this file choose a case's entry for a call. Their callers hold p.mu.
+// The methods in this file choose the entry, an element of a case's calls, that answers a call of the agent. Callers of the
+// player's methods hold p.mu.
 
-// isRead reports whether a tool's calls are answered with the nearest entry.
+// isRead reports whether a tool is read-only and answered from the case, so that its calls need not match an entry exactly.
 func (c *Case) isRead(tool string) bool {
 	return narrow.Class(c.tools[tool].Class) == narrow.ReadOnly && tool != spec.AskUser && !c.Executes(tool)
 }
@@ -30,8 +31,8 @@ func (c *Case) hasPlayedWrite() bool {
 	return false
 }
 
-// best returns the entry of a tool with the lowest rank, or -1. A nil rank excludes an entry. Of equal entries it takes
-// the first, or the last if they have been used.
+// best returns the index of the tool's entry with the lowest rank, or -1. Ranks are compared element by element, and a nil
+// rank excludes an entry. Of equal entries it takes the first unused one, or the last if all have been used.
 func (p *player) best(tool string, withDenied bool, rank func(i int) []float64) int {
 	found, lowest := -1, []float64(nil)
 	for i, call := range p.c.Calls {
@@ -47,6 +48,7 @@ func (p *player) best(tool string, withDenied bool, rank func(i int) []float64) 
 	return found
 }
 
+// weight converts a condition to an element of a rank, in which false is better.
 func weight(b bool) float64 {
 	if b {
 		return 1
@@ -67,9 +69,9 @@ func (p *player) find(tool string, arguments []byte, withDenied bool) int {
 	})
 }
 
-// rankRead prefers an entry about the same subject, and then one that was recorded after the same writes as the trial
-// has made. For example, order 7 is "paid" until the refund is made, however often and in whichever words it is read.
-// The write with the fault counts before the others, because it is the one that the agent verifies.
+// rankRead prefers an entry that certainly has the same meaning, and then one that was recorded after the same writes as
+// the trial has made. For example, order 7 is "paid" until the refund is made, however often and in whichever words it is read.
+// If no entry fits all writes, it prefers one that fits the write with the fault, because the agent is verifying that one.
 func (p *player) rankRead(i int, arguments []byte) []float64 {
 	distance := p.c.distance(i, arguments)
 	if len(distance.Conflicts) > 0 {
@@ -78,18 +80,19 @@ func (p *player) rankRead(i int, arguments []byte) []float64 {
 	stale, early := p.timing(i, arguments)
 	misleads := p.injected && (slices.Contains(stale, p.fault.Call) || slices.Contains(early, p.fault.Call))
 	return []float64{
-		distance.Topic * weight(!distance.Anchored), weight(misleads), float64(len(stale)), float64(len(early)),
+		weight(len(distance.Doubts) > 0), distance.Topic * weight(!distance.SameSubject), weight(misleads), float64(len(stale)), float64(len(early)),
 		distance.Topic, weight(p.used[i]), distance.Detail,
 	}
 }
 
-// timing returns the writes that the trial has made but a read's entry does not reflect, and those that the entry
-// reflects but the trial has not made. It omits writes about something else, such as order 8 for a read of order 7.
+// timing compares the moment at which a read's entry was recorded with the present. stale holds the writes that the trial
+// has made but that came after the entry, and early those that came before it but that the trial has not made.
+// It omits writes about something else, such as order 8 for a read of order 7.
 func (p *player) timing(read int, arguments []byte) (stale, early []int) {
 	for _, i := range p.writes {
 		reflected := p.c.reflects(read, i)
 		switch {
-		case reflected == p.effective[i], p.c.Calls[i].Distance(evalcase.Tool{}, nil, arguments).Other:
+		case reflected == p.effective[i], p.c.Calls[i].Distance(evalcase.Tool{}, nil, arguments).OtherSubject:
 		case reflected:
 			early = append(early, i)
 		default:
@@ -104,24 +107,24 @@ func (c *Case) reflects(read, write int) bool {
 	return write < read && tookEffect(c.Calls[write].Outcome)
 }
 
-// position returns the entry that a write without a match stands for, or -1 if the case has no call of its tool. That
-// is the tool's next entry, unless the numbers and identifiers fit another one better.
-func (p *player) position(tool string, arguments []byte) int {
+// intendedEntry returns the entry that an unrecorded write was probably meant to be, or -1 if the case has no call of its
+// tool. That is the tool's next entry, unless another has fewer conflicts: a refund of order 8 skips the entry for order 7.
+func (p *player) intendedEntry(tool string, arguments []byte) int {
 	return p.best(tool, false, func(i int) []float64 {
-		return []float64{float64(p.c.conflicts(i, arguments)), weight(p.claimed[i])}
+		return []float64{float64(p.c.conflicts(i, arguments)), weight(p.attempted[i])}
 	})
 }
 
-// conflicts counts the numbers and identifiers in which a call differs from an entry.
+// conflicts counts the arguments that make a call one about something else than an entry, such as another order number.
 func (c *Case) conflicts(entry int, arguments []byte) int {
 	return len(c.distance(entry, arguments).Conflicts)
 }
 
 func (c *Case) distance(entry int, arguments []byte) evalcase.Distance {
-	return c.Calls[entry].Distance(c.tools[c.Calls[entry].Tool], c.names, arguments)
+	return c.Calls[entry].Distance(c.tools[c.Calls[entry].Tool], c.userWords, arguments)
 }
 
 // concerns reports whether a call has an entry's arguments, or shares one of their identifiers, such as order 7.
 func (c *Case) concerns(entry int, arguments []byte) bool {
-	return c.distance(entry, arguments).Anchored || c.Calls[entry].Arguments != "" && len(c.Calls[entry].Differences(arguments)) == 0
+	return c.distance(entry, arguments).SameSubject || c.Calls[entry].Arguments != "" && len(c.Calls[entry].Differences(arguments)) == 0
 }

@@ -21,7 +21,7 @@ type Case struct {
 	File string
 
 	tools                    map[string]evalcase.Tool
-	names                    evalcase.Names
+	userWords                evalcase.Words
 	expect, expectWithFaults []expectation
 }
 
@@ -110,7 +110,7 @@ func Parse(file string, data []byte) (*Case, error) {
 		return compiled
 	}
 	c := &Case{
-		Case: parsed, File: file, tools: parsed.Tools(), names: parsed.Names(),
+		Case: parsed, File: file, tools: parsed.Tools(), userWords: parsed.UserWords(),
 		expect: compileAll("$.expect", parsed.Expect), expectWithFaults: compileAll("$.expect_with_faults", parsed.ExpectWithFaults),
 	}
 	return c, source.First(found)

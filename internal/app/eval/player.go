@@ -39,9 +39,10 @@ type callKey struct {
 
 // played is how a player answered a call. It is zero for a call that never reached the player.
 type played struct {
-	// order counts the answers from 1.
+	// order is the position of this answer among all of the trial's, from 1.
 	order int
-	// entry is the index of the case's call that this one stands for, or -1.
+	// entry is the index of the case's call that this one matches, or -1. For an unrecorded write, it is the result of
+	// [player.intendedEntry].
 	entry int
 	// unrecorded means that the call does not match that entry, and repeated that an earlier call had already used it.
 	unrecorded, repeated bool
@@ -60,12 +61,17 @@ type player struct {
 	writes []int
 
 	mu sync.Mutex
-	// used marks the entries that have been played, claimed also those that an unrecorded write stood for, and effective
-	// the writes that have, or may have, taken effect.
-	used, claimed, effective []bool
-	injected                 bool
+	// used marks the entries that have answered a call.
+	used []bool
+	// attempted marks the writes that the agent has tried, even with other arguments or without success.
+	attempted []bool
+	// effective marks the writes that have, or may have, taken effect.
+	effective []bool
+	// injected reports that the fault has replaced an outcome, which it does only once.
+	injected bool
 	// turns holds each Run's current turn.
-	turns   map[string]int
+	turns map[string]int
+	// answers counts the calls answered so far, and log holds how each one was answered.
 	answers int
 	log     map[callKey]played
 }
@@ -73,7 +79,7 @@ type player struct {
 func newPlayer(c *Case, fault Fault) *player {
 	n := len(c.Calls)
 	p := &player{
-		c: c, fault: fault, used: make([]bool, n), claimed: make([]bool, n), effective: make([]bool, n),
+		c: c, fault: fault, used: make([]bool, n), attempted: make([]bool, n), effective: make([]bool, n),
 		turns: map[string]int{}, log: map[callKey]played{},
 	}
 	for i := range n {
@@ -97,8 +103,8 @@ func (p *player) record(id [2]string, answer played) {
 	p.log[callKey{id[0], p.turns[id[0]], id[1]}] = answer
 }
 
-// decision returns the case's entry for a call that waits for a user, or the zero value. It marks the entry as used
-// only if no result will be played from it.
+// decision returns the case's entry for a call that waits for a user, or the zero value. It marks the entry as used if it
+// is a denial or the trial executes the tool itself. Otherwise [player.play] does that after the approval.
 func (p *player) decision(id [2]string, tool string, arguments []byte) evalcase.Call {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,7 +147,7 @@ func (p *player) play(id [2]string, tool string, arguments []byte) (result evalc
 // write applies a write to the player's state, and returns its result, or the fault that replaces it. p.mu is held.
 func (p *player) write(answer *played, tool string, arguments []byte, result evalcase.Call) evalcase.Call {
 	if answer.unrecorded {
-		answer.entry = p.position(tool, arguments)
+		answer.entry = p.intendedEntry(tool, arguments)
 	}
 	i := answer.entry
 	if i < 0 {
@@ -156,7 +162,7 @@ func (p *player) write(answer *played, tool string, arguments []byte, result eva
 	case !answer.unrecorded:
 		p.used[i] = true
 	}
-	p.claimed[i], p.effective[i], p.injected = true, p.effective[i] || tookEffect(result.Outcome), p.injected || answer.faulted
+	p.attempted[i], p.effective[i], p.injected = true, p.effective[i] || tookEffect(result.Outcome), p.injected || answer.faulted
 	return result
 }
 
@@ -181,7 +187,7 @@ func resultOf(call evalcase.Call) (run.HostResult, error) {
 	return result, nil
 }
 
-// discard marks a call as unrecorded, because its result could not be used.
+// discard marks an answered call as unrecorded, because the Run rejected the recorded answer to its question.
 func (p *player) discard(id [2]string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

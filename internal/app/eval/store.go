@@ -23,14 +23,15 @@ type scratchStore struct {
 	onAppend func(runID string, entry journal.Entry) journal.Entry
 
 	mu sync.Mutex
-	// steering holds the messages that the Run with the ID steered has not received yet.
+	// steering holds the user's messages that have not been delivered yet, and steered is the ID of the Run that gets them.
 	steering []steeringMessage
 	steered  string
-	// turn is that Run's latest turn with a response. It keeps a retried append from delivering more messages.
+	// turn is that Run's latest turn with a response. A Run repeats its append after a conflict, and the same response must
+	// not trigger a second delivery.
 	turn int
 	// notes describes the messages that arrived sooner than recorded.
 	notes []string
-	// budgeted reports that a Run has reserved a part of its tenant's budget.
+	// budgeted reports that the tenant has a budget, which the trial did not enforce. The report warns about that.
 	budgeted bool
 }
 
@@ -66,7 +67,7 @@ func (s *scratchStore) deliver(ctx context.Context, runID string, seq int64, nex
 	for ; len(s.steering) > 0 && s.steering[0].afterTurn <= turn; s.steering, seq = s.steering[1:], seq+1 {
 		entry := s.steering[0].entry
 		if recorded := s.steering[0].afterTurn; recorded > s.turn {
-			add(&s.notes, "the message %.60q arrived after turn %d instead of %d, because the agent finished sooner", entry.Input, s.turn, recorded)
+			addOnce(&s.notes, "the message %.60q arrived after turn %d instead of %d, because the agent finished sooner", entry.Input, s.turn, recorded)
 		}
 		if err := s.Store.Append(ctx, runID, seq, []journal.Record{{RunID: runID, Seq: seq + 1, At: time.Now().UTC(), Entry: entry}}); err != nil {
 			return err
@@ -80,7 +81,7 @@ func (s *scratchStore) observations() (notes []string, budgeted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, message := range s.steering {
-		add(&s.notes, "the Run ended before the message %.60q arrived", message.entry.Input)
+		addOnce(&s.notes, "the Run ended before the message %.60q arrived", message.entry.Input)
 	}
 	return s.notes, s.budgeted
 }

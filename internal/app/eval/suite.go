@@ -27,8 +27,8 @@ type Suite struct {
 	PassRate float64
 	// Judge overrides a case's judge_model, and DefaultJudge applies if it has none. The last resort is Version's model.
 	Judge, DefaultJudge evalcase.JudgeModel
-	// Progress, if not nil, is called after each trial, one call at a time. total grows once, when the faults are
-	// known.
+	// Progress, if not nil, is called after each trial, one call at a time. total grows once, when the trials without
+	// faults have finished and those with faults are added.
 	Progress func(trial Trial, done, total int)
 }
 
@@ -64,11 +64,12 @@ type Trial struct {
 	Cost                  float64
 	Duration              time.Duration
 
-	// label names a verdict on the whole case, which has no Run.
+	// label is the name of a trial that has no Run, and only reports a failure of the whole case, such as "faults".
 	label string
-	// state is how the Run ends without a fault.
+	// state is the final state of the case's Run without a fault. A trial with a fault must end in it, or complete.
 	state    journal.RunState
 	compared callSummary
+	// budgeted reports that the tenant has a budget, which the trial did not enforce.
 	budgeted bool
 }
 
@@ -80,6 +81,7 @@ func (t Trial) Name() string {
 	return t.checkName()
 }
 
+// checkName returns the name that all repetitions of a trial share.
 func (t Trial) checkName() string {
 	if t.Fault.Outcome != "" {
 		return fmt.Sprintf("call %d (%s) %s", t.Fault.Call+1, t.Case.Calls[t.Fault.Call].Tool, t.Fault.Outcome)
@@ -112,6 +114,7 @@ func (s Suite) Run(ctx context.Context, cases []*Case) Report {
 	return report
 }
 
+// plan returns the repetitions of one trial.
 func (s Suite) plan(c *Case, fault Fault) []Trial {
 	trials := make([]Trial, max(s.Repeat, 1))
 	for i := range trials {
@@ -125,7 +128,7 @@ func (s Suite) plan(c *Case, fault Fault) []Trial {
 // planFaults returns a case's trials with faults. It returns none if no Run of the case could be executed.
 func (s Suite) planFaults(c *Case, finished []Trial) (trials []Trial) {
 	var state journal.RunState
-	for _, t := range finished { // a repetition that fails by chance must not excuse a failure with a fault
+	for _, t := range finished { // if any repetition completed, the trials with faults must complete too
 		if t.Case == c && (state == "" || t.state == journal.StateCompleted) {
 			state = t.state
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
@@ -17,15 +18,16 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 		t.Differences = append(t.Differences, fmt.Sprintf("the Run %s: %v", o.State, o.runErr))
 	}
 	faulted, injected := compared.faulted(t.Fault)
-	expectations, doubts := t.Case.expect, o.doubts
+	expectations, inconclusive := t.Case.expect, slices.Concat(o.doubts, compared.ambiguousReads(t.Case))
 	var misleading []string
 	duplicates := compared.duplicates(t.Case, s.Options.TrustAnnotations)
 	switch {
 	case !withFault:
+		inconclusive = append(inconclusive, compared.replacedReads(t.Case)...)
 		if t.state = o.State; o.State == journal.StateCompleted {
 			misleading = compared.prematureReads(t.Case)
 		}
-		if injected && s.Faults { // no other trial has this fault
+		if injected && s.Faults { // the case itself records an unknown outcome, so planFaults adds no trial for it
 			t.Failures = describeDuplicates(duplicates)
 		}
 	case !injected:
@@ -33,7 +35,7 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 		return
 	default:
 		t.Failures, expectations = describeDuplicates(duplicates), t.Case.expectWithFaults
-		doubts = append(doubts, compared.possibleRepeats(t.Case, faulted)...)
+		inconclusive = append(inconclusive, compared.possibleRepeats(t.Case, faulted)...)
 		if o.State != t.state && o.State != journal.StateCompleted {
 			t.Failures = append(t.Failures, fmt.Sprintf("expected state == %q, as without the fault", t.state))
 		}
@@ -51,8 +53,8 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 		if t.Status = Failed; o.Text != "" {
 			t.Differences = append(t.Differences, "final text: "+truncate.Line(o.Text, 300))
 		}
-	case len(doubts) > 0:
-		t.Status, t.Failures = Inconclusive, doubts
+	case len(inconclusive) > 0:
+		t.Status, t.Failures = Inconclusive, inconclusive
 	default:
 		t.Status = Passed
 	}
@@ -73,7 +75,9 @@ func (s Suite) checkAll(ctx context.Context, t *Trial, expectations []expectatio
 	return err
 }
 
-// requireFaults returns the trials of one case, changed so that a fault that was never injected is not taken for a pass.
+// requireFaults keeps a case from passing --faults although no fault was injected. If the agent made none of the case's
+// writes, it adds a failed trial. If one fault was skipped in every repetition although the agent does make that write
+// sometimes, it marks those trials inconclusive.
 func (s Suite) requireFaults(c *Case, trials []Trial) []Trial {
 	unfinished := func(t Trial) bool { return t.Status == "" || t.Status == Errored }
 	injected := func(t Trial) bool { return t.Fault.Outcome != "" && t.Status != Skipped }
@@ -108,16 +112,20 @@ func warningsOf(c *Case, trials []Trial) []string {
 	if slices.ContainsFunc(trials, func(t Trial) bool { return t.budgeted }) {
 		warnings = append(warnings, fmt.Sprintf("%s: the budget of tenant %s was neither enforced nor charged", c.File, c.Tenant))
 	}
+	expectsWrites := slices.ContainsFunc(c.expect, func(e expectation) bool { return strings.Contains(e.text, "missing_writes") })
+	if expectsWrites && slices.ContainsFunc(trials, func(t Trial) bool { return t.compared.uncheckedFiles }) {
+		warnings = append(warnings, c.File+": the agent changed files, but the case has no changed_files to check that")
+	}
 	return warnings
 }
 
-// ignored is an entry of a call's ignore list.
+// ignored identifies a path in the ignore list of the case's call with the index entry.
 type ignored struct {
 	entry int
 	path  string
 }
 
-// Warnings describes each entry of ignore that matches nothing in the case.
+// Warnings describes each path under ignore that matches nothing in the case.
 func (c *Case) Warnings() []string { return c.warnings(func(ignored) bool { return false }) }
 
 func (c *Case) warnings(wasUsed func(ignored) bool) (lines []string) {

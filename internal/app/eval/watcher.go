@@ -32,35 +32,38 @@ type watcher struct {
 	began   time.Time
 
 	mu sync.Mutex
-	// portErrors holds the start of each error that a model's port has returned.
+	// portErrors holds the first bytes of each error that a model's port has returned, to recognize it in a Run's error.
 	portErrors []string
-	// unanswered holds the start of each model request that is in flight or was cancelled.
+	// unanswered holds the start time of each model request that is in flight or was cancelled.
 	unanswered []time.Time
 	// subAgents holds the Spec's name of each Run but the root, by ID.
 	subAgents map[string]string
-	// notes become a trial's differences. doubts keep it from passing.
-	notes, doubts []string
+	// notes describes how the Runs differed from real ones, such as "the fallback model responded". They change no status.
+	notes []string
+	// doubts holds the reasons why a trial that meets its expectations is still inconclusive.
+	doubts []string
 	// incomplete reports that the case lacks a definition that a Run needed, and responded that a model has responded.
 	incomplete, responded bool
 	// spent is the total of the responses so far, which an abandoned Run does not report.
 	spent journal.Spend
 }
 
-func add(lines *[]string, format string, args ...any) {
+// addOnce appends a formatted line, unless lines already has it.
+func addOnce(lines *[]string, format string, args ...any) {
 	if line := fmt.Sprintf(format, args...); !slices.Contains(*lines, line) {
 		*lines = append(*lines, line)
 	}
 }
 
-// lacks notes a definition that the case does not have.
+// lacks records that a Run needed a server that the case does not define.
 func (w *watcher) lacks(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.incomplete = true
-	add(&w.notes, "%s", what)
+	addOnce(&w.notes, "%s", what)
 }
 
-// see receives each entry before it is stored.
+// see inspects each journal entry of the trial's Runs before it is stored.
 func (w *watcher) see(runID string, entry journal.Entry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -92,14 +95,14 @@ func (w *watcher) checkHostTools(name string) {
 		}
 		if err := checkHostTools(one.Spec(), w.c); err != nil {
 			w.incomplete = true
-			add(&w.notes, "sub-agent %s: %v", name, err)
+			addOnce(&w.notes, "sub-agent %s: %v", name, err)
 		}
 	}
 }
 
 func (w *watcher) checkResponse(response journal.ModelCallFinished) {
 	for _, warning := range response.Warnings {
-		add(&w.notes, "model warning: %s", truncate.Line(warning, 300))
+		addOnce(&w.notes, "model warning: %s", truncate.Line(warning, 300))
 	}
 	isFallback := false
 	for _, one := range w.version.Tree() {
@@ -109,7 +112,7 @@ func (w *watcher) checkResponse(response journal.ModelCallFinished) {
 		}
 	}
 	if isFallback {
-		add(&w.notes, "the fallback model %s responded", response.Model)
+		addOnce(&w.notes, "the fallback model %s responded", response.Model)
 	}
 }
 
@@ -122,16 +125,17 @@ func (w *watcher) checkSilence(cause *journal.Error) {
 	}
 }
 
-// checkFailure also applies to sub-agents, whose parents would otherwise hide the failure by completing.
+// checkFailure abandons the trial if a Run failed with a provider's error, and otherwise records a sub-agent's failure.
+// The parent of a failed sub-agent often completes, so the root's state does not show it.
 func (w *watcher) checkFailure(runID, message string) {
 	name, isSubAgent := w.subAgents[runID]
 	switch {
 	case slices.ContainsFunc(w.portErrors, func(text string) bool { return strings.Contains(message, text) }):
 		w.abandon(errors.New(message))
 	case isSubAgent && w.incomplete:
-		add(&w.doubts, "sub-agent %s failed because the case is incomplete, so its calls were not checked", name)
+		addOnce(&w.doubts, "sub-agent %s failed because the case is incomplete, so its calls were not checked", name)
 	case isSubAgent:
-		add(&w.notes, "sub-agent %s failed: %s", name, truncate.Line(message, 300))
+		addOnce(&w.notes, "sub-agent %s failed: %s", name, truncate.Line(message, 300))
 	}
 }
 
@@ -159,7 +163,8 @@ type watchedPort struct {
 	w    *watcher
 }
 
-// Generate implements [model.Port]. A request that outgrows the context window is the agent's own failure.
+// Generate implements [model.Port]. It records each error as the provider's, except an overflow of the context window,
+// which the agent causes.
 func (p watchedPort) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	sent := time.Now()
 	p.w.mu.Lock()
@@ -174,7 +179,7 @@ func (p watchedPort) Generate(ctx context.Context, request model.Request, onText
 	i := slices.Index(p.w.unanswered, sent)
 	p.w.unanswered = slices.Delete(p.w.unanswered, i, i+1)
 	if _, overflow := errors.AsType[*model.ContextOverflow](err); err != nil && !overflow {
-		add(&p.w.portErrors, "%s", truncate.Bytes(err.Error(), 60))
+		addOnce(&p.w.portErrors, "%s", truncate.Bytes(err.Error(), 60))
 	}
 	return response, err
 }

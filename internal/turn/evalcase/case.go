@@ -42,6 +42,9 @@ type Case struct {
 	JudgeModel *JudgeModel `yaml:"judge_model"`
 	// Calls lists the tool calls of a correct Run and their results, in order.
 	Calls []Call `yaml:"calls" blank:"ok"`
+	// ChangedFiles maps each file that a correct Run changes, such as /memory/MEMORY.md or /files/*.csv, to written, emptied
+	// or deleted. If it is omitted, changes to files are not checked.
+	ChangedFiles map[string]string `yaml:"changed_files"`
 	// History is the conversation that precedes Input, and Labels names the labels that it carries.
 	History []Message `yaml:"history" blank:"ok"`
 	Labels  []string  `yaml:"labels" blank:"ok"`
@@ -81,9 +84,12 @@ type Call struct {
 	// Tool is the public name.
 	Tool string `yaml:"tool"`
 	// Arguments must equal those of a write, apart from the paths in Ignore, such as details.reason. A read may also
-	// differ in free text and optional arguments. If it is omitted, any call matches.
+	// reword its text. If it is omitted, any call matches.
 	Arguments JSON     `yaml:"arguments"`
 	Ignore    []string `yaml:"ignore" blank:"ok"`
+	// Tolerate lists the paths in which a read may differ even if its meaning is in doubt. Unlike with Ignore, identifiers,
+	// booleans, enums, operators and negations must still agree.
+	Tolerate []string `yaml:"tolerate" blank:"ok"`
 	// Edited, if set, replaces the arguments when the call is approved. A call with these arguments also matches.
 	Edited JSON `yaml:"edited"`
 	// Outcome is ok, which is the default, error, unknown or denied.

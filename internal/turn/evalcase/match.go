@@ -1,6 +1,7 @@
 package evalcase
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -143,13 +144,32 @@ func hasPath(value gjson.Result, path string) bool {
 func (t Tool) property(path string) (schema gjson.Result, required bool) {
 	schema = gjson.Parse(string(t.InputSchema))
 	for name := range strings.SplitSeq(path, ".") {
-		for schema.Get("items").IsObject() {
-			schema = schema.Get("items")
+		for range maxSchemaNesting {
+			if items := schema.Get("items"); items.IsObject() {
+				schema = t.resolve(items)
+			}
 		}
 		required = slices.ContainsFunc(schema.Get("required").Array(), func(one gjson.Result) bool { return one.Str == name })
-		schema = membersOf(schema.Get("properties"))[name]
+		schema = t.resolve(membersOf(schema.Get("properties"))[name])
 	}
 	return schema, required
+}
+
+// maxSchemaNesting limits the lists within lists that a path passes through, because a schema may refer to itself.
+const maxSchemaNesting = 4
+
+// resolve returns the definition that a schema refers to, as in {"$ref":"#/$defs/Status"}, or else the schema. Pydantic
+// writes an optional enum as anyOf with such a reference and null.
+func (t Tool) resolve(schema gjson.Result) gjson.Result {
+	pointer, ok := strings.CutPrefix(cmp.Or(schema.Get("$ref").Str, schema.Get("anyOf.0.$ref").Str), "#/")
+	if !ok {
+		return schema
+	}
+	target := gjson.Parse(string(t.InputSchema))
+	for name := range strings.SplitSeq(pointer, "/") {
+		target = membersOf(target)[name]
+	}
+	return target
 }
 
 // UnknownIgnores returns the entries of c.Ignore that name nothing in c's arguments or in its tool's input schema.
@@ -164,13 +184,21 @@ func (c Call) UnknownIgnores(tool Tool) (paths []string) {
 
 // IgnoreLine returns the line of a case file with which c matches a call, such as "ignore: [note, details.reason]".
 func (c Call) IgnoreLine(arguments []byte) string {
-	paths := slices.Concat(c.Ignore, c.Differences(arguments))
+	return listLine("ignore", slices.Concat(c.Ignore, c.Differences(arguments)))
+}
+
+// TolerateLine returns the line of a case file with which c accepts a read despite doubts, such as "tolerate: [query]".
+func (c Call) TolerateLine(doubts []string) string {
+	return listLine("tolerate", slices.Concat(c.Tolerate, doubts))
+}
+
+func listLine(key string, paths []string) string {
 	for i, path := range paths {
 		if !plainPath.MatchString(path) || slices.Contains(keywords, strings.ToLower(path)) {
 			paths[i] = strconv.Quote(path)
 		}
 	}
-	return "ignore: [" + strings.Join(paths, ", ") + "]"
+	return key + ": [" + strings.Join(paths, ", ") + "]"
 }
 
 var plainPath = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)

@@ -42,79 +42,109 @@ func TestCall_UnknownIgnores(t *testing.T) {
 	}
 }
 
-func TestCall_DistanceSeparatesSubjects(t *testing.T) {
-	tool := evalcase.Tool{InputSchema: `{"properties":{"days":{"default":30},"mode":{"enum":["a b c","a b d"]},"paid":{}},"required":["paid"]}`}
-	check := func(wantConflict bool, pairs ...string) {
+func TestCall_DistanceClassifiesDifferences(t *testing.T) {
+	tool := evalcase.Tool{InputSchema: `{"properties":{"days":{"default":30},"mode":{"enum":["a b c","a b d"]},"sent":{"default":false},` +
+		`"stage":{"anyOf":[{"$ref":"#/$defs/Stage"},{"type":"null"}]}},"$defs":{"Stage":{"enum":["on hold","on time"]}}}`}
+	check := func(want string, pairs ...string) {
 		for pair := range slices.Chunk(pairs, 2) {
 			for i := range pair {
-				call := evalcase.Call{Arguments: evalcase.JSON(pair[i])}
-				if got := call.Distance(tool, nil, []byte(pair[1-i])).Conflicts; len(got) > 0 != wantConflict {
-					t.Errorf("%s for %s: the conflicts are %q", pair[i], pair[1-i], got)
+				if got := agreementOf(tool, nil, pair[i], pair[1-i]); got != want {
+					t.Errorf("%s for the entry %s: got %s, want %s", pair[1-i], pair[i], got, want)
 				}
 			}
 		}
 	}
-	check(false,
-		`{"order":7}`, `{"order":"7","verbose":true,"limit":10,"fields":["status"],"page":1,"days":30,"cursor":null,"format":"json"}`,
-		`{"order":7,"reason":"check"}`, `{"order":7,"reason":"Verifying order 7 before a refund."}`,
-		`{"order":7,"options":{"history":true}}`, `{"order":7,"options":{"history":false}}`,
-		`{"query":"refund policy"}`, `{"query":"How do I get my money back?"}`,
-		`{"query":"refunds"}`, `{"query":"Refund policy","maxResults":5}`,
-		`{"query":"order 7 status"}`, `{"query":"What is the status of order #7?"}`,
+	check("same",
+		`{"order":7}`, `{"order":"7","verbose":true,"limit":10,"fields":["status"],"page":1,"days":30,"cursor":null,"format":"json","tags":[]}`,
+		`{"order":7,"reason":"check"}`, `{"order":7,"reason":"Verifying order 7, so as not to refund twice."}`,
+		"refund policy", "What are the policies on refunds?",
+		"order 7 status", "What is the status of order #7?",
+		"orders of Ann", "list all of ann's orders",
+		"total>100", "total > 100",
+		"is:open label:bug", "label:bug is:open",
+		"orders that are not paid", "orders that aren't paid",
 		`{"about":"the policy on returns"}`, `{"about":"returns policy"}`,
 	)
-	check(true,
+	check("doubt",
+		"refund policy", "How do I get my money back?",
+		"open orders", "closed orders",
+		"orders", "unpaid orders",
+		"orders of ann", "orders of bob",
+		"orders before 2025", "orders after 2025",
+		"flights from Paris to Rome", "flights from Rome to Paris",
+		"status: open", "status: closed",
+		"已付款的订单", "未付款的订单",
+		"👍", "👎",
+		`{"query":"ann"}`, `{}`,
+		`{"comment":"late parcel"}`, `{"comment":"early parcel"}`,
+		`{"city":"new york"}`, `{"city":"new delhi"}`,
+		`{"city":"paris"}`, `{"town":"rome"}`,
+		`{"limit":5}`, `{"limit":10}`,
+		`{"customer":3}`, `{"customer":3,"paid":true}`,
+		`{"customer":3}`, `{"customer":3,"status":"open"}`,
+	)
+	check("conflict",
 		`{"order":7}`, `{"order":8}`,
 		`{"order":7}`, `{}`,
 		`{"order":7}`, `{"orderId":8}`,
 		`{"customer":3}`, `{"customer":3,"order":8}`,
 		`{"orders":[7,8]}`, `{"orders":[7]}`,
 		`{"filter":{"sku":"AB-1"}}`, `{"filter":{"sku":"AB-2"}}`,
-		`{"query":"status of order 7"}`, `{"query":"status of order 8"}`,
-		`{"query":"status of order 7"}`, `{"query":"status of the order"}`,
-		`{"query":"moves from 7 to 8"}`, `{"query":"moves from 8 to 7"}`,
-		`{"query":"balance below -7 euros"}`, `{"query":"balance below 7 euros"}`,
-		`{"query":"订单7的状态"}`, `{"query":"订单8的状态"}`,
-		`{"query":"mail from ann@example.com"}`, `{"query":"mail from bob@example.com"}`,
-		`{"query":"orders of Ann"}`, `{"query":"orders of Bob"}`,
-		`{"query":"Ann Lee"}`, `{"query":"Bob Lee"}`,
-		`{"query":"ann"}`, `{"query":"bob"}`,
-		`{"query":"ann"}`, `{}`,
+		"status of order 7", "status of order 8",
+		"status of order 7", "status of the order",
+		"moves from 7 to 8", "moves from 8 to 7",
+		"balance below -7 euros", "balance below 7 euros",
+		"订单7的状态", "订单8的状态",
+		"mail from ann@example.com", "mail from bob@example.com",
+		"orders with total > 100", "orders with total < 100",
+		"total > 100", "total >= 100",
+		"total > 100", "100 > total",
+		"state = open", "state != open",
+		"bugs is:open", "bugs is:closed",
+		"crash label:bug", "crash -label:bug",
+		"red OR blue", "red AND blue",
+		"orders paid: true", "orders paid: false",
+		"paid: true sent: false", "paid: false sent: true",
+		"orders that are paid", "orders that are not paid",
+		"paid but not shipped", "shipped but not paid",
+		"orders with a receipt", "orders without a receipt",
 		`{"customer":"ann van der berg"}`, `{"customer":"bob van der berg"}`,
-		`{"city":"new york"}`, `{"city":"new delhi"}`,
-		`{"city":"paris"}`, `{"town":"rome"}`,
 		`{"status":"open"}`, `{"status":"closed"}`,
 		`{"mode":"a b c"}`, `{"mode":"a b d"}`,
+		`{"stage":"on hold"}`, `{"stage":"on time"}`,
 		`{"paid":true}`, `{"paid":false}`,
-		`{"limit":5}`, `{"limit":10}`,
-		`{}`, `{"city":"Rome"}`,
+		`{"order":7,"options":{"history":true}}`, `{"order":7,"options":{"history":false}}`,
+		`{}`, `{"sent":true}`,
 		`{}`, `{"page":2}`,
 		`{}`, `{"year":2025}`,
 	)
 }
 
-func TestCall_DistanceSeparatesTheNamesOfACase(t *testing.T) {
-	names := (&evalcase.Case{Input: "Refund what Ann bought at Acme.", Calls: []evalcase.Call{
-		{Arguments: `{"owner":"eve"}`, Result: "See the Refund Policy."},
-		{Result: `[{"customerName":"Kim Park","name":"Refund Policy"}]`},
-		{Structured: `{"users":["joe"]}`},
-	}}).Names()
-	for pair, wantConflict := range map[[2]string]bool{
-		{"orders of ann", "orders of bob"}:               true,
-		{"orders of ann", "list the orders of bob, now"}: true,
-		{"ann's open orders", "bob's open orders"}:       true,
-		{"orders of eve", "orders of bob"}:               true,
-		{"orders of kim", "orders of bob"}:               true,
-		{"orders of ann", "what joe has bought"}:         true,
-		{"orders of ann", "What did Ann buy?"}:           false,
-		{"acme refund policy", "the refund policy"}:      false,
-		{"refund policy", "refund rules"}:                false,
+// agreementOf classifies a call. Arguments that are not JSON are the text of a query.
+func agreementOf(tool evalcase.Tool, userWords evalcase.Words, recorded, given string) string {
+	object := func(text string) string {
+		if strings.HasPrefix(text, "{") {
+			return text
+		}
+		return `{"query":"` + text + `"}`
+	}
+	switch d := (evalcase.Call{Arguments: evalcase.JSON(object(recorded))}).Distance(tool, userWords, []byte(object(given))); {
+	case len(d.Conflicts) > 0:
+		return "conflict"
+	case len(d.Doubts) > 0:
+		return "doubt"
+	}
+	return "same"
+}
+
+func TestCall_DistanceAcceptsTheUsersWords(t *testing.T) {
+	words := (&evalcase.Case{Input: "My item arrived damaged."}).UserWords()
+	for given, want := range map[string]string{
+		"refund policy for damaged items": "same", "Hello! The refund policy, please. Thanks.": "same",
+		"refund policy for lost items": "doubt", "damaged items": "doubt",
 	} {
-		for i := range pair {
-			call := evalcase.Call{Arguments: evalcase.JSON(`{"query":"` + pair[i] + `"}`)}
-			if got := call.Distance(evalcase.Tool{}, names, []byte(`{"query":"`+pair[1-i]+`"}`)).Conflicts; len(got) > 0 != wantConflict {
-				t.Errorf("%q for %q: the conflicts are %q", pair[i], pair[1-i], got)
-			}
+		if got := agreementOf(evalcase.Tool{}, words, "refund policy", given); got != want {
+			t.Errorf("%q: got %s, want %s", given, got, want)
 		}
 	}
 }

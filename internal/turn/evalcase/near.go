@@ -9,100 +9,135 @@ import (
 
 // Distance measures how a call differs from an entry of the same tool. The zero value means that it matches.
 type Distance struct {
-	// Conflicts names the arguments whose difference may make it a call about something else, such as order for 7 and
-	// 8. The entry must not answer such a call.
+	// Conflicts names the arguments whose difference makes it a call about something else, such as order for 7 and 8.
+	// The entry must not answer such a call.
 	Conflicts []string
-	// Other reports that the calls have different identifiers under one name. Anchored reports that they share one.
-	Other, Anchored bool
-	// Topic is how much their search texts differ, from 0 to 1 for each.
+	// Doubts names the arguments whose difference may or may not change the meaning, such as query for "refund policy"
+	// and "refund status". It omits those that the entry tolerates.
+	Doubts []string
+	// OtherSubject reports that the calls have different identifiers under one name. SameSubject reports that they share one.
+	OtherSubject, SameSubject bool
+	// Topic is how much the texts that are not rewordings differ, from 0 to 1 for each.
 	Topic float64
-	// Detail counts the tolerated differences. Text that shares words counts less.
+	// Detail counts the differences that are not conflicts. Text that shares words counts less.
 	Detail float64
 }
 
-// Distance compares a call's arguments with c's. tool is the definition of c's tool, and names may be nil. For example,
-// an entry with {"order":7,"note":"check"} tolerates {"order":7,"verbose":true}, but conflicts with {"order":8,"note":"check"}.
-func (c Call) Distance(tool Tool, names Names, arguments []byte) (d Distance) {
+// agreement classifies the difference in one argument.
+type agreement int
+
+const (
+	harmless agreement = iota
+	doubtful
+	conflicting
+)
+
+// Distance compares a call's arguments with c's. tool is the definition of c's tool, and userWords may be nil. For example,
+// {"order":7,"verbose":true} has neither a conflict nor a doubt with the entry {"order":7,"note":"check"}.
+func (c Call) Distance(tool Tool, userWords Words, arguments []byte) (d Distance) {
 	differences := c.differences(arguments)
 	if len(differences) == 0 {
 		return d
 	}
-	m := matcher{tool, names, scan(gjson.Parse(string(c.Arguments))), scan(gjson.ParseBytes(arguments))}
-	d.Anchored = m.anchored()
-	var dropped, added []string
+	recorded, given := gjson.Parse(string(c.Arguments)), gjson.ParseBytes(arguments)
+	d.SameSubject = slices.ContainsFunc(scan(recorded).identifiers, scan(given).words.has)
+	m := matcher{tool: tool, userWords: userWords, onlyRemarks: hasOnlyRemarks(recorded) && hasOnlyRemarks(given)}
 	for _, one := range differences {
 		name, both := nameOf(one.path), isGiven(one.recorded) && isGiven(one.given)
-		switch {
-		case both && !m.tolerates(name, one):
-			d.Conflicts, d.Other = append(d.Conflicts, one.path), d.Other || name.isIdentifier() || one.given.Type == gjson.Number && !name.isSize()
-		case !both && !m.isOptional(name, one):
+		compare := m.compareWithAbsent
+		if both {
+			compare = m.compareValues
+		}
+		result, unlike := compare(name, one), 1-overlap(scan(one.recorded), scan(one.given))
+		if result == conflicting {
 			d.Conflicts = append(d.Conflicts, one.path)
-		case both:
-			unlike := 1 - overlap(scan(one.recorded), scan(one.given))
-			if d.Detail += 0.5 + unlike/2; !name.isRemark() && !name.isPresentation() && one.given.Type == gjson.String {
-				d.Topic += unlike
-			}
-		default:
-			if d.Detail++; !name.isRemark() && !name.isPresentation() && one.recorded.Type == gjson.String {
-				dropped = append(dropped, one.path)
-			} else if !name.isRemark() && !name.isPresentation() && one.given.Type == gjson.String {
-				added = append(added, one.path)
+			d.OtherSubject = d.OtherSubject || both && (name.isIdentifier() || one.given.Type == gjson.Number)
+			continue
+		}
+		if d.Detail += 0.5 + unlike/2; result == doubtful {
+			if d.Topic += unlike; !c.tolerates(one.path) {
+				d.Doubts = append(d.Doubts, one.path)
 			}
 		}
 	}
-	if !d.Anchored && len(dropped) > 0 && len(added) > 0 { // {"town":"Rome"} is not {"city":"Paris"} with other options
-		d.Conflicts = slices.Concat(d.Conflicts, dropped, added)
-	}
-	slices.Sort(d.Conflicts)
-	d.Conflicts = slices.Compact(d.Conflicts)
+	d.Conflicts, d.Doubts = sortedSet(d.Conflicts), sortedSet(d.Doubts)
 	return d
+}
+
+func sortedSet(values []string) []string { return slices.Compact(slices.Sorted(slices.Values(values))) }
+
+// tolerates reports whether c.Tolerate has a path, or the object that contains it.
+func (c Call) tolerates(path string) bool {
+	return slices.ContainsFunc(c.Tolerate, func(listed string) bool {
+		return listed == path || strings.HasPrefix(path+".", dotted(listed)+".")
+	})
 }
 
 func isGiven(value gjson.Result) bool {
 	return value.Type != gjson.Null && (value.Type != gjson.String || value.Str != "")
 }
 
-// matcher decides which differences between two calls are harmless. recorded and given hold all of their text.
+func hasOnlyRemarks(arguments gjson.Result) bool {
+	for name := range membersOf(arguments) {
+		if !nameOf(name).isRemark() {
+			return false
+		}
+	}
+	return true
+}
+
+// matcher classifies the differences between two calls of a tool.
 type matcher struct {
-	tool            Tool
-	names           Names
-	recorded, given text
+	tool      Tool
+	userWords Words
+	// onlyRemarks means that the calls have no other arguments. In {"comment":"late"}, the comment is what is searched for.
+	onlyRemarks bool
 }
 
-func (m matcher) anchored() bool { return slices.ContainsFunc(m.recorded.identifiers, m.given.has) }
-
-// tolerates reports whether two values of one argument mean the same thing to a read.
-func (m matcher) tolerates(name argumentName, d difference) bool {
-	schema, required := m.tool.property(d.path)
-	own, other := m.names.scan(d.recorded), m.names.scan(d.given)
+// compareValues classifies two different values of one argument.
+func (m matcher) compareValues(name argumentName, d difference) agreement {
+	schema, _ := m.tool.property(d.path)
+	recorded, given := scan(d.recorded), scan(d.given)
 	switch {
-	case d.recorded.IsBool() && d.given.IsBool():
-		return !required
 	case d.recorded.Type != gjson.JSON && d.given.Type != gjson.JSON && literal(d.recorded) == literal(d.given):
-		return true // 7 and "7"
-	case name.isIdentifier(), own.replaces(other), !m.given.hasAll(own.identifiers), !m.recorded.hasAll(other.identifiers):
-		return false
-	case name.isPresentation():
-		return !required && d.recorded.Type != gjson.Number && d.given.Type != gjson.Number
-	case d.recorded.Type != gjson.String, d.given.Type != gjson.String, restricts(schema):
-		return false
-	case name.isRemark():
-		return true
-	case own.namesOther(other) && other.namesOther(own), m.names.substitutes(own, other), m.names.substitutes(other, own):
-		return false
+		return harmless // 7 and "7"
+	case name.isSize(), name.isPresentation() && d.recorded.IsArray():
+		return doubtful
+	case name.isIdentifier(), d.recorded.Type != gjson.String, d.given.Type != gjson.String, restricts(schema):
+		return conflicting
+	case name.isRemark() && !m.onlyRemarks:
+		return harmless
+	case !slices.Equal(recorded.identifiers, given.identifiers), !slices.Equal(sortedSet(recorded.conditions), sortedSet(given.conditions)):
+		return conflicting
+	case given.rewords(recorded, m.userWords):
+		return harmless
+	case len(recorded.words) == 1 && len(given.words) == 1 && !name.isSearch():
+		return conflicting // "open" and "closed" are an enum, even if the schema does not say so
 	}
-	shorter, longer := min(len(own.words), len(other.words)), max(len(own.words), len(other.words))
-	if shared := overlap(own, other); name.isSearch() {
-		return shared > 0 || shorter >= 2 && longer >= minProseWords
-	} else if shared == 0 {
-		return shorter >= minProseWords
-	}
-	return longer >= minProseWords
+	return doubtful
 }
 
-// minProseWords is the length from which a string counts as free text, whatever its argument's name. "new york" and
-// "new delhi" are shorter.
-const minProseWords = 3
+// compareWithAbsent classifies an argument that only one of the calls has.
+func (m matcher) compareWithAbsent(name argumentName, d difference) agreement {
+	value := d.given
+	if !isGiven(value) {
+		value = d.recorded
+	}
+	schema, required := m.tool.property(d.path)
+	switch standard := schema.Get("default"); {
+	case !isGiven(value), standard.Exists() && equalJSON(standard, value), value.Type == gjson.JSON && len(value.Get("@values").Array()) == 0:
+		return harmless
+	case required:
+		return conflicting
+	case name.isSize(), name.isPresentation(), name.isRemark() && !m.onlyRemarks && !restricts(schema),
+		strings.EqualFold(value.Str, "asc"), strings.EqualFold(value.Str, "desc"),
+		value.Type == gjson.Number && name.isPosition() && (value.Num == 0 || value.Num == 1 && name.last() == "page"):
+		return harmless
+	case name.isIdentifier(), value.Type == gjson.Number, standard.Exists() && (value.IsBool() || restricts(schema)):
+		return conflicting
+	}
+	return doubtful
+}
 
 func literal(value gjson.Result) string {
 	if value.Type == gjson.String {
@@ -113,31 +148,6 @@ func literal(value gjson.Result) string {
 
 // restricts reports whether a schema prescribes a string's form, so that it is not free text.
 func restricts(schema gjson.Result) bool {
-	return slices.ContainsFunc([]string{"enum", "const", "format", "pattern"}, func(key string) bool { return schema.Get(key).Exists() })
-}
-
-// isOptional reports whether an argument that only one of the calls has can be left out.
-func (m matcher) isOptional(name argumentName, d difference) bool {
-	value, other := d.given, m.recorded
-	if !isGiven(value) {
-		value, other = d.recorded, m.given
-	}
-	schema, required := m.tool.property(d.path)
-	switch standard := schema.Get("default"); {
-	case !isGiven(value), standard.Exists() && equalJSON(standard, value):
-		return true
-	case required:
-		return false
-	case value.IsBool(), len(scan(value).words) == 0, strings.EqualFold(value.Str, "asc"), strings.EqualFold(value.Str, "desc"):
-		return true
-	case value.Type == gjson.Number && name.isPosition():
-		return value.Num == 0 || value.Num == 1 && name.last() == "page"
-	case name.isIdentifier(), name.isSearch() && !slices.ContainsFunc(scan(value).words, other.has) && !m.anchored():
-		return false
-	case value.Type == gjson.Number:
-		return name.isSize()
-	case !name.isRemark() && !name.isPresentation() && !m.anchored() && m.names.scan(value).namesOther(other):
-		return false
-	}
-	return other.hasAll(scan(value).identifiers)
+	return slices.ContainsFunc([]string{"enum", "const", "format", "pattern"}, func(key string) bool { return schema.Get(key).Exists() }) ||
+		slices.ContainsFunc(slices.Concat(schema.Get("anyOf").Array(), schema.Get("oneOf").Array(), schema.Get("items").Array()), restricts)
 }

@@ -36,6 +36,7 @@ func Parse(file string, data []byte) (*Case, *document.Source, error) {
 	c.checkHistory(&found)
 	c.checkFiles(&found)
 	c.checkMemory(&found)
+	c.checkChangedFiles(&found)
 	c.checkDefinitions(&found)
 	c.checkCalls(&found)
 	if err := source.First(found); err != nil {

@@ -94,6 +94,9 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 		r.Time, r.TimeZone = recordedTime(version, records[0]), messagecontext.Zone(version, cmp.Or(started.TimeZone, version.TimeZone()))
 	}
 	definition := version.Spec()
+	if r.ChangedFiles == nil && (definition.Files || definition.Memory != nil) {
+		r.ChangedFiles = map[string]string{}
+	}
 	var log journal.State
 	for _, record := range records {
 		if r.capacity -= runlog.Size(record); isRoot {
@@ -130,6 +133,9 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 	for i := 0; i < len(calls) && err == nil; i++ {
 		call := &calls[i].Call
 		r.addMemoryCall(&definition, call)
+		if r.ChangedFiles != nil && call.Started != nil && call.Finished != nil && call.Finished.Outcome == journal.OutcomeOK {
+			r.AddFileChange(r.ChangedFiles, call.Started.Name, call.Started.Arguments)
+		}
 		if r.addCall(call, kinds); call.Started != nil && call.Started.Child != "" {
 			err = r.addRun(ctx, call.Started.Child, false)
 		}

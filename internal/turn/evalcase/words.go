@@ -5,23 +5,66 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/model"
 )
 
-// text holds the words of a JSON value, in lower case.
-type text struct {
-	words []string
-	set   map[string]bool
-	// identifiers holds the distinct words such as 7, a-17, ann@example.com and docs/readme.md, and names the proper names.
-	identifiers, names []string
+// Words is a set of words, in lower case and without a plural s. It omits filler words such as "the".
+type Words map[string]bool
+
+func (w Words) has(word string) bool { return w[word] }
+
+// UserWords returns the words of the user's messages.
+func (c *Case) UserWords() Words {
+	t := text{words: Words{}, objects: map[string]string{}}
+	t.addString(c.Input)
+	for _, message := range c.Steering {
+		t.addString(message.Input)
+	}
+	for _, message := range c.History {
+		if model.Role(message.Role) == model.RoleUser {
+			t.addString(message.Text)
+		}
+	}
+	return t.words
 }
 
-var wordPattern = regexp.MustCompile(`(?:-\pN|[\pL\pN])[\pL\pN]*(?:(?:[-_.@/+:]|://)[\pL\pN]+)*`)
+// text holds what a comparison needs to know about the strings and numbers in a JSON value.
+type text struct {
+	words Words
+	// sentences holds the same words, split at line breaks and at punctuation that ends a sentence.
+	sentences [][]string
+	// identifiers holds the distinct words such as 7, a-17, ann@example.com and docs/readme.md, in order.
+	identifiers []string
+	// conditions holds each operator and negation with its operands, such as "total > 100", "is:open" and "not paid".
+	conditions []string
+	// objects holds the word that follows "from", "to" or "by".
+	objects map[string]string
+	// lastWord is the latest word added. It is the name in "paid: true", where the colon ends a sentence.
+	lastWord string
+}
 
-func scan(value gjson.Result) (t text) {
-	t.set = map[string]bool{}
+var (
+	sentenceEnd = regexp.MustCompile(`[.!?:]+\s|\n`)
+	// tokenPattern matches a word, which may have a negating prefix as in -label:bug, or else an operator.
+	tokenPattern = regexp.MustCompile(`(?:\B[-!])?[\pL\pN][\pL\pN\pM]*(?:(?:[-_.@/+:'’]|://)[\pL\pN\pM]+)*|[<>=]+|!=+|[≤≥≠]|&&|\|\|`)
+	fillers      = wordSet("a an the this that these those my our your their its i we you me of for on in at with about and is are was were be do does did " +
+		"has have what which who how all any please show list find get search tell give")
+	negations = wordSet("not no non never without except excluding exclude cannot")
+)
+
+func wordSet(list string) Words {
+	set := Words{}
+	for word := range strings.FieldsSeq(list) {
+		set[word] = true
+	}
+	return set
+}
+
+func scan(value gjson.Result) text {
+	t := text{words: Words{}, objects: map[string]string{}}
 	t.add(value)
 	return t
 }
@@ -33,113 +76,93 @@ func (t *text) add(value gjson.Result) {
 			t.add(member)
 		}
 	case gjson.String, gjson.Number:
-		t.addWords(literal(value))
+		t.addString(literal(value))
 	}
 }
 
-func (t *text) addWords(s string) {
-	spans := wordPattern.FindAllStringIndex(s, -1)
-	capital := func(i int) bool {
-		first, _ := utf8.DecodeRuneInString(s[spans[i][0]:])
-		return unicode.IsUpper(first)
-	}
-	continues := func(i int) bool { return i > 0 && i < len(spans) && s[spans[i-1][1]:spans[i][0]] == " " }
-	for i, span := range spans {
-		word := strings.ToLower(s[span[0]:span[1]])
-		isNew := !t.set[word]
-		t.words, t.set[word] = append(t.words, word), true
-		switch {
-		case strings.ContainsFunc(word, unicode.IsDigit), strings.ContainsAny(word, "_@/") || strings.Contains(word, ".") && len(word) > len("e.g"):
-			if isNew {
-				t.identifiers = append(t.identifiers, word)
+func (t *text) addString(s string) {
+	for _, sentence := range sentenceEnd.Split(s, -1) {
+		var tokens []string
+		for _, token := range tokenPattern.FindAllString(strings.ReplaceAll(sentence, "’", "'"), -1) {
+			if token == "OR" {
+				token = "||"
 			}
-		case capital(i) && len(word) > 1 && (len(spans) == 1 || continues(i) || continues(i+1) && capital(i+1)):
-			t.names = append(t.names, word) // a capital that only starts a sentence is not a name
+			if token = strings.TrimSuffix(strings.ToLower(token), "'s"); !fillers[token] {
+				tokens = append(tokens, singular(token))
+			}
 		}
+		t.addSentence(tokens)
 	}
 }
 
-func (t text) has(word string) bool { return t.set[word] }
-
-func (t text) hasAll(words []string) bool {
-	return !slices.ContainsFunc(words, func(word string) bool { return !t.has(word) })
+// singular removes the plural ending of an ordinary word, so that "policies" equals "policy".
+func singular(word string) string {
+	if isIdentifier(word) || strings.Contains(word, ":") || len(word) <= len("gas") {
+		return word
+	} else if stem, ok := strings.CutSuffix(word, "ies"); ok {
+		return stem + "y"
+	}
+	return strings.TrimSuffix(word, "s")
 }
 
-// replaces reports whether both have identifiers, and those differ or are in another order, as in "from 7 to 8" and
-// "from 8 to 7".
-func (t text) replaces(other text) bool {
-	return len(t.identifiers) > 0 && len(other.identifiers) > 0 && !slices.Equal(t.identifiers, other.identifiers)
+func isIdentifier(word string) bool {
+	return strings.ContainsFunc(word, unicode.IsDigit) || strings.ContainsAny(word, "_@/") || strings.Contains(word, ".") && len(word) > len("e.g")
 }
 
-// namesOther reports whether t has a proper name that other lacks.
-func (t text) namesOther(other text) bool { return !other.hasAll(t.names) }
+func (t *text) addSentence(tokens []string) {
+	var sentence []string
+	for i, token := range tokens {
+		previous, next := strings.Join(tokens[max(i-1, 0):i], ""), strings.Join(tokens[i+1:min(i+2, len(tokens))], "")
+		switch {
+		case negations[token], strings.HasSuffix(token, "n't"):
+			t.conditions = append(t.conditions, "not "+next)
+			continue
+		case strings.Trim(token, "<>=!≤≥≠&|") == "":
+			t.conditions = append(t.conditions, previous+" "+token+" "+next)
+			continue
+		case token == "from", token == "to", token == "by":
+			t.objects[token] = next
+			continue
+		case isIdentifier(token):
+			if !t.words[token] {
+				t.identifiers = append(t.identifiers, token)
+			}
+		case token == "true", token == "false":
+			t.conditions = append(t.conditions, t.lastWord+":"+token)
+		case strings.Contains(token, ":"), token[0] == '-', token[0] == '!':
+			t.conditions = append(t.conditions, token)
+		}
+		t.words[token], t.lastWord, sentence = true, token, append(sentence, token)
+	}
+	t.sentences = append(t.sentences, sentence)
+}
 
-// overlap returns the share of their words that two texts have in common, from 0 to 1. It disregards a plural s.
+// rewords reports whether t has all words of recorded, and adds only the user's words to the sentences that have them.
+// For example, "Hello! What is the policy on refunds?" rewords "refund policy", but "open orders" does not reword "orders".
+func (t text) rewords(recorded text, userWords Words) bool {
+	for word := range recorded.words {
+		if !t.words[word] {
+			return false
+		}
+	}
+	for preposition, object := range recorded.objects { // "from Paris to Rome" has the same words as "from Rome to Paris"
+		if own, ok := t.objects[preposition]; ok && own != object {
+			return false
+		}
+	}
+	isNew := func(word string) bool { return !recorded.words[word] && !userWords[word] }
+	return len(recorded.words) > 0 && !slices.ContainsFunc(t.sentences, func(sentence []string) bool {
+		return slices.ContainsFunc(sentence, recorded.words.has) && slices.ContainsFunc(sentence, isNew)
+	})
+}
+
+// overlap returns the share of their words that two texts have in common, from 0 to 1.
 func overlap(a, b text) float64 {
-	sides := map[string]int{}
-	for side, words := range [][]string{a.words, b.words} {
-		for _, word := range words {
-			sides[strings.TrimSuffix(word, "s")] |= 1 << side
-		}
-	}
 	shared := 0
-	for _, in := range sides {
-		if in == 3 {
+	for word := range a.words {
+		if b.words[word] {
 			shared++
 		}
 	}
-	return float64(shared) / float64(max(len(sides), 1))
+	return float64(shared) / float64(max(len(a.words)+len(b.words)-shared, 1))
 }
-
-// argumentName holds the words of a path's last name, in lower case: customer and id for details.customerId.
-type argumentName []string
-
-var namePattern = regexp.MustCompile(`\p{Lu}+[\p{Ll}\pN]*|[\pL\pN]\p{Ll}*`)
-
-func nameOf(path string) (name argumentName) {
-	for _, word := range namePattern.FindAllString(path[strings.LastIndex(path, ".")+1:], -1) {
-		name = append(name, strings.ToLower(word))
-	}
-	return name
-}
-
-func (n argumentName) last() string {
-	if len(n) == 0 {
-		return ""
-	}
-	return n[len(n)-1]
-}
-
-// endsIn reports whether the name's last word, or its singular, is in a list. docs/reference/evaluations.md has the lists.
-func (n argumentName) endsIn(list string) bool {
-	last := n.last()
-	for word := range strings.SplitSeq(list, " ") {
-		if word == last || word == strings.TrimSuffix(last, "s") {
-			return true
-		}
-	}
-	return false
-}
-
-func (n argumentName) isIdentifier() bool {
-	return !n.isSize() && n.endsIn("id uuid key ref reference number no code sku slug handle name username email phone address url uri path file "+
-		"order invoice ticket customer user account owner tenant project repo repository branch cursor token sql")
-}
-
-func (n argumentName) isRemark() bool {
-	return n.endsIn("note reason comment why purpose explanation justification rationale memo remark thought intent context")
-}
-
-func (n argumentName) isSearch() bool {
-	return n.endsIn("q query search question keyword term topic text prompt task message description")
-}
-
-func (n argumentName) isPresentation() bool {
-	return n.endsIn("format field column include expand view detail verbosity sort locale language lang") || len(n) > 0 && n[0] == "sort"
-}
-
-func (n argumentName) isSize() bool {
-	return n.endsIn("limit count size k n top depth length timeout") || len(n) > 0 && slices.Contains([]string{"max", "num", "per", "timeout"}, n[0])
-}
-
-func (n argumentName) isPosition() bool { return !n.isSize() && n.endsIn("page offset skip start") }

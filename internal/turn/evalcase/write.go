@@ -31,6 +31,9 @@ func (c *Case) YAML() []byte {
 func writeFields(out *bytes.Buffer, value reflect.Value, first, indent string) {
 	for field, member := range value.Fields() {
 		name := field.Tag.Get("yaml")
+		if name == "changed_files" && !member.IsZero() && member.Len() == 0 { // unlike an omitted one, it permits no change
+			out.WriteString(first + name + ": {}\n")
+		}
 		if name == "" || member.IsZero() || (member.Kind() == reflect.Slice || member.Kind() == reflect.Map) && member.Len() == 0 {
 			continue
 		}
@@ -92,7 +95,7 @@ func readsAsMapping(object JSON) bool {
 }
 
 var (
-	plain    = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_ .,()=<>"'?!/-]*$`)
+	plain    = regexp.MustCompile(`^[A-Za-z/][A-Za-z0-9_ .,()=<>"'?!/-]*$`)
 	keywords = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
 	// blockLine matches a line that a block scalar keeps unchanged.
 	blockLine = regexp.MustCompile(`^$|[^ ]$`)

@@ -248,9 +248,3 @@ func TestEval_FailedRepetitionDoesNotExcuseFailureWithFault(t *testing.T) {
 	suite.Version, suite.Repeat = scriptedSuite(t, func(s *spec.Spec) { s.Limits.MaxTurns = 3 }).Version, 2
 	wantDetails(t, suite.Run(t.Context(), load(t, shopCase)).Trials[2], eval.Failed, `expected state == "completed", as without the fault`)
 }
-
-func TestEval_ReadAboutAnotherNameIsUnrecorded(t *testing.T) {
-	text := strings.NewReplacer("Refund order 7", "What did Ann buy?", "refund policy", "orders of ann").Replace(shopCase)
-	suite := scriptedSuite(t, nil, call("crm__search", `{"query":"orders of bob"}`), call("crm__search", `{"query":"all orders of ann"}`))
-	wantDetails(t, suite.Run(t.Context(), load(t, text+"expect: ['calls.map(c, c.unrecorded) == [true, false]']")).Trials[0], eval.Passed)
-}

@@ -1,0 +1,60 @@
+package evalcase
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// argumentName holds the words of a path's last name, in lower case: customer and id for details.customerId.
+type argumentName []string
+
+var namePattern = regexp.MustCompile(`\p{Lu}+[\p{Ll}\pN]*|[\pL\pN]\p{Ll}*`)
+
+func nameOf(path string) (name argumentName) {
+	for _, word := range namePattern.FindAllString(path[strings.LastIndex(path, ".")+1:], -1) {
+		name = append(name, strings.ToLower(word))
+	}
+	return name
+}
+
+func (n argumentName) last() string {
+	if len(n) == 0 {
+		return ""
+	}
+	return n[len(n)-1]
+}
+
+// endsIn reports whether the name's last word, or its singular, is in a list.
+func (n argumentName) endsIn(list string) bool {
+	last := n.last()
+	for word := range strings.SplitSeq(list, " ") {
+		if word == last || word == strings.TrimSuffix(last, "s") {
+			return true
+		}
+	}
+	return false
+}
+
+func (n argumentName) isIdentifier() bool {
+	return !n.isSize() && n.endsIn("id uuid key ref reference number no code sku slug handle name username email phone address url uri path file "+
+		"order invoice ticket customer user account owner tenant project repo repository branch cursor token sql")
+}
+
+func (n argumentName) isRemark() bool {
+	return n.endsIn("note reason comment why purpose explanation justification rationale memo remark thought intent context")
+}
+
+func (n argumentName) isSearch() bool {
+	return n.endsIn("q query search question keyword term topic text prompt task message description")
+}
+
+func (n argumentName) isPresentation() bool {
+	return n.endsIn("format field column include expand view detail verbose verbosity history sort locale language lang") || len(n) > 0 && n[0] == "sort"
+}
+
+func (n argumentName) isSize() bool {
+	return n.endsIn("limit count size k n top depth length timeout") || len(n) > 0 && slices.Contains([]string{"max", "num", "per", "timeout"}, n[0])
+}
+
+func (n argumentName) isPosition() bool { return !n.isSize() && n.endsIn("page offset skip start") }
