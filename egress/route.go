@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/net/dialhook"
 	"github.com/psych-systems/psych-go/internal/net/httppool"
 )
 
@@ -45,10 +46,11 @@ type route struct {
 // newRoute returns a route whose connections present id, which may be nil.
 func (e *Egress) newRoute(policy checker, id *Identity) *route {
 	dialer := &net.Dialer{Timeout: dialTimeout, Resolver: e.options.Resolver, Control: guardSocket(policy)}
+	dialhook.Adjust(dialer)
 	dial := dialer.DialContext
 	if custom := e.options.Dial; custom != nil {
 		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			if err := dialer.Control(network, address, nil); err != nil {
+			if err := guardSocket(policy)(network, address, nil); err != nil {
 				return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 			}
 			return custom(ctx, network, address)

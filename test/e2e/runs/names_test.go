@@ -314,12 +314,14 @@ func TestEgress_RejectsEverySpellingOfInternalAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = runtime.Close(t.Context()) })
+	own := mcptest.NewHost(t, nil).URL()
+	port := own[strings.LastIndexByte(own, ':'):]
 	for _, host := range []string{
 		"127.0.0.1", "localhost", "[::1]", "[::]", "0.0.0.0", "0", "127.1", "2130706433", "0x7f000001", "0177.0.0.1", "127.0.0.1.",
 		"10.0.0.1", "172.16.0.1", "192.168.1.1", "169.254.169.254", "[fd00:ec2::254]", "[fe80::1]", "[fd00::1]", "100.64.0.1",
 		"[::ffff:10.0.0.1]", "[::ffff:7f00:1]", "[::127.0.0.1]", "[64:ff9b::a00:1]", "[64:ff9b::7f00:1]", "[2002:7f00:1::]", "224.0.0.1", "255.255.255.255",
 	} {
-		_, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: "https://" + host + ":8443/mcp"})
+		_, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: "https://" + host + port + "/mcp"})
 		kind, odd := failure.KindOf(err), slices.Contains([]string{"0", "127.1", "2130706433", "0x7f000001", "0177.0.0.1", "127.0.0.1."}, host)
 		if kind != failure.KindEgressDenied && (!odd || kind != failure.KindMcpServerUnreachable) {
 			t.Errorf("%s: %s: %v", host, kind, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/net/dialhook"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -18,6 +19,9 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
+
+// Tests name internal addresses, which must stay unreachable even if egress fails to block them.
+func init() { dialhook.Adjust = nettest.Confine }
 
 // Eras holds server options for each protocol generation.
 var Eras = map[string][]mcptest.Option{
