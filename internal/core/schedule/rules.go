@@ -73,16 +73,20 @@ func (e *Entry) skip(reason string) {
 	*e = Entry{ScheduledTime: journal.ScheduledTime{Time: e.Time, Manual: e.Manual, Status: Skipped, Reason: reason}}
 }
 
-// Fail records that an entry's Run cannot be started.
+// Fail records that an entry's Run cannot be started. A manual entry is no failure of the schedule, because its caller
+// gets the error.
 func (s *State) Fail(entry *Entry, reason string) {
-	entry.skip("the Run could not start: " + reason)
-	s.countFailure()
+	if entry.skip("the Run could not start: " + reason); !entry.Manual {
+		s.countFailure()
+	}
 }
 
-// Deny records that the schedule has lost the access that an entry's Run needs.
+// Deny records that the schedule has lost the access that an entry's Run needs. A manual entry depends only on its
+// caller's access.
 func (s *State) Deny(entry *Entry, reason string) {
-	entry.skip(reason)
-	s.Suspend(reason)
+	if entry.skip(reason); !entry.Manual {
+		s.Suspend(reason)
+	}
 }
 
 // Suspend is like Pause, for a pause that no caller has requested.

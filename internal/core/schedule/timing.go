@@ -17,8 +17,9 @@ const (
 	searchYears = 9
 )
 
-// parser accepts five fields. By default it would require both day fields to match, where POSIX requires either.
-var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.DowOrDom).WithMaxSearchYears(searchYears)
+// parser accepts five fields. By default it would require both day fields to match, where POSIX requires either, and
+// reject a step that is as long as its range, as in */60.
+var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.DowOrDom | cron.LenientSteps).WithMaxSearchYears(searchYears)
 
 // cronItem matches one item of a field's list, such as "*", "5", "mon-fri" or "0-30/10". The parser's own errors for
 // extensions such as "L" name options that a user cannot set.

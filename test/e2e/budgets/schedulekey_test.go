@@ -24,6 +24,9 @@ func testScheduleKey(t *testing.T, open opener) {
 	if _, err := full.RunOnce(ctx, "key", id); failure.KindOf(err) != exceeded {
 		t.Fatalf("with a full quota: %v", err)
 	}
+	if got := must(unlimited.Get(ctx, id)); got.Failures != 0 {
+		t.Errorf("the refused request counts towards a pause: %+v", got)
+	}
 	started := must(unlimited.RunOnce(ctx, "key", id))
 	if again, err := full.RunOnce(ctx, "key", id); again != started {
 		t.Errorf("the key started %s, and then gave %q (%v)", started, again, err)
