@@ -126,20 +126,6 @@ func (r request) readDocument() ([]byte, error) {
 	return body, nil
 }
 
-// adminPage responds with the requested page of a listing.
-func adminPage[T any](r request, field string, list func(admin.Page) ([]T, string, error)) (response, error) {
-	limit, err := r.number("limit")
-	if err != nil {
-		return response{}, err
-	}
-	items, next, err := list(admin.Page{After: r.URL.Query().Get("after"), Limit: int(limit)})
-	body := map[string]any{field: append([]T{}, items...)}
-	if next != "" {
-		body["next"] = next
-	}
-	return response{body: body}, err
-}
-
 // stored returns the response to a successful write. The status is 201 if the request had no If-Match header,
 // because such a write creates its resource.
 func (r request) stored(body any, meta admin.Meta) response {

@@ -47,6 +47,7 @@ type Options struct {
 	// The default is Psych-Principal.
 	PrincipalHeader string
 	// PublicURL is the external URL, without a trailing slash, that A2A agent cards name; "" uses the request's host.
+	// If it has a path, a proxy must remove that from each request, and the API adds it to each Location header.
 	PublicURL string
 	// Proxied indicates that a proxy in front of the API serves HTTPS and preserves the Host header.
 	Proxied bool
@@ -72,6 +73,10 @@ type API struct {
 	listings *limits
 	// validating admits the requests that validate a policy or a Spec.
 	validating *fair.Semaphore
+	// listTurns admits the requests that read a list.
+	listTurns *fair.Semaphore
+	// prefix is the path of PublicURL.
+	prefix string
 	// authority admits requests, and ends them when their caller loses access.
 	authority accesswatch.Authority
 	// Readiness is cached separately with and without the model check, so that a slow model does not delay
@@ -184,20 +189,18 @@ func New(options Options) *API {
 	}
 	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), streamsDone: make(chan struct{})}
 	a.listings, a.errorWriters = newLimits(listingRate, listingBurst), map[string]errorWriter{}
-	a.validating = newValidationTurns()
+	a.validating, a.listTurns, a.prefix = newValidationTurns(), newListTurns(), a.pathPrefix()
 	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
 	if stored, ok := options.Access.(registry.Authenticator); ok {
 		a.authority.Erasures = stored.Registry
 	}
 	for pattern, do := range operations {
+		do = a.withinBudget(pattern, do)
 		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
 	}
 	a.mountChatProtocols()
 	a.mountAgentProtocols()
-	a.mountFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/yaml")
-		_, _ = w.Write(Document) // fails only if the client has disconnected
-	})
+	a.mountFunc("GET /v1/openapi.yaml", a.serveDocument)
 	a.mountFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, struct{}{}) })
 	a.mountFunc("GET /readyz", a.ready)
 	a.mountFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
@@ -229,6 +232,9 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer",
 	} {
 		w.Header().Set(name, value)
+	}
+	if a.prefix != "" {
+		w = &prefixWriter{w, a.prefix}
 	}
 	if !a.handleCORS(w, r) {
 		a.mux.ServeHTTP(w, r)

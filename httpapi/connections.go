@@ -31,9 +31,7 @@ func (a *API) listConnections(r request) (response, error) {
 			visible = append(visible, report.ConnectionOf(one))
 		}
 	}
-	return response{body: struct {
-		Connections []report.Connection `json:"connections"`
-	}{visible}}, err
+	return listOf("connections", visible), err
 }
 
 func (a *API) reconnect(r request) (response, error) { return a.closeByID(r, a.Runtime.Reconnect) }

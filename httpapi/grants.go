@@ -21,9 +21,7 @@ func (a *API) listGrants(r request) (response, error) {
 	for i, one := range grants {
 		listed[i] = report.StoredGrantOf(one)
 	}
-	return response{body: struct {
-		Grants []report.StoredGrant `json:"grants"`
-	}{listed}}, err
+	return listOf("grants", listed), err
 }
 
 // disconnectGrant deletes one of the caller's grants, or any grant for an operator.

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -68,7 +69,12 @@ func (a *API) listSchedules(r request) (response, error) {
 		return response{}, err
 	}
 	owner := messages.Scope{Tenant: r.URL.Query().Get("tenant"), Principal: r.URL.Query().Get("principal")}
-	return adminPage(r, "schedules", func(page admin.Page) ([]journal.Schedule, string, error) {
+	page, err := r.page()
+	if err != nil {
+		return response{}, err
+	}
+	limit := min(cmp.Or(page.Limit, defaultPageItems), defaultPageItems)
+	return readPage("schedules", limit, maxPageBytes, page.After, func(page admin.Page) ([]journal.Schedule, string, error) {
 		return a.schedules(r).List(r.Context(), owner, page)
 	})
 }

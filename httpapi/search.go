@@ -45,14 +45,12 @@ func (a *API) visibleFilter(r request, query url.Values) (journal.Filter, error)
 	return filter, err
 }
 
-// listOf is a response with one member, an array that is never null.
-func listOf[T any](name string, items []T) response {
-	return response{body: map[string][]T{name: append([]T{}, items...)}}
-}
-
-type runList struct {
-	Runs     any      `json:"runs"`
-	Warnings []string `json:"warnings,omitempty"`
+func runList(runs any, warnings []string) response {
+	body := map[string]any{"runs": runs}
+	if len(warnings) > 0 {
+		body["warnings"] = warnings
+	}
+	return response{body: body}
 }
 
 // listRuns lists the Runs that match the query. Other routes with filters reject invalid parameters. This one
@@ -61,14 +59,14 @@ func (a *API) listRuns(r request) (response, error) {
 	query, warnings := lenientQuery(r.URL.RawQuery)
 	if status := query.Get("status"); status != "" && !slices.Contains(runstore.Statuses, status) {
 		warnings = append(warnings, fmt.Sprintf("no Run has the status %.80q; use one of %s", status, strings.Join(runstore.Statuses, ", ")))
-		return response{body: runList{[]journal.RunInfo{}, warnings}}, nil
+		return runList([]journal.RunInfo{}, warnings), nil
 	}
 	filter, err := a.visibleFilter(r, query)
 	if err != nil {
 		return response{}, err
 	}
 	runs, err := a.searchRuns(r.Context(), filter)
-	return response{body: runList{runs, warnings}}, err
+	return runList(runs, warnings), err
 }
 
 // lenientQuery returns the first value of each filter, and a warning for everything else.

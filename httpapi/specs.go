@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -37,17 +38,17 @@ func (a *API) listSpecs(r request) (response, error) {
 		Source      admin.Source    `json:"source"`
 	}
 	tenant := cmp.Or(r.URL.Query().Get("tenant"), r.caller.Scope.Tenant)
-	return adminPage(r, "specs", func(page admin.Page) (rows []listed, _ string, _ error) {
-		for {
-			specs, next, err := a.admin(r).UsableSpecs(tenant, page)
-			for _, one := range specs {
-				rows = append(rows, listed{one.Name, one.Version.Description(), one.Version.Hash(), report.ServersOf(one.Version.Spec()), one.Tenant, one.Source})
-			}
-			if page.After = next; next == "" || page.Limit > 0 {
-				return rows, next, err
-			}
+	list := func(page admin.Page) (rows []listed, _ string, _ error) {
+		specs, next, err := a.admin(r).UsableSpecs(tenant, page)
+		for _, one := range specs {
+			rows = append(rows, listed{one.Name, one.Version.Description(), one.Version.Hash(), report.ServersOf(one.Version.Spec()), one.Tenant, one.Source})
 		}
-	})
+		return rows, next, err
+	}
+	if page, err := r.page(); err == nil && page.Limit == 0 {
+		return readPage("specs", math.MaxInt, math.MaxInt64, page.After, list)
+	}
+	return adminPage(r, "specs", list)
 }
 
 // listTools returns the tools that a Run of the caller would be offered now.

@@ -1,0 +1,185 @@
+package httpapi
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+)
+
+const (
+	// maxPageBytes is the estimated size of JSON at which a page with a cursor ends, even if it has fewer items than
+	// its limit.
+	maxPageBytes = 1 << 20
+	// A page is read in batches, which grow from firstBatch to maxBatch items while the items are small.
+	firstBatch, maxBatch = 4, 32
+	// The default and the largest limit of an [admin.Page].
+	defaultPageItems, maxPageItems = 100, 1000
+)
+
+// newListTurns limits the lists that are loaded but not yet charged to the memory budget.
+func newListTurns() *fair.Semaphore { return fair.New(fair.Limits{Total: 256, PerTenant: 4}) }
+
+// isList reports whether a route may respond with a list. That is every GET, except those that name one resource
+// that is no collection, and the tools of a Spec, which wait for servers and have their own limits.
+func isList(pattern string) bool {
+	return strings.HasPrefix(pattern, "GET ") && !strings.HasSuffix(pattern, "/tools") &&
+		(!strings.HasSuffix(pattern, "}") || strings.Contains(pattern, "/memory/") || strings.Contains(pattern, "/conversations/"))
+}
+
+// withinBudget limits the memory of a route that may respond with a list, and returns other routes unchanged. A tenant
+// loads only a few of a route's responses concurrently, and each keeps its turn until the budget has room for it.
+func (a *API) withinBudget(pattern string, do operation) operation {
+	if !isList(pattern) {
+		return do
+	}
+	return func(_ *API, r request) (response, error) {
+		ctx := r.Context()
+		release, err := a.listTurns.Acquire(fair.WithTenant(ctx, pattern+" "+r.caller.Scope.Tenant), 1)
+		if err != nil {
+			return response{}, failure.New(failure.KindBusy, "the tenant's earlier lists are still being read; retry later", err)
+		}
+		defer release()
+		result, err := do(a, r)
+		if err != nil || result.stream != nil {
+			return result, err
+		}
+		size := jsonSize(reflect.ValueOf(result.body))
+		members, streams := result.body.(map[string]any)
+		if !streams {
+			size *= memory.Copies // it is encoded whole
+		}
+		if err := memory.Charge(ctx, size); err != nil {
+			return response{}, failure.New(failure.KindBusy, "the process has no memory for this list now; retry later", err)
+		}
+		if streams && size > maxBuffered {
+			result.stream = func(w http.ResponseWriter) {
+				a.streamJSON(w, r, http.StatusOK, func(out *jsonStream) error { return out.object(members) })
+			}
+		}
+		return result, nil
+	}
+}
+
+// object writes an object that is not empty. It encodes one element of its arrays at a time.
+func (s *jsonStream) object(members map[string]any) error {
+	separator := "{"
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		s.text(separator + `"` + name + `":`)
+		if err := s.elements(members[name]); err != nil {
+			return err
+		}
+		separator = ","
+	}
+	s.text("}")
+	return nil
+}
+
+func (s *jsonStream) elements(value any) error {
+	list := reflect.ValueOf(value)
+	if list.Kind() != reflect.Slice || list.Len() == 0 || list.Type().Elem().Kind() == reflect.Uint8 {
+		return s.value(value)
+	}
+	separator := "["
+	for i := range list.Len() {
+		s.text(separator)
+		if err := s.value(list.Index(i).Addr().Interface()); err != nil {
+			return err
+		}
+		separator = ","
+	}
+	s.text("]")
+	return nil
+}
+
+// jsonSize estimates the length of a value's JSON without encoding it. For example, "<" counts six bytes, for \u003c.
+func jsonSize(value reflect.Value) (size int64) {
+	const perValue = 16
+	switch value.Kind() {
+	case reflect.String:
+		size = textSize(value.String())
+	case reflect.Pointer, reflect.Interface:
+		return jsonSize(value.Elem())
+	case reflect.Slice:
+		if value.Type().Elem().Kind() == reflect.Uint8 {
+			return perValue + textSize(value.Bytes()) // raw JSON
+		}
+		for i := range value.Len() {
+			size += jsonSize(value.Index(i))
+		}
+	case reflect.Map:
+		for key, element := range value.Seq2() {
+			size += jsonSize(key) + jsonSize(element)
+		}
+	case reflect.Struct:
+		for field, element := range value.Fields() {
+			if field.IsExported() || field.Anonymous {
+				size += jsonSize(element)
+			}
+		}
+	default:
+	}
+	return perValue + size
+}
+
+func textSize[T string | []byte](text T) int64 {
+	size := int64(len(text))
+	for i := range len(text) {
+		switch c := text[i]; {
+		case c < ' ' || c == '<' || c == '>' || c == '&':
+			size += 5
+		case c == '"' || c == '\\':
+			size++
+		}
+	}
+	return size
+}
+
+// listOf is a response with one member, an array that is never null.
+func listOf[T any](name string, items []T) response {
+	return response{body: map[string]any{name: append([]T{}, items...)}}
+}
+
+// page returns the page that the query selects.
+func (r request) page() (admin.Page, error) {
+	limit, err := r.number("limit")
+	return admin.Page{After: r.URL.Query().Get("after"), Limit: int(limit)}, err
+}
+
+// adminPage responds with the requested page of a listing.
+func adminPage[T any](r request, field string, list func(admin.Page) ([]T, string, error)) (response, error) {
+	page, err := r.page()
+	if err != nil {
+		return response{}, err
+	} else if page.Limit > maxPageItems {
+		return response{}, invalid("limit must be from 1 to %d", maxPageItems)
+	}
+	return readPage(field, cmp.Or(page.Limit, defaultPageItems), maxPageBytes, page.After, list)
+}
+
+// readPage reads the items after a cursor, until it has limit items or about maxBytes.
+func readPage[T any](field string, limit int, maxBytes int64, next string, list func(admin.Page) ([]T, string, error)) (response, error) {
+	items := []T{}
+	for size, batch := int64(0), firstBatch; ; {
+		found, after, err := list(admin.Page{After: next, Limit: min(batch, limit-len(items))})
+		if err != nil {
+			return response{}, err
+		}
+		added := jsonSize(reflect.ValueOf(found))
+		if items, next, size = append(items, found...), after, size+added; next == "" {
+			return response{body: map[string]any{field: items}}, nil
+		} else if len(items) >= limit || size >= maxBytes {
+			return response{body: map[string]any{field: items, "next": next}}, nil
+		}
+		if batch = min(2*batch, maxBatch); added > maxPageBytes/4 {
+			batch = firstBatch
+		}
+	}
+}
