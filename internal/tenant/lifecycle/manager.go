@@ -57,6 +57,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { m.sweepLoop(ctx) })
 	loops.Go(func() { m.erasureLoop(ctx) })
+	loops.Go(func() { m.remainsLoop(ctx) })
 	loops.Go(func() {
 		for wait := pollInterval; sleep(ctx, wait); wait = time.Hour {
 			m.warn(ctx, "cannot delete leftover data; retrying in an hour", m.deleteLeftovers(ctx))

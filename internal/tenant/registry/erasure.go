@@ -20,11 +20,12 @@ const (
 	// can be listed.
 	kindErasing = "erasing"
 
-	actionEraseTenant = "tenant.erase"
-	purgeBatch        = 200
+	actionEraseTenant    = "tenant.erase"
+	actionErasePrincipal = "principal.erase"
+	purgeBatch           = 200
 )
 
-// Erasure is an unfinished erasure.
+// Erasure is one erasure of a Scope.
 type Erasure struct {
 	Scope     messages.Scope
 	StartedAt time.Time
@@ -46,7 +47,7 @@ func erasureAudit(actor, scope messages.Scope, detail string) *journal.AuditReco
 	if scope.Principal == "" {
 		return &journal.AuditRecord{Actor: actor, Action: actionEraseTenant, Tenant: scope.Tenant, Target: scope.Tenant, Detail: detail}
 	}
-	return &journal.AuditRecord{Actor: actor, Action: "principal.erase", Tenant: scope.Tenant, Target: scope.Principal, Detail: detail}
+	return &journal.AuditRecord{Actor: actor, Action: actionErasePrincipal, Tenant: scope.Tenant, Target: scope.Principal, Detail: detail}
 }
 
 // StartErasure atomically records an erasure and invalidates the Scope's tokens, secrets and Specs. If the

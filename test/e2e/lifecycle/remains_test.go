@@ -1,0 +1,47 @@
+package lifecycle_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestErase_NewerProcessFinishesAnOlderOnesErasure(t *testing.T) {
+	t.Parallel()
+	eachStore(t, func(s *stores) {
+		t, kinds := s.t, []string{"memory", "schedules", "feedback"}
+		s.runtime = harness.Start(t, psych.Options{Store: s.journal, Model: harness.ByInput(), Lease: 5 * time.Minute})
+		returned := psych.Scope{Tenant: "acme", Principal: "cho"}
+		// This is all that remains of an erasure by release 0.3.0, which knows none of these kinds.
+		erase := func(scope psych.Scope) {
+			s.writeAdmin(journal.AuditRecord{Action: "principal.erase", Tenant: scope.Tenant, Target: scope.Principal, Detail: "finished"},
+				registry.Marker(registry.KindPurge, scope.Tenant, scope.Principal))
+		}
+		erase(returned)
+		time.Sleep(10 * time.Millisecond) // the store rounds times
+		for _, kind := range kinds {
+			for _, scope := range []psych.Scope{ann, bob, returned} {
+				samples[kind].write(s, scope)
+			}
+		}
+		time.Sleep(10 * time.Millisecond)
+		ctx, stop := context.WithCancel(t.Context())
+		served := make(chan error)
+		go func() { served <- s.runtime.Serve(ctx) }()
+		time.Sleep(time.Second) // the first check finds only the user who has returned
+		erase(ann)
+		for _, kind := range kinds {
+			harness.Eventually(t, "the erased user loses "+kind, func() bool { return !samples[kind].exists(s, ann) })
+			if !samples[kind].exists(s, bob) || !samples[kind].exists(s, returned) {
+				t.Errorf("%s of another user, or from after an erasure, was deleted", kind)
+			}
+		}
+		stop()
+		check(t, <-served)
+	})
+}
