@@ -23,8 +23,8 @@ type Options struct {
 	Cgroup string
 	// Limits applies to each program.
 	Limits sandbox.Limits
-	// Programs limits concurrent programs; further ones wait, and tenants take turns. The default
-	// is 4 per CPU.
+	// Programs limits concurrent programs; further ones wait, and tenants take turns. One tenant
+	// gets at most half of them, rounded up. The default is 4 per CPU.
 	Programs int
 }
 
@@ -45,7 +45,9 @@ func New(options Options) *Sandbox {
 	options.Python = cmp.Or(options.Python, "/usr/bin/python3")
 	options.Programs = cmp.Or(options.Programs, 4*runtime.NumCPU())
 	options.Limits = options.Limits.WithDefaults()
-	return &Sandbox{options: options, slots: fair.New(fair.Limits{Total: int64(options.Programs)}), checking: make(chan struct{}, 1)}
+	// A program keeps its slot while it waits for a tool, so taking turns alone would not let other tenants start.
+	slots := fair.New(fair.Limits{Total: int64(options.Programs), PerTenant: int64(options.Programs+1) / 2})
+	return &Sandbox{options: options, slots: slots, checking: make(chan struct{}, 1)}
 }
 
 // checkTimeout limits the check of the prerequisites.
