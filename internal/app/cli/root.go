@@ -104,7 +104,8 @@ Try it without any setup or network access:
 	flags.BoolVar(&p.logJSON, "log-json", false, "log as JSON")
 	_ = root.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions(logLevels, cobra.ShellCompDirectiveNoFileComp))
 	root.AddCommand(p.initCommand(), p.demoCommand(), p.runCommand(), p.chatCommand(), p.probeCommand(), p.toolsCommand(), p.pinCommand(), p.checkCommand(),
-		p.policyCommand(), p.evalCommand(), p.runsCommand(), p.memoryCommand(), p.schedulesCommand(), p.serveCommand(), p.clusterCommand(), p.adminCommand(), p.backupCommand(), p.tokenCommand(), p.doctorCommand(), p.schemaCommand())
+		p.policyCommand(), p.evalCommand(), p.runsCommand(), p.memoryCommand(), p.schedulesCommand(), p.serveCommand(), p.clusterCommand(), p.adminCommand(),
+		p.backupCommand(), p.vacuumCommand(), p.tokenCommand(), p.doctorCommand(), p.schemaCommand())
 	addSynonyms(root)
 	return root
 }

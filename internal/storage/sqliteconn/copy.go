@@ -15,9 +15,6 @@ import (
 // Copy writes a snapshot of a database to a new file that only its owner can read. It opens the
 // source read-only and does not block writers. On failure it removes the new file.
 func Copy(ctx context.Context, source, target string) (err error) {
-	if source, err = filepath.Abs(source); err != nil {
-		return err
-	}
 	if target, err = filepath.Abs(target); err != nil { // a relative name could look like a URI
 		return err
 	}
@@ -30,13 +27,22 @@ func Copy(ctx context.Context, source, target string) (err error) {
 			_ = os.Remove(target)
 		}
 	}()
-	address := url.URL{Scheme: "file", Path: filepath.ToSlash(source), RawQuery: "mode=ro&_pragma=busy_timeout(10000)"}
-	db, err := sql.Open("sqlite", address.String())
+	db, err := openExisting(source, "ro")
 	if err != nil {
 		return err
 	}
 	_, err = db.ExecContext(ctx, `VACUUM INTO ?`, target)
 	return errors.Join(err, db.Close(), file.Sync())
+}
+
+// openExisting opens a database without creating or migrating it. The mode is "ro" or "rw".
+func openExisting(path, mode string) (*sql.DB, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return nil, err
+	}
+	address := url.URL{Scheme: "file", Path: filepath.ToSlash(path), RawQuery: "mode=" + mode + "&_pragma=busy_timeout(10000)"}
+	return sql.Open("sqlite", address.String())
 }
 
 // SyncDirectory flushes a directory's entries to disk. It does nothing on Windows, which has no such system
