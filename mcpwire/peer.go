@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/egress/http1"
@@ -96,7 +97,8 @@ func (p *peer) listTools(ctx context.Context, credential string) (Reply, *Fault)
 		if endpoint, listed := card.EndpointAt(p.target); listed {
 			card.Endpoints[0], fault = endpoint, nil
 		} else {
-			fault.failure = failure.New(fault.kind(), fault.Error()+" for its agent card, "+excerpt(own.EscapedPath()), fault.failure)
+			status := strings.TrimSuffix(fault.Error(), ": "+fault.bodyExcerpt)
+			fault.failure = failure.New(fault.kind(), status+" for its agent card, "+excerpt(own.EscapedPath()), fault.failure)
 		}
 	}
 	if fault != nil {

@@ -159,7 +159,10 @@ func (x *httpExchange) httpFault(response *http.Response, id int64) *Fault {
 	body := x.readErrorBody(response)
 	status, o := response.StatusCode, x.wire
 	fault := o.statusFault(status, x.hasCredential())
-	fault.bodyExcerpt = excerpt(string(body))
+	fault.bodyExcerpt = excerpt(x.redactor().message(string(body))) // a cut could leave part of a secret
+	if fault.explains(status) {
+		fault.failure = failure.New(fault.kind(), fault.Error()+": "+fault.bodyExcerpt, nil)
+	}
 	if rpcErr, answers := errorIn(body, id); rpcErr != nil && status != http.StatusUnauthorized {
 		fault = x.rpcFault(rpcErr)
 		// A gateway whose backend did not respond returns 502 or 504, or another 5xx without the request's ID.
@@ -178,6 +181,12 @@ func (x *httpExchange) httpFault(response *http.Response, id int64) *Fault {
 		}
 	}
 	return fault
+}
+
+// explains reports whether the body of an HTTP error may give a reason, as "the record is locked" does. An HTML page
+// starts with markup.
+func (f *Fault) explains(status int) bool {
+	return status >= http.StatusBadRequest && f.bodyExcerpt != "" && f.bodyExcerpt[0] != '<' && !strings.EqualFold(f.bodyExcerpt, http.StatusText(status))
 }
 
 // isTransient reports whether a status may be caused by an outage or overload. Proxies

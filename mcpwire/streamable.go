@@ -150,7 +150,7 @@ func (x *httpExchange) parseJSONReply(body []byte, id int64, handle func(*inboun
 	case f.fault != nil:
 		return Reply{}, f.fault
 	case f.nonRPCError:
-		fault := x.wire.malformed("responded with an error that is not JSON-RPC", nil)
+		fault := x.wire.malformed("responded with an error that is not JSON-RPC: "+excerpt(x.redactor().message(string(body))), nil)
 		fault.nonRPCError = true
 		return Reply{}, fault
 	case errors.Is(err, rawjson.ErrTooDeep):

@@ -59,7 +59,8 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 		if len(server.CodeChallengeMethods) > 0 {
 			named = "names " + excerpt(strings.Join(server.CodeChallengeMethods, ", "), maxServerText)
 		}
-		return "", unusable("the authorization server %s does not advertise PKCE with S256: code_challenge_methods_supported %s",
+		return "", unusable("the authorization server %s does not advertise PKCE with S256: code_challenge_methods_supported %s; "+
+			"if it supports S256 anyway, set assume_s256 under authorization in the configuration",
 			identifier(server.Issuer), named)
 	}
 	if r.ClientID == "" || r.State == "" || r.Verifier == "" || r.RedirectURI == "" {

@@ -46,12 +46,12 @@ func AuthMethod(requested string, hasSecret, hasKey bool, server Server) (string
 		return requested, nil
 	case methodBasic, methodPost:
 		if !hasSecret {
-			return "", unauthorized("the authentication method %s requires a client secret", requested)
+			return "", unauthorized("the authentication method %s requires a client secret; set client_secret_credential in the Spec", requested)
 		}
 		return requested, nil
 	case methodPrivateKey:
 		if !hasKey {
-			return "", unauthorized("the authentication method %s requires a private key", requested)
+			return "", unauthorized("the authentication method %s requires a private key; set private_key_credential in the Spec", requested)
 		}
 		return requested, nil
 	case "":
@@ -84,7 +84,7 @@ func AuthMethod(requested string, hasSecret, hasKey bool, server Server) (string
 // AuthStyle, because the auto-detection of x/oauth2 would send a single-use code twice.
 func (i Identity) authenticate(server Server, config *clientcredentials.Config) error {
 	if i.ID == "" {
-		return unauthorized("no client is configured for the authorization server %s", identifier(server.Issuer))
+		return unauthorized("no client is configured for the authorization server %s; set preregistered_client_id or cimd_url in the Spec", identifier(server.Issuer))
 	}
 	method, err := AuthMethod(i.Method, !i.Secret.IsZero(), !i.Key.IsZero(), server)
 	if err != nil {

@@ -84,7 +84,7 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 		}
 	}
 	if first == nil && named != "" {
-		first = unusable("the MCP server's resource metadata was not found at %s", displayRawURL(named))
+		first = unusable("the MCP server's resource metadata was not found at %s%s", displayRawURL(named), setInConfiguration("issuer"))
 	}
 	return ProtectedResource{}, first == nil, first
 }
@@ -202,7 +202,7 @@ func identifier(raw string) string {
 // among the first four entries.
 func PickServer(resource ProtectedResource, accept string) (issuer string, err error) {
 	if len(resource.Servers) == 0 {
-		return "", unusable("the MCP server's resource metadata names no authorization server")
+		return "", unusable("the MCP server's resource metadata names no authorization server%s", setInConfiguration("issuer"))
 	}
 	if accept == "" {
 		for _, listed := range resource.Servers[:min(len(resource.Servers), maxServers)] {
@@ -210,8 +210,8 @@ func PickServer(resource ProtectedResource, accept string) (issuer string, err e
 				return listed, nil
 			}
 		}
-		return "", unusable("the MCP server's resource metadata has an invalid authorization server URL: %s",
-			identifier(resource.Servers[0]))
+		return "", unusable("the MCP server's resource metadata has an invalid authorization server URL: %s%s",
+			identifier(resource.Servers[0]), setInConfiguration("issuer"))
 	}
 	if slices.Contains(resource.Servers, accept) {
 		return accept, nil
@@ -221,6 +221,6 @@ func PickServer(resource ProtectedResource, accept string) (issuer string, err e
 			return listed, nil
 		}
 	}
-	return "", unusable("the MCP server's authorization server is %s, but the Spec requires %s",
+	return "", unusable("the MCP server's authorization server is %s, but the Spec requires %s; if you trust it, correct oauth.issuer in the Spec",
 		identifier(resource.Servers[0]), identifier(accept))
 }

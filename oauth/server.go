@@ -76,7 +76,7 @@ func (c *Client) discoverServer(ctx context.Context, issuer, accept string, head
 		}
 	}
 	if _, missing := errors.AsType[*noMetadata](worst); missing {
-		return Server{}, &Unusable{detail{"the authorization server " + identifier(issuer) + " publishes no metadata",
+		return Server{}, &Unusable{detail{"the authorization server " + identifier(issuer) + " publishes no metadata" + setInConfiguration("token_endpoint and authorization_endpoint"),
 			failure.KindMcpProtocolError, worst}}
 	}
 	return Server{}, worst
@@ -146,9 +146,10 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	case c.Override.Issuer != "":
 		advertised = c.Override.Issuer
 	case advertised == "":
-		return Server{}, unusable("the authorization server's metadata at %s names no issuer", displayRawURL(where))
+		return Server{}, unusable("the authorization server's metadata at %s names no issuer%s", displayRawURL(where), setInConfiguration("issuer"))
 	case advertised != issuer && (accept == "" || advertised != accept):
-		return Server{}, unusable("the authorization server's metadata at %s has the issuer %s, expected %s",
+		return Server{}, unusable("the authorization server's metadata at %s has the issuer %s, expected %s; if you trust it, "+
+			"set issuer under authorization in the configuration",
 			displayRawURL(where), identifier(advertised), identifier(issuer))
 	}
 	server := Server{
@@ -167,7 +168,7 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	}
 	server = c.Override.apply(server)
 	if server.TokenEndpoint == "" {
-		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint", displayRawURL(where))
+		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint%s", displayRawURL(where), setInConfiguration("token_endpoint"))
 	}
 	for _, endpoint := range []struct{ name, url string }{
 		{"authorization_endpoint", server.AuthorizationEndpoint},
@@ -183,6 +184,11 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 		}
 	}
 	return server, nil
+}
+
+// setInConfiguration returns the end of an error that a field of [Override] can fix.
+func setInConfiguration(field string) string {
+	return "; set " + field + " under authorization in the configuration"
 }
 
 func (s Server) offersS256() bool { return slices.Contains(s.CodeChallengeMethods, methodS256) }
