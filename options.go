@@ -157,7 +157,7 @@ type MCP struct {
 	// ConnectTimeout limits each connection attempt and each fetch of a tool list; 0 means 30
 	// seconds.
 	ConnectTimeout time.Duration
-	// CallTimeout limits each tool call; with 0, only the Run's deadline applies.
+	// CallTimeout limits each tool call; with 0, a call ends shortly before the Run's deadline, so that the model can respond.
 	CallTimeout time.Duration
 	// TokenStore holds OAuth tokens, client registrations, consents and MCP session IDs; nil
 	// keeps them in memory. Close it after the runtime.

@@ -369,12 +369,20 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 	}
 }
 
+// maxAnswerTime limits the part of the Run's remaining time, a fifth, that a call without a timeout leaves for the model
+// to respond. With 5 minutes left, a stalled call ends after 4.
+const maxAnswerTime = 2 * time.Minute
+
 // sendCall sends a call to the pool. The connection enforces the call's deadline, and a timer covers a lost
 // response.
 func (r *run) sendCall(ctx actor.Context, e sendCall) {
 	limit := cmp.Or(e.timeout, r.deps.CallTimeout)
 	if e.detach && e.task != nil && e.task.ID != "" {
 		limit = toolcall.PollTimeout
+	}
+	if limit == 0 && r.drive.Client == nil {
+		left := r.deadline.Sub(r.deps.Clock())
+		limit = left - min(left/5, maxAnswerTime)
 	}
 	deadline := r.callDeadline(limit)
 	r.setTimer(deadline.Sub(r.deps.Clock())+responseGrace, callOverdue{e.callID})

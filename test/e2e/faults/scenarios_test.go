@@ -61,7 +61,7 @@ var scenarios = []scenario{
 		s.await(func() bool { return len(s.server.Requests(mcptest.CallOf("slow"))) > 0 })
 		run.Cancel()
 	}},
-	{name: "a run exceeds its deadline", play: func(s *fixture) {
+	{name: "a run exceeds its deadline", options: func(o *psych.Options) { o.MCP.CallTimeout = time.Hour }, play: func(s *fixture) {
 		s.start(ann, func(agent *spec.Spec) { agent.Limits.Deadline = 500 * time.Millisecond }, "crm__slow")
 	}},
 	// In the previous scenario, the call's timeout and the Run's deadline coincide, so either may come first.

@@ -91,6 +91,7 @@ func (w *world) wantInterrupted(run finished, want journal.RunState) {
 // deadline, and has its own.
 func checkDeadline(w *world) {
 	w.limits.Deadline, w.options.Patience = 5*time.Second, 10*time.Second
+	w.options.MCP.CallTimeout = time.Hour // by default, a call ends in time for the model to respond
 	run, want := w.play(w.calling(hanging)), journal.StateFailed
 	if w.row.Input && w.route == bySubAgent { // only the child is abandoned, and its parent reads why
 		if w.wantInterrupted(run, journal.StateCompleted); !strings.Contains(run.Text, "abandoned, DeadlineExceeded") {

@@ -356,7 +356,7 @@ func TestRun_FailsOnLimitAndAbortsOnCancel(t *testing.T) {
 		t.Errorf("the hopeless run ended %+v after %d turns", got.End, len(got.Turns))
 	}
 	hanging := harness.Ask(harness.Call("a", "crm__hang", `{}`), harness.Call("b", "crm__find", `{}`))
-	slow := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(hanging)), MCP: &psych.MCP{}})
+	slow := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(hanging)), MCP: &psych.MCP{CallTimeout: time.Hour}})
 	got = harness.RunAgent(t, slow, harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 4 * time.Second }, crm))
 	if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindDeadlineExceeded ||
 		got.Finished["a"].Outcome != journal.OutcomeUnknown || got.Finished["b"].Outcome != journal.OutcomeOK {
