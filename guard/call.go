@@ -48,10 +48,14 @@ func (c Call) failed() bool {
 // failureDigest returns a digest that is equal for failures that count as repeats of each other. All transport
 // failures have one digest. Other failures need the same arguments and the same result.
 func (c Call) failureDigest() digest {
-	if c.Outcome == Unknown || c.Kind == failure.KindMcpServerUnreachable || c.Kind == failure.KindDeadlineExceeded {
+	if c.failedInTransport() {
 		return digestOf("transport")
 	}
 	return digestOf(canonical(c.Arguments), string(c.Kind), c.Result)
+}
+
+func (c Call) failedInTransport() bool {
+	return c.Outcome == Unknown || c.Kind == failure.KindMcpServerUnreachable || c.Kind == failure.KindDeadlineExceeded
 }
 
 // resultDigest is equal for calls with the same outcome and result.

@@ -2,8 +2,8 @@
 // this package: use psych.Runtime.Start, which applies the guards to every Run.
 //
 // A [Ledger] folds over a Run's finished calls, turn by turn, in request order. It has no clock
-// and does no I/O, so a recovered Run reaches the same decisions. Its notes to the model are
-// regenerated on replay and are not recorded.
+// and does no I/O, so a recovered Run reaches the same decisions. A Run records its notes to the
+// model under [CountCalls], and regenerates them on replay under the older rules.
 //
 // # Failing tools
 //
@@ -14,7 +14,8 @@
 //
 // A tool whose count is at least three at the end of a turn is withheld for the rest of the
 // Run. Calls to it in later turns are refused, and the second one fails the Run
-// ([Ledger.Exhausted]), because further turns would only cost money.
+// ([Ledger.Exhausted]), because further turns would only cost money. Under [CountCalls], only
+// transport failures withhold a tool; three identical failures withhold just that call.
 //
 // # Repeated calls
 //

@@ -23,6 +23,8 @@ const (
 	CountAll Rules = iota
 	// CountRepeats counts only identical failures and transport failures.
 	CountRepeats
+	// CountCalls counts as CountRepeats does, but identical failures withhold only that call, so a corrected one is made.
+	CountCalls
 )
 
 // Ledger tracks the failures and repeats among one Run's finished calls. The zero value is ready to use. A
@@ -32,9 +34,11 @@ type Ledger struct {
 	// Rules must be set before the first call of Settled.
 	Rules Rules
 
-	failing   map[string]*streak
-	recent    repeats
-	exhausted failure.Failure
+	failing map[string]*streak
+	// withheldCalls holds the streaks of the calls that are withheld under CountCalls, by callDigest.
+	withheldCalls map[digest]*streak
+	recent        repeats
+	exhausted     failure.Failure
 }
 
 // streak counts a tool's consecutive failures. Once the tool is withheld, only withheldCalls changes.
@@ -45,6 +49,8 @@ type streak struct {
 	reason        string
 	withheld      bool
 	withheldCalls int
+	// onlyCall means that other arguments may still be used.
+	onlyCall bool
 }
 
 // Settled adds the calls of one turn, in request order, after all of them have finished. For each call it
@@ -67,11 +73,33 @@ func (l *Ledger) Settled(calls []Call) []string {
 	}
 	for name, i := range last {
 		if tool := l.failing[name]; tool != nil && !tool.withheld && tool.failures >= maxFailures {
-			tool.withheld = true
+			if tool.withheld = true; l.Rules >= CountCalls && !calls[i].failedInTransport() {
+				l.withholdOnly(calls[i], tool)
+			}
 			notes[i] = l.Rules.withheldNote(name, tool)
 		}
 	}
 	return notes
+}
+
+// withholdOnly moves a streak from a tool to its failing call.
+func (l *Ledger) withholdOnly(call Call, s *streak) {
+	if l.withheldCalls == nil {
+		l.withheldCalls = map[digest]*streak{}
+	}
+	l.withheldCalls[callDigest(call.Name, call.Arguments)], s.onlyCall = s, true
+	delete(l.failing, call.Name)
+}
+
+// withholding returns the streak for which a call is withheld, or nil.
+func (l *Ledger) withholding(name, arguments string) *streak {
+	if tool := l.failing[name]; tool != nil && tool.withheld {
+		return tool
+	}
+	if len(l.withheldCalls) == 0 {
+		return nil
+	}
+	return l.withheldCalls[callDigest(name, arguments)]
 }
 
 // heldBack reports which calls were refused because their tool was withheld before the turn. It also counts
@@ -79,10 +107,10 @@ func (l *Ledger) Settled(calls []Call) []string {
 func (l *Ledger) heldBack(calls []Call) []bool {
 	held := make([]bool, len(calls))
 	for i, call := range calls {
-		_, withheld := l.Withheld(call.Name)
-		held[i] = call.Outcome == Refused && withheld
-		if withheld && call.Outcome != OK {
-			l.countWithheldCall(call.Name)
+		withheld := l.withholding(call.Name, call.Arguments)
+		held[i] = call.Outcome == Refused && withheld != nil
+		if withheld != nil && call.Outcome != OK {
+			l.countWithheldCall(call.Name, withheld)
 		}
 	}
 	return held
@@ -112,8 +140,7 @@ func (l *Ledger) count(call Call) {
 }
 
 // countWithheldCall counts a call to a withheld tool, and fails the Run at the limit.
-func (l *Ledger) countWithheldCall(name string) {
-	tool := l.failing[name]
+func (l *Ledger) countWithheldCall(name string, tool *streak) {
 	tool.withheldCalls++
 	if tool.withheldCalls >= maxWithheldCalls && l.exhausted == nil {
 		l.exhausted = failure.New(cmp.Or(tool.kind, failure.KindMcpToolError), fmt.Sprintf(
@@ -130,6 +157,14 @@ func (l *Ledger) Withheld(name string) (why string, withheld bool) {
 		return "", false
 	}
 	return l.Rules.withheldNote(name, tool), true
+}
+
+// WithheldCall is like [Ledger.Withheld], but also reports a call that is withheld for its arguments.
+func (l *Ledger) WithheldCall(name, arguments string) (why string, withheld bool) {
+	if s := l.withholding(name, arguments); s != nil {
+		return l.Rules.withheldNote(name, s), true
+	}
+	return "", false
 }
 
 // Exhausted returns the error that must fail the Run, or nil if it may continue. The error has the kind of the

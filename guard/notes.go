@@ -17,6 +17,10 @@ const (
 // withheldNote tells the model why a tool is withheld. Notes are regenerated on replay, so the
 // wording for existing rules must not change.
 func (r Rules) withheldNote(name string, s *streak) string {
+	if s.onlyCall {
+		return fmt.Sprintf("%s failed %d times in a row with these arguments, so that call is withheld for the rest of this run. "+
+			"Correct the arguments, use another tool, or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
+	}
 	if r != CountAll {
 		return fmt.Sprintf("%s failed %d times in a row and is withheld for the rest of this run. Use another tool, "+
 			"or explain what cannot be done. Last error: %s", name, s.failures, s.reason)

@@ -2124,6 +2124,7 @@ components:
           description: The message with which the first turn shows MEMORY.md
           required: [memory, version, text]
           properties: {memory: {type: string}, version: {type: string}, text: {type: string}, labels: {type: array, items: {$ref: "#/components/schemas/Label"}}}
+        notes: {type: object, additionalProperties: {type: string}, description: "The warnings that follow results of the previous turn, by call ID"}
         definitions: {type: array, items: {type: string}, description: The digests of the stored tool definitions; see readTurnRequest}
         servers: {type: [array, "null"], items: {$ref: "#/components/schemas/OfferedServer"}}
     ModelCallFinished:

@@ -97,16 +97,7 @@ func noteEdits(result *model.Message, call Call) {
 		if len(arguments) > maxEditNote {
 			arguments = truncate.Bytes(arguments, maxEditNote) + "…"
 		}
-		note := fmt.Sprintf("\n\n[%s approved %s with edited arguments, which replaced yours: %s]", call.Edit.By, call.Finished.Name, arguments)
-		result.Text += note
-		if len(result.Parts) > 0 {
-			result.Parts = append(slices.Clip(result.Parts), model.Part{Type: model.PartText, Text: note})
-		}
-		if result.Full != nil { // the note counts as part of the excerpt's tail
-			full := *result.Full
-			full.Bytes, full.Tail = full.Bytes+len(note), full.Tail+len(note)
-			result.Full = &full
-		}
+		appendNote(result, fmt.Sprintf("\n\n[%s approved %s with edited arguments, which replaced yours: %s]", call.Edit.By, call.Finished.Name, arguments))
 	}
 	for _, nested := range call.Nested {
 		noteEdits(result, nested)

@@ -298,6 +298,7 @@ func (s *State) startTurn(entry TurnStarted) string {
 		return "a call of the previous turn has not finished"
 	}
 	s.Turn, s.Servers, s.Answered, s.OutputRejected, s.Calls = entry.Turn, entry.Servers, false, false, nil
+	s.addNotes(entry.Notes)
 	s.saveAttachments(s.Unread)
 	s.showMemory(entry.Memory)
 	s.Conversation, s.Unread = append(s.Conversation, s.Unread...), nil
@@ -320,7 +321,7 @@ func (s *State) addResponse(entry ModelCallFinished) string {
 		}
 		seen[call.CallID] = true
 		calls[i] = Call{CallID: call.CallID, Name: call.Name, Arguments: call.Arguments}
-		requested[i] = model.ToolCall{ID: call.CallID, Name: call.Name, Arguments: call.Arguments}
+		requested[i] = model.ToolCall{ID: call.CallID, Name: call.Name, Arguments: stableArguments(call.Arguments)}
 	}
 	s.Answered, s.Calls, s.Cut = true, calls, entry.Cut
 	s.Refusal, s.Empty = entry.Refusal, entry.Empty
@@ -331,7 +332,7 @@ func (s *State) addResponse(entry ModelCallFinished) string {
 	}
 	s.addUsage(entry.Usage, entry.Cost)
 	s.Conversation = append(s.Conversation,
-		model.Message{Role: model.RoleAssistant, Text: entry.Text, Parts: entry.Parts, ToolCalls: requested})
+		model.Message{Role: model.RoleAssistant, Text: entry.Text, Parts: stableParts(entry.Parts), ToolCalls: requested})
 	return ""
 }
 

@@ -54,8 +54,9 @@ type storedJoin struct {
 type storedTurn struct {
 	Turn int `json:"turn"`
 	// Offer is the digest of the document that lists the turn's tools and servers.
-	Offer  string       `json:"offer"`
-	Memory *MemoryShown `json:"memory,omitempty"`
+	Offer  string            `json:"offer"`
+	Memory *MemoryShown      `json:"memory,omitempty"`
+	Notes  map[string]string `json:"notes,omitempty"`
 }
 
 // offered is the document that lists a turn's tools and servers.
@@ -137,7 +138,7 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 			return Stored{}, err
 		}
 		stored.Documents = append(slices.Clip(entry.Documents), document)
-		body = storedTurn{Turn: entry.Turn, Offer: document.Digest, Memory: entry.Memory}
+		body = storedTurn{Turn: entry.Turn, Offer: document.Digest, Memory: entry.Memory, Notes: entry.Notes}
 	}
 	var err error
 	stored.Body, err = json.Marshal(body)

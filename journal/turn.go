@@ -16,6 +16,9 @@ type TurnStarted struct {
 	Documents []Document `json:"-"`
 	// Memory is set if the first turn shows MEMORY.md.
 	Memory *MemoryShown `json:"memory,omitempty"`
+	// Notes holds the warnings that the model reads after results of the previous turn, by call ID. An example is
+	// that it has made the same call three times.
+	Notes map[string]string `json:"notes,omitempty"`
 }
 
 // OfferedTool is a tool that the model was shown. Server and Tool are empty for

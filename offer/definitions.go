@@ -32,6 +32,23 @@ type documentCache struct {
 	// servers has one document for each server.
 	servers []journal.Document
 	turns   map[variant]journal.TurnStarted
+	// forModel holds the results of [Offer.ForModel].
+	forModel map[variant][]model.Tool
+}
+
+// ForModel returns Shown as a model receives it, which does not depend on how a server orders or formats its tools. The
+// result must not be modified.
+func (o *Offer) ForModel() []model.Tool {
+	cache, key := o.documents, variant{o.code != nil, o.outputs}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.forModel == nil {
+		cache.forModel = map[variant][]model.Tool{}
+	}
+	if cache.forModel[key] == nil {
+		cache.forModel[key] = tooldefs.Stable(o.Shown, o.Recorded)
+	}
+	return cache.forModel[key]
 }
 
 // variant identifies the built-in tools that were added to a resolved offer.

@@ -19,14 +19,16 @@ func lines(servers []Server, offered []journal.OfferedServer) string {
 	var out strings.Builder
 	out.WriteString("Tool servers:\n")
 	for i, server := range servers {
-		fmt.Fprintf(&out, "- %s%s\n", server.Alias, describeServer(server, offered[i]))
+		status := offered[i]
+		status.Reason = "" // it varies during one outage, which would invalidate the provider's prompt cache
+		fmt.Fprintf(&out, "- %s%s\n", server.Alias, describeServer(server, status))
 	}
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
 func describeServer(server Server, offered journal.OfferedServer) string {
 	if !offered.Reachable {
-		return ": unavailable, its tools cannot be used now: " + shorten(offered.Reason, maxDescriptionChars)
+		return strings.TrimSuffix(": unavailable, its tools cannot be used now: "+shorten(offered.Reason, maxDescriptionChars), ": ")
 	}
 	about := server.Description
 	if about == "" {

@@ -75,7 +75,7 @@ func TestLines_LimitDescriptionsTo2048Characters(t *testing.T) {
 	}
 	lines := strings.Split(made.Lines, "\n")
 	if len(lines) != 4 || len([]rune(lines[1])) != len("- a: ")+2048 || lines[2] != "- b: From the server." ||
-		lines[3] != "- c: unavailable, its tools cannot be used now: it is away" {
+		lines[3] != "- c: unavailable, its tools cannot be used now" {
 		t.Errorf("Lines = %q", lines)
 	}
 }

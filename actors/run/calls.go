@@ -57,8 +57,8 @@ func (c *callRunner) dispatch(logged journal.Call) []effect {
 		return c.refuse(call, logged.Name, failure.New(failure.KindInvalidArguments,
 			c.log.Cut+", so none of its calls was made; request them again, a few at a time", nil))
 	}
-	route, err := c.route(c.turn.offer.Route, logged.Name, logged.Arguments, logged.Edit)
-	call.attempt = attempt{route: route}
+	route, repaired, err := c.routeRequested(logged)
+	call.attempt = attempt{route: route, repaired: repaired}
 	if err == nil {
 		err = c.client.check(route)
 	}
@@ -81,7 +81,7 @@ func (c *callRunner) route(lookup func(name, arguments string, tenant offer.Tena
 // restart makes another attempt at a call that started before the Run was claimed.
 func (c *callRunner) restart(logged journal.Call) []effect {
 	call := c.table.get(logged.CallID)
-	route, err := c.route(c.turn.offer.Route, logged.Name, logged.Arguments, logged.Edit)
+	route, _, err := c.routeRequested(logged)
 	if call.interrupted && (err != nil || !repeatable(route.Tool)) {
 		c.table.move(call, phaseFinishing)
 		return c.journal.write(interruptedOutcome(logged))

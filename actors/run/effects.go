@@ -71,9 +71,11 @@ type (
 		ungated bool
 		// described means that the arguments are not checked against the tool's schema; see [save].
 		described bool
-		server    *spec.Server
-		labels    []journal.Label
-		skills    []string
+		// repairs means that empty values may be dropped; see [withoutEmpty].
+		repairs bool
+		server  *spec.Server
+		labels  []journal.Label
+		skills  []string
 		// approved means that the call will be sent even if the gate asks for approval.
 		approved bool
 	}

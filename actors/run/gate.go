@@ -25,6 +25,8 @@ type checked struct {
 	brings []string
 	// ungated means that the gate has no check for the tool, so there is no verdict.
 	ungated bool
+	// arguments is set if the decision is for the call without its empty values.
+	arguments []byte
 }
 
 // admit handles a call that has not started, whether a model, a client or a program made it. logged is its
@@ -33,7 +35,7 @@ type checked struct {
 func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, routeErr error) []effect {
 	route := &call.route
 	if routeErr == nil {
-		routeErr = cmp.Or(c.turn.checkGuards(route.Tool), call.executor().admit(c, call))
+		routeErr = cmp.Or(c.turn.checkGuards(*route, logged), call.executor().admit(c, call))
 	}
 	switch {
 	case routeErr != nil:
@@ -59,7 +61,7 @@ func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 	return []effect{prepareCall{
 		purpose: forCall(call.id), tool: tool, arguments: call.route.Arguments, indirect: call.route.Indirect, server: c.server(tool.Server),
 		labels: c.log.LabelsFor(c.parentOf(call.id)), approved: call.lastWait != nil, ungated: next == phasePreparing && !c.rules.checks(tool),
-		skills: c.log.Skills, described: call.save != nil && call.save.described,
+		skills: c.log.Skills, described: call.save != nil && call.save.described, repairs: next == phasePreparing && c.repairs(call.id),
 	}}
 }
 
@@ -88,7 +90,9 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 	if err != nil {
 		return c.refuse(call, tool.Public, err)
 	}
-	call.checked = result
+	if call.checked = result; result.arguments != nil {
+		call.route.Arguments, call.repaired = result.arguments, true
+	}
 	switch tooMany := call.executor().checkLimit(c, call); {
 	case tooMany != nil:
 		return c.stop(call, tool.Public, gate.Refusal(tooMany))
@@ -144,7 +148,7 @@ func (c *callRunner) stop(call *toolCall, name string, decision gate.Decision) [
 	finished, tool := failed(decision.Err), call.route.Tool
 	finished.Outcome, finished.Verdict, finished.Rule = journal.OutcomeRefused, decision.Verdict, decision.Rule
 	finished.Server, finished.Tool, finished.Class = tool.Server, serverName(tool), string(tool.Class)
-	if c.parentOf(call.id) != "" && len(call.route.Arguments) <= maxDeniedArguments {
+	if call.repaired || c.parentOf(call.id) != "" && len(call.route.Arguments) <= maxDeniedArguments {
 		finished.Arguments = call.route.Arguments
 	}
 	return c.finish(call, name, finished)

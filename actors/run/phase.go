@@ -103,6 +103,8 @@ type toolCall struct {
 // attempt holds the data of a call in phasesActive.
 type attempt struct {
 	route offer.Route
+	// repaired means that the route's arguments differ from those that the model wrote.
+	repaired bool
 	// target is nil for a host tool, and until the call is prepared.
 	target *messages.Target
 	// checked is the gate's result, once the call has passed it for the first time.

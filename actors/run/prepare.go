@@ -60,13 +60,16 @@ func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (ch
 		Scope: p.started.Scope, Metadata: p.started.Metadata, Arguments: p.arguments, Schema: schema, Labels: p.labels,
 		Tool: gateTool(p.tool), Indirect: p.indirect, Skills: p.skills,
 	}
-	if p.deps.Policy != nil {
-		call.Policy = func() approval.Verdict {
-			return approval.Judge(ctx, p.deps.Policy, approval.Call{
-				Scope: call.Scope, RunID: p.runID, CallID: p.purpose.callID, Name: p.tool.Public, Server: p.tool.Server,
-				Tool: serverName(p.tool), Class: p.tool.Class, Kind: p.tool.Kind, Arguments: slices.Clone(p.arguments),
-			})
+	decide := func(call gate.Call) gate.Decision {
+		if p.deps.Policy != nil {
+			call.Policy = func() approval.Verdict {
+				return approval.Judge(ctx, p.deps.Policy, approval.Call{
+					Scope: call.Scope, RunID: p.runID, CallID: p.purpose.callID, Name: p.tool.Public, Server: p.tool.Server,
+					Tool: serverName(p.tool), Class: p.tool.Class, Kind: p.tool.Kind, Arguments: slices.Clone(call.Arguments),
+				})
+			}
 		}
+		return rules.Decide(call)
 	}
 	byClient := gate.HasClient(p.started)
 	client := gate.ClientLabels{Notes: p.deps.Notes, Run: p.started, Now: p.deps.Clock()}
@@ -76,7 +79,10 @@ func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (ch
 			return checked{}, err
 		}
 	}
-	result := checked{Decision: rules.Decide(call), seen: call.Labels, brings: rules.LabelsOf(call.Tool)}
+	result := checked{Decision: decide(call), seen: call.Labels, brings: rules.LabelsOf(call.Tool)}
+	if p.repairs && schema != nil && result.Rule == gate.ByArguments {
+		result.Decision, result.arguments = withoutEmpty(call, result.Decision, decide)
+	}
 	if byClient && (result.Verdict == journal.VerdictAllow || result.Verdict == journal.VerdictAsk && p.approved) {
 		for _, name := range result.brings {
 			if err := client.Add(ctx, journal.Label{Name: name, RunID: p.runID, CallID: p.purpose.callID, Tool: p.tool.Public}); err != nil {

@@ -232,7 +232,9 @@ func (t *turnRunner) finishResolving() []effect {
 		started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
 		return t.journal.write(started, t.client.asModelResponse(turn, t.log))
 	}
-	return t.journal.write(resolved.TurnStarted(t.log.Started.Scope.Tenant, turn))
+	started := resolved.TurnStarted(t.log.Started.Scope.Tenant, turn)
+	started.Notes = t.guards.Unrecorded
+	return t.journal.write(started)
 }
 
 // restorePreload makes a resumed turn preload and defer the same servers as when the model
@@ -258,7 +260,7 @@ func (t *turnRunner) becomeThinking() []effect {
 	}
 	t.state = Thinking
 	t.request++
-	step := modelcall.NewStep(&t.spec, t.log, &t.guards, t.offer.Lines, t.offer.Shown)
+	step := modelcall.NewStep(&t.spec, t.log, &t.guards, t.offer.Lines, t.offer.ForModel())
 	step.Meter = t.meter
 	if t.waits.survivesOutages() {
 		step.Attempts = 1 // retries are recorded waits

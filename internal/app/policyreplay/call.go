@@ -64,7 +64,7 @@ func stoppedCall(entry journal.ToolCallFinished, logged *journal.Call) call {
 	if entry.Verdict == "" && entry.Error != nil {
 		c.old = inferDecision(*entry.Error)
 	}
-	if logged == nil || logged.ParentCallID != "" {
+	if logged == nil || logged.ParentCallID != "" || len(entry.Arguments) > 0 { // a repaired call has its arguments too
 		return c
 	}
 	arguments := logged.Arguments

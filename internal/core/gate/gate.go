@@ -135,7 +135,7 @@ func checkArguments(call Call) error {
 	if call.Schema == nil {
 		return nil
 	}
-	if err := call.Schema.Validate(call.Arguments); err != nil {
+	if err := call.Schema.Explain(call.Arguments); err != nil {
 		return failure.New(failure.KindInvalidArguments,
 			fmt.Sprintf("the arguments of %s do not match its input schema: %s", call.Tool.Public, err), err)
 	}

@@ -23,6 +23,9 @@ func Size(record journal.Record) int64 {
 		if entry.Memory != nil {
 			size += len(entry.Memory.Text)
 		}
+		for _, note := range entry.Notes {
+			size += len(note)
+		}
 	case journal.MessageReceived:
 		size += len(entry.Input) + len(entry.Context) + partsSize(entry.Attachments)
 	case journal.ModelCallFinished:

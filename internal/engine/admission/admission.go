@@ -201,7 +201,7 @@ func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) []
 		Spec: r.Version.Name(), Version: r.Version.Hash(), Definition: r.Version.Canonical(), Scope: r.Scope, Owner: owner,
 		Input: r.Input, Attachments: r.Attachments, Metadata: r.Metadata, Key: r.Key, Client: r.Client,
 		Follows: r.Follows, Retries: r.retries, Conversation: cmp.Or(r.Position.Conversation, r.conversation), History: history.History, Compaction: history.Compaction,
-		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountRepeats),
+		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountCalls),
 		Labels: history.Labels, Requires: rules.Requires(), ClientSession: session, AgentClient: r.agentClient,
 		Request: tracecontext.RequestOf(ctx), Queued: r.Position.Queued, Interrupts: r.Position.Interrupts,
 		Instructions: r.Instructions, Imported: len(r.Imported), ClientTools: r.ClientTools, Delegate: delegate.From(ctx),

@@ -1,6 +1,7 @@
 package evalcase
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -39,10 +40,17 @@ func RunCalls(records []journal.Record) (calls []TurnCall, err error) {
 }
 
 // RequestedArguments returns the arguments that a model or a program gave a tool, before any edit by an approver.
-// For call_tool, they are those of its target. It returns {} if they are not a JSON object.
+// A model's are repaired, and for call_tool they are those of its target. It returns {} if they are not a JSON object.
 func RequestedArguments(call *journal.Call) JSON {
 	arguments := []byte(strings.TrimSpace(call.Arguments))
-	if call.Name == narrow.CallTool && rawjson.IsObject(arguments) {
+	switch {
+	case call.Edit != nil && call.Approval != nil && !bytes.Equal(call.Approval.Arguments, call.Edit.Arguments):
+		arguments = call.Approval.Arguments
+	case call.Edit == nil && call.Started != nil:
+		arguments = call.Started.Arguments
+	case call.Edit == nil && call.Finished != nil && len(call.Finished.Arguments) > 0:
+		arguments = call.Finished.Arguments
+	case call.Name == narrow.CallTool && rawjson.IsObject(arguments):
 		arguments = rawjson.Member(arguments, "arguments")
 	}
 	if !rawjson.IsObject(arguments) {

@@ -18,7 +18,11 @@ type Guards struct {
 	// Err is the reason to fail the Run, or nil.
 	Err error
 
-	// notes holds the warnings that are appended to results, by call ID.
+	// Unrecorded holds the warnings for the latest results, by call ID. It is the next [journal.TurnStarted.Notes], so that
+	// they become part of the conversation and a follow-up has them too.
+	Unrecorded map[string]string
+
+	// notes holds the warnings of a Run whose rules predate that, by call ID. They are appended for each request.
 	notes map[string]string
 	// turn is the last turn that was evaluated.
 	turn int
@@ -68,14 +72,18 @@ func (g *Guards) Observe(log *journal.State) {
 			g.Truncated = true
 		}
 	}
+	notes := &g.notes
+	if g.Unrecorded = nil; g.Ledger.Rules >= guard.CountCalls {
+		notes = &g.Unrecorded
+	}
 	for i, note := range g.Ledger.Settled(calls) {
 		if note == "" {
 			continue
 		}
-		if g.notes == nil {
-			g.notes = map[string]string{}
+		if *notes == nil {
+			*notes = map[string]string{}
 		}
-		g.notes[log.Calls[i].CallID] = note
+		(*notes)[log.Calls[i].CallID] = note
 	}
 	g.Err = g.Ledger.Exhausted()
 }

@@ -261,7 +261,7 @@ func (r *replay) offered(ctx context.Context) (servers string, tools []model.Too
 	if r.compacted && !slices.ContainsFunc(tools, func(tool model.Tool) bool { return tool.Name == narrow.ReadToolOutput }) {
 		tools = append(tools, new(offer.Offer).WithOutputs().Shown...)
 	}
-	return servers, tools, complete, nil
+	return servers, tooldefs.Stable(tools, r.turn.Tools), complete, nil
 }
 
 // withoutPayloads removes binary data and the provider's opaque state, such as encrypted reasoning.

@@ -40,7 +40,7 @@ type turn struct {
 
 // Generate implements [model.Port]. The choice of calls depends on the seed, the latest task, the number of responses
 // to it and the tools offered.
-func (s *simulation) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+func (s *simulation) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	if broken := unpaired(request.Messages); broken != "" {
 		s.t.Errorf("%s: %s in %s", wellFormed, broken, jsonOf(request.Messages))
 	}
@@ -57,6 +57,7 @@ func (s *simulation) Generate(_ context.Context, request model.Request, _ func(s
 	case request.Model == smallModel && size > smallContext:
 		return model.Response{}, &model.ContextOverflow{}
 	}
+	s.checkPromptCache(ctx, request)
 	// The messages do not show the number, because a summary may have replaced earlier responses.
 	s.mu.Lock()
 	t.number = s.responses[t.task]
@@ -185,7 +186,7 @@ func (t *turn) useHost() []intent {
 }
 
 func (t *turn) discover() []intent {
-	return t.ifOffered(narrow.ListTools, map[string]string{"search": toolWrite})
+	return slices.Repeat(t.ifOffered(narrow.ListTools, map[string]string{"search": toolWrite}), 3) // the third gets a note
 }
 
 func (t *turn) testRules() []intent {

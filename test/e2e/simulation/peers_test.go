@@ -50,6 +50,7 @@ func (s *simulation) startPeers() {
 			return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: s.execute(ctx, tool.Name, argumentsOf(r.Params.Arguments))}}}, nil
 		})
 	}
+	s.tools = tools
 	s.authority = mcptest.NewAuthorizationServer(s.t, mcptest.Authority{Lifetime: tokenLifetime})
 	s.authority.On(mcptest.TokenEndpoint, mcptest.Do("track grants", s.trackGrants))
 	s.crm = mcptest.NewServer(s.t, mcptest.Tools(tools...), mcptest.Protected(s.authority, mcptest.Protection{}))

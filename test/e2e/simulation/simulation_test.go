@@ -58,6 +58,7 @@ type simulation struct {
 	crm, old  *mcptest.Server
 	sdk, peer *mcptest.Host
 	peers     map[string]peer
+	tools     []mcptest.Tool
 
 	mu      sync.Mutex // guards history.executions, history.requests and the fields after it
 	history history
@@ -67,6 +68,10 @@ type simulation struct {
 	refreshOwners map[string]string
 	// lostGrants holds the losses of the current episode.
 	lostGrants []lostGrant
+	// prompts holds the latest request of each conversation and sub-agent, and cachedFollowUps counts the first
+	// requests of Runs that were compared with one.
+	prompts         map[string]prompt
+	cachedFollowUps int
 }
 
 // The seed determines the workload and the fault schedule, but not the order in which goroutines
@@ -90,6 +95,7 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{}, refreshOwners: map[string]string{},
 		history: history{executions: map[string]int{}, approved: map[string]bool{}, answers: map[string]int{}}, responses: map[string]int{},
 	}
+	s.prompts = map[string]prompt{}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("schedule of %s=%d:\n%s", harness.ChaosSeed, seed, strings.Join(s.schedule, "\n"))
@@ -120,6 +126,7 @@ func (s *simulation) runEpisode(faulty, last bool) {
 	}
 	lost, garbled := pick(s.random, lostResponses...), pick(s.random, garbledResponses...)
 	for _, server := range []*mcptest.Server{s.crm, s.old} {
+		server.SetTools(s.reordered()...)
 		server.On(mcptest.CallOf(toolLost), mcptest.Execute().Then(lost))
 		server.On(mcptest.CallOf(toolGarbled), mcptest.Execute().Then(garbled))
 	}
@@ -334,9 +341,11 @@ func (s *simulation) check() {
 			}
 		}
 	}
+	s.counts["cached follow-ups"] = s.cachedFollowUps
 	required := []string{
 		"runs completed", "calls ok", "calls unknown", "calls refused", "calls in calm episodes",
 		"approvals", "denials", "outages", "token refreshes", "queued messages", "steering messages", "interrupts",
+		"cached follow-ups",
 	}
 	for _, actor := range faults.Actors {
 		required = append(required, "faults in "+actor)

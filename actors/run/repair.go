@@ -1,0 +1,70 @@
+package run
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
+)
+
+// repairs reports whether a call's arguments are the model's own. Those of a client, a program or an approver are
+// taken as they are.
+func (c *callRunner) repairs(callID string) bool {
+	logged := c.log.Call(callID)
+	return c.client == nil && logged != nil && logged.ParentCallID == "" && logged.Edit == nil
+}
+
+// routeRequested looks up the tool of a call of the model or a client, and reports whether it repaired the arguments.
+// For example, "save": "true" becomes "save": true if the schema declares a boolean.
+func (c *callRunner) routeRequested(logged journal.Call) (route offer.Route, repaired bool, err error) {
+	arguments, shown := logged.Arguments, c.turn.offer.Shown
+	if i := slices.IndexFunc(shown, func(tool model.Tool) bool { return tool.Name == logged.Name }); i >= 0 && c.client == nil && len(arguments) <= gate.MaxArgumentBytes {
+		if fixed, changed := schemacheck.Repair(shown[i].InputSchema, []byte(strings.TrimSpace(arguments))); changed {
+			arguments, repaired = string(fixed), true
+		}
+	}
+	route, err = c.route(c.turn.offer.Route, logged.Name, arguments, logged.Edit)
+	switch {
+	case err != nil:
+	case logged.Started != nil && !route.BuiltIn:
+		// Another attempt has the recorded arguments, even if the schema has changed. The store reformats those.
+		if recorded := logged.Started.Arguments; rawjson.IsObject(recorded) && rawjson.DigestOf(recorded) != rawjson.DigestOf(route.Arguments) {
+			route.Arguments = recorded
+		}
+	case route.Indirect && c.repairs(logged.CallID):
+		var changed bool
+		route.Arguments, changed = schemacheck.Repair(route.Tool.InputSchema, route.Arguments)
+		repaired = repaired || changed
+	}
+	return route, repaired && err == nil && logged.Edit == nil, err
+}
+
+// withoutEmpty handles a call that the gate refused for its arguments. If the only errors are empty optional values, as
+// in "status": "", it makes a read-only call without them. A write could affect more without a filter, so the model
+// is told what to omit, as it is unless the rules allow both forms. decide is the gate.
+func withoutEmpty(call gate.Call, refusal gate.Decision, decide func(gate.Call) gate.Decision) (gate.Decision, []byte) {
+	rest, removed := call.Schema.WithoutEmpty(call.Arguments)
+	if rest == nil {
+		return refusal, nil
+	}
+	if call.Schema = nil; call.Tool.Class == narrow.ReadOnly && decide(call).Verdict == journal.VerdictAllow {
+		call.Arguments = rest
+		if decision := decide(call); decision.Verdict == journal.VerdictAllow {
+			return decision, rest
+		}
+	}
+	for i, path := range removed {
+		removed[i] = fmt.Sprintf("%.80q", path)
+	}
+	refusal.Err = failure.New(failure.KindInvalidArguments,
+		fmt.Sprintf("%v; omit %s instead of sending an empty value", refusal.Err, strings.Join(removed, ", ")), refusal.Err)
+	return refusal, nil
+}

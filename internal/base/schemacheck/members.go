@@ -1,0 +1,176 @@
+package schemacheck
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/google/jsonschema-go/jsonschema"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+const (
+	// maxExplained limits the members whose reasons one error gives. It only names the others.
+	maxExplained = 10
+	// maxChecked limits the members that are validated one by one.
+	maxChecked = 256
+)
+
+// Explain is like [Schema.Validate], but its error names every invalid or missing member of an object, where the
+// validator stops at the first.
+func (s *Schema) Explain(data []byte) error {
+	err := s.Validate(data)
+	var object map[string]any
+	if err == nil || errors.Is(err, ErrTooCostly) || json.Unmarshal(data, &object) != nil {
+		return err
+	}
+	names := slices.Sorted(maps.Keys(object))
+	singles := make([]any, min(len(names), maxChecked))
+	for i := range singles {
+		singles[i] = map[string]any{names[i]: object[names[i]]}
+	}
+	var reasons []string
+	for _, name := range requiredOf(s.resolved.Schema()) {
+		if _, present := object[name]; !present && len(reasons) < maxChecked {
+			reasons = append(reasons, fmt.Sprintf("%.80q is missing", name))
+		}
+	}
+	for i, invalid := range s.validateAlone(singles, false) {
+		if invalid != nil && len(reasons) < maxExplained {
+			reasons = append(reasons, fmt.Sprintf("%.80q: %s", names[i], strings.TrimPrefix(oneLine(invalid.Error()), "validating root: ")))
+		} else if invalid != nil {
+			reasons = append(reasons, fmt.Sprintf("%.80q is invalid", names[i]))
+		}
+	}
+	if len(reasons) < 2 {
+		return err
+	}
+	return errors.New(strings.Join(reasons, "; "))
+}
+
+// requiredOf returns the members that every valid object has, sorted.
+func requiredOf(root *jsonschema.Schema) (names []string) {
+	for _, s := range reachable(root, func(s *jsonschema.Schema) []*jsonschema.Schema { return s.AllOf }) {
+		names = append(names, s.Required...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// reachable returns root and the schemas that references and next lead to from there.
+func reachable(root *jsonschema.Schema, next func(*jsonschema.Schema) []*jsonschema.Schema) []*jsonschema.Schema {
+	all, seen := []*jsonschema.Schema{root}, map[*jsonschema.Schema]bool{root: true, nil: true}
+	for i := 0; i < len(all); i++ {
+		for _, s := range append(slices.Clip(next(all[i])), (&budget{root: root}).find(all[i].Ref)) {
+			if !seen[s] {
+				all, seen[s] = append(all, s), true
+			}
+		}
+	}
+	return all
+}
+
+// validateAlone validates objects that each hold one member of a value, so it ignores which other members the schema
+// requires. If nested is set, it also does so in inner objects. It returns nil if that is too costly.
+func (s *Schema) validateAlone(singles []any, nested bool) []error {
+	root := s.resolved.Schema().CloneSchemas()
+	// The schema false, as in additionalProperties, is decoded as {"not": {}}, which removeUnsupported would weaken.
+	closed := slices.DeleteFunc(subschemas(root), func(s *jsonschema.Schema) bool { return s.Not == nil || !reflect.ValueOf(*s.Not).IsZero() })
+	removeUnsupported(root)
+	for _, never := range closed {
+		never.Not = &jsonschema.Schema{}
+	}
+	objects := reachable(root, func(s *jsonschema.Schema) []*jsonschema.Schema { return slices.Concat(s.AllOf, s.AnyOf) })
+	if nested {
+		objects = subschemas(root)
+	}
+	for _, object := range objects {
+		if len(object.Required) > 0 { // {} stays invalid
+			object.MinProperties = new(1)
+		}
+		object.Required, object.DependentRequired, object.DependencyStrings, object.DependentSchemas, object.DependencySchemas = nil, nil, nil, nil, nil
+		if object.MinProperties != nil && *object.MinProperties > 1 {
+			object.MinProperties = new(1)
+		}
+	}
+	errs, walk := make([]error, len(singles)), budget{root: root, steps: partialFactor * s.steps, relax: true}
+	for i, single := range singles {
+		if walk.spellings = s.newSpellings(); !walk.visit(root, single, 0) {
+			return nil
+		}
+		errs[i] = walk.spellings.err()
+	}
+	resolved, err := root.Resolve(nil)
+	if err != nil {
+		return nil
+	}
+	for i, single := range singles {
+		if errs[i] == nil {
+			errs[i] = resolved.Validate(single)
+		}
+	}
+	return errs
+}
+
+// WithoutEmpty removes the members of an object, and of the objects in it, that are empty and invalid. It returns the
+// rest and their paths, such as "filter.owner", or nil unless the rest is valid. The empty values are null, "", [] and {}.
+func (s *Schema) WithoutEmpty(data []byte) (rest []byte, removed []string) {
+	var (
+		singles []any
+		paths   [][]string
+	)
+	if rawjson.CheckUnambiguous(data) != nil {
+		return nil, nil
+	}
+	filter(data, nil, func(path []string, value []byte) bool {
+		single := rawjson.Decode(value)
+		for _, name := range slices.Backward(path) {
+			single = map[string]any{name: single}
+		}
+		if len(paths) < maxChecked {
+			singles, paths = append(singles, single), append(paths, path)
+		}
+		return false
+	})
+	if singles == nil {
+		return nil, nil
+	}
+	errs := s.validateAlone(singles, true)
+	rest = filter(data, nil, func(path []string, _ []byte) bool {
+		i := slices.IndexFunc(paths, func(known []string) bool { return slices.Equal(known, path) })
+		invalid := i >= 0 && errs != nil && errs[i] != nil
+		if invalid {
+			removed = append(removed, strings.Join(path, "."))
+		}
+		return invalid
+	})
+	if removed == nil || s.Validate(rest) != nil {
+		return nil, nil
+	}
+	return rest, removed
+}
+
+// filter returns a valid value without the empty members for which remove returns true.
+func filter(data []byte, path []string, remove func(path []string, value []byte) bool) []byte {
+	if rawjson.FirstByte(data) != '{' || len(path) > maxRepairDepth {
+		return data
+	}
+	out := []byte{'{'}
+	_ = rawjson.EachMember(data, func(name, value []byte) {
+		inner := append(slices.Clip(path), string(name))
+		if !isEmpty(value) || !remove(inner, value) {
+			out = rawjson.AppendMember(out, string(name), filter(value, inner, remove))
+		}
+	})
+	return append(out, '}')
+}
+
+func isEmpty(value []byte) bool {
+	isContainer := value[0] == '{' || value[0] == '['
+	return string(value) == "null" || string(value) == `""` || isContainer && rawjson.FirstByte(value[1:len(value)-1]) == 0
+}
