@@ -13,7 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -220,11 +219,11 @@ func (r Runs) decide(ctx context.Context, id string, decision approval.Decision,
 	for _, apply := range options {
 		apply(&decision)
 	}
-	checks := runstore.EditChecks{Gate: func(string) gate.Rules { return gate.Rules{Process: &gate.Settings{}} }}
+	var checks runstore.EditChecks
 	if r.runtime != nil {
 		checks = runstore.EditChecks{Gate: r.runtime.gate, Policy: r.runtime.options.Policy}
 	}
-	return runstore.Decide(wakeup.ExpectResume(ctx), r.store, id, decision, checks)
+	return runstore.Decide(ctx, wakeup.ExpectResume(ctx, r.store), id, decision, checks)
 }
 
 // Cancel cancels a Run. An unowned Run finishes immediately; otherwise its owner is notified.

@@ -188,7 +188,7 @@ func New(options Options) (*Runtime, error) {
 	}
 	r.admitter = &admission.Admitter{
 		Store: r.store, Features: r.features, Registry: r.admin.Registry, Planes: r.planes, Secrets: r.admin.Secrets, Register: r.Register, Gate: r.gate,
-		Models: ports, HistoryLimit: r.memory.HistoryLimit(), Histories: histories, HasApprovalPolicy: options.Policy != nil, Quotas: r.data.Quotas,
+		Models: ports, HistoryLimit: r.memory.HistoryLimit(), Histories: histories, Policy: options.Policy, Quotas: r.data.Quotas, Memory: r.memory, Owner: r.owner,
 	}
 	r.system = supervision.NewSystem(options.Logger)
 	if options.Cluster != nil {
@@ -248,8 +248,9 @@ func (r *Runtime) spawn(mcp MCP) {
 		Middleware: r.hooks.Run, SupervisorMiddleware: r.hooks.Runs, Observe: r.options.OnSupervision,
 	}))
 	r.scheduler = r.newScheduler()
+	r.admitter.Scheduler = r.scheduler
 	r.commits.Start(r.scheduler)
-	r.conversationHolder = conversation.Hold(&conversation.Service{Admitter: r.admitter, Scheduler: r.scheduler, Memory: r.memory, Notes: r.features.Notes})
+	r.conversationHolder = conversation.Hold(&conversation.Service{Admitter: r.admitter})
 	if r.cluster != nil {
 		r.cluster.SpawnRelay(&r.events, r.scheduler.Poll, r.options.OnSupervision)
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -111,33 +110,14 @@ func (s Schedules) Delete(ctx context.Context, id string) error { return s.clien
 
 func (r *Runtime) newSchedules() *schedules.Service {
 	return &schedules.Service{
-		Store: r.store, Schedules: r.features.Schedules, Admit: r.admitScheduled, Refusal: r.refusal, Webhooks: r.planes.Webhooks,
+		Store: r.store, Schedules: r.features.Schedules, Admitter: r.admitter, Refusal: r.refusal, Webhooks: r.planes.Webhooks,
 		PollInterval: 500 * time.Millisecond, Logger: r.options.Logger,
 		Sources: &schedules.Sources{
 			Sync: r.admin.Sync, StoredToken: r.admin.TokenCaller, PublishedSpec: r.PublishedSpec, PermitsSpec: r.PermitsSpec, Expiry: r.options.ScheduleExpiry,
-		},
-		CheckRun: func(ctx context.Context, request *admission.Request) error {
-			return r.admitter.Precheck(ctx, request, "")
 		},
 		CheckQuota: func(ctx context.Context, scope messages.Scope) error {
 			return cmp.Or(r.data.Quotas.CheckNow(ctx, inventory.ScheduleQuota, scope.Tenant),
 				r.data.Quotas.CheckNow(ctx, inventory.PrincipalScheduleQuota, inventory.Owner(scope.Tenant, scope.Principal)))
 		},
 	}
-}
-
-// admitScheduled is like enqueue, but writes nothing once ctx is done.
-func (r *Runtime) admitScheduled(ctx context.Context, request *admission.Request) error {
-	ctx, done := r.memory.Ensure(ctx, request.Scope.Tenant)
-	defer done()
-	records, err := r.admitter.Check(ctx, request, "")
-	if err != nil {
-		return err
-	}
-	return r.scheduler.Admit(request.Version, records, func(log []journal.Record) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		return r.admitter.Write(ctx, request, log)
-	})
 }

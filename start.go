@@ -4,15 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -25,19 +22,12 @@ func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.
 }
 
 func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
-	metered, done := r.memory.Ensure(ctx, o.Scope.Tenant)
-	defer done()
-	defer memory.Mark(ctx)() // a caller that waits for a Run must not hold memory that the Run needs
-	request := &o.Request
-	records, err := r.admitter.Check(metered, request, r.owner)
-	if err != nil {
-		return nil, err
+	var offered *follower
+	o.NewHandle = func(id string) scheduler.Handle {
+		offered = r.newFollower(id, o.callbacks)
+		return offered
 	}
-	offered := r.newFollower(o.ID, o.callbacks)
-	drive := run.Drive{RunID: o.ID, Version: o.Version, Scope: o.Scope, Log: runlog.Abridge(r.store, records), Client: o.Call}
-	handle, err := r.scheduler.Start(drive, offered, r.admitter.StartMode(ctx, request), records, func(log []journal.Record) error {
-		return r.admitter.Write(ctx, request, log)
-	})
+	handle, err := r.admitter.Admit(ctx, &o.Request)
 	switch {
 	case errors.Is(err, admission.ErrExists):
 		return r.resume(ctx, o.ID, o)
@@ -51,11 +41,7 @@ func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
 // deadline is measured from that time. With [Key], a repeated call returns the same ID. Admit fails as
 // [Runtime.Start] does, but needs no model.
 func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (string, error) {
-	return r.enqueue(ctx, &newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options).Request)
-}
-
-func (r *Runtime) enqueue(ctx context.Context, request *admission.Request) (string, error) {
-	return conversation.Of(r).Admit(ctx, request)
+	return r.admitter.Queue(ctx, &newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options).Request)
 }
 
 // Resume continues a Run from its journal. Use it for a Run that has received a decision, is waiting for OAuth
@@ -122,7 +108,7 @@ func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, op
 	if o.Key != "" || o.Follows != "" || o.Call != nil || len(o.Attachments) > 0 {
 		return nil, failure.New(failure.KindInvalidArguments, "a retry does not accept Key, Following, Attach or ByClient", nil)
 	}
-	if err := r.planRetry(ctx, &o.Request, id); err != nil {
+	if err := r.admitter.PlanRetry(ctx, &o.Request, id); err != nil {
 		return nil, err
 	}
 	return r.start(ctx, o)
@@ -132,13 +118,8 @@ func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, op
 // does, and returns its ID.
 func (r *Runtime) AdmitRetry(ctx context.Context, id string, version spec.Version) (string, error) {
 	request := &admission.Request{Version: version}
-	if err := r.planRetry(ctx, request, id); err != nil {
+	if err := r.admitter.PlanRetry(ctx, request, id); err != nil {
 		return "", err
 	}
-	return r.enqueue(ctx, request)
-}
-
-func (r *Runtime) planRetry(ctx context.Context, request *admission.Request, id string) error {
-	defer memory.Mark(ctx)() // a caller that waits for a Run must not hold memory that the Run needs
-	return r.admitter.PlanRetry(ctx, request, id)
+	return r.admitter.Queue(ctx, request)
 }

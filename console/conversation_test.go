@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
@@ -21,8 +20,9 @@ func TestConversation_AcceptsMessagesAtAnyTimeAndNamesBranches(t *testing.T) {
 	}
 	checkAccessible(t, page)
 
-	delivery, err := conversation.Of(s.runtime).Send(delegate.With(t.Context(), "helpdesk"), conversation.Message{Request: admission.Request{
+	delivery, err := conversation.Of(s.runtime).Send(t.Context(), conversation.Message{Request: admission.Request{
 		Scope: cho.Scope, Version: s.specs["team"], Input: `client__locate {"precise":true}`, Instructions: "Be <b>brief</b>.",
+		Delegate:    admission.Delegate{Name: "helpdesk"},
 		Imported:    []model.Message{{Role: model.RoleUser, Text: "hello"}, {Role: model.RoleAssistant, Text: "Hello."}},
 		ClientTools: []journal.ClientTool{{Name: "locate", InputSchema: []byte(`{"type":"object"}`)}},
 	}})

@@ -77,7 +77,7 @@ func (c *toolCall) execute(ctx context.Context) (_ []byte, err error) {
 	}
 	var run *psych.Run
 	if !c.isContinuation() {
-		run, err = c.Runtime.Start(ctx, c.caller.Scope, c.version, c.message.Name, c.options...)
+		run, err = c.service().Agent(c.version).Call(ctx, c.message.Name, c.identify(c.message), c.options...)
 	} else {
 		run, err = c.continueRun(ctx)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -148,12 +147,10 @@ func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) ([]b
 		return nil, err
 	}
 	switch {
-	case m.Method == "tools/call" && v.asAgent:
+	case m.Method == "tools/call":
 		return v.call(ctx, m)
 	case m.Method == "tools/list" && v.asAgent:
 		return v.listAgent(), nil
-	case m.Method == "tools/call":
-		return v.call(tracecontext.WithRequest(ctx, v.identify(m)), m)
 	case m.Method == "tools/list":
 		return v.list(ctx)
 	case isForResources(m.Method) && !v.asAgent:

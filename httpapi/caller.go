@@ -5,7 +5,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/delegate"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -21,7 +21,7 @@ func (a *API) readCaller(r request) (response, error) {
 		Delegate string         `json:"delegate,omitempty"`
 		Header   string         `json:"principal_header,omitempty"`
 		Currency string         `json:"currency,omitempty"`
-	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...), delegate.From(r.Context()), header, a.Currency}}, nil
+	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...), admission.DelegateOf(r.caller).Name, header, a.Currency}}, nil
 }
 
 // applyPrincipalHeader returns the caller of a request: the principal that a delegate names, or else the token's owner.

@@ -13,7 +13,6 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -61,7 +60,7 @@ func (a *API) authorize(r request) (response, error) {
 	if err := r.read(&struct{}{}); err != nil {
 		return response{}, err
 	}
-	if err := conversation.Of(a.Runtime).Admitter.Quotas.Check(inventory.TokenQuota, r.caller.Scope.Tenant); err != nil {
+	if err := a.service(r).CheckQuota(inventory.TokenQuota); err != nil {
 		return response{}, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), pageTimeout)

@@ -115,16 +115,6 @@ func (a *API) ownDraft(r request, runID string) (target, error) {
 	return draftOf(client, version), client.CheckDraft(r.Context(), r.defaultTenant(), version)
 }
 
-// retryDraft retries a Run of the caller's draft.
-func (a *API) retryDraft(ctx context.Context, runID string, draft target) (string, error) {
-	service := conversation.Of(a.Runtime)
-	wanted := admission.Request{Version: draft.version, Draft: draft.draft}
-	if err := service.Admitter.PlanRetry(ctx, &wanted, runID); err != nil {
-		return "", err
-	}
-	return service.Admit(ctx, &wanted)
-}
-
 func readSpecReach(c admin.Client, r request) (response, error) {
 	reach, err := c.SpecReach(r.Context(), r.managedTenant(), r.PathValue("spec"))
 	return response{body: reach}, err

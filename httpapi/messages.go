@@ -27,7 +27,7 @@ func (a *API) sendMessage(r request) (response, error) {
 		return response{}, err
 	}
 	var draftID string
-	if newest.Draft || !conversation.Of(a.Runtime).Admitter.Features.Has.Grouper { // an older custom store does not index drafts
+	if newest.Draft || !a.service(r).Features().Has.Grouper { // an older custom store does not index drafts
 		draftID = newest.RunID
 	}
 	to, err := a.continued(r, draftID, newest.Spec)
@@ -39,7 +39,7 @@ func (a *API) sendMessage(r request) (response, error) {
 
 // findOwnConversation returns the newest Run of a conversation to which the caller may send a message.
 func (a *API) findOwnConversation(r request, id string) (*journal.RunInfo, error) {
-	if newest, err := conversation.Of(a.Runtime).Resolve(r.Context(), r.caller.Scope, id); newest != nil || err != nil {
+	if newest, err := a.service(r).Resolve(r.Context(), id); newest != nil || err != nil {
 		return newest, err
 	}
 	found, err := a.findConversation(r, id)

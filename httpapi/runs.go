@@ -75,16 +75,19 @@ func (a *API) retry(r request) (response, error) {
 	if err := r.readOptional(&mode); err != nil {
 		return response{}, err
 	}
-	if draft, err := a.ownDraft(r, before.RunID); err != nil {
+	to, err := a.ownDraft(r, before.RunID)
+	if err != nil {
 		return response{}, err
-	} else if draft.draft != nil {
-		return a.launch(r, mode, func(ctx context.Context) (string, error) { return a.retryDraft(ctx, before.RunID, draft) })
 	}
-	version, published := a.Runtime.PublishedSpec(before.Scope.Tenant, before.Spec, a.Specs())
-	if !published && !operator {
-		return response{}, forbidden("the Spec " + before.Spec + " is not published; only an operator may retry this Run")
+	if to.draft == nil {
+		var published bool
+		if to.version, published = a.Runtime.PublishedSpec(before.Scope.Tenant, before.Spec, a.Specs()); !published && !operator {
+			return response{}, forbidden("the Spec " + before.Spec + " is not published; only an operator may retry this Run")
+		}
 	}
-	return a.launch(r, mode, func(ctx context.Context) (string, error) { return a.Runtime.AdmitRetry(ctx, before.RunID, version) })
+	return a.launch(r, mode, func(ctx context.Context) (string, error) {
+		return a.service(r).Agent(to.version).Retry(ctx, before.RunID, to.draft)
+	})
 }
 
 // findRoot finds the Run in the request's path, and rejects the operation if it is that of a sub-agent.

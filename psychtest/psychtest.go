@@ -198,7 +198,7 @@ func (r *Run) Deny(why string) *Run {
 func (r *Run) Answer(text string) *Run {
 	r.agent.t.Helper()
 	return r.decide(journal.ReasonInput, func(ctx context.Context, runs psych.Runs, callID string) error {
-		return eval.Answer(ctx, runs, r.ID, callID, name, text)
+		return runs.Answer(ctx, r.ID, callID, name, eval.TextAnswer(text))
 	})
 }
 

@@ -6,7 +6,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -37,9 +38,10 @@ func TestTraces_IdentifyTheMCPRequest(t *testing.T) {
 func TestTraces_IdentifyTheGatewayClientsRequest(t *testing.T) {
 	shop, traces := mcptest.NewServer(t, mcptest.Tools(tool("find", `{"readOnlyHint":true}`))), newCollector(t)
 	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, callingModel(t), nil)
-	ctx := tracecontext.WithRequest(t.Context(), journal.MCPRequest{ID: "a7", ProtocolVersion: "2025-06-18"})
+	service := agentrun.Service{Runtime: p.Runtime, Caller: access.Caller{Scope: testScope}}
 	call := psych.ByClient("test", psych.Client{Tool: "shop__find", Arguments: `{}`, Verbatim: true})
-	run, err := p.Start(ctx, testScope, agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()}), "shop__find", call)
+	run, err := service.Agent(agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})).
+		Call(t.Context(), "shop__find", journal.MCPRequest{ID: "a7", ProtocolVersion: "2025-06-18"}, call)
 	awaitRun(t, run, err)
 	p.shutdown()
 	spans := traces.received(t)

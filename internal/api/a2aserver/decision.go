@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
@@ -35,7 +34,7 @@ func noteName(message *a2a.Message) string {
 
 // seenBy returns the task's sequence number when a decision first arrived, or 0 if the message is new.
 func (h *Handler) seenBy(ctx context.Context, message *a2a.Message) (int64, error) {
-	notes := conversation.Of(h.Runtime).Notes
+	notes := h.Features().Notes
 	note, err := notes.Note(ctx, h.Caller.Scope, noteName(message))
 	if note == nil {
 		return 0, runstore.Failure(err)
@@ -49,7 +48,7 @@ func (h *Handler) decide(ctx context.Context, message *a2a.Message, run *agentru
 	if err != nil {
 		return nil, err
 	}
-	notes := conversation.Of(h.Runtime).Notes
+	notes := h.Features().Notes
 	if err := notes.PutNote(ctx, h.Caller.Scope, noteName(message), strconv.AppendInt(nil, run.Seq, 10), inventory.A2ADecision.Lifetime); err != nil {
 		return nil, runstore.Failure(err)
 	}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -28,18 +30,35 @@ type Agent struct {
 // complete adds what a request takes from the caller and the Spec.
 func (a Agent) complete(request *admission.Request) {
 	request.Scope, request.Version, request.TimeZone = a.Caller.Scope, a.Version, cmp.Or(request.TimeZone, a.TimeZone)
+	request.Delegate = admission.DelegateOf(a.Caller)
 }
 
 // Start queues a Run in the caller's Scope, and returns its ID.
 func (a Agent) Start(ctx context.Context, request admission.Request) (string, error) {
 	a.complete(&request)
-	return conversation.Of(a.Runtime).Admit(ctx, &request)
+	return a.engine().Queue(ctx, &request)
+}
+
+// Call starts a Run that makes the tool call of a gateway client. The options must include [psych.ByClient].
+func (a Agent) Call(ctx context.Context, tool string, id journal.MCPRequest, options ...psych.StartOption) (*psych.Run, error) {
+	identify := admission.Option[psych.StartOption](func(r *admission.Request) { r.MCPRequest, r.Delegate = id, admission.DelegateOf(a.Caller) })
+	return a.Runtime.Start(ctx, a.Caller.Scope, a.Version, tool, append(slices.Clip(options), identify)...)
+}
+
+// Retry queues the retry of a Run, in that Run's Scope. The zero Version selects the original one. It does not check
+// access to the Run.
+func (a Agent) Retry(ctx context.Context, id string, draft admission.AuditDraft) (string, error) {
+	request := &admission.Request{Version: a.Version, Draft: draft, Delegate: admission.DelegateOf(a.Caller)}
+	if err := a.engine().PlanRetry(ctx, request, id); err != nil {
+		return "", err
+	}
+	return a.engine().Queue(ctx, request)
 }
 
 // Send delivers the caller's message.
 func (a Agent) Send(ctx context.Context, message conversation.Message) (conversation.Delivery, error) {
 	a.complete(&message.Request)
-	return conversation.Of(a.Runtime).Send(ctx, message)
+	return a.engine().Send(ctx, message)
 }
 
 // LabelClient gives the gateway client with the given session the labels of a Run, before the client gets its result.
@@ -47,18 +66,23 @@ func (a Agent) LabelClient(ctx context.Context, session string, run *Snapshot) e
 	if err := a.Restore(ctx, run); err != nil { // a released snapshot has no labels
 		return err
 	}
-	return conversation.Of(a.Runtime).Admitter.LabelClient(ctx, session, &run.State)
+	return a.engine().LabelClient(ctx, session, &run.State)
 }
 
 // StartThread is like [Agent.Send] for the first message of a thread; see [conversation.Service.StartThread].
 func (a Agent) StartThread(ctx context.Context, message conversation.Message) (conversation.Delivery, error) {
 	a.complete(&message.Request)
-	return conversation.Of(a.Runtime).StartThread(ctx, message)
+	return a.engine().StartThread(ctx, message)
 }
 
 // Newest returns the newest Run of one of the caller's conversations, or nil.
 func (a Agent) Newest(ctx context.Context, id string) (*journal.RunInfo, error) {
-	return conversation.Of(a.Runtime).Newest(ctx, a.Caller.Scope, id)
+	return a.engine().Newest(ctx, a.Caller.Scope, id)
+}
+
+// Resolve is like [Agent.Newest], but id may also be that of any root Run of the conversation.
+func (s Service) Resolve(ctx context.Context, id string) (*journal.RunInfo, error) {
+	return s.engine().Resolve(ctx, s.Caller.Scope, id)
 }
 
 // Find describes a Run of the Spec in the caller's tenant, if the caller may see it. Gateway calls and the Runs of

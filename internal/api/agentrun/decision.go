@@ -10,13 +10,12 @@ import (
 	"slices"
 	"strings"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/core/wakeup"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -92,49 +91,27 @@ func (s Service) Check(owner messages.Scope, decisions ...Decision) error {
 	return nil
 }
 
-// Decide records decisions on a Run of owner, in the caller's name. A decision that comes too late does not stop the
-// others, and its error is returned last; see [IsLate].
+// Decide records decisions on a Run of owner, in the caller's name; see [Recorder.Record].
 func (s Service) Decide(ctx context.Context, id string, owner messages.Scope, decisions ...Decision) error {
 	if err := s.Check(owner, decisions...); err != nil {
 		return err
 	}
-	ctx, release := wakeup.Hold(ctx)
-	defer release()
-	var late error
-	for _, d := range decisions {
-		var err error
-		if d.Action == waitkind.Return || d.Action == waitkind.Fail {
-			err = conversation.Of(s.Runtime).ReturnWithContext(ctx, id, d.CallID, s.Caller.Name(), conversation.ResultAnswer(d.Result, d.Action == waitkind.Fail), d.Context)
-		} else {
-			err = Record(ctx, s.Runtime.Runs(), id, s.Caller.Name(), d)
-		}
-		if err != nil && !IsLate(err) {
-			return err
-		}
-		late = cmp.Or(late, err)
-	}
-	return late
+	return s.recorder().Record(ctx, id, decisions...)
 }
 
-// Record records a decision without checking a role. It is for the command line, whose user has the store itself.
-func Record(ctx context.Context, runs psych.Runs, id, by string, d Decision) error {
-	if err := d.Validate(); err != nil {
+// AnswerBefore records answers and cancels their Run, in one append, because a new message supersedes the Run. It records
+// nothing if that message will be rejected. The Run must be the caller's own.
+func (a Agent) AnswerBefore(ctx context.Context, message admission.Request, id string, decisions []Decision) error {
+	a.complete(&message)
+	message.Follows = ""
+	if err := a.engine().Precheck(ctx, &message); err != nil {
 		return err
 	}
-	switch seen := psych.Seen(d.Seen); d.Action {
-	case waitkind.Approve:
-		return runs.Approve(ctx, id, d.CallID, by, seen, psych.WithArguments(d.Arguments))
-	case waitkind.Deny:
-		return runs.Deny(ctx, id, d.CallID, by, d.Why, seen)
-	case waitkind.Answer:
-		return runs.Answer(ctx, id, d.CallID, by, d.Answer, seen)
-	case waitkind.Decline:
-		return runs.Decline(ctx, id, d.CallID, by, seen)
-	case waitkind.Cancel:
-		return runs.Cancel(ctx, id, by)
-	default:
-		return invalid("the action %q cannot be recorded here", d.Action)
+	answers := make([]approval.Decision, len(decisions))
+	for i, d := range decisions {
+		answers[i] = d.by(a.Caller.Name())
 	}
+	return runstore.AnswerAndCancel(ctx, a.engine().Store, id, a.Caller.Name(), answers)
 }
 
 // IsLate reports whether an error means that the wait has already been decided, or has expired.

@@ -5,7 +5,7 @@
 //   - Follow: [Service.Watch], or [Agent.Follow] for an adapter that needs the Run's state.
 //   - Describe a wait: [Waits] and [Wait.Describe].
 //   - Describe the results: [Service.Files].
-//   - Decide: [DecodeFields] and [Service.Decide].
+//   - Decide: [DecodeFields] and [Service.Decide], or a [Recorder] where there is no caller to check.
 package agentrun
 
 import (
@@ -14,7 +14,10 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -35,6 +38,16 @@ const TimeZoneHeader = "Psych-Time-Zone"
 
 // Agent returns the service for a Spec that the caller may use.
 func (s Service) Agent(version spec.Version) Agent { return Agent{Service: s, Version: version} }
+
+func (s Service) engine() *conversation.Service { return conversation.Of(s.Runtime) }
+
+// Features returns the features of the runtime's store, such as its notes.
+func (s Service) Features() *storeext.Features { return &s.engine().Features }
+
+// CheckQuota fails if the caller's tenant has used up a quota.
+func (s Service) CheckQuota(quota *inventory.Quota) error {
+	return s.engine().Quotas.Check(quota, s.Caller.Scope.Tenant)
+}
 
 // Step is an event of a Run.
 type Step struct {

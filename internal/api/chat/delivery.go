@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -26,7 +25,7 @@ func (a *alignment) tracksDelivery() bool { return a.FullHistory && a.conversati
 
 // awaited reports whether the client still needs the outcome of a Run that has finished.
 func (a *alignment) awaited(ctx context.Context, run journal.RunInfo) (bool, error) {
-	notes := conversation.Of(a.Runtime).Notes
+	notes := a.Features().Notes
 	if a.isLone() {
 		if run.RunID != a.latest.RunID {
 			return false, nil
@@ -52,5 +51,5 @@ func (s Service) noteEnd(ctx context.Context, at Cursor, end End) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
-	return conversation.Of(s.Runtime).Notes.PutNote(ctx, s.Caller.Scope, kind.Name(at.Run), []byte{1}, kind.Lifetime)
+	return s.Features().Notes.PutNote(ctx, s.Caller.Scope, kind.Name(at.Run), []byte{1}, kind.Lifetime)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -80,18 +79,12 @@ func (a *alignment) recordEarlier(ctx context.Context, message conversation.Mess
 	if len(answers) == 0 {
 		return err
 	}
-	// A message that will be rejected must leave the Run waiting.
-	service, request := conversation.Of(a.Runtime), message.Request
-	request.Scope, request.Version, request.Follows = a.Caller.Scope, a.Version, ""
-	if err := service.Admitter.Precheck(ctx, &request, ""); err != nil {
-		return err
-	}
-	return service.AnswerAndCancel(ctx, run.RunID, a.Caller.Name(), answers)
+	return a.AnswerBefore(ctx, message.Request, run.RunID, answers)
 }
 
 // pendingAnswers translates the replies to a Run's own pending questions and client tools. It skips one that is invalid,
 // because the client resends its history, so an error would block every later message.
-func (s Service) pendingAnswers(ctx context.Context, run string, replies []Reply) (answers []approval.Decision, err error) {
+func (s Service) pendingAnswers(ctx context.Context, run string, replies []Reply) (answers []agentrun.Decision, err error) {
 	defer memory.Mark(ctx)()
 	summary, err := runstore.Retain(ctx, s.Runtime.Runs().Store(), run, nil)
 	if err != nil {
@@ -103,12 +96,7 @@ func (s Service) pendingAnswers(ctx context.Context, run string, replies []Reply
 			continue
 		}
 		if d, invalid := s.decision(ctx, wait, replies[i]); invalid == nil && d.Validate() == nil {
-			if isResult(d) {
-				d.Answer = conversation.ResultAnswer(d.Result, d.Action == waitkind.Fail)
-			}
-			answers = append(answers, approval.Decision{
-				Reason: wait.Reason, CallID: d.CallID, Seen: d.Seen, By: s.Caller.Name(), Approved: d.Action != waitkind.Decline, Answer: d.Answer,
-			})
+			answers = append(answers, d)
 		}
 	}
 	return answers, nil

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
@@ -24,12 +23,10 @@ var ErrNotAuthorized = errors.New("requires authorization")
 
 // Decider prompts a user for the decisions that a suspended Run needs, including those of its sub-agents.
 type Decider struct {
-	Runs  psych.Runs
-	RunID string
+	Recorder agentrun.Recorder
+	RunID    string
 	// Seq is the last record of the suspended Run. A decision applies to no later request.
 	Seq int64
-	// By is recorded as the author of decisions.
-	By string
 	// Ask shows a label and returns the user's line.
 	Ask    func(ctx context.Context, label string) (string, error)
 	Screen Screen
@@ -56,7 +53,7 @@ func (d Decider) Decide(ctx context.Context, wait journal.Suspended) (err error)
 
 func (d Decider) record(ctx context.Context, wait journal.Suspended, made agentrun.Decision) error {
 	made.CallID, made.Seen = wait.CallID, d.Seq
-	return agentrun.Record(ctx, d.Runs, d.RunID, d.By, made)
+	return d.Recorder.Record(ctx, d.RunID, made)
 }
 
 func (d Decider) ask(ctx context.Context, label string) (string, error) {

@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -143,7 +144,7 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 	for _, call := range state.Waiting() {
 		waits = append(waits, *call.Wait)
 	}
-	decider := Decider{Runs: s.Runtime.Runs(), RunID: s.LastRun, Seq: state.Seq, By: s.By, Ask: s.ask, Screen: s.Screen, CanAuthorize: s.CanAuthorize}
+	decider := Decider{Recorder: agentrun.NewRecorder(s.Runtime, s.By), RunID: s.LastRun, Seq: state.Seq, Ask: s.ask, Screen: s.Screen, CanAuthorize: s.CanAuthorize}
 	for _, wait := range waits {
 		view.print(view.transcript.Lines(journal.Record{Entry: wait}))
 		if err := decider.Decide(ctx, wait); errors.Is(err, errCancelled) {

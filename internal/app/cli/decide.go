@@ -10,13 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
-	"github.com/psych-systems/psych-go/journal"
 )
 
 // decision holds the flags shared by approve, deny, answer and cancel.
@@ -32,7 +30,9 @@ type recordFunc func(runs psych.Runs, id string) error
 // record returns a function that records a decision with the flags' call, author and sequence number.
 func (d *decision) record(ctx context.Context, made agentrun.Decision) recordFunc {
 	made.CallID, made.Seen = d.call, d.seen
-	return func(runs psych.Runs, id string) error { return agentrun.Record(ctx, runs, id, d.by, made) }
+	return func(runs psych.Runs, id string) error {
+		return agentrun.Recorder{Runs: runs, By: d.by}.Record(ctx, id, made)
+	}
 }
 
 func (d *decision) flags(cmd *cobra.Command) {
@@ -100,7 +100,8 @@ func (p *program) approveEdited(ctx context.Context, d decision, arguments strin
 	if err != nil {
 		return nil, fmt.Errorf("--arguments: %w", err)
 	}
-	if err := (agentrun.Decision{Action: waitkind.Approve, CallID: d.call, Arguments: json.RawMessage(arguments)}).Validate(); err != nil {
+	made := agentrun.Decision{Action: waitkind.Approve, CallID: d.call, Seen: d.seen, Arguments: json.RawMessage(strings.TrimPrefix(arguments, "\ufeff"))}
+	if err := made.Validate(); err != nil {
 		return nil, usageError("--arguments: "+err.Error(), nil)
 	}
 	deployed, options, err := p.load(d.common.config)
@@ -112,10 +113,7 @@ func (p *program) approveEdited(ctx context.Context, d decision, arguments strin
 		if err != nil {
 			return err
 		}
-		return runstore.Decide(ctx, runs.Store(), id, approval.Decision{
-			Reason: journal.ReasonApproval, CallID: d.call, By: d.by, Approved: true, Seen: d.seen,
-			Arguments: json.RawMessage(strings.TrimPrefix(arguments, "\ufeff")),
-		}, runstore.EditChecks{Gate: rules, Policy: p.host.Policy})
+		return agentrun.Recorder{Runs: runs, By: d.by, Edits: runstore.EditChecks{Gate: rules, Policy: p.host.Policy}}.Record(ctx, id, made)
 	}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/chat"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
@@ -100,7 +101,8 @@ func (p *program) decideInline(ctx context.Context, w *worker, id string, scope 
 	prompt := p.newPrompt()
 	defer prompt.Close()
 	decider := chat.Decider{
-		Runs: w.Runs(), RunID: id, Seq: result.Seq, By: deciderName(scope, "terminal"), Ask: prompt.Ask, Screen: p.screen(), CanAuthorize: true,
+		Recorder: agentrun.NewRecorder(w.Runtime.Runtime, deciderName(scope, "terminal")), RunID: id, Seq: result.Seq,
+		Ask: prompt.Ask, Screen: p.screen(), CanAuthorize: true,
 	}
 	for _, wait := range result.Waits {
 		if len(result.Waits) > 1 { // the user must see which call the prompt is about
@@ -115,7 +117,7 @@ func (p *program) decideInline(ctx context.Context, w *worker, id string, scope 
 		case errors.Is(err, io.EOF):
 			return false, errors.New("no decision was made, and the run is lost because no durable store is configured")
 		case errors.Is(err, terminal.ErrInterrupted):
-			return false, errors.Join(err, w.Runs().Cancel(ctx, id, decider.By))
+			return false, errors.Join(err, w.Runs().Cancel(ctx, id, decider.Recorder.By))
 		case err != nil:
 			return false, err
 		}

@@ -35,14 +35,11 @@ func newRuntime(options psych.Options, store *scratchStore, simulate func(run.Ho
 	return psych.New(testhook.With(options, hooks))
 }
 
-// Answer answers the question of an ask_user call.
-func Answer(ctx context.Context, runs psych.Runs, runID, callID, by, text string) error {
+// TextAnswer returns the answer to the question of an ask_user call.
+func TextAnswer(text string) json.RawMessage {
 	type object = map[string]any
-	answer, err := json.Marshal(object{"question": object{"action": "accept", "content": object{"answer": text}}})
-	if err != nil {
-		return err
-	}
-	return runs.Answer(ctx, runID, callID, by, answer)
+	answer, _ := json.Marshal(object{"question": object{"action": "accept", "content": object{"answer": text}}}) // it holds only strings
+	return answer
 }
 
 // Call is a finished tool call of a Run, of its programs or of its sub-agents.

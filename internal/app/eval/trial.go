@@ -12,8 +12,9 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
@@ -200,7 +201,11 @@ func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string
 // decide approves a call, with the case's edit, unless the case denies it. It answers a client's tool or a question
 // from the case, and declines a question that the case lacks.
 func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID string, wait journal.Suspended) error {
-	runs, id := runtime.Runs(), [2]string{runID, wait.CallID}
+	record := func(d agentrun.Decision) error {
+		d.CallID = wait.CallID
+		return agentrun.NewRecorder(runtime, decider).Record(ctx, runID, d)
+	}
+	id := [2]string{runID, wait.CallID}
 	if wait.Origin.RunID != "" {
 		id = [2]string{wait.Origin.RunID, wait.Origin.CallID}
 	}
@@ -208,28 +213,26 @@ func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID str
 	denied := entry.Outcome == evalcase.Denied
 	switch {
 	case wait.Reason == journal.ReasonApproval && denied:
-		return runs.Deny(ctx, runID, wait.CallID, decider, entry.Result)
-	case wait.Reason == journal.ReasonApproval && entry.Edited != "":
-		return runs.Approve(ctx, runID, wait.CallID, decider, psych.WithArguments([]byte(entry.Edited)))
+		return record(agentrun.Decision{Action: waitkind.Deny, Why: entry.Result})
 	case wait.Reason == journal.ReasonApproval:
-		return runs.Approve(ctx, runID, wait.CallID, decider)
+		return record(agentrun.Decision{Action: waitkind.Approve, Arguments: []byte(entry.Edited)})
 	case denied:
-		return runs.Decline(ctx, runID, wait.CallID, decider)
+		return record(agentrun.Decision{Action: waitkind.Decline})
 	}
 	answer, recorded := o.player.play(id, wait.Name, wait.Arguments)
 	if wait.ForClient() {
 		result, err := resultOf(answer)
 		if err != nil {
-			result.Text = strings.TrimPrefix(err.Error(), "the client's tool failed: ") // the Run adds it again
+			return record(agentrun.Decision{Action: waitkind.Fail, Result: strings.TrimPrefix(err.Error(), "the client's tool failed: ")}) // the Run adds it again
 		}
-		return conversation.Of(runtime).ReturnResult(ctx, runID, wait.CallID, decider, result.Text, err != nil)
+		return record(agentrun.Decision{Action: waitkind.Return, Result: result.Text})
 	}
 	if recorded {
-		err := Answer(ctx, runs, runID, wait.CallID, decider, answer.Result)
+		err := record(agentrun.Decision{Action: waitkind.Answer, Answer: TextAnswer(answer.Result)})
 		if failure.KindOf(err) != failure.KindInvalidArguments {
 			return err
 		}
 		o.player.discard(id) // the answer is not among the options that the model offers now
 	}
-	return runs.Decline(ctx, runID, wait.CallID, decider)
+	return record(agentrun.Decision{Action: waitkind.Decline})
 }

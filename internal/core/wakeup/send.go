@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -18,11 +19,7 @@ type Waker interface {
 // Send reports records that were appended to store. A [Waker] passes the hint to its scheduler, which notifies other
 // processes if it has to. A process without a scheduler, such as "runtime runs approve", notifies them before Send returns.
 func Send(ctx context.Context, store journal.Store, hint Hint) {
-	if held, ok := ctx.Value(heldKey{}).(*held); ok && held.add(heldHint{hint, store}) {
-		return
-	}
 	if local := storeext.Find[Waker](store); local != nil {
-		hint.MayResume = ctx.Value(resumeKey{}) != nil
 		local.Wake(hint)
 	} else if channel := storeext.Find[Channel](store); channel != nil {
 		var one backlog
@@ -31,48 +28,45 @@ func Send(ctx context.Context, store journal.Store, hint Hint) {
 	}
 }
 
-type resumeKey struct{}
-
-// ExpectResume marks the hints that are sent with the returned context: their writer may resume the Run next, with its
-// own callbacks. It does not affect the hints that an outer [Hold] collects.
-func ExpectResume(ctx context.Context) context.Context {
-	return context.WithValue(ctx, resumeKey{}, true)
+// diverted is a store whose hints go to a function.
+type diverted struct {
+	journal.Store
+	wake func(Hint)
 }
 
-type heldKey struct{}
+func (d *diverted) Wake(hint Hint) { d.wake(hint) }
 
-type heldHint struct {
-	Hint
-	store journal.Store
+func (d *diverted) Unwrap() journal.Store { return d.Store }
+
+func (d *diverted) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return runlog.Page(ctx, d.Store, runID, after, detail)
 }
 
-// held holds the last hint of each Run.
-type held struct {
-	mu       sync.Mutex
-	hints    []heldHint
-	released bool
+// ExpectResume returns a store that marks its hints: their writer may resume the Run next, with its own callbacks.
+func ExpectResume(ctx context.Context, store journal.Store) journal.Store {
+	return &diverted{store, func(hint Hint) {
+		hint.MayResume = true
+		Send(ctx, store, hint)
+	}}
 }
 
-func (h *held) add(hint heldHint) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !h.released {
-		h.hints = append(slices.DeleteFunc(h.hints, func(old heldHint) bool { return old.RunID == hint.RunID }), hint)
-	}
-	return !h.released
-}
-
-// Hold delays the hints that are sent with the returned context until release is called, and keeps only the last one
-// of each Run. For example, a request that approves three calls wakes their Run once, after the third approval.
-func Hold(ctx context.Context) (_ context.Context, release func()) {
-	h := &held{}
-	return context.WithValue(ctx, heldKey{}, h), func() {
-		h.mu.Lock()
-		hints := h.hints
-		h.hints, h.released = nil, true
-		h.mu.Unlock()
-		for _, one := range hints {
-			Send(ctx, one.store, one.Hint)
+// Hold returns a store that delays its hints until release is called, and keeps only the last one of each Run. For
+// example, a request that approves three calls wakes their Run once, after the third approval.
+func Hold(ctx context.Context, store journal.Store) (_ journal.Store, release func()) {
+	var (
+		mu    sync.Mutex
+		hints []Hint
+	)
+	held := &diverted{store, func(hint Hint) {
+		mu.Lock()
+		defer mu.Unlock()
+		hints = append(slices.DeleteFunc(hints, func(old Hint) bool { return old.RunID == hint.RunID }), hint)
+	}}
+	return held, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, hint := range hints {
+			Send(ctx, store, hint)
 		}
 	}
 }

@@ -66,17 +66,18 @@ func (w waker) Wake(hint Hint) { w.wake(hint) }
 func TestHold_SendsTheLastHintOfEachRun(t *testing.T) {
 	var got []Hint
 	store := waker{wake: func(hint Hint) { got = append(got, hint) }}
-	outer, release := Hold(t.Context())
-	inner, releaseInner := Hold(outer)
-	Send(inner, store, Hint{"a", "t", Claimable, false})
+	ctx := t.Context()
+	outer, release := Hold(ctx, ExpectResume(ctx, store))
+	inner, releaseInner := Hold(ctx, outer)
+	Send(ctx, inner, Hint{"a", "t", Claimable, false})
+	Send(ctx, inner, Hint{"b", "t", Owned, false})
 	releaseInner()
-	Send(outer, store, Hint{"a", "t", Idle, false})
+	Send(ctx, outer, Hint{"a", "t", Idle, false})
 	if len(got) > 0 {
 		t.Errorf("sent %v before the release", got)
 	}
 	release()
-	Send(outer, store, Hint{"late", "t", Owned, false})
-	if want := []Hint{{"a", "t", Idle, false}, {"late", "t", Owned, false}}; !slices.Equal(got, want) {
+	if want := []Hint{{"b", "t", Owned, true}, {"a", "t", Idle, true}}; !slices.Equal(got, want) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
 }

@@ -1,4 +1,4 @@
-// Package admission checks a request for a new Run and writes the Run's first record.
+// Package admission checks a request for a new Run, schedules the Run and writes its first record.
 package admission
 
 import (
@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/core/delegate"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
@@ -38,12 +40,16 @@ var errNoModel = failure.New(failure.KindModelError, "the runtime has no model; 
 
 // Admitter admits the Runs of one runtime. It is safe for concurrent use.
 type Admitter struct {
-	Store    journal.Store
-	Features storeext.Features
-	Registry *registry.Registry
-	Planes   *policy.Planes
-	Secrets  secret.Resolver
-	Quotas   *quota.Meter
+	Store     journal.Store
+	Features  storeext.Features
+	Registry  *registry.Registry
+	Planes    *policy.Planes
+	Secrets   secret.Resolver
+	Quotas    *quota.Meter
+	Memory    *memory.Budget
+	Scheduler *scheduler.Scheduler
+	// Owner names this process in the journal.
+	Owner string
 	// Register checks that the runtime is open and can execute a Spec.
 	Register func(spec.Version) error
 	// Gate returns the rules for a tenant's calls.
@@ -54,15 +60,43 @@ type Admitter struct {
 	HistoryLimit int64
 	// Histories caches the histories of long conversations.
 	Histories historycache.Cache
-	// HasApprovalPolicy is set if an application's approval policy inspects each call, and so learns the Run's
-	// ID.
-	HasApprovalPolicy bool
+	// Policy is the application's approval policy, or nil.
+	Policy approval.Policy
 }
 
-// Check applies all checks for a new Run, in order, and returns the Run's first record. The owner is
-// this process if it executes the Run now, or "" if the Run is queued for any process.
-func (a *Admitter) Check(ctx context.Context, r *Request, owner string) ([]journal.Record, error) {
-	if err := a.Precheck(ctx, r, owner); err != nil {
+// Admit checks a request, schedules its Run and writes the Run's first record. Every root Run starts here. It returns
+// [ErrExists] for a repeated request, and [*journal.Conflict] if the request's position is taken.
+func (a *Admitter) Admit(ctx context.Context, r *Request) (scheduler.Handle, error) {
+	metered, done := a.Memory.Ensure(ctx, r.Scope.Tenant)
+	defer done()
+	if r.NewHandle != nil {
+		defer memory.Mark(ctx)() // a caller that waits for a Run must not hold memory that the Run needs
+	} else {
+		ctx = metered
+	}
+	records, err := a.check(metered, r)
+	if err != nil {
+		return nil, err
+	}
+	write := func(log []journal.Record) error { return a.write(ctx, r, log) }
+	if r.NewHandle == nil {
+		return nil, a.Scheduler.Admit(r.Version, records, write)
+	}
+	drive := run.Drive{RunID: r.ID, Version: r.Version, Scope: r.Scope, Log: runlog.Abridge(a.Store, records), Client: r.Call}
+	return a.Scheduler.Start(drive, r.NewHandle(r.ID), a.startMode(ctx, r), records, write)
+}
+
+// Queue is like [Admitter.Admit], but returns the Run's ID, also for a repeated request.
+func (a *Admitter) Queue(ctx context.Context, r *Request) (string, error) {
+	if _, err := a.Admit(ctx, r); !errors.Is(err, ErrExists) {
+		return r.ID, err
+	}
+	return r.ID, nil
+}
+
+// check applies all checks for a new Run, in order, and returns the Run's first records.
+func (a *Admitter) check(ctx context.Context, r *Request) ([]journal.Record, error) {
+	if err := a.Precheck(ctx, r); err != nil {
 		return nil, err
 	}
 	if err := a.checkQuotas(ctx, r); err != nil {
@@ -78,12 +112,12 @@ func (a *Admitter) Check(ctx context.Context, r *Request, owner string) ([]journ
 			return nil, err
 		}
 	}
-	return a.firstRecord(ctx, r, owner), nil
+	return a.firstRecords(ctx, r), nil
 }
 
-// Precheck is like [Admitter.Check] for a message that may not need a new Run, so it ignores the quotas.
-func (a *Admitter) Precheck(ctx context.Context, r *Request, owner string) error {
-	queued := owner == ""
+// Precheck applies the checks of [Admitter.Admit] to a message that may not need a new Run, so it ignores the quotas.
+func (a *Admitter) Precheck(ctx context.Context, r *Request) error {
+	queued := r.NewHandle == nil
 	register := func() error { return a.Register(r.Version) }
 	for _, check := range [...]struct {
 		applies bool
@@ -187,12 +221,15 @@ func (a *Admitter) loadFollowed(ctx context.Context, r *Request) (err error) {
 	return runstore.CheckRoot(r.Follows, state.Started, "follow up on")
 }
 
-func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) []journal.Record {
+func (a *Admitter) firstRecords(ctx context.Context, r *Request) []journal.Record {
 	history, rules := r.history, a.Gate(r.Scope.Tenant)
 	if len(r.Imported) > 0 {
 		history.History, history.Labels = r.Imported, rules.ImportedLabels(r.ID)
 	}
-	var session string
+	var owner, session string
+	if r.NewHandle != nil {
+		owner = a.Owner
+	}
 	if r.Call != nil {
 		session = gate.SessionDigest(r.Call.Session)
 	}
@@ -203,9 +240,9 @@ func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) []
 		Follows: r.Follows, Retries: r.retries, Conversation: cmp.Or(r.Position.Conversation, r.conversation), History: history.History, Compaction: history.Compaction,
 		TraceParent: traceParent, TraceState: traceState, Webhooks: webhook.Names(a.Planes.Webhooks(r.Scope.Tenant)), Guard: int(guard.CountCalls),
 		Labels: history.Labels, Requires: rules.Requires(), ClientSession: session, AgentClient: r.agentClient,
-		Request: tracecontext.RequestOf(ctx), Queued: r.Position.Queued, Interrupts: r.Position.Interrupts,
-		Instructions: r.Instructions, Imported: len(r.Imported), ClientTools: r.ClientTools, Delegate: delegate.From(ctx),
-		Memory: r.memoryMode(ctx), Skills: journal.LoadedSkills(history.History),
+		Request: r.MCPRequest, Queued: r.Position.Queued, Interrupts: r.Position.Interrupts,
+		Instructions: r.Instructions, Imported: len(r.Imported), ClientTools: r.ClientTools, Delegate: r.Delegate.Name,
+		Memory: r.memoryMode(), Skills: journal.LoadedSkills(history.History),
 		Files: history.Files, SavesFiles: r.Call == nil && r.Version.SavesFiles(),
 		TimeZone: r.zone(), Draft: r.Draft != nil,
 	}
@@ -213,11 +250,16 @@ func (a *Admitter) firstRecord(ctx context.Context, r *Request, owner string) []
 	if r.Call == nil && r.retries == "" {
 		started.Context = messagecontext.Text(r.Version, &started, now, "")
 	}
-	return []journal.Record{{RunID: r.ID, Seq: 1, At: now, Entry: started}}
+	r.Started = &started
+	records := []journal.Record{{RunID: r.ID, Seq: 1, At: now, Entry: started}}
+	if r.Position.Queued {
+		records = append(records, journal.Record{RunID: r.ID, Seq: 2, At: now, Entry: runstore.QueueWait(r.Follows, a.Scheduler.FirstQueueCheck(now))})
+	}
+	return records
 }
 
-// StartMode chooses when the first record of a checked request is written.
-func (a *Admitter) StartMode(ctx context.Context, r *Request) scheduler.StartMode {
+// startMode chooses when the first record of a checked request is written.
+func (a *Admitter) startMode(ctx context.Context, r *Request) scheduler.StartMode {
 	switch {
 	case r.Key != "":
 		return scheduler.WriteFirstKeyed
@@ -225,16 +267,18 @@ func (a *Admitter) StartMode(ctx context.Context, r *Request) scheduler.StartMod
 		return scheduler.WriteFirst
 	case len(r.Attachments) > 0: // a batch starts from the abridged record, which lacks their data
 		return scheduler.WriteFirst
-	case a.HasApprovalPolicy, ctx.Err() != nil: // the Run could be read or cancelled before it is stored
+	case a.Policy != nil, ctx.Err() != nil: // the Run could be read or cancelled before it is stored
 		return scheduler.WriteFirst
 	default:
 		return scheduler.WriteBatched
 	}
 }
 
-// Write stores the first records of a Run. It returns [ErrExists] for a repeated request, and [*journal.Conflict]
-// if the request's position is taken.
-func (a *Admitter) Write(ctx context.Context, r *Request, records []journal.Record) error {
+// write stores the first records of a Run.
+func (a *Admitter) write(ctx context.Context, r *Request, records []journal.Record) error {
+	if r.EndsWithContext && ctx.Err() != nil {
+		return ctx.Err()
+	}
 	// A cancelled append could store a Run that the caller never learns about.
 	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
@@ -262,6 +306,7 @@ func (a *Admitter) Write(ctx context.Context, r *Request, records []journal.Reco
 // PlanRetry fills in r so that it continues the Run with the given ID from its last good turn. A zero
 // r.Version selects the original Run's Version.
 func (a *Admitter) PlanRetry(ctx context.Context, r *Request, id string) error {
+	defer memory.Mark(ctx)() // a caller that waits for a Run must not hold memory that the Run needs
 	state, err := runstore.State(ctx, a.Store, id, a.HistoryLimit)
 	if err != nil {
 		return err

@@ -11,10 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
+	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -24,7 +26,7 @@ import (
 
 // Request describes a new Run. The start options of package psych document the fields.
 type Request struct {
-	// ID is set by [Admitter.Check] once the arguments are valid.
+	// ID is set by [Admitter.Admit] once the arguments are valid.
 	ID          string
 	Scope       messages.Scope
 	Version     spec.Version
@@ -38,6 +40,9 @@ type Request struct {
 	// Call is the tool call of a Run without a model, and Client names the program that makes it.
 	Call   *run.Client
 	Client string
+	// MCPRequest identifies the gateway client's request for Call.
+	MCPRequest journal.MCPRequest
+	Delegate   Delegate
 	// AgentSession is the session of a gateway client that calls the whole agent, or [gate.Sessionless] if it has none.
 	// It is "" for every other caller.
 	AgentSession string
@@ -54,6 +59,14 @@ type Request struct {
 	// Followed, if not nil, is the result of [Admitter.Load] for Follows. It saves reading that Run again.
 	Followed *journal.State
 
+	// NewHandle, if set, makes this process execute the Run now. Otherwise the Run is queued for any process.
+	NewHandle func(id string) scheduler.Handle
+	// EndsWithContext means that nothing is written once the context is done.
+	EndsWithContext bool
+
+	// Started is the first record of an admitted Run.
+	Started *journal.RunStarted
+
 	// retries is the ID of the Run that is retried.
 	retries string
 	// history is what the Run inherits, and conversation the ID of the conversation that it comes from.
@@ -66,6 +79,29 @@ type Request struct {
 	// inheritedZone is the time zone of the Run that is followed or retried, if it has one.
 	inheritedZone string
 }
+
+// Delegate describes how a caller uses the delegate role.
+type Delegate struct {
+	// Name is the delegate's own principal if it names a user, and otherwise "".
+	Name string
+	// NoUser means that a delegate names no user. Its Scope may then stand for many users.
+	NoUser bool
+}
+
+// DelegateOf returns how a caller uses the delegate role.
+func DelegateOf(caller access.Caller) Delegate {
+	if caller.Via != nil {
+		return Delegate{Name: caller.Via.Scope.Principal}
+	}
+	return Delegate{NoUser: caller.Is(access.Delegate)}
+}
+
+// Option returns a psych.StartOption that changes the request, for the fields that have no exported option.
+func Option[StartOption ~func(Options), Options interface{ request() *Request }](change func(*Request)) StartOption {
+	return func(o Options) { change(o.request()) }
+}
+
+func (r *Request) request() *Request { return r }
 
 // Position is the place that a message's Run takes in a conversation. The zero value lets admission derive it.
 type Position struct {

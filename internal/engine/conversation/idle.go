@@ -23,14 +23,14 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 	)
 	err := parallel.Do(
 		func() (err error) {
-			state, err = d.Admitter.Load(ctx, last)
+			state, err = d.Load(ctx, last)
 			if errors.Is(err, runlog.ErrUnknownRun) || errors.Is(err, runlog.ErrTooLarge) {
 				return nil // the message may belong elsewhere; if it does not, deliver reports the error
 			}
 			return err
 		},
 		func() (err error) {
-			next, err = runstore.SuccessorID(ctx, d.store, d.Scope.Tenant, last)
+			next, err = runstore.SuccessorID(ctx, d.Store, d.Scope.Tenant, last)
 			return err
 		},
 		func() (err error) {

@@ -22,11 +22,6 @@ func unknown(id string) error {
 // maxLine limits the result of [Line] to the newest Runs.
 const maxLine = 1000
 
-// Line is the function [Line] for the Service's store.
-func (s *Service) Line(ctx context.Context, conversation string) ([]string, error) {
-	return Line(ctx, s.Admitter.Store, s.Admitter.Features.Searcher, conversation)
-}
-
 // Line returns the IDs of the Runs that the next message continues, oldest first: the conversation's newest Run and
 // those that it descends from. It stops at a deleted Run.
 func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, conversation string) ([]string, error) {
@@ -61,12 +56,12 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 
 // Newest returns the newest root Run of the scope's conversation with exactly this ID, or nil.
 func (s *Service) Newest(ctx context.Context, scope messages.Scope, conversation string) (*journal.RunInfo, error) {
-	return search(ctx, s.Admitter.Features.Searcher, scope, "", conversation)
+	return search(ctx, s.Features.Searcher, scope, "", conversation)
 }
 
 // Resolve is like [Service.Newest], but id may also be that of any root Run of the conversation.
 func (s *Service) Resolve(ctx context.Context, scope messages.Scope, id string) (*journal.RunInfo, error) {
-	return newest(ctx, s.Admitter.Features.Searcher, scope, id)
+	return newest(ctx, s.Features.Searcher, scope, id)
 }
 
 // newest returns the newest root Run of a conversation, or nil. id may be that of any of its Runs. The zero Scope

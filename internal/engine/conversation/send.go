@@ -12,7 +12,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -54,13 +53,13 @@ func (s *Service) Send(ctx context.Context, m Message) (Delivery, error) {
 	if m.Thread != "" {
 		m.Conversation = ThreadID(m.Scope, m.Version.Name(), m.Thread)
 	}
-	d := &delivery{Service: s, Message: m, store: s.Admitter.Store}
+	d := &delivery{Service: s, Message: m}
 	if m.Conversation == "" {
 		return d.create(ctx, admission.Position{}, "")
 	}
 	// Check before anything is written. The checks are repeated for a new Run, once its predecessor is known.
 	d.Follows = ""
-	if err := s.Admitter.Precheck(ctx, &d.Request, ""); err != nil {
+	if err := s.Precheck(ctx, &d.Request); err != nil {
 		return Delivery{}, err
 	}
 	from, err := d.origin(ctx)
@@ -99,7 +98,6 @@ const branchPrefix = "branch:"
 type delivery struct {
 	*Service
 	Message
-	store journal.Store
 	// isNew means that the message is the first of a thread.
 	isNew bool
 	// isIdle means that the origin is the conversation's newest Run, and has finished.
@@ -119,7 +117,7 @@ func (d *delivery) origin(ctx context.Context) (string, error) {
 	d.Conversation = head.Conversation
 	id := head.RunID
 	for earlier := id; head.Status != journal.StatusSuspended && head.Status != journal.Status(journal.StateCompleted); {
-		summary, err := runstore.Find(ctx, d.store, earlier)
+		summary, err := runstore.Find(ctx, d.Store, earlier)
 		if summary == nil {
 			return id, err
 		}
@@ -138,7 +136,7 @@ func (d *delivery) head(ctx context.Context) (*journal.RunInfo, error) {
 	if d.Message.Newest = nil; known != nil && known.Scope == d.Scope && known.Conversation == d.Conversation {
 		return known, nil
 	}
-	return newest(ctx, d.Admitter.Features.Searcher, d.Scope, d.Conversation)
+	return newest(ctx, d.Features.Searcher, d.Scope, d.Conversation)
 }
 
 // note returns the value that the first request with this key proposed, or proposed if the message has no key. It
@@ -148,12 +146,12 @@ func (d *delivery) note(ctx context.Context, proposed string) (string, error) {
 		return proposed, nil
 	}
 	name := inventory.MessageKey.Name(digest(d.Conversation, d.Key))
-	if err := d.Notes.PutNote(ctx, d.Scope, name, []byte(proposed), inventory.MessageKey.Lifetime); errors.Is(err, errors.ErrUnsupported) {
+	if err := d.Features.Notes.PutNote(ctx, d.Scope, name, []byte(proposed), inventory.MessageKey.Lifetime); errors.Is(err, errors.ErrUnsupported) {
 		return "", nil
 	} else if err != nil {
 		return "", runstore.Failure(err)
 	}
-	agreed, err := d.Notes.Note(ctx, d.Scope, name)
+	agreed, err := d.Features.Notes.Note(ctx, d.Scope, name)
 	return cmp.Or(string(agreed), proposed), runstore.Failure(err)
 }
 
@@ -161,11 +159,11 @@ func (d *delivery) note(ctx context.Context, proposed string) (string, error) {
 // or else proposed. Concurrent requests may start at different Runs of a line, but the Runs before each start have
 // finished, so a message in one of them is found here.
 func (d *delivery) recall(ctx context.Context, proposed string) (string, error) {
-	recent, err := d.Admitter.Features.Searcher.Search(ctx, journal.Filter{
+	recent, err := d.Features.Searcher.Search(ctx, journal.Filter{
 		Query: journal.Query{Tenant: d.Scope.Tenant, Principal: d.Scope.Principal, Limit: maxRecalled}, Conversation: d.Conversation, Kind: journal.KindAgent,
 	})
 	for _, info := range recent {
-		if run, err := runstore.Find(ctx, d.store, info.RunID); err != nil || run != nil && info.Scope == d.Scope && d.isIn(&run.State) {
+		if run, err := runstore.Find(ctx, d.Store, info.RunID); err != nil || run != nil && info.Scope == d.Scope && d.isIn(&run.State) {
 			return info.RunID, err
 		}
 	}
@@ -175,7 +173,7 @@ func (d *delivery) recall(ctx context.Context, proposed string) (string, error) 
 // branch starts a Run after the given one, which must belong to the conversation.
 func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error) {
 	if follows != "" {
-		found, err := search(ctx, d.Admitter.Features.Searcher, d.Scope, follows, d.Conversation)
+		found, err := search(ctx, d.Features.Searcher, d.Scope, follows, d.Conversation)
 		if found == nil {
 			return Delivery{}, cmp.Or(err, runlog.UnknownRun(follows))
 		}
@@ -183,7 +181,7 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 	at := admission.Position{ID: admission.NewRunID(), Conversation: d.Conversation}
 	if d.Key != "" {
 		idOf := func(key string) string { return "run_" + digest("branch", d.Conversation, key) }
-		key, err := runstore.UnusedKey(ctx, d.store, d.Scope.Tenant, d.Key, idOf)
+		key, err := runstore.UnusedKey(ctx, d.Store, d.Scope.Tenant, d.Key, idOf)
 		if err != nil {
 			return Delivery{}, err
 		}
@@ -193,7 +191,7 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 	if !isConflict(err) {
 		return delivered, err
 	}
-	earlier, err := runstore.Summarize(ctx, d.store, at.ID)
+	earlier, err := runstore.Summarize(ctx, d.Store, at.ID)
 	if err != nil {
 		return Delivery{}, err
 	}
@@ -208,7 +206,7 @@ func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
 		queued            int
 	)
 	for conflicts := 0; conflicts < maxConflicts; {
-		run, err := runstore.Find(ctx, d.store, id)
+		run, err := runstore.Find(ctx, d.Store, id)
 		var delivered Delivery
 		steers := false
 		if run != nil {
@@ -245,7 +243,7 @@ func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
 				current = cmp.Or(current, id)
 			}
 			previous = id
-			if id, err = runstore.SuccessorID(ctx, d.store, d.Scope.Tenant, id); err == nil {
+			if id, err = runstore.SuccessorID(ctx, d.Store, d.Scope.Tenant, id); err == nil {
 				continue
 			}
 		}
@@ -278,7 +276,7 @@ func (d *delivery) canSteer(ctx context.Context, run *runlog.Summary) (bool, err
 	case !run.Queued:
 		return true, nil
 	}
-	interrupt, err := runstore.FindInterrupt(ctx, d.store, &run.State)
+	interrupt, err := runstore.FindInterrupt(ctx, d.Store, &run.State)
 	return interrupt == nil, err
 }
 
@@ -303,18 +301,18 @@ func (d *delivery) steer(ctx context.Context, run *runlog.Summary) (Delivery, er
 	}
 	now := time.Now().UTC()
 	entry := journal.MessageReceived{
-		Input: d.Input, Attachments: d.Attachments, Key: d.Key, Delegate: delegate.From(ctx), TimeZone: messagecontext.Zone(version, d.TimeZone),
+		Input: d.Input, Attachments: d.Attachments, Key: d.Key, Delegate: d.Delegate.Name, TimeZone: messagecontext.Zone(version, d.TimeZone),
 		Context: messagecontext.Text(version, run.Started, now, cmp.Or(d.TimeZone, messagecontext.LatestZone(&run.State))),
 	}
 	// A cancelled append could store a message that the caller never learns about.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
 	record := journal.Record{RunID: run.RunID, Seq: run.Seq + 1, At: now, Entry: entry}
-	err = d.store.Append(fair.WithTenant(ctx, d.Scope.Tenant), run.RunID, run.Seq, []journal.Record{record})
+	err = d.Store.Append(fair.WithTenant(ctx, d.Scope.Tenant), run.RunID, run.Seq, []journal.Record{record})
 	if err != nil && !isConflict(err) {
 		return Delivery{}, runstore.Failure(err)
 	} else if err == nil {
-		wakeup.Send(ctx, d.store, wakeup.For(run.RunID, run.Started, run.Standing))
+		wakeup.Send(ctx, d.Store, wakeup.For(run.RunID, run.Started, run.Standing))
 	}
 	return Delivery{RunID: record.RunID, Conversation: d.Conversation, Seq: record.Seq, Steered: true}, err
 }
@@ -325,37 +323,27 @@ func (d *delivery) create(ctx context.Context, at admission.Position, follows st
 	if request.Position, request.Follows = at, follows; follows != "" {
 		request.Imported = nil // the journal has the history
 	}
-	records, err := d.Admitter.Check(ctx, &request, "")
-	if err != nil {
+	_, err := d.Admit(ctx, &request)
+	repeated := errors.Is(err, admission.ErrExists)
+	if err != nil && !repeated {
 		return Delivery{}, err
 	}
-	first := records[0]
 	if at.Queued {
-		records = append(records, journal.Record{RunID: first.RunID, Seq: 2, At: first.At, Entry: runstore.QueueWait(follows, d.Scheduler.FirstQueueCheck(first.At))})
+		d.afterQueueing(ctx, request.Started)
 	}
-	delivered := Delivery{RunID: request.ID, Conversation: cmp.Or(at.Conversation, request.ID), Seq: 1}
-	err = d.Scheduler.Admit(request.Version, records, func(log []journal.Record) error { return d.Admitter.Write(ctx, &request, log) })
-	if delivered.Repeated = errors.Is(err, admission.ErrExists); err != nil && !delivered.Repeated {
-		return Delivery{}, err
-	}
-	started, _ := first.Entry.(journal.RunStarted)
-	d.afterCreation(ctx, &started)
-	return delivered, nil
+	return Delivery{RunID: request.ID, Conversation: cmp.Or(at.Conversation, request.ID), Seq: 1, Repeated: repeated}, nil
 }
 
-// afterCreation starts a new Run as early as possible. It ignores errors, because the message is stored, and a queued
+// afterQueueing starts a queued Run as early as possible. It ignores errors, because the message is stored, and a queued
 // Run repeats these steps at its retry time.
-func (d *delivery) afterCreation(ctx context.Context, started *journal.RunStarted) {
-	if !started.Queued {
-		return
-	}
+func (d *delivery) afterQueueing(ctx context.Context, started *journal.RunStarted) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
-	if id, err := runstore.Interrupt(ctx, d.store, started); id != "" && err == nil && !d.store.Durable() {
+	if id, err := runstore.Interrupt(ctx, d.Store, started); id != "" && err == nil && !d.Store.Durable() {
 		d.Scheduler.Cancel(id) // only a durable store has hints
 	}
-	if earlier, _ := runstore.Predecessor(ctx, d.store, started.Follows); earlier != nil && earlier.Finished != nil {
-		_, _ = runstore.WakeNext(ctx, d.store, d.Scope.Tenant, earlier.RunID) // it may have finished before the new Run was stored
+	if earlier, _ := runstore.Predecessor(ctx, d.Store, started.Follows); earlier != nil && earlier.Finished != nil {
+		_, _ = runstore.WakeNext(ctx, d.Store, d.Scope.Tenant, earlier.RunID) // it may have finished before the new Run was stored
 	}
 }
 
@@ -370,7 +358,7 @@ func (d *delivery) repeat(ctx context.Context, run *runlog.Summary) (Delivery, e
 	delivered := Delivery{RunID: run.RunID, Conversation: d.Conversation, Seq: 1, Repeated: true}
 	input, attachments, zone := run.Started.Input, run.Started.Attachments, run.Started.TimeZone
 	if run.Started.Key != d.Key {
-		for record, err := range runlog.Each(ctx, d.store, run.RunID, 1, journal.DetailOutline) {
+		for record, err := range runlog.Each(ctx, d.Store, run.RunID, 1, journal.DetailOutline) {
 			if err != nil {
 				return Delivery{}, runstore.Failure(err)
 			}

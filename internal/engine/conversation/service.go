@@ -3,27 +3,17 @@
 package conversation
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 // Service operates on the conversations of one runtime. It is safe for concurrent use.
-type Service struct {
-	Admitter  *admission.Admitter
-	Scheduler *scheduler.Scheduler
-	Memory    *memory.Budget
-	// Notes remembers idempotency keys. If the store has no notes, a key is looked up in the conversation's newest Runs.
-	Notes journal.NoteStore
-}
+type Service struct{ *admission.Admitter }
 
 // Holder is embedded in psych.Runtime. It has no exported fields or methods, so it adds nothing to the public API.
 type Holder struct{ held *Service }
@@ -76,21 +66,6 @@ type Delivery struct {
 	// Repeated means that an earlier request with the same key delivered the message. Steered means that the
 	// message went to an existing Run.
 	Repeated, Steered bool
-}
-
-// Admit stores a Run outside any queue, and returns its ID. A repeated key gives the ID of the existing Run.
-func (s *Service) Admit(ctx context.Context, request *admission.Request) (string, error) {
-	ctx, done := s.Memory.Ensure(ctx, request.Scope.Tenant)
-	defer done()
-	records, err := s.Admitter.Check(ctx, request, "")
-	if err != nil {
-		return request.ID, err
-	}
-	err = s.Scheduler.Admit(request.Version, records, func(log []journal.Record) error { return s.Admitter.Write(ctx, request, log) })
-	if err != nil && !errors.Is(err, admission.ErrExists) {
-		return request.ID, err
-	}
-	return request.ID, nil
 }
 
 // ThreadID returns the ID of a thread's conversation.

@@ -14,7 +14,7 @@ func (s *Service) StartThread(ctx context.Context, m Message) (Delivery, error) 
 	ctx, done := s.Memory.Ensure(ctx, m.Scope.Tenant)
 	defer done()
 	m.Conversation = ThreadID(m.Scope, m.Version.Name(), m.Thread)
-	d := &delivery{Service: s, Message: m, store: s.Admitter.Store}
+	d := &delivery{Service: s, Message: m}
 	_, delivered, err := d.createFirst(ctx)
 	if isConflict(err) {
 		return Delivery{}, nil
@@ -26,10 +26,10 @@ func (s *Service) StartThread(ctx context.Context, m Message) (Delivery, error) 
 // unless a deleted Run had it.
 func (d *delivery) createFirst(ctx context.Context) (id string, _ Delivery, _ error) {
 	at := admission.Position{ID: d.Conversation}
-	deleted, err := runstore.WasDeleted(ctx, d.store, d.Scope.Tenant, at.ID)
+	deleted, err := runstore.WasDeleted(ctx, d.Store, d.Scope.Tenant, at.ID)
 	if deleted {
 		at.Conversation = d.Conversation
-		at.ID, _, err = runstore.Successor(ctx, d.store, d.Scope.Tenant, at.ID)
+		at.ID, _, err = runstore.Successor(ctx, d.Store, d.Scope.Tenant, at.ID)
 	}
 	if err != nil {
 		return "", Delivery{}, err

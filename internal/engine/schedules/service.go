@@ -31,17 +31,20 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
+// Admitter is the part of [admission.Admitter] that schedules use.
+type Admitter interface {
+	Precheck(context.Context, *admission.Request) error
+	Queue(context.Context, *admission.Request) (string, error)
+}
+
 // Service manages the schedules of one runtime. It is safe for concurrent use.
 type Service struct {
 	Store     journal.Store
 	Schedules journal.ScheduleStore
 	Sources   *Sources
-	// CheckRun applies the checks for a new Run, and CheckQuota those for a new schedule.
-	CheckRun   func(context.Context, *admission.Request) error
+	Admitter  Admitter
+	// CheckQuota applies the quotas to a new schedule.
 	CheckQuota func(context.Context, messages.Scope) error
-	// Admit queues a Run. It writes nothing once its context is done, and fails with [*journal.Conflict] if the Run
-	// exists.
-	Admit func(context.Context, *admission.Request) error
 	// Refusal returns why this process may not start Runs now, or nil.
 	Refusal  func() error
 	Webhooks func(tenant string) map[string]journal.Webhook

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -103,10 +104,8 @@ func isUnknown(err error) bool {
 
 // delegation returns the part of an authority that describes how a caller uses the delegate role.
 func delegation(caller access.Caller) schedule.Authority {
-	if caller.Via != nil {
-		return schedule.Authority{Delegate: caller.Via.Scope.Principal}
-	}
-	return schedule.Authority{NoUser: caller.Is(access.Delegate)}
+	delegate := admission.DelegateOf(caller)
+	return schedule.Authority{Delegate: delegate.Name, NoUser: delegate.NoUser}
 }
 
 // bind returns the authority that a client gives to a schedule.

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -34,8 +34,9 @@ func (s *Service) start(ctx context.Context, state *schedule.State, runID string
 	if err != nil {
 		return err
 	}
-	ctx = delegate.WithFunc(ctx, func() delegate.Caller { return delegate.Caller{Name: authority.Delegate, NoUser: authority.NoUser} })
-	err = s.Admit(ctx, request(state.Scope, state.Settings, version, runID))
+	wanted := request(state.Scope, state.Settings, version, runID)
+	wanted.Delegate, wanted.EndsWithContext = admission.Delegate{Name: authority.Delegate, NoUser: authority.NoUser}, true
+	_, err = s.Admitter.Queue(ctx, wanted)
 	if _, exists := errors.AsType[*journal.Conflict](err); exists {
 		return nil
 	}

@@ -19,7 +19,7 @@ var errFinished = errors.New("the run has finished")
 // Cancel records a cancellation request for a Run and its descendants. It also finishes each of them as aborted that
 // no process owns, unless it has an MCP task or a child in progress.
 func Cancel(ctx context.Context, store journal.Store, id, by string) error {
-	ctx, release := wakeup.Hold(ctx) // a process that claimed the Run between two appends would keep it from finishing here
+	store, release := wakeup.Hold(ctx, store) // a process that claimed the Run between two appends would keep it from finishing here
 	defer release()
 	parent, err := cancel(ctx, store, id, by)
 	if err == nil && parent != nil {

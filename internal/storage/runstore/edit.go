@@ -24,8 +24,8 @@ const policyTimeout = 30 * time.Second
 
 // EditChecks holds what the gate needs to check the arguments that an approver has edited.
 type EditChecks struct {
-	Gate func(tenant string) gate.Rules
-	// Policy may be nil.
+	// Gate may be nil, and so may Policy. The process that makes the call then applies them.
+	Gate   func(tenant string) gate.Rules
 	Policy approval.Policy
 }
 
@@ -73,7 +73,11 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 			Class: call.Tool.Class, Kind: call.Tool.Kind, Arguments: slices.Clone(resumed.Arguments),
 		})
 	}
-	if denied := e.Gate(started.Scope.Tenant).Decide(call).Err; denied != nil {
+	rules := gate.Rules{Process: &gate.Settings{}}
+	if e.Gate != nil {
+		rules = e.Gate(started.Scope.Tenant)
+	}
+	if denied := rules.Decide(call).Err; denied != nil {
 		return invalidEdit(denied.Error())
 	}
 	return nil

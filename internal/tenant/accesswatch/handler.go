@@ -10,7 +10,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/outage"
-	"github.com/psych-systems/psych-go/internal/core/delegate"
 )
 
 // Handler attaches a watch to each request, for [Authority.Admit] to start, unless an outer Handler has
@@ -23,7 +22,7 @@ func Handler(next http.Handler) http.Handler {
 			return
 		}
 		w := &watch{}
-		ctx := delegate.WithFunc(fair.WithNamer(context.WithValue(outage.WithRequest(r.Context()), watchKey{}, w), w), w.delegation)
+		ctx := fair.WithNamer(context.WithValue(outage.WithRequest(r.Context()), watchKey{}, w), w)
 		w.detached, w.cancelDetached = context.WithCancelCause(context.WithoutCancel(ctx))
 		ctx, w.cancelRequest = context.WithCancelCause(ctx)
 		defer w.end(nil)

@@ -6,8 +6,7 @@
 // erased, the request's context is cancelled with the reason as its cause, and nothing more is read
 // or written. A response that has not started is replaced by the error.
 //
-// If the caller is a delegate that acts for a user, the checks cover both of them, and the request's context
-// names the delegate; see package delegate.
+// If the caller is a delegate that acts for a user, the checks cover both of them.
 package accesswatch
 
 import (
@@ -21,7 +20,6 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/delegate"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -76,11 +74,7 @@ type watch struct {
 	// claimed is set when the outermost call of Admit starts. admitted is set once that call has succeeded.
 	claimed  atomic.Bool
 	admitted atomic.Pointer[admission]
-	// via is the delegate of the admitted caller, if it has one. Unlike admitted, it remains after [Release].
-	via atomic.Pointer[access.Caller]
-	// isDelegate is set if the admitted caller itself has the delegate role.
-	isDelegate atomic.Bool
-	// tenant is that of the admitted caller. It also remains after [Release].
+	// tenant is that of the admitted caller. Unlike admitted, it remains after [Release].
 	tenant atomic.Pointer[string]
 }
 
@@ -90,13 +84,6 @@ func (w *watch) Tenant() string {
 		return *tenant
 	}
 	return ""
-}
-
-func (w *watch) delegation() delegate.Caller {
-	if via := w.via.Load(); via != nil {
-		return delegate.Caller{Name: via.Scope.Principal}
-	}
-	return delegate.Caller{NoUser: w.isDelegate.Load()}
 }
 
 // admission is a successful authentication.
@@ -134,8 +121,6 @@ func (a *Authority) Admit(r *http.Request) (access.Caller, error) {
 		w.claimed.Store(false)
 		return caller, err
 	}
-	w.via.Store(caller.Via)
-	w.isDelegate.Store(caller.Is(access.Delegate))
 	admitted := &admission{Authority: a, request: original, caller: caller, checkedAt: time.Now()}
 	w.tenant.Store(&admitted.caller.Scope.Tenant)
 	admitted.fastest = admitted.checkedAt.Sub(start)

@@ -9,6 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
@@ -70,7 +72,8 @@ func TestClientTool_SuspendsAndLabels(t *testing.T) {
 			f.t.Fatal(err)
 		}
 		wait := f.expect(delivered.RunID, psych.StateSuspended, "").Waits[0]
-		if err := service.ReturnResult(ctx, delivered.RunID, wait.CallID, "ann", "Oslo", false); err != nil || !wait.ForClient() {
+		returned := agentrun.Decision{Action: waitkind.Return, CallID: wait.CallID, Result: "Oslo"}
+		if err := agentrun.NewRecorder(f.Runtime, "ann").Record(ctx, delivered.RunID, returned); err != nil || !wait.ForClient() {
 			f.t.Fatalf("wait = %+v, %v", wait, err)
 		}
 		f.expect(delivered.RunID, journal.StateCompleted, "call client__locate,Oslo")

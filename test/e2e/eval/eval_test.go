@@ -13,7 +13,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -165,9 +167,9 @@ func TestEval_ReproducesRunWithoutSideEffects(t *testing.T) {
 		var err error
 		switch wait := result.Waits[0]; {
 		case wait.ForClient():
-			err = conversation.Of(runtime).ReturnResult(ctx, id, wait.CallID, "eval", "no screen", true)
+			err = agentrun.NewRecorder(runtime, "eval").Record(ctx, id, agentrun.Decision{Action: waitkind.Fail, CallID: wait.CallID, Result: "no screen"})
 		case wait.Reason == journal.ReasonInput:
-			err = eval.Answer(ctx, runs, id, wait.CallID, "eval", "The blue one")
+			err = runs.Answer(ctx, id, wait.CallID, "eval", eval.TextAnswer("The blue one"))
 		case wait.Name == "crm__drop":
 			err = runs.Deny(ctx, id, wait.CallID, "eval", "too risky")
 		default:

@@ -96,10 +96,12 @@ func (n *scheduleNode) PutSchedule(ctx context.Context, one journal.StoredSchedu
 	return n.write(func() error { return n.Store.PutSchedule(ctx, one, events...) })
 }
 
-func (n *scheduleNode) admit(ctx context.Context, request *admission.Request) error {
+func (*scheduleNode) Precheck(context.Context, *admission.Request) error { return nil }
+
+func (n *scheduleNode) Queue(ctx context.Context, request *admission.Request) (string, error) {
 	time.Sleep(n.admitTime)
 	id := request.Position.ID
-	return n.write(func() error {
+	return id, n.write(func() error {
 		err := n.Append(ctx, id, 0, []journal.Record{
 			{RunID: id, Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "agent", Scope: request.Scope, Input: request.Input}},
 			{RunID: id, Seq: 2, At: time.Now(), Entry: journal.RunFinished{State: journal.StateCompleted}},
@@ -116,14 +118,13 @@ func (n *scheduleNode) admit(ctx context.Context, request *admission.Request) er
 
 func (n *scheduleNode) service(poll time.Duration) *schedules.Service {
 	service := &schedules.Service{
-		Store: n, Schedules: n, Admit: n.admit, PollInterval: poll, Logger: zap.NewNop(),
+		Store: n, Schedules: n, Admitter: n, PollInterval: poll, Logger: zap.NewNop(),
 		Sources: &schedules.Sources{
 			Sync: func(context.Context) error { return nil },
 			PublishedSpec: func(string, string, map[string]spec.Version) (spec.Version, bool) {
 				return spec.Version{}, !n.lacksSpec
 			},
 		},
-		CheckRun:   func(context.Context, *admission.Request) error { return nil },
 		CheckQuota: func(context.Context, messages.Scope) error { return nil },
 		Refusal:    func() error { return nil },
 		Webhooks:   func(string) map[string]journal.Webhook { return nil },
