@@ -112,6 +112,9 @@ func TestExportedAPI_MentionsNoInternalTypes(t *testing.T) {
 	if !hasExportedMembers(parsePackage(t, "internal/engine/conversation"), "Holder") {
 		released = append(released, "psych.conversationHolder") // Runtime embeds it, but callers can reach nothing through it
 	}
+	if !hasExportedMembers(parsePackage(t, "internal/core/storeext"), "Provider") {
+		released = append(released, "psych/journal/memory.provider") // likewise
+	}
 	for _, one := range publicPackages(t) {
 		found := signatures(parsePackage(t, one.Dir))
 		for _, name := range slices.Sorted(maps.Keys(found)) {

@@ -22,20 +22,19 @@ import (
 //go:embed migrations/*.sql
 var migrations embed.FS
 
-// Store is a [tokenstore.Store] in a database.
+// Store is a [tokenstore.Store], [tokenstore.Scanner] and [tokenstore.TenantLister] in a database.
 type Store struct {
-	*records
+	records
 
 	database *pgdatabase.Database
 }
 
-// records lets Store embed the shared methods without exporting a field.
-type records = sqltokens.Store
-
-var (
-	_ tokenstore.Store   = (*Store)(nil)
-	_ tokenstore.Scanner = (*Store)(nil)
-)
+// records holds the methods that both SQL stores share.
+type records interface {
+	tokenstore.Store
+	tokenstore.Scanner
+	tokenstore.TenantLister
+}
 
 // Open opens the store as [pgdatabase.Open] does. The database user must be able to create
 // the schema psych_tokens, or tables in it if it exists.
@@ -48,7 +47,7 @@ func Open(ctx context.Context, url string) (*Store, error) {
 	}
 	s := &Store{database: database}
 	s.records = sqltokens.New(sqltokens.Dialect{
-		Table: "psych_tokens.records", NextVersion: `SELECT nextval('psych_tokens.versions')`, Read: s.read, Write: s.write, RepeatsCommits: true,
+		Table: "psych_tokens.records", NextVersion: `SELECT nextval('psych_tokens.versions')`, Read: s.read, Write: s.write, Close: s.close, RepeatsCommits: true,
 	})
 	return s, nil
 }
@@ -133,8 +132,7 @@ func lockID(key tokenstore.Key) int64 {
 	return int64(hash.Sum64()) //nolint:gosec // overflow is harmless in a hash
 }
 
-// Close implements [tokenstore.Store]. Calls in flight complete or fail.
-func (s *Store) Close() error {
+func (s *Store) close() error {
 	s.database.Close()
 	return nil
 }

@@ -11,25 +11,24 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// Store is a [tokenstore.Store] in a file.
+// Store is a [tokenstore.Store], [tokenstore.Scanner] and [tokenstore.TenantLister] in a file.
 //
 // A deletion also removes the value from the write-ahead log, as soon as no reader is using the log. A database of up to
 // 32 MiB is then rebuilt in the background, because its pages may hold stale copies.
 type Store struct {
-	*records
+	records
 
 	file          *sqlitefile.File
 	scrubber      *scrubber
 	reads, writes *connshare.Share
 }
 
-// records lets Store embed the shared methods without exporting a field.
-type records = sqltokens.Store
-
-var (
-	_ tokenstore.Store   = (*Store)(nil)
-	_ tokenstore.Scanner = (*Store)(nil)
-)
+// records holds the methods that both SQL stores share.
+type records interface {
+	tokenstore.Store
+	tokenstore.Scanner
+	tokenstore.TenantLister
+}
 
 // Open opens or creates the store in an existing directory. The file and its -wal and -shm
 // files are readable only by the process's user. Open returns failure.SpecInvalid for a
@@ -44,7 +43,7 @@ func Open(ctx context.Context, path string) (*Store, error) {
 	s := &Store{file: file, scrubber: startScrubber(ctx, file), reads: connshare.New(file.Readers()), writes: connshare.New(queuedWrites)}
 	s.records = sqltokens.New(sqltokens.Dialect{
 		Table: "token_record", NextVersion: `UPDATE token_sequence SET last = last + 1 RETURNING last`,
-		Read: s.read, Write: s.write, Deleted: s.scrubber.deleted,
+		Read: s.read, Write: s.write, Close: s.close, Deleted: s.scrubber.deleted,
 	})
 	return s, nil
 }
@@ -93,8 +92,7 @@ func translate(err error) error {
 	}
 }
 
-// Close implements [tokenstore.Store]. Calls in flight complete or fail.
-func (s *Store) Close() error {
+func (s *Store) close() error {
 	s.scrubber.close()
 	return s.file.Close()
 }

@@ -24,18 +24,22 @@ type Dialect struct {
 	// the tenant's turn, may call their function again, and return the errors of package tokenstore.
 	Read  func(ctx context.Context, tenant string, read func(context.Context, Query) error) error
 	Write func(ctx context.Context, key tokenstore.Key, guards []tokenstore.Guard, write func(context.Context, Query) error) error
+	// Close closes the database.
+	Close func() error
 	// RepeatsCommits means that Write may call its function again after a commit whose response was lost.
 	RepeatsCommits bool
 	// Deleted, if not nil, is called after a record may have been deleted.
 	Deleted func(context.Context, tokenstore.Key)
 }
 
-// Store has the methods of a [tokenstore.Store] except Close. Both SQL stores embed it, so its exported methods are
-// public API.
+// Store is the part of a token store that is the same in both databases.
 type Store struct{ db Dialect }
 
 // New returns the Store of a migrated database.
 func New(db Dialect) *Store { return &Store{db} }
+
+// Close implements [tokenstore.Store]. Calls in flight complete or fail.
+func (s *Store) Close() error { return s.db.Close() }
 
 // IsConflict reports whether err is a [tokenstore.Conflict].
 func IsConflict(err error) bool {
