@@ -42,6 +42,7 @@ type Database struct {
 	// pooled is set once a connection has gone through a pooler.
 	pooled       *atomic.Bool
 	availability *availability
+	primary      *primary
 	share        *connshare.Share
 	// limitsLocks is set in the result of ReserveWriters.
 	limitsLocks bool
@@ -80,7 +81,7 @@ var ErrClosed = errors.New("the database is closed")
 // the server is unreachable, it fails with [failure.Internal] without retrying, so that a wrong URL is
 // noticed. Errors never contain the URL or a password.
 func Open(ctx context.Context, address string, options Options) (*Database, error) {
-	d := &Database{options: options, pooled: new(atomic.Bool), availability: &availability{}}
+	d := &Database{options: options, pooled: new(atomic.Bool), availability: &availability{}, primary: &primary{}}
 	settings, err := d.parse(address)
 	if err != nil {
 		return nil, err
@@ -88,12 +89,12 @@ func Open(ctx context.Context, address string, options Options) (*Database, erro
 	if d.pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
 		return nil, d.invalidURL(err)
 	}
+	d.primary.add(d.pool)
 	d.name, d.share = nameOf(settings.ConnConfig), d.newShare()
 	d.ending, d.end = context.WithCancel(context.Background())
 	err = d.pool.AcquireFunc(ctx, func(connection *pgxpool.Conn) error { return d.migrate(ctx, connection.Conn()) })
 	if err != nil {
-		d.end()
-		d.pool.Close()
+		d.Close()
 		return nil, d.openError(ctx, err)
 	}
 	return d, nil
@@ -122,7 +123,7 @@ func (d *Database) parse(address string) (*pgxpool.Config, error) {
 	if connection.RuntimeParams["application_name"] == "" {
 		connection.RuntimeParams["application_name"] = "psych"
 	}
-	configurePool(settings, address, d.pooled)
+	d.configurePool(settings, address)
 	return settings, nil
 }
 
@@ -169,7 +170,9 @@ func (d *Database) Once(ctx context.Context, attempt func(context.Context) error
 	d.availability.onAttempt()
 	err := attempt(ctx)
 	d.availability.onResult(err)
-	d.dropStaleSessions(ctx, err)
+	if isStaleSession(err) { // the same cause usually affects the other sessions
+		d.dropSessions(ctx)
+	}
 	return err
 }
 
@@ -217,6 +220,7 @@ func (d *Database) End() { d.end() }
 func (d *Database) Close() {
 	d.end()
 	d.pool.Close()
+	d.primary.remove(d.pool)
 }
 
 // Told converts a driver error to the error that the store's caller receives. The verb argument is as in
@@ -247,30 +251,30 @@ func (d *Database) openError(ctx context.Context, err error) error {
 		return ctx.Err()
 	case errors.Is(err, errNewer), errors.Is(err, errReadOnly):
 		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+": "+err.Error(), err)
-	case IsAway(err) && sqlState(err) != invalidPassword:
+	case IsAway(err) && !isRejectedLogin(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), err)
 	default:
 		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+errorSuffix(err), err)
 	}
 }
 
-const invalidPassword = "28P01"
+// isRejectedLogin reports a wrong password, or another error of class 28, such as a cloud token that has expired.
+func isRejectedLogin(err error) bool { return strings.HasPrefix(sqlState(err), "28") }
 
 // IsAway reports whether err is temporary: the server is stopped, starting, unreachable or out of resources, a
-// server-side timeout expired, the transaction conflicted with another, or the password is being rotated. The codes
+// server-side timeout expired, the transaction conflicted with another, or the credentials are being rotated. The codes
 // are in appendix A of the PostgreSQL manual.
 func IsAway(err error) bool {
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		switch pgErr.Code {
 		case "57P01", "57P02", "57P03", "57P05", // shut down, crashed, starting, idle for too long
-			invalidPassword,  // the password file may not have the new one yet
 			"57014", "55P03", // statement_timeout and lock_timeout
 			"25P03", "25P04", // idle_in_transaction_session_timeout and transaction_timeout
 			"40001", "40P01": // serialization failure and deadlock
 			return true
 		}
 		// Class 08 is connection errors, and class 53 is insufficient resources.
-		return isStaleSession(err) || strings.HasPrefix(pgErr.Code, "08") || strings.HasPrefix(pgErr.Code, "53")
+		return isStaleSession(err) || isRejectedLogin(err) || strings.HasPrefix(pgErr.Code, "08") || strings.HasPrefix(pgErr.Code, "53")
 	}
 	if _, refused := errors.AsType[*pgconn.ConnectError](err); refused {
 		return true
@@ -279,7 +283,7 @@ func IsAway(err error) bool {
 		return true
 	}
 	return pgconn.SafeToRetry(err) || pgconn.Timeout(err) || errors.Is(err, pgconn.ErrConnClosed) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, errNotPrimary)
 }
 
 // isFull reports that the server's disk is full. Unlike other outages, that lasts until an operator acts.

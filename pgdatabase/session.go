@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -29,7 +28,7 @@ const (
 )
 
 // configurePool installs the hooks that adapt connections to a server or a pooler.
-func configurePool(config *pgxpool.Config, address string, pooled *atomic.Bool) {
+func (d *Database) configurePool(config *pgxpool.Config, address string) {
 	if config.PingTimeout == 0 {
 		config.PingTimeout = pingTimeout
 	}
@@ -44,29 +43,34 @@ func configurePool(config *pgxpool.Config, address string, pooled *atomic.Bool) 
 			connection.Password, connection.TLSConfig, connection.Fallbacks = current.Password, current.TLSConfig, current.Fallbacks
 		}
 		// Named prepared statements belong to a session, which a pooler changes between transactions.
-		if pooled.Load() && connection.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
+		if d.pooled.Load() && connection.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
 			connection.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 		}
 		return nil
 	}
 	config.AfterConnect = func(ctx context.Context, connection *pgx.Conn) error {
-		var pid int64
-		if err := connection.QueryRow(ctx, `SELECT pg_backend_pid()`, pgx.QueryExecModeExec).Scan(&pid); err != nil {
+		var pid, server int64
+		var readOnly bool
+		const describe = `SELECT pg_backend_pid(), ` + ServerID + `, current_setting('transaction_read_only')::bool`
+		if err := connection.QueryRow(ctx, describe, pgx.QueryExecModeExec).Scan(&pid, &server, &readOnly); err != nil {
 			return err
 		}
 		// A pooler announces a process ID of its own, by which it routes cancel requests.
 		if pid == int64(connection.PgConn().PID()) {
+			if err := d.primary.admit(connection, server, readOnly); err != nil {
+				return err
+			}
 			_, err := connection.Exec(ctx, configureSession)
 			return err
 		}
-		pooled.Store(true)
+		d.pooled.Store(true)
 		if connection.Config().DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
 			connection.PgConn().CustomData()[discardKey] = true
 		}
 		return nil
 	}
 	config.PrepareConn = func(_ context.Context, connection *pgx.Conn) (bool, error) {
-		return connection.PgConn().CustomData()[discardKey] == nil, nil
+		return connection.PgConn().CustomData()[discardKey] == nil && serverOf(connection).Err() == nil, nil
 	}
 }
 
@@ -115,12 +119,8 @@ func isStaleSession(err error) bool {
 	return false
 }
 
-// dropStaleSessions closes all connections if err shows that one session is stale, because the same cause
-// usually affects the others.
-func (d *Database) dropStaleSessions(ctx context.Context, err error) {
-	if !isStaleSession(err) {
-		return
-	}
+// dropSessions closes all of the pool's connections.
+func (d *Database) dropSessions(ctx context.Context) {
 	if d.Pooled() {
 		d.dropPoolerSession(ctx)
 	}

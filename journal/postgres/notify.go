@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 const (
@@ -31,7 +32,7 @@ func (s *Store) Notify(ctx context.Context, payload string) error {
 }
 
 // Listen opens a connection, calls receive with "", and then calls it with each payload of [Store.Notify]. It returns when
-// the connection breaks, ctx is done or the store is closed. Behind a pooler such as PgBouncer, which would deliver the
+// the connection breaks, its server is replaced, ctx is done or the store is closed. Behind a pooler such as PgBouncer, which would deliver the
 // payloads to other clients, it fails with [errors.ErrUnsupported].
 func (s *Store) Listen(ctx context.Context, receive func(payload string)) error {
 	listening, cancel := context.WithCancel(ctx)
@@ -57,6 +58,8 @@ func (s *Store) listen(ctx context.Context, receive func(payload string)) error 
 		defer cancel()
 		_ = connection.Close(closing)
 	}()
+	ctx, stop := pgdatabase.UntilReplaced(ctx, connection)
+	defer stop()
 	if err = subscribe(ctx, connection); err == nil {
 		receive("")
 	}

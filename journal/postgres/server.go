@@ -10,22 +10,22 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal/group"
+	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
-const (
-	// serverID is the server's start time in microseconds. Any role may read it, also through a pooler.
-	serverID = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint`
-	// requireServer aborts its transaction on any other server. Plain SQL cannot raise an error, so it divides by zero.
-	requireServer = `SELECT 1 / (` + serverID + ` = $1)::integer`
-)
+// requireServer aborts its transaction on any other server. Plain SQL cannot raise an error, so it divides by zero.
+const requireServer = `SELECT 1 / (` + pgdatabase.ServerID + ` = $1)::integer`
 
 // ServerID returns a nonzero number that changes when the database server restarts or is replaced. A runtime then checks
 // that the records it has written still exist. ServerID fails on a standby, which may still receive them.
 func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
-	var standby bool
+	var standby, readOnly bool
 	err = s.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		return pool.QueryRow(ctx, `SELECT `+serverID+`, pg_is_in_recovery()`).Scan(&id, &standby)
+		return pool.QueryRow(ctx, `SELECT `+pgdatabase.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`).Scan(&id, &standby, &readOnly)
 	})
+	if err == nil && readOnly { // a switchover may be in progress, which only a new connection shows
+		s.writing.Reconnect(ctx)
+	}
 	if err == nil && standby {
 		return 0, failure.New(failure.KindBusy, "the journal's database is a standby that has not been promoted", nil)
 	}
@@ -41,7 +41,7 @@ func (w *writer) loadServer(ctx context.Context, appends []*group.Append) error 
 	clear(w.seqs)
 	clear(w.documents)
 	clear(w.offers)
-	return w.database.Pool().QueryRow(ctx, `SELECT `+serverID).Scan(&w.server)
+	return w.database.Pool().QueryRow(ctx, `SELECT `+pgdatabase.ServerID).Scan(&w.server)
 }
 
 func (w *writer) isForOtherServer(one *group.Append) bool {

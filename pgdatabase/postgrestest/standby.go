@@ -70,12 +70,27 @@ func (s *Standby) Promote() {
 	s.until(`NOT pg_is_in_recovery()`)
 }
 
+// SwitchOver promotes the standby without losing a commit, and returns its host and port. The old primary becomes
+// read-only, and keeps its sessions.
+func (s *Standby) SwitchOver() (address string) {
+	s.tb.Helper()
+	s.primary.Do("postgres", `ALTER SYSTEM SET default_transaction_read_only = on`)
+	s.primary.Do("postgres", `SELECT pg_reload_conf()`)
+	s.primary.until(`current_setting('transaction_read_only')::bool`)
+	since := s.primary.Count("postgres", `SELECT (extract(epoch FROM now()) * 1000)::bigint`) + 100 // sessions reload one by one
+	s.primary.until(fmt.Sprintf(`now() > to_timestamp(%[1]d / 1000.0) AND NOT EXISTS (SELECT FROM pg_stat_activity
+		WHERE backend_type = 'client backend' AND xact_start < to_timestamp(%[1]d / 1000.0))`, since))
+	s.Disconnect()
+	s.Promote()
+	return net.JoinHostPort(s.host, fmt.Sprint(s.port))
+}
+
 // until waits for a SQL condition.
-func (s *Standby) until(condition string) {
+func (s *Server) until(condition string) {
 	s.tb.Helper()
 	for start := time.Now(); s.Count("postgres", `SELECT (`+condition+`)::integer`) == 0; time.Sleep(20 * time.Millisecond) {
 		if time.Since(start) > startTimeout {
-			s.tb.Fatalf("the standby timed out waiting for %s", condition)
+			s.tb.Fatalf("PostgreSQL timed out waiting for %s", condition)
 		}
 	}
 }

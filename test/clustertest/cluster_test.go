@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	journal "github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -49,6 +50,9 @@ func TestCluster(t *testing.T) {
 	switch *form {
 	case "short":
 		t.Run("embedded", testEmbeddedRejoin)
+		if *only == "" || *only == "switchover" {
+			t.Run("switchover", testSwitchover)
+		}
 		t.Run("processes", func(t *testing.T) { testFaults(t, 0) })
 	case "long":
 		testFaults(t, cmp.Or(*long, longForm))
@@ -103,6 +107,12 @@ func testUpgrade(t *testing.T) {
 // newCluster starts three nodes and their dependencies.
 func newCluster(t *testing.T, binary string) *testCluster {
 	t.Helper()
+	return newClusterOn(t, binary, false)
+}
+
+// newClusterOn is like newCluster. If switchable is set, the nodes reach the database through an endpoint, and serve the API.
+func newClusterOn(t *testing.T, binary string, switchable bool) *testCluster {
+	t.Helper()
 	drawn := cmp.Or(*seed, rand.Int64N(1<<31))
 	t.Logf("seed %d; to repeat: make test-cluster FORM=%s SEED=%d", drawn, *form, drawn)
 	s := &testCluster{t: t, random: rand.New(rand.NewPCG(uint64(drawn), 1))}
@@ -114,7 +124,12 @@ func newCluster(t *testing.T, binary string) *testCluster {
 	s.servers, s.database = newServers(t), postgrestest.StartAt(t, hubAddress)
 	s.databaseURL = s.database.Database()
 	ca := linktest.NewCA(t)
-	files := map[string]string{"runtime.yaml": configuration(s.servers, s.databaseURL), "secrets.yaml": secrets, rootCAFile: string(mcptest.RootCAsPEM())}
+	files := map[string]string{"secrets.yaml": secrets, rootCAFile: string(mcptest.RootCAsPEM())}
+	if switchable {
+		s.endpoint = nettest.NewEndpoint(t, s.databaseURL)
+		s.databaseURL, files["runtime.yaml"], files["tokens.yaml"] = s.endpoint.URL, apiSettings, apiTokens
+	}
+	files["runtime.yaml"] += configuration(s.servers, s.databaseURL)
 	for number := range 3 {
 		s.nodes = append(s.nodes, newNode(t, number+1, binary, ca, files))
 		s.nodes[number].start()

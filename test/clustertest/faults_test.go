@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
@@ -24,6 +25,7 @@ type testCluster struct {
 	spare       *node
 	database    *postgrestest.Server
 	databaseURL string
+	endpoint    *nettest.Endpoint // nil unless the database can be switched
 	servers     *servers
 	load        *load
 	began       time.Time

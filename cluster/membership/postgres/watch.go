@@ -9,12 +9,13 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // closeTimeout limits closing the LISTEN connection.
 const closeTimeout = time.Second
 
-// Watch implements [membership.Leases]. It fails when its connection breaks or the store is closed.
+// Watch implements [membership.Leases]. It fails when its connection breaks, its server is replaced or the store is closed.
 func (s *Store) Watch(ctx context.Context, changed func()) error {
 	if s.database.Pooled() {
 		return s.poll(ctx, changed)
@@ -31,7 +32,7 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 		defer cancel()
 		_ = connection.Close(ending)
 	}()
-	waiting, cancel := context.WithCancel(ctx)
+	waiting, cancel := pgdatabase.UntilReplaced(ctx, connection)
 	defer cancel()
 	defer context.AfterFunc(s.ended, cancel)()
 	for {

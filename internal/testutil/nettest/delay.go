@@ -39,7 +39,12 @@ func NewDelayRelay(t testing.TB, serverURL string, roundTrip time.Duration) *Del
 // acceptAll listens on loopback until the test ends, and returns the address. Each call of serve has its own goroutine.
 func acceptAll(t testing.TB, serve func(net.Conn)) string {
 	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	return acceptAllAt(t, "127.0.0.1", serve)
+}
+
+func acceptAllAt(t testing.TB, host string, serve func(net.Conn)) string {
+	t.Helper()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(host, "0"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,49 @@
+package postgres_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/storetest"
+	"github.com/psych-systems/psych-go/pgdatabase"
+)
+
+// A runtime polls ServerID, so it follows a switchover even if it writes nothing.
+func TestServerID_FindsNewPrimaryWithoutAWrite(t *testing.T) {
+	old := start(t)
+	direct := old.Database()
+	standby, endpoint := old.Standby(), nettest.NewEndpoint(t, direct)
+	store := open(t, endpoint.URL)
+	before, err := store.ServerID(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	endpoint.Point(standby.SwitchOver())
+	_, _ = store.ServerID(t.Context())
+	if after, err := store.ServerID(t.Context()); after == before || err != nil {
+		t.Errorf("the second poll still reached the old server (%v)", err)
+	}
+}
+
+// PostgreSQL rejects an expired cloud token with SQLSTATE 28000, as it does a role that may not log in.
+func TestRead_RejectedLoginIsAnOutage(t *testing.T) {
+	server := start(t)
+	url := server.Database()
+	server.Do("postgres", `CREATE ROLE node LOGIN SUPERUSER PASSWORD 'open'`)
+	store := open(t, "postgres://node:open"+url[strings.LastIndex(url, "@"):])
+	server.Do("postgres", `ALTER ROLE node NOLOGIN`)
+	server.Do("postgres", `SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'node'`)
+	_, err := store.Runs(outage.WithRequest(t.Context()), journal.Query{})
+	if failure.KindOf(err) != failure.KindBusy || !errors.Is(err, pgdatabase.ErrAway) {
+		t.Errorf("a request got %v, want Busy", err)
+	}
+	server.Do("postgres", `ALTER ROLE node LOGIN`)
+	if err := store.Append(t.Context(), "run", 0, storetest.Numbered("run", 0, started("p"))); err != nil {
+		t.Error(err)
+	}
+}
