@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 )
 
 const (
@@ -44,6 +45,8 @@ type Database struct {
 	availability *availability
 	primary      *primary
 	share        *connshare.Share
+	// version is the number of applied migrations, and newest that of the known ones.
+	version, newest int
 	// limitsLocks is set in the result of ReserveWriters.
 	limitsLocks bool
 	// name describes the database in error messages, without user or password.
@@ -61,6 +64,8 @@ type Options struct {
 	Schema string
 	// Migrations holds the files migrations/*.sql, which are applied in name order.
 	Migrations fs.FS
+	// Oldest, if positive, prevents migrations. Open then fails unless at least that many have been applied.
+	Oldest int
 	// Known, if not nil, selects the errors that are returned to the caller unchanged instead of being
 	// converted.
 	Known func(error) bool
@@ -237,6 +242,9 @@ func (d *Database) Told(ctx context.Context, verb string, err error) error {
 		return ErrClosed
 	case isFull(err): // API clients see this message, so it does not name the database
 		return failure.New(failure.KindBusy, d.options.What+" cannot be "+verb+", because the disk is full", fmt.Errorf("%w: %w", ErrAway, err))
+	case d.version < d.newest && (sqlState(err) == "42P01" || sqlState(err) == "42703"): // an unknown table or column
+		old := &schemaversion.TooOld{Stored: d.version, Current: d.newest}
+		return failure.New(failure.KindSpecInvalid, d.options.What+" cannot be "+verb+" for this operation: "+old.Error(), old)
 	case IsAway(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), fmt.Errorf("%w: %w", ErrAway, err))
 	default:
@@ -246,10 +254,10 @@ func (d *Database) Told(ctx context.Context, verb string, err error) error {
 
 // openError classifies an error from Open. A rejection by the server is a configuration error.
 func (d *Database) openError(ctx context.Context, err error) error {
-	switch {
+	switch _, tooOld := errors.AsType[*schemaversion.TooOld](err); {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, errNewer), errors.Is(err, errReadOnly):
+	case tooOld, errors.Is(err, errNewer), errors.Is(err, errReadOnly):
 		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+": "+err.Error(), err)
 	case IsAway(err) && !isRejectedLogin(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), err)

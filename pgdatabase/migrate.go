@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 )
 
 var errNewer = errors.New("a newer version of this program has changed its tables")
@@ -56,10 +58,12 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error 
 		if err != nil {
 			return err
 		}
-		if version > len(files) {
-			return errNewer
-		}
-		if version == len(files) {
+		switch d.version, d.newest = version, len(files); {
+		case version > len(files):
+			return schemaversion.TooNew(errNewer, version, len(files))
+		case version < d.options.Oldest:
+			return &schemaversion.TooOld{Stored: version, Current: len(files)}
+		case version == len(files), d.options.Oldest > 0:
 			return nil
 		}
 		// Use a short lock timeout, because while a migration waits for a lock, the statements of running
@@ -67,26 +71,37 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error 
 		if _, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '1s'`); err != nil {
 			return err
 		}
+		var changes []string
 		for _, file := range files[version:] {
 			change, err := fs.ReadFile(d.options.Migrations, file)
 			if err != nil {
 				return err
 			}
-			if _, err := tx.Exec(ctx, string(change)); err != nil {
+			changes = append(changes, string(change))
+		}
+		if err := d.lockTables(ctx, tx, strings.Join(changes, "\n")); err != nil {
+			return err
+		}
+		for _, change := range changes {
+			if _, err := tx.Exec(ctx, change); err != nil {
 				return err
 			}
 		}
+		d.version = len(files)
 		_, err = tx.Exec(ctx, `UPDATE `+d.table()+` SET version = $1`, len(files))
 		return err
 	})
 }
 
-// schemaVersion returns the number of applied migrations. It creates the schema and the version table only if
+// SchemaVersion returns the number of migrations that had been applied when [Open] returned.
+func (d *Database) SchemaVersion() int { return d.version }
+
+// schemaVersion reads the number of applied migrations. It creates the schema and the version table only if
 // they are missing, so that an administrator can create them for a user who may not.
 func (d *Database) schemaVersion(ctx context.Context, tx pgx.Tx) (version int, err error) {
 	var schema, table bool
 	err = tx.QueryRow(ctx, `SELECT to_regnamespace($1) IS NOT NULL, to_regclass($2) IS NOT NULL`, d.options.Schema, d.table()).Scan(&schema, &table)
-	if err != nil {
+	if err != nil || !table && d.options.Oldest > 0 {
 		return 0, err
 	}
 	if !schema {

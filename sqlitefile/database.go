@@ -15,6 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
@@ -73,11 +74,13 @@ func Open(ctx context.Context, path string, options Options) (*File, error) {
 	}
 	if err := opened.Write(ctx, options.Migrate); err != nil {
 		_ = opened.Close()
-		switch {
+		switch old, tooOld := errors.AsType[*schemaversion.TooOld](err); {
 		case ctx.Err() != nil:
 			return nil, err
 		case errors.Is(err, ErrNewer):
-			return nil, named.unusable(path, "a newer version of this program wrote it", err)
+			return nil, named.unusable(path, err.Error(), err)
+		case tooOld:
+			return nil, named.unusable(path, old.Error(), err)
 		case isBusy(err):
 			return nil, named.unusable(path, "another process has locked it, possibly for a migration; try again later", err)
 		case codeOf(err) == codes.SQLITE_NOTADB:

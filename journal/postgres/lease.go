@@ -16,6 +16,11 @@ import (
 const (
 	untilMicros  = `(extract(epoch FROM until) * 1000000)::bigint`
 	selectLeases = `SELECT owner, ` + untilMicros + `, period FROM psych_journal.owners WHERE until > clock_timestamp() AND isfinite(until)`
+	renewLease   = `INSERT INTO psych_journal.owners (owner, until, period) VALUES ($1, ` + leaseEnd + `, $2)
+		ON CONFLICT (owner) DO UPDATE SET until = excluded.until, period = excluded.period`
+	// renewLease4 is for schema 4, which has no period.
+	renewLease4 = `INSERT INTO psych_journal.owners (owner, until) VALUES ($1, ` + leaseEnd + `) ON CONFLICT (owner) DO UPDATE SET until = excluded.until`
+	leaseEnd    = `clock_timestamp() + $2::bigint * interval '1 microsecond'`
 	// deleteLease skips a locked row, which its owner may be renewing.
 	deleteLease = `DELETE FROM psych_journal.owners WHERE owner = (SELECT owner FROM psych_journal.owners
 		WHERE owner = $1 AND CASE WHEN isfinite(until) THEN ` + untilMicros + ` = $2 END FOR UPDATE SKIP LOCKED)`
@@ -27,10 +32,13 @@ const (
 // period, whatever the server's clock says.
 func (s *Store) Renew(ctx context.Context, owner string, lease time.Duration) (cancelled []string, err error) {
 	err = s.leases.Do(ctx, "written", func(ctx context.Context, pool *pgxpool.Pool) (err error) {
+		if s.database.SchemaVersion() < 5 {
+			_, err := pool.Exec(ctx, renewLease4, owner, lease.Microseconds())
+			return err // the process executes no Runs
+		}
 		batch := s.leases.Batch()
 		batch.Queue(`DELETE FROM psych_journal.owners WHERE until < clock_timestamp() - interval '1 hour' AND owner <> $1`, owner)
-		batch.Queue(`INSERT INTO psych_journal.owners (owner, until, period) VALUES ($1, clock_timestamp() + $2::bigint * interval '1 microsecond', $2)
-			ON CONFLICT (owner) DO UPDATE SET until = excluded.until, period = excluded.period`, owner, lease.Microseconds())
+		batch.Queue(renewLease, owner, lease.Microseconds())
 		var leases []sqljournal.Lease
 		batch.Queue(selectLeases).Query(func(rows pgx.Rows) (err error) {
 			leases, err = pgx.CollectRows(rows, pgx.RowToStructByPos[sqljournal.Lease])

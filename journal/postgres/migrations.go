@@ -11,16 +11,9 @@ import (
 var migrationFiles embed.FS
 
 // migrations adds the DDL that is shared with SQLite to the migration files.
-type migrations struct {
-	embed.FS
-	// allowed is false if a pending migration must fail. A file is read only when it is about to be applied.
-	allowed bool
-}
+type migrations struct{ embed.FS }
 
 func (m migrations) ReadFile(name string) ([]byte, error) {
-	if !m.allowed {
-		return nil, sqljournal.ErrNeedsMigration
-	}
 	var version int
 	if _, err := fmt.Sscanf(name, "migrations/%d.sql", &version); err != nil {
 		return nil, err

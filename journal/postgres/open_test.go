@@ -34,7 +34,7 @@ func TestOpen_RejectsUnusableDatabase(t *testing.T) {
 		kind failure.Kind
 		want string
 	}{
-		"newer schema":         {later, failure.KindSpecInvalid, "a newer version of this program has changed its tables"},
+		"newer schema":         {later, failure.KindSpecInvalid, "a newer version of this program has changed its tables (it has schema 1000, and this version supports up to "},
 		"read-only database":   {reading, failure.KindSpecInvalid, "it is read-only for this user"},
 		"a wrong password":     {with(postgrestest.User+":sesame-shut", good), failure.KindSpecInvalid, "password authentication failed"},
 		"no permission":        {with("guest:open", closed), failure.KindSpecInvalid, "permission denied for database"},

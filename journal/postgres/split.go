@@ -24,7 +24,7 @@ const (
 // explainLock returns [connshare.ErrLocked] if a lock timeout was caused by locked rows. A locked table stops all
 // tenants alike, so it counts as an outage.
 func (w *writer) explainLock(ctx context.Context, err error) error {
-	if !connshare.IsLockTimeout(err) {
+	if !connshare.IsLockTimeout(err) || w.database.SchemaVersion() < 5 {
 		return err
 	}
 	if _, err := w.database.Pool().Exec(ctx, checkTables); err != nil {

@@ -38,9 +38,18 @@ var _ journal.Store = (*Store)(nil)
 
 // Open opens the journal as [pgdatabase.Open] does. The database user needs permission to
 // create the schema psych_journal, or tables in it if it exists.
-func Open(ctx context.Context, url string) (*Store, error) {
+func Open(ctx context.Context, url string) (*Store, error) { return open(ctx, url, 0) }
+
+// OpenExisting is like [Open], but never creates or migrates the tables, so that older releases can still start on the
+// journal. It is for programs that read Runs and record decisions, and do not execute Runs. It accepts the schemas since
+// release 0.2.0, on which an operation that needs a newer one fails.
+func OpenExisting(ctx context.Context, url string) (*Store, error) {
+	return open(ctx, url, sqljournal.OldestSchema)
+}
+
+func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	database, err := pgdatabase.Open(ctx, url, pgdatabase.Options{
-		What: "the journal", Schema: "psych_journal", Migrations: migrations{migrationFiles, sqljournal.MayMigrate(ctx)},
+		What: "the journal", Schema: "psych_journal", Migrations: migrations{migrationFiles}, Oldest: oldest,
 	})
 	if err != nil {
 		return nil, err
@@ -51,7 +60,7 @@ func Open(ctx context.Context, url string) (*Store, error) {
 	}
 	store.features = sqljournal.New(sqljournal.Shared{
 		DB: adapter{reading: database, writing: store.writing}, Reads: database.InTurn, Writes: store.writing.InTurn,
-	})
+	}, database.SchemaVersion())
 	store.appends, store.backfill = newAppender(store.appending, store.features), sqljournal.StartBackfill(ctx, store.features)
 	store.open = new(openness)
 	store.open.Context, store.open.end = context.WithCancel(context.WithoutCancel(ctx))

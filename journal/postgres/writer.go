@@ -33,9 +33,9 @@ const (
 // The statements of a commit, in execution order. All processes take their locks in this order, and sorted by
 // name within a statement, to avoid deadlocks.
 const (
-	addRuns = `INSERT INTO psych_journal.runs (format, expires_at, ` + standingColumns + `, tenant, principal, spec, version, started_at,
+	addRuns = `INSERT INTO psych_journal.runs (expires_at, ` + standingColumns + `, tenant, principal, spec, version, started_at,
 			` + sqljournal.StartColumns + `)
-		SELECT $1::integer, 0, * FROM unnest(` + standingArrays + `, $11::text[], $12::text[], $13::text[], $14::text[], $15::bigint[],
+		SELECT 0, * FROM unnest(` + standingArrays + `, $11::text[], $12::text[], $13::text[], $14::text[], $15::bigint[],
 			$16::text[], $17::text[], $18::text[], $19::text[], $20::text[], $21::text[])
 		ON CONFLICT (run_id) DO NOTHING`
 	addDocuments = `INSERT INTO psych_journal.documents (digest, body) SELECT * FROM unnest($1::text[], $2::bytea[]) ON CONFLICT (digest) DO NOTHING`
@@ -51,7 +51,7 @@ const (
 	setStandings = `UPDATE psych_journal.runs SET status = changed.status, reason = changed.reason, expires_at = 0,
 			suspended_until = changed.suspended_until, waits_for = changed.waits_for, retry_at = changed.retry_at,
 			owner = coalesce(changed.owner, runs.owner), executor = coalesce(changed.executor, runs.executor),
-			format = CASE WHEN changed.owner IS NULL THEN runs.format ELSE $1::integer END, changed_at = changed.changed_at
+			format = greatest(runs.format, changed.format), changed_at = changed.changed_at
 		FROM unnest(` + standingArrays + `) AS changed (` + standingColumns + `)
 		WHERE runs.run_id = changed.run_id COLLATE "C"`
 )
@@ -231,7 +231,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 		batch.Queue(shortenLockTimeout)
 	}
 	rows.batch(batch)
-	for _, statement := range slices.Concat(sqljournal.IndexStatements(sqljournal.Postgres, rows.records),
+	for _, statement := range slices.Concat(sqljournal.IndexStatements(w.features, rows.records),
 		sqljournal.AppendStatements(w.features, rows.records), sqljournal.MemoryStatements(sqljournal.Postgres, changes)) {
 		batch.Queue(statement.SQL, statement.Args...)
 	}
@@ -328,6 +328,8 @@ type standing struct {
 	// owner is nil if it does not change.
 	owner     *string
 	changedAt int64
+	// format is 0 if it does not change.
+	format int
 }
 
 func newRows(known map[documentKey]struct{}, offers map[string]string) *rows {
@@ -351,11 +353,11 @@ func (r *rows) add(one *group.Append) {
 		}
 	case one.Changed:
 		delete(r.offers, one.RunID)
-		now := standing{Standing: one.Standing, runID: one.RunID, changedAt: one.ChangedAt()}
+		now := standing{Standing: one.Standing, runID: one.RunID, changedAt: one.ChangedAt(), format: r.standings[one.RunID].format}
 		if one.KeepsOwner {
 			now.owner = r.standings[one.RunID].owner
 		} else {
-			now.owner = &one.Standing.Owner
+			now.owner, now.format = &one.Standing.Owner, max(now.format, journalformat.Column(one.Standing.Status, one.Types))
 		}
 		r.standings[one.RunID] = now
 	}
@@ -390,7 +392,7 @@ func (r *rows) queueRuns(batch *pgx.Batch) {
 		}
 		tenants[i], principals[i] = one.First.Scope.Tenant, one.First.Scope.Principal
 		specs[i], versions[i], started[i] = one.First.Spec, one.First.Version, one.Records[0].At
-		standings[i] = standing{Standing: one.Standing, runID: one.RunID, owner: &one.Standing.Owner, changedAt: one.ChangedAt()}
+		standings[i] = standing{Standing: one.Standing, runID: one.RunID, owner: &one.Standing.Owner, changedAt: one.ChangedAt(), format: journalformat.Current}
 	}
 	arguments := append(standingArguments(standings), tenants, principals, specs, versions, started)
 	for _, column := range derived {
@@ -427,22 +429,22 @@ func (r *rows) queueRecords(batch *pgx.Batch) {
 }
 
 const (
-	standingColumns = `run_id, status, reason, owner, executor, suspended_until, waits_for, retry_at, changed_at`
-	standingArrays  = `$2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::bigint[], $8::text[], $9::bigint[], $10::bigint[]`
+	standingColumns = `format, run_id, status, reason, owner, executor, suspended_until, waits_for, retry_at, changed_at`
+	standingArrays  = `$1::integer[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::bigint[], $8::text[], $9::bigint[], $10::bigint[]`
 )
 
-// standingArguments returns the current format, followed by the values of standingArrays.
+// standingArguments returns the values of standingArrays.
 func standingArguments(standings []standing) []any {
 	n := len(standings)
 	ids, statuses, reasons, dependencies := make([]string, n), make([]string, n), make([]string, n), make([]string, n)
-	owners, executors := make([]*string, n), make([]*string, n)
+	formats, owners, executors := make([]int, n), make([]*string, n), make([]*string, n)
 	expires, retries, changed := make([]int64, n), make([]int64, n), make([]int64, n)
 	for i, one := range standings {
 		ids[i], statuses[i], reasons[i], dependencies[i] = one.runID, string(one.Status), string(one.Reason), string(one.WaitsFor)
 		expires[i], retries[i], changed[i] = group.Nanoseconds(one.ExpiresAt), group.Nanoseconds(one.RetryAt), one.changedAt
-		if one.owner != nil {
+		if formats[i] = one.format; one.owner != nil {
 			owners[i], executors[i] = new(journalformat.OwnerColumn(one.Status)), one.owner
 		}
 	}
-	return []any{journalformat.Current, ids, statuses, reasons, owners, executors, expires, dependencies, retries, changed}
+	return []any{formats, ids, statuses, reasons, owners, executors, expires, dependencies, retries, changed}
 }

@@ -3,8 +3,8 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"fmt"
 
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
@@ -65,28 +65,29 @@ CREATE INDEX runs_by_expiry ON runs ((CASE owner WHEN 'newer-version' THEN suspe
 INSERT INTO owners (owner, until) VALUES ('newer-version', 9223372036854775807);
 `, sqljournal.Schema(4, sqljournal.SQLite), sqljournal.Schema(5, sqljournal.SQLite)}
 
-// migrate creates or upgrades the tables. It rejects a file with a newer schema version.
-func migrate(ctx context.Context, tx *sql.Tx) error {
-	var tables, version int
-	if err := tx.QueryRowContext(ctx, `SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'journal_schema'`).Scan(&tables); err != nil {
-		return err
-	}
+// migrate creates or upgrades the tables, and returns their version. If oldest is positive, it only checks that they have
+// at least that version.
+func migrate(ctx context.Context, tx *sql.Tx, oldest int) (version int, err error) {
+	var tables int
+	err = tx.QueryRowContext(ctx, `SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'journal_schema'`).Scan(&tables)
 	if tables > 0 {
-		if err := tx.QueryRowContext(ctx, `SELECT version FROM journal_schema`).Scan(&version); err != nil {
-			return err
-		}
+		err = tx.QueryRowContext(ctx, `SELECT version FROM journal_schema`).Scan(&version)
 	}
-	if version > len(layouts) {
-		return fmt.Errorf("layout %d: %w", version, sqlitefile.ErrNewer)
-	}
-	if version < len(layouts) && !sqljournal.MayMigrate(ctx) {
-		return sqljournal.ErrNeedsMigration
+	switch {
+	case err != nil:
+		return 0, err
+	case version > len(layouts):
+		return 0, schemaversion.TooNew(sqlitefile.ErrNewer, version, len(layouts))
+	case version < oldest:
+		return 0, &schemaversion.TooOld{Stored: version, Current: len(layouts)}
+	case oldest > 0:
+		return version, nil
 	}
 	for _, layout := range layouts[version:] {
 		if _, err := tx.ExecContext(ctx, layout); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	_, err := tx.ExecContext(ctx, `UPDATE journal_schema SET version = ?`, len(layouts))
-	return err
+	_, err = tx.ExecContext(ctx, `UPDATE journal_schema SET version = ?`, len(layouts))
+	return len(layouts), err
 }

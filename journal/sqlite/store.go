@@ -36,13 +36,26 @@ var _ journal.Store = (*Store)(nil)
 // Open opens or creates a journal file in an existing directory. The file and SQLite's
 // auxiliary files are readable only by their owner. Open fails with failure.SpecInvalid
 // for a directory, a symbolic link, or a file that is not a journal of a known layout.
-func Open(ctx context.Context, path string) (*Store, error) {
-	file, err := sqlitefile.Open(ctx, path, sqlitefile.Options{What: "the journal", Migrate: migrate, Forget: true})
+func Open(ctx context.Context, path string) (*Store, error) { return open(ctx, path, 0) }
+
+// OpenExisting is like [Open], but never creates or migrates the tables, so that older releases can still start on the
+// journal. It is for programs that read Runs and record decisions, and do not execute Runs. It accepts the schemas since
+// release 0.2.0, on which an operation that needs a newer one fails.
+func OpenExisting(ctx context.Context, path string) (*Store, error) {
+	return open(ctx, path, sqljournal.OldestSchema)
+}
+
+func open(ctx context.Context, path string, oldest int) (*Store, error) {
+	var version int
+	file, err := sqlitefile.Open(ctx, path, sqlitefile.Options{What: "the journal", Forget: true, Migrate: func(ctx context.Context, tx *sql.Tx) (err error) {
+		version, err = migrate(ctx, tx, oldest)
+		return err
+	}})
 	if err != nil {
 		return nil, err
 	}
 	reads := connshare.New(file.Readers())
-	writer := newWriter(file, sqljournal.New(sqljournal.Shared{DB: database{file}, Reads: reads.Do, Writes: connshare.New(queuedWrites).Do}))
+	writer := newWriter(file, sqljournal.New(sqljournal.Shared{DB: database{file}, Reads: reads.Do, Writes: connshare.New(queuedWrites).Do}, version))
 	store := &Store{
 		watch:    &sqljournal.LeaseWatch{},
 		features: writer.features, file: file, reads: reads, appends: group.NewQueue(writer.commit),

@@ -21,13 +21,13 @@ const maxCached = 1 << 16
 
 const (
 	addRun = `INSERT OR FAIL INTO runs (run_id, tenant, principal, spec, version, started_at, expires_at, ` + standingColumns + `, ` + sqljournal.StartColumns + `)
-		VALUES (?, ?, ?, ?, ?, ?, 0, ` + standingValues + `, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
+		VALUES (?, ?, ?, ?, ?, ?, 0, ` + standingValues + `, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING`
 	findRun = `SELECT id, (SELECT coalesce(max(seq), 0) FROM records WHERE run = id) FROM runs WHERE run_id = ?`
 	// updateRun takes the row ID and the fields of runindex.Totals.
 	updateRun = `UPDATE OR FAIL runs SET tokens = tokens + ?2, cost = cost + ?3,
 		outcome = iif(?4 = '', outcome, ?4), call_error = iif(?4 = '', call_error, ?5), run_error = ?6`
 	addTotals   = updateRun + ` WHERE id = ?1`
-	setStanding = updateRun + `, expires_at = 0, (` + standingColumns + `) = (` + standingValues + `) WHERE id = ?1`
+	setStanding = updateRun + `, expires_at = 0, (` + standingColumns + `) = (` + standingValues + `, max(format, ?)) WHERE id = ?1`
 	setStatus   = updateRun + `, status = ?, reason = '', expires_at = 0, suspended_until = 0, waits_for = '', retry_at = 0, changed_at = ? WHERE id = ?1`
 
 	// largeBody is the body size at which a record gets its own INSERT statement. SQLite copies the rows of a
@@ -123,7 +123,7 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 			}
 		}
 		return sqljournal.ExecAll(ctx, tx, slices.Concat(
-			sqljournal.IndexStatements(sqljournal.SQLite, accepted), sqljournal.AppendStatements(w.features, accepted),
+			sqljournal.IndexStatements(w.features, accepted), sqljournal.AppendStatements(w.features, accepted),
 			sqljournal.MemoryStatements(sqljournal.SQLite, changes)))
 	})
 	if err != nil {
@@ -197,7 +197,7 @@ func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Appen
 	if one.First != nil {
 		f := one.First
 		values := append(w.arguments[:0], one.RunID, f.Scope.Tenant, f.Scope.Principal, f.Spec, f.Version, one.Records[0].At)
-		values = appendStanding(values, one)
+		values = append(appendStanding(values, one), journalformat.Current)
 		for _, value := range sqljournal.StartValues(f) {
 			values = append(values, value)
 		}
@@ -251,21 +251,22 @@ func (w *writer) update(ctx context.Context, tx *session, one *group.Append, at 
 	case one.KeepsOwner:
 		_, err = tx.Exec(ctx, setStatus, append(values, string(one.Standing.Status), one.ChangedAt())...)
 	default:
-		_, err = tx.Exec(ctx, setStanding, appendStanding(values, one)...)
+		_, err = tx.Exec(ctx, setStanding, append(appendStanding(values, one), journalformat.Column(one.Standing.Status, one.Types))...)
 	}
 	return err
 }
 
 const (
 	standingColumns = `status, reason, owner, executor, suspended_until, waits_for, retry_at, changed_at, format`
-	standingValues  = `?, ?, ?, ?, ?, ?, ?, ?, ?`
+	// standingValues lacks the format.
+	standingValues = `?, ?, ?, ?, ?, ?, ?, ?`
 )
 
-// appendStanding appends the values of standingColumns.
+// appendStanding appends the arguments of standingValues.
 func appendStanding(values []any, one *group.Append) []any {
 	s := one.Standing
 	return append(values,
 		string(s.Status), string(s.Reason), journalformat.OwnerColumn(s.Status), s.Owner, group.Nanoseconds(s.ExpiresAt),
-		string(s.WaitsFor), group.Nanoseconds(s.RetryAt), one.ChangedAt(), journalformat.Current,
+		string(s.WaitsFor), group.Nanoseconds(s.RetryAt), one.ChangedAt(),
 	)
 }

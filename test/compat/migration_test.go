@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -23,22 +24,15 @@ func TestMigration_KeepsRecordsAndIsNotRunByDiagnostics(t *testing.T) {
 		db.restore(previous)
 		peers := startPeers(t, "127.0.0.1:0", "token")
 		directory := configure(t, db, peers)
-		warns := func() bool {
-			command := exec.Command(binary, "check", "--stored", "runtime.yaml")
-			command.Dir = directory
-			output, _ := command.CombinedOutput()
-			t.Logf("check: %s", output)
-			return strings.Contains(string(output), "has not been migrated")
-		}
-		if !warns() || db.schemaVersion() != 4 {
-			t.Fatalf("check left schema %d, want 4 and a warning", db.schemaVersion())
-		}
 		// These commands find runtime.yaml themselves.
-		for _, args := range [][]string{{"tools", "specs/support.yaml"}, {"probe", peers.origin + "/mcp"}, {"doctor", "--model", "m"}} {
-			command := exec.Command(binary, append(args, "--scope", "acme/ann")...)
+		for _, args := range [][]string{{"check", "--stored", "runtime.yaml"}, {"tools", "specs/support.yaml"}, {"probe", peers.origin + "/mcp"}, {"doctor", "--model", "m"}} {
+			if args[0] != "check" {
+				args = append(args, "--scope", "acme/ann")
+			}
+			command := exec.Command(binary, args...)
 			command.Dir = directory
-			if output, _ := command.CombinedOutput(); !strings.Contains(string(output), "has not been migrated") || db.schemaVersion() != 4 {
-				t.Fatalf("%s left schema %d, want 4 and a warning: %s", args[0], db.schemaVersion(), output)
+			if output, _ := command.CombinedOutput(); strings.Contains(string(output), "stored policies") || db.schemaVersion() != 4 {
+				t.Fatalf("%s left schema %d, want 4 and no warning about the stored policies: %s", args[0], db.schemaVersion(), output)
 			}
 		}
 		records := column[int](db, `SELECT count(*) FROM records`)[0]
@@ -49,8 +43,64 @@ func TestMigration_KeepsRecordsAndIsNotRunByDiagnostics(t *testing.T) {
 		if got := column[int](db, `SELECT count(*) FROM records`)[0]; got != records || db.schemaVersion() != 5 {
 			t.Errorf("got %d records in schema %d, want %d in schema 5", got, db.schemaVersion(), records)
 		}
-		if warns() {
-			t.Error("check warns about a migrated store")
-		}
 	})
+}
+
+func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
+	t.Parallel()
+	binary := testenv.RuntimeBinary(t)
+	for r, schema := range map[release]int{firstRelease: 2, thirdRelease: 4, lastRelease: 5} {
+		t.Run(r.commit, func(t *testing.T) {
+			t.Parallel()
+			eachDatabase(t, func(t *testing.T, db *database) {
+				db.restore(r)
+				directory := configure(t, db, startPeers(t, "127.0.0.1:0", "token"))
+				switch {
+				case db.server == nil:
+				case r == firstRelease:
+					command := exec.CommandContext(t.Context(), binary, "runs", "ls")
+					command.Dir = directory
+					if output, err := command.CombinedOutput(); err == nil || !strings.Contains(string(output), "run `runtime migrate`") {
+						t.Errorf("runs ls on schema 2 does not name the remedy: %v: %s", err, output)
+					}
+				default:
+					readAndDecide(t, db, r, func(args ...string) string { return execute(t, directory, binary, args...) })
+				}
+				if got := db.schemaVersion(); got != schema {
+					t.Fatalf("the commands left schema %d, want %d", got, schema)
+				}
+				first, again := execute(t, directory, binary, "migrate"), execute(t, directory, binary, "migrate")
+				current := db.schemaVersion()
+				if current < 5 || again != fmt.Sprintf("the journal already has schema %d\n", current) ||
+					current > schema && first != fmt.Sprintf("migrated the journal from schema %d to %d\n", schema, current) {
+					t.Errorf("migrate left schema %d, and printed %q and %q", current, first, again)
+				}
+			})
+		})
+	}
+}
+
+// readAndDecide checks the commands on a release's store, which that release must still be able to use.
+func readAndDecide(t *testing.T, db *database, r release, run func(...string) string) {
+	waiting := column[string](db, `SELECT run_id FROM runs WHERE status = 'suspended' AND reason = 'approval' AND kind = 'agent' ORDER BY id`)
+	if len(waiting) < 2 {
+		t.Fatalf("the fixture has %d Runs that wait for an approval", len(waiting))
+	}
+	if listed := run("runs", "ls", "--json"); !strings.Contains(listed, waiting[len(waiting)-1]) {
+		t.Errorf("runs ls printed %s", listed)
+	}
+	for _, args := range [][]string{
+		{"runs", "show", waiting[0]}, {"runs", "records", waiting[0]}, {"policy", "test"}, {"admin", "tenants", "ls"}, {"schedules", "ls"},
+		{"runs", "approve", waiting[0], "--by", "ann"}, {"runs", "cancel", waiting[1], "--by", "ann"},
+	} {
+		run(args...)
+	}
+	for i, want := range []string{"running", "aborted"} {
+		if got := column[string](db, `SELECT status FROM runs WHERE run_id = '`+waiting[i]+`'`)[0]; got != want {
+			t.Errorf("run %s is %s, want %s", waiting[i], got, want)
+		}
+	}
+	if got := column[int](db, `SELECT max(format) FROM runs`)[0]; got > r.format {
+		t.Errorf("a Run has format %d, so the store's release could neither claim nor delete it", got)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 	"regexp"
 	"strings"
 	"testing"
@@ -79,7 +80,7 @@ func TestQueries_UseIndexes(t *testing.T) {
 		}
 		check(write(t, db.a, "run", 0, epoch, followUp(2), completed))
 		e, ctx := &explainer{db: db}, t.Context()
-		s := sqljournal.New(e)
+		s := sqljournal.New(e, math.MaxInt)
 		expectPlan := func(what any, index string) {
 			t.Helper()
 			// This partial index contains only the running Runs.

@@ -3,8 +3,8 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"fmt"
 
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
@@ -44,7 +44,7 @@ func migrate(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	if version > schemaVersion {
-		return fmt.Errorf("schema %d: %w", version, sqlitefile.ErrNewer)
+		return schemaversion.TooNew(sqlitefile.ErrNewer, version, schemaVersion)
 	}
 	return nil
 }

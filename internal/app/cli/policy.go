@@ -72,7 +72,7 @@ func (p *program) testPolicy(ctx context.Context, file string, options policyrep
 	if err != nil {
 		return err
 	}
-	if options.Store, err = deployed.KnownRecords(ctx); err != nil {
+	if options.Store, err = deployed.SharedRecords(ctx); err != nil {
 		return err
 	}
 	defer func() { _ = options.Store.Close() }()

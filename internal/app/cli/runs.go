@@ -21,8 +21,7 @@ func (p *program) runsCommand() *cobra.Command {
 		Use:   "runs",
 		Short: "Inspect and manage durable Runs",
 		Long: `Inspect and manage the Runs in a durable store, whichever process executes them. The
-store comes from --config, or is psych.db in this directory, or comes from runtime.yaml.
-resume and retry need a model, so their --config always defaults to runtime.yaml.
+store comes from --config, or from runtime.yaml, or is psych.db in this directory.
 
 An ID may be shortened to a prefix that only one Run has, such as run_4kq7. For its first
 sub-agent, write run_4kq7-1.
@@ -41,15 +40,18 @@ or answer. A serving process then continues the Run, or resume continues it here
 	return cmd
 }
 
-// runsDeployment returns the deployment whose store the commands for Runs use. Without --config, psych.db in this
-// directory takes precedence over runtime.yaml, so that a script does not start to delete or approve in another store.
+// runsDeployment returns the deployment whose store the commands for Runs use. Without --config, that is psych.db in this
+// directory, unless runtime.yaml names a durable store.
 func (p *program) runsDeployment(file string) (*deployment.Deployment, error) {
 	configured, err := deployment.Load(configOrDefault(file))
-	if _, missing := os.Stat(deployment.DefaultStore); file != "" || missing != nil {
+	switch _, missing := os.Stat(deployment.DefaultStore); {
+	case file != "" || missing != nil:
 		return configured, err
-	}
-	if err == nil && configured.HasStoreOtherThan(deployment.DefaultStore) {
-		p.note("using %s in this directory; for the store that %s names, add --config %[2]s", deployment.DefaultStore, scaffold.ConfigFile)
+	case err != nil:
+		p.note("using %s in this directory, because %s cannot be used: %s", deployment.DefaultStore, scaffold.ConfigFile, terminal.Printable(err.Error()))
+	case configured.HasStoreOtherThan(deployment.DefaultStore):
+		p.note("using the store that %s names, and not %s in this directory", scaffold.ConfigFile, deployment.DefaultStore)
+		return configured, nil
 	}
 	return deployment.Load("")
 }
@@ -60,7 +62,7 @@ func (p *program) withRuns(ctx context.Context, file string, do func(psych.Runs)
 	if err != nil {
 		return err
 	}
-	store, err := deployed.KnownRecords(ctx)
+	store, err := deployed.SharedRecords(ctx)
 	if err != nil {
 		return err
 	}

@@ -14,12 +14,7 @@ type openStore func(*deployment.Deployment, context.Context) (journal.Store, err
 
 // deployment reads the configuration in file, which defaults as in [configOrDefault].
 func (p *program) deployment(file string) (*deployment.Deployment, error) {
-	d, err := p.host.Load(configOrDefault(file))
-	if err != nil {
-		return nil, err
-	}
-	d.Implicit = file == ""
-	return d, nil
+	return p.host.Load(configOrDefault(file))
 }
 
 // skipsDefaultConfig reports whether a diagnostic command continues with the default settings after err, and warns if

@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
-	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -19,7 +18,11 @@ import (
 
 // Admin starts a runtime for administration, which needs no model keys, and returns its client.
 func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger) (*Runtime, admin.Client, error) {
-	records, err := d.DurableRecords(ctx)
+	open := d.DurableRecords
+	if d.Config.Store.Kind == config.Postgres {
+		open = d.SharedRecords
+	}
+	records, err := open(ctx)
 	if err != nil {
 		return nil, admin.Client{}, err
 	}
@@ -53,15 +56,13 @@ func (d *Deployment) UseStored(ctx context.Context, options *psych.Options, diag
 	if inMemory || options.Store != nil && options.Store.Durable() {
 		return func() {}, nil
 	}
-	if diagnostic && d.Implicit { // after a migration, the processes of the previous release could not restart
-		ctx = sqljournal.WithoutMigration(ctx)
+	open := d.SharedRecords
+	if diagnostic {
+		open = d.UnmigratedRecords
 	}
 	var store journal.Store
-	switch store, err = d.KnownRecords(ctx); {
-	case errors.Is(err, fs.ErrNotExist) && d.Config.Store.Kind != config.Postgres:
-		return func() {}, nil
-	case errors.Is(err, sqljournal.ErrNeedsMigration) && diagnostic:
-		options.Logger.Warn("stored policies and secrets do not apply, because " + sqljournal.ErrNeedsMigration.Error() + "; `runtime serve` migrates it")
+	switch store, err = open(ctx); {
+	case errors.Is(err, fs.ErrNotExist) && d.Config.Store.Kind != config.Postgres, isEmpty(err):
 		return func() {}, nil
 	case err != nil && diagnostic && ctx.Err() == nil:
 		options.Logger.Warn("cannot open the store; stored policies and secrets do not apply", zap.Error(err))

@@ -24,8 +24,6 @@ type Deployment struct {
 	file   string
 	Config config.Config
 	Host   Host
-	// Implicit means that the user did not name the configuration. A diagnostic command then does not migrate the store.
-	Implicit bool
 	// secrets resolves credentials. It is nil if no source is configured.
 	secrets secret.Resolver
 	// secretsFile is the file resolver in secrets, or nil.

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -72,18 +73,54 @@ func (d *Deployment) DurableRecords(ctx context.Context) (journal.Store, error) 
 	return openRecords(ctx, store)
 }
 
-// KnownRecords opens a durable journal, but does not create a SQLite file.
-func (d *Deployment) KnownRecords(ctx context.Context) (journal.Store, error) {
+// existing returns the configuration of the durable journal. It fails with [fs.ErrNotExist] if that is a missing file.
+func (d *Deployment) existing() (config.Store, error) {
 	store, err := d.durable()
+	if err == nil && store.Kind == config.SQLite {
+		if _, err := os.Stat(store.Path); errors.Is(err, fs.ErrNotExist) {
+			return store, invalid(fmt.Sprintf("there are no runs yet: %s does not exist", store.Path), err)
+		}
+	}
+	return store, err
+}
+
+// KnownRecords opens a durable journal to execute its Runs, but does not create a SQLite file.
+func (d *Deployment) KnownRecords(ctx context.Context) (journal.Store, error) {
+	store, err := d.existing()
 	if err != nil {
 		return nil, err
 	}
-	if store.Kind == config.SQLite {
-		if _, err := os.Stat(store.Path); errors.Is(err, fs.ErrNotExist) {
-			return nil, invalid(fmt.Sprintf("there are no runs yet: %s does not exist", store.Path), err)
+	return openRecords(ctx, store)
+}
+
+// UnmigratedRecords opens a durable journal, and never creates or migrates it. It fails with [schemaversion.TooOld] if the
+// journal has no tables or very old ones.
+func (d *Deployment) UnmigratedRecords(ctx context.Context) (journal.Store, error) {
+	switch store, err := d.existing(); {
+	case err != nil:
+		return nil, err
+	case store.Kind == config.Postgres:
+		return postgres.OpenExisting(ctx, store.URL)
+	default:
+		return journalsqlite.OpenExisting(ctx, store.Path)
+	}
+}
+
+// SharedRecords is [Deployment.KnownRecords] for a command that executes no Runs. It does not migrate PostgreSQL, after
+// which the nodes of the previous release could not restart. It does create the tables in an empty database.
+func (d *Deployment) SharedRecords(ctx context.Context) (journal.Store, error) {
+	if d.Config.Store.Kind == config.Postgres {
+		if store, err := d.UnmigratedRecords(ctx); !isEmpty(err) {
+			return store, err
 		}
 	}
-	return openRecords(ctx, store)
+	return d.KnownRecords(ctx)
+}
+
+// isEmpty reports whether [Deployment.UnmigratedRecords] failed because the journal has no tables.
+func isEmpty(err error) bool {
+	old, ok := errors.AsType[*schemaversion.TooOld](err)
+	return ok && old.Stored == 0
 }
 
 // ReserveSpace sets disk space aside for deletions from the SQLite stores, and returns warnings.

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -27,10 +27,8 @@ type stored struct {
 // checkStore returns what the deployment has stored. A store that cannot be read is an error only if connect is set.
 func (c *checker) checkStore(ctx context.Context, d *deployment.Deployment, connect bool) stored {
 	found, err := readStored(ctx, d, connect)
-	switch {
-	case errors.Is(err, sqljournal.ErrNeedsMigration):
-		c.warn("the stored policies were not checked, because %v; `runtime serve` migrates it", sqljournal.ErrNeedsMigration)
-	case err != nil && connect:
+	switch _, tooOld := errors.AsType[*schemaversion.TooOld](err); {
+	case err != nil && connect && !tooOld:
 		c.Results = append(c.Results, Result{Err: fmt.Errorf("cannot read the stored policies: %w", err)})
 	case err != nil:
 		c.warn("the stored policies were not checked: %v", err)
@@ -46,7 +44,7 @@ func readStored(ctx context.Context, d *deployment.Deployment, connect bool) (st
 	if kind == config.Memory && !d.Config.StoreUnnamed || kind == config.Postgres && !connect {
 		return found, nil
 	}
-	store, err := d.KnownRecords(sqljournal.WithoutMigration(ctx))
+	store, err := d.UnmigratedRecords(ctx)
 	if errors.Is(err, fs.ErrNotExist) && kind != config.Postgres {
 		return found, nil
 	} else if err != nil {

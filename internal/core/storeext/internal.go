@@ -9,6 +9,8 @@ import "context"
 //  2. Implement it once for SQLite and PostgreSQL, on the type internal of package sqljournal.
 //  3. If the fallback is wrong for the memory store, implement it on the type internal of that package too.
 type Internal interface {
+	// SchemaVersion returns the version of a SQL store's tables, which is old if it was opened without a migration.
+	SchemaVersion() int
 	// CollectGarbage deletes the documents that nothing references.
 	CollectGarbage(ctx context.Context) error
 	// Rebuild removes the copies of deleted data from a SQLite file, and ClearLog from its write-ahead log.
@@ -19,6 +21,9 @@ type Internal interface {
 // NoInternal is the [Internal] of a custom store. A method succeeds if having no data is a correct result, and otherwise
 // fails with [Unsupported].
 type NoInternal struct{}
+
+// SchemaVersion returns 0.
+func (NoInternal) SchemaVersion() int { return 0 }
 
 // CollectGarbage does nothing.
 func (NoInternal) CollectGarbage(context.Context) error { return nil }

@@ -1,6 +1,11 @@
 package journalformat
 
-import "github.com/psych-systems/psych-go/journal"
+import (
+	"strconv"
+	"strings"
+
+	"github.com/psych-systems/psych-go/journal"
+)
 
 // Format 1 predates the format column of the runs table, so its Orphans query cannot
 // filter on it. Newer versions therefore set the two columns that the query does read:
@@ -21,4 +26,20 @@ func OwnerColumn(status journal.Status) string {
 		return ""
 	}
 	return placeholder
+}
+
+// Column returns the least value of the format column after an append that changes a Run's owner, given the results of
+// [Tag] for its records. An append that finishes the Run needs only the format of those records. For example, a Run of
+// the previous release that this version has only cancelled can still be deleted by that release.
+func Column(status journal.Status, tags []string) int {
+	if !status.Ended() {
+		return Current
+	}
+	format := 1
+	for _, tag := range tags {
+		_, number, _ := strings.Cut(tag, "@")
+		tagged, _ := strconv.Atoi(number) // format 1 has no number
+		format = max(format, tagged)
+	}
+	return format
 }

@@ -29,15 +29,17 @@ const (
 
 // backlog is a table of Runs that an older version wrote, and the function that indexes one and removes it from there.
 type backlog struct {
+	// schema is the version that added the table.
+	schema       int
 	selectOldest string
 	index        func(s *Store, ctx context.Context, tx Tx, id int64) error
 }
 
 var (
 	// unindexed holds the Runs that lack what schema 4 derives, which conversations and deletion need.
-	unindexed = backlog{selectUnindexed, (*Store).reindex}
+	unindexed = backlog{4, selectUnindexed, (*Store).reindex}
 	// undetailed holds the Runs that lack what schema 5 derives: their tools, turns and answers.
-	undetailed = backlog{selectUndetailed, (*Store).addDetails}
+	undetailed = backlog{5, selectUndetailed, (*Store).addDetails}
 )
 
 // size counts the Runs of a backlog, up to limit.
@@ -56,7 +58,7 @@ type Backfill struct {
 // that need the index finish this work themselves, and report its errors.
 func StartBackfill(ctx context.Context, s *Store) *Backfill {
 	backlogs := slices.DeleteFunc([]backlog{unindexed, undetailed}, func(b backlog) bool {
-		size, _ := b.size(ctx, s.db, 1)
+		size, _ := b.size(ctx, s.since(b.schema), 1)
 		return size == 0
 	})
 	if len(backlogs) == 0 {

@@ -28,7 +28,7 @@ func StartValues(started *journal.RunStarted) [6]string {
 
 // IndexStatements returns the statements that index appends for search, and count their files. They must run after
 // the records are written.
-func IndexStatements(d Dialect, appends []*group.Append) []Statement {
+func IndexStatements(s *Store, appends []*group.Append) []Statement {
 	var statements []Statement
 	var rows detailRows
 	for _, one := range appends {
@@ -45,7 +45,10 @@ func IndexStatements(d Dialect, appends []*group.Append) []Statement {
 			})
 		}
 	}
-	return append(statements, rows.statements(d)...)
+	if s.schema < 5 {
+		rows.endings = nil // the migration queues every Run for addDetails
+	}
+	return append(statements, rows.statements(s.db.Dialect())...)
 }
 
 // Roots returns the digests of a record's top-level documents: those that none of the record's other documents

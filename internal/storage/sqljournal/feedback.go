@@ -91,7 +91,7 @@ func (s *Store) RunFeedback(ctx context.Context, runID string) ([]journal.Feedba
 	if !Storable(runID) {
 		return nil, nil
 	}
-	return Select(ctx, s.db, func(row Row) (journal.Feedback, error) { return scanFeedback(row, new(int64)) },
+	return Select(ctx, s.since(5), func(row Row) (journal.Feedback, error) { return scanFeedback(row, new(int64)) },
 		selectFeedback+` AND given.run = (SELECT id FROM psych_journal.runs WHERE run_id = $1) ORDER BY at, given.tenant, given.principal`, runID)
 }
 
@@ -113,7 +113,7 @@ func (s *Store) FeedbackBy(ctx context.Context, by messages.Scope, page string, 
 	number, principal, _ := strings.Cut(page, " ")
 	id, _ := strconv.ParseInt(number, 10, 64) // the first page starts after 0
 	q.where(`(given.principal, given.run) > (` + q.bind(principal) + `, ` + q.bind(id) + `)`)
-	found, err = Select(ctx, s.db, func(row Row) (journal.Feedback, error) { return scanFeedback(row, &id) },
+	found, err = Select(ctx, s.since(5), func(row Row) (journal.Feedback, error) { return scanFeedback(row, &id) },
 		selectFeedback+` AND (`+foreign+`) AND `+strings.Join(q.conditions, " AND ")+
 			` ORDER BY given.principal, given.run LIMIT `+q.bind(int64(max(limit, 0))), q.args...)
 	if len(found) > 0 && len(found) == limit {

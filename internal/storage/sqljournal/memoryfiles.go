@@ -49,7 +49,7 @@ func scanMemoryFile(row Row) (file journal.MemoryFile, err error) {
 
 // MemoryFile implements [journal.MemoryStore].
 func (s *Store) MemoryFile(ctx context.Context, key journal.MemoryKey) (*journal.MemoryFile, error) {
-	found, err := Select(forTenant(ctx, key.Scope.Tenant), s.db, scanMemoryFile,
+	found, err := Select(forTenant(ctx, key.Scope.Tenant), s.since(5), scanMemoryFile,
 		HintIndexed+`SELECT `+memoryColumns+`, content`+ofMemoryKey, memoryKeyArgs(key)...)
 	if len(found) == 0 {
 		return nil, err
@@ -63,7 +63,7 @@ func (s *Store) MemoryFiles(ctx context.Context, query journal.MemoryQuery) ([]j
 	if !query.WholeTenant {
 		where = `principal = $2`
 	}
-	return Select(forTenant(ctx, query.Scope.Tenant), s.db, scanMemoryFile, `SELECT `+memoryColumns+`, CAST(NULL AS `+s.db.Dialect().Pick("BLOB", "BYTEA")+`)
+	return Select(forTenant(ctx, query.Scope.Tenant), s.since(5), scanMemoryFile, `SELECT `+memoryColumns+`, CAST(NULL AS `+s.db.Dialect().Pick("BLOB", "BYTEA")+`)
 		FROM psych_journal.memory_files WHERE tenant = $1 AND `+where+` AND ($3 = '' OR name = $3) AND substr(path, 1, length($4)) = $4
 		AND (principal, name, path) > ($5, $6, $7) ORDER BY principal, name, path LIMIT $8`,
 		query.Scope.Tenant, query.Scope.Principal, query.Name, query.Prefix, query.After.Scope.Principal, query.After.Name, query.After.Path, query.Limit)
@@ -71,7 +71,7 @@ func (s *Store) MemoryFiles(ctx context.Context, query journal.MemoryQuery) ([]j
 
 // MemoryUsage implements [journal.MemoryStore].
 func (s *Store) MemoryUsage(ctx context.Context, scope messages.Scope) (files int, bytes int64, err error) {
-	err = s.db.Read(forTenant(ctx, scope.Tenant), func(ctx context.Context, q Querier) error {
+	err = s.since(5).Read(forTenant(ctx, scope.Tenant), func(ctx context.Context, q Querier) error {
 		return q.Query(ctx, func(row Row) error { return row.Scan(&files, &bytes) }, `SELECT count(*), CAST(coalesce(sum(size), 0) AS BIGINT)
 			FROM psych_journal.memory_files WHERE tenant = $1 AND principal = $2 AND size >= 0`, scope.Tenant, scope.Principal)
 	})

@@ -41,7 +41,7 @@ func mayScan(f journal.Filter) bool {
 
 // selectPage returns the newest matches of q, which was built from filter.
 func selectPage[T any](ctx context.Context, s *Store, filter journal.Filter, q *runQuery, scan func(Row) (T, error)) ([]T, error) {
-	query := q.page(runInfoColumns, "DESC")
+	query := q.page(s.runInfoColumns(), "DESC")
 	if mayScan(filter) {
 		return selectLimited(ctx, s, filter.Tenant, scan, query, q.args...)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -67,7 +68,7 @@ func TestSearch_LimitsConnectionsAndTime(t *testing.T) {
 		"backfill":     {&slowDB{backlog: true, write: time.Hour}, 20, 1, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := New(test.db)
+			s := New(test.db, math.MaxInt)
 			var searches sync.WaitGroup
 			var timedOut atomic.Int32
 			for i := range int32(20) {
@@ -92,7 +93,7 @@ func TestSearch_LimitsConnectionsAndTime(t *testing.T) {
 
 func TestSearch_BacklogOfOneTenantDelaysNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(&slowDB{read: time.Millisecond})
+		s := New(&slowDB{read: time.Millisecond}, math.MaxInt)
 		search := func(tenant string) {
 			if _, err := s.Search(t.Context(), journal.Filter{Query: journal.Query{Tenant: tenant}, Text: "x"}); err != nil {
 				t.Error(err)
@@ -117,7 +118,7 @@ func TestSearch_BacklogOfOneTenantDelaysNoOther(t *testing.T) {
 func TestBackfill_FailureIsRetriedAndDoesNotFailListings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &slowDB{backlog: true, writeErr: errors.New("the disk is full")}
-		s := New(db)
+		s := New(db, math.MaxInt)
 		defer StartBackfill(t.Context(), s).Stop()
 		time.Sleep(backfillRetry * 5 / 2)
 		if attempts := db.written.Load(); attempts != 3 {
@@ -145,7 +146,7 @@ func (d *unevenDB) Read(ctx context.Context, read func(context.Context, Querier)
 func TestConversations_DoNotWaitForSlowQueriesOfOthers(t *testing.T) {
 	for text, want := range map[string]time.Duration{"x": 0, "": listingTimeout} {
 		synctest.Test(t, func(t *testing.T) {
-			s := New(&unevenDB{slowDB{read: 15 * time.Second}})
+			s := New(&unevenDB{slowDB{read: 15 * time.Second}}, math.MaxInt)
 			list := func(tenant, text string) {
 				if _, err := s.Conversations(t.Context(), journal.Filter{Query: journal.Query{Tenant: tenant}, Text: text}); err != nil {
 					t.Errorf("%s: %v", tenant, err)

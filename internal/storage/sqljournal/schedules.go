@@ -83,7 +83,7 @@ func (s *Store) Schedule(ctx context.Context, id string) (*journal.StoredSchedul
 	if !Storable(id) {
 		return nil, nil
 	}
-	found, err := Select(ctx, s.db, scanSchedule, HintIndexed+selectSchedules+` WHERE id = $1`, id)
+	found, err := Select(ctx, s.since(5), scanSchedule, HintIndexed+selectSchedules+` WHERE id = $1`, id)
 	if len(found) == 0 {
 		return nil, err
 	}
@@ -95,19 +95,19 @@ func (s *Store) Schedules(ctx context.Context, scope messages.Scope, after strin
 	if !Storable(scope.Tenant) || !Storable(scope.Principal) || !Storable(after) {
 		return nil, nil
 	}
-	return Select(forTenant(ctx, scope.Tenant), s.db, scanSchedule, selectSchedules+ofOwner(scope)+` AND id > $3 ORDER BY id LIMIT $4`,
+	return Select(forTenant(ctx, scope.Tenant), s.since(5), scanSchedule, selectSchedules+ofOwner(scope)+` AND id > $3 ORDER BY id LIMIT $4`,
 		scope.Tenant, scope.Principal, after, limit)
 }
 
 // DueTenants implements [journal.ScheduleStore].
 func (s *Store) DueTenants(ctx context.Context, now time.Time) ([]string, error) {
-	return Select(ctx, s.db, Value[string],
+	return Select(ctx, s.since(5), Value[string],
 		`SELECT DISTINCT tenant FROM psych_journal.schedules`+s.db.Dialect().indexedBy("schedules_due")+` WHERE due_at <= $1`, now.UnixMilli())
 }
 
 // DueSchedules implements [journal.ScheduleStore].
 func (s *Store) DueSchedules(ctx context.Context, tenant string, now time.Time, limit int) ([]string, error) {
-	return Select(forTenant(ctx, tenant), s.db, Value[string], `SELECT id FROM psych_journal.schedules`+s.db.Dialect().indexedBy("schedules_due_in_tenant")+`
+	return Select(forTenant(ctx, tenant), s.since(5), Value[string], `SELECT id FROM psych_journal.schedules`+s.db.Dialect().indexedBy("schedules_due_in_tenant")+`
 		WHERE tenant = $1 AND due_at <= $2 ORDER BY due_at LIMIT $3`, tenant, now.UnixMilli(), limit)
 }
 

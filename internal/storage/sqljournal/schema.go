@@ -3,7 +3,6 @@ package sqljournal
 import (
 	"context"
 	"embed"
-	"errors"
 	"fmt"
 	"io/fs"
 	"path"
@@ -22,18 +21,22 @@ var (
 	)
 )
 
-// ErrNeedsMigration is wrapped by the error of a store that was opened [WithoutMigration] and has an older schema.
-var ErrNeedsMigration = errors.New("the store has not been migrated to this version's schema")
+// OldestSchema is the oldest schema on which Runs can be read and decided without a migration. Statements that do so
+// must use [Store.since], or check Store.schema, for the tables and columns of a later one.
+const OldestSchema = 4
 
-type withoutMigrationKey struct{}
-
-// WithoutMigration returns a context with which opening a SQL journal fails rather than change its schema.
-func WithoutMigration(ctx context.Context) context.Context {
-	return context.WithValue(ctx, withoutMigrationKey{}, true)
+// since returns the database for a query of tables that a schema version added. If the store is older, it has no such data,
+// and the query returns no rows.
+func (s *Store) since(schema int) DB {
+	if s.schema < schema {
+		return withoutRows{s.db}
+	}
+	return s.db
 }
 
-// MayMigrate reports whether ctx allows a migration.
-func MayMigrate(ctx context.Context) bool { return ctx.Value(withoutMigrationKey{}) == nil }
+type withoutRows struct{ DB }
+
+func (withoutRows) Read(context.Context, func(context.Context, Querier) error) error { return nil }
 
 // Schema returns the shared part of the migration to a schema version. For version 5, that is the files of
 // schema5 in name order. Versions before 4 have none.

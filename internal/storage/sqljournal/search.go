@@ -16,9 +16,8 @@ var _ journal.Searcher = (*Store)(nil)
 const (
 	summaryColumns = `run_id, tenant, principal, spec, version, status, reason, ` +
 		journalformat.ExpiresAt + `, ` + journalformat.Owner + `, started_at, changed_at, waits_for, retry_at`
-	runInfoColumns = summaryColumns + `, kind, ` + conversationID + `, client, preview, metadata, tokens, cost, outcome, call_error, run_error, ` +
-		positiveFeedback + `, ` + negativeFeedback + `, ` + isDraft
-	isDraft = `coalesce((SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = '` + draftLabel + `'), FALSE)`
+	derivedColumns = `, kind, ` + conversationID + `, client, preview, metadata, tokens, cost, outcome, call_error, run_error, `
+	isDraft        = `coalesce((SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = '` + draftLabel + `'), FALSE)`
 	// isFailure is [runindex.Failed] in SQL.
 	isFailure = `(runs.status = 'failed' OR runs.kind = 'gateway' AND runs.outcome NOT IN ('', 'ok'))`
 
@@ -26,6 +25,14 @@ const (
 	// truncatedMS truncates the column ms, which keeps the result of a query that groups by it small.
 	truncatedMS = `ms - ms % CASE WHEN ms < 100 THEN 1 WHEN ms < 1000 THEN 10 WHEN ms < 10000 THEN 100 WHEN ms < 100000 THEN 1000 ELSE 10000 END`
 )
+
+// runInfoColumns returns the columns of scanRunInfo.
+func (s *Store) runInfoColumns() string {
+	if s.schema < 5 {
+		return summaryColumns + derivedColumns + `0, 0, FALSE`
+	}
+	return summaryColumns + derivedColumns + positiveFeedback + `, ` + negativeFeedback + `, ` + isDraft
+}
 
 // Runs implements [journal.Store.Runs].
 func Runs(ctx context.Context, s *Store, query journal.Query) ([]journal.Summary, error) {
@@ -68,7 +75,7 @@ func (s *Store) searchIfIndexed(ctx context.Context, filter journal.Filter) (fou
 		complete = false
 		return nil
 	}}
-	search := Query{Statement{q.page(runInfoColumns, "DESC"), q.args}, func(row Row) error {
+	search := Query{Statement{q.page(s.runInfoColumns(), "DESC"), q.args}, func(row Row) error {
 		info, err := scanRunInfo(row)
 		found = append(found, info)
 		return err
@@ -132,7 +139,7 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 		found, err = Select(ctx, s.db, func(row Row) (journal.Conversation, error) {
 			latest, err := scanRunInfo(row)
 			return runindex.Conversation(latest), err
-		}, q.page(runInfoColumns, "DESC"), q.args...)
+		}, q.page(s.runInfoColumns(), "DESC"), q.args...)
 		if len(found) == 0 {
 			return err
 		}

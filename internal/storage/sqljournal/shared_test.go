@@ -3,6 +3,7 @@ package sqljournal
 import (
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,7 +33,7 @@ func TestShared_TenantLeavesConnectionsToOthers(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			db := &slowDB{read: time.Second, write: time.Second}
-			s := New(share(db))
+			s := New(share(db), math.MaxInt)
 			var noisy sync.WaitGroup
 			defer noisy.Wait()
 			for range 100 {
@@ -54,7 +55,7 @@ func TestShared_TenantLeavesConnectionsToOthers(t *testing.T) {
 
 func TestShared_SlowCountDelaysNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(Shared{DB: &slowDB{read: time.Second}, Reads: connshare.New(2).Do})
+		s := New(Shared{DB: &slowDB{read: time.Second}, Reads: connshare.New(2).Do}, math.MaxInt)
 		for _, tenant := range []string{"", "large"} {
 			var counting sync.WaitGroup
 			counting.Go(func() { _, _ = s.CountStored(t.Context(), inventory.DefinitionQuota.Name, "large", 1) })

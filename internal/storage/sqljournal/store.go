@@ -14,6 +14,8 @@ type Store struct {
 	provider
 
 	db DB
+	// schema is the version of the tables when they were opened.
+	schema int
 	// scans limits the queries whose cost grows with the store.
 	scans *fair.Semaphore
 	// listings limits the indexed queries that read every Run of their conversations.
@@ -33,13 +35,15 @@ type (
 // internal implements [storeext.Internal]. Unlike those of Store, its methods are no public API.
 type internal struct{ *Store }
 
+func (s internal) SchemaVersion() int { return s.schema }
+
 // Identify records which journal store embeds s; see [storeext.EmbedsBuiltIn]. Call it before the store is shared.
 func Identify(s *Store, store journal.Store) { s.identity = storeext.IdentityOf(store) }
 
-// New returns the Store of a migrated database.
-func New(db DB) *Store {
+// New returns the Store of a database with the given schema version.
+func New(db DB, schema int) *Store {
 	s := &Store{
-		db: db, scans: fair.New(fair.Limits{Total: maxScans, PerTenant: 1}), backfilling: fair.New(fair.Limits{Total: 1}),
+		db: db, schema: schema, scans: fair.New(fair.Limits{Total: maxScans, PerTenant: 1}), backfilling: fair.New(fair.Limits{Total: 1}),
 		listings:    fair.New(fair.Limits{Total: maxListings, PerTenant: 1}),
 		definitions: definitionScan{lock: fair.New(fair.Limits{Total: 1})},
 	}

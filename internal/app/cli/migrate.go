@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+)
+
+func (p *program) migrateCommand() *cobra.Command {
+	var common commonFlags
+	cmd := &cobra.Command{
+		Use:   "migrate",
+		Short: "Create or upgrade the tables of the stores",
+		Long: `Create or upgrade the tables of the journal, the token store and cluster membership.
+It changes nothing if they are up to date, and needs no model key or token key.
+
+A migration cannot be undone, so back up first. Processes of the previous release keep
+running, but cannot start again. See docs/guides/upgrading.md.
+
+Commands that execute Runs, such as serve and run, also migrate. On PostgreSQL, no other
+command does.`,
+		Example: "  runtime migrate --config runtime.yaml",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			d, err := p.deployment(common.config)
+			if err != nil {
+				return err
+			}
+			switch from, to, err := d.Migrate(cmd.Context()); {
+			case err != nil:
+				return err
+			case from == 0:
+				fmt.Fprintf(p.out, "created the journal with schema %d\n", to)
+			case from == to:
+				fmt.Fprintf(p.out, "the journal already has schema %d\n", to)
+			default:
+				fmt.Fprintf(p.out, "migrated the journal from schema %d to %d\n", from, to)
+			}
+			return nil
+		},
+	}
+	common.configFlag(cmd)
+	return cmd
+}
