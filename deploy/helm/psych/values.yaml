@@ -19,6 +19,8 @@ cluster:
   # false runs one node on SQLite. true runs several on PostgreSQL. An upgrade cannot change this.
   enabled: false
   replicas: 3
+  # An upgrade leaves the pods below this number as they are. With 2, it replaces only psych-2.
+  partition: 0
   domain: cluster.local
   # A Secret with ca.pem, and POD.pem and POD-key.pem for each pod. If empty, the chart issues them.
   tlsSecret: ""
@@ -33,6 +35,8 @@ persistence:
 service:
   type: ClusterIP
   port: 8080
+  # If set to the value of image, the Service skips the pods that still run another image.
+  onlyImage: ""
   annotations: {}
 
 # How long a terminating pod keeps accepting requests while load balancers remove it.

@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -20,6 +23,7 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 		`{}`: "set image",
 		`{image: psych, cluster: {enable: true}}`:                "enable",
 		`{image: psych, cluster: {replicas: 0}}`:                 "replicas",
+		`{image: "psych:2", service: {onlyImage: "psych:1"}}`:    "would lose all pods",
 		`{image: psych, config: {serve: {drain: 5m}}}`:           "set drainSeconds",
 		`{image: psych, securityContext: {procMount: Unmasked}}`: "requires hostUsers",
 
@@ -57,6 +61,35 @@ func TestChart_RendersDocumentedValuesWithUserCertificates(t *testing.T) {
 		if got := objects[want.object].Get(want.path).String(); got != want.value {
 			t.Errorf("%+v: got %q", want, got)
 		}
+	}
+}
+
+func TestChart_FollowsDocumentedUpgrade(t *testing.T) {
+	t.Parallel()
+	guide := harness.ReadFile(t, "docs/guides/kubernetes.md")
+	values := harness.Fenced(guide, "yaml values")[0] + "\ncluster: {enabled: true}"
+	old := render(t, values)["StatefulSet/psych"].Get("spec.template")
+	var steps, templates []string
+	for command := range strings.Lines(strings.TrimSpace(harness.Fenced(guide, "sh upgrade")[0])) {
+		_, flags, _ := strings.Cut(command, "--wait")
+		objects := render(t, values, strings.Fields(flags)...)
+		set := objects["StatefulSet/psych"].Get("spec")
+		selects := func(pod gjson.Result) bool {
+			for label, value := range objects["Service/psych"].Get("spec.selector").Map() {
+				if pod.Get("metadata.labels").Map()[label].Str != value.Str {
+					return false
+				}
+			}
+			return true
+		}
+		steps = append(steps, fmt.Sprintf("keep %s old %t new %t", set.Get("updateStrategy.rollingUpdate.partition"), selects(old), selects(set.Get("template"))))
+		templates = append(templates, set.Get("template").Raw)
+	}
+	if want := []string{"keep 2 old true new true", "keep 0 old false new true", "keep 0 old true new true"}; !slices.Equal(steps, want) {
+		t.Errorf("the steps are %q, want %q", steps, want)
+	}
+	if len(slices.Compact(templates)) != 1 {
+		t.Error("a later step changes the pod, and so restarts the only new one")
 	}
 }
 

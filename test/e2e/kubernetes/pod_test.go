@@ -45,12 +45,12 @@ func helm(t *testing.T, values string, args ...string) (string, error) {
 type manifests map[string]gjson.Result
 
 // render lints the chart and returns its objects.
-func render(t *testing.T, values string) manifests {
+func render(t *testing.T, values string, flags ...string) manifests {
 	t.Helper()
 	if out, err := helm(t, values, "lint", "--strict"); err != nil {
 		t.Fatal(out)
 	}
-	out, err := helm(t, values, "template", "psych")
+	out, err := helm(t, values, append([]string{"template", "psych"}, flags...)...)
 	if err != nil {
 		t.Fatal(out)
 	}

@@ -8,6 +8,11 @@ app.kubernetes.io/name: psych
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{/* Identifies a pod's image. A label cannot hold the image's name. */}}
+{{- define "psych.imageLabel" -}}
+psych-image: {{ .Values.image | sha256sum | trunc 16 | quote }}
+{{- end }}
+
 {{- define "psych.metadata" -}}
 namespace: {{ .Release.Namespace | quote }}
 labels:

@@ -8,6 +8,12 @@ spec:
   type: {{ .Values.service.type }}
   selector:
     {{- include "psych.selector" . | nindent 4 }}
+    {{- with .Values.service.onlyImage }}
+    {{- if ne . $.Values.image }}
+    {{- fail (printf "service.onlyImage is %s, but image is %s, so the Service would lose all pods; set service.onlyImage=\"\" until a pod with the new image is ready" . $.Values.image) }}
+    {{- end }}
+    {{- include "psych.imageLabel" $ | nindent 4 }}
+    {{- end }}
   ports:
     - {name: http, port: {{ .Values.service.port }}, targetPort: http}
 ---

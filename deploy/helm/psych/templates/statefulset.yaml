@@ -11,6 +11,9 @@ spec:
   replicas: {{ ternary .Values.cluster.replicas 1 $cluster }}
   # An unready pod must not keep the others from starting. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: {partition: {{ ternary (int .Values.cluster.partition) 0 $cluster }}}
   selector:
     matchLabels:
       {{- include "psych.selector" . | nindent 6 }}
@@ -18,6 +21,7 @@ spec:
     metadata:
       labels:
         {{- include "psych.selector" . | nindent 8 }}
+        {{- include "psych.imageLabel" . | nindent 8 }}
       annotations:
         checksum/config: {{ include (print .Template.BasePath "/configmaps.yaml") . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
