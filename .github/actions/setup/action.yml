@@ -1,0 +1,18 @@
+name: Set up
+description: Installs Go, Node.js and micromamba. The make targets install everything else.
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@v6
+      with:
+        go-version: 1.26.x
+        check-latest: true
+    - uses: actions/setup-node@v6
+      with:
+        node-version: 24
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
+    # In a container, the checkout belongs to another user.
+    - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      shell: bash
