@@ -5,32 +5,43 @@ SHELL := bash
 MAKEFLAGS += --no-print-directory
 export PATH := $(PATH):$(CURDIR)/.cache/bin
 
-# The linter and buf are pinned in separate modules. Each checkout has its own lint cache,
-# because the linter confuses checkouts that share one.
-LINT := GOLANGCI_LINT_CACHE=$(CURDIR)/.cache/golangci-lint go tool -modfile=$(CURDIR)/tools/lint/go.mod golangci-lint
-BUF := go tool -modfile=tools/proto/go.mod buf
+# Tests, the linter and releases compile with the same flags, so they share the build cache. -trimpath also
+# shares it between checkouts, and with the unchanged packages of an old release.
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -tags=grpcnotrace
+export CGO_ENABLED := 0
 
-# Most tests wait on sockets and timers, so the quick tier runs more packages than there are
-# cores. With the race detector, that would starve them. The lint target runs vet.
+# Each checkout has its own lint cache, because the linter confuses checkouts that share one.
+LINT := GOLANGCI_LINT_CACHE=$(CURDIR)/.cache/golangci-lint $(CURDIR)/tools/pinned golangci-lint
+
 CORES := $(shell getconf _NPROCESSORS_ONLN)
-PACKAGES ?= ./...
 GOTEST := go test -vet=off $(TESTFLAGS)
 # SQLite is translated C that manages its own memory, and instrumenting it nearly doubles the cost of its tests.
 # The other modernc packages stay instrumented: they instantiate generic types such as sync.Map, the linker
 # shares those instances with all packages, and an uninstrumented one causes false reports.
 RACEFLAGS := -race -gcflags='modernc.org/...=-d=checkptr=0' -gcflags='modernc.org/sqlite/lib=-race=false -d=checkptr=0'
-RACETEST := GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACEFLAGS) -parallel 4 -timeout 30m
 # In these packages, the tests mostly compute or run other programs, so the race detector would
-# cost minutes and find little. test-all runs them without it.
+# cost minutes and find little. test-slow runs them without it.
 NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./sandbox/... ./mcptest/oidcprovider ./mcptest/typescript \
 	./internal/base/schemacheck ./internal/llm/imagescale ./test/compat ./test/conformance ./test/interop ./test/repo \
 	./test/scale ./test/storage ./test/e2e/eval ./test/e2e/inputs ./test/e2e/kubernetes ./test/e2e/policy
+# These packages have their own targets, and no test that runs without them.
+OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
+except = $$(comm -23 <(go list ./... | sort) <(go list $(1) | sort))
+
+# ALL=1 makes "make test" a stage of test-all. It then leaves out the packages that test-slow runs in full, and adds
+# the tests that are too slow for the race detector.
+ifdef ALL
+test: export PSYCH_COMPUTING := 1
+test: PACKAGES ?= $(call except,$(NO_RACE) $(OWN_TARGET))
+else
+test: PACKAGES ?= $(call except,$(OWN_TARGET))
+endif
 test test-race test-slow static: export GOGC ?= 400
 # Most property test cases run without the race detector, where they are much cheaper.
 # -short divides the number by five.
 test: export RAPID_CHECKS ?= 375
-test-race test-slow: export RAPID_CHECKS ?= 25
-test-slow: export PSYCH_SLOW_TIER := 1
+test-slow: export RAPID_CHECKS ?= 75
+test-race: export RAPID_CHECKS ?= 25
 
 .PHONY: help
 help: ## list the targets
@@ -48,35 +59,45 @@ demo: build ## run two tenants' agents against a local MCP server
 dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORMS=linux/amd64)
 	@go run ./tools/dist -version '$(VERSION)' -out '$(or $(DIST),dist)' $(PLATFORMS)
 
+# Most tests wait on sockets and timers, so more packages run than there are cores. The tag "quick" leaves out the
+# tests that import the OpenAI and Anthropic SDKs, which take almost as long to compile as all other dependencies.
 .PHONY: test
-test: ## run the tests that need only Go (PACKAGES=./spec, TESTFLAGS=-v)
-	$(GOTEST) -short -p $$(($(CORES) + 2)) -parallel 8 $(PACKAGES)
+test: ## run the quick tests, which need only Go (PACKAGES=./spec, TESTFLAGS=-v)
+	$(GOTEST) -tags=grpcnotrace,quick$(TAGS) -short -p $$(($(CORES) + 2)) -parallel 8 $(PACKAGES)
+ifndef ALL
 	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, Kubernetes, a model server, a browser, bwrap or root.'
 	@echo '"make test TESTFLAGS=-v" names each one; "make test-all" runs them.'
+endif
 
 .PHONY: test-jitter
 test-jitter: ## run "make test" with random delays in the actors' jobs, to find assumptions about their order
-	@$(MAKE) test TESTFLAGS='-tags jitter -count=1 $(TESTFLAGS)'
+	@$(MAKE) test TAGS=,jitter TESTFLAGS='-count=1 $(TESTFLAGS)'
 
-# The cluster test mostly waits for leases to expire, so the static checks and the Kubernetes test
-# run beside it, at a lower priority. The two tests have separate network namespaces.
+# The cluster test mostly waits for leases to expire, so the static checks run beside it, at a lower priority.
 .PHONY: test-all
-test-all: peers ## run the slow tests and all checks, in addition to "make test"; as root on Debian, installs the programs they need
-	@$(MAKE) -j3 test-cluster static test-kubernetes
-	@$(MAKE) test-race PACKAGES="$$(comm -23 <(go list ./... | sort) <(go list $(NO_RACE) | sort) | xargs)"
-	@$(MAKE) test-slow test-memory test-models test-bench
+test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need
+	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory test-bench
+
+.PHONY: test-peers
+test-peers: ## run the tests against large outside programs: model servers, Kubernetes and every old release
+	@tools/stages peers test-releases test-kubernetes test-models
 
 .PHONY: static
 static:
-	@MAKEFLAGS= nice $(MAKE) --no-print-directory lint lint-js proto-check api-check
+	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-workflows proto-check api-check
 
 .PHONY: test-race
-test-race: peers ## run all packages with the race detector, real peers, conformance and the browser
-	$(RACETEST) $(PACKAGES)
+test-race: peers ## run the tests with the race detector, PostgreSQL and third-party servers
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACEFLAGS) -p $$(($(CORES) + 1)) -parallel 4 -timeout 30m \
+		$(or $(PACKAGES),$(call except,$(NO_RACE) $(OWN_TARGET)))
 
 .PHONY: test-slow
-test-slow: peers ## run all tests of the packages that test-all keeps away from the race detector
-	$(GOTEST) -parallel 4 -timeout 30m $(NO_RACE)
+test-slow: peers ## run all tests of the packages that test-race leaves out, such as conformance and the browser
+	PSYCH_COMPUTING=1 $(GOTEST) -p $$(($(CORES) + 1)) -parallel 4 -timeout 30m $(NO_RACE)
+
+.PHONY: test-releases
+test-releases: peers ## run rolling upgrades from every release, each built from git history
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -parallel 4 -timeout 30m ./test/compat
 
 # No race detector: Proto.Actor's remote package has data races.
 .PHONY: test-cluster
@@ -118,6 +139,14 @@ $(JS_TOOLS): tools/js/package-lock.json
 	@tools/need npm npm
 	cd tools/js && npm ci --ignore-scripts --no-audit --no-fund
 
+.PHONY: lint-workflows
+lint-workflows: ## check the GitHub Actions workflows
+	tools/pinned actionlint .github/workflows/*.yml
+
+.PHONY: vulncheck
+vulncheck: ## look for known vulnerabilities in the code that we call; needs the internet
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
 .PHONY: lint-js
 lint-js: $(JS_TOOLS) ## lint and type-check the JavaScript
 	tools/js/lint
@@ -132,11 +161,11 @@ tidy: ## tidy go.mod here and in bench, which must follow it
 	go mod tidy -C bench
 
 .PHONY: proto
-proto: ## regenerate the protobuf code
-	$(BUF) generate
+proto: $(JS_TOOLS) ## regenerate the protobuf code
+	tools/js/node_modules/.bin/buf generate
 
 .PHONY: proto-check
-proto-check: ## check that the protobuf code is up to date
+proto-check: $(JS_TOOLS) ## check that the protobuf code is up to date
 	tools/proto/check
 
 .PHONY: api-check

@@ -37,7 +37,7 @@ func TestDist_LinuxArchiveRunsAnAgent(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("runs a Linux binary")
 	}
-	testenv.DependOnSources()
+	testenv.DependOnSources("deploy", "docs")
 	out, name := t.TempDir(), "psych_v1.2.3_linux_"+runtime.GOARCH
 	expectOutput(t, exec.Command("make", "-C", testenv.Path(), "dist", "VERSION=v1.2.3", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+out), name)
 	t.Chdir(out)

@@ -79,7 +79,7 @@ func buildRelease(tb testing.TB, commit, binary string) error {
 
 func execute(tb testing.TB, dir, program string, args ...string) error {
 	command := exec.CommandContext(tb.Context(), program, args...) //nolint:gosec // the arguments come from tests
-	command.Dir = dir
+	command.Dir, command.Env = dir, buildEnvironment()
 	if output, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", command, err, output)
 	}

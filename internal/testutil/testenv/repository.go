@@ -80,20 +80,31 @@ func build(dir, name string, args ...string) (string, error) {
 	defer unlock()
 	// The go command does not link again if the output is up to date.
 	command := exec.Command("go", append(args, "-buildvcs=false", "-ldflags=-s -w", "-o", binary)...) //nolint:gosec,noctx // fixed arguments; no single test owns the build
-	command.Dir = dir
+	command.Dir, command.Env = dir, buildEnvironment()
 	if output, err := command.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", dir, err, output)
 	}
 	return binary, nil
 }
 
-// DependOnSources makes "go test" discard the cached result of the calling package when
-// any file in the repository changes. The cache does not track what subprocesses read.
-func DependOnSources() {
-	_ = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && path != root && entry.IsDir() && strings.HasPrefix(entry.Name(), ".") {
-			return filepath.SkipDir
-		}
-		return nil
-	})
+// buildEnvironment turns cgo off again, which the race detector needs, so that a build finds its packages in the cache.
+func buildEnvironment() []string { return append(os.Environ(), "CGO_ENABLED=0") }
+
+// DependOnSources makes "go test" discard the cached result of the calling package when a source file of cmd/runtime
+// changes, or a file in one of the further directories. The cache does not track what subprocesses read, but it does
+// track the files that the test itself examines.
+func DependOnSources(directories ...string) {
+	const files = `{{if and .Module .Module.Main}}{{$dir := .Dir}}{{$dir}}
+{{range .GoFiles}}{{$dir}}/{{.}}
+{{end}}{{range .EmbedFiles}}{{$dir}}/{{.}}
+{{end}}{{end}}`
+	list := exec.Command("go", "list", "-e", "-deps", "-f", files, "./cmd/runtime") //nolint:noctx // no single test owns the list
+	list.Dir = root
+	output, _ := list.Output() // the build that follows reports any error
+	for path := range strings.Lines(string(output) + Path("go.mod")) {
+		_, _ = os.Stat(strings.TrimSpace(path))
+	}
+	for _, directory := range directories {
+		_ = filepath.WalkDir(Path(directory), func(string, fs.DirEntry, error) error { return nil })
+	}
 }

@@ -28,12 +28,15 @@ func LargePeer(tb testing.TB, reason string) {
 	}
 }
 
-// QuickTierOnly skips the test under the race detector and in "make test-slow". It is for a test that runs in full in the
-// quick tier and mostly computes, so that repeating it would find nothing new. Do not combine it with [Heavy].
-func QuickTierOnly(tb testing.TB) {
+// Computing marks a test that mostly computes, for several seconds. "make test-all" runs it once, without the race
+// detector, and "make test" skips it. Do not combine it with [Heavy].
+func Computing(tb testing.TB) {
 	tb.Helper()
-	if raceEnabled || os.Getenv("PSYCH_SLOW_TIER") != "" {
-		tb.Skip("is too slow to repeat in this tier; run make test")
+	if raceEnabled {
+		tb.Skip("is too slow for the race detector")
+	}
+	if testing.Short() && os.Getenv("PSYCH_COMPUTING") == "" {
+		tb.Skip("computes for a long time; run make test-all")
 	}
 }
 
@@ -57,3 +60,6 @@ func Unavailable(tb testing.TB, reason string) {
 	}
 	tb.Skip("NOT TESTED: " + reason)
 }
+
+// QuickTierOnly is the former name of [Computing].
+func QuickTierOnly(tb testing.TB) { Computing(tb) }
