@@ -66,9 +66,17 @@ func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("cannot return the result of run %s: %w", run.RunID, unlabelled)
 	}
 	if err != nil && ctx.Err() == nil {
-		return agentResult(run, a.fileContent(ctx, run), c.hideInternal(ctx, err)), nil
+		return a.result(ctx, run, c.hideInternal(ctx, err)), nil
 	}
 	return result, err
+}
+
+// result returns the call's result, and records the question that the client's next input may answer.
+func (a *agentCall) result(ctx context.Context, run *agentrun.Snapshot, problem error) []byte {
+	if waits := agentrun.Waits(&run.Summary); firstQuestion(waits) >= 0 {
+		a.agent.Show(ctx, run, waits[firstQuestion(waits)])
+	}
+	return agentResult(run, a.fileContent(ctx, run), problem)
 }
 
 func (g *Gateway) isShutDown() bool {
@@ -157,6 +165,9 @@ func (a *agentCall) applyInput(ctx context.Context, arguments agentArguments) (*
 	if i < 0 || run.Finished != nil {
 		return nil, invalidArguments("run %s is not waiting for an answer; send an empty input to get its result, or omit run_id to send a message", run.RunID)
 	}
+	if shown, err := a.agent.WasShown(ctx, run, waits[i]); !shown {
+		return run, cmp.Or(err, invalidArguments("%s", agentrun.NotShown))
+	}
 	answer, err := agentrun.AnswerFromText(waits[i].Suspended, arguments.Input)
 	if err == nil {
 		err = a.agent.Decide(ctx, run.RunID, a.caller.Scope, agentrun.Decision{Action: waitkind.Answer, CallID: waits[i].CallID, Seen: run.Seq, Answer: answer})
@@ -242,7 +253,7 @@ func (a *agentCall) follow(ctx context.Context, run *agentrun.Snapshot) ([]byte,
 	if err := a.agent.Restore(ctx, run); err != nil {
 		return nil, err
 	}
-	return agentResult(run, a.fileContent(ctx, run), nil), nil
+	return a.result(ctx, run, nil), nil
 }
 
 // elicitUntilChange prompts the user, and withdraws the prompt if its wait ends first, as it does when an approver

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -98,6 +99,10 @@ func (a *API) decide(r request, action waitkind.Action, body any, mode *response
 			return response{}, err
 		}
 		if mode.Wait || mode.Stream {
+			requested := time.Now()
+			mode.streamAfter = func(ctx context.Context) (int64, error) {
+				return service.BeforeDecision(ctx, found.RunID, d.CallID, requested)
+			}
 			return a.launch(r, *mode, record)
 		}
 	}

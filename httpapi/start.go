@@ -20,6 +20,8 @@ const maxWait = 10 * time.Minute
 type responseMode struct {
 	Wait   bool `json:"wait"`
 	Stream bool `json:"stream"`
+	// streamAfter, if set, returns the record after which the stream starts.
+	streamAfter func(context.Context) (int64, error)
 }
 
 // resolve overrides the fields of m with the "wait" and "stream" query parameters, and validates the result.
@@ -71,8 +73,14 @@ func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMod
 	}
 	w.Header().Set("Location", "/v1/runs/"+id)
 	if mode.Stream {
-		a.streamEvents(w, r, id, 0)
-		return nil
+		var after int64
+		if mode.streamAfter != nil {
+			after, err = mode.streamAfter(r.Context())
+		}
+		if err == nil {
+			a.streamEvents(w, r, id, after)
+		}
+		return err
 	}
 	if mode.Wait {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + writeTimeout)) // not every writer supports it

@@ -1,6 +1,6 @@
 // Command approval suspends a Run for approval and continues it in a later process.
 //
-// Without arguments it starts a Run and prints its ID. Given that ID, it approves the held
+// Without arguments it starts a Run and prints the IDs of the Run and its held call. Given those IDs, it approves the
 // call and continues the Run. State is kept in approval.db in the current directory.
 package main
 
@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/model/scripted"
 )
 
-func step(ctx context.Context, out io.Writer, runID string) error {
+func step(ctx context.Context, out io.Writer, runID, callID string) error {
 	store, err := sqlite.Open(ctx, "approval.db")
 	if err != nil {
 		return err
@@ -40,23 +40,22 @@ func step(ctx context.Context, out io.Writer, runID string) error {
 	}
 	defer func() { _ = runtime.Close(ctx) }()
 
-	run, err := startOrApprove(ctx, runtime, runID)
+	run, err := startOrApprove(ctx, runtime, runID, callID)
 	if err != nil {
 		return err
 	}
 	result, err := run.Wait(ctx)
 	if result.State == psych.StateSuspended {
-		fmt.Fprintln(out, result.Waits[0].Name, "needs approval; run this again with", run.ID())
+		fmt.Fprintln(out, result.Waits[0].Name, "needs approval; run this again with", run.ID(), result.Waits[0].CallID)
 	} else {
 		fmt.Fprintln(out, result.Text)
 	}
 	return err
 }
 
-func startOrApprove(ctx context.Context, runtime *psych.Runtime, runID string) (*psych.Run, error) {
+func startOrApprove(ctx context.Context, runtime *psych.Runtime, runID, callID string) (*psych.Run, error) {
 	if runID != "" {
-		// An empty call ID selects the only held call.
-		if err := runtime.Runs().Approve(ctx, runID, "", "approver"); err != nil {
+		if err := runtime.Runs().Approve(ctx, runID, callID, "approver"); err != nil {
 			return nil, err
 		}
 		// A process that calls runtime.Serve would continue the Run without this.
@@ -71,7 +70,7 @@ func startOrApprove(ctx context.Context, runtime *psych.Runtime, runID string) (
 
 func main() {
 	flag.Parse()
-	if err := step(context.Background(), os.Stdout, flag.Arg(0)); err != nil {
+	if err := step(context.Background(), os.Stdout, flag.Arg(0), flag.Arg(1)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -1,6 +1,7 @@
 package a2aserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -17,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 const approvalHint = `Reply "approve" or "deny".`
@@ -32,37 +34,84 @@ func noteName(message *a2a.Message) string {
 	return inventory.A2ADecision.Name(string(message.TaskID), fmt.Sprintf("%x", sha256.Sum256([]byte(message.ID))))
 }
 
+// refusedNote is the note of a message that answered a wait which had ended, and refusedSeq is how seenBy reports it.
+const refusedNote, refusedSeq = "refused", -1
+
 // seenBy returns the task's sequence number when a decision first arrived, or 0 if the message is new.
 func (h *Handler) seenBy(ctx context.Context, message *a2a.Message) (int64, error) {
-	notes := h.Features().Notes
-	note, err := notes.Note(ctx, h.Caller.Scope, noteName(message))
+	note, err := h.Features().Notes.Note(ctx, h.Caller.Scope, noteName(message))
 	if note == nil {
 		return 0, runstore.Failure(err)
+	} else if string(note) == refusedNote {
+		return refusedSeq, nil
 	}
 	return strconv.ParseInt(string(note), 10, 64)
 }
 
-// decide records the decisions of a new message.
-func (h *Handler) decide(ctx context.Context, message *a2a.Message, run *agentrun.Snapshot) (*agentrun.Snapshot, error) {
-	decisions, err := h.readDecisions(message, run)
-	if err != nil {
-		return nil, err
+// show records that the response describes the task's waits.
+func (h *Handler) show(ctx context.Context, run *agentrun.Snapshot) {
+	if waits := decidable(run); len(waits) > 0 && run.Standing.Status == journal.StatusSuspended {
+		h.Show(ctx, run, waits[0])
 	}
-	notes := h.Features().Notes
-	if err := notes.PutNote(ctx, h.Caller.Scope, noteName(message), strconv.AppendInt(nil, run.Seq, 10), inventory.A2ADecision.Lifetime); err != nil {
+}
+
+// summarize reports whether a message has the form of a decision, and whether it names the call of each one.
+func summarize(message *a2a.Message) (isDecision, namesCalls bool) {
+	var texts []string
+	data, named := 0, 0
+	for _, part := range message.Parts {
+		if texts = append(texts, part.Text()); part.Data() == nil {
+			continue
+		}
+		var fields struct {
+			CallID                    string `json:"call_id"`
+			Approved, Answer, Decline any
+		}
+		encoded, _ := json.Marshal(part.Data()) // it was decoded from JSON
+		_ = json.Unmarshal(encoded, &fields)    // decisionFromData reports errors
+		if data++; fields.CallID != "" {
+			named++
+		}
+		isDecision = isDecision || fields.Approved != nil || fields.Answer != nil || fields.Decline != nil
+	}
+	_, isConsent := agentrun.ParseConsent(strings.Join(texts, "\n"))
+	return isDecision || isConsent, data > 0 && named == data
+}
+
+// decide records the decisions of a new message. If they name no call, they apply only to a wait that the caller was shown.
+func (h *Handler) decide(ctx context.Context, message *a2a.Message, run *agentrun.Snapshot) (_ *agentrun.Snapshot, err error) {
+	_, applies := summarize(message)
+	if !applies {
+		if applies, err = h.WasShown(ctx, run, decidable(run)[0]); err != nil {
+			return nil, err
+		}
+	}
+	var decisions []agentrun.Decision
+	note := refusedNote
+	if applies {
+		if decisions, err = h.readDecisions(message, run); err != nil {
+			return nil, err
+		}
+		note = strconv.FormatInt(run.Seq, 10)
+	}
+	if err := h.Features().Notes.PutNote(ctx, h.Caller.Scope, noteName(message), []byte(note), inventory.A2ADecision.Lifetime); err != nil {
 		return nil, runstore.Failure(err)
 	}
 	switch seen, err := h.seenBy(ctx, message); {
 	case err != nil:
 		return nil, err
-	case seen != run.Seq && seen != 0: // a concurrent request with the same message came first
-		return h.decideAgain(ctx, message, seen)
+	case !applies || seen != run.Seq && seen != 0: // it is refused, or a concurrent request with the same message came first
+		return h.decideAgain(ctx, message, cmp.Or(seen, refusedSeq))
 	}
 	return h.record(ctx, run, decisions, false)
 }
 
-// decideAgain records those decisions of a repeated message that its first request did not.
+// decideAgain records those decisions of a repeated message that its first request did not. A message that was
+// refused stays refused, although the response has since shown the new wait.
 func (h *Handler) decideAgain(ctx context.Context, message *a2a.Message, seen int64) (*agentrun.Snapshot, error) {
+	if h.refused = seen == refusedSeq; h.refused {
+		return h.Load(ctx, string(message.TaskID), agentrun.Latest)
+	}
 	run, err := h.Load(ctx, string(message.TaskID), seen)
 	if err != nil {
 		return nil, err

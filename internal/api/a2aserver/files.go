@@ -8,9 +8,14 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 )
 
-// task is like [taskOf], and adds the files of a finished Run.
+// task is like [taskOf], and adds the files of a finished Run. It counts as showing the task's waits to the caller.
 func (h *Handler) task(ctx context.Context, run *agentrun.Snapshot, historyLength *int) *a2a.Task {
 	task := taskOf(run, historyLength)
+	if status := task.Status.Message; h.refused && task.Status.State == a2a.TaskStateInputRequired && status != nil {
+		status.Parts[0] = a2a.NewTextPart(agentrun.NotShown + "\n" + status.Parts[0].Text())
+		status.ID, status.Metadata = status.ID+"-refused", map[string]any{"psych/refused": true}
+	}
+	h.show(ctx, run)
 	task.Artifacts = append(task.Artifacts, h.fileArtifacts(ctx, run, agentrun.MaxInline)...)
 	return task
 }

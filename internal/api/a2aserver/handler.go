@@ -34,6 +34,9 @@ type Handler struct {
 	Accepting func() error
 	// LimitWait returns a child of ctx that is done when a blocking request must respond with the task's current state.
 	LimitWait func(ctx context.Context) (context.Context, context.CancelFunc)
+
+	// refused means that the request's message answered a wait which had ended.
+	refused bool
 }
 
 var _ a2asrv.RequestHandler = (*Handler)(nil)

@@ -131,6 +131,7 @@ func (h *Handler) continueTask(ctx context.Context, message *a2a.Message) (*agen
 	if slices.ContainsFunc(run.Messages, func(earlier agentrun.Message) bool { return earlier.Key == key }) {
 		return run, nil
 	}
+	isDecision, _ := summarize(message)
 	switch seen, err := h.seenBy(ctx, message); {
 	case err != nil:
 		return nil, err
@@ -140,6 +141,8 @@ func (h *Handler) continueTask(ctx context.Context, message *a2a.Message) (*agen
 		return nil, errorf(a2a.ErrUnsupportedOperation, "task %s has finished; to continue its context, send contextId without taskId", run.RunID)
 	case len(decidable(run)) > 0:
 		return h.decide(ctx, message, run)
+	case isDecision && run.DecidedBy != "" && run.DecidedBy != h.Caller.Name(): // the model must not read it as consent to something else
+		return nil, errorf(a2a.ErrUnsupportedOperation, "task %s no longer waits for a decision, because %s has made it", run.RunID, run.DecidedBy)
 	case run.Started.Scope != h.Caller.Scope:
 		return nil, errorf(a2a.ErrUnauthorized, "task %s is not waiting for a decision, and only its owner may send it other messages", run.RunID)
 	case run.Queued: // the message would steer the task in progress instead

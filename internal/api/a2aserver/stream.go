@@ -25,6 +25,7 @@ func (h *Handler) stream(ctx context.Context, run *agentrun.Snapshot, yield func
 		}
 		if update.Rested != nil {
 			t.files = h.fileArtifacts(ctx, update.Rested, agentrun.MaxInline)
+			h.show(ctx, update.Rested)
 		}
 		for _, event := range t.translate(update) {
 			if !yield(event, nil) {

@@ -31,6 +31,11 @@ type Snapshot struct {
 	// oldest lose their text, except for the last message and the model's last response.
 	Messages []Message
 
+	// DecidedBy is the author of the last decision, or "".
+	DecidedBy string
+
+	// firstWait is the first record that suspends a call.
+	firstWait int64
 	// text is the size of the text in Messages. partial means that [Snapshot.Release] has dropped content.
 	text    int64
 	partial bool
@@ -74,6 +79,12 @@ func (s *Snapshot) add(record journal.Record) error {
 		message.FromUser, message.Text, message.Key = true, entry.Input, entry.Key
 	case journal.ModelCallFinished:
 		message.Text = entry.Text
+	case journal.Suspended:
+		if s.firstWait == 0 && entry.CallID != "" {
+			s.firstWait = record.Seq
+		}
+	case journal.Resumed:
+		s.DecidedBy = entry.By
 	}
 	if message.Text != "" {
 		s.Messages, s.text = append(s.Messages, message), s.text+int64(len(message.Text))

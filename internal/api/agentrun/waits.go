@@ -36,7 +36,7 @@ func NewWait(runID string, record journal.Suspended) Wait {
 
 // Waits returns the pending waits of a Run. The result is never nil.
 //
-// While sub-agents work, waits can appear at any time, so the oldest comes first. A plain "approve" applies to the
+// Waits can appear at any time, as while sub-agents work, so the oldest comes first. A plain "approve" applies to the
 // first wait, and must not reach a refund that a sibling requested while the user was reading.
 func Waits(run *runlog.Summary) []Wait {
 	waits := []Wait{}
@@ -48,9 +48,7 @@ func Waits(run *runlog.Summary) []Wait {
 		}
 		waits = append(waits, wait)
 	}
-	if run.HasChildren() {
-		slices.SortStableFunc(waits, func(a, b Wait) int { return cmp.Compare(a.Seq, b.Seq) })
-	}
+	slices.SortStableFunc(waits, func(a, b Wait) int { return cmp.Compare(a.Seq, b.Seq) })
 	return waits
 }
 

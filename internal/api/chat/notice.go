@@ -3,6 +3,7 @@ package chat
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
@@ -19,6 +20,9 @@ func Notice(run string, waits []Wait) string {
 	lines := make([]string, 0, len(waits)+1)
 	for _, wait := range waits {
 		lines = append(lines, wait.Describe())
+	}
+	if len(waits) == 1 && waits[0].Kind == waitkind.Question { // a reply must not reach a later question with the same text
+		lines = append(lines, "(Reference "+strconv.FormatInt(waits[0].Seq, 10)+")")
 	}
 	return strings.Join(append(lines, "Run "+run+" is waiting for "+string(waits[0].Reason)+"."), "\n")
 }

@@ -73,8 +73,8 @@ func (p *program) approveCommand() *cobra.Command {
 		Long: `Approve a held call; "runs show" prints it. --arguments replaces all of its arguments.
 They must match the tool's schema and must not be denied by a rule of the configuration
 or of the tenant. Otherwise the command exits with 2, and the call keeps waiting.`,
-		Example: `  runtime runs approve run_4kq… --by ann --config runtime.yaml
-  runtime runs approve run_4kq… --by ann --arguments '{"order": 1043, "amount": 50}'`,
+		Example: `  runtime runs approve run_4kq… --call call_2_1 --by ann --config runtime.yaml
+  runtime runs approve run_4kq… --call call_2_1 --by ann --arguments '{"order": 1043, "amount": 50}'`,
 		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, id := cmd.Context(), args[0]

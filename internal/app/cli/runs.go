@@ -29,7 +29,7 @@ sub-agent, write run_4kq7-1.
 A Run that needs approval or input is suspended and uses no memory. Use approve, deny
 or answer. A serving process then continues the Run, or resume continues it here.`,
 		Example: `  runtime runs ls --config runtime.yaml
-  runtime runs approve run_4kq… --by ann --config runtime.yaml
+  runtime runs approve run_4kq… --call call_2_1 --by ann --config runtime.yaml
   runtime runs resume run_4kq… --config runtime.yaml`,
 		Args: knownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

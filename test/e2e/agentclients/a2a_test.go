@@ -185,6 +185,8 @@ func TestA2A_ApprovalNeedsRoleAndAppliesOnce(t *testing.T) {
 	boss.send(approval, a2a.TaskStateInputRequired) // must not approve the second call
 	equal(t, "writes after one approval", f.ledger.Writes.Load(), 1)
 
+	task, err = ann.GetTask(t.Context(), &a2a.GetTaskRequest{ID: task.ID}) // Ann may deny only a call that she has seen
+	check(t, err)
 	denial := message(task.TaskInfo(), a2a.NewDataPart(map[string]any{"approved": false, "why": "once is enough"}))
 	contains(t, artifactText(ann.send(denial, a2a.TaskStateCompleted)), "write done", "once is enough")
 	ann.send(denial, a2a.TaskStateCompleted)

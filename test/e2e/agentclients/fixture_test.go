@@ -134,6 +134,7 @@ func (f *fixture) releaseModel() {
 var plans = map[string][][]string{
 	"read": {{"crm__read"}}, "write": {{"crm__write"}}, "write twice": {{"crm__write"}, {"crm__write"}},
 	"write and drop": {{"crm__write", "crm__drop"}}, "ask": {{"ask_user"}}, "ask twice": {{"ask_user", "ask_user"}},
+	"ask again": {{"ask_user"}, {"ask_user"}},
 }
 
 // Generate plays the model. It follows the plan for the last user message and then repeats the tools' results.
