@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/spelling"
 )
 
 // unknownField returns the error message for a key that matches no struct field.
@@ -53,7 +55,7 @@ func nearest(typed string, known []string) string {
 	const limit, shortName = 2, 5
 	best, distance := "", limit+1
 	for _, name := range known {
-		d := editDistance(normalizeName(typed), normalizeName(name), limit)
+		d := spelling.Distance(normalizeName(typed), normalizeName(name), limit)
 		if d < distance && d < len(name)-1 && (d < limit || min(len(typed), len(name)) > shortName) {
 			best, distance = name, d
 		}
@@ -64,31 +66,4 @@ func nearest(typed string, known []string) string {
 // normalizeName removes the differences that users often get wrong: case, "-" and "_".
 func normalizeName(name string) string {
 	return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(name))
-}
-
-// editDistance returns the number of insertions, deletions, substitutions and transpositions that turn a into
-// b, or limit+1 if it exceeds limit.
-func editDistance(a, b string, limit int) int {
-	if len(a)-len(b) > limit || len(b)-len(a) > limit {
-		return limit + 1
-	}
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		before, last, row = last, row, before
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			same := 1
-			if a[i-1] == b[j-1] {
-				same = 0
-			}
-			row[j] = min(last[j]+1, row[j-1]+1, last[j-1]+same)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-	}
-	return min(row[len(b)], limit+1)
 }

@@ -29,7 +29,8 @@ type Part struct {
 	// Name is a file's name, or the provider's field or block name for State.
 	Name string `json:"name,omitempty"`
 
-	// MediaType is the MIME type of Data, in lower case and without parameters.
+	// MediaType is the MIME type of Data, in lower case. It has a parameter only if a text file was declared to be
+	// in another encoding than UTF-8, as in "text/csv; charset=windows-1250".
 	MediaType string `json:"media_type,omitempty"`
 	// Data is the content of an image or file. It is shared and must not be modified.
 	Data []byte `json:"-"`

@@ -12,7 +12,8 @@ import (
 func parseWithInstructions(text string) (spec.Version, error) {
 	files := map[string]string{
 		"specs/support.md": "\uFEFFBe brief.\r\n", "specs/sub/a.yaml": "{model: m, instructions_file: a.md}", "specs/sub/a.md": "Research.",
-		"specs/binary.md": "a\x00b", "specs/large.md": strings.Repeat("x", 1<<20),
+		"specs/binary.md": "a\x00b", "specs/western.md": "Gr\xf6\xdfe", "specs/utf16.md": "\xff\xfeG\x00r\x00\xf6\x00\xdf\x00e\x00",
+		"specs/large.md": strings.Repeat("x", 1<<20),
 	}
 	return spec.ParseWithFiles("specs/s.yaml", []byte("name: s\nmodel: m\n"+text), func(path string) ([]byte, error) {
 		if content, ok := files[filepath.ToSlash(path)]; ok {
@@ -29,6 +30,14 @@ agents: [{name: a, description: d, file: sub/a.yaml}, {name: b, description: d, 
 {name: a, description: d, spec: {name: a, model: m, instructions: Research.}}, {name: b, description: d, spec: {name: b, model: m, instructions: Research.}}]}`)
 	if err != nil || got.Hash() != want.Hash() {
 		t.Errorf("got %s, %v; want %s", got.Canonical(), err, want.Canonical())
+	}
+}
+
+func TestInstructionsFile_IsDecoded(t *testing.T) {
+	for _, file := range []string{"western.md", "utf16.md"} {
+		if got, err := parseWithInstructions("instructions_file: " + file); err != nil || got.Spec().Instructions != "Größe" {
+			t.Errorf("%s: got %s, %v", file, got.Canonical(), err)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 )
 
@@ -123,8 +124,9 @@ func (p *parser) includeInstructions(source *document.Source, path string, writt
 	if err != nil {
 		return err
 	}
-	text := strings.TrimPrefix(string(data), "\uFEFF")
-	if !printable(text, "\n\r\t") {
+	decoded, isText := charset.Decode(data)
+	text := string(decoded)
+	if !isText || !printable(text, "\n\r\t") {
 		return source.Invalid(path, "%s must be UTF-8 text without control characters", file)
 	}
 	written.Instructions, written.InstructionsFile, p.hasInstructionsFile = text, "", true

@@ -25,7 +25,8 @@ var inertTypes = []string{
 // InertType returns the media type under which a browser may be given a file. For example, an HTML or SVG file is
 // application/octet-stream, because a client may put it in a blob URL, where no response header restricts it.
 func InertType(mediaType string) string {
-	if slices.Contains(inertTypes, mediaType) {
+	// A charset is kept. content.Binary has replaced the declared one with its standard name.
+	if bare, _, _ := strings.Cut(mediaType, "; charset="); slices.Contains(inertTypes, bare) {
 		return mediaType
 	}
 	return "application/octet-stream"

@@ -9,6 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	_ "github.com/psych-systems/psych-go/approval/cel" // evaluates the conditions of rules
 	"github.com/psych-systems/psych-go/config"
+	_ "github.com/psych-systems/psych-go/document/office" // reads Word, Excel and PowerPoint files
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"

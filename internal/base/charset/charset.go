@@ -4,26 +4,127 @@ package charset
 import (
 	"bytes"
 	"encoding/binary"
+	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/htmlindex"
 )
 
-// Decode returns data as UTF-8 without a byte order mark, and reports whether data is text in UTF-8, UTF-16 or Windows-1252.
-// For example, "caf\xe9" and "c\x00a\x00f\x00\xe9\x00" both become "café". The result may share memory with data.
+// UTF8 is the [Text.Encoding] of text that needs no conversion.
+const UTF8 = "utf-8"
+
+const (
+	utf16LE, utf16BE, windows1252 = "utf-16le", "utf-16be", "windows-1252"
+	byteOrderMark                 = "\ufeff"
+)
+
+// Text is the decoded content of a file.
+type Text struct {
+	// UTF8 has no byte order mark. It may share memory with the file's data.
+	UTF8 []byte
+	// Encoding is a name from the WHATWG Encoding Standard, such as windows-1250.
+	Encoding string
+	// Guessed reports that the file neither declares its encoding nor rules out the others.
+	Guessed bool
+}
+
+// Decode returns data as UTF-8 without a byte order mark, and reports whether data is text. For example, "caf\xe9" and
+// "c\x00a\x00f\x00\xe9\x00" both become "café". The result may share memory with data.
 func Decode(data []byte) (text []byte, ok bool) {
+	decoded, ok := Read(data, "")
+	return decoded.UTF8, ok
+}
+
+// Read is like [Decode] for a file whose sender may have declared an encoding, such as "Shift_JIS". It disregards a declaration
+// that is unknown, or that the data contradicts: with a byte order mark, with invalid bytes, or by being UTF-8.
+func Read(data []byte, declared string) (Text, bool) {
 	switch {
 	case bytes.HasPrefix(data, []byte("\xff\xfe")):
 		return fromUTF16(data[2:], binary.LittleEndian)
 	case bytes.HasPrefix(data, []byte("\xfe\xff")):
 		return fromUTF16(data[2:], binary.BigEndian)
+	case bytes.HasPrefix(data, []byte(byteOrderMark)):
+		data = data[len(byteOrderMark):]
+	default:
+		if text, ok := fromDeclared(data, declared); ok {
+			return text, true
+		}
+	}
+	switch {
 	case bytes.IndexByte(data, 0) >= 0:
 		return fromUnmarkedUTF16(data)
+	case utf8.Valid(data):
+		return Text{UTF8: data, Encoding: UTF8}, true
+	case isMostlyUTF8(data):
+		// A few bytes of Chinese or Japanese can look like that by chance.
+		if guess, ok := detect(data); ok && isMultiByte(guess.Encoding) {
+			return guess, true
+		}
+		text, ok := Western(data)
+		return Text{UTF8: text, Encoding: UTF8}, ok
 	}
-	if data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf")); utf8.Valid(data) {
-		return data, true
+	return detect(data)
+}
+
+// lookup returns the encoding with a name, or nil.
+func lookup(name string) encoding.Encoding {
+	found, _ := htmlindex.Get(name)
+	return found
+}
+
+// Name returns the standard name of an encoding, such as windows-1252 for Latin1, or "" if it is unknown.
+func Name(label string) string {
+	found := lookup(label)
+	if found == nil {
+		return ""
 	}
-	return fromWindows1252(data)
+	name, _ := htmlindex.Name(found)
+	return name
+}
+
+func isMultiByte(name string) bool {
+	_, isSingleByte := lookup(name).(*charmap.Charmap)
+	return !isSingleByte
+}
+
+func fromDeclared(data []byte, declared string) (Text, bool) {
+	name := Name(declared)
+	if name == "" || name == UTF8 || strings.EqualFold(declared, "utf-16") { // that omits the byte order
+		return Text{}, false
+	}
+	// Many programs declare ISO-8859-1 for anything. Text in such an encoding is hardly ever valid UTF-8 too, whereas one or two
+	// Chinese characters may be. UTF-16 and ISO-2022-JP can consist of ASCII bytes.
+	if utf8.Valid(data) {
+		const minCertain = 4
+		continuations := len(data) - utf8.RuneCount(data)
+		if !isMultiByte(name) || continuations >= minCertain || continuations == 0 && !bytes.ContainsAny(data, "\x00\x1b") {
+			return Text{}, false
+		}
+	}
+	text, ok := decodeAs(name, data)
+	return Text{UTF8: text, Encoding: name}, ok
+}
+
+func decodeAs(name string, data []byte) ([]byte, bool) {
+	text, err := lookup(name).NewDecoder().Bytes(data)
+	return text, err == nil && !bytes.ContainsFunc(text, func(r rune) bool { return r == utf8.RuneError || isBinary(r) })
+}
+
+// Encode returns edited, which is a changed copy of t.UTF8, in the encoding of the original data. It reports false if that
+// lacks one of the characters, or if the original mixes encodings.
+func (t Text) Encode(original, edited []byte) ([]byte, bool) {
+	encode := func(text []byte) ([]byte, error) { return lookup(t.Encoding).NewEncoder().Bytes(text) }
+	unchanged, err := encode(t.UTF8)
+	mark, reversible := bytes.CutSuffix(original, unchanged)
+	if err != nil || !reversible || len(mark) > len(byteOrderMark) {
+		return nil, false
+	}
+	data, err := encode(edited)
+	return append(bytes.Clone(mark), data...), err == nil
 }
 
 // isBinary reports whether r is a control character that text files do not contain. They do contain white space, escape
@@ -32,9 +133,9 @@ func isBinary(r rune) bool {
 	return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' && r != '\x1a'
 }
 
-func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, bool) {
+func fromUTF16(data []byte, order binary.ByteOrder) (Text, bool) {
 	if len(data)%2 != 0 {
-		return nil, false
+		return Text{}, false
 	}
 	text := make([]byte, 0, len(data)/2)
 	for ; len(data) > 0; data = data[2:] {
@@ -42,20 +143,23 @@ func fromUTF16(data []byte, order binary.ByteOrder) ([]byte, bool) {
 		if utf16.IsSurrogate(r) && len(data) >= 4 {
 			data = data[2:]
 			if r = utf16.DecodeRune(r, rune(order.Uint16(data))); r == utf8.RuneError {
-				return nil, false
+				return Text{}, false
 			}
 		}
 		if isBinary(r) || utf16.IsSurrogate(r) {
-			return nil, false
+			return Text{}, false
 		}
 		text = utf8.AppendRune(text, r)
 	}
-	return text, true
+	if order == binary.BigEndian {
+		return Text{UTF8: text, Encoding: utf16BE}, true
+	}
+	return Text{UTF8: text, Encoding: utf16LE}, true
 }
 
 // fromUnmarkedUTF16 decodes UTF-16 without a byte order mark. The right order yields separators such as commas and line breaks,
 // which text has in every script, or else mostly Latin letters. Neither order does for "abc\x00def\x00", which is not UTF-16.
-func fromUnmarkedUTF16(data []byte) ([]byte, bool) {
+func fromUnmarkedUTF16(data []byte) (Text, bool) {
 	const maxUnitsPerSeparator = 100
 	units := len(data) / 2
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
@@ -74,66 +178,5 @@ func fromUnmarkedUTF16(data []byte) ([]byte, bool) {
 			}
 		}
 	}
-	return nil, false
-}
-
-// windows1252 holds the characters of the bytes 0x80 to 0x9F. Undefined bytes remain control characters.
-var windows1252 = []rune("€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ")
-
-// fromWindows1252 decodes data that is not valid UTF-8. If most of its other characters are valid, as in a UTF-8 file to which
-// another program appended a line, it keeps those.
-func fromWindows1252(data []byte) ([]byte, bool) {
-	mostlyUTF8 := isMostlyUTF8(data)
-	if !mostlyUTF8 && isOtherScript(data) {
-		return nil, false
-	}
-	text := make([]byte, 0, len(data)+len(data)/8)
-	for len(data) > 0 {
-		r, size := utf8.DecodeRune(data)
-		if size == 1 || !mostlyUTF8 {
-			if r, size = rune(data[0]), 1; r >= 0x80 && r < 0xa0 {
-				r = windows1252[r-0x80]
-			}
-		}
-		if isBinary(r) {
-			return nil, false
-		}
-		text, data = utf8.AppendRune(text, r), data[size:]
-	}
-	return text, true
-}
-
-func isMostlyUTF8(data []byte) bool {
-	balance := 0
-	for len(data) > 0 {
-		r, size := utf8.DecodeRune(data)
-		if size > 1 {
-			balance++
-		} else if r == utf8.RuneError {
-			balance--
-		}
-		data = data[size:]
-	}
-	return balance >= 0
-}
-
-// isOtherScript reports whether most bytes outside ASCII form whole words, as they do in Windows-1251 or GBK. Windows-1252 would
-// turn "Привет" into "Ïðèâåò". A repeated byte, as in the price range "€€€€", counts once.
-func isOtherScript(data []byte) bool {
-	const minWord = 4
-	high, inWords, run := 0, 0, 0
-	for i, b := range data {
-		switch {
-		case b < utf8.RuneSelf:
-			run = 0
-		case run == 0 || b != data[i-1]:
-			high++
-			if run++; run == minWord {
-				inWords += minWord
-			} else if run > minWord {
-				inWords++
-			}
-		}
-	}
-	return 2*inWords > high
+	return Text{}, false
 }

@@ -8,27 +8,45 @@ import (
 	"fmt"
 	"mime"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/charset"
+	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/model"
 )
 
 // Binary returns an image or file part. The type detected from an image's bytes wins over
-// the declared one, because providers reject a mismatch.
+// the declared one, because providers reject a mismatch. The type keeps a declared charset that the text needs, and
+// the name is normalized.
 func Binary(data []byte, mediaType, name, placeholder string) model.Part {
-	declared, _, _ := mime.ParseMediaType(mediaType)
+	declared, parameters, _ := mime.ParseMediaType(mediaType)
 	detected, _, _ := strings.Cut(http.DetectContentType(data), ";")
 	if declared == "" || declared == "application/octet-stream" || isImage(declared) && isImage(detected) {
 		declared = detected
 	}
-	part := model.Part{Type: model.PartFile, Data: data, MediaType: declared, Name: name}
+	if isVague(declared) && !strings.EqualFold(path.Ext(name), ".zip") {
+		declared = cmp.Or(OfficeType(data), declared)
+	}
+	if label := parameters["charset"]; label != "" && !strings.EqualFold(label, charset.UTF8) {
+		if text, ok := Read(WithCharset(declared, label), data); ok && text.Encoding == charset.Name(label) {
+			declared = WithCharset(declared, text.Encoding)
+		}
+	}
+	part := model.Part{Type: model.PartFile, Data: data, MediaType: declared, Name: filename.Normalize(name)}
 	if isImage(declared) {
 		part.Type = model.PartImage
 	}
 	part.Text = cmp.Or(placeholder, fmt.Sprintf("[%s, %s, %d bytes]", part.Type, declared, len(data)))
 	return part
+}
+
+// isVague reports whether a media type is one that clients also declare for Office files.
+func isVague(mediaType string) bool {
+	return mediaType == "application/zip" || mediaType == "application/x-zip-compressed" || mediaType == "application/msword" ||
+		strings.HasPrefix(mediaType, "application/vnd.ms-")
 }
 
 func isImage(mediaType string) bool { return strings.HasPrefix(mediaType, "image/") }

@@ -19,23 +19,48 @@ var textSyntaxes = []string{
 	"json", "x-ndjson", "jsonl", "xml", "yaml", "x-yaml", "toml", "csv", "x-csv", "sql", "javascript", "x-sh", "vnd.ms-excel", "octet-stream",
 }
 
-// Decode returns the text of a file as UTF-8, and reports whether it is a text file in an encoding that [charset.Decode] detects.
+// Decode returns the text of a file as UTF-8, and reports whether it is a text file.
 func Decode(mediaType string, data []byte) (text []byte, ok bool) {
+	decoded, ok := Read(mediaType, data)
+	return decoded.UTF8, ok
+}
+
+// Read is like [Decode], but also returns the encoding. mediaType may declare one, as in "text/csv; charset=windows-1250".
+func Read(mediaType string, data []byte) (text charset.Text, ok bool) {
+	mediaType, declared, _ := strings.Cut(mediaType, charsetParameter)
 	kind, subtype, _ := strings.Cut(mediaType, "/")
 	switch {
 	case len(data) == 0, bytes.HasPrefix(data, []byte("%PDF-")):
-		return nil, false
 	case kind == "text", mediaType == "application/json":
-		if text, ok = charset.Decode(data); !ok && utf8.Valid(data) { // such as a log with a stray NUL
-			return data, true
+		if text, ok = charset.Read(data, declared); !ok && utf8.Valid(data) { // such as a log with a stray NUL
+			return charset.Text{UTF8: data, Encoding: charset.UTF8}, true
 		}
 		return text, ok
-	case kind == "application" && slices.Contains(textSyntaxes, subtype[strings.LastIndexByte(subtype, '+')+1:]):
-		if text, ok = charset.Decode(data); ok && strings.HasPrefix(http.DetectContentType(text), "text/") {
+	case kind == "application" && slices.Contains(textSyntaxes, subtype[strings.LastIndexByte(subtype, '+')+1:]),
+		IsOffice(mediaType): // such as a CSV file that was exported as .xlsx
+		if text, ok = charset.Read(data, declared); ok && strings.HasPrefix(http.DetectContentType(text.UTF8), "text/") {
 			return text, true
 		}
 	}
-	return nil, false
+	return charset.Text{}, false
+}
+
+const charsetParameter = "; charset="
+
+// WithCharset returns a media type that declares the given encoding, or none for UTF-8.
+func WithCharset(mediaType, encoding string) string {
+	if mediaType, _, _ = strings.Cut(mediaType, charsetParameter); encoding == charset.UTF8 {
+		return mediaType
+	}
+	return mediaType + charsetParameter + encoding
+}
+
+// GuessNote returns the line that tells a model that the encoding of a text was guessed, or "".
+func GuessNote(text charset.Text) string {
+	if !text.Guessed {
+		return ""
+	}
+	return "\n[The file's encoding was guessed to be " + text.Encoding + ". Letters outside ASCII may be wrong.]"
 }
 
 // maxShownName limits a file's name in a placeholder or warning, in runes.
@@ -73,7 +98,17 @@ type Warnings []string
 
 // Add records that the model got something else, such as "a placeholder", instead of part.
 func (w *Warnings) Add(part model.Part, got, why string) {
-	warning := fmt.Sprintf("the model got %s instead of [%s]: %s", got, describe(part), why)
+	w.add(fmt.Sprintf("the model got %s instead of [%s]: %s", got, describe(part), why))
+}
+
+// AddGuess records that the encoding of part was guessed, if it was.
+func (w *Warnings) AddGuess(part model.Part, text charset.Text) {
+	if text.Guessed {
+		w.add(fmt.Sprintf("the encoding of [%s] was guessed to be %s; save the file as UTF-8, or declare its charset in its media type", describe(part), text.Encoding))
+	}
+}
+
+func (w *Warnings) add(warning string) {
 	switch {
 	case len(*w) > maxWarnings, slices.Contains(*w, warning):
 	case len(*w) == maxWarnings:

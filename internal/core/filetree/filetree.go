@@ -38,6 +38,8 @@ type Tree struct {
 	// Roots holds the Run's roots by path, such as "/files/".
 	Roots         map[string]Root
 	Tenant, RunID string
+	// Principal completes the Scope to which the cached text of Office files belongs.
+	Principal string
 	// Labels holds the labels of everything that the call's author has read.
 	Labels []journal.Label
 }
@@ -64,6 +66,10 @@ func (t Tree) Do(ctx context.Context, request Request) (Result, error) {
 		return Result{}, failure.New(failure.KindAccessDenied, fmt.Sprintf("this run has no %s; list_files with the path \"/\" shows what it has",
 			filename.RootOf(request.Path)), nil)
 	}
+	var err error
+	if request.Path, err = t.resolve(ctx, request.Path, request.Written); err != nil {
+		return Result{}, err
+	}
 	if request.Tool == toolkind.ListFiles {
 		return list(ctx, root, request)
 	}
@@ -87,7 +93,7 @@ func (t Tree) Do(ctx context.Context, request Request) (Result, error) {
 	if request.Tool == toolkind.EditFile {
 		result, err = t.edit(ctx, root, request, file, data)
 	} else {
-		result, err = read(request, file, data)
+		result, err = t.read(ctx, request, file, data)
 	}
 	result.Labels = file.Brings()
 	return result, err

@@ -61,7 +61,13 @@ func TestTree_Do(t *testing.T) {
 		{`list_files {"path":"/"}`, "/files/\n/skills/", "", ""},
 		{`list_files {"path":"/files/d"}`, "/files/d/crlf (text/plain, 9 bytes)\n/files/d/empty (text/plain, 0 bytes)", "crm/files/d/crlf", ""},
 		{`list_files {"path":"/files/","offset":3}`, "/files/png (image/png, 9 bytes)", "", ""},
-		{`list_files {"path":"/files/a/"}`, "/files/a/ has no files.", "", ""},
+		{`list_files {"path":"/files/reports/"}`, "error: /files/reports/ does not exist; the nearest directory is /files/", "", ""},
+		{`list_files {"path":"/files/D/"}`, "error: /files/D/ does not exist; the nearest directory is /files/d/", "crm/files/d/crlf", ""},
+		{`list_files {"path":"/files/d/may"}`, "error: /files/d/may/ does not exist; the nearest directory is /files/d/", "", ""},
+		{`list_files {"path":"/files/png"}`, "error: /files/png is a file", "", ""},
+		{`list_files {"path":"/skills/"}`, "/skills/ has no files.", "", ""},
+		{`edit_file {"path":"/files/d/crlf","old":"y","new":"1\n2"}`, "Edited /files/d/crlf.", "crm/files/d/crlf", "x\r\n1\r\n2\r\naaa text/plain [crm own]"},
+		{`edit_file {"path":"/files/d/crlf","old":"\naaa","new":"\nb\nc"}`, "Edited /files/d/crlf.", "crm/files/d/crlf", "x\r\ny\r\nb\r\nc text/plain [crm own]"},
 		{`write_file {"path":"/files/new.csv","content":"1,2"}`, "Wrote 3 bytes to /files/new.csv.", "", "1,2 text/csv [own]"},
 		{`write_file {"path":"/files/a.txt","content":""}`, "Wrote 0 bytes to /files/a.txt.", "", " text/plain [web own]"},
 		{`write_file {"path":"/files/d","content":""}`, "error: /files/d is a directory", "", ""},
@@ -73,7 +79,7 @@ func TestTree_Do(t *testing.T) {
 		{`edit_file {"path":"/files/d/crlf","old":"x\ny","new":"y\nx"}`, "Edited /files/d/crlf.", "crm/files/d/crlf", "y\r\nx\r\naaa text/plain [crm own]"},
 		{`edit_file {"path":"/files/d/crlf","old":"aa","new":""}`, "error: old occurs more than once", "crm/files/d/crlf", ""},
 		{`edit_file {"path":"/files/a.txt","old":"four","new":""}`, "error: old does not occur", "web/files/a.txt", ""},
-		{`edit_file {"path":"/files/png","old":"PNG","new":""}`, "error: /files/png is not UTF-8 text", "", ""},
+		{`edit_file {"path":"/files/png","old":"PNG","new":""}`, "error: /files/png is not text", "", ""},
 		{`delete_file {"path":"/files/a.txt"}`, "Deleted /files/a.txt.", "", "  []"},
 		{`delete_file {"path":"/files/a.txt","Path":"/files/png"}`, "error: the arguments of delete_file", "", ""},
 	} {
@@ -163,5 +169,42 @@ func TestSaveParts_NamesEveryFileSafely(t *testing.T) {
 	}
 	if changes, note = journal.SaveParts(make([]journal.File, filename.MaxConversationFiles), parts[:1], journal.File{}); changes != nil || !strings.Contains(note, "is full") {
 		t.Errorf("a full conversation got %v and %q", changes, note)
+	}
+}
+
+func TestTree_EditKeepsTheEncoding(t *testing.T) {
+	for _, c := range []struct{ data, old, replacement, want, mediaType string }{
+		{"\xa3\xf3d\x9f;1 z\xb3\r\n", "1 zł", `2 zł\nGdańsk`, "\xa3\xf3d\x9f;2 z\xb3\r\nGda\xf1sk\r\n", "text/csv"},
+		{"\xa3\xf3d\x9f", "Łódź", "ń", "\xf1", "text/csv; charset=windows-1250"},
+		{"\xff\xfea\x00\xe9\x00", "é", "ł", "\xff\xfea\x00\x42\x01", "text/csv"},
+		{"\ufeffa", "a", "b", "\ufeffb", "text/csv"},
+		{"caf\xe9;x", "x", "東", "café;東", "text/csv"},
+	} {
+		result, err := do(t, `edit_file {"path":"/files/a.csv","old":"`+c.old+`","new":"`+c.replacement+`"}`, file("/files/a.csv", c.data))
+		if err != nil || string(result.Changes[0].Data) != c.want || result.Changes[0].MediaType != c.mediaType ||
+			strings.Contains(result.Text, "now UTF-8") != (c.replacement == "東") {
+			t.Errorf("%q: got %+v, %v", c.data, result, err)
+		}
+	}
+}
+
+func TestTree_NormalizesNewNamesAndFindsStoredOnes(t *testing.T) {
+	files := []journal.File{file("/files/9\u202fPM.png", ""), file("/files/a\u0308", ""), file("/files/o\u0308/a", ""), file("/files/\u00e4", "")}
+	tree := filetree.Tree{Roots: map[string]filetree.Root{filename.Files: filetree.Snapshot{Files: files, Limits: filetree.ConversationLimits}}}
+	for written, want := range map[string]string{
+		"/files/9 PM.png": "/files/9\u202fPM.png", "/files/a\u0308": "/files/a\u0308", "/files/\u00e4": "/files/\u00e4",
+		"/files/\u00f6/u\u0308": "/files/o\u0308/\u00fc", "/files/u\u0308\u00a01": "/files/\u00fc 1",
+	} {
+		request, checked, err := filetree.Parse("write_file", []byte(`{"path":"`+written+`","content":""}`))
+		if err != nil || string(checked) != `{"path":"`+filename.Normalize(written)+`","content":""}` {
+			t.Errorf("%+q: the rules see %+q; err = %v", written, checked, err)
+		}
+		request.Written = written
+		if result, err := tree.Do(t.Context(), request); err != nil || result.Changes[0].Path != want {
+			t.Errorf("%+q: got %+q, %v", written, result.Text, err)
+		}
+	}
+	if result, err := do(t, `list_files {"path":"/files/\u00f6"}`, files...); err != nil || !strings.HasPrefix(result.Text, "/files/o\u0308/a ") {
+		t.Errorf("the listing is %+q; err = %v", result.Text, err)
 	}
 }

@@ -4,13 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/base/charset"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
+	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -26,6 +30,9 @@ func list(ctx context.Context, root Root, request Request) (result Result, err e
 	files, err := root.List(ctx, request.Path)
 	if err != nil {
 		return result, err
+	}
+	if len(files) == 0 && request.Path != filename.RootOf(request.Path) {
+		return missingDir(ctx, root, request.Path)
 	}
 	var text strings.Builder
 	for i := request.Offset; i < len(files); i++ {
@@ -46,17 +53,37 @@ func list(ctx context.Context, root Root, request Request) (result Result, err e
 	return result, nil
 }
 
-// read returns a range of a text file, or the whole of any other file as a part.
-func read(request Request, file journal.File, data []byte) (Result, error) {
-	if text, ok := content.Decode(file.MediaType, data); ok && !IsText(data) { // ranges then refer to the text as UTF-8
-		data = text
+// decode returns the text that read_file shows and edit_file changes, and reports whether the file has one.
+func decode(file journal.File, data []byte) (charset.Text, bool) {
+	text, ok := content.Read(file.MediaType, data)
+	if IsText(data) && (!ok || text.Encoding == charset.UTF8) {
+		text, ok = charset.Text{UTF8: data, Encoding: charset.UTF8}, true
 	}
-	switch {
-	case len(data) == 0:
-		return Result{Text: "[" + file.Path + " is empty]"}, nil
-	case !IsText(data) || file.MediaType == "application/pdf" && bytes.HasPrefix(data, []byte("%PDF-")):
+	return text, ok && IsText(text.UTF8) && (file.MediaType != "application/pdf" || !bytes.HasPrefix(data, []byte("%PDF-")))
+}
+
+func isOffice(file journal.File, data []byte) bool {
+	return content.OfficeType(data) != "" && !strings.EqualFold(path.Ext(file.Path), ".zip")
+}
+
+// read returns a range of a file's text as UTF-8, or the whole of any other file as a part.
+func (t Tree) read(ctx context.Context, request Request, file journal.File, data []byte) (Result, error) {
+	decoded, isText := decode(file, data)
+	if !isText && isOffice(file, data) {
+		text, err := content.OfficeText(ctx, memory.Scope{Tenant: t.Tenant, Principal: t.Principal}, data)
+		if ctx.Err() != nil {
+			return Result{}, ctx.Err()
+		} else if err != nil && !errors.Is(err, content.ErrNoOffice) {
+			return Result{}, invalid("cannot read %s: %v", file.Path, err)
+		}
+		decoded, isText = charset.Text{UTF8: text}, err == nil
+	}
+	if !isText {
 		placeholder := fmt.Sprintf("[%s, %s, %d bytes]", file.Path, file.MediaType, len(data))
 		return Result{Text: placeholder, Parts: []model.Part{content.Binary(data, file.MediaType, path.Base(file.Path), placeholder)}}, nil
+	}
+	if data = decoded.UTF8; len(data) == 0 {
+		return Result{Text: "[" + file.Path + " is empty]"}, nil
 	}
 	start, end, err := request.span(data)
 	if err != nil {
@@ -73,7 +100,7 @@ func read(request Request, file journal.File, data []byte) (Result, error) {
 	if shownEnd < end {
 		text += fmt.Sprintf("\n[bytes %d to %d of %d; continue with offset %d]", start, shownEnd, len(data), shownEnd)
 	}
-	return Result{Text: text}, nil
+	return Result{Text: text + content.GuessNote(decoded)}, nil
 }
 
 // span returns the bytes that a request's lines or offset select. With both, it starts at whichever comes later, so

@@ -16,6 +16,9 @@ import (
 type Request struct {
 	Tool string `json:"-"`
 	Path string `json:"path"`
+	// Written is the path before it was normalized, if that is known. It decides between two stored files whose
+	// names differ only in their spelling.
+	Written string `json:"-"`
 	// Offset is the first byte for read_file, and the number of files to skip for list_files.
 	Offset int `json:"offset,omitempty"`
 	Limit  int `json:"limit,omitempty"`
@@ -28,13 +31,16 @@ type Request struct {
 }
 
 // Parse decodes the arguments of a file tool, and rejects a path that is not canonical. It also returns the arguments
-// that the gate must check. They differ only if list_files names a directory without its final slash: rules see
-// "/memory/" for "/memory".
+// that the gate must check. They differ if list_files names a directory without its final slash, so that rules see
+// "/memory/" for "/memory", or if the path is not normalized; see [filename.Normalize].
 func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, error) {
 	request := Request{Tool: tool}
 	err := checkNames(arguments)
 	if err == nil {
 		err = json.Unmarshal(arguments, &request)
+	}
+	if normal := filename.Normalize(request.Path); err == nil && normal != request.Path {
+		request.Path, arguments = normal, withPath(arguments, normal)
 	}
 	switch {
 	case err != nil:
@@ -54,6 +60,18 @@ func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, er
 		return request, arguments, invalid("%v", err)
 	}
 	return request, arguments, nil
+}
+
+// withPath returns valid arguments with another path.
+func withPath(arguments json.RawMessage, path string) json.RawMessage {
+	out := []byte{'{'}
+	_ = rawjson.EachMember(arguments, func(name, value []byte) {
+		if string(name) == "path" {
+			value = rawjson.AppendQuoted(nil, path)
+		}
+		out = rawjson.AppendMember(out, string(name), value)
+	})
+	return append(out, '}')
 }
 
 var argumentNames = []string{"path", "offset", "limit", "start_line", "end_line", "content", "old", "new"}

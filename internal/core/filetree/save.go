@@ -37,7 +37,7 @@ func (s Save) Check() error {
 // Call returns the call as which the change passes the gate. If the content is not text, or the arguments would exceed
 // maxBytes, they describe the content instead, as in {"path":"/files/a.png","size":3,"sha256":"ba78…"}.
 func (s Save) Call(maxBytes int) (tool string, arguments json.RawMessage, described bool) {
-	if s.Deleted {
+	if s.Path = filename.Normalize(s.Path); s.Deleted {
 		return toolkind.DeleteFile, encode(map[string]any{"path": s.Path}), false
 	}
 	if len(s.Data) < maxBytes && IsText(s.Data) {
@@ -71,6 +71,10 @@ func (t Tree) Save(ctx context.Context, s Save) (Result, error) {
 	root := t.Roots[filename.Files]
 	if root == nil {
 		return Result{}, failure.New(failure.KindAccessDenied, "this run has no "+filename.Files, nil)
+	}
+	var err error
+	if s.Path, err = t.resolve(ctx, filename.Normalize(s.Path), s.Path); err != nil {
+		return Result{}, err
 	}
 	old, exists, err := root.Stat(ctx, s.Path)
 	if err != nil {

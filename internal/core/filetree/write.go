@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/journal"
@@ -70,23 +72,55 @@ func CheckNewPath(ctx context.Context, root Root, name string) error {
 }
 
 func (t Tree) edit(ctx context.Context, root Root, request Request, file journal.File, data []byte) (Result, error) {
+	decoded, isText := decode(file, data)
+	if IsText(data) && !isText { // a PDF without binary streams
+		decoded, isText = charset.Text{UTF8: data, Encoding: charset.UTF8}, true
+	}
+	switch {
+	case !isText && isOffice(file, data):
+		return Result{}, invalid("%s is an Office file, which edit_file cannot change; write the new text to another file", file.Path)
+	case !isText:
+		return Result{}, invalid("%s is not text, so it cannot be edited; write_file can replace it", file.Path)
+	}
+	edited, err := replaceOnce(decoded.UTF8, request)
+	if err != nil {
+		return Result{}, err
+	}
+	mediaType, text := cmp.Or(file.MediaType, MediaType(file.Path, data)), "Edited "+file.Path+"."
+	if encoded, ok := decoded.Encode(data, edited); !ok {
+		mediaType, text = content.WithCharset(mediaType, charset.UTF8), text+" It is now UTF-8, because its former encoding cannot hold all of its text."
+	} else if again, _ := content.Read(mediaType, encoded); decoded.Encoding != charset.UTF8 && !bytes.Equal(again.UTF8, edited) {
+		edited, mediaType = encoded, content.WithCharset(mediaType, decoded.Encoding) // the next read would guess otherwise
+	} else {
+		edited = encoded
+	}
+	change := t.replace(file, file.Path, edited)
+	change.MediaType = mediaType
+	return changed(ctx, root, change, text)
+}
+
+// replaceOnce applies an edit to a text. Models rarely write a carriage return, so in a text whose lines end in CRLF, "\n"
+// stands for that.
+func replaceOnce(text []byte, request Request) ([]byte, error) {
 	old, replacement := []byte(request.Old), []byte(request.New)
-	if !bytes.Contains(data, old) && bytes.Contains(data, []byte("\r\n")) { // models rarely repeat a carriage return
+	crlf := bytes.Count(text, []byte("\r\n"))
+	onlyCRLF := crlf > 0 && crlf == bytes.Count(text, []byte("\n"))
+	if onlyCRLF || crlf > 0 && !bytes.Contains(text, old) {
 		old, replacement = withCRLF(old), withCRLF(replacement)
 	}
-	switch first := bytes.Index(data, old); {
-	case !IsText(data):
-		return Result{}, invalid("%s is not UTF-8 text, so it cannot be edited; write_file can replace it", file.Path)
+	first := bytes.Index(text, old)
+	switch {
 	case len(old) == 0:
-		return Result{}, invalid("old must not be empty; use write_file to replace the whole file")
+		return nil, invalid("old must not be empty; use write_file to replace the whole file")
 	case first < 0:
-		return Result{}, invalid("old does not occur in %s; read the file and copy the text exactly", file.Path)
-	case first != bytes.LastIndex(data, old):
-		return Result{}, invalid("old occurs more than once in %s; include more of the text around it", file.Path)
+		return nil, invalid("old does not occur in %s; read the file and copy the text exactly", request.Path)
+	case first != bytes.LastIndex(text, old):
+		return nil, invalid("old occurs more than once in %s; include more of the text around it", request.Path)
 	}
-	change := t.replace(file, file.Path, bytes.Replace(data, old, replacement, 1))
-	change.MediaType = cmp.Or(file.MediaType, change.MediaType)
-	return changed(ctx, root, change, "Edited "+file.Path+".")
+	if end := bytes.IndexByte(text[first:], '\n'); end > 0 && text[first+end-1] == '\r' && !bytes.Contains(old, []byte("\n")) {
+		replacement = withCRLF(replacement) // in a file with both endings, the edited line decides
+	}
+	return slices.Concat(text[:first], replacement, text[first+len(old):]), nil
 }
 
 func withCRLF(text []byte) []byte {

@@ -23,11 +23,12 @@ const (
 	maxFrontMatterBytes = 64 << 10
 )
 
-// textOf returns a SKILL.md as UTF-8 with LF line endings. Editors on Windows may save it as UTF-16 or Windows-1252.
-func textOf(main string) string {
+// textOf returns a SKILL.md as UTF-8 with LF line endings. Editors on Windows may save it as UTF-16, or in an encoding for
+// which it calls decode.
+func textOf(main string, decode func([]byte) ([]byte, bool)) string {
 	data := yamlinput.Text([]byte(main))
 	if !utf8.Valid(data) {
-		if decoded, ok := charset.Decode(data); ok {
+		if decoded, ok := decode(data); ok {
 			data = decoded
 		}
 	}
@@ -35,8 +36,7 @@ func textOf(main string) string {
 }
 
 // split returns the front matter of a SKILL.md and the text after it.
-func split(main string) (front, body string, ok bool) {
-	text := textOf(main)
+func split(text string) (front, body string, ok bool) {
 	first, rest, _ := strings.Cut(strings.TrimLeft(text, " \t\n"), "\n")
 	if strings.TrimSpace(first) != "---" {
 		return "", text, false
@@ -53,13 +53,14 @@ func split(main string) (front, body string, ok bool) {
 
 // Body returns the instructions in a SKILL.md, without the front matter.
 func Body(main string) string {
-	_, body, _ := split(main)
+	_, body, _ := split(textOf(main, charset.Decode))
 	return strings.TrimSpace(body)
 }
 
 // describe returns the name and description that a model sees.
 func describe(directory, main string) (name, description string, warnings []string, err error) {
-	front, _, ok := split(main)
+	// The description is part of a Spec's Version, which must not change when the detection of encodings improves.
+	front, _, ok := split(textOf(main, charset.Western))
 	switch {
 	case !ok:
 		return "", "", nil, unusable(Main + " does not start with front matter between two lines of ---")

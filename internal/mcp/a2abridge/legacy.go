@@ -1,10 +1,17 @@
 package a2abridge
 
 import (
+	"bytes"
 	"encoding/base64"
+	"path"
+	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/filename"
 )
 
 // This file translates the results of A2A 0.3 into those of 1.0, so that the rest of the package reads only 1.0. The
@@ -113,7 +120,7 @@ func appendPart(out, part []byte) []byte {
 	}
 	out = appendField(openWith(out, part, "text"), "data", data, appendSame)
 	if content := member(file, "fileWithBytes"); content != nil {
-		out = appendField(out, "raw", content, appendFileWithBytes)
+		out = appendField(out, "raw", encodedOnce(content, text(file, "name"), text(file, "mimeType")), appendSame)
 	} else {
 		out = appendField(out, "raw", member(file, "bytes"), appendSame)
 	}
@@ -122,13 +129,33 @@ func appendPart(out, part []byte) []byte {
 	return append(appendField(out, "filename", member(file, "name"), appendSame), '}')
 }
 
-// appendFileWithBytes appends a file's content in base64. In HTTP+JSON, the Go SDK encodes it twice, so content that
-// is still base64 after one decoding is taken for that.
-func appendFileWithBytes(out, value []byte) []byte {
-	if once, err := base64.StdEncoding.DecodeString(text(value)); err == nil {
-		if _, err := base64.StdEncoding.AppendDecode(nil, once); err == nil {
-			return rawjson.AppendQuoted(out, string(once))
-		}
+// encodedOnce returns a file's content in base64, as a JSON string. In HTTP+JSON the specification encodes it once, but the
+// Go SDK encodes it twice, and nothing in the response says which. The second decoding is therefore made only if its result
+// fits the file's type: a PNG image cannot be the text "iVBORw0K…", whereas a text file can be "test" or a hexadecimal digest.
+func encodedOnce(value []byte, name, mediaType string) []byte {
+	once, err := base64.StdEncoding.DecodeString(text(value))
+	if err != nil || bytes.ContainsAny(once, "\r\n") || slices.Contains([]string{".b64", ".base64"}, strings.ToLower(path.Ext(name))) {
+		return value // the SDK writes no line breaks
 	}
-	return append(out, value...)
+	twice, err := base64.StdEncoding.Strict().AppendDecode(nil, once)
+	if mediaType == "" || mediaType == "application/octet-stream" {
+		mediaType = filename.MediaType(name)
+	}
+	switch isText := strings.HasPrefix(mediaType, "text/") || strings.HasSuffix(mediaType, "json"); {
+	case err != nil, isText && !looksLikeText(twice):
+		return value
+	case mediaType == "" && len(bytes.Trim(once, "0123456789abcdefABCDEF")) == 0 && !looksLikeText(twice):
+		return value
+	}
+	return rawjson.AppendQuoted(nil, string(once))
+}
+
+// looksLikeText reports whether data is text. A few arbitrary bytes are text in some legacy encoding, so short data must be UTF-8.
+func looksLikeText(data []byte) bool {
+	const minLegacyText = 16
+	if utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 {
+		return !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' })
+	}
+	_, ok := charset.Decode(data)
+	return ok && (len(data) >= minLegacyText || bytes.ContainsAny(data, " ,;\n"))
 }

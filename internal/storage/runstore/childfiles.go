@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -52,14 +53,16 @@ func (d Delegation) PassFiles(ctx context.Context, store journal.Store, first *j
 
 // listedFiles returns the files that the call lists, sorted by path.
 func (d Delegation) listedFiles() (files []journal.File, _ error) {
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(toolcall.AgentFiles(d.Call.Started.Arguments)))) {
-		i, found := journal.FindFile(d.files, name)
+	for _, name := range toolcall.AgentFiles(d.Call.Started.Arguments) {
+		i, found := filetree.Find(d.files, name)
 		if !found {
 			return nil, invalidFiles("%s does not exist; list_files shows the files", name)
 		}
 		files = append(files, d.files[i])
 	}
-	return files, nil
+	// Two spellings may name one file, and may sort differently.
+	slices.SortFunc(files, func(a, b journal.File) int { return strings.Compare(a.Path, b.Path) })
+	return slices.CompactFunc(files, func(a, b journal.File) bool { return a.Path == b.Path }), nil
 }
 
 func asAttachments(ctx context.Context, store journal.Store, files []journal.File) (parts []model.Part, _ error) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -48,7 +49,7 @@ func findFile(ctx context.Context, store journal.Store, id, path string) (journa
 			return journal.File{}, false, err
 		}
 		files = state.Files
-		if i, found = journal.FindFile(files, path); !found {
+		if i, found = filetree.Find(files, path); !found {
 			return journal.File{}, false, nil
 		}
 	}

@@ -72,3 +72,11 @@ func FuzzYAML_KeepsEveryText(f *testing.F) {
 		}
 	})
 }
+
+func TestParse_DecodesOtherEncodings(t *testing.T) {
+	for data, want := range map[string]string{"input: Gr\xf6\xdfe\r\n": "Größe", "input: \xa3\xf3d\x9f": "Łódź"} {
+		if c, _, err := evalcase.Parse("case.yaml", []byte(data)); err != nil || c.Input != want {
+			t.Errorf("%q: got %+v, %v", data, c, err)
+		}
+	}
+}

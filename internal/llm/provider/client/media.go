@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -89,7 +90,7 @@ func (s *session) selectMedia(e *encoded) {
 
 // normalize corrects the type of a media part, or turns it into text and returns false.
 func (e *encoded) normalize(part *model.Part, role model.Role) bool {
-	if text, ok := content.Decode(part.MediaType, part.Data); ok {
+	if text, ok := content.Read(part.MediaType, part.Data); ok {
 		e.useText(part, role, text)
 		return false
 	}
@@ -101,7 +102,9 @@ func (e *encoded) normalize(part *model.Part, role model.Role) bool {
 	case len(part.Data) == 0:
 		e.warnings.Replace(part, "its data is no longer stored")
 	case strings.HasPrefix(part.MediaType, "text/"):
-		e.warnings.Replace(part, "it is not text in UTF-8, UTF-16 or Windows-1252; save it as UTF-8")
+		e.warnings.Replace(part, "it is not text in a known encoding; save it as UTF-8")
+	case content.IsOffice(part.MediaType) && content.ReadOffice == nil:
+		e.warnings.Replace(part, content.ErrNoOffice.Error())
 	case kind == "":
 		e.warnings.Replace(part, "only text, PNG, JPEG, GIF, WebP and PDF can be sent")
 	case role == model.RoleAssistant:
@@ -117,13 +120,15 @@ func (e *encoded) normalize(part *model.Part, role model.Role) bool {
 
 // useText replaces a file with its text. A server's file in UTF-8 is part of its result's text and is truncated with it, so a
 // tool's file that had to be converted gets the same limit here.
-func (e *encoded) useText(part *model.Part, role model.Role, text []byte) {
+func (e *encoded) useText(part *model.Part, role model.Role, decoded charset.Text) {
+	text := decoded.UTF8
+	e.warnings.AddGuess(*part, decoded)
 	if role == model.RoleTool && len(text) > excerpt.MaxWhole && !bytes.HasSuffix(part.Data, text) {
 		e.warnings.Add(*part, "an excerpt", "it is too long for a tool result")
 		shown := bytes.ToValidUTF8(text[:excerpt.MaxWhole], nil)
 		text = fmt.Appendf(shown, "\n[truncated: the first %d of %d bytes]", len(shown), len(text))
 	}
-	*part = model.Part{Type: model.PartText, Text: fmt.Sprintf("File %q:\n%s", cmp.Or(part.Name, part.MediaType), text)}
+	*part = model.Part{Type: model.PartText, Text: fmt.Sprintf("File %q:\n%s%s", cmp.Or(part.Name, part.MediaType), text, content.GuessNote(decoded))}
 }
 
 const whyRejected = "the endpoint does not accept it"

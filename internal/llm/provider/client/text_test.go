@@ -59,7 +59,6 @@ func TestGenerate_NamesEachPlaceholderAndWarns(t *testing.T) {
 		{"application/zip", "PK\x03\x04", "only text"},
 		{"application/vnd.ms-excel", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00\x00", "only text"},
 		{"", "abc\x00def\x00", "only text"},
-		{"text/csv", "\xcf\xf0\xe8\xe2\xe5\xf2;1", "save it as UTF-8"},    // Windows-1251
 		{"text/csv", "\xff\xfe\x00\x00a\x00\x00\x00", "save it as UTF-8"}, // UTF-32
 		{"text/csv", "\xff\xfea\x00b", "save it as UTF-8"},
 		{"text/csv", "\xff\xfe\x00\xd8a\x00", "save it as UTF-8"},
@@ -82,5 +81,20 @@ func TestGenerate_TruncatesToolsConvertedFile(t *testing.T) {
 	response, body := serve(t, chat, nil).generate(t, withFile("text/csv", strings.Repeat("caf\xe9\n", 10_000)+"END"), 1)
 	if strings.Count(body, "END") != 1 || !strings.Contains(body, "[truncated: ") || len(response.Warnings) != 1 {
 		t.Errorf("want the whole attachment and an excerpt of the result; sent %d bytes with the warnings %q", len(body), response.Warnings)
+	}
+}
+
+func TestGenerate_ReportsOnlyAGuessedEncoding(t *testing.T) {
+	const data, guess = "\xa3\xf3d\x9f;120 z\xb3", "guessed to be windows-1250"
+	s := serve(t, chat, nil)
+	response, body := s.generate(t, withFile("text/csv", data), 1)
+	if !strings.Contains(body, "Łódź;120 zł") || !strings.Contains(body, guess) || len(response.Warnings) != 1 || !strings.Contains(response.Warnings[0], guess) {
+		t.Errorf("sent %s with the warnings %q", body, response.Warnings)
+	}
+	for label, want := range map[string]string{"CP1250": "Łódź;120 zł", `"windows-1252"`: "£ódŸ;120 z³"} {
+		response, body := s.generate(t, withFile("text/csv;Charset="+label, data), 1)
+		if !strings.Contains(body, want) || strings.Contains(body, "guessed") || len(response.Warnings) > 0 {
+			t.Errorf("%s: sent %s with the warnings %q", label, body, response.Warnings)
+		}
 	}
 }

@@ -1,0 +1,120 @@
+package office
+
+import (
+	"archive/zip"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/filename"
+)
+
+func fixture(t testing.TB, name string) []byte {
+	data, err := os.ReadFile(filepath.Join("testdata", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// openpyxl, XlsxWriter, python-docx and python-pptx wrote the files, and LibreOffice saved three of them again.
+func TestRead_FilesOfOtherPrograms(t *testing.T) {
+	const document = "# Report\nSales in Łódź rose\tby 5%.\nNext line.\n- First\n| City | Q1 | Q2 |\n| A\\|B | | 7 est. |\n| Sum | | 7 |\nThe end.\n" +
+		"\n[footer]\nConfidential\n"
+	const slides = "[slide 1]\nAgenda\nOne\nTwo\n[notes]\nSpeak slowly.\n\n[slide 2]\nFigures\n| City | Sales |\n| Łódź | 120 |\n"
+	const sheets = "[sheet \"Sales\"]\nCity,Day,Amount,Share,Code,Paid\n\"Łódź, PL\",02.03.2026,\"1,234.50 zł\",25.6%,00042,TRUE\n" +
+		"\"Two\nlines\",2026-03-04 14:30,0.3,,007,FALSE\n\nTotal,,=SUM(C2:C3)\n[rows 6 to 39 are empty]\nEnd\n\n[hidden sheet \"Rates\"]\n,1.5\n"
+	for name, want := range map[string]string{
+		"python.docx": document, "libreoffice.docx": document, "python.pptx": slides, "libreoffice.pptx": slides,
+		"openpyxl.xlsx": sheets, "libreoffice.xlsx": strings.Replace(sheets, "=SUM(C2:C3)", "1234.8", 1),
+		"xlsxwriter.xlsx": "[sheet \"Plan\"]\n2,3,=A1*B1\n2026-03-02\n",
+	} {
+		data := fixture(t, name)
+		account := memory.New(1<<30).Open("acme", "")
+		got, err := read(memory.With(t.Context(), account), data)
+		if err != nil || string(got) != want || account.Used() != int64(len(got)) {
+			t.Errorf("%s: err = %v, %d bytes stay charged, and the text is\n%s\nwant\n%s", name, err, account.Used(), got, want)
+		}
+		account.Close()
+		if got := content.Binary(data, "", "", "").MediaType; got != filename.MediaType(name) {
+			t.Errorf("%s has the type %s", name, got)
+		}
+	}
+}
+
+// edited returns a fixture in which the first occurrence of old in one entry is replaced.
+func edited(t testing.TB, name, entry, old, replacement string) []byte {
+	data := fixture(t, name)
+	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out bytes.Buffer
+	writer := zip.NewWriter(&out)
+	for _, file := range archive.File {
+		source, _ := file.Open()
+		text, _ := io.ReadAll(source)
+		if file.Name == entry {
+			if !bytes.Contains(text, []byte(old)) {
+				t.Fatalf("%s lacks %q: %.2000s", entry, old, text)
+			}
+			text = bytes.Replace(text, []byte(old), []byte(replacement), 1)
+		}
+		target, _ := writer.CreateHeader(&zip.FileHeader{Name: file.Name})
+		_, _ = target.Write(text)
+	}
+	if err := writer.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+func TestRead_ShowsTrackedChangesAsAccepted(t *testing.T) {
+	got, err := read(t.Context(), edited(t, "python.docx", "word/document.xml", "<w:body>", `<w:body><w:p><w:del><w:r><w:delText>10</w:delText></w:r></w:del>`+
+		`<w:moveFrom><w:r><w:t>moved</w:t></w:r></w:moveFrom><w:ins><w:r><w:t>20</w:t><w:instrText>PAGE</w:instrText></w:r></w:ins></w:p>`))
+	if err != nil || !strings.HasPrefix(string(got), "20\n# Report") {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestRead_RejectsDamagedAndOversizedFiles(t *testing.T) {
+	var bomb bytes.Buffer
+	writer := zip.NewWriter(&bomb)
+	_, _ = writer.CreateRaw(&zip.FileHeader{Name: "word/document.xml", Method: zip.Deflate, UncompressedSize64: maxUnpacked + 1})
+	_ = writer.Close()
+	const body, sheet = "word/document.xml", "xl/worksheets/sheet1.xml"
+	for name, test := range map[string]struct {
+		data []byte
+		want error
+	}{
+		"cut off":        {fixture(t, "python.docx")[:5000], errDamaged},
+		"oversized":      {bomb.Bytes(), errTooLarge},
+		"invalid XML":    {edited(t, "python.docx", body, "</w:body>", ""), errDamaged},
+		"deep nesting":   {edited(t, "python.docx", body, "<w:body>", "<w:body>"+strings.Repeat("<a>", 300)+strings.Repeat("</a>", 300)), errDamaged},
+		"invalid sheet":  {edited(t, "openpyxl.xlsx", sheet, "</row>", ""), errDamaged},
+		"repeated sheet": {edited(t, "openpyxl.xlsx", "xl/workbook.xml", `r:id="rId2"`, `r:id="rId1"`), errDamaged},
+	} {
+		if got, err := read(t.Context(), test.data); !errors.Is(err, test.want) {
+			t.Errorf("%s: got %.100q, %v", name, got, err)
+		}
+	}
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := read(cancelled, fixture(t, "python.docx")); !errors.Is(err, context.Canceled) {
+		t.Errorf("after cancellation, err = %v", err)
+	}
+}
+
+func TestRead_LimitsTheText(t *testing.T) {
+	got, err := read(t.Context(), edited(t, "python.docx", "word/document.xml", "The end.", strings.Repeat("é", maxText/2)))
+	if err != nil || len(got) > maxText+100 || !strings.HasSuffix(string(got), "é\n[truncated: the text exceeds 16 MiB]\n") {
+		t.Errorf("got %d bytes, %v", len(got), err)
+	}
+}
