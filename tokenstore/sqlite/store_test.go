@@ -284,8 +284,9 @@ func TestOpen_RejectsNewerSchemaAndOtherFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{
-		later: "a newer version of this program wrote it",
-		text:  "it contains other data",
+		later: "a newer version of this program wrote it (it has schema 2, and this version supports up to 1); " +
+			"use the newer version, or restore a backup from before the migration",
+		text: "it contains other data",
 	} {
 		_, err := sqlite.Open(t.Context(), path)
 		if failure.KindOf(err) != failure.KindSpecInvalid || err.Error() != path+" cannot be used as the token store: "+want {
