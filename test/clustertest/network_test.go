@@ -94,6 +94,8 @@ func newNamespace(t *testing.T, number int) *namespace {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		// The kernel would delete the link only later, when the next cluster may already need its name.
+		_ = exec.Command("ip", "link", "delete", n.outside()).Run()
 		_ = n.holder.Process.Kill()
 		_ = n.holder.Wait()
 	})
