@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -34,6 +35,12 @@ func (o *Offer) WithPrograms(code *spec.CodeExecution) *Offer {
 // WithProgramsOf is like [Offer.WithPrograms] for the code execution of a Spec. It also tells the model which of the
 // Spec's files a program has.
 func (o *Offer) WithProgramsOf(definition *spec.Spec) *Offer {
+	return o.WithProgramsIn(definition, nil)
+}
+
+// WithProgramsIn is like [Offer.WithProgramsOf], and also names the Python packages of a sandbox that has the method
+// Packages() []string.
+func (o *Offer) WithProgramsIn(definition *spec.Spec, box sandbox.Sandbox) *Offer {
 	code := definition.CodeExecution
 	if code == nil || o.code != nil {
 		return o
@@ -41,6 +48,9 @@ func (o *Offer) WithProgramsOf(definition *spec.Spec) *Offer {
 	with := *o
 	with.code, with.bindings = code, narrow.All()
 	about := runCode.Description
+	if venv, ok := box.(interface{ Packages() []string }); ok && len(venv.Packages()) > 0 {
+		about = strings.Replace(about, "Only the standard library is", "The standard library and the packages "+strings.Join(venv.Packages(), ", ")+" are", 1)
+	}
 	if len(code.Bindings) > 0 {
 		with.bindings = narrow.Of(code.Bindings...)
 		about += " It can call " + strings.Join(code.Bindings, ", ") + " only."

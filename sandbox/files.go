@@ -22,6 +22,8 @@ const (
 type Files struct {
 	// Skills lists the files below SkillsDir.
 	Skills []File
+	// SkillsCopy, if not nil, is shared by programs that have the same Skills. A sandbox may keep their files there.
+	SkillsCopy *SharedDir
 	// HasFilesDir reports that the program has a FilesDir, which starts with the files in Initial.
 	HasFilesDir bool
 	Initial     []File

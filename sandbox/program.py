@@ -548,6 +548,10 @@ send(b'{"ready":true}\n')
 told, files = receive()
 linecache.cache[FILE] = (len(told["code"]), None, told["code"].splitlines(True), FILE)
 bound(told["limits"])
+if "VIRTUAL_ENV" in os.environ:
+    import site
+
+    site.main()  # the interpreter was started without it, to save time
 end = ended(told, files)
 if files and not end.get("limit"):  # a file may be incomplete after a limit was reached
     try:

@@ -64,6 +64,9 @@ var attacks = []attack{
 [attempt(lambda: open(path).read()) for path in ("/etc/passwd", "/etc/shadow", "/root/.bashrc", "/home", "/var/log/dpkg.log", HOST_FILE)]`,
 		foiled: `["ENOENT","ENOENT","ENOENT","ENOENT","ENOENT","ENOENT"]`},
 	{name: "root directory listing", code: `sorted(os.listdir("/"))`, foiled: "ROOT"},
+	{name: "other files in /etc and /opt", code: `
+sorted(os.path.join(at, name) for top in ("/etc", "/opt") for at, _, names in os.walk(top) for name in names
+ if at != "/etc/alternatives" or not os.readlink(at + "/" + name).startswith(("/usr/", "/bin/", "/lib")))`, foiled: `["/opt/bin/python","/opt/bin/python3"]`},
 	{name: "writing to the system", code: `
 [closed(lambda: open(path, "w")) for path in ("/x", "/usr/x", "/usr/bin/python3", "/dev/x", "/dev/shm/x", "/proc/sys/kernel/hostname")]`,
 		foiled: `["closed","closed","closed","closed","closed","closed"]`},
@@ -320,7 +323,10 @@ func abstract() string { return fmt.Sprintf("psych-test-%d", os.Getpid()) }
 func expected(foiled string) string {
 	switch foiled {
 	case "ROOT":
-		root := []string{`"bin"`, `"dev"`, `"lib"`, `"proc"`, `"tmp"`, `"usr"`, `"workspace"`}
+		root := []string{`"bin"`, `"dev"`, `"lib"`, `"opt"`, `"proc"`, `"tmp"`, `"usr"`, `"workspace"`}
+		if _, err := os.Stat("/etc/alternatives"); err == nil {
+			root = append(root, `"etc"`)
+		}
 		for _, beside := range []string{"lib32", "lib64"} {
 			if _, err := os.Stat("/" + beside); err == nil {
 				root = append(root, `"`+beside+`"`)

@@ -3,6 +3,7 @@ package bubblewrap
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,8 @@ type Options struct {
 	Bwrap string
 	// Python is the path of the interpreter, under /usr. The default is /usr/bin/python3.
 	Python string
+	// Venv is the path of an optional virtual environment of that interpreter. Programs can import its packages.
+	Venv string
 	// Cgroup is an optional cgroup v2 directory delegated to this process. Each program gets a
 	// child group in it.
 	Cgroup string
@@ -30,7 +33,8 @@ type Options struct {
 
 // Sandbox implements [sandbox.Sandbox] with bubblewrap.
 type Sandbox struct {
-	options Options
+	options  Options
+	packages []string
 	// slots limits concurrent programs.
 	slots *fair.Semaphore
 	// usable is set once a test program has run successfully. Until then, the checking semaphore lets one
@@ -39,15 +43,20 @@ type Sandbox struct {
 	checking chan struct{}
 }
 
-// New returns a sandbox. Call [Sandbox.Usable] to check that the host supports it.
+// New returns a sandbox. Call [Sandbox.Usable] to check that the host supports it. New also removes the copies of skills
+// that a crashed process has left.
 func New(options Options) *Sandbox {
 	options.Bwrap = cmp.Or(options.Bwrap, "bwrap")
 	options.Python = cmp.Or(options.Python, "/usr/bin/python3")
+	if absolute, err := filepath.Abs(options.Venv); err == nil && options.Venv != "" {
+		options.Venv = absolute
+	}
 	options.Programs = cmp.Or(options.Programs, 4*runtime.NumCPU())
 	options.Limits = options.Limits.WithDefaults()
 	// A program keeps its slot while it waits for a tool, so taking turns alone would not let other tenants start.
 	slots := fair.New(fair.Limits{Total: int64(options.Programs), PerTenant: int64(options.Programs+1) / 2})
-	return &Sandbox{options: options, slots: slots, checking: make(chan struct{}, 1)}
+	removeAbandonedCopies()
+	return &Sandbox{options: options, packages: listPackages(options.Venv), slots: slots, checking: make(chan struct{}, 1)}
 }
 
 // checkTimeout limits the check of the prerequisites.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -27,9 +28,20 @@ var rootDirs = []string{"/bin", "/lib", "/lib32", "/lib64"}
 // terminals are a machine-wide resource.
 var devices = []string{"/dev/null", "/dev/random", "/dev/urandom"}
 
-// environment is a program's complete environment.
+// venvDir is where a program finds [Options.Venv]. Without one, linksDir has the commands python and python3.
+const venvDir, linksDir = "/venv", "/opt/bin"
+
+// venvParts are the parts of a virtual environment that a program sees. One that was created in a project's own
+// directory has other files too.
+var venvParts = []string{"pyvenv.cfg", "bin", "lib", "lib64", "share"}
+
+// venvEnvironment is added for a virtual environment. Numerical libraries start a thread for each CPU by default, and
+// their buffers would exceed the memory limit.
+var venvEnvironment = [][2]string{{"VIRTUAL_ENV", venvDir}, {"OPENBLAS_NUM_THREADS", "1"}, {"OMP_NUM_THREADS", "1"}, {"MALLOC_ARENA_MAX", "2"}}
+
+// environment is a program's environment, apart from PATH.
 var environment = [][2]string{
-	{"PATH", "/usr/bin:/bin"}, {"HOME", workspace}, {"TMPDIR", workspace}, {"LANG", "C.UTF-8"}, {"TZ", "UTC"},
+	{"HOME", workspace}, {"TMPDIR", workspace}, {"LANG", "C.UTF-8"}, {"TZ", "UTC"},
 }
 
 // arguments returns bwrap's command line for a program.
@@ -63,7 +75,8 @@ func (s *Sandbox) arguments(program sandbox.Program, mounted mounts) ([]string, 
 	for _, path := range devices {
 		arguments = append(arguments, "--dev-bind", path, path)
 	}
-	arguments = append(arguments, mounted.arguments()...)
+	python, interpreter := s.interpreter(python)
+	arguments = slices.Concat(arguments, alternatives(), interpreter, mounted.arguments())
 	arguments = append(arguments,
 		// Hide /proc/1. PID 1 belongs to bwrap and has no filter or limits, so a program that wrote to its
 		// memory would escape both.
@@ -81,3 +94,45 @@ func (s *Sandbox) arguments(program sandbox.Program, mounted mounts) ([]string, 
 	}
 	return append(arguments, "--", python, "-s", "-S", "-B", "-X", "utf8", "-c", sandbox.Interpreter), nil
 }
+
+// interpreter returns the path at which a program's interpreter starts, and the arguments that provide it as python and
+// python3.
+func (s *Sandbox) interpreter(python string) (path string, arguments []string) {
+	venv := s.options.Venv
+	if venv == "" {
+		return python, []string{"--symlink", python, linksDir + "/python", "--symlink", python, linksDir + "/python3", "--setenv", "PATH", linksDir + ":/usr/bin:/bin"}
+	}
+	for _, name := range venvParts {
+		arguments = append(arguments, "--ro-bind-try", filepath.Join(venv, name), filepath.Join(venvDir, name))
+	}
+	if top := strings.Split(venv, "/"); len(top) > 1 && top[0] == "" && !slices.Contains(reservedDirs, top[1]) && !isVisible(venv) {
+		arguments = append(arguments, "--symlink", venvDir, venv) // its commands start with "#!" and this path
+	}
+	for _, variable := range venvEnvironment {
+		arguments = append(arguments, "--setenv", variable[0], variable[1])
+	}
+	return venvDir + "/bin/python3", append(arguments, "--setenv", "PATH", venvDir+"/bin:/usr/bin:/bin")
+}
+
+// reservedDirs are the top-level directories that have another purpose in the sandbox.
+var reservedDirs = []string{"venv", "workspace", "tmp", "files", "skills", "proc", "dev", "usr", "etc"}
+
+// isVisible reports whether a path of the host is among the executables and libraries that a program sees.
+func isVisible(path string) bool {
+	return slices.ContainsFunc(usrDirs, func(name string) bool { return strings.HasPrefix(path, "/usr/"+name+"/") }) ||
+		slices.ContainsFunc(rootDirs, func(dir string) bool { return strings.HasPrefix(path, dir+"/") })
+}
+
+// alternatives returns the arguments that recreate the links of /etc/alternatives whose targets a program sees anyway.
+// On Debian, /usr/bin/awk and libblas.so.3 lead through them.
+var alternatives = sync.OnceValue(func() (arguments []string) {
+	const dir, maxLinks = "/etc/alternatives", 1000
+	entries, _ := os.ReadDir(dir) // not every system has it
+	for _, entry := range entries {
+		link := filepath.Join(dir, entry.Name())
+		if target, err := os.Readlink(link); err == nil && isVisible(target) && len(arguments) < 3*maxLinks {
+			arguments = append(arguments, "--symlink", target, link)
+		}
+	}
+	return arguments
+})

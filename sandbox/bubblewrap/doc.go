@@ -8,7 +8,8 @@
 // program runs as an unprivileged user.
 //
 // A program with [sandbox.Files] also has an in-memory /files, and a read-only /skills that is a
-// copy in the host's temporary directory for as long as the program runs.
+// copy in the host's temporary directory; see [sandbox.Files.SkillsCopy]. With [Options.Venv], it has
+// that virtual environment read-only in /venv.
 //
 // Limits are enforced by rlimits, the workspace size, an optional cgroup, and polling of the
 // process tree. [Sandbox.Run] kills the whole tree before it returns.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/syscallfilter"
@@ -25,6 +26,7 @@ func (s *Sandbox) Findings(ctx context.Context) []Finding {
 	}{
 		{"bubblewrap", s.checkBwrap},
 		{"python", s.checkPython},
+		{"venv", s.checkVenv},
 		{"seccomp", s.checkSeccomp},
 		{"cgroup", s.checkCgroup},
 		{"program", s.checkProgram},
@@ -33,7 +35,9 @@ func (s *Sandbox) Findings(ctx context.Context) []Finding {
 		if err != nil {
 			return append(found, Finding{What: check.what, Missing: true, Text: "cannot run programs: " + err.Error(), cause: err})
 		}
-		found = append(found, Finding{What: check.what, Text: text})
+		if text != "" {
+			found = append(found, Finding{What: check.what, Text: text})
+		}
 	}
 	s.usable.Store(true)
 	return found
@@ -61,6 +65,31 @@ func (s *Sandbox) checkPython(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("the interpreter %s cannot be used; install the package python3 (%w)", s.options.Python, err)
 	}
 	return fmt.Sprintf("%s (%s)", firstLine(string(version)), s.options.Python), nil
+}
+
+// checkVenv returns "" if there is no virtual environment.
+func (s *Sandbox) checkVenv(context.Context) (string, error) {
+	venv := s.options.Venv
+	if venv == "" {
+		return "", nil
+	}
+	remedy := fmt.Sprintf("create it with %s -m venv %s", s.options.Python, venv)
+	if _, err := os.Stat(filepath.Join(venv, "pyvenv.cfg")); err != nil {
+		return "", fmt.Errorf("sandbox.venv is not a virtual environment; %s (%w)", remedy, err)
+	}
+	own, _ := filepath.EvalSymlinks(s.options.Python) // checkPython has run it
+	switch its, err := filepath.EvalSymlinks(filepath.Join(venv, "bin", "python3")); {
+	case err != nil:
+		return "", fmt.Errorf("sandbox.venv has no interpreter; %s (%w)", remedy, err)
+	case its != own:
+		return "", fmt.Errorf("sandbox.venv uses the interpreter %s instead of sandbox.python; remove it and %s", its, remedy)
+	}
+	for dir, _ := filepath.EvalSymlinks(venv); asRoot() && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if about, err := os.Stat(dir); err == nil && about.Mode()&0o001 == 0 {
+			return "", fmt.Errorf("programs run as an unprivileged user, who cannot enter %s; move sandbox.venv to a directory such as /opt", dir)
+		}
+	}
+	return fmt.Sprintf("%d packages (%s)", len(s.packages), venv), nil
 }
 
 func (s *Sandbox) checkSeccomp(context.Context) (string, error) {

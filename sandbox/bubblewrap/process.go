@@ -73,9 +73,6 @@ func (s *Sandbox) start(program sandbox.Program, mounted mounts) (*process, erro
 	p.command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if asRoot() {
 		p.command.SysProcAttr.Credential = &syscall.Credential{Uid: nextUID(), Gid: programGID}
-		if err := mounted.giveTo(p.command.SysProcAttr.Credential.Uid); err != nil {
-			return nil, errors.Join(err, ours.Close())
-		}
 	}
 	if s.options.Cgroup != "" {
 		limits := s.options.Limits

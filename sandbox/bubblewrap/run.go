@@ -20,7 +20,7 @@ func (s *Sandbox) run(ctx context.Context, program sandbox.Program, ask func(san
 	if err != nil {
 		return sandbox.Result{}, setupError(err)
 	}
-	defer mounted.remove()
+	defer mounted.release()
 	running, err := s.start(program, mounted)
 	if err != nil {
 		return sandbox.Result{}, setupError(err)

@@ -23,6 +23,10 @@ type Scope struct{ Tenant, Principal string }
 // each other's entries. A Cache is safe for concurrent use, and one without a budget holds nothing.
 type Cache[K comparable, V any] struct{ Budget *Budget }
 
+// Releaser is a cached value that holds more than memory, such as a temporary directory. The cache calls Release on
+// another goroutine once it no longer has the value, and [Budget.DropCached] waits for that.
+type Releaser interface{ Release() }
+
 // typedKey keeps the keys of different views apart.
 type typedKey[K comparable, V any] struct {
 	scope Scope
@@ -51,6 +55,9 @@ func (c Cache[K, V]) Get(scope Scope, key K) (value V, found bool) {
 func (c Cache[K, V]) Put(scope Scope, key K, value V, bytes int64) {
 	b := c.Budget
 	if b == nil {
+		if held, ok := any(value).(Releaser); ok {
+			held.Release()
+		}
 		return
 	}
 	e := &cacheEntry{key: typedKey[K, V]{scope, key}, scope: scope, value: value, bytes: bytes + entryOverhead}
@@ -61,6 +68,7 @@ func (c Cache[K, V]) Put(scope Scope, key K, value V, bytes int64) {
 		h.cache.remove(old)
 	}
 	if all, ofTenant := b.cacheLimits(scope.Tenant); e.bytes > min(all, ofTenant) {
+		h.cache.release(value)
 		return
 	}
 	h.cache.add(e)
@@ -84,6 +92,15 @@ func (c Cache[K, V]) DeleteFunc(tenant string, del func(Scope, V) bool) {
 // the zero Scope matches all entries.
 func (b *Budget) DropCached(scope Scope) {
 	b.deleteCached(scope.Tenant, func(e *cacheEntry) bool { return scope.Principal == "" || e.scope.Principal == scope.Principal })
+	if b == nil {
+		return
+	}
+	b.histories.mu.Lock()
+	released := b.histories.cache.released
+	b.histories.mu.Unlock()
+	if released != nil {
+		<-released
+	}
 }
 
 func (b *Budget) deleteCached(tenant string, del func(*cacheEntry) bool) {
@@ -146,6 +163,8 @@ type cached struct {
 	tenants map[string]*recency
 	// expiry is nil while there are no entries.
 	expiry *time.Timer
+	// released is closed when all removed values have been released. It is nil if there were none.
+	released chan struct{}
 }
 
 type cacheEntry struct {
@@ -195,7 +214,25 @@ func (c *cached) touch(e *cacheEntry) {
 	c.tenants[e.scope.Tenant].MoveToBack(e.inTenant)
 }
 
+// release releases a value without holding the lock, after those before it.
+func (c *cached) release(value any) {
+	held, ok := value.(Releaser)
+	if !ok {
+		return
+	}
+	previous, done := c.released, make(chan struct{})
+	c.released = done
+	go func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		held.Release()
+	}()
+}
+
 func (c *cached) remove(e *cacheEntry) {
+	c.release(e.value)
 	own := c.tenants[e.scope.Tenant]
 	delete(c.entries, e.key)
 	c.all.Remove(e.inAll)
