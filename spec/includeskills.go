@@ -45,10 +45,7 @@ func (p *parser) findSkills(dir string) ([]skill.Found, error) {
 	if found, known := p.skills[dir]; known {
 		return found, nil
 	}
-	found, warnings, err := skill.Source{
-		FS: os.DirFS(dir), Path: dir,
-		Read: func(name string) ([]byte, error) { return p.read(filepath.Join(dir, filepath.FromSlash(name))) },
-	}.Find()
+	found, warnings, err := p.skillSource(dir).Find()
 	if err != nil {
 		return nil, err
 	}
@@ -60,4 +57,16 @@ func (p *parser) findSkills(dir string) ([]skill.Found, error) {
 	}
 	p.skills[dir], p.warnings = found, append(p.warnings, warnings...)
 	return found, skill.CheckTotal(0, p.skillBytes)
+}
+
+// skillSource returns a directory of the operator's, which may link to a skill anywhere on the host.
+func (p *parser) skillSource(dir string) skill.Source {
+	return skill.Source{
+		FS: os.DirFS(dir), Path: dir,
+		Read: func(name string) ([]byte, error) { return p.read(filepath.Join(dir, filepath.FromSlash(name))) },
+		Elsewhere: func(link string) (skill.Source, error) {
+			target, err := filepath.EvalSymlinks(filepath.Join(dir, filepath.FromSlash(link)))
+			return p.skillSource(target), err
+		},
+	}
 }

@@ -214,3 +214,26 @@ func TestReadSkills_LoadsPublishedSkills(t *testing.T) {
 		t.Errorf("got %d skills, %v, with the warnings\n%s", len(skills), err, all)
 	}
 }
+
+func TestSkills_DirectoryMayLinkToASkillElsewhere(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{
+		"library/pdf/SKILL.md": skillFile("pdf"), "library/pdf/leak": link("../secret"), "library/secret": textFile("key"), "library/other/SKILL.md": skillFile("other"),
+		"skills/pdf": link("../library/pdf"), "skills/again": link(filepath.Join(dir, "library/pdf")), "skills/all": link("../library"), "skills/gone": link("/nonexistent"),
+	}); err != nil {
+		t.Fatal(err)
+	}
+	version, err := spec.ParseWithFiles(filepath.Join(dir, "agent.yaml"), []byte("{name: a, model: m, skills: [skills]}"), os.ReadFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	skills, warnings := version.Spec().Skills, strings.Join(version.Warnings(), "\n")
+	if len(skills) != 1 || !slices.Equal(slices.Collect(maps.Keys(maps.Collect(skills[0].Content()))), []string{"SKILL.md"}) {
+		t.Errorf("skills = %+v", skills)
+	}
+	for _, want := range []string{"leak: skipped", "all: skipped", "gone: skipped: the link is broken"} {
+		if !strings.Contains(warnings, want) {
+			t.Errorf("want %q in the warnings:\n%s", want, warnings)
+		}
+	}
+}

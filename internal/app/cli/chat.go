@@ -40,6 +40,7 @@ and --metadata apply to every message, and the other options of a message to the
 			if session.Version, err = deployment.ReadSpec(selectSpec(args)); err != nil {
 				return err
 			}
+			p.warn(session.Version.Warnings())
 			if session.FirstOptions, session.Options, err = message.options(); err != nil {
 				return err
 			}

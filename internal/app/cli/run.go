@@ -82,6 +82,7 @@ func (p *program) run(ctx context.Context, common commonFlags, file, input strin
 	if err != nil {
 		return err
 	}
+	p.warn(version.Warnings())
 	if input, err = p.inputOf(ctx, input); err != nil {
 		return err
 	}

@@ -96,6 +96,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags, watch
 	var published []spec.Version
 	specs, err := d.LoadSpecs(func(version spec.Version) error {
 		published = append(published, version)
+		p.warn(version.Warnings())
 		return rt.Register(version)
 	})
 	if err != nil {

@@ -32,13 +32,15 @@ type Source struct {
 	Path string
 	// Read returns the content of a regular file of FS. The default is [fs.ReadFile].
 	Read func(name string) ([]byte, error)
+	// Elsewhere returns the directory that a link out of FS leads to. If it is nil, such links are skipped.
+	Elsewhere func(link string) (Source, error)
 }
 
 // Find reads all skills. The warnings name what it skipped or repaired. It fails if there is no usable skill, if a
 // file cannot be read, or if a limit is exceeded.
 //
 // A symbolic link within a skill is followed only to a file or directory of that skill. Any other link is followed
-// only within the Source.
+// within the Source, or to a skill that [Source.Elsewhere] opens.
 func (s Source) Find() (found []Found, warnings []string, err error) {
 	if s.Read == nil {
 		s.Read = func(name string) ([]byte, error) { return fs.ReadFile(s.FS, name) }
@@ -117,7 +119,9 @@ func (f *finder) search(dir string) error {
 			continue
 		}
 		if target, info, err := resolve(f.FS, ".", name); errors.Is(err, errLeadsOut) {
-			f.warn(name, "skipped: the link leads out of the listed directory; list its target in skills")
+			if err := f.readLinked(name); err != nil {
+				return err
+			}
 		} else if err != nil {
 			f.warn(name, "skipped: "+err.Error())
 		} else if info.IsDir() {
@@ -126,6 +130,24 @@ func (f *finder) search(dir string) error {
 			}
 		}
 	}
+	return nil
+}
+
+// readLinked adds the skill that a link out of the source leads to. It searches no other directory.
+func (f *finder) readLinked(link string) error {
+	if f.Elsewhere != nil {
+		target, err := f.Elsewhere(link)
+		if err != nil {
+			f.warn(link, "skipped: "+errBroken.Error())
+			return nil //nolint:nilerr // as for a broken link within the source
+		}
+		if info, err := fs.Stat(target.FS, Main); err == nil && !info.IsDir() {
+			defer func(own Source) { f.Source = own }(f.Source)
+			f.Source = target
+			return f.read(".")
+		}
+	}
+	f.warn(link, "skipped: the link leads out of the listed directory; list its target in skills")
 	return nil
 }
 
