@@ -93,3 +93,19 @@ func (s *fixture) recordCall(call mcptest.Call) {
 	defer s.mu.Unlock()
 	s.calls[call.Tool] = append(s.calls[call.Tool], string(call.Arguments))
 }
+
+func TestApprovals_ShowTextOfSeveralLines(t *testing.T) {
+	s := newFixture(t)
+	id := s.start("ann", "support", `shop__drop {"body":"Dear Ann,\nthanks.","path":"C:\\new"}`)
+	page := s.signIn("cho", drive.Look{})
+	var shown []string
+	page.Do(`
+		await page.goto(given.url + "#/run/" + given.id);
+		await page.getByLabel("Text 1 of shop__drop").waitFor();
+		return await page.getByRole("article", { name: "shop__drop" }).getByRole("group").allTextContents();
+	`, object{"url": s.url, "id": id}, &shown)
+	if got := strings.Join(shown, "|"); got != "{\n  \"body\": ‹text 1›,\n  \"path\": \"C:\\\\new\"\n}|Dear Ann,\nthanks." {
+		t.Errorf("the approver is shown %s", got)
+	}
+	checkAccessible(t, page)
+}

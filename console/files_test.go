@@ -31,4 +31,18 @@ func TestRun_OffersItsFiles(t *testing.T) {
 		t.Errorf("the download is %q", got)
 	}
 	checkAccessible(t, page)
+	run, err = s.runtime.Start(t.Context(), ann.Scope, version, `write_file {"path":"/files/a.csv","content":"city;note\r\nOslo;\"<b>;\"\"x\"\"\"\r\nRome;\r\n"}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	page.Do(`
+		await page.evaluate((id) => { location.hash = "#/run/" + id; }, given);
+		await page.getByRole("button", { name: "Preview a.csv" }).click();
+		await page.getByRole("dialog").getByText("Rome").waitFor();
+		return (await page.getByRole("dialog").locator("th, td").allTextContents()).join("|");
+	`, run.ID(), &got)
+	if got != `city|note|Oslo|<b>;"x"|Rome|` {
+		t.Errorf("the preview is %q", got)
+	}
+	checkAccessible(t, page)
 }

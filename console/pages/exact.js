@@ -42,6 +42,25 @@ export function prettyJSON(text) {
   }
 }
 
+const maxTexts = 20;
+
+/**
+ * Takes the strings that have several lines out of JSON text, each with the name of the nearest member. It leaves a
+ * reference without quotes, which no value can imitate: {"body": ‹text 1›}.
+ * @param {string} source
+ */
+export function extractTexts(source) {
+  /** @type {[name: string, value: string][]} */
+  const texts = [];
+  let name = "";
+  const json = source.replace(/("[^"\\]*(?:\\.[^"\\]*)*")(:?)/g, (token, quoted, colon) => {
+    const value = JSON.parse(quoted);
+    if (colon) name = value;
+    return colon || !value.includes("\n") || texts.length === maxTexts ? token : `‹text ${texts.push([name, value])}›`;
+  });
+  return { json, texts };
+}
+
 /** @param {string} token */
 const nesting = (token) => Number(token === "{" || token === "[") - Number(token === "}" || token === "]");
 

@@ -73,6 +73,27 @@ export function timestamp(time) {
   return (date.getFullYear() === new Date().getFullYear() ? timeFormat : timeWithYearFormat).format(date);
 }
 
+/**
+ * Formats a time in an IANA zone, by default the browser's, and names that zone.
+ * @param {string} time @param {string} [zone]
+ */
+export function zonedTimestamp(time, zone) {
+  const timeZone = zone || Intl.DateTimeFormat().resolvedOptions().timeZone;
+  try {
+    return `${new Date(time).toLocaleString("en", { dateStyle: "medium", timeStyle: "short", hourCycle: "h23", timeZone })} ${timeZone}`;
+  } catch {
+    return time; // the browser does not know the zone
+  }
+}
+
+const percentFormat = new Intl.NumberFormat("en", { style: "percent", maximumFractionDigits: 1 });
+
+/**
+ * Formats the share of failures among finished Runs. An unfinished one may still go either way.
+ * @param {{failed: number, finished: number}} counts
+ */
+export const failureRate = ({ failed, finished }) => (finished > 0 ? percentFormat.format(failed / finished) : none);
+
 /** @type {[Intl.RelativeTimeFormatUnit, number][]} */
 const units = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], ["second", 1000]];
 

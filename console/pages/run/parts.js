@@ -1,36 +1,18 @@
 // The images and files of a message. They are fetched with the token and shown as blob URLs.
-import { messageOf, path, request } from "../api.js";
+import { path } from "../api.js";
 import { plural } from "../format.js";
-import { h, useEffect, useState } from "../lib/preact.js";
-import { Button } from "../ui/controls.js";
-import { errorBox, icon } from "../ui/layout.js";
+import { h } from "../lib/preact.js";
+import { Button, DialogButton } from "../ui/controls.js";
+import { icon } from "../ui/layout.js";
+import { Picture, Preview, blobURL, canPreview, imageTypes } from "../ui/preview.js";
 import { facts, plain, text } from "../ui/text.js";
-
-// SVG is excluded: a blob has the console's origin, and an SVG document can contain scripts.
-const imageTypes = new Set(["image/png", "image/jpeg", "image/gif", "image/webp"]);
 
 /** @param {string} run @param {Part} part */
 const routeOf = (run, part) => path`/runs/${run}/parts/${part.digest}`;
 
-/** @param {string} route @param {string} type @param {AbortSignal} [signal] */
-async function blobURL(route, type, signal) {
-  const response = await request("GET", route, { signal });
-  return URL.createObjectURL(new Blob([await response.blob()], { type }));
-}
-
-/** @param {{run: string, part: Part}} props */
-function Picture({ run, part }) {
-  const [src, setSource] = useState("");
-  const [error, setError] = useState("");
-  useEffect(() => {
-    const controller = new AbortController();
-    blobURL(routeOf(run, part), part.media_type, controller.signal).then(setSource, (cause) => setError(messageOf(cause)));
-    return () => controller.abort();
-  }, [run, part.digest]);
-  useEffect(() => () => URL.revokeObjectURL(src), [src]);
-  const onError = () => setError("The image cannot be decoded.");
-  return errorBox(error) ?? (src ? h("img", { src, alt: plain(part.name ?? "Attachment"), onError }) : null);
-}
+/** @param {string} route @param {string} name @param {string} type */
+const previewButton = (route, name, type) => canPreview(type) &&
+  h(DialogButton, { title: `Preview ${plain(name)}`, class: "quiet small", content: () => h(Preview, { route, name, type }) }, "Preview");
 
 /**
  * Saves a response of the API as a file.
@@ -48,8 +30,9 @@ const isAttachment = (part) => part.type === "image" || part.type === "file";
 /** @param {string} run @param {Part[]} [parts] */
 export function attachments(run, parts = []) {
   return parts.filter(isAttachment).map((part) => h("figure", null,
-    imageTypes.has(part.media_type) && h(Picture, { run, part }),
+    imageTypes.has(part.media_type) && h(Picture, { route: routeOf(run, part), name: part.name ?? "Attachment", type: part.media_type }),
     h("figcaption", { class: "row" }, icon("paperclip"), facts(part.name && text(part.name), text(part.media_type)),
+      !imageTypes.has(part.media_type) && previewButton(routeOf(run, part), part.name ?? "attachment", part.media_type),
       h(Button, { class: "quiet small", action: () => download(routeOf(run, part), part.name ?? "attachment") }, "Download"))));
 }
 
@@ -65,6 +48,7 @@ export function producedFiles({ run_id: run, files = [] }) {
     const name = file.path.slice("/files/".length);
     const action = () => download(fileRoute(run, file), name.slice(name.lastIndexOf("/") + 1));
     return h("div", { class: "row", key: file.path }, icon("paperclip"), facts(text(name), text(file.media_type), plural(file.size, "byte")),
+      previewButton(fileRoute(run, file), name, file.media_type),
       h(Button, { class: "quiet small", "aria-label": `Download ${plain(name)}`, action }, "Download"));
   });
 }

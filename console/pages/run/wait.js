@@ -1,6 +1,7 @@
 // A card for each decision that a Run waits for.
 import { messageOf, path, post, statusOf } from "../api.js";
 import { authorize } from "../consent.js";
+import { extractTexts } from "../exact.js";
 import { scopeName } from "../format.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
@@ -80,7 +81,7 @@ function Approval({ wait, caller, decide }) {
   const approver = caller.roles.includes("approver");
   const label = "Reason to deny (shown to the model)";
   return h("div", { class: "stack" },
-    h("h3", { class: "label" }, "Arguments"), block(wait.arguments ?? "{}", `Arguments of ${wait.name}`, exact),
+    h("h3", { class: "label" }, "Arguments"), argumentBlocks(wait),
     whyHeld(wait),
     !approver && h("p", { class: "muted" }, "Only an approver can approve this call. You can deny it."),
     editing ? h(Editor, { wait, decide, close: () => setEditing(false) }) : h("div", { class: "row" },
@@ -88,6 +89,18 @@ function Approval({ wait, caller, decide }) {
       approver && h("button", { type: "button", onClick: () => setEditing(true) }, "Edit"),
       h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
       h(Button, { action: () => decide("deny", { why }, `${wait.name} is denied.`) }, "Deny")));
+}
+
+/**
+ * Shows a call's arguments. A text of several lines gets a block of its own, in which it cannot pose as another argument.
+ * @param {Wait} wait
+ */
+function argumentBlocks(wait) {
+  const { json, texts } = extractTexts(wait.arguments ?? "{}");
+  return [
+    block(json, `Arguments of ${wait.name}`, exact),
+    texts.map(([name, value], i) => [h("h3", { class: "label" }, `Text ${i + 1}: `, code(name)), block(value, `Text ${i + 1} of ${wait.name}`, exact)]),
+  ];
 }
 
 /**

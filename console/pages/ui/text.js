@@ -1,5 +1,5 @@
 // Displays untrusted text. Invisible and bidirectional control characters become code points.
-import { relative, timestamp } from "../format.js";
+import { relative, timestamp, zonedTimestamp } from "../format.js";
 import { useNow } from "../hooks.js";
 import { h } from "../lib/preact.js";
 
@@ -63,6 +63,9 @@ export const facts = (...items) => h("p", { class: "facts" }, items.map((item) =
 
 /** @param {string} at */
 export const time = (at) => h("time", { dateTime: at, title: new Date(at).toString() }, timestamp(at));
+
+/** @param {string} at @param {string} [zone] */
+export const zonedTime = (at, zone) => h("time", { dateTime: at, title: new Date(at).toString() }, zonedTimestamp(at, zone));
 
 /** @param {{at: string}} props */
 export function RelativeTime({ at }) {

@@ -7,7 +7,7 @@ import { runLink, setParams } from "../router.js";
 import { Button, DialogButton, Form, confirmButton, field, notify } from "../ui/controls.js";
 import { Page, empty, loaded, noSpecs, pager, table } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
-import { block, code, plain, text, time } from "../ui/text.js";
+import { block, code, plain, text, time, zonedTime } from "../ui/text.js";
 
 /** @typedef {{time: string, run_id?: string, status: string, reason?: string}} ScheduledTime */
 /**
@@ -59,12 +59,12 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
     loaded(list, ({ schedules, next }) => [schedules.length === 0 ? empty("There are no schedules.") : table("Schedules", schedules, ({ id }) => id, [
       ["Spec", ({ spec, input }) => [text(spec), h("p", { class: "muted" }, text(input.slice(0, 80)))], "main"],
       ["Owner", ({ scope }) => text(scope.principal)],
-      ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : time(at))],
+      ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : zonedTime(at, zone))],
       ["Status", ({ status, paused_reason: reason, expires_at: expiry }) => [
         badge(status, status === "paused" ? "warn" : "neutral"),
         reason ? h("p", { class: "muted" }, text(reason)) : expiry && h("p", { class: "muted" }, "expires ", time(expiry)),
       ]],
-      ["Next", (schedule) => (schedule.next.length > 0 ? time(schedule.next[0]) : none)],
+      ["Next", (schedule) => (schedule.next.length > 0 ? zonedTime(schedule.next[0], schedule.time_zone) : none)],
       ["Latest", ({ recent }) => (recent.length > 0 ? outcome(recent[0]) : none)],
       ["Actions", actions, "actions"],
     ]), pager(before, next)]));
