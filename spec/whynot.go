@@ -9,6 +9,15 @@ func (Spec) WhyNot(field string) string {
 		return "the Version is computed from the Spec's content"
 	case "tenant", "principal", "scope":
 		return "the Scope is specified when a Run starts"
+	case "approvals":
+		return "set it in the configuration file, such as runtime.yaml; for a program's calls, set it under code_execution"
+	case "rules", "labels", "pins", "trust_annotations", "launchers", "sandbox", "egress", "secrets", "authorization", "timeouts", "catalogue", "elicitation",
+		"store", "token_store", "retention", "quotas", "currency", "tenants", "specs", "http", "serve", "telemetry", "cluster", "default_scope":
+		return "set it in the configuration file, such as runtime.yaml"
+	case "budget", "budgets", "webhooks":
+		return "set it under tenants.NAME in the configuration file, such as runtime.yaml"
+	case "schedule", "schedules", "cron":
+		return "create a schedule with: runtime schedules create"
 	default:
 		return ""
 	}

@@ -26,7 +26,8 @@ import (
 const maxRepeat, maxParallel = 1000, 64
 
 const evalHelp = `Run the Spec's model on each case, and check the case's expectations. A CASE is a file
-that "runtime eval add" wrote, or a directory of them. --config defaults to runtime.yaml.
+that "runtime eval add" wrote, or a directory of them. SPEC defaults to agent.yaml, and
+--config to runtime.yaml.
 
 Tools are answered from the case. No MCP server, peer or host tool is called, and nothing
 is written to the store. The rules apply, and a call that needs approval is approved
@@ -51,21 +52,28 @@ type evalFlags struct {
 func (p *program) evalCommand() *cobra.Command {
 	var f evalFlags
 	cmd := &cobra.Command{
-		Use:   "eval SPEC CASE...",
+		Use:   "eval [SPEC] CASE...",
 		Short: "Test an agent against recorded Runs",
 		Long:  evalHelp,
 		Example: `  runtime eval add run_4kq… --out cases/refund.yaml
   runtime eval agent.yaml cases --faults --repeat 10 --pass-rate 0.9 --junit report.xml
   runtime eval agent.yaml cases --model gpt-5-mini --baseline agent.yaml`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 2 {
-				return usageError(fmt.Sprintf("%s is missing: %s", []string{"SPEC", "CASE"}[len(args)], cmd.UseLine()), nil)
+			switch {
+			case len(args) > 0 && holdsCases(args[0]):
+				return specOrDefault(cmd, nil)
+			case len(args) < 2:
+				return usageError("CASE is missing: "+cmd.UseLine(), nil)
+			default:
+				return nil
 			}
-			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.validate(cmd); err != nil {
 				return err
+			}
+			if holdsCases(args[0]) {
+				return p.evaluate(cmd.Context(), f, selectSpec(nil), args)
 			}
 			return p.evaluate(cmd.Context(), f, args[0], args[1:])
 		},
@@ -85,6 +93,16 @@ func (p *program) evalCommand() *cobra.Command {
 	f.configFlag(cmd)
 	cmd.AddCommand(p.evalAddCommand())
 	return cmd
+}
+
+// holdsCases reports whether an argument is a case or a directory, and so cannot be a Spec.
+func holdsCases(path string) bool {
+	about, err := os.Stat(path)
+	if err != nil || !about.Mode().IsRegular() { // a pipe can be read only once
+		return err == nil && about.IsDir()
+	}
+	data, err := os.ReadFile(path)
+	return err == nil && deployment.Classify(data) == deployment.CaseFile
 }
 
 // validate also sets the suite's pass rate.

@@ -8,12 +8,15 @@ import (
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 )
 
-// LauncherWarnings describes the launchers that cannot start on this machine, or that have a secret in place of
-// its name.
+// LauncherWarnings describes the launchers that cannot start on this machine, that hide files by mistake, or that have
+// a secret in place of its name.
 func LauncherWarnings(deployed config.Config) (warnings []string) {
 	for _, name := range keys(deployed.Launchers) {
 		if err := stdio.CheckProgram(deployed.Launchers[name]); err != nil {
 			warnings = append(warnings, fmt.Sprintf("launcher %q cannot start: %v", name, err))
+		}
+		for _, hidden := range stdio.HiddenFiles(deployed.Launchers[name]) {
+			warnings = append(warnings, fmt.Sprintf("launcher %q: %s", name, hidden))
 		}
 		env := deployed.Launchers[name].Env
 		for _, variable := range keys(env) {

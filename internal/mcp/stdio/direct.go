@@ -31,14 +31,15 @@ func directCommand(config launcher.Config, env Environment, home string) (*exec.
 	return cmd, nil
 }
 
-// CheckProgram returns why a launcher cannot start on this machine, as far as is known without starting it. It does
-// not search for the program of a sandboxed launcher, which has its own file system.
+// CheckProgram returns why a launcher cannot start on this machine, as far as is known without starting it.
 func CheckProgram(config launcher.Config) error {
 	path, ownPath := config.Env["PATH"]
 	switch {
 	case config.Unavailable != "":
 		return errors.New(config.Unavailable)
-	case config.Sandboxed() || path.Credential != "":
+	case config.Sandboxed():
+		return checkSandboxed(config)
+	case path.Credential != "":
 		return nil
 	case !ownPath:
 		path.Value = os.Getenv("PATH")

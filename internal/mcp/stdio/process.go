@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +29,7 @@ const (
 type Process struct {
 	manager       *Manager
 	key           messages.PoolKey
+	config        launcher.Config
 	cmd           *exec.Cmd
 	group         *group
 	stdin, stdout *os.File
@@ -53,6 +55,7 @@ func (p *Process) start(config launcher.Config, env Environment) (err error) {
 	if config.Unavailable != "" {
 		return errors.New(config.Unavailable)
 	}
+	p.config = config
 	if p.cmd, err = p.command(config, env); err != nil {
 		return err
 	}
@@ -165,8 +168,12 @@ func (p *Process) Stop(failed bool) string {
 		if failed {
 			level = zap.WarnLevel
 		}
+		stderr, cause := p.stderr.String(), zap.Skip()
+		if strings.HasPrefix(stderr, "bwrap: execvp") { // it says "No such file" of a file that the host has
+			cause = zap.NamedError("cause", checkSandboxed(p.config))
+		}
 		p.manager.logger.Log(level, "stdio server exited", zap.String("address", p.key.URL()), zap.Stringer("scope", p.key.Scope()),
-			zap.Stringer("status", p.cmd.ProcessState), zap.String("stderr", p.stderr.String()))
+			zap.Stringer("status", p.cmd.ProcessState), zap.String("stderr", stderr), cause)
 	})
 	return p.cmd.ProcessState.String()
 }

@@ -46,7 +46,7 @@ func sandboxCommand(config launcher.Config, env Environment, scope messages.Scop
 		return nil, nil, err
 	}
 	options := slices.Concat(systemOptions(config.Network), mounts, []string{"--remount-ro", "/", "--chdir", cmp.Or(config.Dir, sandboxHome)})
-	for name, value := range env.reveal(map[string]string{"PATH": "/usr/local/bin:/usr/bin:/bin", "HOME": sandboxHome, "LANG": "C.UTF-8"}) {
+	for name, value := range env.reveal(map[string]string{"PATH": sandboxPath, "HOME": sandboxHome, "LANG": "C.UTF-8"}) {
 		options = append(options, "--setenv", name, value)
 	}
 	encoded := strings.Join(options, "\x00") + "\x00"
