@@ -37,13 +37,16 @@ type observed struct {
 	turns  int
 	calls  []Call
 	player *player
-	// id and records are the root's.
+	// id and records are the ID and the journal of the root Run.
 	id      string
 	records []journal.Record
-	// notes and doubts are those of a [watcher], and budgeted that of a [scratchStore].
-	notes, doubts []string
-	budgeted      bool
-	// spent is the watcher's too. It is also set if the execution fails.
+	// notes describes how the Runs differed from real ones, such as a steering message that arrived early.
+	notes []string
+	// doubts holds the reasons why the trial is inconclusive even if it meets its expectations.
+	doubts []string
+	// budgeted reports that the tenant has a budget, which the trial did not enforce.
+	budgeted bool
+	// spent is the total of the model's responses. Unlike Result, it is also set if the execution fails.
 	spent journal.Spend
 }
 
@@ -108,7 +111,8 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 }
 
 // collect reads what a finished Run did. It fails if the Run failed before a model responded, because an expectation
-// such as "no writes" would then hold without a check. A case with an unavailable server may test just that.
+// such as "no writes" would then hold without a check. It does not fail if the case marks a server as
+// unavailable, because that failure is then what the case tests.
 func (o *observed) collect(ctx context.Context, runs psych.Runs, store *scratchStore, w *watcher) (err error) {
 	o.notes, o.budgeted = store.observations()
 	w.mu.Lock()
@@ -124,7 +128,8 @@ func (o *observed) collect(ctx context.Context, runs psych.Runs, store *scratchS
 	return err
 }
 
-// withContext adds to a Run's first record what an earlier Run or a chat client would have supplied, and the case's time.
+// withContext adds the case's history, files, client tools and time to a Run's first record. In a real Run, those come from
+// the earlier Run, the chat client and the clock.
 func withContext(started journal.RunStarted, version spec.Version, c *evalcase.Case) journal.RunStarted {
 	started.Context = messagecontext.Text(version, &started, evalcase.SentAt(c.Time), "")
 	if started.History, started.Labels = c.Conversation(); c.Retry {
