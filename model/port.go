@@ -39,6 +39,8 @@ type Request struct {
 	Endpoint string
 	// Tenant and Principal are the Scope of the Run.
 	Tenant, Principal string
+	// Spec is the name of the Run's Spec, which differs between an agent and its sub-agents.
+	Spec string `json:"-"`
 
 	// Temperature and TopP are sampling settings; nil is the provider's default.
 	Temperature, TopP *float64

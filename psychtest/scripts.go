@@ -11,7 +11,6 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 )
@@ -73,7 +72,7 @@ type script struct {
 
 // Generate implements [model.Port].
 func (s *scripts) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	name := modelcall.SpecName(ctx)
+	name := request.Spec
 	response, err := scripted.Func(func(_ model.Request, turn int) (scripted.Turn, error) {
 		own := s.bySpec[name]
 		if own == nil || turn > len(own.turns) {

@@ -8,7 +8,8 @@ import (
 
 type keyOverride struct{}
 
-// WithKey returns a context whose model requests use key instead of the endpoint's own.
+// WithKey returns a context whose model requests use key instead of the endpoint's own. It cannot be a parameter,
+// because it must reach a built-in client through a program's own ports, and from there its HTTP transport.
 func WithKey(ctx context.Context, key func(context.Context) (secret.Text, error)) context.Context {
 	return context.WithValue(ctx, keyOverride{}, key)
 }

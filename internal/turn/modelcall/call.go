@@ -50,15 +50,6 @@ type Caller struct {
 	Now     func() time.Time
 }
 
-type specKey struct{}
-
-// SpecName returns the name of the Spec whose step called a port with ctx, or "". Package psychtest selects a
-// sub-agent's script by it.
-func SpecName(ctx context.Context) string {
-	name, _ := ctx.Value(specKey{}).(string)
-	return name
-}
-
 // attemptsBeforeFallback limits retries at an endpoint while another one is left to try.
 const attemptsBeforeFallback = 2
 
@@ -73,7 +64,6 @@ func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 		outage *Outage
 		errs   []error
 	)
-	ctx = context.WithValue(ctx, specKey{}, step.Spec.Name)
 	a := &attempt{Caller: c, step: step}
 	candidates := step.Spec.Model.Candidates()
 	for i, candidate := range candidates {
@@ -140,7 +130,7 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 	system := slices.DeleteFunc([]string{s.Spec.Instructions, s.Instructions, s.Servers, outputInstructions(s.Spec.OutputSchema)},
 		func(section string) bool { return section == "" })
 	return model.Request{
-		Model: candidate.Model, Endpoint: candidate.Endpoint, Tenant: s.Scope.Tenant, Principal: s.Scope.Principal,
+		Model: candidate.Model, Endpoint: candidate.Endpoint, Tenant: s.Scope.Tenant, Principal: s.Scope.Principal, Spec: s.Spec.Name,
 		System: strings.Join(system, "\n\n"), Messages: withoutForeignState(s.History.View(), candidate.Endpoint), Tools: s.Tools,
 		Temperature: settings.Temperature, TopP: settings.TopP, MaxOutputTokens: settings.MaxOutputTokens,
 		ReasoningEffort: settings.ReasoningEffort, ExtraBody: raw(settings.ExtraBody), OutputSchema: raw(s.Spec.OutputSchema),
