@@ -23,6 +23,10 @@ const (
 	// noEagerField and noStreamingBeta each rule out one way to request fine-grained tool streaming.
 	noEagerField
 	noStreamingBeta
+	// betweenTools and lowEffort replace the effort "none" for a model that cannot disable thinking. The first turns it
+	// off as far as the model allows, and the second is for a model that always thinks.
+	betweenTools
+	lowEffort
 )
 
 // guesses are for gateways that reject a request without naming the field.
@@ -33,6 +37,8 @@ var rules = []client.Rule{
 	client.NewRule(noStreamingBeta, "omit the beta for fine-grained tool streaming", `fine-grained-tool|beta flag|anthropic.beta`).First(),
 	client.NewRule(boundThinking, "omit thinking whose prefix changed", `bound to a different|prefix.(binding|mismatch)`),
 	client.NewRule(client.NoThinking, "disable thinking for this turn", "expected .thinking|must start with a thinking block"),
+	client.NewRule(betweenTools, "think only between tool calls", `thinking.{0,40}disabled|between_tools`),
+	client.NewRule(lowEffort, "use the lowest effort", `thinking.{0,40}disabled|between_tools`),
 	client.NewRule(otherThinkingMode, "change the thinking mode", `adaptive|thinking.type.enabled|effort parameter|output_config: extra`),
 	client.NewRule(client.NoEffort, "omit reasoning_effort", `support (extended )?thinking|thinking.type.disabled|thinking: extra`),
 }
@@ -51,8 +57,14 @@ var budgets = map[string]int{"minimal": minBudget, "low": 2048, "medium": 8192, 
 func settings(r client.Request) client.Object {
 	limit := cmp.Or(r.MaxOutputTokens, defaultMaxTokens)
 	var thinking, output client.Object
-	switch effort := r.ReasoningEffort; {
+	effort := r.ReasoningEffort
+	if effort == "none" && r.Quirks.Has(lowEffort) {
+		effort = "minimal"
+	}
+	switch {
 	case effort == "":
+	case effort == "none" && r.Quirks.Has(betweenTools):
+		thinking = client.Typed("between_tools")
 	case effort == "none":
 		thinking = client.Typed("disabled")
 	case budgetModel.MatchString(r.Model) == r.Quirks.Has(otherThinkingMode):
