@@ -1,4 +1,5 @@
-// Package vertex authenticates a model endpoint's requests with Google credentials, for Vertex AI.
+// Package vertex authenticates a model endpoint's requests with Google credentials, for Vertex AI and for
+// Claude Platform on Google Cloud.
 //
 //	const location = "https://aiplatform.googleapis.com/v1/projects/PROJECT/locations/global"
 //	identity := vertex.Identity(vertex.Options{})
@@ -37,7 +38,9 @@ type Options struct {
 var (
 	// locationPath splits a base URL's path after its location.
 	locationPath = regexp.MustCompile(`^(.*/projects/[^/]+/locations/[^/]+)(?:/publishers/anthropic(?:/models)?)?/?$`)
-	modelID      = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]*$`)
+	// workspacePath matches a base URL of Claude Platform on Google Cloud, which serves the Messages API unchanged.
+	workspacePath = regexp.MustCompile(`/projects/[^/]+/locations/[^/]+/workspaces/[^/]+/invoke/?$`)
+	modelID       = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]*$`)
 )
 
 // Identity returns an identity for the Auth field of psych.Endpoint.
@@ -49,8 +52,11 @@ func Identity(options Options) *cloud.Identity {
 		switch match := locationPath.FindStringSubmatch(target.BaseURL.Path); {
 		case options.Tokens != nil && options.Secret != nil:
 			return platform, cloud.Invalid("vertex.Options cannot have both Tokens and Secret")
+		case target.Messages && workspacePath.MatchString(target.BaseURL.Path):
+			platform.AdaptRequest = func(request *http.Request) error { return cloud.Reroute(request, target.BaseURL, "/v1/messages") }
 		case target.Messages && match == nil:
-			return platform, cloud.Invalid("for Claude on Vertex AI, the base URL must end in /v1/projects/PROJECT/locations/LOCATION")
+			return platform, cloud.Invalid("for Claude on Vertex AI, the base URL must end in /v1/projects/PROJECT/locations/LOCATION; " +
+				"for Claude Platform on Google Cloud, it must continue with /workspaces/WORKSPACE/invoke")
 		case target.Messages:
 			platform.AdaptRequest = func(request *http.Request) error { return rawPredict(request, &url.URL{Path: match[1]}) }
 		case match != nil:

@@ -32,6 +32,7 @@ var cloudCases = map[string]cloudCase{
 	"bedrock-messages": {"aws", "anthropic", "/anthropic", "m", "/anthropic/v1/messages"},
 	"bedrock-chat":     {"aws", "openai", "/openai/v1", "m", "/openai/v1/chat/completions"},
 	"vertex-claude":    {"google", "anthropic", vertexPath, "claude@1", vertexPath + "/publishers/anthropic/models/claude@1:streamRawPredict"},
+	"google-claude":    {"google", "anthropic", vertexPath + "/workspaces/w/invoke", "m", vertexPath + "/workspaces/w/invoke/v1/messages"},
 	"vertex-gemini":    {"google", "openai", vertexPath + "/endpoints/openapi", "google/gemini", vertexPath + "/endpoints/openapi/chat/completions"},
 	"azure-responses":  {"azure", "openai-responses", "/openai/v1", "m", "/openai/v1/responses"},
 }
