@@ -125,12 +125,23 @@ func (c *modelCall) span(run tracecontext.Run) *trace.Span {
 		annotate(span, semconv.GenAIResponseTimeToFirstChunk(c.firstChunk.Sub(c.start).Seconds()))
 	}
 	if c.errorType == "" {
-		reason := "stop"
-		if len(c.response.ToolCalls) > 0 {
-			reason = "tool_calls"
-		}
-		annotate(span, semconv.GenAIResponseFinishReasons(cmp.Or(c.response.Cut, reason)))
+		annotate(span, semconv.GenAIResponseFinishReasons(finishReason(c.response)))
 	}
 	setError(span, c.errorType)
 	return span
+}
+
+// finishReason returns the value of gen_ai.response.finish_reasons.
+func finishReason(response model.Response) string {
+	switch {
+	case response.Cut == provider.CutLength, response.Cut == provider.CutWindow:
+		return "length"
+	case response.Refusal != "":
+		return "content_filter"
+	case response.Cut != "":
+		return "error"
+	case len(response.ToolCalls) > 0:
+		return "tool_calls"
+	}
+	return "stop"
 }
