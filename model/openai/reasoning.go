@@ -14,6 +14,7 @@ const (
 	fieldReasoningContent = "reasoning_content"
 	fieldReasoning        = "reasoning"
 	fieldDetails          = "reasoning_details"
+	fieldBlocks           = "thinking_blocks"
 	fieldExtra            = "extra_content"
 	// partThinking is a part of Mistral's content list.
 	partThinking = "thinking"
@@ -29,6 +30,7 @@ type reasoning struct {
 	details    []*detail
 	byIndex    map[string]*detail
 	extra      json.RawMessage
+	blocks     thinkingBlocks
 }
 
 // detail is an entry of OpenRouter's reasoning_details.
@@ -50,6 +52,7 @@ func (r *reasoning) add(d *delta, meter *client.Meter) {
 	}
 	r.plain.WriteString(string(d.Reasoning))
 	r.thinking.WriteString(d.Content.thinking)
+	r.blocks.add(d.Blocks, meter)
 	updateExtra(&r.extra, d.Extra, meter)
 	if present(d.Details) {
 		var entries []map[string]json.RawMessage
@@ -110,6 +113,9 @@ func (r *reasoning) parts() (parts []model.Part) {
 		parts = append(parts, statePart(fieldDetails, entries))
 	} else if r.plain.Len() > 0 { // beside details, it is only a copy for display
 		parts = append(parts, statePart(fieldReasoning, r.plain.String()))
+	}
+	if len(r.blocks.whole) > 0 {
+		parts = append(parts, statePart(fieldBlocks, r.blocks.whole))
 	}
 	if r.thinking.Len() > 0 {
 		parts = append(parts, statePart(partThinking, []map[string]string{{"type": "text", "text": r.thinking.String()}}))

@@ -19,14 +19,15 @@ type responseDecoder struct {
 	client.Meter
 	items   []*outputItem
 	byIndex map[itemKey]*outputItem
-	text    strings.Builder
 	usage   model.Usage
+	// answering specifies that text has been delivered.
+	answering bool
 	// hasTools specifies that the request offers tools.
 	hasTools bool
 }
 
 // MayPause implements [client.Decoder]. A gateway may leave a message open while it waits for a tool call.
-func (d *responseDecoder) MayPause() bool { return d.hasTools || d.text.Len() == 0 }
+func (d *responseDecoder) MayPause() bool { return d.hasTools || !d.answering }
 
 type itemKey struct {
 	index int64
@@ -38,6 +39,8 @@ type outputItem struct {
 	// value is the latest version of the item, which is final if done is set.
 	value gjson.Result
 	done  bool
+	// phase is the role of a message's text, or "" if the endpoint names none.
+	phase string
 	// refused marks a message that is a refusal.
 	refused bool
 	// streamed is the text of a message or the arguments of a call.
@@ -80,7 +83,7 @@ func (d *responseDecoder) decode(data []byte, onText func(string)) (over bool, f
 			delete(d.byIndex, itemKey{index, item.kind})
 			item = d.item(index, item.kind)
 		}
-		item.value = value
+		item.setValue(value)
 		d.measure(item)
 		if kind == "response.output_item.done" {
 			d.complete(item, value, onText)
@@ -139,13 +142,37 @@ func (d *responseDecoder) item(index int64, kind string) *outputItem {
 func (d *responseDecoder) addText(item *outputItem, text string, onText func(string)) {
 	item.streamed.WriteString(text)
 	d.measure(item)
-	d.text.WriteString(text)
-	onText(text)
+	if text != "" && !item.isCommentary() {
+		d.answering = true
+		onText(text)
+	}
+}
+
+// isCommentary reports whether a message is a remark that the model makes while it works, such as "I have the data
+// now." It goes back to the model, but is no part of the answer.
+func (i *outputItem) isCommentary() bool { return i.phase == "commentary" && !i.refused }
+
+// setValue stores the latest version of the item.
+func (i *outputItem) setValue(value gjson.Result) {
+	i.value, i.phase = value, cmp.Or(value.Get(partPhase).Str, i.phase)
+}
+
+// onlyComments reports whether the response has commentary, but neither an answer nor a call.
+func (d *responseDecoder) onlyComments() (comments bool) {
+	for _, item := range d.items {
+		hasText := item.kind == "message" && item.streamed.Len() > 0
+		if item.kind == "function_call" || hasText && !item.isCommentary() {
+			return false
+		}
+		comments = comments || hasText
+	}
+	return comments
 }
 
 // complete stores the final version of an item and delivers any text that was not streamed.
 func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText func(string)) {
-	item.value, item.done = value, true
+	item.setValue(value)
+	item.done = true
 	d.measure(item)
 	if item.kind != "message" {
 		return
@@ -183,6 +210,9 @@ func (d *responseDecoder) finish(response gjson.Result, status string, onText fu
 	d.usage, _ = usageOf(json.RawMessage(response.Get("usage").Raw))
 	switch cmp.Or(response.Get("status").Str, status) {
 	case "completed":
+		if d.onlyComments() { // the model has not finished its turn
+			return d.End("pause_turn")
+		}
 		return d.End("stop")
 	case "incomplete":
 		d.Cut = "the endpoint reported that the response is incomplete"
@@ -200,7 +230,8 @@ func (i *outputItem) replayable() bool {
 
 // Response implements [client.Decoder].
 func (d *responseDecoder) Response() model.Response {
-	response := model.Response{Text: d.text.String(), Usage: d.usage, Cut: d.Cut}
+	response := model.Response{Usage: d.usage, Cut: d.Cut}
+	var answer strings.Builder
 	for _, item := range d.items {
 		switch {
 		case item.kind == "reasoning" && item.replayable():
@@ -209,8 +240,11 @@ func (d *responseDecoder) Response() model.Response {
 			if item.refused {
 				d.Refuse(item.streamed.String())
 			}
-			if phase := item.value.Get(partPhase).Str; phase != "" {
-				response.Parts = append(response.Parts, statePart(partPhase, phase))
+			if item.phase != "" {
+				response.Parts = append(response.Parts, statePart(partPhase, item.phase))
+			}
+			if !item.isCommentary() {
+				answer.WriteString(item.streamed.String())
 			}
 			response.Parts = append(response.Parts, model.Part{Type: model.PartText, Text: item.streamed.String()})
 		case item.kind == "function_call":
@@ -221,6 +255,6 @@ func (d *responseDecoder) Response() model.Response {
 			})
 		}
 	}
-	response.Refusal = d.Refusal
+	response.Text, response.Refusal = answer.String(), d.Refusal
 	return response
 }

@@ -70,6 +70,8 @@ func (d *delta) scan(s *rawjson.Scanner) {
 			d.Reasoning = lenientString(s.Text())
 		case fieldDetails:
 			d.Details = bytes.Clone(s.Raw())
+		case fieldBlocks:
+			d.Blocks = bytes.Clone(s.Raw())
 		case fieldExtra:
 			d.Extra = bytes.Clone(s.Raw())
 		default:

@@ -64,6 +64,7 @@ type delta struct {
 	ReasoningContent *lenientString  `json:"reasoning_content"`
 	Reasoning        lenientString   `json:"reasoning"`
 	Details          json.RawMessage `json:"reasoning_details"`
+	Blocks           json.RawMessage `json:"thinking_blocks"`
 	Extra            json.RawMessage `json:"extra_content"`
 }
 
