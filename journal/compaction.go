@@ -14,6 +14,9 @@ type Compaction struct {
 	// Old applies to the tool results that the model had already read, and Recent applies to later results.
 	Old    Truncation `json:"old,omitzero"`
 	Recent Truncation `json:"recent,omitzero"`
+	// Shortened is an object that limits single messages, which a model did not accept whole. For example, {"3":2000} limits
+	// each text and text file of the third message to about 2000 bytes, and replaces its images and PDFs with placeholders.
+	Shortened JSON `json:"shortened,omitempty"`
 }
 
 // Truncation limits each tool result among the first Messages messages to about Bytes bytes.

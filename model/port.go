@@ -58,6 +58,9 @@ type Request struct {
 	// Attempts lowers the number of attempts that a port makes while its endpoint is
 	// [Unavailable], for a caller that retries or falls back itself; 0 is the port's default.
 	Attempts int
+	// ServerErrors, if not 0, is the number of responses with status 500 after which a port fails, whatever Attempts is.
+	// It is for a caller that then tries a simpler request.
+	ServerErrors int `json:"-"`
 	// OnReset reports that the text delivered so far is void, because the port retries.
 	OnReset func() `json:"-"`
 }

@@ -2,12 +2,14 @@ package endpoint
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
 // Call is a request for [Endpoint.Send].
@@ -24,8 +26,8 @@ type Call struct {
 	OnText func(text string)
 	// OnReset is as in model.Request.
 	OnReset func()
-	// Attempts is as in model.Request.
-	Attempts int
+	// Attempts and ServerErrors are as in model.Request.
+	Attempts, ServerErrors int
 
 	delivered bool
 }
@@ -46,10 +48,25 @@ func (c *Call) Reset() bool {
 	return !c.delivered
 }
 
+// isServerError reports whether f, which may be nil, is status 500 without a sign of an outage.
+func (f *Fault) isServerError() bool {
+	if f == nil || f.After > 0 {
+		return false
+	}
+	rejection, ok := errors.AsType[*provider.Rejection](f.Cause)
+	return ok && rejection.IsServerError()
+}
+
 // Send sends a call and retries transient errors. It fails as model.Port.Generate does.
 func (e *Endpoint) Send(ctx context.Context, call *Call) error {
+	serverErrors := 0
 	for attempt := 1; ; attempt++ {
 		fault := e.attempt(ctx, call)
+		made, allowed := attempt, call.Attempts
+		if call.ServerErrors > 0 && fault.isServerError() {
+			serverErrors++
+			made, allowed = serverErrors, call.ServerErrors
+		}
 		switch {
 		case fault == nil:
 			return nil
@@ -58,7 +75,7 @@ func (e *Endpoint) Send(ctx context.Context, call *Call) error {
 		case call.delivered && call.OnReset == nil:
 			return fault.Failure(e.host, " after part of its response was delivered")
 		case !fault.Passing, fault.After > maxRetryAfter, attempt >= e.options.Attempts,
-			fault.outage() && call.Attempts > 0 && attempt >= call.Attempts:
+			fault.outage() && allowed > 0 && made >= allowed:
 			return fault.Failure(e.host, attemptsSuffix(attempt))
 		}
 		call.Reset()

@@ -193,7 +193,11 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *tim
 		case over:
 			body.shorten(drainTimeout)
 			_, _ = io.CopyN(io.Discard, body, maxDrainBytes) // a failure only prevents connection reuse
-			return checkFinished(answer)
+			failed = checkFinished(answer)
+			if failed != nil { // the server ended the stream itself, so the network is not the cause
+				failed.Cause = provider.ParseRejection(http.StatusInternalServerError, nil)
+			}
+			return failed
 		case answer.Finished():
 			body.shorten(usageTimeout)
 		}

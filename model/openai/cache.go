@@ -33,7 +33,7 @@ func markedMessage(message model.Message, r client.Request) client.Object {
 	if message.Role == model.RoleTool && r.Quirks.Has(markWholeResult) {
 		return chatMessage(message, r.Quirks).With(fieldCacheControl, r.CacheControl)
 	}
-	parts, ok := chatContent(message).([]client.Object)
+	parts, ok := chatContent(message, r.Quirks).([]client.Object)
 	if !ok {
 		parts = []client.Object{client.Typed("text").With("text", client.Text(message))}
 	}

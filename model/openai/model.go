@@ -41,7 +41,7 @@ func New(options Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	chat := &client.API{Name: "chat", Endpoint: target, Encode: encodeChat, EncodeTool: chatTool, Rules: chatRules}
+	chat := &client.API{Name: "chat", Endpoint: target, Encode: encodeChat, EncodeTool: chatTool, Rules: chatRules, OtherFileForm: true}
 	return &Model{client.New(options, chat, responses)}, nil
 }
 

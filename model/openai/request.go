@@ -152,7 +152,7 @@ func resultNames(history []model.Message) []string {
 }
 
 func chatMessage(message model.Message, quirks client.Quirk) client.Object {
-	return messageWith(message, chatContent(message), quirks)
+	return messageWith(message, chatContent(message, quirks), quirks)
 }
 
 // messageWith encodes a message with the given value of its content field.
@@ -201,7 +201,7 @@ func messageWith(message model.Message, content any, quirks client.Quirk) client
 }
 
 // chatContent returns a string if that suffices, because text-only servers reject lists.
-func chatContent(message model.Message) any {
+func chatContent(message model.Message, quirks client.Quirk) any {
 	isThinking := func(part model.Part) bool { return part.Type == model.PartState && part.Name == partThinking }
 	if !client.HasMedia(message) && !slices.ContainsFunc(message.Parts, isThinking) {
 		if text := client.Text(message); text != "" || len(message.ToolCalls) == 0 {
@@ -214,7 +214,7 @@ func chatContent(message model.Message) any {
 		switch {
 		case item.Type == model.PartText:
 			parts = append(parts, client.Typed("text").With("text", item.Text))
-		case item.Type == model.PartImage:
+		case item.Type == model.PartImage, item.Type == model.PartFile && quirks.Has(client.FilesAsImages):
 			parts = append(parts, client.Typed("image_url").With("image_url", client.NewObject("url", dataURL(item.Part))))
 		case item.Type == model.PartFile:
 			parts = append(parts, client.Typed("file").With("file", withFile(nil, item.Part)))

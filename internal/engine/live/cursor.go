@@ -68,11 +68,12 @@ func (c *cursor) emit(event Event) {
 
 func (c *cursor) apply(record journal.Record) {
 	// A ModelCallDiscarded record only holds the usage of earlier attempts. It is written after a response's
-	// text is streamed and before the response is recorded, so it must not reset the text.
+	// text is streamed and before the response is recorded, so it must not reset the text. A ContextCompacted record can be
+	// written there too. If it abandons a response instead, the next snapshot or response resets the text.
 	usageOnly := record.Entry.Type() == journal.TypeModelCallDiscarded
 	// A user's message can arrive at any time, and changes nothing until the next turn.
 	isMessage := record.Entry.Type() == journal.TypeMessageReceived
-	if !usageOnly && !isMessage {
+	if !usageOnly && !isMessage && record.Entry.Type() != journal.TypeContextCompacted {
 		// Any record other than ModelCallFinished means that the response was abandoned, so its text becomes
 		// empty.
 		response, _ := record.Entry.(journal.ModelCallFinished)

@@ -7,3 +7,6 @@ const (
 	// CutWindow is a stop because the context window is full.
 	CutWindow = "the response was cut off because the model's context window is full"
 )
+
+// SimplerPrefix starts the warning about a request that gave up something to be answered, such as thinking.
+const SimplerPrefix = "a simpler request was sent "

@@ -39,6 +39,8 @@ var (
 		`(?:resulted in|contains|has|count of|given:|current length is|input length) N`, `(?:count|request|input|prompt) \((?:length )?N`)
 	totalSize  = numberPatterns(`requested:? (?:about |a total of )?N`)
 	outputSize = numberPatterns(`N (?:tokens )?(?:in|for) the (?:completion|output)`, `N output tokens`, `\+ N >`, `N .max_new_tokens`, `tokens' is too large: N`)
+	// affordableSize matches OpenRouter's "You requested up to 32000 tokens, but can only afford 1234".
+	affordableSize = numberPatterns(`afford (?:only |up to )?N`)
 	// vLLM ends with "(output > window - input)", which is not Anthropic's "input > window".
 	subtraction = regexp.MustCompile(`\(\d+ > \d+ - \d+\)`)
 )

@@ -43,6 +43,8 @@ type Rejection struct {
 	Message, Param string
 	// RetryAfter is the delay that the error's body requests.
 	RetryAfter time.Duration
+	// AffordableTokens is the output limit that the account's balance covers, if the error states one.
+	AffordableTokens int
 
 	status   int
 	overflow model.ContextOverflow
@@ -66,6 +68,15 @@ func (r *Rejection) Retryable() bool { return r.Class == Transient || r.Class ==
 func (r *Rejection) IsBadRequest() bool {
 	return r.Class == Invalid && slices.Contains([]int{0, http.StatusBadRequest, http.StatusUnprocessableEntity, http.StatusInternalServerError}, r.status)
 }
+
+// IsServerError reports whether the error is status 500 without a sign of overload. Its cause may be an outage, or
+// something in the request.
+func (r *Rejection) IsServerError() bool {
+	return r.Class == Transient && r.status == http.StatusInternalServerError && r.RetryAfter == 0 && !r.Matches(throttled)
+}
+
+// CountsBytes reports whether the limit that the request exceeds is on its bytes, not its tokens.
+func (r *Rejection) CountsBytes() bool { return r.status == http.StatusRequestEntityTooLarge }
 
 // Matches reports whether pattern occurs in the lower-case message or parameter name.
 func (r *Rejection) Matches(pattern *regexp.Regexp) bool {
@@ -139,6 +150,9 @@ func ParseRejection(status int, body []byte) *Rejection {
 		r.Class = Denied
 	case status == 0 && !invalid.MatchString(codes):
 		r.Class = Transient
+	}
+	if doc.status == http.StatusPaymentRequired {
+		r.AffordableTokens = int(findNumber(affordableSize, text))
 	}
 	if r.Class == Transient {
 		r.RetryAfter = cmp.Or(r.RetryAfter, delayIn(text))

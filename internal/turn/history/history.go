@@ -41,13 +41,15 @@ func (h History) Render() []model.Message {
 }
 
 // View is like [History.Render], but its result must not be modified. If the messages need no change, it shares them, so
-// that a turn does not copy a long history. A note, a compaction or a truncated result needs a change.
+// that a turn does not copy a long history. A note, a compaction, a large file or a truncated result needs a change.
 func (h History) View() []model.Message {
 	if len(h.Notes) > 0 || h.Compaction != (journal.Compaction{}) {
 		return h.Render()
 	}
 	for i := range h.Messages {
-		if message := &h.Messages[i]; message.Role == model.RoleTool && message.Skill == nil {
+		if message := &h.Messages[i]; hasLargeFile(message) {
+			return h.Render()
+		} else if message.Role == model.RoleTool && message.Skill == nil {
 			if text, cut := output.Show(message.Text, message.CallID, output.Limits{}); cut || text != message.Text || message.Full != nil {
 				return h.Render()
 			}
@@ -56,12 +58,12 @@ func (h History) View() []model.Message {
 	return slices.Clip(h.Messages)
 }
 
-// Task returns the user's current message, which no compaction shortens.
+// Task returns the text of the user's current message, which no compaction shortens.
 func (h History) Task() model.Message {
 	if len(h.Messages) == 0 {
 		return model.Message{}
 	}
-	return h.Messages[h.taskAt(len(h.Messages))]
+	return model.Message{Role: model.RoleUser, Text: h.Messages[h.taskAt(len(h.Messages))].Text}
 }
 
 // taskAt returns the index of the last user message up to index i. The request that the
@@ -92,8 +94,8 @@ func withSummary(task model.Message, summary string) model.Message {
 
 func (h History) render(i int) model.Message {
 	message := h.Messages[i]
-	if message.Role != model.RoleTool || message.Skill != nil {
-		return message
+	if _, limited := h.limit(i); limited || message.Role != model.RoleTool || message.Skill != nil {
+		return h.shortened(i)
 	}
 	text, cut := output.Show(message.Text, message.CallID, output.Limits{})
 	if (cut || message.Full != nil) && len(message.Parts) > 0 {
@@ -143,7 +145,7 @@ func Size(messages ...model.Message) (size int) {
 		}
 		for _, part := range message.Parts {
 			size += len(part.State)
-			switch data := len(part.Data) + part.StoredBytes; {
+			switch data := dataBytes(part); {
 			case part.Type == model.PartImage:
 				size += min(data, imageWeight)
 			case IsTextFile(part):

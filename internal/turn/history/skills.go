@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// A loaded skill is instructions, so it is never truncated or summarized. Once a summary replaces the turn that loaded
+// A loaded skill is instructions, so it is never summarized, and only [History.ShortenLargest] cuts it. Once a summary replaces the turn that loaded
 // it, its text precedes the summary.
 
 // withSkills returns first, the message that holds the summary, preceded by the skills in the first n messages. It
@@ -18,7 +18,7 @@ func (h History) withSkills(first model.Message, n int) model.Message {
 	for i := len(h.Messages) - 1; i >= 0; i-- {
 		if loaded := h.Messages[i].Skill; loaded != nil && !seen[loaded.Name] {
 			if seen[loaded.Name] = true; i < n {
-				skills = append(skills, h.Messages[i].Text)
+				skills = append(skills, h.shortened(i).Text)
 			}
 		}
 	}

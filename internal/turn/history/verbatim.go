@@ -17,10 +17,10 @@ func (h History) verbatim(n int) (kept []model.Message) {
 	last := h.taskAt(n)
 	for i := h.Compaction.KeptFrom - 1; i >= 0 && i < last; i++ {
 		if isTask(h.Messages[i]) {
-			kept = append(kept, h.Messages[i])
+			kept = append(kept, h.shortened(i))
 		}
 	}
-	return append(kept, h.Messages[last])
+	return append(kept, h.shortened(last))
 }
 
 // summarize makes a summary replace the first n messages, except for the current Run's task and steering messages.

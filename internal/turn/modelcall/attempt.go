@@ -22,8 +22,15 @@ type attempt struct {
 	// request is the request for the current model, and response the latest response to it.
 	request  model.Request
 	response model.Response
-	// delivered reports that OnText has received text since the last reset.
-	delivered bool
+	// filter separates the answer from the reasoning in the response's deltas. shown counts the bytes that OnText has
+	// received since the last reset.
+	filter answerFilter
+	shown  int
+	// unshown reports that the response's text was withheld or retracted.
+	unshown bool
+	// simplified reports that the step has used its simpler requests. compacted holds the compaction that they keep, if any.
+	simplified bool
+	compacted  []journal.Entry
 	// discarded holds the usage of responses that are not recorded.
 	discarded []journal.Entry
 	// refusals holds the responses that were passed over for a fallback.
@@ -36,16 +43,12 @@ func (a *attempt) try(ctx context.Context) (journal.Entry, error) {
 		return entry, err
 	}
 	started := a.Now()
-	err := a.stream(ctx)
-	if err == nil && isEmpty(&a.response) && !a.filledWindow() {
-		a.discardResponse()
-		err = a.stream(ctx)
-	}
-	if err == nil && a.wroteCallAsText() {
-		err = a.requestRealCall(ctx)
+	err := a.respond(ctx)
+	if err == nil && isEmpty(&a.response) && !a.filledWindow() && !a.simplified {
+		return a.simplify(ctx, started, nil)
 	}
 	if overflow, ok := errors.AsType[*model.ContextOverflow](err); ok {
-		if entry, failed := a.compact(ctx, overflow); entry != nil || failed != nil {
+		if entry, failed := a.compact(ctx, overflow, err); entry != nil || failed != nil {
 			return entry, afterOverflow(failed, err)
 		}
 		return nil, tooLarge(err)
@@ -62,6 +65,15 @@ func (a *attempt) try(ctx context.Context) (journal.Entry, error) {
 	return a.record(started), nil
 }
 
+// respond sends the request, and once more if the model writes a tool call as text.
+func (a *attempt) respond(ctx context.Context) error {
+	err := a.stream(ctx)
+	if err == nil && a.wroteCallAsText() {
+		return a.requestRealCall(ctx)
+	}
+	return err
+}
+
 // afterOverflow adds the overflow error to the error of the compaction that it caused. failed may be nil.
 func afterOverflow(failed, overflow error) error {
 	if _, again := errors.AsType[*model.ContextOverflow](failed); again || failed == nil || failure.KindOf(failed) != failure.KindModelError {
@@ -70,8 +82,12 @@ func afterOverflow(failed, overflow error) error {
 	return failure.New(failure.KindModelError, fmt.Sprintf("%v; while the history was compacted, %v", overflow, failed), failed)
 }
 
-// record returns the entry of the response.
+// record returns the entry of the response, and delivers its text if that was withheld.
 func (a *attempt) record(started time.Time) journal.Entry {
+	if a.unshown {
+		a.show(a.response.Text)
+	}
+	a.response.Warnings = append(slices.Clip(a.response.Warnings), a.step.History.Warnings()...)
 	finished := a.step.Record(a.request, a.response)
 	finished.Empty, finished.DurationMS = isEmpty(&a.response), a.Now().Sub(started).Milliseconds()
 	if finished.Refusal != "" && finished.Cut == "" && a.step.Spec.OutputSchema != "" {
@@ -83,14 +99,14 @@ func (a *attempt) record(started time.Time) journal.Entry {
 	return finished
 }
 
-// isEmpty reports whether a response ended normally without any content other than reasoning.
+// isEmpty reports whether a response ended normally without any content other than reasoning and commentary.
 func isEmpty(response *model.Response) bool {
 	isMedia := func(part model.Part) bool { return part.Type == model.PartImage || part.Type == model.PartFile }
 	return len(response.ToolCalls) == 0 && response.Cut == "" && response.Refusal == "" &&
-		strings.TrimSpace(withoutReasoning(response.Text)) == "" && !slices.ContainsFunc(response.Parts, isMedia)
+		strings.TrimSpace(response.Text) == "" && !slices.ContainsFunc(response.Parts, isMedia)
 }
 
-// stream sends the request and passes its text to OnText. If the request fails after delivering text, it calls
+// stream sends the request and passes the answer to OnText. If the request fails after delivering text, it calls
 // OnReset.
 func (a *attempt) stream(ctx context.Context) (err error) {
 	a.request.OnReset = a.resetText
@@ -99,17 +115,29 @@ func (a *attempt) stream(ctx context.Context) (err error) {
 		a.resetText()
 	}
 	a.discard(a.request.Endpoint, a.request.Model, a.response.ExtraUsage)
+	if err == nil {
+		separateReasoning(&a.response, a.request.Model)
+		// The role of some text is known only after it was streamed, as in "Let me see.\n</think>\nYes."
+		if a.shown > len(a.response.Text) || a.filter.withholds() {
+			a.resetText()
+			a.unshown = true
+		}
+	}
 	return withKind(err)
 }
 
-func (a *attempt) deliver(delta string) {
-	a.delivered = true
-	a.OnText(delta)
+func (a *attempt) deliver(delta string) { a.show(a.filter.add(delta)) }
+
+func (a *attempt) show(text string) {
+	if text != "" {
+		a.shown += len(text)
+		a.OnText(text)
+	}
 }
 
 func (a *attempt) resetText() {
-	if a.delivered {
-		a.delivered = false
+	if a.filter, a.unshown = (answerFilter{}), false; a.shown > 0 {
+		a.shown = 0
 		a.OnReset()
 	}
 }
@@ -141,9 +169,7 @@ func (a *attempt) lastRefusal(err error) []journal.Entry {
 	last := a.refusals[len(a.refusals)-1]
 	a.refusals = a.refusals[:len(a.refusals)-1]
 	last.Warnings = append(slices.Clip(last.Warnings), "another model failed: "+err.Error())
-	if last.Text != "" {
-		a.deliver(last.Text)
-	}
+	a.show(last.Text)
 	return a.entries(last)
 }
 
@@ -159,5 +185,5 @@ func (a *attempt) entries(result journal.Entry) []journal.Entry {
 		return append(a.discarded, result)
 	}
 	response.Warnings = append(warnings, response.Warnings...)
-	return append(append(a.discarded, response), a.step.checkOutput(response)...)
+	return slices.Concat(a.discarded, a.compacted, []journal.Entry{response}, a.step.checkOutput(response))
 }

@@ -1,5 +1,5 @@
 // Package modelcall performs the model step of a Run's turn. It builds the request, falls
-// back to other models, recovers from context overflow and validates structured output.
+// back to other models, recovers from context overflow and rejections, and validates structured output.
 // The result of a step is the journal entries that record it.
 package modelcall
 
@@ -53,54 +53,87 @@ type Caller struct {
 // attemptsBeforeFallback limits retries at an endpoint while another one is left to try.
 const attemptsBeforeFallback = 2
 
-// Do performs a step. It returns a [journal.ModelCallFinished], possibly followed by a
-// [journal.OutputRejected]. Alternatively it returns a [journal.ContextCompacted], after which the step must
+// Do performs a step. It returns a [journal.ModelCallFinished], possibly preceded by the [journal.ContextCompacted] that
+// its request needed, and followed by a [journal.OutputRejected]. Alternatively it returns only a compaction, after which the step must
 // be repeated. Either follows a [journal.ModelCallDiscarded] for each other response that reported usage. If no
 // model responds and at least one failure is temporary, the error is an [*Outage].
 //
 // A refusal is returned only if every later model refuses too, or fails permanently.
 func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
-	var (
-		outage *Outage
-		errs   []error
-	)
 	a := &attempt{Caller: c, step: step}
 	candidates := step.Spec.Model.Candidates()
-	for i, candidate := range candidates {
+	var errs []error
+	for i := range candidates {
 		a.selectModel(candidates, i)
 		entry, err := a.try(ctx)
-		if i < len(candidates)-1 && a.passOver(entry) {
-			continue
-		}
 		switch {
+		case i < len(candidates)-1 && a.passOver(entry):
 		case err == nil:
 			return a.entries(entry), nil
-		case ctx.Err() != nil, errors.Is(err, budget.ErrExhausted), errors.Is(err, errExceedsWindow):
+		case endsStep(ctx, err):
 			return nil, err
-		}
-		if found := outageOf(err, candidate.Endpoint); found != nil && (outage == nil || found.RetryAfter < outage.RetryAfter) {
-			outage = found
 		}
 		errs = append(errs, err)
 	}
-	if outage != nil {
-		outage.error = joinFailures(errs)
+	return a.recover(ctx, candidates, errs)
+}
+
+// endsStep reports whether no other model or request can follow an error.
+func endsStep(ctx context.Context, err error) bool {
+	return ctx.Err() != nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, errExceedsWindow)
+}
+
+// recover ends a step in which no model has answered. errs has the error of each candidate, or nil if it refused.
+// Simpler requests come only now, because a fallback that takes the whole request loses nothing.
+func (a *attempt) recover(ctx context.Context, candidates []spec.Fallback, errs []error) ([]journal.Entry, error) {
+	chosen := 0
+	for i, err := range errs {
+		if symptomOf(err) > symptomOf(errs[chosen]) {
+			chosen = i
+		}
+	}
+	symptom := symptomOf(errs[chosen])
+	if symptom != noSymptom && len(a.refusals) == 0 && !a.simplified && (symptom != serverError || !a.step.Meter.simplified) {
+		a.selectModel(candidates, chosen)
+		entry, err := a.simplify(ctx, a.Now(), errs[chosen])
+		if symptomOf(err) == serverError && a.request.Attempts == 0 { // it is an outage, and the Run will not retry
+			a.selectModel(candidates, chosen)
+			entry, err = a.try(ctx)
+		}
+		if err == nil {
+			return a.entries(entry), nil
+		} else if errs[chosen] = err; endsStep(ctx, err) {
+			return nil, err
+		}
+	}
+	var outage *Outage
+	for i, err := range errs {
+		if found := outageOf(err, candidates[i].Endpoint); found != nil && (outage == nil || found.RetryAfter < outage.RetryAfter) {
+			outage = found
+		}
+	}
+	failed := joinFailures(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+	switch {
+	case outage != nil:
+		outage.error = failed
 		return nil, outage
+	case len(a.refusals) > 0:
+		return a.lastRefusal(failed), nil
 	}
-	if len(a.refusals) > 0 {
-		return a.lastRefusal(joinFailures(errs)), nil
-	}
-	return nil, joinFailures(errs)
+	return nil, failed
 }
 
 // selectModel builds the request for candidates[i].
 func (a *attempt) selectModel(candidates []spec.Fallback, i int) {
-	a.request = a.step.request(candidates[i])
+	a.request, a.response = a.step.request(candidates[i]), model.Response{}
 	if candidates[i].Endpoint != candidates[0].Endpoint {
 		a.request.ExtraBody = nil // it is specific to one provider
 	}
 	if i < len(candidates)-1 {
 		a.request.Attempts = cmp.Or(a.request.Attempts, attemptsBeforeFallback)
+	}
+	if !a.simplified && !a.step.Meter.simplified {
+		a.request.ServerErrors = serverErrorsBeforeSimpler
 	}
 }
 
@@ -131,7 +164,7 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 		func(section string) bool { return section == "" })
 	return model.Request{
 		Model: candidate.Model, Endpoint: candidate.Endpoint, Tenant: s.Scope.Tenant, Principal: s.Scope.Principal, Spec: s.Spec.Name,
-		System: strings.Join(system, "\n\n"), Messages: withoutForeignState(s.History.View(), candidate.Endpoint), Tools: s.Tools,
+		System: strings.Join(system, "\n\n"), Messages: withStateOf(s.History.View(), candidate.Endpoint, candidate.Model, true), Tools: s.Tools,
 		Temperature: settings.Temperature, TopP: settings.TopP, MaxOutputTokens: settings.MaxOutputTokens,
 		ReasoningEffort: settings.ReasoningEffort, ExtraBody: raw(settings.ExtraBody), OutputSchema: raw(s.Spec.OutputSchema),
 		Attempts: s.Attempts,
@@ -145,27 +178,17 @@ func raw(value spec.JSON) json.RawMessage {
 	return json.RawMessage(value)
 }
 
-// withoutForeignState removes the provider state that other endpoints produced. It does not modify its argument.
-func withoutForeignState(rendered []model.Message, endpoint string) []model.Message {
-	foreign := func(part model.Part) bool { return len(part.State) > 0 && part.Endpoint != endpoint }
-	copied := false
-	for i := range rendered {
-		parts := rendered[i].Parts
-		if !slices.ContainsFunc(parts, foreign) {
-			continue
-		}
-		if !copied {
-			rendered, copied = slices.Clone(rendered), true
-		}
-		rendered[i].Parts = nil
-		for _, part := range parts {
-			if part.Type != model.PartState {
-				part.State, part.Name, part.Origin, part.Endpoint = nil, "", "", ""
-				rendered[i].Parts = append(rendered[i].Parts, part)
-			}
-		}
+// withoutMembers returns an extra_body without the named members.
+func withoutMembers(extra json.RawMessage, names ...string) json.RawMessage {
+	var members map[string]json.RawMessage
+	if json.Unmarshal(extra, &members) != nil {
+		return extra
 	}
-	return rendered
+	for _, name := range names {
+		delete(members, name)
+	}
+	extra, _ = json.Marshal(members) // its values were just parsed
+	return extra
 }
 
 // usedIDs returns the call IDs of the conversation if they matter, which is when a call's own ID may be rejected.

@@ -1,8 +1,11 @@
 package modelcall
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -54,16 +57,38 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 	account.AllowResponse()
 	loaded := map[string][]byte{}
 	for _, part := range stored {
-		if loaded[part.Digest] == nil {
-			data, err := l.Load(ctx, part.Digest)
+		if part.Data == nil {
+			part.Data = loaded[part.Digest]
+		}
+		if part.Data == nil {
+			var err error
+			part.Data, err = l.Load(ctx, part.Digest)
 			if _, missing := errors.AsType[*journal.UnknownDocument](err); err != nil && !missing {
 				return err
 			}
-			loaded[part.Digest] = data
 		}
-		part.Data, part.StoredBytes = loaded[part.Digest], 0
+		if excess := len(part.Data) - part.StoredBytes; excess > 0 {
+			if replaceWithStart(part) {
+				continue
+			}
+			if err := account.Charge(ctx, int64(excess)*mediaCopies); err != nil {
+				return err
+			}
+		}
+		loaded[part.Digest], part.StoredBytes = part.Data, 0
 	}
 	return nil
+}
+
+// replaceWithStart replaces a text file with its first StoredBytes bytes, which is how a history shortens a file. It
+// reports whether the file is text.
+func replaceWithStart(part *model.Part) bool {
+	text, ok := content.Decode(part.MediaType, part.Data)
+	if ok {
+		start := bytes.ToValidUTF8(text[:min(len(text), part.StoredBytes)], nil)
+		*part = model.Part{Type: model.PartText, Text: fmt.Sprintf("File %q:\n%s\n[truncated: the first %d of %d bytes]", cmp.Or(part.Name, part.MediaType), start, len(start), len(text))}
+	}
+	return ok
 }
 
 func hasStoredPart(message model.Message) bool {

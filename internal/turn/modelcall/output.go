@@ -2,9 +2,9 @@ package modelcall
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -56,16 +56,10 @@ func RepairsExhausted(state *journal.State) error {
 		fmt.Sprintf("the model's response does not match output_schema after %d repair attempts: %s", maxRepairs, reason), nil)
 }
 
-// inlineReasoning matches the reasoning that servers without a reasoning parser put at the
-// start of the text. The model cannot leave it out on request.
-var inlineReasoning = regexp.MustCompile(`(?s)^(\s*<(think|thinking|thought|reasoning)>.*?</(think|thinking|thought|reasoning)>)+`)
-
-func withoutReasoning(text string) string { return text[len(inlineReasoning.FindString(text)):] }
-
 // Output returns the JSON value of a response, which may follow inline reasoning and be in
 // a Markdown code block. If there is none, it returns text that fails validation.
 func Output(text string) journal.JSON {
-	text = withoutReasoning(text)
+	text = cmp.Or(withoutReasoning(text), text)
 	var value bytes.Buffer
 	if json.Compact(&value, []byte(text)) == nil {
 		return journal.JSON(value.String())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -21,6 +22,8 @@ type Meter struct {
 	messages int
 	// compacted is true from a compaction until the next response.
 	compacted bool
+	// simplified is true from the failure of a turn's simpler requests until the next response.
+	simplified bool
 }
 
 // Observe updates the meter with an entry. The entry must already have been applied to state.
@@ -28,6 +31,8 @@ func (m *Meter) Observe(entry journal.Entry, state *journal.State) {
 	switch entry := entry.(type) {
 	case journal.ContextCompacted:
 		m.compacted = true
+	case journal.RetryScheduled:
+		m.simplified = m.simplified || strings.Contains(entry.Because, simplerFailed)
 	case journal.ModelCallFinished:
 		*m = Meter{messages: len(state.Conversation) - 1}
 		for _, count := range []*int64{entry.Usage.Input, entry.Usage.CacheRead, entry.Usage.CacheWrite} {
@@ -92,11 +97,12 @@ func (a *attempt) makeRoom(ctx context.Context) (journal.Entry, error) {
 	}
 	window, tokens := a.step.Spec.Model.ContextTokens, textTokens(request, a.step.History.Task())
 	if tokens <= window {
-		if entry, err := a.compact(ctx, expected); entry != nil || err != nil {
-			return entry, err
+		var certain error
+		if tokens = textTokens(request, request.Messages...); tokens > window {
+			certain = errExceedsWindow
 		}
-		if tokens = textTokens(request, request.Messages...); tokens <= window {
-			return nil, nil
+		if entry, err := a.compact(ctx, expected, certain); entry != nil || err != nil || certain == nil {
+			return entry, err
 		}
 	}
 	return nil, failure.New(failure.KindModelError, fmt.Sprintf("the request exceeds the model's context window and was not sent: "+
@@ -133,7 +139,7 @@ func (a *attempt) compactAfter(ctx context.Context) (journal.Entry, error) {
 	if a.step.Meter.compacted {
 		return nil, nil
 	}
-	entry, err := a.compact(ctx, &model.ContextOverflow{})
+	entry, err := a.compact(ctx, &model.ContextOverflow{}, nil)
 	if entry != nil || err != nil {
 		a.discardResponse()
 	}
@@ -149,8 +155,9 @@ func fixedSize(request model.Request) int {
 	return size
 }
 
-// compact returns the entry that shortens the history, or nil if it cannot be shortened.
-func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow) (journal.Entry, error) {
+// compact returns the entry that shortens the history, or nil if it cannot be shortened. cause is the error that the
+// request has without it, or nil if the request could be sent. Only an error justifies cutting the user's messages.
+func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow, cause error) (journal.Entry, error) {
 	step, request := &a.step, a.request
 	fixed, size := fixedSize(request), step.History.Size()
 	window := fixed + size
@@ -161,10 +168,24 @@ func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow) 
 	// history. Give it at least half of its proportional share.
 	room := max(window-fixed, window*size/max(fixed+size, 1)/2)
 
+	if cause != nil {
+		rejection, _ := errors.AsType[*provider.Rejection](cause)
+		if next := step.History.ShortenNew(room, rejection != nil && rejection.CountsBytes()); next != step.History.Compaction {
+			return journal.ContextCompacted{Turn: step.Turn, Compaction: next}, nil
+		}
+		// If the user's text is nearly the whole history, a summary of the rest would probably be in vain, and permanent.
+		// A simpler request finds out at no loss.
+		if rejection != nil && history.Size(step.History.Task()) > size*9/10 {
+			return nil, nil
+		}
+	}
 	writer := summarizer{port: a.Port, base: request, chunk: window / 2}
 	next, err := step.History.Compact(room, func(previous, transcript string, limit int) (string, error) {
 		return writer.summarize(ctx, previous, transcript, limit)
 	})
+	if err == nil && cause != nil && next == step.History.Compaction {
+		next = step.History.ShortenLargest()
+	}
 	if err != nil || next == step.History.Compaction {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func TestRequest_SharesOnlyUnchangedHistory(t *testing.T) {
 		change(&h)
 		before := slices.Clone(h.Messages)
 		sent := Step{Spec: &spec.Spec{}, History: h}.request(spec.Fallback{}).Messages
-		if want := withoutForeignState(h.Render(), ""); !reflect.DeepEqual(sent, want) || !reflect.DeepEqual(h.Messages, before) {
+		if want := withStateOf(h.Render(), "", "", true); !reflect.DeepEqual(sent, want) || !reflect.DeepEqual(h.Messages, before) {
 			t.Errorf("%s: the request differs from the rendered history, or the history has changed", name)
 		}
 		if shared := &sent[0] == &h.Messages[0]; shared != (name == "unchanged") {

@@ -2,7 +2,6 @@ package modelcall
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -68,12 +67,6 @@ func (s *summarizer) request(summary, chunk string, limit int) model.Request {
 	request.Messages = []model.Message{{Role: model.RoleUser, Text: chunk}}
 	request.Tools, request.OutputSchema, request.OnReset = nil, nil, func() {}
 	// Routing and privacy settings still apply, but providers reject tool settings without tools.
-	var extra map[string]json.RawMessage
-	if json.Unmarshal(request.ExtraBody, &extra) == nil {
-		for _, name := range []string{"tool_choice", "parallel_tool_calls", "response_format", "stop", "stop_sequences"} {
-			delete(extra, name)
-		}
-		request.ExtraBody, _ = json.Marshal(extra) // its values were just parsed
-	}
+	request.ExtraBody = withoutMembers(request.ExtraBody, "tool_choice", "parallel_tool_calls", "response_format", "stop", "stop_sequences")
 	return request
 }

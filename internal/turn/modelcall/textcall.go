@@ -21,16 +21,20 @@ const (
 	textCallWarning = "the model wrote a tool call as text, so no tool was called; " +
 		"check that the model supports tool calling and that its server has the matching tool-call parser"
 
-	// callMarker matches the start of a call in the chat templates of Hermes and Qwen, Claude, MiniMax, Llama,
-	// Mistral, DeepSeek, Kimi, gpt-oss and Gemma, and in the text form of a tool history.
-	callMarker = `<(\w+:)?(tool_calls?|tool_use|toolcall|function_calls?)>|<function=|<invoke name=|<\|python_tag\|>|\[TOOL_(CALLS|REQUEST)\]|` +
-		`<[|｜](DSML[|｜]|tool.?call)|(<\|start\|>assistant)?<\|channel\|>\w+ to=|<start_function_call>|` + "```tool_(code|call)" + `|\[Called the tool `
+	// callMarker matches the start of a call by its form: a tag whose name speaks of a call, with any namespace and
+	// attributes, as in <tool_call id="1">, <minimax:tool_call> or <function=lookup>; a special token that does, as in
+	// <|tool_calls_begin|> or [TOOL_CALLS]; a code block for calls; or the text form of a tool history.
+	callMarker = `<([\w-]+:)?(` + callName + attributes + `|(function|invoke|tool)(=|\s[^<>]*\bname\s*=))|<[|｜](DSML|python_tag|` + callName + `)|` +
+		`\[` + callName + `\]|(<\|start\|>assistant)?<\|channel\|>\w+ to=|` + "```tool_(code|call)" + `|\[Called the tool `
+	callName = `(\w+_)?((tool|function).?(call|use|request)|use_\w*tool)\w*`
 )
 
 var (
 	leadingCall = regexp.MustCompile(`(?i)^(` + callMarker + `)`)
 	// laterCall matches a marker at the start of a line or after a sentence.
 	laterCall = regexp.MustCompile(`(?i)(\n|[.:!] ?)(` + callMarker + `)`)
+	// leadingTag matches a whole text that is one element, and captures the name and attributes of its first tag.
+	leadingTag = regexp.MustCompile(`(?s)^<(?:[\w-]+:)?([\w-]+)([^<>]*)(?:/>|>.*</[\w:-]+>)$`)
 	// functionCall matches a whole text such as [lookup(id=7)], and captures the name.
 	functionCall = regexp.MustCompile(`(?s)^\[([\w-]+)\(.*\)\]$`)
 )
@@ -44,7 +48,7 @@ func (a *attempt) wroteCallAsText() bool {
 	if len(tools) == 0 && !slices.ContainsFunc(a.request.Messages, func(m model.Message) bool { return len(m.ToolCalls) > 0 }) {
 		return false
 	}
-	text := strings.TrimSpace(withoutReasoning(response.Text))
+	text := strings.TrimSpace(response.Text)
 	return isMarkedCall(text, tools) || a.step.Spec.OutputSchema == "" && isBareCall(text, tools)
 }
 
@@ -62,12 +66,17 @@ func isMarkedCall(text string, tools []model.Tool) bool {
 		slices.ContainsFunc(tools, func(tool model.Tool) bool { return strings.Contains(text[at[0]:], tool.Name) })
 }
 
-// isBareCall reports whether text is nothing but a call of one of tools without markup, such as
-// {"name": "lookup", "arguments": {}} or [lookup(id=7)].
+// isBareCall reports whether text is nothing but a call of one of tools without a known marker, such as
+// {"name": "lookup", "arguments": {}} or [lookup(id=7)], or an element that names the tool, such as <lookup id="7"/> or
+// <action name="lookup"></action>.
 func isBareCall(text string, tools []model.Tool) bool {
 	var name string
 	if match := functionCall.FindStringSubmatch(text); match != nil {
 		name = match[1]
+	} else if tag := leadingTag.FindStringSubmatch(text); tag != nil {
+		return slices.ContainsFunc(tools, func(tool model.Tool) bool {
+			return tag[1] == tool.Name || strings.Contains(strings.ReplaceAll(tag[2], "'", `"`), `="`+tool.Name+`"`)
+		})
 	} else if text != "" && strings.ContainsAny(text[:1], "{[`") && strings.ContainsAny(text[len(text)-1:], "}]`") {
 		call := gjson.Parse(string(Output(text)))
 		for _, wrapper := range []string{"tool_calls", "0", "function"} {
@@ -102,7 +111,7 @@ func (a *attempt) requestRealCall(ctx context.Context) error {
 		first.Usage = model.Usage{} // it was counted when the response was discarded
 		first.Warnings = append(slices.Clip(first.Warnings), "the request for a real tool call failed: "+err.Error())
 		a.response = first
-		a.deliver(first.Text)
+		a.show(first.Text)
 	}
 	if a.wroteCallAsText() {
 		a.response.Warnings = append(slices.Clip(a.response.Warnings), textCallWarning)

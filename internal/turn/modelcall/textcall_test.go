@@ -51,22 +51,30 @@ const (
 
 func TestDo_WarnsOfCallWrittenAsText(t *testing.T) {
 	for text, isCall := range map[string]bool{
-		hermesCall:                                                true,
-		"<think>Hm.</think>\n" + hermesCall:                       true,
-		"Let me check.\n\n" + hermesCall:                          true,
-		`<tool_call>{"name": "other", "argu`:                      true,
-		"<function=lookup>{}</function>":                          true,
-		"[TOOL_CALLS]lookup[ARGS]{}":                              true,
-		"<|python_tag|>" + bareCall:                               true,
-		"<｜DSML｜tool_calls></｜DSML｜tool_calls>":                   true,
-		"<｜tool▁calls▁begin｜>lookup":                              true,
-		"<|channel|>commentary to=functions.lookup <|message|>{}": true,
-		"```tool_code\nlookup(id=7)\n```":                         true,
-		"[Called the tool lookup with {}]":                        true,
-		bareCall:                                                  true,
-		"```json\n[" + bareCall + "]\n```":                        true,
-		"[lookup(id=7)]":                                          true,
+		hermesCall:                                                      true,
+		"<think>Hm.</think>\n" + hermesCall:                             true,
+		"Let me check.\n\n" + hermesCall:                                true,
+		`<tool_call>{"name": "other", "argu`:                            true,
+		"<function=lookup>{}</function>":                                true,
+		"[TOOL_CALLS]lookup[ARGS]{}":                                    true,
+		"<|python_tag|>" + bareCall:                                     true,
+		"<｜DSML｜tool_calls></｜DSML｜tool_calls>":                         true,
+		"<｜tool▁calls▁begin｜>lookup":                                    true,
+		"<|channel|>commentary to=functions.lookup <|message|>{}":       true,
+		"```tool_code\nlookup(id=7)\n```":                               true,
+		"[Called the tool lookup with {}]":                              true,
+		bareCall:                                                        true,
+		"```json\n[" + bareCall + "]\n```":                              true,
+		"[lookup(id=7)]":                                                true,
+		`<tool_call id="1" name="lookup">{}</tool_call>`:                true,
+		"One moment. <tool_use name='lookup'>{}</tool_use>":             true,
+		`<seed:tool_call><function=lookup></function></seed:tool_call>`: true,
+		`<function name="lookup"><param name="id">7</param></function>`: true,
+		"<start_function_call>call:lookup{}<end_function_call>":         true,
+		`<lookup id="7"/>`:                                              true,
+		`<action name="lookup"><id>7</id></action>`:                     true,
 
+		`<p class="note">Use lookup.</p>`:                         false,
 		"Qwen writes <tool_call> before it calls lookup.":         false,
 		"Like this:\n```xml\n" + hermesCall + "\n```":             false,
 		"Like this:\n" + hermesCall + "\nThe server parses it.":   false,
@@ -76,7 +84,7 @@ func TestDo_WarnsOfCallWrittenAsText(t *testing.T) {
 	} {
 		entries, requests, shown := stepWith(t, model.Response{Text: text})
 		got := entries[0].(journal.ModelCallFinished)
-		if (len(requests) == 2) != isCall || (len(got.Warnings) == 1) != isCall || len(got.ToolCalls) > 0 || got.Text != text || shown != text {
+		if (len(requests) == 2) != isCall || (len(got.Warnings) == 1) != isCall || len(got.ToolCalls) > 0 || got.Text != strings.TrimPrefix(text, "<think>Hm.</think>\n") || shown != got.Text {
 			t.Errorf("%q: %d requests, shown %q, recorded %+v", text, len(requests), shown, got)
 		}
 	}

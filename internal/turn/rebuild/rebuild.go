@@ -10,10 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
@@ -198,6 +200,9 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 	}
 	if r.resumed && len(r.turn.Servers) > 0 {
 		out.Missing = append(out.Missing, "The Run was resumed during this turn and listed its tools again. These are the tools of the first attempt.")
+	}
+	if response != nil && slices.ContainsFunc(response.Warnings, func(warning string) bool { return strings.HasPrefix(warning, provider.SimplerPrefix) }) {
+		out.Missing = append(out.Missing, "The response is to a simpler request, which the Run's warnings describe. Its settings and history may have been reduced.")
 	}
 	request := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools).Preview(candidate)
 	out.Endpoint, out.Model, out.Instructions = cmp.Or(request.Endpoint, "default"), request.Model, request.System

@@ -160,14 +160,14 @@ func TestFallback_BetweenAllProviders(t *testing.T) {
 	})
 }
 
-func TestDialects_ReportPermanentErrorWithoutRetry(t *testing.T) {
+func TestDialects_ReportPermanentErrorAfterSimplerRequest(t *testing.T) {
 	t.Parallel()
 	eachDialect(t, func(t *testing.T, d dialect) {
 		mock := d.start(t, mcptest.ModelFailure(400, "This model is retired"))
 		_, err := run(t, newRuntime(t, psych.Options{Model: d.model(mock)}), acme, "{name: agent, model: {model: m}}", "Go.")
 		contains(t, fmt.Sprint(err), "This model is retired")
-		if n := len(accepted(mock)); n != 1 {
-			t.Errorf("%d requests, want 1", n)
+		if n := len(accepted(mock)); n != 2 {
+			t.Errorf("%d requests, want the full one and one with a lower output limit", n)
 		}
 	})
 }

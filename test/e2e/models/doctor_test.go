@@ -44,7 +44,7 @@ func TestDoctor_NamesFailedStep(t *testing.T) {
 		"request .*Incorrect API key":     {mcptest.ModelFailure(401, "Incorrect API key "+operatorKey)},
 		"tool call .*did not call":        {mcptest.Say("I have no tools.")},
 		"tool call .*invalid call":        {mcptest.Ask(call("other", "{}")), mcptest.Say("Sorry.")},
-		"tool result .*template is wrong": {trackOrder, mcptest.ModelFailure(400, "The template is wrong")},
+		"tool result .*template is wrong": append([]mcptest.ModelAnswer{trackOrder}, slices.Repeat([]mcptest.ModelAnswer{mcptest.ModelFailure(400, "The template is wrong")}, 12)...),
 		"tool result .*did not repeat":    {trackOrder, mcptest.Say("It is 42.")},
 	} {
 		output := deploy(t, "model: "+dialects[0].yaml(mcptest.NewModel(t, answers...))).command(1, "doctor", "--model", "m")

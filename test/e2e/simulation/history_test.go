@@ -112,7 +112,7 @@ func (h *history) violations() (found []string) {
 		first, last := records[0], records[len(records)-1]
 		end, _ := last.Entry.(journal.RunFinished)
 		stopped := end.Error != nil && slices.Contains([]failure.Kind{failure.KindCancelled, failure.KindBudgetExceeded, failure.KindTurnLimit}, end.Error.Kind)
-		if end.Error != nil && !stopped && h.isCalm(first.At, last.At) {
+		if end.Error != nil && !stopped && h.isCalm(first.At, last.At) && !hasHardInput(records) {
 			found = append(found, fmt.Sprintf("%s: run %s failed with %s", failsOnlyOwn, first.RunID, jsonOf(end.Error)))
 		}
 		for _, c := range callsOf(records) {

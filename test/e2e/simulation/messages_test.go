@@ -47,6 +47,7 @@ func (s *simulation) sendMessage(runtime *psych.Runtime) {
 		options = append(options, withClientTool(psych.Steer()))
 	}
 	s.logf("%s %q in %s", mode, sent.text, to.id)
+	sent.text += s.hardContent(sent.text)
 	for range 2 {
 		_, err := runtime.Send(s.t.Context(), to.scope, to.id, to.version, sent.text, options...)
 		sent.acknowledged = sent.acknowledged || err == nil
@@ -70,7 +71,7 @@ func (c *conversation) violations(last *journal.State) (found []string) {
 		case at < 0 && !sent.acknowledged:
 			continue
 		case at < 0, slices.Contains(seen[at+1:], sent.text), !sent.steers && at < previous:
-			found = append(found, fmt.Sprintf("%s: %q is missing, repeated or out of order in %q of %s", deliveredOnce, sent.text, seen, c.id))
+			found = append(found, fmt.Sprintf("%s: %.40q is missing, repeated or out of order in %.40q of %s", deliveredOnce, sent.text, seen, c.id))
 		case !sent.steers:
 			previous = at
 		}

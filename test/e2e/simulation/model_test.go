@@ -51,6 +51,9 @@ func (s *simulation) Generate(ctx context.Context, request model.Request, _ func
 			t.caller, t.task = match[1], match[2]
 		}
 	}
+	if err := s.rejectContent(request, t.caller); err != nil {
+		return model.Response{}, err
+	}
 	switch {
 	case strings.HasPrefix(request.System, "Summarize"):
 		return model.Response{Text: t.mention("a summary"), Usage: usage(1)}, nil
@@ -92,7 +95,7 @@ func unpaired(messages []model.Message) string {
 
 func (t *turn) respond() model.Response {
 	response := model.Response{Usage: usage(requestTokens)}
-	if t.number > t.random.IntN(4) {
+	if t.number > t.random.IntN(4) || strings.HasSuffix(t.request.Messages[len(t.request.Messages)-1].Text, greeting) {
 		response.Text = t.mention("done " + t.task)
 		// The first attempt at structured output is sometimes plain text.
 		if corrected := t.request.Messages[len(t.request.Messages)-1].Role == model.RoleUser; t.has(withSchema) && (corrected || t.random.IntN(2) == 0) {

@@ -33,6 +33,9 @@ type prompt struct {
 
 // checkPromptCache compares a request with the previous one of its conversation, which another runtime may have sent.
 func (s *simulation) checkPromptCache(ctx context.Context, request model.Request) {
+	if request.ServerErrors == 1 {
+		return // it is a simpler request, and the next one is whole again or follows a compaction
+	}
 	run, _ := tracecontext.RunFrom(ctx)
 	thread, now := run.Started.Conversation, prompt{runID: run.ID, texts: promptTexts(s.t, request)}
 	if thread == "" || run.Started.Parent != nil {
@@ -41,14 +44,13 @@ func (s *simulation) checkPromptCache(ctx context.Context, request model.Request
 	for _, tool := range request.Tools {
 		now.tools = append(now.tools, tool.Name)
 	}
-	if slices.Sort(now.tools); request.Model == smallModel {
-		records, err := s.options.Store.Read(ctx, run.ID, 0)
-		state, _ := journal.Fold(slices.Values(records))
-		if err != nil || state == nil {
-			return // the runtime is closing
-		}
-		now.compaction = state.Compaction
+	slices.Sort(now.tools)
+	records, err := s.options.Store.Read(ctx, run.ID, 0)
+	state, _ := journal.Fold(slices.Values(records))
+	if err != nil || state == nil {
+		return // the runtime is closing
 	}
+	now.compaction = state.Compaction
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before, found := s.prompts[thread]

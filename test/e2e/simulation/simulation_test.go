@@ -86,6 +86,7 @@ func TestSimulation_KeepsGuarantees(t *testing.T) {
 			// No runtime exists between episodes, because idle polling would dominate the cost.
 			time.Sleep(4*time.Hour + s.duration(16*time.Hour))
 		}
+		s.greetAll()
 		s.check()
 	})
 }
@@ -279,6 +280,9 @@ func (s *simulation) decideWaits() {
 func (s *simulation) count(records []journal.Record) {
 	for _, record := range records {
 		s.counts["records "+string(record.Entry.Type())]++
+		if compacted, ok := record.Entry.(journal.ContextCompacted); ok && compacted.Shortened != "" {
+			s.counts["shortened messages"]++
+		}
 		if end, ok := record.Entry.(journal.RunFinished); ok && end.Error != nil {
 			s.counts["runs failed with "+string(end.Error.Kind)]++
 		}
@@ -344,7 +348,7 @@ func (s *simulation) check() {
 	s.counts["cached follow-ups"] = s.cachedFollowUps
 	required := []string{
 		"runs completed", "calls ok", "calls unknown", "calls refused", "calls in calm episodes",
-		"approvals", "denials", "outages", "token refreshes", "queued messages", "steering messages", "interrupts",
+		"approvals", "denials", "outages", "token refreshes", "queued messages", "steering messages", "interrupts", "shortened messages",
 		"cached follow-ups",
 	}
 	for _, actor := range faults.Actors {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
 
 	"go.uber.org/zap"
@@ -51,6 +52,11 @@ func (s *session) omitRejectedTools(ctx context.Context, rejected *encoded, reje
 		!rejection.Matches(definitionWording) && rejection.Matches(otherWording) {
 		return false, nil
 	}
+	// The caller may now send simpler requests with the same tools, and each would repeat the search.
+	searched := key{}.with("searched", s.request.Tenant, s.request.Model, fmt.Sprint(hashTools(rejected.request.Tools)))
+	if s.request.ServerErrors == 1 && s.fixes.get(searched).reason != "" {
+		return false, nil
+	}
 	b := toolBisection{session: s, plan: rejected.plan}
 	b.plan.quirks |= NoThinking | NoEffort | noCache
 	// An endpoint that rejects every tool must fail the request, not silently lose all tools.
@@ -59,6 +65,9 @@ func (s *session) omitRejectedTools(ctx context.Context, rejected *encoded, reje
 	}
 	if _, outage := errors.AsType[*model.Unavailable](b.err); outage || ctx.Err() != nil {
 		return false, b.err
+	}
+	if !b.found {
+		s.fixes.put(searched, learnedFixes{reason: "no tool is the cause"})
 	}
 	return b.found, nil
 }

@@ -42,6 +42,8 @@ type API struct {
 	EncodeTool func(model.Tool) Object
 	// Rules are the adaptations that are specific to this API, in order of precedence.
 	Rules []Rule
+	// OtherFileForm specifies that Encode supports [FilesAsImages].
+	OtherFileForm bool
 	// Guesses are tried last, whatever the rejection's text is.
 	Guesses []Rule
 	// NativeCache specifies that cache markers are part of the API, and not a gateway's extension.
@@ -123,6 +125,7 @@ func (s *session) respond(ctx context.Context, onText func(string)) (response *m
 				s.remember(current.plan)
 			}
 			response.Warnings = append(response.Warnings, current.warnings...)
+			response.Warnings = append(response.Warnings, s.lossWarnings(current.plan)...)
 			if warning := current.truncationWarning(response.Usage); warning != "" {
 				response.Warnings = append(response.Warnings, warning)
 				s.warn(warning)
@@ -152,7 +155,7 @@ func withFirstError(last, first error, change string) error {
 }
 
 func (s *session) newCall(onText func(string)) *endpoint.Call {
-	return &endpoint.Call{OnText: onText, OnReset: s.request.OnReset, Attempts: s.request.Attempts}
+	return &endpoint.Call{OnText: onText, OnReset: s.request.OnReset, Attempts: s.request.Attempts, ServerErrors: s.request.ServerErrors}
 }
 
 // send sends the request without adapting it.
@@ -182,6 +185,10 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 	if !ok || rejection.Class != provider.Invalid || !call.Reset() {
 		return nil, cause
 	}
+	if trial := rejected.trial; trial != nil {
+		rejected, rejection = trial.before, trial.rejection
+		rejected.plan.tried |= trial.quirk
+	}
 	for _, remedy := range s.retryPlans(rejected, rejection) {
 		next, err := s.encode(ctx, remedy)
 		if ctx.Err() != nil {
@@ -189,6 +196,9 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 		}
 		if err == nil && !sameRequest(next, rejected) {
 			s.warn("model endpoint rejected a request; retrying with a change", zap.String("change", remedy.change))
+			if added := remedy.quirks &^ rejected.plan.quirks; added.Has(FilesAsImages) {
+				next.trial = &trial{added, rejected, rejection}
+			}
 			return next, nil
 		}
 	}
@@ -196,6 +206,18 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 		return nil, cmp.Or(err, cause)
 	}
 	return s.encode(ctx, s.firstPlan()) // without the changes that did not help
+}
+
+// lossWarnings describes the adaptations that give the caller less than it asked for.
+func (s *session) lossWarnings(p plan) (warnings []string) {
+	const because = ", because the model endpoint rejected the request"
+	if p.quirks.Has(NoThinking) {
+		warnings = append(warnings, provider.SimplerPrefix+"without thinking"+because)
+	}
+	if p.outputLimit > 0 && p.outputLimit < s.request.MaxOutputTokens {
+		warnings = append(warnings, fmt.Sprintf("%swith an output limit of %d%s", provider.SimplerPrefix, p.outputLimit, because))
+	}
+	return warnings
 }
 
 func (s *session) warn(message string, fields ...zap.Field) {

@@ -46,6 +46,8 @@ const (
 	endWithUser
 	// toolHistoryAsText applies [writeToolHistoryAsText].
 	toolHistoryAsText
+	// FilesAsImages sends a PDF in the form of an image (Gemini).
+	FilesAsImages
 	// FirstAPIQuirk is the lowest bit that an API may define.
 	FirstAPIQuirk
 )
@@ -113,15 +115,18 @@ var commonRules = []Rule{
 
 // Some gateways do not name the cause of a rejection, so these changes are tried if no rule helps.
 var (
-	simplifySchemas = NewRule(simpleSchemas, "simplify tool schemas")
-	omitSchema      = NewRule(noOutputSchema, "omit the native output schema")
-	omitCache       = NewRule(noCache, "omit cache markers")
+	simplifySchemas   = NewRule(simpleSchemas, "simplify tool schemas")
+	omitSchema        = NewRule(noOutputSchema, "omit the native output schema")
+	sendFilesAsImages = NewRule(FilesAsImages, "send PDFs as image_url")
+	omitCache         = NewRule(noCache, "omit cache markers")
 )
 
 var (
 	stateWording = regexp.MustCompile(`signature|thinking|reasoning|encrypted|extra_content|\brs_|phase|server_tool|_tool_result`)
 	outputField  = regexp.MustCompile(`max_(completion_|output_)?tokens`)
 	outputLimit  = regexp.MustCompile("(?:\\d > |at most |less than or equal to `?|\\[1, |<= )(\\d+)")
+	fileWording  = regexp.MustCompile(`file|pdf|document`)
+	imageWording = regexp.MustCompile(`image`)
 	toolWording  = regexp.MustCompile(`schema|parameters|grammar`)
 	toolName     = regexp.MustCompile("(?i)(?:function|tool) ['\"`]([\\w-]+)")
 	toolIndexes  = []*regexp.Regexp{regexp.MustCompile(`function_declarations\[(\d+)`), regexp.MustCompile(`tools[.\[](\d+)`)}
@@ -151,8 +156,17 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 		next.outputLimit, next.change = limit, "lower the output limit to "+strconv.Itoa(limit)
 		plans = append(plans, next)
 	}
+	// Each remedy that loses a file follows the one that only changes its form.
+	var otherForm []plan
+	if rejected.api.OtherFileForm && !base.tried.Has(FilesAsImages) && !base.quirks.Has(noImages) &&
+		(rejection.Matches(fileWording) || !rejection.Matches(imageWording)) {
+		otherForm = []plan{base.apply(sendFilesAsImages)}
+	}
 	for _, rule := range rules {
 		if !rule.first && rule.matches(rejection) {
+			if rule.quirk.Has(noFiles) {
+				plans = append(plans, otherForm...)
+			}
 			plans = append(plans, base.apply(rule))
 		}
 	}
@@ -166,9 +180,9 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 		plans = append(plans, smallerImages(base, rejection))
 	}
 	if rejection.Matches(mediaWording) {
-		plans = append(plans, mediaRemedy(rejected, rejection))
+		plans = append(append(plans, otherForm...), mediaRemedy(rejected, rejection))
 	}
-	plans = append(plans, base.apply(omitSchema), base.apply(simplifySchemas), mediaRemedy(rejected, rejection))
+	plans = slices.Concat(plans, []plan{base.apply(omitSchema), base.apply(simplifySchemas)}, otherForm, []plan{mediaRemedy(rejected, rejection)})
 	if !rejected.api.NativeCache {
 		plans = append(plans, base.apply(omitCache))
 	}

@@ -1,0 +1,176 @@
+package history
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// This file renders the messages that a model does not get whole: those in [journal.Compaction.Shortened], and those
+// with a large file that the agent can read in /files. The data of a file may be in the store, so rendering only
+// lowers its StoredBytes, and the port that loads it cuts it to that size.
+
+const (
+	// savedStart is how much a model gets of a large attachment that is saved in /files.
+	savedStart = 8 << 10
+	// minPiece is the size below which a text is not worth shortening, and the start of a file is not worth sending.
+	minPiece = 256
+)
+
+// limit returns the entry of message i in Shortened, and reports whether it has one.
+func (h History) limit(i int) (int, bool) {
+	if h.Compaction.Shortened == "" {
+		return 0, false
+	}
+	entry := gjson.Get(string(h.Compaction.Shortened), strconv.Itoa(i+1))
+	return int(entry.Int()), entry.Exists()
+}
+
+// withLimits returns the compaction with further entries in Shortened. The keys of limits are indexes.
+func (h History) withLimits(limits map[int]int) journal.Compaction {
+	if len(limits) == 0 {
+		return h.Compaction
+	}
+	entries := map[string]int64{}
+	for number, limit := range gjson.Parse(string(h.Compaction.Shortened)).ForEach {
+		entries[number.Str] = limit.Int()
+	}
+	for i, limit := range limits {
+		entries[strconv.Itoa(i+1)] = int64(limit)
+	}
+	encoded, _ := json.Marshal(entries) // encoding numbers cannot fail
+	h.Compaction.Shortened = journal.JSON(encoded)
+	return h.Compaction
+}
+
+// shortened returns message i within its limit, if it has one.
+func (h History) shortened(i int) model.Message {
+	message := withFileStarts(h.Messages[i])
+	limit, limited := h.limit(i)
+	switch {
+	case !limited:
+		return message
+	case message.Role != model.RoleUser || len(message.Parts) == 0:
+		message.Text, message.Parts, message.Full = cutText(message.Text, limit), nil, nil
+		if message.Role == model.RoleTool && message.Skill == nil {
+			message.Text += fmt.Sprintf("\n[%s with handle %q reads parts of this result]", narrow.ReadToolOutput, message.CallID)
+		}
+		return message
+	}
+	message.Parts = slices.Clone(message.Parts)
+	for j := range message.Parts {
+		switch part := &message.Parts[j]; {
+		case isPathNote(*part):
+		case part.Type == model.PartText:
+			part.Text = cutText(part.Text, limit)
+		case !hasStart(*part), dataBytes(*part) > limit && limit < minPiece:
+			*part = content.Placeholder(*part)
+			part.Text += " [left out, because the model did not accept it]"
+		case dataBytes(*part) > limit:
+			part.StoredBytes = limit
+		}
+	}
+	message.Text = content.Text(message.Parts)
+	return message
+}
+
+// cutText returns about limit bytes from the start and the end of text. The end often has the question.
+func cutText(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	head, tail := truncate.Bytes(text, limit*2/3), strings.ToValidUTF8(text[len(text)-limit/3:], "")
+	notice := fmt.Sprintf("[%d of %d bytes are left out here, because the model did not accept them]", len(text)-len(head)-len(tail), len(text))
+	return strings.Trim(head+"\n"+notice+"\n"+tail, "\n")
+}
+
+// withFileStarts limits each large attachment of a user's message that is saved in /files to its start.
+func withFileStarts(message model.Message) model.Message {
+	if !hasLargeFile(&message) {
+		return message
+	}
+	// The note has one line for each image and file.
+	lines := strings.Split(message.Parts[len(message.Parts)-1].Text, "\n")
+	message.Parts = slices.Clone(message.Parts)
+	for j := range message.Parts {
+		if part := &message.Parts[j]; part.Type != model.PartText && len(lines) > 0 {
+			if isLargeFile(*part) && strings.HasPrefix(lines[0], savedPrefix) {
+				part.StoredBytes = savedStart
+			}
+			lines = lines[1:]
+		}
+	}
+	return message
+}
+
+// hasLargeFile reports whether [withFileStarts] may change a message.
+func hasLargeFile(message *model.Message) bool {
+	n := len(message.Parts)
+	return n > 0 && message.Role == model.RoleUser && isPathNote(message.Parts[n-1]) && slices.ContainsFunc(message.Parts, isLargeFile)
+}
+
+func isLargeFile(part model.Part) bool { return hasStart(part) && dataBytes(part) > excerpt.MaxWhole }
+
+// hasStart reports whether part is a file that may be text. A part of an image or a PDF would be unreadable.
+func hasStart(part model.Part) bool {
+	return part.Type == model.PartFile && part.MediaType != "application/pdf"
+}
+
+// dataBytes returns how many bytes of a part's data are to be sent.
+func dataBytes(part model.Part) int { return cmp.Or(part.StoredBytes, len(part.Data)) }
+
+const savedPrefix = "[saved as /"
+
+// isPathNote reports whether part is the note of [journal.SaveParts], which a shortened message keeps.
+func isPathNote(part model.Part) bool {
+	const maxNote = 16 << 10
+	return part.Type == model.PartText && len(part.Text) <= maxNote &&
+		(strings.HasPrefix(part.Text, savedPrefix) || strings.HasPrefix(part.Text, "[not saved as /"))
+}
+
+// Warnings describes the texts and attachments that a model does not get whole because it did not accept them.
+func (h History) Warnings() []string {
+	const why = "a request with all of it was not accepted"
+	var texts []string
+	var files content.Warnings
+	for i := 0; h.Compaction.Shortened != "" && i < len(h.Messages); i++ {
+		limit, limited := h.limit(i)
+		if !limited || !h.isSent(i) {
+			continue
+		}
+		whole, sent := withFileStarts(h.Messages[i]), h.shortened(i)
+		isCut := sent.Parts == nil && len(whole.Text) > limit
+		for j, part := range sent.Parts {
+			switch before := whole.Parts[j]; {
+			case part.Type != before.Type:
+				files.Add(h.Messages[i].Parts[j], "a placeholder", why)
+			case part.StoredBytes != before.StoredBytes:
+				files.Add(h.Messages[i].Parts[j], "the start", why)
+			case part.Text != before.Text:
+				isCut = true
+			}
+		}
+		if isCut {
+			texts = append(texts, fmt.Sprintf("the model got a shortened form of message %d of the conversation (%s, %d bytes): %s", i+1, whole.Role, len(whole.Text), why))
+		}
+	}
+	return append(texts, files...)
+}
+
+// isSent reports whether message i is part of a request, as opposed to replaced by the summary.
+func (h History) isSent(i int) bool {
+	c := h.Compaction
+	return i >= c.Summarized || h.Messages[i].Skill != nil || i == h.taskAt(c.Summarized) || c.KeptFrom > 0 && i >= c.KeptFrom-1 && isTask(h.Messages[i])
+}

@@ -1,0 +1,174 @@
+package modelcall
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// statusError returns the error of a client that has received a status and a message. Status 200 is no error.
+func statusError(status int, message string) error {
+	if status == 200 {
+		return nil
+	}
+	rejection := provider.ParseRejection(status, []byte(message))
+	if rejection.Class == provider.Transient {
+		return failure.New(failure.KindModelError, message, &model.Unavailable{Err: rejection})
+	}
+	return failure.New(failure.KindModelError, message, rejection)
+}
+
+// do performs a step as a Run does, and returns its response and all requests.
+func do(step *Step, respond portFunc) (response journal.ModelCallFinished, requests []model.Request, err error) {
+	caller := Caller{Now: time.Now, OnText: func(string) {}, OnReset: func() {}, Port: portFunc(func(request model.Request) (model.Response, error) {
+		requests = append(requests, request)
+		return respond(request)
+	})}
+	for range 50 {
+		entries, err := caller.Do(context.Background(), *step)
+		if err != nil {
+			return response, requests, err
+		}
+		for _, entry := range entries {
+			switch entry := entry.(type) {
+			case journal.ContextCompacted:
+				step.History.Compaction = entry.Compaction
+			case journal.ModelCallFinished:
+				return entry, requests, nil
+			}
+		}
+	}
+	return response, requests, errors.New("compaction does not end")
+}
+
+func longStep() Step {
+	c := newConversation(1000, false)
+	for range 20 {
+		c.add(2000)
+	}
+	c.step.Attempts, c.step.History.TaskFrom = 1, len(c.step.History.Messages)-1
+	c.step.Spec.Model.ReasoningEffort, c.step.Spec.Model.ExtraBody = "high", `{"thinking":{},"user":"u"}`
+	return c.step
+}
+
+func TestSimplify_OnlyAfterSymptomsOfTheRequest(t *testing.T) {
+	for status, want := range map[int]int{200: 4, 400: 4, 422: 4, 500: 4, 401: 1, 402: 1, 403: 1, 404: 1, 429: 1, 502: 1, 503: 1} {
+		step := longStep()
+		step.Spec.OutputSchema = `{"type":"object"}`
+		response, requests, err := do(&step, func(model.Request) (model.Response, error) { return model.Response{}, statusError(status, "nope") })
+		requests = slices.DeleteFunc(requests, func(r model.Request) bool { return strings.HasPrefix(r.System, "Summarize") })
+		if _, outage := errors.AsType[*Outage](err); len(requests) != want || outage != (status == 429 || status >= 500) || response.Empty != (status == 200) {
+			t.Errorf("status %d: %d requests, error %v", status, len(requests), err)
+		}
+		for _, request := range requests {
+			if last := request.Messages[len(request.Messages)-1]; request.System != requests[0].System || request.OutputSchema == nil || !strings.HasSuffix(last.Text, "the task") {
+				t.Errorf("status %d: a request lacks the instructions, the schema or the task", status)
+			}
+		}
+		if step.History.Compaction != (journal.Compaction{}) {
+			t.Errorf("status %d: a sequence that failed has shortened the history", status)
+		}
+	}
+}
+
+func TestSimplify_KeepsShorterHistoryOnlyAfterRejection(t *testing.T) {
+	for _, status := range []int{200, 400, 500} {
+		step := longStep()
+		response, requests, err := do(&step, func(request model.Request) (model.Response, error) {
+			if history.Size(request.Messages...) > 30_000 {
+				return model.Response{}, statusError(status, "nope")
+			}
+			return model.Response{Text: "ok"}, nil
+		})
+		if err != nil || len(response.Warnings) != 2 || !strings.Contains(response.Warnings[0], "without thinking and with an output limit of 4096") ||
+			!strings.Contains(response.Warnings[1], "with a shorter history") || string(requests[1].ExtraBody) != `{"user":"u"}` {
+			t.Fatalf("status %d: warnings %q, error %v", status, response.Warnings, err)
+		}
+		want := requests[0].Messages
+		if status == 400 {
+			want = requests[len(requests)-1].Messages
+		}
+		if next := step.request(spec.Fallback{}); !reflect.DeepEqual(next.Messages, want) || next.ReasoningEffort != "high" {
+			t.Errorf("status %d: the next request has %d messages, want %d", status, len(next.Messages), len(want))
+		}
+	}
+}
+
+func TestSimplify_OncePerTurn(t *testing.T) {
+	step := longStep()
+	down := func(model.Request) (model.Response, error) { return model.Response{}, statusError(500, "down") }
+	_, _, err := do(&step, down)
+	step.Meter.Observe(journal.RetryScheduled{Because: err.Error()}, nil)
+	if _, requests, _ := do(&step, down); len(requests) != 1 {
+		t.Errorf("the retry made %d requests", len(requests))
+	}
+}
+
+func TestSimplify_PrefersFallback(t *testing.T) {
+	step := longStep()
+	step.Spec.Model.Fallback = &[]spec.Fallback{{Model: "other"}}
+	response, requests, err := do(&step, func(request model.Request) (model.Response, error) {
+		return model.Response{Text: "ok"}, statusError(map[string]int{"m": 400, "other": 200}[request.Model], "nope")
+	})
+	if err != nil || len(requests) != 2 || response.Warnings != nil {
+		t.Errorf("%d requests, warnings %q, error %v", len(requests), response.Warnings, err)
+	}
+}
+
+// Whatever a conversation holds, and however the server reports what it does not accept, a short message is answered.
+func TestSimplify_ShortMessageAlwaysCompletes(t *testing.T) {
+	const poison = "\x00poison"
+	rapid.Check(t, func(t *rapid.T) {
+		window, status := rapid.IntRange(9000, 60_000).Draw(t, "window"), rapid.SampledFrom([]int{200, 400, 413, 500}).Draw(t, "status")
+		text := func() string {
+			return rapid.SampledFrom([]string{"", "", "", poison}).Draw(t, "form") + strings.Repeat("x", rapid.SampledFrom([]int{1, 300, 5000, 200_000}).Draw(t, "bytes"))
+		}
+		server := func(request model.Request) (model.Response, error) {
+			switch {
+			case history.Size(request.Messages...) > window:
+				return model.Response{}, statusError(status, "nope")
+			case slices.ContainsFunc(request.Messages, func(m model.Message) bool { return strings.Contains(m.Text, poison) }):
+				return model.Response{}, statusError(400, "nope")
+			}
+			return model.Response{Text: "ok"}, nil
+		}
+		step := Step{Spec: &spec.Spec{}, Attempts: 1}
+		h := &step.History
+		for range rapid.IntRange(1, 8).Draw(t, "runs") {
+			short, input := rapid.Bool().Draw(t, "short"), model.Message{Role: model.RoleUser, Text: "say hi"}
+			if kind := rapid.SampledFrom([]string{"", "text/csv", "application/pdf"}).Draw(t, "file"); !short && kind == "" {
+				input.Text = text()
+			} else if !short {
+				input.Parts = []model.Part{{Type: model.PartText, Text: input.Text}, {Type: model.PartFile, MediaType: kind, StoredBytes: 10 * len(text())}}
+			}
+			for h.TaskFrom = len(h.Messages); h.TaskFrom > 0 && h.Messages[h.TaskFrom-1].Role == model.RoleUser; {
+				h.TaskFrom--
+			}
+			h.Messages = append(h.Messages, input)
+			response, _, err := do(&step, server)
+			if short && response.Text != "ok" {
+				t.Fatalf("the short message failed: %v %q", err, response.Warnings)
+			}
+			if err == nil { // the Run may end after a tool call, for example because it is cancelled
+				reply := []model.Message{{Role: model.RoleAssistant, Text: text()}}
+				if rapid.Bool().Draw(t, "call") {
+					reply = []model.Message{{Role: model.RoleAssistant, ToolCalls: []model.ToolCall{{ID: "c"}}}, {Role: model.RoleTool, CallID: "c", Text: text()}}
+				}
+				h.Messages = append(h.Messages, reply...)
+			}
+		}
+	})
+}
