@@ -1,0 +1,129 @@
+// Package venv installs pinned Python packages for tests, and runs them without access to other hosts.
+//
+// A requirements file pins every package, including the indirect ones. To write or update one:
+//
+//	echo 'mcp<2' | uv pip compile --python-version 3.11 --no-header --no-annotate - -o testdata/mcp1.txt
+package venv
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rogpeppe/go-internal/lockedfile"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+)
+
+const (
+	// interpreter is the system's Python, because the sandbox mounts /usr but no version manager's directory.
+	interpreter = "/usr/bin/python3"
+	// installer is the version of uv, which installs many times faster than pip.
+	installer      = "uv==0.13.15"
+	installTimeout = 20 * time.Minute
+)
+
+// Env is the directory of a virtual environment.
+type Env string
+
+// Install returns a virtual environment with exactly the packages in the requirements file, and creates it if
+// necessary. The environment is in the user's cache directory, so checkouts and concurrent processes share it.
+// Further arguments are flags of "uv pip install". Install needs the Debian packages python3 and python3-pip.
+func Install(tb testing.TB, requirements string, flags ...string) Env {
+	tb.Helper()
+	uv := UV(tb)
+	pinned, err := os.ReadFile(requirements) //nolint:gosec // the test names the file
+	if err != nil {
+		tb.Fatal(err)
+	}
+	name := strings.TrimSuffix(filepath.Base(requirements), ".txt")
+	directory, err := cached(name, fmt.Sprint(string(pinned), flags), func(directory string) error {
+		if err := run(uv, "venv", "--no-config", "--python", interpreter, directory); err != nil {
+			return err
+		}
+		return run(uv, append([]string{"pip", "install", "--no-config", "--no-deps", "--python", directory, "-r", requirements}, flags...)...)
+	})
+	if err != nil {
+		tb.Fatalf("cannot install %s: %v", requirements, err)
+	}
+	return Env(directory)
+}
+
+// UV returns the path of uv, and installs it if necessary. uvx is in the same directory.
+func UV(tb testing.TB) string {
+	tb.Helper()
+	testenv.Program(tb, interpreter)
+	directory, err := cached("uv", installer, func(directory string) error {
+		return run(interpreter, "-m", "pip", "install", "--disable-pip-version-check", "--only-binary", ":all:", "--target", directory, installer)
+	})
+	if err != nil {
+		testenv.Unavailable(tb, fmt.Sprintf("cannot install uv, which needs pip (Debian: python3-pip) and PyPI: %v", err))
+	}
+	return filepath.Join(directory, "bin", "uv")
+}
+
+// cached returns the directory for name and key, and calls create unless an earlier call completed it.
+func cached(name, key string, create func(directory string) error) (string, error) {
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	// The resolved path contains the minor version, so an upgrade of Python gets new environments.
+	python, err := filepath.EvalSymlinks(interpreter)
+	if err != nil {
+		return "", err
+	}
+	digest := sha256.Sum256([]byte(python + "\n" + key))
+	directory := filepath.Join(cache, "psych-go", "python", fmt.Sprintf("%s-%x", name, digest[:6]))
+	if err := os.MkdirAll(filepath.Dir(directory), 0o750); err != nil {
+		return "", err
+	}
+	unlock, err := lockedfile.MutexAt(directory + ".lock").Lock()
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	installed := filepath.Join(directory, "installed")
+	if _, err := os.Stat(installed); err == nil {
+		return directory, nil
+	}
+	if err := os.RemoveAll(directory); err != nil { // left by an interrupted installation
+		return "", err
+	}
+	if err := create(directory); err != nil {
+		return "", err
+	}
+	return directory, os.WriteFile(installed, nil, 0o600)
+}
+
+func run(program string, arguments ...string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), installTimeout)
+	defer cancel()
+	command := exec.CommandContext(ctx, program, arguments...) //nolint:gosec // the installers, with the test's arguments
+	command.WaitDelay = time.Second
+	if output, err := command.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", command, errors.Join(err, ctx.Err()), output)
+	}
+	return nil
+}
+
+// Program returns the path of one of the environment's programs, such as "python" or "litellm".
+func (e Env) Program(name string) string { return filepath.Join(string(e), "bin", name) }
+
+// Command returns a command that runs one of the environment's programs, and is killed when the test ends.
+// The program inherits no variable, so it sees none of the user's keys. It gets a temporary home directory and the
+// variables in [Offline].
+func (e Env) Command(tb testing.TB, name string, arguments ...string) *exec.Cmd {
+	tb.Helper()
+	command := exec.CommandContext(tb.Context(), e.Program(name), arguments...) //nolint:gosec // the test names the program
+	command.Env = append(Offline(), "PATH="+e.Program("")+":/usr/bin:/bin", "HOME="+tb.TempDir(), "PYTHONUNBUFFERED=1", "PYTHONUTF8=1")
+	command.WaitDelay = time.Second
+	return command
+}
