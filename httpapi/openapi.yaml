@@ -2348,6 +2348,7 @@ components:
         kept_from: {type: integer, description: "The user's messages from this one on, counted from 1, stay verbatim although they are summarized"}
         old: {$ref: "#/components/schemas/Truncation", description: Applies to the tool results that the model had read}
         recent: {$ref: "#/components/schemas/Truncation"}
+        shortened: {type: object, additionalProperties: {type: integer}, description: "The byte limit of each message that a model did not accept whole, by its number from 1"}
     Truncation:
       type: object
       description: Each tool result among the first messages is limited to about this many bytes

@@ -150,3 +150,22 @@ func TestTraces_GatewayCallIsAServerSpan(t *testing.T) {
 	wantAttributes(t, spans["tools/call shop__find"], "mcp.method.name=tools/call", "gen_ai.tool.name=shop__find", "!error.type", "!gen_ai.request.model")
 	wantAttributes(t, spans["tools/call"], "error.type=UnknownTool", "gen_ai.tool.name=_OTHER")
 }
+
+func TestTraces_TruncatedResponseHasFinishReasonLength(t *testing.T) {
+	traces, model := newCollector(t), mcptest.NewModel(t, mcptest.Say("Once upon").Costs(mcptest.ModelUsage{Prompt: 9, Completion: 2}))
+	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, model, nil)
+	run, err := p.Start(t.Context(), testScope, agent(t, func(s *spec.Spec) { s.Model.MaxOutputTokens = 2 }), "Tell a story.")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := run.Wait(t.Context()); err == nil {
+		t.Fatal("the response was not truncated")
+	}
+	p.shutdown()
+	for _, attribute := range traces.received(t)["chat gpt-5"].GetAttributes() {
+		if values := attribute.GetValue().GetArrayValue().GetValues(); attribute.GetKey() == "gen_ai.response.finish_reasons" && values[0].GetStringValue() == "length" {
+			return
+		}
+	}
+	t.Error("the span lacks the finish reason length")
+}
