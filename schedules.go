@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -77,8 +78,8 @@ func (s Schedules) List(ctx context.Context, owner messages.Scope, page admin.Pa
 	return s.client.List(ctx, owner, page)
 }
 
-// Replace replaces all settings of the caller's own schedule, and binds it to the caller's token. A paused schedule
-// stays paused.
+// Replace replaces all settings of the caller's own schedule, and binds it to the caller's token. An empty
+// TimeZone keeps the schedule's zone, and a paused schedule stays paused.
 func (s Schedules) Replace(ctx context.Context, id string, settings journal.ScheduleSettings) (journal.Schedule, error) {
 	return s.client.Replace(ctx, id, settings)
 }
@@ -109,9 +110,13 @@ func (s Schedules) RunOnce(ctx context.Context, key, id string) (string, error) 
 func (s Schedules) Delete(ctx context.Context, id string) error { return s.client.Delete(ctx, id) }
 
 func (r *Runtime) newSchedules() *schedules.Service {
+	var audit runstore.AuditWriter
+	if store, err := r.admin.Store(); err == nil {
+		audit = runstore.AuditTo(store)
+	}
 	return &schedules.Service{
 		Store: r.store, Schedules: r.features.Schedules, Admitter: r.admitter, Refusal: r.refusal, Webhooks: r.planes.Webhooks,
-		PollInterval: 500 * time.Millisecond, Logger: r.options.Logger,
+		Audit: audit, ErasedAt: r.admin.ErasedAt, PollInterval: 500 * time.Millisecond, Logger: r.options.Logger,
 		Sources: &schedules.Sources{
 			Sync: r.admin.Sync, StoredToken: r.admin.TokenCaller, PublishedSpec: r.PublishedSpec, PermitsSpec: r.PermitsSpec, Expiry: r.options.ScheduleExpiry,
 		},

@@ -111,6 +111,12 @@ func TestSchedules_ValidateAndAuthorize(t *testing.T) {
 			t.Errorf("%+v: %d %s", step, got.status, got.Raw)
 		}
 	}
+	s.do("ann", "DELETE", s.schedule("ann", yearly), nil) // an owner's change is not audited
+	audit := s.do("adm", "GET", "/v1/audit", nil).Get("records")
+	if audit.Get("#.action").Raw != `["schedule.delete","schedule.delete.started","schedule.pause","schedule.pause.started"]` ||
+		audit.Get("0.actor.principal").Str != "adm" || !strings.HasSuffix(path, "/"+audit.Get("0.target").Str) {
+		t.Errorf("the audit log has %s", audit.Raw)
+	}
 }
 
 func TestSchedules_CreateOncePerKey(t *testing.T) {
@@ -272,6 +278,12 @@ func TestSchedules_PassTheirZoneToRuns(t *testing.T) {
 		run := s.do("ann", "POST", path+"/run", object{"wait": true})
 		if got := s.do("ann", "GET", path, nil).Get("time_zone").Str; got != want || !strings.Contains(run.Get("text").Str, want) {
 			t.Errorf("want %s; the schedule has %s, and the Run is %s", want, got, run.Raw)
+		}
+		if got := s.do("ann", "PUT", path, everyMinute(object{"cron": "0 8 1 1 *"})); got.Get("time_zone").Str != want || !strings.Contains(got.Get("next.0").Str, "T08:00:00+0") {
+			t.Errorf("a replacement without a zone lost %s: %s", want, got.Raw)
+		}
+		if got := s.do("ann", "PUT", path, everyMinute(object{"cron": "0 8 1 1 *", "time_zone": "UTC"})); got.Get("time_zone").Str != "UTC" {
+			t.Errorf("a replacement with a zone gave %s", got.Raw)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (p *program) schedulesCommand() *cobra.Command {
 		}
 		return s.Create(ctx, settings)
 	})
-	replace := p.scheduleAction("replace ID SPEC", "Replace all settings of a schedule", func(ctx context.Context, s psych.Schedules, args []string) (any, error) {
+	replace := p.scheduleAction("replace ID SPEC", "Replace all settings of a schedule, except an omitted time zone", func(ctx context.Context, s psych.Schedules, args []string) (any, error) {
 		settings, err := flags.settings(args[1])
 		if err != nil {
 			return nil, err

@@ -210,17 +210,20 @@ func (c Client) repeat(ctx context.Context, wanted *schedule.State) (journal.Sch
 	return c.Get(ctx, wanted.ID)
 }
 
-// Replace changes the settings of a schedule, and binds it to the caller.
+// Replace changes the settings of a schedule, and binds it to the caller. An omitted time zone stays as it is.
 func (c Client) Replace(ctx context.Context, id string, settings journal.ScheduleSettings) (journal.Schedule, error) {
 	if _, err := c.find(ctx, id, mayStart); err != nil {
 		return journal.Schedule{}, err
 	}
+	keepsZone := settings.TimeZone == ""
 	bind, err := c.prepare(ctx, &settings)
 	if err != nil {
 		return journal.Schedule{}, err
 	}
 	return viewOf(c.Service.update(ctx, id, func(state *schedule.State, now time.Time) error {
-		bind(state)
+		if bind(state); keepsZone {
+			settings.TimeZone = state.Settings.TimeZone
+		}
 		return state.Configure(settings, now)
 	}))
 }
@@ -242,21 +245,32 @@ func (c Client) Resume(ctx context.Context, id string) (journal.Schedule, error)
 
 // Pause stops a schedule from starting Runs.
 func (c Client) Pause(ctx context.Context, id string) (journal.Schedule, error) {
-	if _, err := c.find(ctx, id, mayStop); err != nil {
-		return journal.Schedule{}, err
-	}
-	return viewOf(c.Service.update(ctx, id, func(state *schedule.State, _ time.Time) error {
-		state.Pause("paused by " + cmp.Or(c.Caller.Name(), "an operator"))
-		return nil
-	}))
+	var state *schedule.State
+	err := c.stop(ctx, id, "schedule.pause", func() (err error) {
+		state, err = c.Service.update(ctx, id, func(state *schedule.State, _ time.Time) error {
+			state.Pause("paused by " + cmp.Or(c.Caller.Name(), "an operator"))
+			return nil
+		})
+		return err
+	})
+	return viewOf(state, err)
 }
 
 // Delete deletes a schedule, but not its Runs.
 func (c Client) Delete(ctx context.Context, id string) error {
-	if _, err := c.find(ctx, id, mayStop); err != nil {
+	return c.stop(ctx, id, "schedule.delete", func() error { return runstore.Failure(c.Service.Schedules.DeleteSchedule(ctx, id)) })
+}
+
+// stop authorizes one of the changes that an admin may make, and audits it unless the caller owns the schedule.
+func (c Client) stop(ctx context.Context, id, action string, change func() error) error {
+	stored, err := c.find(ctx, id, mayStop)
+	if err != nil {
 		return err
+	} else if stored.Scope == c.Caller.Scope || c.Service.Audit == nil {
+		return change()
 	}
-	return runstore.Failure(c.Service.Schedules.DeleteSchedule(ctx, id))
+	record := journal.AuditRecord{Actor: c.Caller.Scope, Action: action, Tenant: stored.Scope.Tenant, Target: id, Detail: "principal " + stored.Scope.Principal}
+	return runstore.Failure(c.Service.Audit.Do(ctx, record, change))
 }
 
 // checkRun rejects a manual Run without changing the schedule. For example, a command with the wrong configuration file

@@ -114,6 +114,9 @@ func (s *Service) attend(ctx context.Context, id string) error {
 		stored.Revision, stored.DueAt = stored.Revision+1, time.Now().Add(unreadableDelay)
 		return errors.Join(err, s.Schedules.PutSchedule(ctx, *stored))
 	}
+	if state.CreatedAt.Before(s.ErasedAt(state.Scope)) { // an older release has erased the owner, but knew no schedules
+		return s.Schedules.DeleteSchedule(ctx, id)
+	}
 	if time.Since(stored.DueAt) < yieldTime && !s.Sources.suffices(state) {
 		return errYielded
 	}

@@ -48,6 +48,10 @@ type Service struct {
 	// Refusal returns why this process may not start Runs now, or nil.
 	Refusal  func() error
 	Webhooks func(tenant string) map[string]journal.Webhook
+	// Audit records the changes that admins make to the schedules of others. It is nil if the store has no audit log.
+	Audit runstore.AuditWriter
+	// ErasedAt returns when the latest erasure of a principal started, or zero.
+	ErasedAt func(messages.Scope) time.Time
 	// PollInterval is the time between two queries for due schedules.
 	PollInterval time.Duration
 	Logger       *zap.Logger

@@ -126,6 +126,7 @@ func (n *scheduleNode) service(poll time.Duration) *schedules.Service {
 			},
 		},
 		CheckQuota: func(context.Context, messages.Scope) error { return nil },
+		ErasedAt:   func(messages.Scope) time.Time { return time.Time{} },
 		Refusal:    func() error { return nil },
 		Webhooks:   func(string) map[string]journal.Webhook { return nil },
 	}
