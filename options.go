@@ -103,6 +103,9 @@ type Options struct {
 	// Lease is how long this process may be unresponsive before another one claims its durable
 	// Runs. The minimum is one second; 0 means 10 seconds.
 	Lease time.Duration
+	// DrainTime is how long [Runtime.Drain] and [Runtime.Close] may take to finish the answers of durable Runs; give them
+	// a context that lasts as long. With 0, they abandon model requests in flight, which another process then repeats.
+	DrainTime time.Duration
 	// Cluster, if set, makes the runtime a cluster node.
 	Cluster *Cluster
 	// Logger receives operational logs; nil disables logging.

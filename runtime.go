@@ -319,7 +319,11 @@ func (r *Runtime) Close(ctx context.Context) error {
 		}
 	}
 	defer close(r.ended)
+	start := time.Now()
 	err := r.Drain(ctx)
+	if err == nil {
+		r.awaitWatchers(ctx, start)
+	}
 	r.admin.Close()
 	r.data.Quotas.Close()
 	for _, top := range []*actor.PID{r.runs, r.pool} {
@@ -343,14 +347,16 @@ func (r *Runtime) Close(ctx context.Context) error {
 // Drain stops accepting Runs and waits until no work is in flight, or returns the context's error. In-memory
 // Runs are cancelled. Durable Runs finish their calls in flight and are then released for another process to
 // continue. A cluster node also transfers its connections to other nodes. Runs that are waiting for an outage
-// to end stay in the store, and their handles finish with [failure.Cancelled]. Call [Runtime.Close]
-// afterwards.
+// to end stay in the store, and their handles finish with [failure.Cancelled]. To let answers finish first, set
+// [Options.DrainTime]. Call [Runtime.Close] afterwards.
 func (r *Runtime) Drain(ctx context.Context) error {
 	r.draining.Store(true)
+	start := time.Now()
 	var err error
 	if r.cluster != nil {
 		err = r.cluster.Drain(ctx)
 	}
+	r.finishAnswers(ctx, start)
 	if waited := r.scheduler.Drain(ctx); waited != nil {
 		return errors.Join(err, waited)
 	}

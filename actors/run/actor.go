@@ -93,6 +93,8 @@ func (r *run) Receive(ctx actor.Context) {
 		r.do(ctx, r.machine.journal.onCancelRequested())
 	case Abandon:
 		r.abandon(ctx)
+	case FinishAnswers:
+		r.do(ctx, r.machine.waits.onFinishAnswers())
 	case HandOverAll:
 		r.do(ctx, r.machine.waits.onHandOver())
 	case *async.Done:

@@ -59,6 +59,8 @@ type machine struct {
 	// handingOver means that the Run is being released to another process. No new work starts, and the actor
 	// stops once nothing is in flight.
 	handingOver bool
+	// awaitsResponse means that the handover starts after the model request in flight, unless that finishes the Run.
+	awaitsResponse bool
 	// chargedBytes is how much of the memory budget the actor has taken for the Run's footprint.
 	chargedBytes int64
 
@@ -98,6 +100,8 @@ func (m *machine) proceed() []effect {
 		return m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
 	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected && len(m.log.Unread) == 0:
 		return m.end(journal.StateCompleted, nil)
+	case m.awaitsResponse && (answered || m.state != Thinking):
+		return m.waits.onHandOver()
 	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
 		return m.fail(runlog.TooLarge(m.rules.maxBytes))
 	case m.state == Resolving && m.turn.isListed() && (m.waits.listing != nil || m.waits.nextRetry != nil):

@@ -17,7 +17,7 @@ import (
 )
 
 // SupervisorProps returns the props of the actor that starts and supervises all Runs of a process. The actor
-// accepts [Drive], [Cancel], [CancelRequested], [Abandon], [CancelAll] and [HandOverAll].
+// accepts [Drive], [Cancel], [CancelRequested], [Abandon], [CancelAll], [FinishAnswers] and [HandOverAll].
 func SupervisorProps(deps Deps) *actor.Props {
 	return actor.PropsFromProducer(func() actor.Actor { return &runs{deps: deps} },
 		actor.WithGuardian(supervision.Guardian(supervision.Runs, deps.watch())),
@@ -102,6 +102,12 @@ func (r *runs) Receive(ctx actor.Context) {
 		if found, running := r.running[message.RunID]; running {
 			found.sessions.abandoned.Store(true)
 			ctx.Send(found.pid, message)
+		}
+	case FinishAnswers:
+		for id, found := range r.running {
+			if _, continues := slices.BinarySearch(message.Except, id); !continues {
+				ctx.Send(found.pid, message)
+			}
 		}
 	case HandOverAll:
 		for _, found := range r.running {

@@ -64,6 +64,8 @@ type StartOptions struct {
 	Node *config.Cluster
 	// WithoutPins ignores the pins file, for the command that creates it.
 	WithoutPins bool
+	// DrainTime is [psych.Options.DrainTime].
+	DrainTime time.Duration
 }
 
 // Start opens the token store, creates the runtime and joins the cluster, if any.
@@ -92,6 +94,7 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (*Runtime, er
 	options := d.Options()
 	options.Model, options.Models, options.Pins = with.Model, with.Models, pins
 	options.Logger, options.MCP.TokenStore, options.Store = logger, tokens, records
+	options.DrainTime = with.DrainTime
 	options.MCP.Elicitation = d.Config.Elicitation && records.Durable()
 	made := &Runtime{records: records, tokens: tokens, logger: logger, telemetry: with.Telemetry, consents: d.consents(tokens)}
 	switch {

@@ -96,7 +96,7 @@ func (e *exchange) onUpdate(peer string, update *messages.RunUpdate) {
 
 // renew repeats this node's requests and expires those that peers have not repeated.
 func (e *exchange) renew(peers []string) {
-	for _, id := range e.hub.watched() {
+	for _, id := range e.hub.Watched() {
 		e.request(id, peers...)
 	}
 	for key, watch := range e.watches {

@@ -76,8 +76,8 @@ func (h *Hub) Changed(id string) {
 	}
 }
 
-// watched returns the IDs of the Runs that have watchers in this process.
-func (h *Hub) watched() (ids []string) {
+// Watched returns the IDs of the Runs that have watchers in this process.
+func (h *Hub) Watched() (ids []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id, t := range h.topics {

@@ -110,9 +110,13 @@ type (
 	// tick advances time. cancelled lists the owned Runs that have a cancellation request.
 	tick struct{ cancelled []string }
 	// serve changes the number of active Serve calls.
-	serve         struct{ delta int }
-	admitted      struct{}
-	drain         struct{ request }
+	serve    struct{ delta int }
+	admitted struct{}
+	drain    struct {
+		request
+		// finish, if not nil, replaces the immediate handover.
+		finish *run.FinishAnswers
+	}
 	listWithdrawn struct{ request }
 )
 

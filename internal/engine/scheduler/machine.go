@@ -104,6 +104,8 @@ type machine struct {
 
 	draining bool
 	drains   []request
+	// finishAnswers is set while a drain lets the Runs finish their answers.
+	finishAnswers *run.FinishAnswers
 
 	// effects is the output. The actor removes those that it has performed.
 	effects []any
@@ -168,6 +170,7 @@ func (m *machine) step(event any, current conditions) {
 	case admitted:
 		m.pollSoon()
 	case drain:
+		m.finishAnswers = e.finish
 		m.onDrain(e.request)
 	case listWithdrawn:
 		m.reply(e.request, response{ids: slices.Sorted(maps.Keys(m.withdrawn))})
@@ -300,10 +303,13 @@ func (m *machine) onDrain(waiter request) {
 }
 
 func (m *machine) stopAll() {
-	if m.durable {
-		m.emit(forward{run.HandOverAll{}})
-	} else {
+	switch {
+	case !m.durable:
 		m.emit(forward{run.CancelAll{}})
+	case m.finishAnswers != nil:
+		m.emit(forward{*m.finishAnswers})
+	default:
+		m.emit(forward{run.HandOverAll{}})
 	}
 }
 

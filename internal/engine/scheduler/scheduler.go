@@ -226,9 +226,13 @@ func (s *Scheduler) Executing() int { return int(s.executing.Load()) }
 // Drain releases the executing Runs to other processes, or cancels them if the store is not durable, and waits
 // until they have stopped. It ends the handles of waiting Runs immediately. Deps.Refusal must already return
 // an error when Drain is called, and must keep doing so.
-func (s *Scheduler) Drain(ctx context.Context) error {
+func (s *Scheduler) Drain(ctx context.Context) error { return s.DrainAfter(ctx, nil) }
+
+// DrainAfter is like [Scheduler.Drain], but first lets the Runs finish their answers, unless finish is nil. A later call
+// replaces finish.
+func (s *Scheduler) DrainAfter(ctx context.Context, finish *run.FinishAnswers) error {
 	to := make(request, 1)
-	if err := s.call(ctx, to, drain{to}).err; !errors.Is(err, runstore.ErrClosed) {
+	if err := s.call(ctx, to, drain{to, finish}).err; !errors.Is(err, runstore.ErrClosed) {
 		return err
 	}
 	return nil

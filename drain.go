@@ -1,0 +1,77 @@
+package psych
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+const (
+	drainPoll = 100 * time.Millisecond
+	// lingerTime is how long the watchers of Runs that have stopped get to read the last records.
+	lingerTime = time.Second
+)
+
+// answerDeadline returns the end of the wait for answers. It leaves a tenth of [Options.DrainTime] for the handover.
+func (r *Runtime) answerDeadline(start time.Time) time.Time {
+	return start.Add(r.options.DrainTime - r.options.DrainTime/10)
+}
+
+// finishAnswers releases each Run once it has no model request in flight, and returns when none is left or the time is over.
+//
+// Outside a cluster, there may be no other process to continue an answer after its next tool call. A watched Run
+// therefore keeps executing here, but only for half of the time, so that its last tool calls can finish.
+func (r *Runtime) finishAnswers(ctx context.Context, start time.Time) {
+	for r.store.Durable() && ctx.Err() == nil && time.Now().Before(r.answerDeadline(start)) {
+		var finish run.FinishAnswers
+		if r.cluster == nil && time.Since(start) < r.options.DrainTime/2 {
+			finish.Except = r.events.Watched()
+			slices.Sort(finish.Except)
+		}
+		round, cancel := context.WithTimeout(ctx, drainPoll)
+		err := r.scheduler.DrainAfter(round, &finish)
+		if cancel(); err == nil {
+			return
+		}
+	}
+}
+
+// awaitWatchers waits for the answers that this process's clients are receiving from other processes.
+func (r *Runtime) awaitWatchers(ctx context.Context, start time.Time) {
+	if r.options.DrainTime <= 0 || !r.store.Durable() || len(r.events.Watched()) == 0 {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, r.answerDeadline(start))
+	defer cancel()
+	r.scheduler.Leave(ctx) // other processes can now claim the Runs that were released here
+	stopped := map[string]bool{}
+	continues := func(id string) bool {
+		if stopped[id] {
+			return false
+		}
+		found, err := r.store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
+		stopped[id] = err != nil || len(found) == 0 || found[0].Status != journal.StatusRunning
+		return !stopped[id] && r.mayContinueElsewhere(ctx, found[0].Owner)
+	}
+	for active := time.Now(); time.Since(active) < lingerTime && backoff.Sleep(ctx, drainPoll) == nil; {
+		watched := r.events.Watched()
+		if len(watched) == 0 {
+			return
+		} else if slices.ContainsFunc(watched, continues) {
+			active = time.Now()
+		}
+	}
+}
+
+// mayContinueElsewhere reports whether a Run's owner is alive, or else any other process.
+func (r *Runtime) mayContinueElsewhere(ctx context.Context, owner string) bool {
+	if alive, _ := r.store.Living(ctx, owner); alive && owner != r.owner { // after an error, the wait is not worth its cost
+		return true
+	}
+	owners, _ := r.features.KeyMigrator.LiveOwners(ctx) // a custom store lists none
+	return slices.ContainsFunc(owners, func(owner string) bool { return owner != r.owner })
+}
