@@ -10,19 +10,15 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-const (
-	// purpose separates this key from others derived from the same secret.
-	purpose = "psych-go tokenstore values 1"
-	// digestPrefix marks a digest. No MCP server URL starts with it.
-	digestPrefix = "sha256:"
-)
+// digestPrefix marks a digest. No MCP server URL starts with it.
+const digestPrefix = "sha256:"
 
 // sealKey seals and opens values. The plaintext is the URL's length as a uvarint, the URL and the
 // value.
 type sealKey struct{ key seal.Key }
 
 func deriveSealKey(from secret.Text) (sealKey, error) {
-	key, err := seal.Derive(from, purpose)
+	key, err := seal.Derive(from, seal.TokenRecords)
 	return sealKey{key}, err
 }
 

@@ -128,7 +128,7 @@ func configure(t *testing.T, db *database, peers *peers, settings ...string) str
 	directory := t.TempDir()
 	for name, content := range map[string]string{
 		"runtime.yaml":       fmt.Sprintf(configuration, db.url, db.url, peers.model.URL()) + strings.Join(settings, "\n"),
-		"secrets.yaml":       `{"*": {"*": {identity: identity key of the fixtures, tokens: token key of the fixtures}}}`,
+		"secrets.yaml":       `{"*": {"*": {identity: identity key of the fixtures, tokens: token key of the fixtures}}, acme: {"*": {hook: whsec_c2lnbmluZyBrZXkgb2YgdGhlIGZpeHR1cmVzIQ==}}}`,
 		"tokens.yaml":        fmt.Sprintf("- {sha256: %x, tenant: acme, principal: ann, roles: [approver]}", sha256.Sum256([]byte(apiToken))),
 		"specs/support.yaml": peers.spec(),
 	} {

@@ -34,6 +34,7 @@ type records interface {
 	tokenstore.Store
 	tokenstore.Scanner
 	tokenstore.TenantLister
+	sqltokens.Rewritable
 }
 
 // Open opens the store as [pgdatabase.Open] does. The database user must be able to create

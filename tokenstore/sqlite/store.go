@@ -28,6 +28,7 @@ type records interface {
 	tokenstore.Store
 	tokenstore.Scanner
 	tokenstore.TenantLister
+	sqltokens.Rewritable
 }
 
 // Open opens or creates the store in an existing directory. The file and its -wal and -shm

@@ -105,7 +105,7 @@ Try it without any setup or network access:
 	_ = root.RegisterFlagCompletionFunc("log-level", cobra.FixedCompletions(logLevels, cobra.ShellCompDirectiveNoFileComp))
 	root.AddCommand(p.initCommand(), p.demoCommand(), p.runCommand(), p.chatCommand(), p.probeCommand(), p.toolsCommand(), p.pinCommand(), p.checkCommand(),
 		p.policyCommand(), p.evalCommand(), p.runsCommand(), p.memoryCommand(), p.schedulesCommand(), p.serveCommand(), p.clusterCommand(), p.adminCommand(),
-		p.backupCommand(), p.migrateCommand(), p.vacuumCommand(), p.tokenCommand(), p.doctorCommand(), p.schemaCommand())
+		p.backupCommand(), p.migrateCommand(), p.restoredCommand(), p.vacuumCommand(), p.rekeyCommand(), p.tokenCommand(), p.doctorCommand(), p.schemaCommand())
 	addSynonyms(root)
 	return root
 }

@@ -25,8 +25,8 @@ func (p *program) serveCommand() *cobra.Command {
 		Short: "Execute the Runs of a durable store until stopped",
 		Long: `Execute the Runs of a durable store until stopped: new Runs, Runs that are ready to
 continue, and Runs whose process has died. Several processes may serve one store.
-On shutdown it waits up to serve.drain for calls in flight, and another process continues
-its Runs. SIGHUP reloads the tenants, approvals, rules, pins, egress policy and
+On shutdown it waits up to serve.drain for answers and calls in flight, and another process
+continues its Runs. SIGHUP reloads the tenants, approvals, rules, pins, egress policy and
 published Specs.
 
 With --watch, an edit to a published Spec, its instructions or its skills applies to the
@@ -86,6 +86,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags, watch
 	if options.Telemetry, err = d.Telemetry(options.Logger); err != nil {
 		return err
 	}
+	options.DrainTime = d.Config.Serve.Drain
 	rt, err := startWithModels(ctx, d, options, (*deployment.Deployment).DurableRecords)
 	if err != nil {
 		return err
@@ -125,6 +126,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags, watch
 	}
 	go p.keepCurrent(ctx, signals, watcher, func() error { return d.Reload(ctx, rt, specs) })
 	p.note("serving")
+	defer p.warnAboutKeys(ctx, d)()
 	if err := rt.Serve(ctx); err != nil {
 		return err
 	}

@@ -128,6 +128,24 @@ func (s *State) add(at time.Time) *Entry {
 	return &s.Entries[len(s.Entries)-1]
 }
 
+// SkipDue skips each time that has come and has no Run, and returns the earliest one, or zero. An entry whose Run exists
+// must have been observed.
+func (s *State) SkipDue(now time.Time, reason string) (first time.Time) {
+	for i := range s.Entries {
+		if entry := &s.Entries[i]; entry.Status == Queued || entry.Status == Starting {
+			first = cmp.Or(first, entry.Time)
+			entry.skip(reason)
+		}
+	}
+	if s.Paused == "" && !s.Next.IsZero() && !s.Next.After(now) {
+		for _, at := range s.timing.Until(s.Next, now, recentTimes) {
+			s.add(at).skip(reason)
+		}
+		first, s.Next = cmp.Or(first, s.Next), s.timing.Next(now).UTC()
+	}
+	return first
+}
+
 // Advance gives an entry to each time that has come. It returns the ID of a Run that the caller must start once it has
 // stored the state, or "". The open entries must be up to date; see [State.Observe].
 func (s *State) Advance(now time.Time) (runID string) {

@@ -22,6 +22,12 @@ const (
 	headerBytes         = 1 + chacha20poly1305.NonceSizeX
 )
 
+// The purposes of the keys whose values must be rewritten before a token key is retired.
+const (
+	TokenRecords  = "psych-go tokenstore values 1" //nolint:gosec // not a credential
+	StoredSecrets = "psych-go stored secrets 1"    //nolint:gosec // not a credential
+)
+
 // Key encrypts and decrypts values. It is safe for concurrent use.
 type Key struct {
 	aead cipher.AEAD

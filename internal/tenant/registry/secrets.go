@@ -17,8 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-const sealPurpose = "psych-go stored secrets 1"
-
 // Secrets resolves a credential from the operator's resolver, or else from the store.
 type Secrets struct {
 	// Configured is the operator's resolver.
@@ -33,7 +31,7 @@ type Secrets struct {
 func NewSecrets(r *Registry, p *policy.Planes, configured secret.Resolver, keys []secret.Text) (*Secrets, error) {
 	s := &Secrets{Configured: configured, registry: r, planes: p}
 	for _, key := range keys {
-		derived, err := seal.Derive(key, sealPurpose)
+		derived, err := seal.Derive(key, seal.StoredSecrets)
 		if err != nil {
 			return nil, err
 		}
@@ -48,10 +46,11 @@ func (s *Secrets) Seal(key journal.ResourceKey, value secret.Text, byTenant bool
 		return Secret{}, failure.New(failure.KindInvalidArguments,
 			"stored secrets are encrypted, but no key is configured; set secrets.token_key (in Go, Options.SecretKeys)", nil)
 	}
-	return Secret{rand.Text(), s.keys[0].Seal([]byte(value.Reveal()), location(key, byTenant)...), byTenant}, nil
+	return Secret{rand.Text(), s.keys[0].Seal([]byte(value.Reveal()), SecretLocation(key, byTenant)...), byTenant}, nil
 }
 
-func location(key journal.ResourceKey, byTenant bool) []string {
+// SecretLocation returns what the encryption of a secret is bound to.
+func SecretLocation(key journal.ResourceKey, byTenant bool) []string {
 	return []string{key.Tenant, key.Principal, key.Name, strconv.FormatBool(byTenant)}
 }
 
@@ -97,7 +96,7 @@ func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string
 	}
 	stored := entry.Secret
 	for _, key := range s.keys {
-		if value, ok := key.Open(stored.Sealed, location(entry.ResourceKey, stored.ByTenant)...); ok {
+		if value, ok := key.Open(stored.Sealed, SecretLocation(entry.ResourceKey, stored.ByTenant)...); ok {
 			return secret.Credential{Value: secret.NewText(string(value)), Identity: stored.Identity}, stored.ByTenant, nil
 		}
 	}
