@@ -15,9 +15,13 @@ const verbDraft = "draft"
 
 // PrepareDraft prepares a Run of a Version that the caller could publish for a tenant or for [Platform], without
 // publishing it. It has the checks of [Client.PutSpec], apart from the ETag, and stores the Version's skills within
-// the same limit. The Run must be in the caller's own Scope. Package httpapi starts such Runs.
+// the same limit. It also accepts a Spec's current Version, and the name of a Spec in the operator's files.
+// The Run must be in the caller's own Scope. Package httpapi starts such Runs.
 func (c Client) PrepareDraft(ctx context.Context, tenant string, version spec.Version) error {
 	if err := c.CheckDraft(ctx, tenant, version); err != nil {
+		return err
+	}
+	if err := c.supplyFileSkills(ctx, tenant, version); err != nil {
 		return err
 	}
 	if err := c.holdSkills(ctx, tenant, version); err != nil || !c.isForeign(tenant) {
@@ -63,7 +67,7 @@ func (c Client) CheckDraft(ctx context.Context, tenant string, version spec.Vers
 		return err
 	}
 	key := specKey(tenant, version.Name())
-	markers, err := c.checkSpec(tenant, version)
+	markers, err := c.checkDraftSpec(tenant, version)
 	if err = cmp.Or(c.checkWritable(key), err, c.checkSize(key, version.Canonical())); err == nil && c.host.Get(key) == nil {
 		err = c.checkQuota(key)
 	}

@@ -168,6 +168,9 @@ func (c Client) publish(ctx context.Context, verb, tenant string, version spec.V
 		return Spec{}, err
 	}
 	key := specKey(tenant, version.Name())
+	if err := c.supplyFileSkills(ctx, tenant, version); err != nil {
+		return Spec{}, err
+	}
 	if err := c.storeSkills(ctx, key, version, etag); err != nil {
 		return Spec{}, err
 	}

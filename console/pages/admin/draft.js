@@ -79,7 +79,8 @@ function Workbench({ id, owner, caller }) {
   const replaced = name === id ? current : undefined;
   const reset = { text: undefined, base: undefined };
   const warnings = [
-    replaced?.source === "file" && notice("This Spec is defined in the operator's files. Change its name to try and publish a copy."),
+    replaced?.source === "file" &&
+      notice("This Spec is defined in the operator's files. You can try it here. To keep your edits, copy them to its file, or publish them under another name."),
     replaced && draft.base && draft.base !== replaced.version &&
       notice("Another Version has been published since you started editing. Publishing replaces it, so check the differences."),
   ];

@@ -38,3 +38,34 @@ func TestSkills_ArePublishedByContent(t *testing.T) {
 	}
 	n.want(413, "admin", "PUT /v1/specs/long", fmt.Sprintf(`{"name":"long","model":"m","instructions":%q}`, strings.Repeat("x", 1<<20)))
 }
+
+// newSkilledPlatform has a Spec in a file whose skill no Run has stored yet.
+func newSkilledPlatform(t *testing.T) *platform {
+	p := newPlatform(t, "sqlite:psych.db")
+	p.write("skills/refunds/SKILL.md", "---\nname: refunds\ndescription: Refunds.\n---\nSteps")
+	p.write("specs/desk.yaml", "{name: desk, model: m, instructions: Be brief., skills: [../skills]}")
+	return p
+}
+
+func TestDrafts_OfVisibleSpecsRunUnedited(t *testing.T) {
+	t.Parallel()
+	n := newSkilledPlatform(t).start()
+	try := func(status int, token, name, definition string) response {
+		return n.want(status, token, "POST /v1/specs/"+name+"/drafts?wait=true", `{"input":"hello","definition":`+definition+`}`)
+	}
+	file := n.want(200, "root", "GET /v1/specs/desk", "")
+	definition := file.Get("definition").Raw
+	try(409, "admin", "desk", definition)
+	try(400, "admin", "copy", strings.Replace(definition, `"desk"`, `"copy"`, 1))
+	if run := try(200, "root", "desk", definition); run.Get("status").Str != "completed" || run.Get("version").Str != file.Get("version").Str {
+		t.Errorf("the draft's Run is %s", run.text)
+	}
+	try(200, "root", "desk", strings.Replace(definition, "brief", "kind", 1))
+	n.want(409, "root", "PUT /v1/specs/desk", definition)
+	n.want(201, "root", "PUT /v1/specs/copy?tenant=globex", strings.Replace(definition, `"desk"`, `"copy"`, 1))
+
+	// The tenant's admin could not have published this one, because it names a secret of the operator's.
+	own := n.want(201, "root", "PUT /v1/specs/own?tenant=acme", n.spec("own", "shared")).Get("definition").Raw
+	try(200, "admin", "own", own)
+	try(403, "admin", "own", strings.Replace(own, n.server.URL(), n.server.URL()+"/other", 1))
+}
