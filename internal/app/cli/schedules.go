@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -54,8 +57,8 @@ func (p *program) schedulesCommand() *cobra.Command {
 		}))
 	cmd.Long = cmd.Short + `.
 
-SPEC is the name of a published Spec. The Runs start while runtime serve is running on the same store. A scope without
-a principal can also list, pause and delete the schedules of the tenant's users.`
+SPEC is the name or the file of a published Spec. The Runs start while runtime serve is running on the same store. A scope
+without a principal can also list, pause and delete the schedules of the tenant's users.`
 	cmd.Example = `  runtime schedules create support --scope acme/ann --cron "0 8 * * 1-5" --time-zone Europe/Berlin --input "Summarize yesterday's tickets"
   runtime schedules list --scope acme`
 	return cmd
@@ -79,6 +82,13 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 }
 
 func (f *scheduleFlags) settings(specName string) (settings journal.ScheduleSettings, err error) {
+	if about, err := os.Stat(specName); err == nil && !about.IsDir() && filepath.Ext(specName) != "" {
+		version, err := deployment.ReadSpec(specName)
+		if err != nil {
+			return settings, err
+		}
+		specName = version.Name()
+	}
 	settings = journal.ScheduleSettings{
 		Spec: specName, Input: f.input, Cron: f.cron, TimeZone: f.timeZone, Overlap: journal.Overlap(f.overlap), Metadata: map[string]string{},
 	}
