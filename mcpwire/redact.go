@@ -45,6 +45,9 @@ func (r redactor) questionFilter(path []string, isName bool) redact.Filter {
 
 // result redacts the result of a request. A result that contains no credentials is returned unchanged.
 func (r redactor) result(method string, result []byte) []byte {
+	if method != methodListTools {
+		result = r.files(result)
+	}
 	if !r.withCookies.MayOccur(result) {
 		return result
 	}

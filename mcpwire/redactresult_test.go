@@ -2,6 +2,7 @@ package mcpwire
 
 import (
 	"bufio"
+	"encoding/base64"
 	"fmt"
 	"net"
 	"strings"
@@ -76,5 +77,25 @@ func TestInbox_RedactsElicitationRequest(t *testing.T) {
 	}
 	if got := string(call.questions[0].requests); !strings.Contains(got, `"use [redacted]?"`) {
 		t.Errorf("question = %s", got)
+	}
+}
+
+func TestRedactor_DecodesFiles(t *testing.T) {
+	const secret = "sk-0123456789abcdef"
+	r, text := redactor{redact.New(secret), redact.New(secret)}, strings.Repeat("x", 35)+" token="+secret+"\n"
+	little, big := []byte("\xff\xfe"), []byte(nil)
+	for _, c := range []byte(text) {
+		little, big = append(little, c, 0), append(big, 0, c)
+	}
+	encode := base64.StdEncoding.EncodeToString
+	plain, want := encode([]byte(text)), encode([]byte(strings.Replace(text, secret, redact.Placeholder, 1)))
+	for _, blob := range []string{encode(little), encode(big), "data:text/csv;base64," + encode(little), plain[:76] + `\r\n` + plain[76:]} {
+		for method, result := range map[string]string{
+			methodCallTool: `{"content":[{"type":"resource","resource":{"blob":"BLOB"}}]}`, "resources/read": `{"contents":[{"blob":"BLOB"}]}`,
+		} {
+			if got := string(r.result(method, []byte(strings.Replace(result, "BLOB", blob, 1)))); got != strings.Replace(result, "BLOB", want, 1) {
+				t.Errorf("%s of %s = %s", method, blob, got)
+			}
+		}
 	}
 }
