@@ -16,12 +16,17 @@ import (
 
 // hidden reports whether a character has no glyph of its own, or could be mistaken for a space.
 func hidden(r rune) bool {
+	// IsPrint excludes control, format, private-use and unassigned characters, and all separators but U+0020.
+	return !strconv.IsPrint(r) || Blank(r)
+}
+
+// Blank reports whether a character is invisible although it is a letter, a mark or a symbol, as the Hangul filler U+3164 is.
+func Blank(r rune) bool {
 	switch r {
 	case 0x2800, 0xfffc, 0x13441, 0x13442, 0x16fe4, 0x1d159: // symbols and letters whose glyph is blank
 		return true
 	}
-	// IsPrint excludes control, format, private-use and unassigned characters, and all separators but U+0020.
-	return !strconv.IsPrint(r) || unicode.Is(unicode.Variation_Selector, r) || unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r)
+	return unicode.Is(unicode.Variation_Selector, r) || unicode.Is(unicode.Other_Default_Ignorable_Code_Point, r)
 }
 
 // escape replaces hidden characters, other than the control characters in keep, with JSON's Unicode escapes. An

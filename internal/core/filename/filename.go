@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/visible"
 )
 
 // The roots. Every file is below one of them.
@@ -48,6 +49,15 @@ func RootOf(p string) string {
 
 // Check returns an error unless p is the canonical path of a file, such as "/files/reports/may.csv".
 func Check(p string) error {
+	if strings.ContainsFunc(p, visible.Blank) {
+		return fmt.Errorf("the path %.120q must not contain invisible characters", visible.Line(p))
+	}
+	return CheckStored(p)
+}
+
+// CheckStored is like [Check] for a file that may already exist. It accepts the blank characters, such as U+3164, that
+// earlier releases did.
+func CheckStored(p string) error {
 	if err := check(p); err != nil {
 		return fmt.Errorf("the path %.120q %w", p, err)
 	}
@@ -101,7 +111,7 @@ func isForbidden(r rune) bool {
 // extension of its media type.
 func Unique(name, mediaType string, taken func(path string) bool) string {
 	name = strings.TrimSpace(strings.Map(func(r rune) rune {
-		if isForbidden(r) {
+		if isForbidden(r) || visible.Blank(r) {
 			return '_'
 		}
 		return r

@@ -93,7 +93,7 @@ func (m Memory) find(ctx context.Context, path string) (journal.MemoryFile, erro
 	if err := cmp.Or(m.checkOwner(), m.checkName()); err != nil {
 		return journal.MemoryFile{}, err
 	}
-	if err := filename.Check(filename.Memory + path); err != nil {
+	if err := filename.CheckStored(filename.Memory + path); err != nil {
 		return journal.MemoryFile{}, invalid(nil, "%v", err)
 	}
 	file, err := m.Store.MemoryFile(ctx, m.key(path))
@@ -118,6 +118,9 @@ func (m Memory) Get(ctx context.Context, path string) (journal.MemoryFile, error
 func (m Memory) Replace(ctx context.Context, path string, content []byte, ifVersion string, clearLabels bool) (journal.MemoryFile, error) {
 	if !filetree.IsText(content) {
 		return journal.MemoryFile{}, errNotText
+	}
+	if err := filename.Check(filename.Memory + path); err != nil {
+		return journal.MemoryFile{}, invalid(nil, "%v", err)
 	}
 	for {
 		old, err := m.find(ctx, path)

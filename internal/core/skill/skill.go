@@ -105,7 +105,7 @@ func Size(files map[string]string) (total int64) {
 }
 
 func validPath(name string) bool {
-	return len(name) <= maxPathBytes && filename.Check(filename.Skills+name) == nil
+	return len(name) <= maxPathBytes && filename.CheckStored(filename.Skills+name) == nil
 }
 
 // File is one line of a manifest.
