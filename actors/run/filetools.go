@@ -8,7 +8,9 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
+	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -48,6 +50,8 @@ type (
 		callID  string
 		request filetree.Request
 		labels  []journal.Label
+		// writer is set for a file under /memory.
+		writer memories.Writer
 		// save, if not nil, takes the place of request.
 		save *save
 	}
@@ -98,7 +102,11 @@ func (f *fileRunner) nextCall() []effect {
 	}
 	f.current = call.id
 	request, _, _ := filetree.Parse(call.route.Tool.Public, call.route.Arguments) // admitFileCall has accepted them
-	return []effect{runFileTool{call.id, request, journal.AddLabels(f.log.LabelsFor(f.parentOf(call.id)), call.checked.seen...), call.save}}
+	var writer memories.Writer
+	if filename.RootOf(request.Path) == filename.Memory {
+		writer = memories.WriterOf(f.log, f.parentOf(call.id))
+	}
+	return []effect{runFileTool{call.id, request, journal.AddLabels(f.log.LabelsFor(f.parentOf(call.id)), call.checked.seen...), writer, call.save}}
 }
 
 // first returns the waiting call that the model requested first, or else a program's. The model's call waits while an
@@ -207,7 +215,7 @@ func (r *run) runFileTool(e runFileTool) {
 			if e.save != nil {
 				return tree.Save(memory.With(ctx, e.save.account), e.save.Save) // waiting for a second account could deadlock
 			}
-			return tree.Do(memory.With(ctx, account), e.request)
+			return e.writer.Do(memory.With(ctx, account), tree, e.request)
 		},
 		func(result filetree.Result, err error) any {
 			account.HandOff(account)

@@ -90,4 +90,5 @@ func (s Seen) LatestText() string {
 var (
 	changingTools = []string{toolkind.WriteFile, toolkind.EditFile, toolkind.DeleteFile}
 	closingTag    = regexp.MustCompile(`(?i)</(\s*memory)`)
+	escapedTag    = regexp.MustCompile(`(?i)<\\/(\s*memory)`)
 )

@@ -186,6 +186,7 @@ func TestMemory_ReadsBringLabels(t *testing.T) {
 	n, agent := startRemembering(t, harness.NewStore(t)), remembering(t, "support", "shared")
 	labelled := memories.NewFile(journal.MemoryKey{Scope: harness.Acme, Name: "shared", Path: "web/page.md"}, []byte("a"), []journal.Label{{Name: "untrusted"}}, "", n.records(n.run(agent, "hi"))[0].At)
 	store := openMemory(n)
+	n.remember("shared", "other/plain.md", "b")
 	check(t, store.ChangeMemory(t.Context(), journal.MemoryChange{MemoryFile: labelled}))
 	for input, want := range map[string]int{
 		`read_file {"path":"/memory/web/page.md"}`: 1, `list_files {"path":"/memory/"}`: 1, `list_files {"path":"/memory/other/"}`: 0,
@@ -194,7 +195,7 @@ func TestMemory_ReadsBringLabels(t *testing.T) {
 			t.Errorf("%s = %+v, want %d labels", input, got, want)
 		}
 	}
-	id := n.run(agent, writeCall("web/page.md", "b"))
+	id := n.run(agent, writeCall("web/page.md", "a"))
 	if file := n.remembered("shared", "web/page.md"); len(file.Labels) != 1 || file.RunID != id {
 		t.Errorf("after a write by %s, the file is %+v", id, file)
 	}
@@ -237,6 +238,7 @@ func TestMemory_IndexIsShownOncePerVersion(t *testing.T) {
 		shown              bool
 	}{
 		{"", "unchanged", false}, {"short", "replaced", true}, {"short", "same text", false}, {long, "back to the first", true},
+		{"short", "short enough to be seen whole", true},
 		{"", writeCall("MEMORY.md", "own"), false}, {"", "written whole", false},
 		{"", `edit_file {"path":"/memory/MEMORY.md","old":"own","new":"edited"}`, false}, {"", "edited", true},
 	} {
@@ -348,13 +350,14 @@ func TestMemory_Limits(t *testing.T) {
 		n.remember([]string{"support", "other"}[i%2], fmt.Sprint(i), largest)
 	}
 	wantResult(writeCall("small", "x"), "at most 16 MiB")
-	wantResult(writeCall("0", "shorter"), "Wrote")
+	n.remember("support", "0", "shorter")
+	seen := psych.Following(n.run(agent, `read_file {"path":"/memory/0"}`))
 	for i := memories.MaxBytes / memories.MaxFileBytes; i < memories.MaxFiles; i++ {
 		empty := journal.MemoryFile{MemoryKey: journal.MemoryKey{Scope: harness.Acme, Name: "other", Path: fmt.Sprint(i)}, Version: "v"}
 		check(t, openMemory(n).ChangeMemory(t.Context(), journal.MemoryChange{MemoryFile: empty}))
 	}
 	wantResult(writeCall("small", "x"), "at most 2000 files")
-	wantResult(`delete_file {"path":"/memory/0"}`, "Deleted")
+	wantParts(t, n.textOf(agent, `delete_file {"path":"/memory/0"}`, seen), "Deleted")
 	wantResult(writeCall("small", "x"), "Wrote")
 }
 
