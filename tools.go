@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/resourcetools"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -25,6 +26,8 @@ type Tools struct {
 	// Tools lists all known tools, callable ones first. Each tool that is not callable names the policy layer
 	// (plane) that excludes it.
 	Tools []offer.Explained `json:"tools"`
+	// Warnings describes the restricting patterns of rules, labels and approvals that match none of their server's tools.
+	Warnings []string `json:"warnings,omitempty"`
 	// Definitions holds the description and input schema of each callable tool, by name.
 	Definitions map[string]model.Tool `json:"-"`
 }
@@ -51,10 +54,17 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 		return Tools{}, err
 	}
 	// Empty lists must encode as [] and not as null.
-	return Tools{
+	found := Tools{
 		Servers: append([]journal.OfferedServer{}, resolved.Servers...), Tools: append([]offer.Explained{}, resolved.Explain()...),
 		Definitions: resolved.Definitions(),
-	}, nil
+	}
+	found.Warnings = r.gate(scope.Tenant).Unmatched(found.Servers, func() (tools []gate.Tool) {
+		for _, tool := range found.Tools {
+			tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
+		}
+		return tools
+	})
+	return found, nil
 }
 
 // Offer resolves the tools that a [ByClient] call needs, or all callable tools if call is the zero value. If a

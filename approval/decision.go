@@ -32,6 +32,8 @@ type Decision struct {
 	Arguments json.RawMessage
 	// Context, if set, replaces the instructions and tools of the Run's caller from the next turn.
 	Context *journal.ClientContext
+	// Relayed means that Answer came over A2A or MCP, so that its values are not trusted.
+	Relayed bool
 }
 
 // Decide returns the journal record for a decision. It fails with [*NotWaiting] or [*Expired]. After
@@ -55,6 +57,7 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 	return journal.Resumed{
 		Reason: decision.Reason, CallID: call.CallID, Approved: decision.Approved,
 		By: decision.By, Why: decision.Why, Answer: decision.Answer, Arguments: decision.Arguments, Context: decision.Context,
+		Relayed: decision.Relayed && len(decision.Answer) > 0,
 	}, nil
 }
 

@@ -29,6 +29,10 @@ type Call struct {
 	Arguments json.RawMessage
 	// Kind is what executes the tool, such as "server" or "sub-agent".
 	Kind narrow.Kind
+	// Trusted is the function trusted(x) of conditions. It reports whether a string, a number or every element of a slice
+	// of them appears in a trusted source of the conversation. If not, why explains, as in "eve@evil.example came from
+	// web__fetch". It may read the journal, and is valid only until Decide returns.
+	Trusted func(value any) (trusted bool, why string) `json:"-"`
 }
 
 // Action is the outcome that a [Policy] selects.

@@ -34,6 +34,8 @@ type Rules struct {
 	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
 	// these tools.
 	Labels map[string][]string
+	// TrustedTools lists the public names of the tools whose successful results vouch for a value in trusted(x).
+	TrustedTools []string
 }
 
 // Check returns [failure.SpecInvalid] for an invalid entry in Selectors, Always or Never. The runtime checks

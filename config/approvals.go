@@ -36,7 +36,7 @@ func (a Approvals) validate(found *document.Problems) {
 
 // WhyNot implements document.Explainer.
 func (Approvals) WhyNot(field string) string {
-	if field == "rules" || field == "labels" {
+	if field == "rules" || field == "labels" || field == "trusted_tools" {
 		return "set it at the top level"
 	}
 	return ""
@@ -62,6 +62,13 @@ func validateLabels(labels map[string][]string, found *document.Problems) {
 	}
 	for name, patterns := range labels {
 		validatePublicPatterns(document.Join("$.labels", name), patterns, found)
+	}
+}
+
+func validateTrustedTools(patterns []string, found *document.Problems) {
+	problems := gate.TrustedToolProblems(patterns)
+	if *found = append(*found, problems...); len(problems) == 0 {
+		validatePublicPatterns("$.trusted_tools", patterns, found)
 	}
 }
 

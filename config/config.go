@@ -52,6 +52,8 @@ type Config struct {
 	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
 	// these tools.
 	Labels map[string][]string
+	// TrustedTools lists the public names of the tools whose successful results vouch for a value in trusted(x).
+	TrustedTools []string
 	// Pins is the file of reviewed tool definitions that "runtime pin" writes. If it is set, the file must exist.
 	Pins string
 	// Elicitation lets servers request user input during a call. It requires a durable store.
@@ -132,7 +134,10 @@ type Catalogue struct {
 
 // ApprovalRules returns the value of psych.Options.Approvals that the configuration describes.
 func (c Config) ApprovalRules() approval.Rules {
-	return approval.Rules{Selectors: c.Approvals.Selectors, Always: c.Approvals.Always, Never: c.Approvals.Never, Custom: c.Rules, Labels: c.Labels}
+	return approval.Rules{
+		Selectors: c.Approvals.Selectors, Always: c.Approvals.Always, Never: c.Approvals.Never, Custom: c.Rules, Labels: c.Labels,
+		TrustedTools: c.TrustedTools,
+	}
 }
 
 // Default returns the configuration that applies without a file.

@@ -47,6 +47,7 @@ type written struct {
 	Approvals        Approvals                  `yaml:"approvals"`
 	Rules            []approval.Rule            `yaml:"rules"`
 	Labels           map[string][]string        `yaml:"labels"`
+	TrustedTools     []string                   `yaml:"trusted_tools"`
 	Pins             string                     `yaml:"pins,nonnull"`
 	TrustAnnotations bool                       `yaml:"trust_annotations"`
 	Elicitation      bool                       `yaml:"elicitation"`
@@ -145,7 +146,7 @@ func Parse(file string, data []byte) (Config, error) {
 	}
 	config.Authorization, config.Timeouts = in.Authorization, in.Timeouts
 	config.Tenants, config.Approvals, config.Catalogue = in.Tenants, in.Approvals, in.Catalogue
-	config.Rules, config.Labels, config.Pins = in.Rules, in.Labels, resolvePath(file, in.Pins)
+	config.Rules, config.Labels, config.TrustedTools, config.Pins = in.Rules, in.Labels, in.TrustedTools, resolvePath(file, in.Pins)
 	if in.Cluster != nil {
 		config.Cluster = in.Cluster
 		config.Cluster.fillDefaults(file)
@@ -182,6 +183,7 @@ func (w written) validate(found *document.Problems) {
 	w.Approvals.validate(found)
 	validateRules("$", w.Rules, found)
 	validateLabels(w.Labels, found)
+	validateTrustedTools(w.TrustedTools, found)
 	if w.Elicitation && w.Store != nil && w.Store.Kind == Memory {
 		found.Add("$.elicitation", "elicitation requires a SQLite or PostgreSQL store, because Runs are suspended until the user answers")
 	}

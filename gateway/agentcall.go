@@ -170,7 +170,7 @@ func (a *agentCall) applyInput(ctx context.Context, arguments agentArguments) (*
 	}
 	answer, err := agentrun.AnswerFromText(waits[i].Suspended, arguments.Input)
 	if err == nil {
-		err = a.agent.Decide(ctx, run.RunID, a.caller.Scope, agentrun.Decision{Action: waitkind.Answer, CallID: waits[i].CallID, Seen: run.Seq, Answer: answer})
+		err = a.agent.Decide(ctx, run.RunID, a.caller.Scope, agentrun.Decision{Action: waitkind.Answer, CallID: waits[i].CallID, Seen: run.Seq, Answer: answer, Relayed: true})
 	}
 	if err != nil {
 		return run, err

@@ -2047,6 +2047,7 @@ components:
         context: {type: string, description: "The time, user and metadata that follow the input in the model's request"}
         time_zone: {type: string, description: The zone that replaces the Spec's}
         draft: {type: boolean, description: "The Run, or the root of its tree, tries a Spec without publishing it"}
+        relayed: {type: boolean, description: "The input came from an MCP client, so it is not a trusted source of values"}
         saves_files: {type: boolean, description: The Run adds attachments to /files}
         memory: {const: "off", description: Present if the Run has no memory because a delegate started it without naming a user}
         imported: {type: integer, description: The number of earlier messages that the caller supplied}
@@ -2279,6 +2280,7 @@ components:
         why: {type: string}
         answer: {description: The responses to a request for input}
         arguments: {description: "The approver's edit, if any"}
+        relayed: {type: boolean, description: "The answer came over A2A or MCP, so it is not a trusted source of values"}
         context:
           type: object
           description: The instructions and tools that a chat client sent with a result. They apply from the next turn.
@@ -2459,6 +2461,10 @@ components:
               why: {type: string, description: How a tool that the pins exclude differs from them}
               description: {type: string, description: Absent for a tool that is not callable}
               input_schema: {description: The JSON Schema of a callable tool's arguments}
+        warnings:
+          type: array
+          description: The restricting patterns of rules, labels and approvals that match none of their server's tools
+          items: {type: string}
         pin_changes:
           type: array
           description: For operators, how the Spec's pinned servers differ from the pins. Absent if nothing differs

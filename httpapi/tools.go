@@ -9,8 +9,9 @@ import (
 )
 
 type toolList struct {
-	Servers []journal.OfferedServer `json:"servers"`
-	Tools   []describedTool         `json:"tools"`
+	Servers  []journal.OfferedServer `json:"servers"`
+	Tools    []describedTool         `json:"tools"`
+	Warnings []string                `json:"warnings,omitempty"`
 	// PinChanges is set only for an operator.
 	PinChanges []psych.PinChange `json:"pin_changes,omitempty"`
 }
@@ -24,7 +25,7 @@ type describedTool struct {
 }
 
 func describeTools(tools psych.Tools) toolList {
-	list := toolList{Servers: tools.Servers, Tools: make([]describedTool, len(tools.Tools))}
+	list := toolList{Servers: tools.Servers, Warnings: tools.Warnings, Tools: make([]describedTool, len(tools.Tools))}
 	for i, tool := range tools.Tools {
 		definition := tools.Definitions[tool.Name]
 		list.Tools[i] = describedTool{tool, definition.Description, definition.InputSchema}

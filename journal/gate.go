@@ -51,6 +51,9 @@ type AgentClient struct {
 func (s *State) LabelsFor(parentCallID string) []Label {
 	labels := s.Labels
 	if program := s.modelCall(parentCallID); parentCallID != "" && program != nil {
+		if program.Started != nil {
+			labels = AddLabels(labels, program.Started.Brings(s.RunID)...)
+		}
 		labels = s.addLabels(AddLabels(labels, program.FileLabels()...), program.Nested)
 	}
 	return labels

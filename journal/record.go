@@ -130,6 +130,8 @@ type RunStarted struct {
 	TimeZone string `json:"time_zone,omitempty"`
 	// Draft reports that the Run, or the root of its tree, tries a Spec without publishing it.
 	Draft bool `json:"draft,omitempty"`
+	// Relayed reports that Input came from an MCP client, and so is not a trusted source of values.
+	Relayed bool `json:"relayed,omitempty"`
 }
 
 // ToolCallStarted is recorded before a call is sent.
@@ -296,6 +298,8 @@ type Resumed struct {
 	Arguments json.RawMessage `json:"arguments,omitempty"`
 	// Context replaces the Run's [ClientContext] from the next turn; absent if that does not change.
 	Context *ClientContext `json:"context,omitempty"`
+	// Relayed reports that Answer came over A2A or MCP, and so is not a trusted source of values.
+	Relayed bool `json:"relayed,omitempty"`
 }
 
 // CancelRequested records a request to abort the Run.

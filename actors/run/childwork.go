@@ -60,6 +60,9 @@ func (r *run) pollChild(e pollChild) {
 			if rejected, err := e.PassFiles(memory.With(ctx, account), store.shared, &first); rejected.Outcome != nil || err != nil {
 				return rejected, err
 			}
+			if e.PassesFiles() {
+				first.Labels = journal.AddLabels(first.Labels, deps.rulesFor(e.Parent).PassedLabels(e.Call.Started.Arguments)...)
+			}
 			if deps.TraceParent != nil {
 				first.TraceParent, first.TraceState = traced.Join(deps.TraceParent(store.runID, callID))
 			}

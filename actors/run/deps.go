@@ -153,6 +153,10 @@ type rules struct {
 	trustAnnotations bool
 	// checks reports whether the gate currently has any check for a tool.
 	checks func(tool offer.Tool) bool
+	// gate returns the tenant's current rules.
+	gate func() gate.Rules
+	// unmatched returns and logs the warnings about patterns that match none of an offer's tools.
+	unmatched func(*offer.Offer) []string
 	// hasPolicy means that an application's policy inspects each call, and may read the response that requested it.
 	hasPolicy bool
 	// clientTools holds the tools in hosts that the Run's caller executes.
@@ -183,6 +187,8 @@ func (d *Deps) rules(scope messages.Scope, definition spec.Spec, byClient bool) 
 		checks: func(tool offer.Tool) bool {
 			return toolkind.Get(tool.Kind).Gate != toolkind.ByName || d.rulesFor(&journal.RunStarted{Scope: scope}).Checks(gateTool(tool))
 		},
+		gate:      func() gate.Rules { return d.rulesFor(&journal.RunStarted{Scope: scope}) },
+		unmatched: func(offered *offer.Offer) []string { return d.unmatched(scope, offered) },
 		checkFileQuota: func() error {
 			if d.CheckFileQuota == nil {
 				return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -72,10 +73,11 @@ type (
 		// described means that the arguments are not checked against the tool's schema; see [save].
 		described bool
 		// repairs means that empty values may be dropped; see [withoutEmpty].
-		repairs bool
-		server  *spec.Server
-		labels  []journal.Label
-		skills  []string
+		repairs  bool
+		server   *spec.Server
+		labels   []journal.Label
+		skills   []string
+		position trust.Position
 		// approved means that the call will be sent even if the gate asks for approval.
 		approved bool
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -61,7 +62,8 @@ func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 	return []effect{prepareCall{
 		purpose: forCall(call.id), tool: tool, arguments: call.route.Arguments, indirect: call.route.Indirect, server: c.server(tool.Server),
 		labels: c.log.LabelsFor(c.parentOf(call.id)), approved: call.lastWait != nil, ungated: next == phasePreparing && !c.rules.checks(tool),
-		skills: c.log.Skills, described: call.save != nil && call.save.described, repairs: next == phasePreparing && c.repairs(call.id),
+		position: trust.PositionOf(c.log, c.parentOf(call.id)),
+		skills:   c.log.Skills, described: call.save != nil && call.save.described, repairs: next == phasePreparing && c.repairs(call.id),
 	}}
 }
 

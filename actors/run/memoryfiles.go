@@ -41,8 +41,9 @@ func (r *run) ownMemory() (memories.Memory, bool) {
 // memoryAppender appends the records of a Run that has memory. It does not use the machine, so a worker can call it.
 type memoryAppender struct {
 	memory memories.Memory
-	// seen is set before the first turn.
-	seen memories.Seen
+	// seen and reader are set before the first turn.
+	seen   memories.Seen
+	reader fileReader
 	// temporary means that changes stay in the Run's records, as those of a draft do.
 	temporary bool
 }
@@ -56,6 +57,7 @@ func (r *run) memoryAppender() *memoryAppender {
 	appender := &memoryAppender{memory: memory, temporary: r.draftMemory != nil}
 	if log := r.machine.log; log.Turn == 0 {
 		appender.seen = memories.Seen{Messages: log.Conversation[min(log.Compaction.Summarized, len(log.Conversation)):], Labels: log.Labels}
+		appender.reader = r.fileReader("")
 	}
 	return appender
 }
@@ -70,7 +72,7 @@ func (a *memoryAppender) append(ctx context.Context, store *runJournal, expected
 		switch entry := record.Entry.(type) {
 		case journal.TurnStarted:
 			if entry.Turn == 1 {
-				if entry.Memory, err = a.memory.Show(ctx, a.seen); err != nil {
+				if entry.Memory, err = a.show(ctx); err != nil {
 					return err
 				}
 				records[i].Entry = entry
@@ -93,6 +95,19 @@ func (a *memoryAppender) append(ctx context.Context, store *runJournal, expected
 		}
 	}
 	return nil
+}
+
+// show returns the message that shows MEMORY.md, under the rules and labels of read_file.
+func (a *memoryAppender) show(ctx context.Context) (*journal.MemoryShown, error) {
+	const path = filename.Memory + memories.Index
+	if a.reader.withholds(path) {
+		return nil, nil
+	}
+	shown, err := a.memory.Show(ctx, a.seen)
+	if shown != nil {
+		shown.Labels = journal.AddLabels(shown.Labels, a.reader.rules().ReadLabels(path)...)
+	}
+	return shown, err
 }
 
 // retryingMemory repeats the reads of a Run while the store is unavailable, as its journal does.

@@ -18,12 +18,13 @@ import (
 type preparation struct {
 	prepareCall
 	deps    *Deps
+	store   *runJournal
 	runID   string
 	started *journal.RunStarted
 }
 
 func (r *run) prepareCall(e prepareCall) {
-	p := preparation{e, r.deps, r.drive.RunID, r.machine.log.Started}
+	p := preparation{e, r.deps, r.store, r.drive.RunID, r.machine.log.Started}
 	key, session, checkTree := r.cacheKey(e.tool.Public), r.sessionName(), r.treeCheck(e.purpose.callID)
 	r.onStopWork(async.Go(r.work, prepareTimeout,
 		func(ctx context.Context) (done targetDone, err error) {
@@ -56,16 +57,20 @@ func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (ch
 		schema = nil
 	}
 	rules := p.deps.rulesFor(p.started)
+	sources, err := p.sources(ctx, rules)
+	if err != nil {
+		return checked{}, err
+	}
 	call := gate.Call{
 		Scope: p.started.Scope, Metadata: p.started.Metadata, Arguments: p.arguments, Schema: schema, Labels: p.labels,
-		Tool: gateTool(p.tool), Indirect: p.indirect, Skills: p.skills,
+		Tool: gateTool(p.tool), Indirect: p.indirect, Skills: p.skills, Sources: sources,
 	}
 	decide := func(call gate.Call) gate.Decision {
 		if p.deps.Policy != nil {
 			call.Policy = func() approval.Verdict {
 				return approval.Judge(ctx, p.deps.Policy, approval.Call{
 					Scope: call.Scope, RunID: p.runID, CallID: p.purpose.callID, Name: p.tool.Public, Server: p.tool.Server,
-					Tool: serverName(p.tool), Class: p.tool.Class, Kind: p.tool.Kind, Arguments: slices.Clone(call.Arguments),
+					Tool: serverName(p.tool), Class: p.tool.Class, Kind: p.tool.Kind, Arguments: slices.Clone(call.Arguments), Trusted: sources.Ask,
 				})
 			}
 		}
@@ -74,12 +79,11 @@ func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (ch
 	byClient := gate.HasClient(p.started)
 	client := gate.ClientLabels{Notes: p.deps.Notes, Run: p.started, Now: p.deps.Clock()}
 	if byClient && (rules.ReadsLabels(call.Tool) || p.tool.Kind == toolkind.File) { // a file keeps the client's labels too
-		var err error
 		if call.Labels, err = client.Join(ctx, p.labels, rules.LabelNames(), p.runID, p.purpose.callID); err != nil {
 			return checked{}, err
 		}
 	}
-	result := checked{Decision: decide(call), seen: call.Labels, brings: rules.LabelsOf(call.Tool)}
+	result := checked{Decision: decide(call), seen: call.Labels, brings: rules.Brings(call.Tool, p.arguments)}
 	if p.repairs && schema != nil && result.Rule == gate.ByArguments {
 		result.Decision, result.arguments = withoutEmpty(call, result.Decision, decide)
 	}

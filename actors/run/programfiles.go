@@ -47,7 +47,7 @@ func (r *programRunner) mountsFor(callID string) mounts {
 		return mounts{}
 	}
 	m := mounts{files: r.spec.Files}
-	if r.spec.FileTools == nil || slices.Contains(r.spec.FileTools, toolkind.ReadFile) {
+	if r.readsFiles() {
 		m.skills, m.initial = len(r.spec.Skills) > 0, r.log.Call(callID).Files
 	}
 	for _, tool := range toolkind.Get(toolkind.File).Tools {
@@ -57,6 +57,21 @@ func (r *programRunner) mountsFor(callID string) mounts {
 		m.saveBefore = append(m.saveBefore, agent.Name)
 	}
 	return m
+}
+
+func (r *programRunner) readsFiles() bool {
+	return r.client == nil && (r.spec.FileTools == nil || slices.Contains(r.spec.FileTools, toolkind.ReadFile))
+}
+
+// recordStart records the start of a program, with the labels that reading its files brings.
+func (r *programRunner) recordStart(call *toolCall) []effect {
+	started := r.calls.startEntry(call)
+	hasFiles, hasSkills := len(r.log.Files)+len(r.journal.pendingChanges()) > 0 && r.spec.Files, len(r.spec.Skills) > 0
+	if r.readsFiles() && (hasFiles || hasSkills) {
+		started.Labels = r.rules.gate().ProgramLabels(hasFiles, hasSkills)
+	}
+	r.table.move(call, phaseStarting)
+	return r.journal.write(started)
 }
 
 // followsFileCall reports whether the model requested a file call before the given one, and that is still active.
@@ -127,7 +142,8 @@ func withChangedFiles(finished journal.ToolCallFinished, program journal.Call) j
 // machine, so a worker can call it.
 type programFiles struct {
 	mounts
-	tree filetree.Tree
+	tree   filetree.Tree
+	reader fileReader
 	// account holds the one content that is in flight, in either direction.
 	account *memory.Account
 	// argumentBytes counts toward maxSavedArguments.
@@ -160,6 +176,9 @@ func (p *programFiles) list(root filetree.Root, files []journal.File) (listed []
 		return nil
 	}
 	for _, file := range files {
+		if p.reader.withholds(file.Path) {
+			continue
+		}
 		listed = append(listed, sandbox.File{Path: file.Path, Size: int64(file.Size), Copy: func(ctx context.Context, w io.Writer) error {
 			ctx = memory.With(ctx, p.account)
 			defer memory.Mark(ctx)()

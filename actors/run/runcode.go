@@ -43,7 +43,7 @@ func (r *programRunner) onSandboxChecked(callID string, err error) []effect {
 		r.files.waitingPrograms = append(r.files.waitingPrograms, callID)
 		return nil
 	default:
-		return r.calls.recordStart(call)
+		return r.recordStart(call)
 	}
 }
 

@@ -222,7 +222,9 @@ func (t *turnRunner) finishResolving() []effect {
 	if t.guards.Truncated || t.log.Compaction != (journal.Compaction{}) {
 		resolved = resolved.WithOutputs()
 	} else if resolved != t.offer {
-		t.newOffer = resolved
+		if t.newOffer = resolved; t.client != nil {
+			t.rules.unmatched(resolved) // a client's Run has no response to warn in, so this only logs
+		}
 	}
 	t.offer, t.offerTurn = resolved, turn
 	if turn == t.log.Turn {
@@ -279,7 +281,7 @@ func (t *turnRunner) onModelDone(done modelDone, now time.Time) []effect {
 	if done.err != nil {
 		return t.fail(done.err)
 	}
-	return t.journal.write(t.usage.Settle(done.entries)...)
+	return t.journal.write(t.withUnmatched(t.usage.Settle(done.entries))...)
 }
 
 // onCompacted handles the compaction of the conversation. It makes [machine.proceed] repeat the model request,

@@ -42,7 +42,7 @@ var environment = sync.OnceValues(func() (*celgo.Env, error) {
 	for _, name := range []string{"tool", "tool.name", "tool.server", "tool.class", "tool.kind", "scope.tenant", "scope.principal"} {
 		options = append(options, celgo.Variable(name, celgo.StringType))
 	}
-	return celgo.NewEnv(slices.Concat(options, meterFunctions(), strictFunctions())...)
+	return celgo.NewEnv(slices.Concat(options, meterFunctions(), strictFunctions(), trustedFunctions())...)
 })
 
 // condition implements [gate.Condition].
@@ -50,6 +50,7 @@ type condition struct {
 	program     celgo.Program
 	labels      []string
 	readsLabels bool
+	usesTrust   bool
 	// compared holds the strings that each variable is compared with.
 	compared map[string][]string
 	// contradictory means that the condition is never true.
@@ -89,6 +90,7 @@ func compile(expression string) (gate.Condition, error) {
 		return nil, err
 	}
 	addTypeChecks(checked.NativeRep(), found.checks)
+	c.usesTrust = bindTrusted(checked.NativeRep())
 	c.program, err = env.Program(checked, celgo.EvalOptions(celgo.OptOptimize))
 	return c, err
 }
@@ -122,6 +124,8 @@ func (c *condition) Complexity() int { return c.complexity }
 
 func (c *condition) Labels() ([]string, bool) { return c.labels, c.readsLabels }
 
+func (c *condition) UsesTrust() bool { return c.usesTrust }
+
 func (c *condition) Compared(variable string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(c.compared[variable])))
 }
@@ -142,13 +146,13 @@ func (c *condition) Excludes(cases []map[string]string) bool {
 func (c *condition) Holds(facts *gate.Facts) (bool, error) {
 	input, ok := facts.Shared.(*variables)
 	if !ok {
-		input = &variables{call: &facts.Call, meter: meter{Val: types.NullValue}}
+		input = &variables{call: &facts.Call, meter: meter{Val: types.NullValue, facts: facts}}
 		facts.Shared = input
 	}
-	allowance := min(maxRuleCost, maxCallCost-input.cost)
+	allowance := min(maxRuleCost, maxCallCost-facts.Spent)
 	input.meter.left = allowance
 	result, _, err := c.program.Eval(input)
-	input.cost += allowance - max(input.meter.left, 0)
+	facts.Spent += allowance - max(input.meter.left, 0)
 	if err != nil {
 		return false, err
 	}

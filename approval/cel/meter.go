@@ -13,6 +13,7 @@ import (
 	"cel.dev/cel-go/interpreter"
 
 	"github.com/psych-systems/psych-go/internal/base/celcost"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 )
 
 // CEL's own cost limit cannot protect a shared process: it charges after an operation has run, ignores nested
@@ -44,6 +45,8 @@ const (
 type meter struct {
 	ref.Val
 	left int
+	// facts is nil if the call is not known.
+	facts *gate.Facts
 }
 
 func (m *meter) spend(cost int) {

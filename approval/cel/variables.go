@@ -11,9 +11,8 @@ import (
 type variables struct {
 	call         *gate.Call
 	args, labels any
-	// meter belongs to the current condition, and cost is what the earlier ones have spent.
+	// meter belongs to the current condition.
 	meter meter
-	cost  int
 }
 
 func (v *variables) Parent() interpreter.Activation { return nil }

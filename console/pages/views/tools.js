@@ -5,7 +5,7 @@ import { useQuery } from "../hooks.js";
 import { Fragment, h, useState } from "../lib/preact.js";
 import { link } from "../router.js";
 import { Search, select } from "../ui/controls.js";
-import { Page, Panel, empty, errorBox, loaded, noSpecs, table } from "../ui/layout.js";
+import { Page, Panel, empty, errorBox, loaded, noSpecs, notice, table } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, diffLines, text } from "../ui/text.js";
 
@@ -30,14 +30,15 @@ export function Tools({ id, params: { q = "" } }) {
 
 /** @param {{spec: string, filter: string}} props */
 function ToolList({ spec, filter }) {
-  /** @type {Query<{servers: OfferedServer[], tools: Tool[], pin_changes?: PinChange[]}>} */
+  /** @type {Query<{servers: OfferedServer[], tools: Tool[], warnings?: string[], pin_changes?: PinChange[]}>} */
   const offer = useQuery((signal) => get(path`/specs/${spec}/tools`, signal), [spec]);
-  return h(Fragment, null, loaded(offer, ({ servers, tools, pin_changes: changes = [] }) => {
+  return h(Fragment, null, loaded(offer, ({ servers, tools, warnings = [], pin_changes: changes = [] }) => {
     const found = tools.filter((tool) => `${tool.name} ${tool.description ?? ""}`.toLowerCase().includes(filter));
     const offered = found.filter((tool) => tool.callable);
     const excluded = found.filter((tool) => !tool.callable);
     return [
       servers.map((server) => !server.reachable && errorBox(server.reason)),
+      warnings.map((warning) => notice(text(warning))),
       changes.length > 0 && h(Panel, {
         title: `${plural(changes.length, "difference")} from the pins`,
         aside: h("span", { class: "muted" }, "Whatever is new or changed is withheld until you accept it with ", code("runtime pin")),

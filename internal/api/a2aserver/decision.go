@@ -125,6 +125,9 @@ func (h *Handler) decideAgain(ctx context.Context, message *a2a.Message, seen in
 
 // record applies decisions to the waits of run, and returns the task's new state.
 func (h *Handler) record(ctx context.Context, run *agentrun.Snapshot, decisions []agentrun.Decision, repeated bool) (*agentrun.Snapshot, error) {
+	for i := range decisions {
+		decisions[i].Relayed = true
+	}
 	switch err := h.Decide(ctx, run.RunID, run.Started.Scope, decisions...); {
 	case repeated && agentrun.IsDecided(err):
 	case agentrun.IsLate(err):

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -28,7 +29,9 @@ const (
 const filesOnly = "(See the attached files.)"
 
 // messageKey returns the idempotency key of a message.
-func messageKey(specName, messageID string) string { return "a2a:" + specName + ":" + messageID }
+func messageKey(specName, messageID string) string {
+	return trust.A2AKeyPrefix + specName + ":" + messageID
+}
 
 func checkID(field, id string) error {
 	if len(id) > maxIDBytes || strings.ContainsFunc(id, unicode.IsControl) {

@@ -39,6 +39,8 @@ type Decision struct {
 	Arguments json.RawMessage
 	// Answer has the form that [psych.Runs.Answer] takes.
 	Answer json.RawMessage
+	// Relayed means that Answer came over A2A or MCP, so that trusted(x) ignores it.
+	Relayed bool
 	// Result is the output or the error of a client's tool.
 	Result string
 	// Context, if set with a Result, replaces the client's instructions and tools from the next turn.

@@ -80,7 +80,7 @@ func (r Recorder) record(ctx context.Context, store journal.Store, id string, d 
 
 // by returns the decision as the journal takes it.
 func (d Decision) by(author string) approval.Decision {
-	made := approval.Decision{Reason: journal.ReasonInput, CallID: d.CallID, Seen: d.Seen, By: author}
+	made := approval.Decision{Reason: journal.ReasonInput, CallID: d.CallID, Seen: d.Seen, By: author, Relayed: d.Relayed}
 	switch d.Action {
 	case waitkind.Approve:
 		made.Reason, made.Approved, made.Arguments = journal.ReasonApproval, true, d.Arguments

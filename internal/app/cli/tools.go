@@ -84,6 +84,7 @@ func (p *program) tools(ctx context.Context, common commonFlags, args []string) 
 	for _, binding := range unmatchedBindings(version.Spec().CodeExecution, found.Tools) {
 		p.note("code_execution binding %s matches no callable tool", binding)
 	}
+	p.warn(found.Warnings)
 	changes, err := rt.PinChanges(ctx, scope, version)
 	if err != nil {
 		return psych.Tools{}, err

@@ -22,6 +22,9 @@ type scratchStore struct {
 	// onAppend, if not nil, sees each entry before it is stored, and returns the entry to store.
 	onAppend func(runID string, entry journal.Entry) journal.Entry
 
+	// typed holds what the user typed of each message in the case's history.
+	typed []string
+
 	mu sync.Mutex
 	// steering holds the user's messages that have not been delivered yet, and steered is the ID of the Run that gets them.
 	steering []steeringMessage
@@ -145,3 +148,6 @@ func (readOnlyAdmin) PurgeResources(context.Context, string, messages.Scope, int
 func (readOnlyAdmin) PurgeAudit(context.Context, string, string, int) (int64, error) {
 	return 0, errReadOnly
 }
+
+// TypedHistory implements trust.Evaluation.
+func (s *scratchStore) TypedHistory() []string { return s.typed }

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -94,7 +95,7 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 	options.Tools = nil
 	hooks := testhook.Get(options)
 	hooks.TaskTime = evalcase.SentAt(w.c.Time)
-	store := &scratchStore{steering: steeringOf(w.version, w.c.Case), onAppend: func(runID string, entry journal.Entry) journal.Entry {
+	store := &scratchStore{typed: w.c.TypedHistory(), steering: steeringOf(w.version, w.c.Case), onAppend: func(runID string, entry journal.Entry) journal.Entry {
 		w.see(runID, entry)
 		if turn, ok := entry.(journal.TurnStarted); ok {
 			o.player.startTurn(runID, turn.Turn)
@@ -135,6 +136,7 @@ func withContext(started journal.RunStarted, version spec.Version, c *evalcase.C
 	if started.History, started.Labels = c.Conversation(); c.Retry {
 		started.Retries, started.Context = "recorded", ""
 	}
+	started.Relayed = c.Untrusted
 	started.Skills, started.Files = journal.LoadedSkills(started.History), c.InheritedFiles()
 	for _, tool := range c.ClientTools {
 		started.ClientTools = append(started.ClientTools, journal.ClientTool{Name: tool.Name, Description: tool.Description, InputSchema: []byte(tool.InputSchema)})
@@ -148,7 +150,12 @@ func steeringOf(version spec.Version, c *evalcase.Case) (messages []steeringMess
 	zone := c.TimeZone
 	for _, one := range c.Steering {
 		zone = cmp.Or(one.TimeZone, zone)
+		var key string
+		if one.Untrusted {
+			key = trust.A2AKeyPrefix
+		}
 		messages = append(messages, steeringMessage{one.AfterTurn, journal.MessageReceived{
+			Key:   key,
 			Input: one.Input, Attachments: evalcase.ModelParts(one.Attachments), TimeZone: messagecontext.Zone(version, one.TimeZone),
 			Context: messagecontext.Text(version, &started, evalcase.SentAt(one.Time, c.Time), zone),
 		}})

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -23,6 +24,9 @@ import (
 // call is what the journal knows of one tool call.
 type call struct {
 	id string
+	// program is the ID of the call whose program made this one, or "".
+	program  string
+	position trust.Position
 	// at is when the call last reached the gate or was approved.
 	at   time.Time
 	tool journal.OfferedTool
@@ -43,14 +47,14 @@ type call struct {
 
 func heldCall(entry journal.Suspended) call {
 	return call{
-		id: entry.CallID, arguments: entry.Arguments, old: Decision{journal.VerdictAsk, entry.Rule},
+		id: entry.CallID, program: entry.ParentCallID, arguments: entry.Arguments, old: Decision{journal.VerdictAsk, entry.Rule},
 		tool: journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
 }
 
 func startedCall(entry journal.ToolCallStarted) call {
 	return call{
-		id: entry.CallID, arguments: entry.Arguments, old: Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
+		id: entry.CallID, program: entry.ParentCallID, arguments: entry.Arguments, old: Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
 		tool: journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
 }
@@ -58,7 +62,7 @@ func startedCall(entry journal.ToolCallStarted) call {
 // stoppedCall describes a call that never started. logged is nil for a program's call without earlier records.
 func stoppedCall(entry journal.ToolCallFinished, logged *journal.Call) call {
 	c := call{
-		id: entry.CallID, arguments: entry.Arguments, old: Decision{entry.Verdict, entry.Rule},
+		id: entry.CallID, program: entry.ParentCallID, arguments: entry.Arguments, old: Decision{entry.Verdict, entry.Rule},
 		tool: journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
 	if entry.Verdict == "" && entry.Error != nil {
@@ -104,6 +108,8 @@ func inferDecision(stopped journal.Error) Decision {
 // complete adds a call's time and labels, and what an older release did not record about its tool.
 func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 	c.at, c.labels, c.laterLabels, c.skills = at, labels, labels, r.state.Skills
+	c.position = trust.PositionOf(&r.state, c.program)
+	c.position.Until = at
 	if logged := r.state.Call(c.id); logged != nil {
 		c.indirect = logged.Name == narrow.CallTool && c.tool.Name != narrow.CallTool
 	}
@@ -197,7 +203,7 @@ func (r *replay) policyFor(ctx context.Context, c *call, input gate.Call) func()
 			defer cancel()
 			call := approval.Call{
 				Scope: input.Scope, RunID: r.state.RunID, CallID: c.id, Name: c.tool.Name, Server: c.tool.Server,
-				Class: input.Tool.Class, Kind: input.Tool.Kind, Arguments: slices.Clone(input.Arguments),
+				Class: input.Tool.Class, Kind: input.Tool.Kind, Arguments: slices.Clone(input.Arguments), Trusted: input.Sources.Ask,
 			}
 			if call.Server != "" {
 				call.Tool = c.tool.Tool
@@ -216,7 +222,7 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 	started := r.state.Started
 	input := gate.Call{
 		Scope: started.Scope, Metadata: started.Metadata, Arguments: c.arguments, Labels: c.labels, Skills: c.skills,
-		Tool: r.gateTool(c.tool, class), Indirect: c.indirect,
+		Tool: r.gateTool(c.tool, class), Indirect: c.indirect, Sources: r.sources(ctx, c),
 	}
 	input.Policy = r.policyFor(ctx, c, input)
 	decision, edited := r.rules.Decide(input), false

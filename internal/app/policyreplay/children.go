@@ -14,6 +14,7 @@ func (r *replay) readChild(ctx context.Context, call journal.ToolCallStarted) er
 	}
 	child := replay{tester: r.tester, decides: r.decides, labelsClient: r.labelsClient}
 	task := inherited{r.state.LabelsFor(call.ParentCallID), r.incomplete}
+	task.labels = journal.AddLabels(task.labels, r.rules.PassedLabels(call.Arguments)...)
 	switch err := child.read(ctx, call.Child, func(journal.RunStarted) (inherited, error) { return task, nil }); {
 	case err == nil:
 		if r.children == nil {

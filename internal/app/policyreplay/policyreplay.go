@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -43,6 +44,9 @@ type tester struct {
 	// finalLabels caches the labels at the end of recently read Runs, for their follow-ups and retries.
 	finalLabels map[string]inherited
 	clients     clientNotes
+	sessions    sessions
+	// indexes caches the sources of trusted(x).
+	indexes *memory.Budget
 	// kinds caches the kinds of tool of recently read Versions.
 	kinds map[string]toolkind.Set
 }
@@ -68,7 +72,9 @@ func Run(ctx context.Context, options Options) (Report, error) {
 	t := &tester{
 		Options: options, report: newReport(options.Since), finalLabels: map[string]inherited{}, kinds: map[string]toolkind.Set{},
 		hasLabels: len(options.Gate(options.Tenant).LabelNames()) > 0,
+		sessions:  sessions{calls: map[sessionKey][]string{}}, indexes: memory.New(sourceCacheBytes),
 	}
+	defer t.indexes.DropCached(memory.Scope{})
 	if t.hasLabels {
 		// Runs overlap, so a call can have a label that its client got from a Run that started later.
 		if err := t.eachRoot(ctx, searcher, t.mayLabelClient, t.collectClientLabels); err != nil {
@@ -76,7 +82,8 @@ func Run(ctx context.Context, options Options) (Report, error) {
 		}
 		clear(t.finalLabels)
 	}
-	if err := t.eachRoot(ctx, searcher, t.active, t.test); err != nil {
+	wanted := func(run journal.RunInfo) bool { return t.active(run) || t.hasSources(run) }
+	if err := t.eachRoot(ctx, searcher, wanted, t.test); err != nil {
 		return Report{}, err
 	}
 	t.report.sort()
@@ -105,6 +112,14 @@ func (t *tester) active(run journal.RunInfo) bool {
 }
 
 func (t *tester) test(ctx context.Context, run journal.RunInfo) error {
+	if t.hasSources(run) {
+		if err := t.join(ctx, run.RunID); err != nil && !isUnreadable(err) {
+			return err
+		}
+	}
+	if !t.active(run) {
+		return nil
+	}
 	r := replay{tester: t, decides: true}
 	err := r.readRoot(ctx, run.RunID)
 	switch {

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -27,6 +29,8 @@ type replay struct {
 	kinds      toolkind.Set
 	state      journal.State
 	incomplete bool
+	// wroteFiles reports whether a call has changed a file.
+	wroteFiles bool
 	// offered holds the tools of the current turn.
 	offered []journal.OfferedTool
 	// held holds the calls that waited for approval and have neither started nor finished, in order.
@@ -111,26 +115,38 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 		return entry
 	case journal.TurnStarted:
 		if r.offered = entry.Tools; entry.Memory != nil {
-			entry.Memory = &journal.MemoryShown{Labels: r.relabelFiles(entry.Memory.Labels)}
+			entry.Memory = &journal.MemoryShown{Labels: journal.AddLabels(r.relabelFiles(entry.Memory.Labels), r.rules.ReadLabels(filename.Memory+memories.Index)...)}
 			return entry
 		}
 	case journal.ToolCallStarted:
 		if r.state.Started != nil {
-			entry.Labels = r.rules.LabelsOf(r.gateTool(startedCall(entry).tool, ""))
+			entry.Labels = r.brings(entry)
 		}
-		if entry.ParentCallID != "" {
+		if entry.ParentCallID != "" && entry.Child == "" {
 			entry.Arguments = nil // a program can make many calls
 		}
 		return entry
 	case journal.ChildFinished:
 		return r.relabelChild(entry)
 	case journal.ToolCallFinished:
+		r.wroteFiles = r.wroteFiles || len(entry.Files) > 0
 		return journal.ToolCallFinished{
 			CallID: entry.CallID, ParentCallID: entry.ParentCallID, Name: entry.Name, Outcome: entry.Outcome, Labels: r.relabelFiles(entry.Labels),
 			Skill: entry.Skill,
 		}
 	}
 	return entry
+}
+
+// brings returns the labels of a call's result. The replay does not read inherited files, so it assumes that a program in a
+// follow-up has some.
+func (r *replay) brings(entry journal.ToolCallStarted) []string {
+	tool, run := r.gateTool(startedCall(entry).tool, ""), r.state.Started
+	if tool.Kind != toolkind.RunCode || run.Client != "" || r.kinds[toolkind.ReadFile] != toolkind.File {
+		return r.rules.Brings(tool, entry.Arguments)
+	}
+	hasFiles := run.SavesFiles && (r.wroteFiles || len(r.state.Files) > 0 || run.Conversation != "")
+	return r.rules.ProgramLabels(hasFiles, r.kinds[toolkind.LoadSkill] == toolkind.Skill)
 }
 
 func (r *replay) gateTool(tool journal.OfferedTool, class narrow.Class) gate.Tool {

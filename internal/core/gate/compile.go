@@ -32,11 +32,12 @@ func Compile(settings approval.Rules) (*Settings, error) {
 		return nil, err
 	}
 	custom, problems := CompileList("$", settings.Custom)
-	if err := FirstError(append(problems, LabelProblems(settings.Labels)...)); err != nil {
+	if err := FirstError(slices.Concat(problems, LabelProblems(settings.Labels), TrustedToolProblems(settings.TrustedTools))); err != nil {
 		return nil, failure.New(failure.KindSpecInvalid, err.Error(), err)
 	}
 	settings.Selectors, settings.Always, settings.Never = slices.Clone(settings.Selectors), slices.Clone(settings.Always), slices.Clone(settings.Never)
 	settings.Custom, settings.Labels = slices.Clone(settings.Custom), maps.Clone(settings.Labels)
+	settings.TrustedTools = slices.Clone(settings.TrustedTools)
 	for i := range settings.Custom {
 		settings.Custom[i].Tools = slices.Clone(settings.Custom[i].Tools)
 	}
@@ -100,7 +101,7 @@ func compileList(path string, rules []approval.Rule, compile conditionCompiler) 
 		one := compileRule(at, source, compile, &found)
 		list.byVerdict[one.Then] = append(list.byVerdict[one.Then], one)
 		if one.condition != nil {
-			list.hasConditions = true
+			list.hasConditions, list.usesTrust = true, list.usesTrust || one.condition.UsesTrust()
 			if _, reads := one.condition.Labels(); reads {
 				list.labelReaders = append(list.labelReaders, one)
 			}

@@ -1,6 +1,9 @@
 package gate
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // Condition is the compiled "when" of a rule. It is safe for concurrent use.
 type Condition interface {
@@ -9,6 +12,8 @@ type Condition interface {
 	Complexity() int
 	// Labels reports whether the condition reads labels, and which label names it spells out.
 	Labels() (names []string, reads bool)
+	// UsesTrust reports whether the condition calls trusted.
+	UsesTrust() bool
 	// Compared returns the sorted strings that the condition compares a variable with. For example, it returns "write"
 	// for tool.class in tool.class != 'write', and "private" for labels in 'private' in labels.
 	Compared(variable string) []string
@@ -22,6 +27,23 @@ type Facts struct {
 	Call
 	// Shared belongs to the [Condition] implementation, which keeps the decoded arguments there.
 	Shared any
+	// Spent is the cost of the call's conditions so far.
+	Spent int
+
+	// onlyByName means that a rule applies only if it lists the tool's exact name.
+	onlyByName bool
+	// untrusted holds the explanations of the current condition.
+	untrusted []string
+}
+
+// maxExplanations limits the untrusted values that a decision names.
+const maxExplanations = 3
+
+// Explain notes why a value that the current condition has checked is not trusted. It ignores "".
+func (f *Facts) Explain(why string) {
+	if why != "" && len(f.untrusted) < maxExplanations && !slices.Contains(f.untrusted, why) {
+		f.untrusted = append(f.untrusted, why)
+	}
 }
 
 // CompileCondition is set when the package approval/cel is initialized. It is nil in a program that does not

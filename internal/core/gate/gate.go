@@ -48,6 +48,8 @@ type Call struct {
 	Labels []journal.Label
 	// Skills names the skills that the conversation loaded in earlier turns.
 	Skills []string
+	// Sources serves the function trusted. If it is nil, a condition that calls the function fails.
+	Sources Sources
 	// Policy returns the verdict of the application's [approval.Policy]; it is nil without one. It is called at
 	// most once, and only for valid arguments.
 	Policy func() approval.Verdict
@@ -87,7 +89,7 @@ func (r Rules) Decide(call Call) Decision {
 		return Refusal(err)
 	}
 	facts := &Facts{Call: call}
-	if because, rule := r.match(journal.VerdictDeny, facts); rule != "" {
+	if because, rule := r.matchAll(journal.VerdictDeny, facts); rule != "" {
 		return deny(rule, fmt.Sprintf("%s is denied by %s", call.Tool.Public, because))
 	}
 	var policy approval.Verdict
@@ -97,7 +99,7 @@ func (r Rules) Decide(call Call) Decision {
 	if policy.Action == approval.Deny {
 		return deny(ByPolicy, cmp.Or(policy.Reason, "the policy denies it"))
 	}
-	if because, rule := r.match(journal.VerdictAsk, facts); rule != "" {
+	if because, rule := r.matchAll(journal.VerdictAsk, facts); rule != "" {
 		return ask(rule, because)
 	}
 	if call.Tool.ByName() {
@@ -120,10 +122,11 @@ func (r Rules) Decide(call Call) Decision {
 	if !held || toolkind.Get(call.Tool.Kind).Gate == toolkind.NoSelectors {
 		return allow(ByDefault)
 	}
-	if _, rule := r.match(journal.VerdictAllow, facts); rule != "" {
+	whyNot, rule := r.match(journal.VerdictAllow, facts)
+	if rule != "" {
 		return allow(rule)
 	}
-	return ask(BySelectors, selector)
+	return ask(BySelectors, selector+whyNot)
 }
 
 // checkArguments rejects arguments that the tool could read differently than the checks do, or that do not match

@@ -3,6 +3,7 @@ package gate
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
@@ -36,6 +37,8 @@ type List struct {
 	byVerdict map[journal.Verdict][]rule
 	// hasConditions reports whether any rule has a condition.
 	hasConditions bool
+	// usesTrust reports whether any condition calls trusted.
+	usesTrust bool
 	// labelReaders holds the rules whose conditions read labels.
 	labelReaders []rule
 }
@@ -80,11 +83,20 @@ func (r Rules) Checks(tool Tool) bool {
 // maxErrorBytes limits an evaluation error, which may quote arguments.
 const maxErrorBytes = 200
 
+// matchAll is like [Rules.match], but also considers the reads that the call implies.
+func (r Rules) matchAll(verdict journal.Verdict, facts *Facts) (because, name string) {
+	if because, name = r.match(verdict, facts); name != "" {
+		return because, name
+	}
+	return r.matchImplied(verdict, facts)
+}
+
 // match returns the first rule with the given verdict that applies to a call, and a noun phrase that describes
-// it. A rule whose condition fails to evaluate applies, unless it would allow the call.
+// it. A rule whose condition fails to evaluate applies, unless it would allow the call. If no rule allows a call,
+// because may still explain why, as a parenthesis to append to the phrase of the check that holds it.
 func (r Rules) match(verdict journal.Verdict, facts *Facts) (because, name string) {
 	if facts.Indirect && verdict != journal.VerdictAllow && r.Checks(callTool) {
-		if because, name = r.match(verdict, &Facts{Call: facts.asCallTool()}); name != "" {
+		if because, name := r.match(verdict, &Facts{Call: facts.asCallTool()}); name != "" {
 			return because, name
 		}
 	}
@@ -95,28 +107,39 @@ func (r Rules) match(verdict journal.Verdict, facts *Facts) (because, name strin
 		rules := list.byVerdict[verdict]
 		for i := range rules {
 			rule := &rules[i]
-			if !rule.covers(&facts.Tool) {
+			if !rule.covers(&facts.Tool) || facts.onlyByName && !slices.Contains(rule.Tools, facts.Tool.Public) {
 				continue
 			}
 			holds, err := true, error(nil)
-			if rule.condition != nil {
+			if facts.untrusted = nil; rule.condition != nil {
 				holds, err = rule.condition.Holds(facts)
 			}
 			if holds && err == nil || err != nil && verdict != journal.VerdictAllow {
-				return rule.describe(err), rule.Name
+				return rule.describe(facts.details(err)), rule.Name
+			}
+			if details := facts.details(err); verdict == journal.VerdictAllow && because == "" && details != "" {
+				because = fmt.Sprintf(" (the rule %s does not allow it: %s)", rule.Name, details)
 			}
 		}
 	}
-	return "", ""
+	return because, ""
 }
 
-func (r *rule) describe(err error) string {
+// details explains the result of the condition that was just evaluated, or returns "".
+func (f *Facts) details(err error) string {
+	if err != nil {
+		return "its condition could not be evaluated: " + truncate.Bytes(err.Error(), maxErrorBytes)
+	}
+	return strings.Join(f.untrusted, "; ")
+}
+
+func (r *rule) describe(details string) string {
 	text := "the rule " + r.Name
 	if r.Reason != "" {
 		text += " (" + r.Reason + ")"
 	}
-	if err != nil {
-		text += fmt.Sprintf(" (its condition could not be evaluated: %s)", truncate.Bytes(err.Error(), maxErrorBytes))
+	if details != "" {
+		text += " (" + details + ")"
 	}
 	return text
 }
@@ -154,7 +177,10 @@ func (r Rules) LabelsOf(tool Tool) (names []string) {
 
 // ReadsLabels reports whether the verdict for a call of the tool, direct or through call_tool, can depend on labels.
 func (r Rules) ReadsLabels(tool Tool) bool {
-	covers := func(one rule) bool { return one.covers(&tool) || tool.Server != "" && one.covers(&callTool) }
+	mayImply := tool.Kind == toolkind.Skill || tool.Kind == toolkind.SubAgent
+	covers := func(one rule) bool {
+		return one.covers(&tool) || tool.Server != "" && one.covers(&callTool) || mayImply && one.covers(&readFile)
+	}
 	return r.Process.custom != nil && slices.ContainsFunc(r.Process.custom.labelReaders, covers) ||
 		r.Tenant != nil && slices.ContainsFunc(r.Tenant.labelReaders, covers)
 }

@@ -33,5 +33,6 @@ type brokenCondition struct{ err error }
 func (c brokenCondition) Holds(*Facts) (bool, error)        { return false, c.err }
 func (c brokenCondition) Complexity() int                   { return 0 }
 func (c brokenCondition) Labels() ([]string, bool)          { return nil, false }
+func (c brokenCondition) UsesTrust() bool                   { return false }
 func (c brokenCondition) Compared(string) []string          { return nil }
 func (c brokenCondition) Excludes([]map[string]string) bool { return false }

@@ -44,6 +44,8 @@ var (
 	A2ADecision = &Note{prefix: "a2a/decision", Lifetime: 7 * day}
 	// ClientLabel holds a label of a gateway client.
 	ClientLabel = &Note{prefix: "labels", Lifetime: 60 * day}
+	// SessionCall holds the ID of one of a gateway session's Runs, if rules depend on the results of earlier ones.
+	SessionCall = &Note{prefix: "gateway/calls", Lifetime: 60 * day}
 	// EndedSession marks a gateway session that its client has ended.
 	EndedSession = &Note{prefix: "gateway/ended", Lifetime: day}
 	// SessionMessage carries a gateway client's message to the process that waits for it.

@@ -169,6 +169,7 @@ var Rows = []Row{
 	note("delivered chat responses", ChatDelivered, export{Why: onlyDigests}, Limit{By: oneForEachRun}),
 	note("A2A decisions", A2ADecision, export{Why: onlyDigests}, Limit{Quota: NoteQuota}),
 	note("client labels", ClientLabel, export{Step: ExportNotes}, Limit{Quota: NoteQuota}),
+	note("calls of gateway sessions", SessionCall, export{Why: "it holds only the ID of a Run, which the export has"}, Limit{Quota: NoteQuota}),
 	note("ended sessions", EndedSession, export{Why: "it holds only part of a session ID"}, Limit{Quota: NoteQuota}),
 	note("session messages", SessionMessage, export{Why: "it is in transit; the Run that receives the answer records it"},
 		Limit{By: "each expires after a minute; a quota would block cancellations"}),

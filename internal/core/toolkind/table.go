@@ -23,9 +23,9 @@ const (
 
 // Table has one row for each kind. It must not be modified.
 var Table = []*Row{
-	{Kind: Server, Noun: "a server's tool", Field: "mcp_servers", Remote: true, Eval: Recorded},
+	{Kind: Server, Noun: "a server's tool", Field: "mcp_servers", Remote: true, Trustable: true, Eval: Recorded},
 	{Kind: Peer, Noun: "a peer", Field: "peers", Remote: true, Eval: Recorded},
-	{Kind: Host, Noun: "a host tool", Field: "tools", Eval: Recorded},
+	{Kind: Host, Noun: "a host tool", Field: "tools", Trustable: true, Eval: Recorded},
 	{
 		Kind: Client, Noun: "a client's tool", Field: "client_tools", Prefix: "client__",
 		Class: narrow.Write, // its effects are unknown

@@ -39,6 +39,8 @@ type Row struct {
 	Input bool
 	// AllLabels means that a result brings every label, because the origin of its text is unknown.
 	AllLabels bool
+	// Trustable means that trusted_tools can list the kind's tools. It is false if a model or a client may write their results.
+	Trustable bool
 	Eval      Eval
 }
 

@@ -244,7 +244,7 @@ func (a *Admitter) firstRecords(ctx context.Context, r *Request) []journal.Recor
 		Instructions: r.Instructions, Imported: len(r.Imported), ClientTools: r.ClientTools, Delegate: r.Delegate.Name,
 		Memory: r.memoryMode(), Skills: journal.LoadedSkills(history.History),
 		Files: history.Files, SavesFiles: r.Call == nil && r.Version.SavesFiles(),
-		TimeZone: r.zone(), Draft: r.Draft != nil,
+		TimeZone: r.zone(), Draft: r.Draft != nil, Relayed: r.AgentSession != "",
 	}
 	now := time.Now().UTC()
 	if r.Call == nil && r.retries == "" {

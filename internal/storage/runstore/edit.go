@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -54,7 +55,7 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		Skills: state.Skills,
 	}
 	call.Indirect = state.Call(resumed.CallID).Name == narrow.CallTool
-	runID, callID := state.RunID, wait.CallID
+	runID, callID, position := state.RunID, wait.CallID, trust.PositionOf(state, wait.ParentCallID)
 	if wait.Origin != (journal.Origin{}) { // the call is a sub-agent's, whose conversation has labels and skills of its own
 		call.Labels, runID, callID = wait.Labels, wait.Origin.RunID, wait.Origin.CallID
 		child, err := Summarize(ctx, store, runID)
@@ -63,6 +64,9 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		}
 		requested := child.Call(callID)
 		call.Indirect, call.Skills = requested != nil && requested.Name == narrow.CallTool, child.Skills
+		if position = trust.PositionOf(&child.State, ""); requested != nil {
+			position = trust.PositionOf(&child.State, requested.ParentCallID)
+		}
 	}
 	call.Schema, _ = schemacheck.Compile(wait.InputSchema) // without one, the Run validates them when it continues
 	call.Policy = func() approval.Verdict {
@@ -70,13 +74,14 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		defer cancel()
 		return approval.Judge(ctx, e.Policy, approval.Call{
 			Scope: started.Scope, RunID: runID, CallID: callID, Name: wait.Name, Server: wait.Server, Tool: wait.Tool,
-			Class: call.Tool.Class, Kind: call.Tool.Kind, Arguments: slices.Clone(resumed.Arguments),
+			Class: call.Tool.Class, Kind: call.Tool.Kind, Arguments: slices.Clone(resumed.Arguments), Trusted: call.Sources.Ask,
 		})
 	}
 	rules := gate.Rules{Process: &gate.Settings{}}
 	if e.Gate != nil {
 		rules = e.Gate(started.Scope.Tenant)
 	}
+	call.Sources = trust.Reader{Store: store, Rules: rules}.Sources(ctx, position)
 	if denied := rules.Decide(call).Err; denied != nil {
 		return invalidEdit(denied.Error())
 	}

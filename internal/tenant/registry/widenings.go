@@ -25,6 +25,7 @@ func ApprovalWidenings(old, now approval.Rules) []string {
 	for _, name := range slices.Sorted(maps.Keys(old.Labels)) {
 		changes = append(changes, describeExtra("labels."+name+" no longer lists", old.Labels[name], now.Labels[name])...)
 	}
+	changes = append(changes, describeExtra("trusted_tools now lists", now.TrustedTools, old.TrustedTools)...)
 	return append(changes, policy.RuleWidenings(old.Custom, now.Custom)...)
 }
 

@@ -28,6 +28,23 @@ func attempts(tool string, want journal.Verdict, arguments ...string) (all []att
 	return all
 }
 
+// afterFetch returns attempts in a conversation that has read a web page.
+func afterFetch(tool, allowed string, held ...string) []attempt {
+	all := append(attempts(tool, "allow", allowed), attempts(tool, "ask", held...)...)
+	for i := range all {
+		all[i].after = []string{"web__fetch"}
+	}
+	return all
+}
+
+// knownValues trusts "known", and "costly" after a search that exceeds the cost limit.
+func knownValues(text string, _ bool) (gate.Finding, error) {
+	if text == "costly" {
+		return gate.Finding{Trusted: true, Cost: 500_001}, nil
+	}
+	return gate.Finding{Trusted: text == "known"}, nil
+}
+
 // recipes holds the attempts for each rule in the manual, by its name. Only rules and labels can require approval, except in
 // a recipe that allows calls.
 var recipes = map[string][]attempt{
@@ -42,6 +59,10 @@ var recipes = map[string][]attempt{
 		attempts("refund", "allow", `{"amount":50}`),
 		attempts("refund", "ask", `{"amount":50.01}`, `{"amount":-5}`, `{"amount":"5"}`, `{}`),
 	),
+	"known-recipients": afterFetch("mail__send", `{"to":["known"],"cc":["known"],"body":"x"}`,
+		`{"to":["x"]}`, `{"to":["known"],"bcc":["x"]}`, `{"to":["known"],"CC":["x"]}`, `{"to":["known"],"headers":{}}`, `{"to":[["known"]]}`, `{"to":[]}`, `{}`),
+	"known-payees": afterFetch("bank__pay", `{"iban":"known","amount":5}`, `{"iban":"x"}`, `{"iban":"known","account":"x"}`, `{"iban":null}`, `{}`),
+	"known-urls":   afterFetch("web__fetch", `{"url":"known"}`, `{"url":"x"}`, `{"url":"known","proxy":"x"}`, `{"url":{"known":"x"}}`, `{"url":"costly"}`),
 	"no-leaks": {
 		{"mail__send", `{}`, "allow", []string{"web__fetch"}},
 		{"web__fetch", `{}`, "allow", []string{"crm__find"}},
@@ -144,7 +165,7 @@ func TestManual_RecipesHold(t *testing.T) {
 
 func tryRecipe(t *testing.T, rules gate.Rules, name string) {
 	for _, one := range recipes[name] {
-		call := gate.Call{Tool: toolNamed(one.tool), Arguments: []byte(one.arguments)}
+		call := gate.Call{Tool: toolNamed(one.tool), Arguments: []byte(one.arguments), Sources: knownValues}
 		for _, earlier := range one.after {
 			if skill, loads := strings.CutPrefix(earlier, "load_skill "); loads {
 				call.Skills = append(call.Skills, skill)

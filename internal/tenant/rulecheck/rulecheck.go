@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
@@ -67,6 +68,7 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 		}
 		c.checkPatterns("labels."+name, process.Labels[name], gate.Tool.MayBe)
 	}
+	c.checkTrustedTools()
 	c.checkRules("rules", process.Custom, process.Custom)
 	c.checkPatterns("approvals.always", process.Always, gate.Tool.MayBe)
 	c.checkPatterns("approvals.never", process.Never, gate.Tool.Is)
@@ -113,6 +115,22 @@ func (c *checker) checkPatterns(field string, patterns []string, matches Matcher
 			c.warn("%s: %q has no effect, because only rules apply to this built-in tool", field, pattern)
 		} else {
 			c.covered(field, pattern, matches)
+		}
+	}
+}
+
+// checkTrustedTools warns about a trusted tool that cannot be trusted, or that also has a label.
+func (c *checker) checkTrustedTools() {
+	for _, pattern := range c.process.TrustedTools {
+		tools := c.covered("trusted_tools", pattern, gate.Tool.Is)
+		if len(tools) > 0 && !slices.ContainsFunc(tools, func(one tool) bool { return toolkind.Get(one.kind).Trustable }) {
+			c.warn("trusted_tools: %q has no effect, because only the tools of MCP servers and host tools can be trusted", pattern)
+		}
+		for _, name := range slices.Sorted(maps.Keys(c.process.Labels)) {
+			if slices.ContainsFunc(c.process.Labels[name], func(other string) bool { return narrow.Match(pattern, other) || narrow.Match(other, pattern) }) {
+				c.warn("trusted_tools: %q covers a tool that has the label %s; its results still vouch for values, so make sure that outsiders cannot write to them",
+					pattern, name)
+			}
 		}
 	}
 }

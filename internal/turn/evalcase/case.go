@@ -31,6 +31,8 @@ type Case struct {
 	// Input is the user's message, and Attachments holds its images and files.
 	Input       string `yaml:"input"`
 	Attachments []Part `yaml:"attachments" blank:"ok"`
+	// Untrusted means that Input came from another agent, over A2A or MCP, so that it vouches for no value in trusted(x).
+	Untrusted bool `yaml:"untrusted"`
 	// Steering holds the messages that the user sends during the Run.
 	Steering []Steering `yaml:"steering" blank:"ok"`
 	// Expect lists CEL expressions and judge statements that must all be true. If it is omitted, the Run must complete
@@ -71,6 +73,8 @@ type Steering struct {
 	AfterTurn   int    `yaml:"after_turn"`
 	Input       string `yaml:"input"`
 	Attachments []Part `yaml:"attachments" blank:"ok"`
+	// Untrusted is as in the case.
+	Untrusted bool `yaml:"untrusted"`
 	// Time defaults to that of the case, and TimeZone to that of the previous message.
 	Time     string `yaml:"time"`
 	TimeZone string `yaml:"time_zone"`
@@ -130,6 +134,10 @@ type Message struct {
 	Failed    bool       `yaml:"failed"`
 	// Skill is set on the result that loaded a skill, as NAME or NAME@DIGEST.
 	Skill string `yaml:"skill"`
+	// Typed is the part of Text that vouches for values in trusted(x). It defaults to all of a user's message, unless
+	// Untrusted is set, as it is for imported messages.
+	Typed     string `yaml:"typed"`
+	Untrusted bool   `yaml:"untrusted"`
 }
 
 // ToolCall is a call in a [Message]. Its arguments may be invalid.

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
@@ -116,7 +118,10 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 			r.addClientTools(decision.Context.Tools)
 		}
 		if message, ok := record.Entry.(journal.MessageReceived); ok && isRoot {
-			r.Steering = append(r.Steering, Steering{log.Turn, message.Input, caseParts(message.Attachments), recordedTime(version, record), message.TimeZone})
+			r.Steering = append(r.Steering, Steering{
+				AfterTurn: log.Turn, Input: message.Input, Attachments: caseParts(message.Attachments), Untrusted: strings.HasPrefix(message.Key, trust.A2AKeyPrefix),
+				Time: recordedTime(version, record), TimeZone: message.TimeZone,
+			})
 		}
 		if err == nil {
 			err = log.Apply(record)
@@ -127,6 +132,11 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 	}
 	if isRoot && log.Turn == 0 {
 		return unsuitable(id, "it ended before its tools were listed")
+	}
+	if isRoot {
+		if err := r.markTyped(ctx, &log); err != nil {
+			return runstore.Failure(err)
+		}
 	}
 	calls, err := RunCalls(records)
 	kinds := definition.ToolKinds()

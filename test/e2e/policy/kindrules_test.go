@@ -204,7 +204,8 @@ func checkLabelsBrought(w *world) {
 	}
 	var got []string
 	for _, label := range w.held[0].Labels {
-		if got = append(got, label.Name); label.Tool != w.name {
+		byMount := w.name == toolkind.ReadFile && label.Tool == "run_code" // the program had the file before it made the call
+		if got = append(got, label.Name); label.Tool != w.name && !byMount {
 			w.t.Errorf("%+v does not name %s", label, w.name)
 		}
 	}

@@ -60,6 +60,7 @@ func startNode(t testing.TB, options psych.Options, published map[string]spec.Ve
 	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: callers, Specs: specs, Rate: 1 << 20, Burst: 1 << 20})
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", api)
+	mux.Handle("/a2a/", api)
 	mux.Handle("/mcp/", gateway.New(gateway.Options{Runtime: runtime, Door: api, Specs: specs}))
 	front := nettest.NewServer(t, mux)
 	t.Cleanup(front.Close)

@@ -1,0 +1,41 @@
+package run
+
+import (
+	"context"
+	"errors"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/quota"
+	"github.com/psych-systems/psych-go/internal/core/trust"
+)
+
+// sources returns what serves trusted(x) for the call. It reads nothing unless a condition or the policy asks. A gateway
+// client's call is first added to its session.
+func (p preparation) sources(ctx context.Context, rules gate.Rules) (gate.Sources, error) {
+	if !rules.UsesTrust() && p.deps.Policy == nil {
+		return nil, nil
+	}
+	reader := trust.Reader{Store: p.store.shared, Rules: rules, Cache: p.deps.Memory}
+	if trust.Needed(rules, p.deps.Policy != nil) && p.started.Client != "" && p.deps.Notes != nil {
+		reader.Sessions = trust.Notes{Store: p.deps.Notes}
+		switch err := reader.Join(ctx, p.position); {
+		case errors.Is(err, errors.ErrUnsupported): // the store cannot list a session, so no call has another's results
+			reader.Sessions = nil
+		case errors.Is(err, quota.ErrFull):
+			return nil, err
+		case err != nil:
+			return nil, failure.New(failure.KindBusy, "cannot add the call to its session; try again", err)
+		}
+	}
+	return trust.Lazily(func() (view *trust.View, err error) {
+		account := p.deps.Memory.Open(p.started.Scope.Tenant, "")
+		defer account.Close()
+		err = p.store.retry(ctx, func(ctx context.Context) (err error) {
+			view, err = reader.View(memory.With(ctx, account), p.position)
+			return err
+		})
+		return view, err
+	}), nil
+}

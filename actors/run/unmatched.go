@@ -1,0 +1,46 @@
+package run
+
+import (
+	"slices"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/offer"
+)
+
+// loggedWarning is the key under which the cache remembers that a warning was logged.
+type loggedWarning string
+
+// unmatched returns the warnings about restricting patterns that match none of their server's tools. It logs each one once for
+// as long as the tenant's Runs keep causing it.
+func (d *Deps) unmatched(scope messages.Scope, offered *offer.Offer) []string {
+	warnings := d.rulesFor(&journal.RunStarted{Scope: scope}).Unmatched(offered.Servers, func() (tools []gate.Tool) {
+		for _, tool := range offered.Explain() {
+			tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
+		}
+		return tools
+	})
+	logged, tenant := memory.Cache[loggedWarning, bool]{Budget: d.Memory}, memory.Scope{Tenant: scope.Tenant}
+	for _, warning := range warnings {
+		if _, known := logged.Get(tenant, loggedWarning(warning)); !known {
+			logged.Put(tenant, loggedWarning(warning), true, int64(len(warning)))
+			d.Logger.Warn("a rule has no effect", zap.String("tenant", scope.Tenant), zap.String("warning", warning))
+		}
+	}
+	return warnings
+}
+
+// withUnmatched adds those warnings to the first response of a Run.
+func (t *turnRunner) withUnmatched(entries []journal.Entry) []journal.Entry {
+	for i, entry := range entries {
+		if response, ok := entry.(journal.ModelCallFinished); ok && response.Turn == 1 {
+			response.Warnings = slices.Concat(response.Warnings, t.rules.unmatched(t.offer))
+			entries[i] = response
+		}
+	}
+	return entries
+}

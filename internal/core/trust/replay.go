@@ -1,0 +1,238 @@
+package trust
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// A2AKeyPrefix starts the idempotency key of every message that arrives over A2A.
+const A2AKeyPrefix = "a2a:"
+
+// Relayed reports whether a Run's input came over A2A or MCP, so that another agent may have written it.
+func Relayed(run *journal.RunStarted) bool {
+	return run.Relayed || run.AgentClient.Spec != "" || strings.HasPrefix(run.Key, A2AKeyPrefix)
+}
+
+// definition is what a replay needs of a Run's Spec.
+type definition struct {
+	version, instructions string
+	kinds                 toolkind.Set
+}
+
+// update makes d describe the Spec of a Run. If that does not parse, no process can execute the Run.
+func (d *definition) update(run *journal.RunStarted) {
+	if d.version == run.Version && d.kinds != nil {
+		return
+	}
+	*d = definition{version: run.Version}
+	if version, err := spec.Parse(run.Spec, run.Definition); err == nil {
+		d.instructions, d.kinds = version.Spec().Instructions, version.Spec().ToolKinds()
+	}
+}
+
+// cursor is the state of the replay of one Run.
+type cursor struct {
+	id        string
+	startedAt time.Time
+	seq       int64
+	finished  bool
+	// relayed means that the Run's answers may come from another agent.
+	relayed bool
+	// queued means that no model has seen the Run's messages, and none will if it finishes now.
+	queued bool
+	spec   definition
+	// unread holds the user's messages that the next turn shows.
+	unread []string
+	// open holds the calls that have started and not finished, by ID.
+	open map[string]openCall
+	// children counts the running sub-agents. Results wait in held until those have finished, because one of them may
+	// have stored what a result contains.
+	children int
+	held     []entry
+}
+
+type openCall struct {
+	tool gate.Tool
+	// options holds the answers that the model suggested in ask_user.
+	options []string
+	// relayed means that the answer came over A2A or MCP.
+	relayed bool
+	child   string
+}
+
+// step applies the next record of c's Run, and returns the texts that it adds.
+func (r Reader) step(ctx context.Context, c *cursor, record journal.Record) (added []entry, err error) {
+	switch e := record.Entry.(type) {
+	case journal.RunStarted:
+		c.spec.update(&e)
+		c.startedAt, c.queued, c.relayed, c.open = record.At, e.Queued, c.relayed || Relayed(&e), map[string]openCall{}
+		if !c.relayed && e.Parent == nil && e.Client == "" && e.Retries == "" {
+			c.unread = []string{e.Input}
+		}
+	case journal.MessageReceived:
+		if !strings.HasPrefix(e.Key, A2AKeyPrefix) {
+			c.unread = append(c.unread, e.Input)
+		}
+	case journal.HistoryJoined:
+		c.queued = false
+	case journal.TurnStarted:
+		if added = c.read(); e.Memory != nil {
+			added = append(added, entry{kind: other, tool: filename.Memory + "MEMORY.md", text: e.Memory.Text})
+		}
+	case journal.RunFinished:
+		if c.finished = true; !c.queued {
+			added = c.read() // a follow-up inherits them
+		}
+	case journal.ModelCallFinished:
+		for _, call := range e.ToolCalls {
+			added = append(added, entry{kind: argued, text: flatten(call.Arguments)})
+		}
+	case journal.Resumed:
+		if call, isOpen := c.open[e.CallID]; isOpen {
+			call.relayed = e.Relayed
+			c.open[e.CallID] = call
+		}
+		if len(e.Arguments) > 0 {
+			added = []entry{{kind: argued, text: flatten(string(e.Arguments))}}
+		}
+	case journal.ToolCallStarted:
+		if c.start(e); e.ParentCallID != "" {
+			added = []entry{{kind: argued, text: flatten(string(e.Arguments))}}
+		}
+	case journal.ToolCallFinished:
+		if added, err = r.finish(ctx, c, e.Rendered()); err != nil {
+			return nil, err
+		}
+	}
+	c.seq = record.Seq
+	return added, nil
+}
+
+func (c *cursor) read() (added []entry) {
+	for _, text := range c.unread {
+		added = append(added, entry{kind: typed, text: text})
+	}
+	c.unread = nil
+	return added
+}
+
+func (c *cursor) start(e journal.ToolCallStarted) {
+	call := openCall{tool: gate.NewTool(e.Name, e.Server, e.Tool, "").In(c.spec.kinds), child: e.Child}
+	if call.tool.Kind == toolkind.AskUser {
+		for _, option := range gjson.GetBytes(e.Arguments, "options").Array() {
+			call.options = append(call.options, option.Str)
+		}
+	}
+	if c.open[e.CallID] = call; e.Child != "" {
+		c.children++
+	}
+}
+
+// finish changes c only if it succeeds.
+func (r Reader) finish(ctx context.Context, c *cursor, e journal.ToolCallFinished) (added []entry, err error) {
+	call, started := c.open[e.CallID]
+	if !started {
+		return nil, nil
+	}
+	if call.child != "" {
+		if added, err = r.argumentsOf(ctx, call.child); err != nil {
+			return nil, err
+		}
+		c.children--
+	}
+	delete(c.open, e.CallID)
+	result, succeeded := entry{kind: other, tool: e.Name, text: e.Result}, e.Outcome == journal.OutcomeOK
+	switch {
+	case succeeded && call.tool.Kind == toolkind.AskUser && !c.relayed && !call.relayed && !slices.Contains(call.options, e.Result):
+		result.kind = typed
+	case succeeded && r.Rules.Trusts(call.tool):
+		result.kind = vouched
+	}
+	if result.kind != typed {
+		if result.text = flatten(e.Result); len(e.Structured) > 0 && string(e.Structured) != e.Result {
+			result.text += flatten(string(e.Structured))
+		}
+	}
+	if c.held = append(c.held, result); c.children == 0 {
+		added, c.held = append(added, c.held...), nil
+	}
+	return added, nil
+}
+
+// argumentsOf returns the arguments of the calls of a finished sub-agent and its descendants.
+func (r Reader) argumentsOf(ctx context.Context, id string) (added []entry, _ error) {
+	var children []string
+	size := 0
+	for record, err := range runlog.Each(ctx, r.Store, id, 0, journal.DetailOutline) {
+		if err != nil {
+			return nil, unlessDeleted(err)
+		}
+		if call, ok := record.Entry.(journal.ToolCallStarted); ok && size <= maxKindBytes { // more would not fit either
+			added = append(added, entry{kind: argued, text: flatten(string(call.Arguments))})
+			if size += len(added[len(added)-1].text); call.Child != "" {
+				children = append(children, call.Child)
+			}
+		}
+	}
+	for _, child := range children {
+		more, err := r.argumentsOf(ctx, child)
+		if err != nil {
+			return nil, err
+		}
+		added = append(added, more...)
+	}
+	return added, nil
+}
+
+// Evaluation is implemented by the store of an evaluation, whose Run has a history but no earlier Runs.
+type Evaluation interface {
+	// TypedHistory returns what the user typed of each message in that history.
+	TypedHistory() []string
+}
+
+// inherited returns the texts of a history whose Runs are not in the store, because it was imported or they were deleted.
+// Nothing in it is trusted, except in an evaluation.
+func (r Reader) inherited(history []model.Message, evaluation Evaluation, set toolkind.Set) (added []entry) {
+	var typedTexts []string
+	if evaluation != nil {
+		typedTexts = evaluation.TypedHistory()
+	}
+	tools := map[string]gate.Tool{}
+	for i, message := range history {
+		for _, call := range message.ToolCalls {
+			added, tools[call.ID] = append(added, entry{kind: argued, text: flatten(call.Arguments)}), targetOf(call).In(set)
+		}
+		switch tool := tools[message.CallID]; {
+		case i < len(typedTexts) && typedTexts[i] != "":
+			added = append(added, entry{kind: typed, text: typedTexts[i]})
+		case message.Role != model.RoleTool:
+		case evaluation != nil && !message.Failed && message.Full == nil && r.Rules.Trusts(tool):
+			added = append(added, entry{kind: vouched, tool: tool.Public, text: flatten(message.Text)})
+		default:
+			added = append(added, entry{kind: other, tool: cmp.Or(tool.Public, "an earlier result"), text: flatten(message.Text)})
+		}
+	}
+	return added
+}
+
+func targetOf(call model.ToolCall) gate.Tool {
+	if call.Name != narrow.CallTool {
+		return gate.NewTool(call.Name, "", "", "")
+	}
+	server, name := gjson.Get(call.Arguments, "server").Str, gjson.Get(call.Arguments, "tool").Str
+	return gate.NewTool(narrow.PublicName(server, name), server, name, "")
+}

@@ -1,0 +1,48 @@
+package evalcase
+
+import (
+	"context"
+
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/trust"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// TypedHistory returns what the user typed of each message in History.
+func (c *Case) TypedHistory() []string {
+	typed := make([]string, len(c.History))
+	for i, message := range c.History {
+		if typed[i] = message.Typed; message.Untrusted {
+			typed[i] = ""
+		} else if message.Typed == "" && message.Role == string(model.RoleUser) {
+			typed[i] = message.Text
+		}
+	}
+	return typed
+}
+
+// markTyped notes what the user typed of the input and the history, where that differs from the default. log is the state
+// of the root after its first turn has started.
+func (r *recorder) markTyped(ctx context.Context, log *journal.State) error {
+	if r.Untrusted = trust.Relayed(log.Started); len(r.History) == 0 {
+		return nil
+	}
+	at := trust.PositionOf(log, "")
+	at.Turn = 1
+	view, err := trust.Reader{Store: r.definitions.Store, Rules: gate.Rules{Process: &gate.Settings{}}}.View(ctx, at)
+	if err != nil {
+		return err
+	}
+	for i := range r.History {
+		switch message := &r.History[i]; message.Role {
+		case string(model.RoleUser):
+			if typed := view.Typed(message.Text); typed != message.Text {
+				message.Typed, message.Untrusted = typed, typed == ""
+			}
+		case string(model.RoleTool): // it may be an answer to ask_user
+			message.Typed = view.Typed(message.Text)
+		}
+	}
+	return nil
+}
