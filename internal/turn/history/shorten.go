@@ -108,6 +108,9 @@ func withFileStarts(message model.Message) model.Message {
 		if part := &message.Parts[j]; part.Type != model.PartText && len(lines) > 0 {
 			if isLargeFile(*part) && strings.HasPrefix(lines[0], savedPrefix) {
 				part.StoredBytes = savedStart
+				if content.IsOffice(part.MediaType) { // a page of text may take 40 KiB, and should not be cut for that
+					part.StoredBytes = excerpt.MaxWhole
+				}
 			}
 			lines = lines[1:]
 		}

@@ -48,6 +48,9 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 	if l.OnlyReads == nil || !l.OnlyReads(request.Endpoint) {
 		request.Messages = slices.Clone(request.Messages)
 	}
+	if err := l.readOfficeFiles(ctx, request, warnings); err != nil {
+		return err
+	}
 	stored, text, media := plan(request, warnings)
 	account := memory.From(ctx)
 	account.Reset()
@@ -68,7 +71,7 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 			}
 		}
 		if excess := len(part.Data) - part.StoredBytes; excess > 0 {
-			if replaceWithStart(part) {
+			if replaceWithStart(part, warnings) {
 				continue
 			}
 			if err := account.Charge(ctx, int64(excess)*mediaCopies); err != nil {
@@ -82,11 +85,13 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 
 // replaceWithStart replaces a text file with its first StoredBytes bytes, which is how a history shortens a file. It
 // reports whether the file is text.
-func replaceWithStart(part *model.Part) bool {
-	text, ok := content.Decode(part.MediaType, part.Data)
-	if ok {
+func replaceWithStart(part *model.Part, warnings *content.Warnings) bool {
+	decoded, ok := content.Read(part.MediaType, part.Data)
+	if text := decoded.UTF8; ok {
+		warnings.AddGuess(*part, decoded)
 		start := bytes.ToValidUTF8(text[:min(len(text), part.StoredBytes)], nil)
-		*part = model.Part{Type: model.PartText, Text: fmt.Sprintf("File %q:\n%s\n[truncated: the first %d of %d bytes]", cmp.Or(part.Name, part.MediaType), start, len(start), len(text))}
+		*part = model.Part{Type: model.PartText, Text: fmt.Sprintf("File %q:\n%s\n[truncated: the first %d of %d bytes]%s",
+			cmp.Or(part.Name, part.MediaType), start, len(start), len(text), content.GuessNote(decoded))}
 	}
 	return ok
 }
