@@ -3,14 +3,18 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -19,6 +23,8 @@ type target struct {
 	version spec.Version
 	// draft is nil if the Version is published.
 	draft admission.AuditDraft
+	// owner is the tenant for which an operator tries the draft, and otherwise "".
+	owner string
 }
 
 // startDraft sends a message to a Spec that the caller could publish, without publishing it.
@@ -36,6 +42,7 @@ func (a *API) startDraft(r request) (response, error) {
 		Definition   json.RawMessage   `json:"definition"`
 		Conversation string            `json:"conversation"`
 		Mode         conversation.Mode `json:"mode"`
+		Grants       []string          `json:"grants"`
 	}
 	if err := r.readUpTo(&body, maxInputBody); err != nil {
 		return response{}, err
@@ -44,8 +51,15 @@ func (a *API) startDraft(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	if _, err := body.request(r, target{version: version}); err != nil { // a bad message must not store skills
+	draft := agentrun.Draft{Version: version, Owner: r.managedTenant()}
+	to := r.draftTarget(client, draft)
+	if _, err := body.request(r, to); err != nil { // a bad message must not store skills
 		return response{}, err
+	}
+	if draft.Owner != admin.Platform {
+		if err := a.service(r).CheckGrants(version, body.Grants); err != nil {
+			return response{}, err
+		}
 	}
 	if body.Conversation != "" {
 		newest, err := a.findOwnConversation(r, body.Conversation)
@@ -53,6 +67,9 @@ func (a *API) startDraft(r request) (response, error) {
 			return response{}, err
 		}
 		body.Conversation = newest.Conversation
+		if err := a.checkDraftConversation(r, body.Conversation, draft, body.Grants); err != nil {
+			return response{}, err
+		}
 	} else if body.Mode != "" {
 		return response{}, invalid("mode needs a conversation")
 	}
@@ -60,9 +77,9 @@ func (a *API) startDraft(r request) (response, error) {
 		return response{}, err
 	}
 	if body.Conversation == "" {
-		return a.admit(r, draftOf(client, version), body.userInput, "")
+		return a.admit(r, to, body.userInput, "")
 	}
-	return a.deliver(r, draftOf(client, version), body.userInput, conversation.Message{Conversation: body.Conversation, Mode: body.Mode})
+	return a.deliver(r, to, body.userInput, conversation.Message{Conversation: body.Conversation, Mode: body.Mode})
 }
 
 // parseDraft parses a definition that is a JSON object, or a string of YAML.
@@ -82,8 +99,54 @@ func (r request) parseDraft(definition json.RawMessage) (spec.Version, error) {
 	return r.parseNamedSpec(body, skills)
 }
 
-func draftOf(client admin.Client, version spec.Version) target {
-	return target{version, func(ctx context.Context, runID string) error { return client.RecordDraft(ctx, version, runID) }}
+func (r request) draftTarget(client admin.Client, draft agentrun.Draft) target {
+	to := target{version: draft.Version, draft: func(ctx context.Context, runID string) error { return client.RecordDraft(ctx, draft.Version, runID) }}
+	if r.caller.Is(access.Operator) {
+		to.owner = draft.Owner
+	}
+	return to
+}
+
+// label returns a message's metadata, with the owner of an operator's draft.
+func (t target) label(metadata map[string]string) (map[string]string, error) {
+	if _, reserved := metadata[runstore.DraftOwnerLabel]; reserved && t.draft != nil {
+		return nil, invalid("the metadata key %s is reserved", runstore.DraftOwnerLabel)
+	} else if t.owner == "" {
+		return metadata, nil
+	}
+	labelled := map[string]string{runstore.DraftOwnerLabel: t.owner}
+	maps.Copy(labelled, metadata)
+	return labelled, nil
+}
+
+// checkDraftConversation authorizes a message that brings a draft to a conversation. The message may reach any
+// unfinished Run, which keeps its own definition, so the caller must be able to publish those too.
+func (a *API) checkDraftConversation(r request, id string, draft agentrun.Draft, grants []string) error {
+	own := r.caller.Scope
+	runs, err := a.Runtime.Runs().Search(r.Context(), journal.Filter{
+		Query: journal.Query{Tenant: own.Tenant, Principal: own.Principal, Limit: 2 * runstore.MaxQueued}, Conversation: id, Kind: journal.KindAgent,
+	})
+	if err != nil {
+		return err
+	}
+	checked := map[string]bool{draft.Version.Hash(): true}
+	for _, run := range runs {
+		if owner := run.Metadata[runstore.DraftOwnerLabel]; run.Draft && owner != "" && owner != draft.Owner {
+			return forbidden(fmt.Sprintf("the conversation tries a draft for the tenant %q, not for %q; start a new conversation", owner, draft.Owner))
+		}
+		if run.Status.Ended() || checked[run.Version] {
+			continue
+		}
+		checked[run.Version] = true
+		started, err := runstore.Start(r.Context(), a.Runtime.Runs().Store(), run.RunID)
+		if started != nil && started.Draft {
+			_, err = a.service(r).AuthorizeDraft(r.Context(), a.admin(r), started, grants)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // continued returns the target of a message that continues one of the caller's Runs: the published Version of its Spec,
@@ -107,12 +170,12 @@ func (a *API) ownDraft(r request, runID string) (target, error) {
 	if started == nil || !started.Draft || started.Scope != r.caller.Scope || started.Parent != nil {
 		return target{}, err
 	}
-	version, err := spec.Parse("the Spec of run "+runID, started.Definition)
-	if err != nil {
-		return target{}, err
-	}
 	client := a.admin(r)
-	return draftOf(client, version), client.CheckDraft(r.Context(), r.defaultTenant(), version)
+	draft, err := a.service(r).AuthorizeDraft(r.Context(), client, started, nil)
+	if err == nil && started.Conversation != "" {
+		err = a.checkDraftConversation(r, started.Conversation, draft, nil)
+	}
+	return r.draftTarget(client, draft), err
 }
 
 func readSpecReach(c admin.Client, r request) (response, error) {

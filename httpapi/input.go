@@ -39,9 +39,13 @@ func (u userInput) request(r request, to target) (admission.Request, error) {
 	if err != nil {
 		return admission.Request{}, err
 	}
+	metadata, err := to.label(u.Metadata)
+	if err != nil {
+		return admission.Request{}, err
+	}
 	attachments, err := u.validate()
 	return admission.Request{
-		Input: u.Input, Attachments: attachments, Metadata: u.Metadata, Instructions: u.Instructions, Imported: imported,
+		Input: u.Input, Attachments: attachments, Metadata: metadata, Instructions: u.Instructions, Imported: imported,
 		TimeZone: u.TimeZone, Key: r.Header.Get("Idempotency-Key"), Draft: to.draft,
 	}, err
 }

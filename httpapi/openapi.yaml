@@ -1203,6 +1203,7 @@ paths:
               properties:
                 definition: {type: [object, string], additionalProperties: true, description: "The Spec, as an object or as a string of YAML"}
                 conversation: {type: string, description: "One of the caller's conversations with a draft, which this definition continues"}
+                grants: {type: array, items: {type: string}, description: "The URLs of the OAuth servers at which a tenant's draft may use an operator's own grant"}
                 mode: {enum: [queue, steer, interrupt], description: As for a message to a conversation. A steered Run keeps its own definition}
       responses:
         "200": {$ref: "#/components/responses/Awaited"}

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -76,6 +78,10 @@ func (c Client) CheckDraft(ctx context.Context, tenant string, version spec.Vers
 	}
 	if err == nil && c.isForeign(tenant) {
 		err = checkTree(version.Spec(), c.checkForeignSecrets)
+	}
+	if err == nil && version.HasSkills() { // the day makes the note outlast each use
+		name := inventory.DraftSkills.Name(version.Hash(), time.Now().UTC().Format(time.DateOnly))
+		err = c.data.Features.Notes.PutNote(ctx, c.caller.Scope, name, []byte(version.Hash()), inventory.DraftSkills.Lifetime)
 	}
 	if err != nil || len(markers) == 0 {
 		return err

@@ -1,7 +1,7 @@
 // The chat beside a draft. Each message sends the definition as it is then.
-import { getRun } from "../api.js";
+import { getRun, messageOf } from "../api.js";
 import { refresh, useQuery } from "../hooks.js";
-import { Fragment, h, useEffect } from "../lib/preact.js";
+import { Fragment, h, useEffect, useState } from "../lib/preact.js";
 import { runLink } from "../router.js";
 import { branchesOf, loadConversation } from "../run/branches.js";
 import { Composer } from "../run/composer.js";
@@ -22,6 +22,13 @@ export function DraftChat({ route, definition, caller, conversation, setConversa
     (all) => (all.every(isFinished) ? 0 : 2000));
   const [runs = []] = branchesOf(data ?? []);
   const current = runs.find((run) => !isFinished(run)) ?? runs.at(-1);
+  // An operator confirms each URL at which a tenant's draft may use the operator's own grant.
+  const [consent, setConsent] = useState({ urls: /** @type {string[]} */ ([]), given: false });
+  /** @param {unknown} failure */
+  function askForGrants(failure) {
+    const listed = /^this draft would act with your own OAuth grants.*?"grants": (\[.*\])$/.exec(messageOf(failure));
+    if (listed) setConsent({ urls: JSON.parse(listed[1]), given: false });
+  }
   const aside = conversation && h("button", { type: "button", class: "small", onClick: () => setConversation() }, "New chat");
   return h(Panel, { title: "Chat", aside },
     errorBox(error),
@@ -31,9 +38,12 @@ export function DraftChat({ route, definition, caller, conversation, setConversa
         i > 0 && run.version !== runs[i - 1].version && h("p", { class: "divider" }, "Edited, now ", code(run.version.slice(0, 12))),
         run === current ? h(LiveMessages, { listed: run, caller }) : otherRun(run, false))))),
     h("div", { class: "padded composer" }, h(Composer, {
-      route, label: "Message", action: "Send", busy: !runs.every(isFinished), fields: { definition, conversation },
+      route, label: "Message", action: "Send", busy: !runs.every(isFinished), failed: askForGrants,
+      fields: { definition, conversation, grants: consent.given ? consent.urls : undefined },
       sent: (run) => setConversation(conversation ?? run.run_id),
-    })));
+    }, consent.urls.length > 0 && h("label", null,
+      h("input", { type: "checkbox", checked: consent.given, onChange: () => setConsent({ ...consent, given: !consent.given }) }),
+      " Let this draft use my OAuth grants for ", consent.urls.map((url) => [code(url), " "])))));
 }
 
 /**

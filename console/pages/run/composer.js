@@ -27,11 +27,12 @@ const modes = [
  * Posts a message, and opens its Run unless an earlier one continues. Repeating a failed request reuses its
  * idempotency key, so a lost response cannot deliver the message twice.
  * @param {{
- *   route: string, label: string, action: string, busy?: boolean, fields?: object, sent?: (run: Run) => void, children?: Children,
+ *   route: string, label: string, action: string, busy?: boolean, fields?: object, sent?: (run: Run) => void,
+ *   failed?: (error: unknown) => void, children?: Children,
  * }} props If busy is true, the conversation has an unfinished Run, and the user chooses what the message does to it.
- *   fields are added to the request. sent is called instead of opening the Run.
+ *   fields are added to the request. sent is called instead of opening the Run. failed also gets an error that is shown.
  */
-export function Composer({ route, label, action, busy, fields, sent, children }) {
+export function Composer({ route, label, action, busy, fields, sent, failed, children }) {
   const last = useRef({ body: "", key: "" });
   /** @type {import("../ui/controls.js").Submit} */
   async function submit({ spec, input, mode }, data, form) {
@@ -40,7 +41,10 @@ export function Composer({ route, label, action, busy, fields, sent, children })
     const body = JSON.stringify(message);
     if (body !== last.current.body) last.current = { body, key: "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-") };
     /** @type {Run} */
-    const run = await post(route, { ...message, mode }, { "Idempotency-Key": last.current.key });
+    const run = await post(route, { ...message, mode }, { "Idempotency-Key": last.current.key }).catch((error) => {
+      failed?.(error);
+      throw error;
+    });
     form.reset();
     if (!sent && (!mode || mode === "interrupt")) return location.assign(runLink(run.run_id));
     last.current = { body: "", key: "" };

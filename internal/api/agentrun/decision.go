@@ -98,6 +98,9 @@ func (s Service) Decide(ctx context.Context, id string, owner messages.Scope, de
 	if err := s.Check(owner, decisions...); err != nil {
 		return err
 	}
+	if err := s.checkDecider(ctx, id, owner, decisions); err != nil {
+		return err
+	}
 	return s.recorder().Record(ctx, id, decisions...)
 }
 

@@ -16,14 +16,14 @@ import (
 const NotShown = "Your reply was not applied, because the request that it answers has ended. The run now waits for another one."
 
 func shownName(wait Wait) string {
-	return inventory.ChatDelivered.Name(wait.runID, strconv.FormatInt(wait.Seq, 10))
+	return inventory.ShownWait.Name(wait.runID, strconv.FormatInt(wait.Seq, 10))
 }
 
 // Show records that the response to this request describes a wait as the one that a plain reply decides. It ignores errors,
 // because the reply is then rejected, and the wait is shown again.
 func (s Service) Show(ctx context.Context, run *Snapshot, wait Wait) {
 	if shown, err := s.WasShown(ctx, run, wait); !shown && err == nil {
-		_ = s.Features().Notes.PutNote(ctx, s.Caller.Scope, shownName(wait), []byte{1}, inventory.ChatDelivered.Lifetime)
+		_ = s.Features().Notes.PutNote(ctx, s.Caller.Scope, shownName(wait), []byte{1}, inventory.ShownWait.Lifetime)
 	}
 }
 

@@ -40,8 +40,12 @@ var (
 	ChatPending = &Note{prefix: "chat/pending", Lifetime: 7 * day, Fallback: Memory}
 	// ChatDelivered marks such a Run once a later response has included its end.
 	ChatDelivered = &Note{prefix: "chat/delivered", Lifetime: 7 * day, Fallback: Memory}
-	// A2ADecision holds the sequence number at which an A2A decision first arrived.
+	// A2ADecision holds the sequence number at which an A2A decision first arrived, or that it was refused.
 	A2ADecision = &Note{prefix: "a2a/decision", Lifetime: 7 * day}
+	// ShownWait marks a wait that a caller has been shown over A2A or MCP.
+	ShownWait = &Note{prefix: "shown-waits", Lifetime: 7 * day, Fallback: Memory}
+	// DraftSkills holds the Version of a draft with skills that a principal has tried, so that an erasure finds them.
+	DraftSkills = &Note{prefix: "draft-skills", Lifetime: 2 * day, Fallback: Memory}
 	// ClientLabel holds a label of a gateway client.
 	ClientLabel = &Note{prefix: "labels", Lifetime: 60 * day}
 	// SessionCall holds the ID of one of a gateway session's Runs, if rules depend on the results of earlier ones.

@@ -13,6 +13,8 @@ type Internal interface {
 	SchemaVersion() int
 	// CollectGarbage deletes the documents that nothing references.
 	CollectGarbage(ctx context.Context) error
+	// ReleaseDraft deletes the skills and the definition that are held for a Version, unless a Run or a publication has it.
+	ReleaseDraft(ctx context.Context, version string) error
 	// Rebuild removes the copies of deleted data from a SQLite file, and ClearLog from its write-ahead log.
 	Rebuild(ctx context.Context) error
 	ClearLog(ctx context.Context) error
@@ -27,6 +29,9 @@ func (NoInternal) SchemaVersion() int { return 0 }
 
 // CollectGarbage does nothing.
 func (NoInternal) CollectGarbage(context.Context) error { return nil }
+
+// ReleaseDraft does nothing.
+func (NoInternal) ReleaseDraft(context.Context, string) error { return nil }
 
 // Rebuild does nothing.
 func (NoInternal) Rebuild(context.Context) error { return nil }

@@ -39,3 +39,6 @@ func CheckMetadata(metadata map[string]string) error {
 	}
 	return nil
 }
+
+// DraftOwnerLabel is the metadata key of an operator's draft that names the tenant whose Spec it tries, or "*".
+const DraftOwnerLabel = "psych.draft_owner"

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -177,6 +178,16 @@ func (s *Store) ReleaseSkills(ctx context.Context, tenant string, limit int) (in
 	if tenant == "" {
 		condition, argument = `used_at < $2 AND `+holdHasNoRun+` AND NOT `+holdInHistory, time.Now().Add(-holdLifetime).UnixMicro()
 	}
+	return s.releaseHolds(ctx, condition, argument, limit)
+}
+
+func (s internal) ReleaseDraft(ctx context.Context, version string) error {
+	_, err := s.releaseHolds(ctx, `version = $2 AND `+holdHasNoRun+` AND NOT `+holdInHistory+` AND NOT `+holdIsCurrent, version, math.MaxInt32)
+	return err
+}
+
+// releaseHolds removes a batch of the holds that meet a condition with the parameter $2, and returns their number.
+func (s *Store) releaseHolds(ctx context.Context, condition string, argument any, limit int) (int64, error) {
 	found, err := Select(ctx, s.db, Value[int], `SELECT 1 FROM psych_journal.skill_holds AS hold WHERE `+condition+` LIMIT $1`, 1, argument)
 	var removed []string
 	if len(found) > 0 {

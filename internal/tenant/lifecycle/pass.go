@@ -75,10 +75,14 @@ func (p pass) run(ctx context.Context) (empty bool, failed error) {
 		if err := p.check(ctx); err != nil {
 			return false, err
 		}
+		if step == inventory.EraseNotes && !empty {
+			continue // the notes list the drafts, whose skills are held as long as a Run is left
+		}
 		failed = cmp.Or(failed, erasers[step](p, ctx))
 		if step == inventory.EraseRuns {
 			left, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Limit: 1})
-			empty, failed = len(left) == 0, cmp.Or(failed, err)
+			noDrafts, draftsErr := p.eraseForeignDrafts(ctx)
+			empty, failed = len(left) == 0 && noDrafts, cmp.Or(failed, err, draftsErr)
 		}
 	}
 	return empty, failed
@@ -155,6 +159,9 @@ func (p pass) deleteUsage(ctx context.Context) error {
 }
 
 func (p pass) deleteNotes(ctx context.Context) error {
+	if err := p.releaseDrafts(ctx); err != nil {
+		return err
+	}
 	return p.repeat(ctx, func() (int64, error) { return p.Features.Notes.DeleteNotes(ctx, p.Scope, rowBatch) })
 }
 
