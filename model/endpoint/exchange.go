@@ -193,11 +193,7 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *tim
 		case over:
 			body.shorten(drainTimeout)
 			_, _ = io.CopyN(io.Discard, body, maxDrainBytes) // a failure only prevents connection reuse
-			failed = checkFinished(answer)
-			if failed != nil { // the server ended the stream itself, so the network is not the cause
-				failed.Cause = provider.ParseRejection(http.StatusInternalServerError, nil)
-			}
-			return failed
+			return checkEnded(answer)
 		case answer.Finished():
 			body.shorten(usageTimeout)
 		}
@@ -205,7 +201,20 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *tim
 	if !seen && media != "text/event-stream" {
 		return &Fault{Predicate: "returned neither JSON nor a stream of events"}
 	}
+	if !seen {
+		return checkEnded(answer)
+	}
 	return checkFinished(answer)
+}
+
+// checkEnded is [checkFinished] for a stream that the server has ended itself, with its last event or without any. The
+// network is not the cause, but the request may be, so the fault counts as status 500.
+func checkEnded(answer Answer) *Fault {
+	failed := checkFinished(answer)
+	if failed != nil {
+		failed.Cause = provider.ParseRejection(http.StatusInternalServerError, nil)
+	}
+	return failed
 }
 
 // checkFinished returns a fault if a response ended without a finish reason.

@@ -170,6 +170,9 @@ func (s *Transcript) compaction(entry journal.ContextCompacted) []string {
 	if entry.Old.Messages+entry.Recent.Messages > 0 {
 		text += ", tool results shortened"
 	}
+	if entry.Shortened != "" {
+		text += ", rejected messages shortened"
+	}
 	if entry.Summarized > 0 {
 		text += ", " + Plural(entry.Summarized, "message") + " summarized"
 	}

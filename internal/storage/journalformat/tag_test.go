@@ -19,6 +19,7 @@ func (inventedEntry) Type() journal.Type { return "invented" }
 func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	parts := []model.Part{{Type: model.PartText, Text: "text"}}
 	compaction := journal.Compaction{Summarized: 1, Summary: "s", Old: journal.Truncation{Bytes: 1}, Recent: journal.Truncation{Bytes: 1}}
+	shortened := journal.Compaction{Shortened: `{"1":0}`}
 	kept := journal.Compaction{Summarized: 2, KeptFrom: 1}
 	labels := []journal.Label{{Name: "n", RunID: "r", CallID: "c", Tool: "t"}}
 	fileLabels := []journal.Label{{Name: "n", File: "/files/a"}}
@@ -76,6 +77,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.Resumed{Context: &journal.ClientContext{Instructions: "i", Tools: []journal.ClientTool{{Name: "n"}}}},
 		},
 		"@5": {
+			journal.ContextCompacted{Compaction: shortened}, journal.RunStarted{Compaction: shortened}, journal.HistoryJoined{Compaction: shortened},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
 			withSpec(`{"peers":[{"invented":1}]}`), journal.RunStarted{Requires: "invented"}, journal.Suspended{Reason: "invented"},
@@ -139,7 +141,7 @@ func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 		reflect.TypeFor[model.ToolCall]():        "ID Name Arguments",
 		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite CacheWrite1h Reasoning",
 		reflect.TypeFor[model.OmittedTool]():     "Name Reason",
-		reflect.TypeFor[journal.Compaction]():    "Summarized Summary KeptFrom Old Recent",
+		reflect.TypeFor[journal.Compaction]():    "Summarized Summary KeptFrom Old Recent Shortened",
 		reflect.TypeFor[journal.Truncation]():    "Messages Bytes",
 		reflect.TypeFor[journal.Error]():         "Kind Message",
 		reflect.TypeFor[journal.Input]():         "Requests State",

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -91,4 +92,26 @@ func TestMessages_EffortNoneThinksAsLittleAsTheModelAllows(t *testing.T) {
 		return disabled(w, r, body) || between(w, r, body)
 	}).generate(t, request, 3)
 	wantJSON(t, body, "output_config", `{"effort":"low"}`)
+}
+
+func TestGenerate_StopsAfterServerErrors(t *testing.T) {
+	for name, test := range map[string]struct {
+		status   int
+		body     string
+		requests int
+	}{
+		"500": {500, "oops", 2}, "no events": {200, "", 2}, "only the end": {200, "data: [DONE]\n\n", 2},
+		"overload": {500, "overloaded", 1}, "503": {503, "oops", 1}, "cut stream": {200, "data: {}\n\n", 1},
+	} {
+		s := serve(t, chat, func(w http.ResponseWriter, _ *http.Request, _ string) bool {
+			w.WriteHeader(test.status)
+			fmt.Fprint(w, test.body)
+			return true
+		})
+		request := conversation()
+		request.Attempts, request.ServerErrors = 1, 2
+		if _, err := s.Generate(t.Context(), request, nil); err == nil || len(s.received()) != test.requests {
+			t.Errorf("%s: %d requests, error %v", name, len(s.received()), err)
+		}
+	}
 }
