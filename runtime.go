@@ -408,7 +408,7 @@ func (r *Runtime) deliverWebhooks(ctx context.Context) (stop func()) {
 	if !r.features.Has.Outbox {
 		return func() {} // admission rejects the Runs that would need it
 	}
-	d := &webhook.Dispatcher{Outbox: r.features.Outbox, Webhooks: r.planes.Webhooks, Client: r.egress.Client, Secrets: r.admin.Secrets, Logger: r.options.Logger}
+	d := &webhook.Dispatcher{Outbox: r.features.Outbox, Runs: r.store, Webhooks: r.planes.Webhooks, Client: r.egress.Client, Secrets: r.admin.Secrets, Logger: r.options.Logger}
 	return r.background(ctx, d.Run)
 }
 

@@ -14,18 +14,13 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/core/quota"
-	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 var adminStatuses = map[error]int{
-	admin.ErrNotFound: http.StatusNotFound, admin.ErrConflict: http.StatusConflict, journal.ErrUnfinished: http.StatusConflict,
-	schedule.ErrOverlap:     http.StatusConflict,
-	journal.ErrFeedbackFull: http.StatusConflict,
-	quota.ErrFull:           http.StatusConflict,
-	admin.ErrETagRequired:   http.StatusPreconditionRequired, admin.ErrETagMismatch: http.StatusPreconditionFailed,
+	admin.ErrNotFound: http.StatusNotFound, admin.ErrConflict: http.StatusConflict,
+	admin.ErrETagRequired: http.StatusPreconditionRequired, admin.ErrETagMismatch: http.StatusPreconditionFailed,
 }
 
 // admin returns a client with the caller's permissions.
@@ -49,6 +44,9 @@ func adminRoute(do func(admin.Client, request) (response, error), parameters ...
 			return response{}, err
 		}
 		result, err := do(client, r)
+		if r.managedTenant() != admin.Platform {
+			result.owner = r.secretScope()
+		}
 		if writes && err == nil {
 			accesswatch.Release(r.Context()) // the caller may have revoked its own token
 		}

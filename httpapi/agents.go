@@ -16,6 +16,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/a2aserver"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -179,7 +180,7 @@ func (a *API) prepareA2AError(w http.ResponseWriter, r request, err error) (stat
 		return http.StatusOK, shown
 	}
 	status, problem := a.prepareError(w, r.Request, err)
-	if status == http.StatusBadRequest {
+	if code := codeOf(err); status == http.StatusBadRequest || code == errcode.RunFinished || code == errcode.RunUnfinished || code == errcode.RunNotFound {
 		return http.StatusOK, a2a.NewError(a2a.ErrInvalidParams, problem.Message)
 	}
 	return status, a2aError(status, problem)

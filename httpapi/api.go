@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/grant/browser"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
@@ -44,7 +45,7 @@ type Options struct {
 	// /v1 and /a2a routes. "*" allows all origins.
 	CORSOrigins []string
 	// PrincipalHeader is the header in which a token with the delegate role names the principal that it acts for.
-	// The default is Psych-Principal.
+	// The default is Psych-Principal. Psych-Principal-Encoded, which takes percent-encoded UTF-8, cannot be renamed.
 	PrincipalHeader string
 	// PublicURL is the external URL, without a trailing slash, that A2A agent cards name; "" uses the request's host.
 	// If it has a path, a proxy must remove that from each request, and the API adds it to each Location header.
@@ -149,6 +150,12 @@ var operations = map[string]operation{
 	"POST /v1/specs/{spec}/drafts":               inTurn((*API).startDraft),
 	"GET /v1/audit":                              adminRoute(listAudit, "tenant", "after", "limit"),
 
+	"PUT /v1/conversations/{conversation}/title":    (*API).setTitle,
+	"DELETE /v1/conversations/{conversation}":       (*API).deleteConversation,
+	"GET /v1/specs/{spec}/ai-sdk/{thread}/messages": (*API).readAISDKMessages,
+	"GET /v1/specs/{spec}/ag-ui/{thread}/messages":  (*API).readAGUIMessages,
+	"POST /v1/specs/{spec}/threads/{thread}/cancel": (*API).cancelThread,
+
 	"GET /v1/memory":                       (*API).listMemory,
 	"GET /v1/memory/{memory}":              (*API).listMemory,
 	"GET /v1/memory/{memory}/{path...}":    (*API).readMemoryFile,
@@ -195,7 +202,7 @@ func New(options Options) *API {
 		a.authority.Erasures = stored.Registry
 	}
 	for pattern, do := range operations {
-		do = a.withinBudget(pattern, do)
+		do = a.withinBudget(pattern, once(pattern, do))
 		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
 	}
 	a.mountChatProtocols()
@@ -208,7 +215,7 @@ func New(options Options) *API {
 			writeNoResponsesAPI(w)
 			return
 		}
-		a.writeError(w, r, notFound("no route for "+r.Method+" "+r.URL.Path+"; see /v1/openapi.yaml"))
+		a.writeError(w, r, missing(errcode.RouteNotFound, "no route for "+r.Method+" "+r.URL.Path+"; see /v1/openapi.yaml"))
 	})
 	return a
 }
@@ -237,7 +244,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w = &prefixWriter{w, a.prefix}
 	}
 	if !a.handleCORS(w, r) {
-		a.mux.ServeHTTP(w, r)
+		a.mux.ServeHTTP(w, withRelativeFilePath(r))
 	}
 }
 

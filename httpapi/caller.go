@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"net/url"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
@@ -9,6 +10,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"
 )
+
+// encodedPrincipalHeader names a principal in percent-encoded UTF-8, because fetch cannot send a name such as 李明 as it is.
+const encodedPrincipalHeader = "Psych-Principal-Encoded"
 
 func (a *API) readCaller(r request) (response, error) {
 	var header string
@@ -26,16 +30,26 @@ func (a *API) readCaller(r request) (response, error) {
 
 // applyPrincipalHeader returns the caller of a request: the principal that a delegate names, or else the token's owner.
 func (a *API) applyPrincipalHeader(r *http.Request, owner access.Caller) (access.Caller, error) {
-	names := r.Header.Values(a.PrincipalHeader)
-	if len(names) == 0 {
+	header, names := a.PrincipalHeader, r.Header.Values(a.PrincipalHeader)
+	encoded := r.Header.Values(encodedPrincipalHeader)
+	switch {
+	case len(encoded) > 0 && len(names) > 0:
+		return access.Caller{}, invalid("send either %s or %s, but not both", header, encodedPrincipalHeader)
+	case len(encoded) > 0:
+		name, err := url.PathUnescape(encoded[0])
+		if err != nil {
+			return access.Caller{}, invalid("the %s header must be percent-encoded UTF-8", encodedPrincipalHeader)
+		}
+		header, names = encodedPrincipalHeader, append([]string{name}, encoded[1:]...)
+	case len(names) == 0:
 		return owner, nil
 	}
 	caller, err := owner.ActFor(names[0])
 	if err != nil {
-		return access.Caller{}, failure.New(failure.KindOf(err), "the "+a.PrincipalHeader+" header is rejected: "+err.Error(), err)
+		return access.Caller{}, failure.New(failure.KindOf(err), "the "+header+" header is rejected: "+err.Error(), err)
 	}
 	if len(names) > 1 { // a proxy may have appended its value to one that the user sent
-		return access.Caller{}, invalid("the %s header must be sent only once", a.PrincipalHeader)
+		return access.Caller{}, invalid("the %s header must be sent only once", header)
 	}
 	// An operator is authenticated even if the stored policies are outdated, but the user is not an operator.
 	if stored, ok := a.Access.(registry.Authenticator); ok && owner.Is(access.Operator) {

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agui"
 	"github.com/psych-systems/psych-go/internal/api/aisdk"
 	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -105,14 +106,20 @@ func (a *API) runChat(r request, parse func([]byte, *chat.Events) (*chat.Request
 	return a.respondToChat(r, turn)
 }
 
-// resumeAISDK replays the unfinished Run of a thread, and follows it.
+// resumeAISDK replays the unfinished Run of a thread, and follows it. The header Psych-Run selects a Run that may have
+// finished since the client loaded the thread's messages.
 func (a *API) resumeAISDK(r request) (response, error) {
 	version, err := a.visibleSpec(r, r.PathValue("spec"))
 	if err != nil {
 		return response{}, err
 	}
 	turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: aiSDKHeader}
-	if turn.cursor.Run, err = turn.Unfinished(r.Context(), r.PathValue("thread")); err != nil || turn.cursor.Run == "" {
+	if run := r.Header.Get("Psych-Run"); run != "" {
+		turn.cursor.Run, err = turn.RunOf(r.Context(), r.PathValue("thread"), run)
+	} else {
+		turn.cursor.Run, err = turn.Unfinished(r.Context(), r.PathValue("thread"))
+	}
+	if err != nil || turn.cursor.Run == "" {
 		return response{stream: func(w http.ResponseWriter) { w.WriteHeader(http.StatusNoContent) }}, err
 	}
 	turn.encoder = aisdk.NewReplay(turn.events)
@@ -197,7 +204,7 @@ func (t *chatTurn) open(w http.ResponseWriter, r request) (reconnects bool, err 
 		w.Header().Set("Psych-Ignored", strings.Join(request.Ignored, ", "))
 	}
 	if unknown, ok := errors.AsType[*chat.UnknownRun](err); ok {
-		err = notFound(unknown.Error())
+		err = missing(errcode.RunNotFound, unknown.Error())
 	} else if errors.Is(err, conversation.ErrQueueFull) {
 		err = &httpError{status: http.StatusTooManyRequests, kind: failure.KindBusy, message: err.Error(), retryAfter: 1}
 	}

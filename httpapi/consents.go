@@ -87,7 +87,8 @@ func (a *API) authorize(r request) (response, error) {
 	if err == nil && page == "" {
 		err = a.Consents.Drop(ctx, r.caller.Scope, serverURL, proof)
 	}
-	return response{body: struct {
+	const withheld = "the first request with this idempotency key started an authorization, whose proof cannot be shown again; use a new key"
+	return response{withheld: withheld, body: struct {
 		Page  string `json:"page"`
 		Proof string `json:"proof"`
 	}{page, proof}}, err

@@ -92,7 +92,7 @@ func (a *API) decide(r request, action waitkind.Action, body any, mode *response
 		return response{}, err
 	}
 	record := func(ctx context.Context) (string, error) {
-		return found.RunID, service.Decide(ctx, found.RunID, found.Scope, d)
+		return found.RunID, service.DecideOnce(ctx, a.key(r), found.RunID, found.Scope, d)
 	}
 	if mode != nil {
 		if err := mode.resolve(r); err != nil {

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -27,6 +28,19 @@ func describeFiles(files []journal.File) (described []runFile) {
 	return described
 }
 
+// withRelativeFilePath accepts a download whose path is a file's own, as in /v1/runs/RUN/files//files/report.csv. The mux
+// would redirect it to another file's URL.
+func withRelativeFilePath(r *http.Request) *http.Request {
+	const doubled = "/files/" + filename.Files
+	run, _, found := strings.Cut(r.URL.Path, doubled)
+	if !found || !strings.HasPrefix(run, "/v1/runs/") || strings.Count(run, "/") != 3 {
+		return r
+	}
+	r = r.Clone(r.Context())
+	r.URL.Path, r.URL.RawPath = strings.Replace(r.URL.Path, doubled, filename.Files, 1), ""
+	return r
+}
+
 // downloadFile returns a file of a Run's conversation, always as a download.
 func (a *API) downloadFile(r request) (response, error) {
 	found, err := a.find(r, r.PathValue("run"))
@@ -35,7 +49,7 @@ func (a *API) downloadFile(r request) (response, error) {
 	}
 	file, err := a.Runtime.Runs().ReadFile(r.Context(), found.RunID, filename.Files+r.PathValue("path"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return response{}, notFound(err.Error())
+		return response{}, missing(errcode.FileNotFound, err.Error())
 	}
 	mediaType := agentrun.InertType(file.MediaType)
 	if strings.HasPrefix(mediaType, "text/") && utf8.Valid(file.Data) {

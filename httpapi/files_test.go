@@ -35,8 +35,10 @@ func TestFiles_AreListedAndDownloaded(t *testing.T) {
 	s.do("ann", "GET", "/v1/runs/"+id+"/records", nil) // they must match the document
 
 	for path, want := range map[string]string{
-		"out/a%20b.csv": `text/csv; charset=utf-8 | attachment; filename="a b.csv" | 1,2`,
-		"page.html":     `application/octet-stream | attachment; filename=page.html | <script>`,
+		"out/a%20b.csv":              `text/csv; charset=utf-8 | attachment; filename="a b.csv" | 1,2`,
+		"/files/page.html":           `application/octet-stream | attachment; filename=page.html | <script>`,
+		"%2Ffiles%2Fout%2Fa%20b.csv": `text/csv; charset=utf-8 | attachment; filename="a b.csv" | 1,2`,
+		"page.html":                  `application/octet-stream | attachment; filename=page.html | <script>`,
 	} {
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/v1/runs/"+id+"/files/"+path, nil)
 		request.Header.Set("Authorization", "Bearer ann")

@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
@@ -65,7 +66,9 @@ func (a *API) readCase(r request) (response, error) {
 		return response{}, err
 	}
 	data, err := evalcase.Export(r.Context(), a.Runtime.Runs().Store(), found.RunID)
-	if errors.Is(err, evalcase.ErrUnsuitable) {
+	if errors.Is(err, evalcase.ErrUnsuitable) && !found.Status.Ended() {
+		err = failure.New(failure.KindInvalidArguments, err.Error(), errcode.RunUnfinished)
+	} else if errors.Is(err, evalcase.ErrUnsuitable) {
 		err = &httpError{status: http.StatusConflict, kind: failure.KindInvalidArguments, message: err.Error()}
 	}
 	return response{stream: func(w http.ResponseWriter) {

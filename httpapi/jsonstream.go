@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -72,7 +73,7 @@ func (s *jsonStream) run(ctx context.Context, store journal.Store, described *ru
 			return runstore.Failure(err)
 		}
 	}
-	return notFound("there is no run " + described.RunID)
+	return missing(errcode.RunNotFound, "there is no run "+described.RunID)
 }
 
 // openArray writes an object that is not empty, up to the first element of an additional member.

@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -25,18 +26,16 @@ func (a *API) memoryOf(r request, parameters ...string) (psych.AgentMemory, erro
 }
 
 func memoryError(err error) error {
-	status := 0
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && failure.KindOf(err) == failure.KindInvalidArguments:
-		status = http.StatusNotFound
+		return missing(errcode.FileNotFound, err.Error())
 	case errors.Is(err, memories.ErrFull):
-		status = http.StatusConflict
+		return failure.New(failure.KindOf(err), err.Error(), errcode.QuotaFull)
 	case memories.IsConflict(err):
-		status = http.StatusPreconditionFailed
+		return &httpError{status: http.StatusPreconditionFailed, kind: failure.KindOf(err), message: err.Error()}
 	default:
 		return err
 	}
-	return &httpError{status: status, kind: failure.KindOf(err), message: err.Error()}
 }
 
 // memoryVersion returns the version in the If-Match header.

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -49,7 +50,7 @@ func (a *API) findOwnConversation(r request, id string) (*journal.RunInfo, error
 	if found.Scope != r.caller.Scope {
 		return nil, forbidden("only the conversation's owner may send a message")
 	}
-	return nil, cmp.Or(runstore.CheckRootID(r.Context(), a.Runtime.Runs().Store(), id, "send a message to"), notFound("there is no conversation "+id))
+	return nil, cmp.Or(runstore.CheckRootID(r.Context(), a.Runtime.Runs().Store(), id, "send a message to"), missing(errcode.ConversationNotFound, "there is no conversation "+id))
 }
 
 // deliver completes a message with the user's input, and sends it.

@@ -6,8 +6,8 @@ info:
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
     Every route under /v1 except this document needs a bearer token, which identifies one principal of one tenant.
-    A resource that the caller may not see returns 404. An error has a kind, as in records, and a message that can
-    be shown to the user.
+    A resource that the caller may not see returns 404. An error has a kind, as in records, a stable code, and a
+    message that can be shown to the user.
 
     On any route, a token with the delegate role may name another principal of its tenant in the Psych-Principal header,
     which the operator can rename. The request then has no roles and reaches only that principal's resources. It may
@@ -60,6 +60,7 @@ paths:
         "200": {description: The document, content: {application/yaml: {schema: {type: string}}}}
         "4XX": {$ref: "#/components/responses/Malformed"}
   /v1/caller:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readCaller
       summary: Get the caller's scope and roles
@@ -81,6 +82,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listSpecs
       summary: List the published Specs that the caller's tenant may use
@@ -121,7 +123,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/tools:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listTools
       summary: List the tools available to the caller, and why others are excluded
@@ -134,10 +136,13 @@ paths:
       - {$ref: "#/components/parameters/Spec"}
       - {$ref: "#/components/parameters/Server"}
       - {$ref: "#/components/parameters/DraftRun"}
+      - {$ref: "#/components/parameters/Principal"}
+      - {$ref: "#/components/parameters/PrincipalEncoded"}
     post:
       operationId: probe
       summary: Connect to a server with the caller's credentials and list its tools
       description: The list is never a cached one, and replaces the cached one. The limit of the refresh operation applies.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200":
           description: The probe result. A failed connection also returns 200, with ok set to false
@@ -145,13 +150,14 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/servers/{server}/authorize:
-    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Server"}, {$ref: "#/components/parameters/DraftRun"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Server"}, {$ref: "#/components/parameters/DraftRun"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: authorize
       summary: Start the caller's OAuth authorization of a server
       description: |
         Open page in a browser. The authorization server redirects to /console/ under http.public_url. Pass the query
         string of that redirect, together with proof, to the authorized operation.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200":
@@ -166,10 +172,11 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/servers/{server}/authorized:
-    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Server"}, {$ref: "#/components/parameters/DraftRun"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Server"}, {$ref: "#/components/parameters/DraftRun"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: authorized
       summary: Complete an OAuth authorization and resume the caller's waiting Runs
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content:
@@ -194,6 +201,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listRuns
       summary: List the Runs that the caller may see, newest first
@@ -249,7 +257,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readRun
       summary: Get a Run's status, waits, result and token usage
@@ -261,12 +269,13 @@ paths:
       operationId: deleteRun
       summary: Delete a finished Run
       description: For admins, and for the owner unless the tenant sets delete_runs to admin. An unfinished Run gives 409.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Deleted"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/records:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readRecords
       summary: List a Run's records, or stream them if the request accepts text/event-stream
@@ -290,7 +299,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/events:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readEvents
       summary: Stream a Run's records, text and tool progress
@@ -305,7 +314,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/parts/{digest}:
-    parameters: [{$ref: "#/components/parameters/Run"}, {name: digest, in: path, required: true, schema: {type: string}}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {name: digest, in: path, required: true, schema: {type: string}}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readPart
       summary: Get an image or file from a Run's input, responses or tool results
@@ -318,7 +327,9 @@ paths:
   /v1/runs/{run}/files/{path}:
     parameters:
       - {$ref: "#/components/parameters/Run"}
-      - {name: path, in: path, required: true, description: "The path below /files, which may contain slashes", schema: {type: string}}
+      - {name: path, in: path, required: true, description: "A file's path as the Run lists it, such as /files/report.csv, or the part after /files/", schema: {type: string}}
+      - {$ref: "#/components/parameters/Principal"}
+      - {$ref: "#/components/parameters/PrincipalEncoded"}
     get:
       operationId: downloadFile
       summary: Download a file of a Run's conversation, as that Run has left it
@@ -331,7 +342,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/turns/{n}/request:
-    parameters: [{$ref: "#/components/parameters/Run"}, {name: "n", in: path, required: true, schema: {type: integer, minimum: 1}}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {name: "n", in: path, required: true, schema: {type: integer, minimum: 1}}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readTurnRequest
       summary: Get the instructions, messages and tools that the model received in a turn
@@ -343,7 +354,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/case:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readCase
       summary: Download a finished Run as a case for runtime eval
@@ -353,7 +364,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/feedback:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listFeedback
       summary: List the feedback on a Run, oldest first
@@ -374,6 +385,7 @@ paths:
       operationId: setFeedback
       summary: Rate a Run
       description: The feedback replaces the caller's earlier feedback on this Run. At most 100 users can rate one Run.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content:
@@ -392,12 +404,13 @@ paths:
     delete:
       operationId: deleteFeedback
       summary: Delete the caller's feedback on a Run
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {description: The caller has no feedback on the Run, content: {application/json: {schema: {type: object, additionalProperties: false}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/follow-up:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: followUp
       summary: Continue a finished Run's conversation in a new Run
@@ -415,7 +428,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/retry:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: retry
       summary: Retry a failed, aborted or abandoned Run (its owner or an operator)
@@ -424,6 +437,7 @@ paths:
         the published version of the Spec. If the Spec is not published, only an operator may retry, with the original
         version. A Run has at most one retry, so repeating the request returns the same Run. This also continues a Run
         that failed with the error kind RecoveryFailed, after three takeovers without progress.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: false
         content:
@@ -440,10 +454,11 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/approve:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: approve
       summary: Approve a held call (approvers only)
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: false
         content:
@@ -466,10 +481,11 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/deny:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: deny
       summary: Deny a held call
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: false
         content:
@@ -489,10 +505,11 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/answer:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: answer
       summary: Answer or decline a request for input from a server or from ask_user
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content:
@@ -516,16 +533,18 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/cancel:
-    parameters: [{$ref: "#/components/parameters/Run"}]
+    parameters: [{$ref: "#/components/parameters/Run"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: cancel
       summary: Cancel a Run
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {required: false, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Run"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/stats:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readStats
       summary: Total the Runs that the caller may see, by start time, Version or user
@@ -580,11 +599,13 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/conversations:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listConversations
       summary: List the conversations that the caller may see, most recently continued first
       description: Filters apply to a conversation's latest Run. For the next page, set before to the last last_run_id.
       parameters:
+        - {name: thread, in: query, schema: {type: string}, description: A chat client's ID of the conversation}
         - {$ref: "#/components/parameters/FilterStatus"}
         - {$ref: "#/components/parameters/FilterFailed"}
         - {$ref: "#/components/parameters/FilterTenant"}
@@ -614,7 +635,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/conversations/{conversation}:
-    parameters: [{$ref: "#/components/parameters/Conversation"}]
+    parameters: [{$ref: "#/components/parameters/Conversation"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readConversation
       summary: Get a conversation with its latest Runs, oldest first
@@ -635,8 +656,36 @@ paths:
                   line: {type: array, items: {type: string}, description: "The IDs of the Runs that the next message continues, oldest first and at most the newest 1,000"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: deleteConversation
+      summary: Delete all Runs of a conversation, and its title
+      description: It needs the permissions of deleteRun. If a Run is unfinished, it gives 409 and deletes nothing.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      responses:
+        "200": {$ref: "#/components/responses/Deleted"}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/conversations/{conversation}/title:
+    parameters: [{$ref: "#/components/parameters/Conversation"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    put:
+      operationId: setTitle
+      summary: Set or remove the title of a conversation (its owner)
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [title]
+              properties: {title: {type: string, maxLength: 200, description: An empty title removes it}}
+      responses:
+        "200": {description: The conversation, content: {application/json: {schema: {$ref: "#/components/schemas/Conversation"}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/conversations/{conversation}/messages:
-    parameters: [{$ref: "#/components/parameters/Conversation"}]
+    parameters: [{$ref: "#/components/parameters/Conversation"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: sendMessage
       summary: Send a message to a conversation, whatever the status of its Runs (its owner)
@@ -664,6 +713,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listConnections
       summary: List the connections that the caller may see
@@ -683,21 +733,23 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/reconnect:
-    parameters: [{$ref: "#/components/parameters/Connection"}]
+    parameters: [{$ref: "#/components/parameters/Connection"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: reconnect
       summary: Close a connection; its next use reconnects
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/refresh:
-    parameters: [{$ref: "#/components/parameters/Connection"}]
+    parameters: [{$ref: "#/components/parameters/Connection"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: refresh
       summary: Fetch a connection's tool list again (its owner or an operator)
       description: A tenant's refreshes and probes share a limit of 30 at a time and one per second. Beyond it they get 429.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200":
@@ -708,16 +760,18 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/connections/{connection}/disconnect:
-    parameters: [{$ref: "#/components/parameters/Connection"}]
+    parameters: [{$ref: "#/components/parameters/Connection"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: disconnect
       summary: Close a connection, then delete and revoke its OAuth grant
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/usage:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readUsage
       summary: Report model usage and cost (admins and approvers for their tenant, operators for all)
@@ -747,6 +801,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/memory:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listAllMemory
       summary: List the files in all of the caller's memories
@@ -756,7 +811,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/memory/{memory}:
-    parameters: [{name: memory, in: path, required: true, schema: {type: string}, description: "The name of a Spec, or its memory.name"}]
+    parameters: [{name: memory, in: path, required: true, schema: {type: string}, description: "The name of a Spec, or its memory.name"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listMemory
       summary: List the files in one of the caller's memories
@@ -768,6 +823,8 @@ paths:
     parameters:
       - {name: memory, in: path, required: true, schema: {type: string}, description: "The name of a Spec, or its memory.name"}
       - {name: path, in: path, required: true, schema: {type: string}, description: "Relative to /memory. It may contain slashes, as in orders/open.md"}
+      - {$ref: "#/components/parameters/Principal"}
+      - {$ref: "#/components/parameters/PrincipalEncoded"}
     get:
       operationId: readMemoryFile
       summary: Download a memory file, or list a directory if the path ends with a slash
@@ -788,6 +845,7 @@ paths:
       parameters:
         - {name: If-Match, in: header, schema: {type: string}, description: "If present, the file's ETag, or * for any existing file"}
         - {name: clear_labels, in: query, schema: {type: boolean}, description: "Remove the file's labels, which it otherwise keeps"}
+        - {$ref: "#/components/parameters/IdempotencyKey"}
       requestBody: {content: {"*/*": {}}}
       responses:
         "200": {description: The file, content: {application/json: {schema: {$ref: "#/components/schemas/MemoryFile"}}}}
@@ -796,12 +854,13 @@ paths:
     delete:
       operationId: deleteMemoryFile
       summary: Delete a memory file
-      parameters: [{name: If-Match, in: header, schema: {type: string}, description: "If present, the file's ETag, or * for any existing file"}]
+      parameters: [{name: If-Match, in: header, schema: {type: string}, description: "If present, the file's ETag, or * for any existing file"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {description: The file was deleted, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/schedules:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listSchedules
       summary: List schedules, at most 100 per page
@@ -833,7 +892,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/schedules/{schedule}:
-    parameters: [{$ref: "#/components/parameters/Schedule"}]
+    parameters: [{$ref: "#/components/parameters/Schedule"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readSchedule
       summary: Read a schedule with its next and recent times
@@ -844,6 +903,7 @@ paths:
     put:
       operationId: replaceSchedule
       summary: Replace all settings of a schedule, and bind it to the request's token (its owner)
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/ScheduleSettings"}}}}
       responses:
         "200": {$ref: "#/components/responses/Schedule"}
@@ -852,30 +912,33 @@ paths:
     delete:
       operationId: deleteSchedule
       summary: Delete a schedule, but not its Runs (its owner or an admin)
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {description: The schedule was deleted, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/schedules/{schedule}/pause:
-    parameters: [{$ref: "#/components/parameters/Schedule"}]
+    parameters: [{$ref: "#/components/parameters/Schedule"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: pauseSchedule
       summary: Stop a schedule from starting Runs (its owner or an admin)
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Schedule"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/schedules/{schedule}/resume:
-    parameters: [{$ref: "#/components/parameters/Schedule"}]
+    parameters: [{$ref: "#/components/parameters/Schedule"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: resumeSchedule
       summary: Continue or renew a schedule, and bind it to the request's token (its owner)
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Schedule"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/schedules/{schedule}/run:
-    parameters: [{$ref: "#/components/parameters/Schedule"}]
+    parameters: [{$ref: "#/components/parameters/Schedule"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: runSchedule
       summary: Start a Run of a schedule now (its owner)
@@ -897,6 +960,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/grants:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listGrants
       summary: List the stored OAuth grants that the caller may see, including those without an open connection
@@ -916,19 +980,21 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/grants/{grant}/disconnect:
-    parameters: [{name: grant, in: path, required: true, schema: {type: string}}]
+    parameters: [{name: grant, in: path, required: true, schema: {type: string}}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: disconnectGrant
       summary: Delete a stored OAuth grant and close its connections (its owner or an operator)
       parameters:
         - {name: tenant, in: query, schema: {type: string}, description: For operators}
         - {name: principal, in: query, schema: {type: string}, description: For operators}
+        - {$ref: "#/components/parameters/IdempotencyKey"}
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Empty"}}}}
       responses:
         "200": {$ref: "#/components/responses/Closed"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listTenants
       summary: List the tenants that have a policy
@@ -942,7 +1008,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}:
-    parameters: [{$ref: "#/components/parameters/TenantName"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readTenant
       summary: Get a tenant's policy
@@ -953,7 +1019,7 @@ paths:
     put:
       operationId: putTenant
       summary: Create a tenant or replace its policy. Without the operator role, only narrow it
-      parameters: [{$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         description: The content of tenants.NAME in the configuration file
@@ -966,13 +1032,13 @@ paths:
     delete:
       operationId: deleteTenant
       summary: Delete a tenant's policy, Specs, secrets and tokens, and deny it
-      parameters: [{$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Deleted"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/secrets:
-    parameters: [{$ref: "#/components/parameters/TenantName"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listSecrets
       summary: List the stored secrets, without values
@@ -986,7 +1052,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/secrets/{name}:
-    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/ResourceName"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/ResourceName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readSecret
       summary: Describe a stored secret
@@ -998,7 +1064,7 @@ paths:
     put:
       operationId: putSecret
       summary: Store a literal secret
-      parameters: [{$ref: "#/components/parameters/SecretPrincipal"}, {$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/SecretPrincipal"}, {$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content: {application/json: {schema: {type: object, additionalProperties: false, required: [value], properties: {value: {type: string}}}}}
@@ -1010,13 +1076,13 @@ paths:
     delete:
       operationId: deleteSecret
       summary: Delete a stored secret
-      parameters: [{$ref: "#/components/parameters/SecretPrincipal"}, {$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/SecretPrincipal"}, {$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Deleted"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/tokens:
-    parameters: [{$ref: "#/components/parameters/TenantName"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listTokens
       summary: List the stored API tokens
@@ -1032,6 +1098,7 @@ paths:
     post:
       operationId: createToken
       summary: Create an API token with at most the caller's roles
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/NewToken"}}}
@@ -1040,7 +1107,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/tokens/{name}:
-    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/ResourceName"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/ResourceName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readToken
       summary: Describe an API token
@@ -1051,13 +1118,13 @@ paths:
     delete:
       operationId: revokeToken
       summary: Revoke an API token. If-Match is optional
-      parameters: [{$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Deleted"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/export:
-    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: exportData
       summary: Export the data of a tenant or principal. Needs the admin role
@@ -1068,11 +1135,12 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/erase:
-    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}]
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: eraseData
       summary: Erase a tenant or principal. Needs the admin role
       description: Erasing a whole tenant also needs the operator role, and denies the tenant permanently.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {description: Erased, content: {application/json: {schema: {$ref: "#/components/schemas/ErasureStatus"}}}}
         "202":
@@ -1081,6 +1149,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/erasures:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listErasures
       summary: List the unfinished erasures
@@ -1102,7 +1171,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readSpec
       summary: Get a Spec's definition
@@ -1114,7 +1183,7 @@ paths:
     put:
       operationId: putSpec
       summary: Publish a Version of a Spec
-      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         description: The Spec. A JSON body may have up to 32 MiB with the `files` of its skills; the rest is limited to 1 MiB.
@@ -1127,13 +1196,13 @@ paths:
     delete:
       operationId: deleteSpec
       summary: Unpublish a Spec and keep its history
-      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200": {$ref: "#/components/responses/Deleted"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/versions:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listSpecVersions
       summary: List a Spec's history, newest first
@@ -1147,11 +1216,11 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/rollback:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: rollbackSpec
       summary: Publish an earlier Version again
-      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}]
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IfMatch"}, {$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content: {application/json: {schema: {type: object, additionalProperties: false, required: [version], properties: {version: {type: string}}}}}
@@ -1161,7 +1230,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/reach:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readSpecReach
       summary: List the tenants that a publication of this name reaches
@@ -1183,7 +1252,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/drafts:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: startDraft
       summary: Send a message to a Spec without publishing it
@@ -1211,6 +1280,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/audit:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listAudit
       summary: List audit records, newest first
@@ -1224,6 +1294,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/models:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: listModels
       summary: List the caller's Specs as OpenAI models
@@ -1234,7 +1305,7 @@ paths:
         "4XX": {$ref: "#/components/responses/OpenAIError"}
         default: {$ref: "#/components/responses/OpenAIError"}
   /v1/models/{spec}:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readModel
       summary: Get a Spec as an OpenAI model
@@ -1243,6 +1314,7 @@ paths:
         "4XX": {$ref: "#/components/responses/OpenAIError"}
         default: {$ref: "#/components/responses/OpenAIError"}
   /v1/chat/completions:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: createChatCompletion
       summary: Send a message with the OpenAI chat completions protocol
@@ -1274,7 +1346,7 @@ paths:
         "4XX": {$ref: "#/components/responses/OpenAIError"}
         default: {$ref: "#/components/responses/OpenAIError"}
   /v1/specs/{spec}/ag-ui:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: runAgUi
       summary: Send a message or resume a Run with AG-UI 1.0
@@ -1293,7 +1365,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/ai-sdk:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: sendAiSdk
       summary: Send a message or resume a Run with the AI SDK's UI message stream
@@ -1312,17 +1384,62 @@ paths:
         "4XX": {$ref: "#/components/responses/TextError"}
         default: {$ref: "#/components/responses/TextError"}
   /v1/specs/{spec}/ai-sdk/{thread}/stream:
-    parameters: [{$ref: "#/components/parameters/Spec"}, {name: thread, in: path, required: true, schema: {type: string}}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Thread"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: resumeAiSdk
       summary: Replay and follow the unfinished Run of a thread
+      parameters: [{name: Psych-Run, in: header, schema: {type: string}, description: "Replay this Run of the thread instead, even if it has finished"}]
       responses:
         "200": {$ref: "#/components/responses/ChatStream"}
         "204": {description: The thread has no unfinished Run}
         "4XX": {$ref: "#/components/responses/TextError"}
         default: {$ref: "#/components/responses/TextError"}
+  /v1/specs/{spec}/ai-sdk/{thread}/messages:
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Thread"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    get:
+      operationId: readAiSdkMessages
+      summary: Get a thread's messages as the AI SDK's UIMessage values
+      responses:
+        "200":
+          description: The messages that the next one continues, oldest first. An unknown thread has none
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/ThreadMessages"}]
+                unevaluatedProperties: false
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/ag-ui/{thread}/messages:
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Thread"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    get:
+      operationId: readAgUiMessages
+      summary: Get a thread's messages and open interrupts in the format of AG-UI
+      responses:
+        "200":
+          description: The messages that the next one continues, oldest first. An unknown thread has none
+          content:
+            application/json:
+              schema:
+                allOf: [{$ref: "#/components/schemas/ThreadMessages"}]
+                unevaluatedProperties: false
+                required: [interrupts]
+                properties: {interrupts: {type: array, items: {type: object, additionalProperties: true}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/threads/{thread}/cancel:
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Thread"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    post:
+      operationId: cancelThread
+      summary: Cancel the unfinished Run of one of the caller's threads
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      responses:
+        "200":
+          description: The Run that was cancelled, if the thread had an unfinished one
+          content: {application/json: {schema: {type: object, additionalProperties: false, properties: {run_id: {type: string}}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
   /a2a/{spec}/.well-known/agent-card.json:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readAgentCard
       summary: Get a Spec's A2A agent card
@@ -1333,7 +1450,7 @@ paths:
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /a2a/{spec}:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
       operationId: readAgent
       summary: Get the same card at the agent's own URL
@@ -1354,7 +1471,7 @@ paths:
         "4XX": {$ref: "#/components/responses/JSONRPC"}
         default: {$ref: "#/components/responses/JSONRPC"}
   /mcp/{spec}:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: callGateway
       summary: Use a Spec's tools over MCP Streamable HTTP
@@ -1365,7 +1482,7 @@ paths:
         "202": {description: A notification or response was accepted}
         "4XX": {description: "An error of the API, or of the protocol"}
   /mcp/{spec}/agent:
-    parameters: [{$ref: "#/components/parameters/Spec"}]
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: callAgentTool
       summary: Use the whole agent as one tool over MCP Streamable HTTP
@@ -1375,6 +1492,22 @@ paths:
         "200": {$ref: "#/components/responses/JSONRPC"}
         "202": {description: A notification or response was accepted}
         "4XX": {description: "An error of the API, or of the protocol"}
+webhooks:
+  event:
+    post:
+      operationId: receiveWebhook
+      summary: A Run has suspended or finished, or a schedule was paused
+      description: The request is signed as the Standard Webhooks specification describes. It can arrive twice, and out of order.
+      security: []
+      parameters:
+        - {name: webhook-id, in: header, required: true, schema: {type: string}, description: The same in every attempt}
+        - {name: webhook-timestamp, in: header, required: true, schema: {type: string}, description: The time of this attempt in Unix seconds}
+        - {name: webhook-signature, in: header, required: true, schema: {type: string}, description: "One signature for each secret, separated by spaces"}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/WebhookEvent"}}}}
+      responses:
+        "2XX": {description: The event is delivered}
+        "410": {description: The event is dropped}
+        default: {description: The event is sent again later}
 components:
   securitySchemes:
     bearer: {type: http, scheme: bearer}
@@ -1416,7 +1549,10 @@ components:
       name: Idempotency-Key
       in: header
       schema: {type: string}
-      description: Requests with the same key start only one Run
+      description: A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400
+    Principal: {name: Psych-Principal, in: header, schema: {type: string}, description: The user for whom a token with the delegate role acts}
+    PrincipalEncoded: {name: Psych-Principal-Encoded, in: header, schema: {type: string}, description: The same in percent-encoded UTF-8. Send at most one of the two}
+    Thread: {name: thread, in: path, required: true, schema: {type: string}, description: A chat client's ID of a conversation}
   responses:
     Tenant: {description: The tenant, headers: {ETag: {schema: {type: string}}}, content: {application/json: {schema: {$ref: "#/components/schemas/Tenant"}}}}
     Secret: {description: The secret without its value, headers: {ETag: {schema: {type: string}}}, content: {application/json: {schema: {$ref: "#/components/schemas/Secret"}}}}
@@ -1643,8 +1779,51 @@ components:
         changed_at: {type: string, format: date-time}
         run_count: {type: integer}
         draft: {type: boolean, description: The conversation consists of draft Runs}
+        thread: {type: string, description: A chat client's ID of the conversation}
+        title: {type: string}
         tokens: {type: integer}
         cost: {type: number}
+    ThreadMessages:
+      type: object
+      required: [messages]
+      properties:
+        messages: {$ref: "#/components/schemas/ChatMessages"}
+        conversation: {type: string, description: Absent for an unknown thread}
+        running: {type: string, description: The Run whose response is in progress. The messages do not include that response}
+    WebhookEvent:
+      type: object
+      required: [type, timestamp, data]
+      properties:
+        type: {enum: [run.suspended, run.completed, run.failed, run.aborted, run.abandoned, schedule.paused]}
+        timestamp: {type: string, format: date-time}
+        data:
+          type: object
+          description: The event schedule.paused has only scope, spec, schedule_id and reason
+          required: [spec]
+          properties:
+            run_id: {type: string}
+            seq: {type: integer, description: It orders the events of one Run}
+            scope: {$ref: "#/components/schemas/Scope"}
+            spec: {type: string}
+            status: {$ref: "#/components/schemas/Status"}
+            conversation: {type: string, description: Absent for a gateway call and for a Run that has been deleted}
+            metadata: {$ref: "#/components/schemas/Metadata", description: Present if the webhook opts in}
+            gateway: {type: boolean}
+            error_kind: {type: string}
+            schedule_id: {type: string}
+            reason: {type: string, description: Why the schedule was paused}
+            waits:
+              type: array
+              items:
+                type: object
+                required: [reason, expires_at]
+                properties:
+                  kind: {type: string, description: As in Wait}
+                  reason: {$ref: "#/components/schemas/Reason"}
+                  call_id: {type: string}
+                  name: {type: string}
+                  server: {type: string}
+                  expires_at: {type: string, format: date-time}
     UserInput:
       type: object
       description: A message with its options. Every route that sends one accepts all of them
@@ -1724,7 +1903,15 @@ components:
       type: object
       additionalProperties: false
       required: [error]
-      properties: {error: {$ref: "#/components/schemas/Failure"}}
+      properties:
+        error:
+          type: object
+          additionalProperties: false
+          required: [kind, code, message]
+          properties:
+            kind: {type: string}
+            code: {type: string, description: "The cause, such as run_finished. Codes are stable, and later releases may add some"}
+            message: {type: string}
     ErasureStatus:
       type: object
       required: [scope, status]
@@ -1893,8 +2080,8 @@ components:
         cron: {type: string, description: "Five fields, as in 0 8 * * 1-5. If both day fields are restricted, either may match"}
         at: {type: string, format: date-time, description: A single time in the future}
         time_zone: {type: string, description: "An IANA name, such as Europe/Berlin"}
-        overlap: {enum: [skip, queue, allow], default: skip, description: What happens at a time when an earlier Run is running or suspended}
-        catch_up: {type: string, default: 1h, description: "How late a Run may start, as after downtime. At least 5s"}
+        overlap: {enum: [skip, queue, allow], description: What happens at a time when an earlier Run is running or suspended. The default is skip}
+        catch_up: {type: string, description: "How late a Run may start, as after downtime. At least 5s, and 1h by default"}
     Schedule:
       type: object
       additionalProperties: false

@@ -9,13 +9,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/base/visible"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -27,10 +27,22 @@ type response struct {
 	body     any
 	// stream, if set, writes the whole response, and the other fields are ignored.
 	stream func(http.ResponseWriter)
+
+	// The body of a response to a request with an idempotency key is stored; see [once]. owner is the Scope whose erasure
+	// must delete it, if that is not the caller's. withheld must be set if the body has a secret: it is the error message
+	// that a repeat gets instead.
+	owner    messages.Scope
+	withheld string
 }
 
 type errorBody struct {
-	Error journal.Error `json:"error"`
+	Error apiError `json:"error"`
+}
+
+type apiError struct {
+	Kind    failure.Kind `json:"kind"`
+	Code    errcode.Code `json:"code"`
+	Message string       `json:"message"`
 }
 
 // writeJSON writes a JSON response. It ignores write errors, which mean that the client has disconnected.
@@ -48,7 +60,11 @@ func (a *API) writeError(w http.ResponseWriter, r *http.Request, err error) {
 		write(w, status, shown)
 		return
 	}
-	writeJSON(w, status, errorBody{shown})
+	code := codeOf(err)
+	if codeStatuses[code] != status {
+		code = defaultCodes[status]
+	}
+	writeJSON(w, status, errorBody{apiError{shown.Kind, code, shown.Message}})
 }
 
 // prepareError logs an error and sets its response headers. It returns the status and what the client may read.
@@ -70,6 +86,9 @@ func (a *API) prepareError(w http.ResponseWriter, r *http.Request, err error) (s
 	}
 	if own, ok := errors.AsType[*httpError](err); ok && own.retryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(own.retryAfter))
+	}
+	if errors.Is(err, errcode.RequestInProgress) {
+		w.Header().Set("Retry-After", "1")
 	}
 	if status == http.StatusInternalServerError {
 		// The message may reveal databases and files, so only the log gets it.
@@ -94,14 +113,8 @@ func statusOf(err error) int {
 	if errors.Is(err, agentrun.ErrTooLarge) {
 		return http.StatusRequestEntityTooLarge
 	}
-	if errors.Is(err, conversation.ErrUnknown) {
-		return http.StatusNotFound
-	}
-	if _, conflict := errors.AsType[*approval.NotWaiting](err); conflict {
-		return http.StatusConflict
-	}
-	if _, late := errors.AsType[*approval.Expired](err); late {
-		return http.StatusConflict
+	if status := codeStatuses[codeOf(err)]; status != 0 {
+		return status
 	}
 	for cause, status := range adminStatuses {
 		if errors.Is(err, cause) {

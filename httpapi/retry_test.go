@@ -50,7 +50,7 @@ func TestRetry_ConcurrentRequestsStartOneRunAndRepeatNoCall(t *testing.T) {
 	if calls, turns := len(s.server.Requests(mcptest.CallOf("find"))), len(s.model.Requests()); calls != 1 || turns != 3 {
 		t.Errorf("got %d tool calls and %d model requests, want 1 and 3", calls, turns)
 	}
-	if response := s.do("ann", "POST", "/v1/runs/"+next+"/retry", nil); response.status != http.StatusBadRequest {
+	if response := s.do("ann", "POST", "/v1/runs/"+next+"/retry", nil); response.status != http.StatusConflict {
 		t.Errorf("retry of a completed Run: %d %s", response.status, response.Raw)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -20,7 +21,7 @@ func (a *API) find(r request, id string) (journal.Summary, error) {
 		return journal.Summary{}, err
 	}
 	if id == "" || len(found) == 0 || !r.caller.Sees(found[0].Scope) {
-		return journal.Summary{}, notFound("there is no run " + id)
+		return journal.Summary{}, missing(errcode.RunNotFound, "there is no run "+id)
 	}
 	return found[0], nil
 }
@@ -117,6 +118,6 @@ func (a *API) admit(r request, to target, message userInput, follows string) (re
 	wanted.Follows = follows
 	return a.launch(r, message.responseMode, func(ctx context.Context) (string, error) {
 		defer func() { wanted = admission.Request{} }() // the request may wait for a long time
-		return a.service(r).Agent(to.version).Start(ctx, wanted)
+		return a.startOnce(ctx, r, to.version, wanted)
 	})
 }

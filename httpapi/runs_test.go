@@ -47,7 +47,7 @@ func TestRuns_StartReadAndFollowUp(t *testing.T) {
 	if list.Get("runs.0.run_id").String() != followed.Get("run_id").String() || next.Get("runs.#.run_id").Raw != `["`+id+`"]` {
 		t.Errorf("%s %s", list.Raw, next.Raw)
 	}
-	if called := s.do("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); called.status != http.StatusBadRequest {
+	if called := s.do("ann", "POST", "/v1/runs/"+id+"/cancel", object{}); called.status != http.StatusConflict {
 		t.Errorf("cancelling a finished Run: %d %s", called.status, called.Raw)
 	}
 }
@@ -200,7 +200,8 @@ func TestApprove_RequiresApprover(t *testing.T) {
 	if ended := s.awaitStatus("ann", id, "completed"); ended.Get("text").String() != "I read: dropped" {
 		t.Errorf("%s", ended.Raw)
 	}
-	decide("cho", "approve", object{"call_id": "call"}, http.StatusConflict)
+	decide("cho", "approve", object{"call_id": "call"}, http.StatusOK)
+	decide("cho", "deny", object{"call_id": "call"}, http.StatusConflict)
 	if by := s.do("ann", "GET", "/v1/runs/"+id+"/records", nil).Get(`records.#(type=="resumed").by`).String(); by != "cho" {
 		t.Errorf("it was approved by %q", by)
 	}

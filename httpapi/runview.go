@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
@@ -111,7 +112,7 @@ func (a *API) loadRun(r request, id string) (run, error) {
 		return run{}, err
 	}
 	if id == "" || info.RunID == "" || !r.caller.Sees(info.Scope) {
-		return run{}, notFound("there is no run " + id)
+		return run{}, missing(errcode.RunNotFound, "there is no run "+id)
 	}
 	return a.describeRun(r.Context(), info)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -97,18 +98,9 @@ func (a *API) searchRuns(ctx context.Context, filter journal.Filter) (any, error
 	return a.explainFailures(ctx, found), err
 }
 
-func (a *API) listConversations(r request) (response, error) {
-	filter, err := a.runFilter(r)
-	if err != nil {
-		return response{}, err
-	}
-	found, err := a.Runtime.Runs().Conversations(r.Context(), filter)
-	return listOf("conversations", found), err
-}
-
 // conversationPage is a conversation's totals. The response adds one page of its Runs as "runs", oldest first.
 type conversationPage struct {
-	journal.Conversation
+	titledConversation
 
 	// Line holds the IDs of the Runs that the next message continues, oldest first.
 	Line []string `json:"line"`
@@ -129,7 +121,10 @@ func (a *API) readConversation(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	result := conversationPage{Conversation: found}
+	var result conversationPage
+	if result.titledConversation, err = a.withTitle(r, found); err != nil {
+		return response{}, err
+	}
 	if result.Line, err = a.Runtime.Runs().Line(r.Context(), found.ID); err != nil {
 		return response{}, err
 	}
@@ -181,7 +176,7 @@ func (a *API) findConversation(r request, id string) (journal.Conversation, erro
 		return journal.Conversation{}, err
 	}
 	if len(found) == 0 {
-		return journal.Conversation{}, notFound("there is no conversation " + id)
+		return journal.Conversation{}, missing(errcode.ConversationNotFound, "there is no conversation "+id)
 	}
 	return found[0], nil
 }

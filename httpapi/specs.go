@@ -11,6 +11,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/report"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -22,7 +23,7 @@ const probeTimeout = time.Minute
 func (a *API) visibleSpec(r request, name string) (spec.Version, error) {
 	version, known := a.Runtime.PublishedSpec(r.caller.Scope.Tenant, name, a.Specs())
 	if !known {
-		return spec.Version{}, notFound("there is no Spec " + name)
+		return spec.Version{}, missing(errcode.SpecNotFound, "there is no Spec "+name)
 	}
 	return version, nil
 }

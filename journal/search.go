@@ -101,6 +101,8 @@ type Conversation struct {
 	Cost      float64   `json:"cost"`
 	// Draft reports that the conversation consists of draft Runs.
 	Draft bool `json:"draft,omitempty"`
+	// Thread is a chat client's name for the conversation, if it has one.
+	Thread string `json:"thread,omitempty"`
 }
 
 // Bucket totals the Runs that started in one interval.

@@ -23,6 +23,8 @@ type Webhook struct {
 	// GatewayCalls also reports the end of each gateway call. By default only their
 	// suspensions are reported.
 	GatewayCalls bool `json:"gateway_calls,omitempty" yaml:"gateway_calls"`
+	// Metadata adds each Run's metadata to its events.
+	Metadata bool `json:"metadata,omitempty" yaml:"metadata"`
 }
 
 // WebhookEvent is the body of a webhook request. It contains no input, arguments or results.
@@ -47,6 +49,10 @@ type WebhookRun struct {
 	Waits     []WebhookWait  `json:"waits,omitempty"`
 	// ScheduleID is the schedule that started the Run, if any. For a Run, it is set when the event is sent.
 	ScheduleID string `json:"schedule_id,omitempty"`
+	// Conversation and, if [Webhook.Metadata] is set, Metadata are read from the Run when the event is sent. They are absent
+	// if the Run has been deleted by then.
+	Conversation string            `json:"conversation,omitempty"`
+	Metadata     map[string]string `json:"metadata,omitempty"`
 	// Reason explains why the schedule was paused.
 	Reason string `json:"reason,omitempty"`
 }

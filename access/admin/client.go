@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -194,9 +195,9 @@ func (c Client) checkQuota(key journal.ResourceKey) error {
 	switch quota, limited := quotas[key.Kind]; {
 	case !limited || c.isOperator():
 	case c.host.Count(key.Kind, key.Tenant) >= quota:
-		return conflict("the tenant has reached its limit of %d %s entries; only a platform admin can add more", quota, key.Kind)
+		return conflictWith(errcode.QuotaFull, "the tenant has reached its limit of %d %s entries; only a platform admin can add more", quota, key.Kind)
 	case c.host.RecentDeletions(key.Kind, key.Tenant) >= maxRecentDeletions:
-		return conflict("the tenant has deleted %d %s entries within a week; only a platform admin can add more for now", maxRecentDeletions, key.Kind)
+		return conflictWith(errcode.QuotaFull, "the tenant has deleted %d %s entries within a week; only a platform admin can add more for now", maxRecentDeletions, key.Kind)
 	}
 	return nil
 }
@@ -249,12 +250,23 @@ func invalid(format string, args ...any) error { return rejected(nil, format, ar
 
 func conflict(format string, args ...any) error { return rejected(ErrConflict, format, args...) }
 
+func conflictWith(code errcode.Code, format string, args ...any) error {
+	return rejected(errors.Join(ErrConflict, code), format, args...)
+}
+
 func notFound(kind, name string) error {
-	return rejected(ErrNotFound, "there is no %s %.80q", kind, name)
+	cause := ErrNotFound
+	switch strings.ToLower(kind) {
+	case "run":
+		cause = errors.Join(cause, errcode.RunNotFound)
+	case "spec":
+		cause = errors.Join(cause, errcode.SpecNotFound)
+	}
+	return rejected(cause, "there is no %s %.80q", kind, name)
 }
 
 func readOnly(kind, name string) error {
-	return conflict("%s %q is defined in the operator's files and is read-only", kind, name)
+	return conflictWith(errcode.ReadOnly, "%s %q is defined in the operator's files and is read-only", kind, name)
 }
 
 func denied(format string, args ...any) error {

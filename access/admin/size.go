@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -22,7 +23,7 @@ func (c Client) checkSize(key journal.ResourceKey, data []byte) error {
 		total += len(entry.Data)
 	}
 	if quota := sizeQuotas[key.Kind]; total > quota {
-		return conflict("the tenant would exceed its limit of %d KiB of %s data; only a platform admin can add more", quota>>10, key.Kind)
+		return conflictWith(errcode.QuotaFull, "the tenant would exceed its limit of %d KiB of %s data; only a platform admin can add more", quota>>10, key.Kind)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
@@ -45,7 +46,7 @@ func (c Client) holdSkills(ctx context.Context, tenant string, version spec.Vers
 	}
 	err := c.data.Features.Skills.Publish(ctx, tenant, version, limit)
 	if errors.Is(err, journal.ErrSkillsFull) {
-		return conflict("the tenant would exceed its limit of %d MiB of skills; delete Specs that have skills and their Runs, "+
+		return conflictWith(errcode.QuotaFull, "the tenant would exceed its limit of %d MiB of skills; delete Specs that have skills and their Runs, "+
 			"or ask a platform admin to publish this one", maxSkillBytes>>20)
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -30,7 +31,7 @@ func (c Client) checkSpec(tenant string, version spec.Version) (markers []journa
 	case shared.Source == SourceFile:
 		return nil, readOnly("Spec", definition.Name)
 	case shared.Source == SourceStore && tenant != Platform:
-		return nil, conflict("name %q belongs to a platform Spec; choose another name", definition.Name)
+		return nil, conflictWith(errcode.NameTaken, "name %q belongs to a platform Spec; choose another name", definition.Name)
 	}
 	if !c.isOperator() {
 		author := c.authorOf(tenant)

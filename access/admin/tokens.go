@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
@@ -73,7 +74,7 @@ func (c Client) CreateToken(ctx context.Context, tenant string, token Token) (To
 	key.Principal = token.Principal
 	entry, err := c.write(ctx, "create", key, func(detail *string) ([]journal.Resource, error) {
 		if c.host.Get(key) != nil {
-			return nil, conflict("name %q is used by another token; revoke it or choose another name", key.Name)
+			return nil, conflictWith(errcode.NameTaken, "name %q is used by another token; revoke it or choose another name", key.Name)
 		}
 		*detail = fmt.Sprintf("principal %s, roles %v", key.Principal, roles)
 		return []journal.Resource{{ResourceKey: key, Data: data}}, c.checkQuota(key)

@@ -66,6 +66,7 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 			info := run.info()
 			if one.Tokens, one.Cost = one.Tokens+info.Tokens, one.Cost+info.Cost; !run.isChild() {
 				one.InputPreview, one.StartedAt, one.RunCount = info.InputPreview, info.StartedAt, one.RunCount+1
+				one.Thread = cmp.Or(one.Thread, info.Metadata[runindex.ThreadLabel])
 			}
 		}
 		found = append(found, one)

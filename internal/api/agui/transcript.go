@@ -14,8 +14,9 @@ const maxTranscript = 512 << 10
 // transcript mirrors the client's messages, so that a snapshot can replace them.
 type transcript struct {
 	entries []*entry
-	size    int
-	// dropped is set once the messages have exceeded maxTranscript. entries is then nil.
+	// limit is usually maxTranscript.
+	size, limit int
+	// dropped is set once the messages have exceeded the limit. entries is then nil.
 	dropped bool
 }
 
@@ -28,7 +29,7 @@ type entry struct {
 
 func newTranscript(messages []json.RawMessage) *transcript {
 	const overhead = 200 // the approximate size of an entry
-	t := &transcript{}
+	t := &transcript{limit: maxTranscript}
 	for _, raw := range messages {
 		if !t.grow(len(raw) + overhead) {
 			break
@@ -40,7 +41,7 @@ func newTranscript(messages []json.RawMessage) *transcript {
 
 // grow accounts for more content, and reports whether the transcript still exists.
 func (t *transcript) grow(bytes int) bool {
-	if t.size += bytes; t.size > maxTranscript {
+	if t.size += bytes; t.size > t.limit {
 		t.entries, t.dropped = nil, true
 	}
 	return !t.dropped

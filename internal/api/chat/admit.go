@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -90,6 +91,9 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 	message.Metadata = map[string]string{labelMessage: a.message, labelContent: a.content}
 	if maps.Copy(message.Metadata, a.Metadata); a.request != "" {
 		message.Metadata[labelRequest] = a.request
+	}
+	if message.Metadata[runindex.ThreadLabel] = a.name; a.name == "" || runstore.CheckMetadata(message.Metadata) != nil {
+		delete(message.Metadata, runindex.ThreadLabel) // the client's own metadata takes precedence
 	}
 	// Concurrent requests that see the same attempts derive the same key, so only one of them starts a Run.
 	replaced := ""

@@ -56,6 +56,7 @@ func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 		return Cursor{}, Invalid("the thread ID is longer than %d bytes", maxName)
 	}
 	s.ignoreTools(r)
+	name := r.Thread
 	if first := slices.IndexFunc(r.Messages, func(m Message) bool { return m.Role == model.RoleUser }); r.FullHistory && r.Thread != "" {
 		if first < 0 {
 			return Cursor{}, Invalid("the request has no user message")
@@ -63,6 +64,7 @@ func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 		r.Thread = "psych.full:" + digest(r.Thread, r.Messages[first].digest())
 	}
 	a := s.align(r)
+	a.name = name
 	if err := a.findAnchor(ctx); err != nil {
 		return Cursor{}, err
 	}
@@ -136,7 +138,9 @@ type alignment struct {
 
 	// conversation is that of the thread or of the anchor; "" with neither.
 	conversation string
-	anchor       *anchor
+	// name is the thread's ID as the client sent it.
+	name   string
+	anchor *anchor
 	// last is the index of the last user message, and previous that of the user message before it; -1 if there is none.
 	last, previous int
 	// These are the labels of the last user message, the one before it, and the request's key.
@@ -163,11 +167,11 @@ func (s Service) align(r *Request) *alignment {
 		if r.Positional {
 			a.message = digest(a.previousMessage, message.digest())
 		} else {
-			a.message = digest(message.ID)
+			a.message = message.label()
 		}
 	}
 	if a.last >= 0 {
-		a.content = r.Messages[a.last].digest()
+		a.content = r.Messages[a.last].contentLabel()
 	}
 	return a
 }

@@ -34,6 +34,11 @@ const day = 24 * time.Hour
 var (
 	// MessageKey holds the Run at which the delivery of a message with an idempotency key starts.
 	MessageKey = &Note{prefix: "messages", Lifetime: 7 * day}
+	// RequestKey holds the claim and the receipt of any other request with an idempotency key, and RequestResult its response.
+	RequestKey    = &Note{prefix: "requests", Lifetime: day, Fallback: Memory, Replaced: true}
+	RequestResult = &Note{prefix: "responses", Lifetime: day, Fallback: Cache}
+	// Title holds the title of a conversation.
+	Title = &Note{prefix: "titles", Replaced: true}
 	// DeletedRun marks the ID of a deleted Run, so that it is not derived again.
 	DeletedRun = &Note{prefix: "deleted-runs"}
 	// ChatPending marks a Run whose chat response ended before the Run did.

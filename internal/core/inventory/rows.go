@@ -159,6 +159,13 @@ var Rows = []Row{
 
 	container("notes", "psych_journal.notes"),
 	note("message keys", MessageKey, export{Why: onlyDigests}, Limit{Quota: NoteQuota}),
+	note("request keys", RequestKey, export{Why: onlyDigests},
+		Limit{By: "the rate limit, because each expires after a day; a quota would block decisions and revocations"}),
+	note("responses to requests with a key", RequestResult, export{Why: "it is a copy of data that the export has"}, Limit{Quota: NoteQuota}),
+	{
+		Name: "titles of conversations", Note: Title, Erase: erase{Step: EraseNotes}, Export: export{Step: ExportNotes},
+		Expire: expire{Why: "it is deleted with the last Run of its conversation"}, Limit: Limit{Quota: NoteQuota},
+	},
 	{
 		Name: "IDs of deleted Runs", Note: DeletedRun,
 		Erase:  erase{Step: EraseNotes, TenantOnly: true, Why: noPrincipal},

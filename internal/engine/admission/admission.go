@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/guard"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -215,7 +216,7 @@ func (a *Admitter) loadFollowed(ctx context.Context, r *Request) (err error) {
 		}
 	}
 	if state.Finished == nil {
-		return invalid("cannot continue the conversation of run %s: it has not finished", state.RunID)
+		return failure.New(failure.KindInvalidArguments, "cannot continue the conversation of run "+state.RunID+": it has not finished", errcode.RunUnfinished)
 	}
 	r.history, r.inheritedZone = runstore.History(state), messagecontext.LatestZone(state)
 	return runstore.CheckRoot(r.Follows, state.Started, "follow up on")
@@ -299,7 +300,7 @@ func (a *Admitter) write(ctx context.Context, r *Request, records []journal.Reco
 		return ErrExists
 	default:
 		return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
-			"idempotency key %q was used for run %s with a different Spec or input, or different metadata", r.Key, r.ID), nil)
+			"idempotency key %q was used for run %s with a different Spec or input, or different metadata", r.Key, r.ID), errcode.KeyReused)
 	}
 }
 

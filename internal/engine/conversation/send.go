@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
@@ -372,7 +373,7 @@ func (d *delivery) repeat(ctx context.Context, run *runlog.Summary) (Delivery, e
 	otherZone := zone != "" && d.TimeZone != "" && zone != d.TimeZone
 	if input != d.Input || otherZone || otherInstructions && d.Thread == "" || !slices.EqualFunc(attachments, d.Attachments, func(a, b model.Part) bool { return a.Digest == b.Digest && a.Text == b.Text }) {
 		return Delivery{}, failure.New(failure.KindInvalidArguments,
-			fmt.Sprintf("idempotency key %q was used for a different message in run %s", d.Key, run.RunID), nil)
+			fmt.Sprintf("idempotency key %q was used for a different message in run %s", d.Key, run.RunID), errcode.KeyReused)
 	}
 	return delivered, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -160,7 +161,7 @@ func (c Client) publishedSpec(ctx context.Context, name string) (version spec.Ve
 	}
 	version, stored, found := c.Service.Sources.spec(c.Caller.Scope.Tenant, name)
 	if !found {
-		err = failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no Spec %.80s", name), admin.ErrNotFound)
+		err = failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no Spec %.80s", name), errors.Join(admin.ErrNotFound, errcode.SpecNotFound))
 	}
 	return version, stored, err
 }
@@ -205,7 +206,8 @@ func (c Client) repeat(ctx context.Context, wanted *schedule.State) (journal.Sch
 	if err != nil {
 		return journal.Schedule{}, err
 	} else if earlier.Request != wanted.Request {
-		return journal.Schedule{}, invalid("idempotency key %.80q was used for schedule %s with different settings", c.Key, wanted.ID)
+		return journal.Schedule{}, failure.New(failure.KindInvalidArguments,
+			fmt.Sprintf("idempotency key %.80q was used for schedule %s with different settings", c.Key, wanted.ID), errcode.KeyReused)
 	}
 	return c.Get(ctx, wanted.ID)
 }

@@ -105,6 +105,9 @@ func Failed(info journal.RunInfo) bool {
 func Conversation(latest journal.RunInfo) journal.Conversation {
 	return journal.Conversation{
 		ID: latest.Conversation, Scope: latest.Scope, LastRunID: latest.RunID,
-		Spec: latest.Spec, Status: latest.Status, ChangedAt: latest.ChangedAt, Draft: latest.Draft,
+		Spec: latest.Spec, Status: latest.Status, ChangedAt: latest.ChangedAt, Draft: latest.Draft, Thread: latest.Metadata[ThreadLabel],
 	}
 }
+
+// ThreadLabel is the metadata key under which the Run of a chat message has the name of its thread.
+const ThreadLabel = "psych.thread"

@@ -2,11 +2,11 @@ package runstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -14,7 +14,7 @@ import (
 // Cancelled is the last entry of a cancelled Run.
 var Cancelled = journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled, Message: "the run was cancelled"}}
 
-var errFinished = errors.New("the run has finished")
+const errFinished = errcode.RunFinished
 
 // Cancel records a cancellation request for a Run and its descendants. It also finishes each of them as aborted that
 // no process owns, unless it has an MCP task or a child in progress.

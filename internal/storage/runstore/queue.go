@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/journal"
@@ -56,7 +57,7 @@ func checkNotInQueue(ctx context.Context, store journal.Store, tenant, id string
 		return err
 	}
 	return failure.New(failure.KindInvalidArguments,
-		"cannot delete "+id+": run "+next.RunID+" was queued after it and has not started; wait until it starts, or delete it first", nil)
+		"cannot delete "+id+": run "+next.RunID+" was queued after it and has not started; wait until it starts, or delete it first", errcode.RunUnfinished)
 }
 
 // queuedAfter returns the successor of a Run if that has not received its history, and otherwise nil.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -19,7 +20,11 @@ func RetryHistory(state *journal.State) ([]model.Message, error) {
 		return nil, err
 	}
 	if why := whyNotRetryable(state); why != "" {
-		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), nil)
+		code := errcode.NotRetryable
+		if state.Finished == nil {
+			code = errcode.RunUnfinished
+		}
+		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot retry run %s: %s", state.RunID, why), code)
 	}
 	return append(untilLastGoodTurn(state), state.Unread...), nil
 }

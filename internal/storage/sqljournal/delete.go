@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
@@ -139,9 +140,10 @@ func (s *Store) deleteBatch(ctx context.Context, deletion journal.Deletion, cand
 func (s *Store) removeRuns(ctx context.Context, tx Tx, ids []int64) (queued []string, err error) {
 	d := s.db.Dialect()
 	listed, args := d.inList("$1"), []any{listArg(d, ids)}
-	// The rows in runs are deleted first. That waits for appends in flight and makes later appends fail. The
+	// The rows in runs are deleted before those that refer to them. That waits for appends in flight and makes later appends fail. The
 	// database deletes their endings and feedback with them.
 	err = ExecAll(ctx, tx, []Statement{
+		{deleteTitles(listed), args},
 		{`DELETE FROM psych_journal.runs WHERE id` + listed, args},
 		{`DELETE FROM psych_journal.records WHERE run` + listed, args},
 		{`DELETE FROM psych_journal.run_labels WHERE run` + listed, args},
@@ -157,6 +159,14 @@ func (s *Store) removeRuns(ctx context.Context, tx Tx, ids []int64) (queued []st
 		return nil, err
 	}
 	return s.collectDocuments(ctx, tx, released)
+}
+
+// deleteTitles returns the statement that deletes the titles of the conversations whose remaining Runs are all listed.
+func deleteTitles(listed string) string {
+	return `DELETE FROM psych_journal.notes WHERE (tenant, principal, name) IN (
+		SELECT runs.tenant, runs.principal, '` + inventory.Title.Name("") + `' || ` + conversationID + ` FROM psych_journal.runs
+		WHERE runs.id` + listed + ` AND runs.kind || '' = 'agent' AND (` + followUpsOfRun + ` AND NOT (other.id` + listed + `)` + lastFollowUp + `) IS NULL
+		AND (SELECT 1 FROM psych_journal.runs AS other WHERE other.run_id = runs.conversation AND NOT (other.id` + listed + `)) IS NULL)`
 }
 
 // RunTenants implements [journal.Deleter].

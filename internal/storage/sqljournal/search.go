@@ -177,14 +177,21 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 		return q.Query(ctx, func(row Row) error {
 			var total journal.Conversation
 			var started int64
-			if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started); err != nil {
+			var metadata string
+			if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started, &metadata); err != nil {
 				return err
 			}
 			one := byID[total.ID]
 			one.RunCount, one.Tokens, one.Cost = total.RunCount, total.Tokens, total.Cost
 			one.InputPreview, one.StartedAt = total.InputPreview, time.Unix(0, started).UTC()
+			if one.Thread == "" && metadata != "" { // the latest message may have come through the HTTP API
+				var labels map[string]string
+				err := json.Unmarshal([]byte(metadata), &labels)
+				one.Thread = labels[runindex.ThreadLabel]
+				return err
+			}
 			return nil
-		}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at FROM (
+		}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at, metadata FROM (
 				SELECT `+conversationID+` AS name, count(*) FILTER (WHERE kind <> 'child') AS run_count,
 					CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) FILTER (WHERE kind <> 'child') AS oldest
 				FROM psych_journal.runs WHERE id`+members+` GROUP BY 1

@@ -47,6 +47,8 @@ var schedule = []time.Duration{
 // own workers, which hold no shared resource during a request.
 type Dispatcher struct {
 	Outbox journal.Outbox
+	// Runs, if not nil, supplies each event's conversation and metadata.
+	Runs journal.Store
 	// Webhooks and Client return a tenant's current webhooks and its egress client.
 	Webhooks func(tenant string) map[string]journal.Webhook
 	Client   func(tenant string) *http.Client

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -18,10 +19,13 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	scheduling "github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -74,6 +78,24 @@ func encode(event journal.WebhookEvent) ([]byte, error) {
 	return json.Marshal(withKinds(event))
 }
 
+// describeRun adds what the outbox does not store, so that a deleted Run leaves no metadata there.
+func (d *Dispatcher) describeRun(ctx context.Context, webhook journal.Webhook, run *journal.WebhookRun) error {
+	if d.Runs == nil || run.RunID == "" || run.Gateway {
+		return nil
+	}
+	ctx = fair.WithTenant(ctx, run.Scope.Tenant)
+	started, err := runstore.Start(ctx, d.Runs, run.RunID)
+	if started == nil {
+		return err
+	}
+	if webhook.Metadata {
+		run.Metadata = maps.Clone(started.Metadata)
+		maps.DeleteFunc(run.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, "psych.") && key != runindex.ThreadLabel })
+	}
+	run.Conversation, err = runstore.ConversationID(ctx, d.Runs, &journal.State{RunID: run.RunID, Started: started})
+	return err
+}
+
 // withKinds returns an event in which each wait has its kind.
 func withKinds(event journal.WebhookEvent) journal.WebhookEvent {
 	event.Data.Waits = slices.Clone(event.Data.Waits)
@@ -84,6 +106,9 @@ func withKinds(event journal.WebhookEvent) journal.WebhookEvent {
 }
 
 func (d *Dispatcher) signedRequest(ctx context.Context, webhook journal.Webhook, delivery journal.Delivery) (*http.Request, error) {
+	if err := d.describeRun(ctx, webhook, &delivery.Event.Data); err != nil {
+		return nil, fmt.Errorf("cannot read the Run: %w", err)
+	}
 	body, err := encode(delivery.Event)
 	if err != nil {
 		return nil, err

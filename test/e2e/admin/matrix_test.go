@@ -98,6 +98,10 @@ var matrix = []struct {
 	{pattern: "GET /v1/conversations", want: anyCaller},
 	{pattern: "GET /v1/conversations/{conversation}", want: viewers},
 	{pattern: "POST /v1/conversations/{conversation}/messages", want: ownerOnly, permitted: 202, body: `{"input":"crm__whoami"}`},
+	{pattern: "PUT /v1/conversations/{conversation}/title", want: ownerOnly, body: `{"title":"Refunds"}`, unconditional: true},
+	{pattern: "GET /v1/specs/{spec}/ai-sdk/{thread}/messages", want: tenantMembers},
+	{pattern: "GET /v1/specs/{spec}/ag-ui/{thread}/messages", want: tenantMembers},
+	{pattern: "POST /v1/specs/{spec}/threads/{thread}/cancel", want: tenantMembers},
 	{pattern: "GET /v1/runs/{run}", want: viewers},
 	{pattern: "GET /v1/runs/{run}/records", want: viewers},
 	{pattern: "GET /v1/runs/{run}/events", want: viewers},
@@ -111,10 +115,11 @@ var matrix = []struct {
 	{pattern: "POST /v1/runs/{run}/approve", want: approvers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/deny", want: viewers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/answer", want: viewers, permitted: 409, body: `{"decline":true}`},
-	{pattern: "POST /v1/runs/{run}/cancel", want: viewers, permitted: 400},
-	{pattern: "POST /v1/runs/{run}/retry", want: ownerOrOperator, permitted: 400},
+	{pattern: "POST /v1/runs/{run}/cancel", want: viewers, permitted: 409},
+	{pattern: "POST /v1/runs/{run}/retry", want: ownerOrOperator, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/follow-up", want: ownerOnly, permitted: 202, body: `{"input":"crm__whoami"}`},
 	{pattern: "DELETE /v1/runs/{run}", want: ownerOrAdmin},
+	{pattern: "DELETE /v1/conversations/{conversation}", want: ownerOrAdmin},
 	{pattern: "POST /v1/runs", want: tenantMembers, permitted: 202, body: `{"spec":"{spec}","input":"crm__whoami"}`},
 
 	// Each caller sees only its own memory, and only the owner has this file.
@@ -221,8 +226,9 @@ func TestAuthorization_Matrix(t *testing.T) {
 			}
 			if strings.HasPrefix(route, "DELETE") && got.status < 300 && !strings.HasSuffix(route, "/feedback") {
 				f.restore()
-				if strings.Contains(route, "/runs/") {
+				if strings.Contains(route, "/runs/") || strings.Contains(route, "/conversations/") {
 					f.values["{run}"], _ = n.run("owner", "private")
+					f.values["{conversation}"] = f.values["{run}"]
 				}
 			}
 		}
@@ -236,7 +242,7 @@ type fixture struct {
 }
 
 func newFixture(n *node) fixture {
-	f := fixture{n, map[string]string{"{tenant}": "acme", "{spec}": "private", "{server}": "crm", "{name}": "item", "{memory}": "private"}}
+	f := fixture{n, map[string]string{"{tenant}": "acme", "{spec}": "private", "{server}": "crm", "{name}": "item", "{memory}": "private", "{thread}": "t"}}
 	check(n.t, n.runtime.Admin().StartErasure(n.t.Context(), psych.Scope{Tenant: "former"}))
 	f.restore()
 	_, protected := harness.Protected(n.t, mcptest.Authority{}, mcptest.Protection{})

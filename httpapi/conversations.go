@@ -1,0 +1,170 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// maxTitle limits a conversation's title, in characters.
+const maxTitle = 200
+
+// titledConversation is a conversation as the API serves it.
+type titledConversation struct {
+	journal.Conversation
+
+	Title string `json:"title,omitempty"`
+}
+
+func (a *API) withTitle(r request, found journal.Conversation) (titledConversation, error) {
+	title, err := a.service(r).Features().Notes.Note(r.Context(), found.Scope, inventory.Title.Name(found.ID))
+	if errors.Is(err, errors.ErrUnsupported) {
+		err = nil
+	}
+	return titledConversation{found, string(title)}, runstore.Failure(err)
+}
+
+func (a *API) listConversations(r request) (response, error) {
+	filter, err := a.runFilter(r, "thread")
+	if err != nil {
+		return response{}, err
+	}
+	var found []journal.Conversation
+	if threads, filtered := r.URL.Query()["thread"]; filtered {
+		found, err = a.conversationsOfThread(r, filter, threads)
+	} else {
+		found, err = a.Runtime.Runs().Conversations(r.Context(), filter)
+	}
+	listed := make([]titledConversation, len(found))
+	for i := 0; i < len(found) && err == nil; i++ {
+		listed[i], err = a.withTitle(r, found[i])
+	}
+	return listOf("conversations", listed), err
+}
+
+// conversationsOfThread lists the conversations that match filter and have a thread's name. There are several if the name is
+// used with several Specs or by several users.
+func (a *API) conversationsOfThread(r request, filter journal.Filter, threads []string) (found []journal.Conversation, _ error) {
+	label := map[string]string{runindex.ThreadLabel: threads[0]}
+	if len(threads) > 1 || threads[0] == "" || runstore.CheckMetadata(label) != nil {
+		return nil, invalid(`the filter "thread" must be given once, with the ID of a thread`)
+	}
+	runs, err := a.Runtime.Runs().Search(r.Context(), journal.Filter{
+		Query: journal.Query{Tenant: filter.Tenant, Principal: filter.Principal, Limit: maxPageSize}, Kind: journal.KindAgent, Metadata: label,
+	})
+	if err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, run := range runs {
+		ids = append(ids, run.Conversation)
+	}
+	if filter.Spec != "" { // the Runs of earlier releases have no label
+		owner := messages.Scope{Tenant: cmp.Or(filter.Tenant, r.caller.Scope.Tenant), Principal: cmp.Or(filter.Principal, r.caller.Scope.Principal)}
+		ids = append(ids, conversation.ThreadID(owner, filter.Spec, threads[0]))
+	}
+	seen, one := map[string]bool{}, filter
+	for _, id := range ids {
+		if seen[id] || filter.Conversation != "" && filter.Conversation != id || len(found) >= cmp.Or(filter.Limit, journal.DefaultLimit) {
+			continue
+		}
+		seen[id], one.Conversation = true, id
+		matches, err := a.Runtime.Runs().Conversations(r.Context(), one)
+		if err != nil {
+			return nil, err
+		}
+		for _, match := range matches {
+			match.Thread = threads[0]
+			found = append(found, match)
+		}
+	}
+	return found, nil
+}
+
+// setTitle replaces the title of one of the caller's conversations. An empty title removes it.
+func (a *API) setTitle(r request) (response, error) {
+	found, err := a.findConversation(r, r.PathValue("conversation"))
+	if err != nil {
+		return response{}, err
+	}
+	if found.Scope != r.caller.Scope {
+		return response{}, forbidden("only the conversation's owner may set its title")
+	}
+	var body struct {
+		Title *string `json:"title"`
+	}
+	if err := r.read(&body); err != nil {
+		return response{}, err
+	}
+	if body.Title == nil || utf8.RuneCountInString(*body.Title) > maxTitle || strings.ContainsFunc(*body.Title, unicode.IsControl) {
+		return response{}, invalid("title must be one line of at most %d characters, or empty to remove the title", maxTitle)
+	}
+	notes, name, title := a.service(r).Features().Notes, inventory.Title.Name(found.ID), strings.TrimSpace(*body.Title)
+	if title != "" { // a full quota must not cost the old title
+		err = a.service(r).CheckQuota(inventory.NoteQuota)
+	}
+	if err == nil {
+		err = notes.DeleteNote(r.Context(), found.Scope, name)
+	}
+	if err == nil && title != "" {
+		err = notes.PutNote(r.Context(), found.Scope, name, []byte(title), 0)
+	}
+	return response{body: titledConversation{found, title}}, runstore.Failure(err)
+}
+
+// deleteConversation deletes all Runs of a conversation, newest first, with the permissions that deleting each one needs.
+func (a *API) deleteConversation(r request) (response, error) {
+	if err := r.checkAdminQuery(nil); err != nil {
+		return response{}, err
+	}
+	finder := r
+	if r.caller.Is(access.Admin) { // an admin may delete the tenant's Runs, but not read them
+		finder.caller.Roles = append(slices.Clone(r.caller.Roles), access.Approver)
+	}
+	found, err := a.findConversation(finder, r.PathValue("conversation"))
+	if err != nil {
+		return response{}, err
+	}
+	filter := journal.Filter{Query: journal.Query{Tenant: found.Scope.Tenant, Principal: found.Scope.Principal, Limit: maxPageSize}, Conversation: found.ID, Kind: journal.KindAgent}
+	for {
+		runs, err := a.Runtime.Runs().Search(r.Context(), filter)
+		if err != nil {
+			return response{}, err
+		}
+		if i := slices.IndexFunc(runs, func(run journal.RunInfo) bool { return !run.Status.Ended() }); i >= 0 {
+			return response{}, failure.New(failure.KindInvalidArguments,
+				fmt.Sprintf("cannot delete the conversation: run %s has not finished; cancel it first", runs[i].RunID), errcode.RunUnfinished)
+		}
+		for _, run := range runs { // a concurrent request may delete one first
+			if err := a.admin(r).DeleteRun(r.Context(), run.RunID); err != nil && !errors.Is(err, admin.ErrNotFound) && !errors.Is(err, runlog.ErrUnknownRun) {
+				return response{}, err
+			}
+		}
+		if len(runs) < maxPageSize {
+			break
+		}
+		if err := r.Context().Err(); err != nil {
+			return response{}, err
+		}
+	}
+	if err := a.service(r).Features().Notes.DeleteNote(r.Context(), found.Scope, inventory.Title.Name(found.ID)); !errors.Is(err, errors.ErrUnsupported) {
+		return response{body: struct{}{}}, runstore.Failure(err)
+	}
+	return response{body: struct{}{}}, nil
+}

@@ -1,0 +1,137 @@
+package agentrun
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/idempotency"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// Key returns the caller's idempotency key for an operation.
+func (s Service) Key(operation, value string) idempotency.Key {
+	return idempotency.Key{Notes: s.Features().Notes, Sealer: s.engine().Secrets.(idempotency.Sealer), Caller: s.Caller, Operation: operation, Value: value}
+}
+
+// arrival is the state of a Run when a decision with an idempotency key first arrived.
+type arrival struct {
+	// CallID is the only call that waited for such a decision, or "".
+	CallID     string `json:"call_id,omitempty"`
+	Seq        int64  `json:"seq"`
+	Unfinished bool   `json:"unfinished,omitempty"`
+}
+
+// DecideOnce is like [Service.Decide] for one decision, but succeeds without effect if the caller has already recorded it.
+// That requires the decision to name its call, or key to have a value. With a key, the decision applies only to a wait that
+// existed when the first request arrived, so a repeated "approve" cannot reach a second refund.
+func (s Service) DecideOnce(ctx context.Context, key idempotency.Key, id string, owner messages.Scope, d Decision) (err error) {
+	if err := s.Check(owner, d); err != nil {
+		return err
+	}
+	var first arrival
+	if key.Value != "" {
+		if first, err = s.firstArrival(ctx, key, id, d); err != nil {
+			return err
+		}
+		d.CallID, d.Seen = cmp.Or(d.CallID, first.CallID), min(cmp.Or(d.Seen, first.Seq), first.Seq)
+		if d.CallID == "" {
+			d.Seen = 1 // the first request was rejected, and no wait is this old
+		}
+	}
+	switch err = s.Decide(ctx, id, owner, d); {
+	case errcode.Of(err) == errcode.RunFinished && first.Unfinished:
+		if run, failed := runstore.Summarize(ctx, s.Runtime.Runs().Store(), id); failed != nil || run.Cancelled != nil {
+			return failed
+		}
+	case d.CallID != "" && d.Action != waitkind.Cancel && (IsLate(err) || failure.KindOf(err) == failure.KindInvalidArguments):
+		if recorded, failed := s.isRecorded(ctx, id, d); failed != nil || recorded {
+			return runstore.Failure(failed)
+		}
+	}
+	return err
+}
+
+func (s Service) firstArrival(ctx context.Context, key idempotency.Key, id string, d Decision) (arrival, error) {
+	run, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), id)
+	if err != nil {
+		return arrival{}, err
+	}
+	now, reason := arrival{Seq: run.Seq, Unfinished: run.Finished == nil}, d.by("").Reason
+	if waiting := slices.DeleteFunc(run.Waiting(), func(call journal.Call) bool { return call.Wait.Reason != reason }); len(waiting) == 1 {
+		now.CallID = waiting[0].CallID
+	}
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q %q %q", d.Action, d.CallID, d.Seen, d.Why, canonical(d.Arguments), canonical(d.Answer)))
+	return idempotency.Agree(ctx, key, digest[:], now)
+}
+
+// isRecorded reports whether d is the decision on the wait that it names: the first one after d.Seen, or else the call's last.
+func (s Service) isRecorded(ctx context.Context, id string, d Decision) (bool, error) {
+	wait, made, root, err := s.findDecision(ctx, id, d.Seen, func(wait journal.Suspended) bool { return wait.CallID == d.CallID })
+	if err == nil && made == nil && root != "" && wait.CallID != "" { // a sub-agent gets its decisions from the root, a moment later
+		origin := cmp.Or(wait.Origin, journal.Origin{RunID: id, CallID: d.CallID})
+		wait, made, _, err = s.findDecision(ctx, root, 0, func(shown journal.Suspended) bool {
+			return shown.Origin.RunID == origin.RunID && shown.Origin.CallID == origin.CallID
+		})
+	}
+	if made == nil || err != nil {
+		return false, err
+	}
+	want := d.by(s.Caller.Name())
+	same := made.By == want.By && made.Reason == want.Reason && made.Approved == want.Approved && made.Why == want.Why
+	if len(made.Arguments)+len(want.Arguments) > 0 {
+		same = same && cmp.Or(canonical(made.Arguments), canonical(wait.Arguments)) == canonical(want.Arguments)
+	}
+	if same && d.Action == waitkind.Answer && wait.Input != nil && canonical(made.Answer) != canonical(d.Answer) {
+		requests, _ := elicitation.Parse(wait.Input.Requests) // validated before it was recorded
+		same = elicitation.Check(requests, d.Answer) == nil && canonical(made.Answer) == canonical(elicitation.WithDefaults(requests, d.Answer))
+	}
+	return same, nil
+}
+
+// findDecision returns the last wait that matches, among those up to the record seen unless that is 0, and its decision or nil.
+// root is set if the Run is a sub-agent's.
+func (s Service) findDecision(ctx context.Context, id string, seen int64, matches func(journal.Suspended) bool) (wait journal.Suspended, made *journal.Resumed, root string, _ error) {
+	for record, err := range runlog.Each(ctx, s.Runtime.Runs().Store(), id, 0, journal.DetailOutline) {
+		if err != nil {
+			return wait, nil, "", err
+		}
+		switch entry := record.Entry.(type) {
+		case journal.RunStarted:
+			if entry.Parent != nil {
+				root = entry.Parent.Root
+			}
+		case journal.Suspended:
+			if matches(entry) && (seen == 0 || record.Seq <= seen) {
+				wait, made = entry, nil
+			}
+		case journal.Resumed:
+			if made == nil && wait.CallID != "" && entry.CallID == wait.CallID {
+				made = &entry
+			}
+		}
+	}
+	return wait, made, root, nil
+}
+
+// canonical returns JSON without optional spaces and with sorted members, or "" if it is absent or invalid.
+func canonical(data []byte) string {
+	var value any
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	if decoder.UseNumber(); decoder.Decode(&value) != nil {
+		return ""
+	}
+	sorted, _ := json.Marshal(value) // it was decoded from JSON
+	return string(sorted)
+}

@@ -1,0 +1,51 @@
+package agui
+
+import (
+	"math"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+)
+
+// History renders stored messages as the protocol's Message values.
+var History = chat.Format{
+	Message: func(m chat.Message) any {
+		if len(m.Files) == 0 {
+			return chat.Object{"id": m.ID, "role": m.Role, "content": m.Text}
+		}
+		var parts []chat.Object
+		if m.Text != "" {
+			parts = append(parts, chat.Object{"type": "text", "text": m.Text})
+		}
+		for _, file := range m.Files {
+			kind, source := "document", chat.Object{"type": "url", "value": file.URL, "mimeType": file.MediaType}
+			if strings.HasPrefix(file.MediaType, "image/") {
+				kind = "image"
+			}
+			if data := restore(file).Base64; data != "" {
+				source["type"], source["value"] = "data", data
+			}
+			parts = append(parts, chat.Object{"type": kind, "source": source})
+		}
+		return chat.Object{"id": m.ID, "role": m.Role, "content": parts}
+	},
+	Response: func() (chat.Encoder, func() []any) {
+		e := newEncoder(input{}, &chat.Events{})
+		e.transcript.limit = math.MaxInt
+		return e, e.transcript.messages
+	},
+	Restore: restore,
+}
+
+func restore(file chat.File) chat.File {
+	if _, data, inline := strings.Cut(file.URL, ";base64,"); inline {
+		return chat.File{Base64: data}
+	}
+	return file
+}
+
+// Interrupts returns the interrupts with which a response ends that has these waits. The result is never nil.
+func Interrupts(waits []chat.Wait) []chat.Object {
+	interrupts, _ := outcome(chat.End{Waits: waits})["interrupts"].([]chat.Object)
+	return append([]chat.Object{}, interrupts...)
+}

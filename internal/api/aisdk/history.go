@@ -1,0 +1,107 @@
+package aisdk
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/api/chat"
+)
+
+// History renders stored messages as UIMessage values.
+var History = chat.Format{
+	Message: func(m chat.Message) any {
+		parts := []chat.Object{}
+		for _, file := range m.Files {
+			parts = append(parts, chat.Object{"type": "file", "url": file.URL, "mediaType": file.MediaType, "filename": file.Name})
+		}
+		if m.Text != "" {
+			parts = append(parts, chat.Object{"type": "text", "text": m.Text})
+		}
+		return chat.Object{"id": m.ID, "role": m.Role, "parts": parts}
+	},
+	Response: func() (chat.Encoder, func() []any) {
+		events := &chat.Events{}
+		return newEncoder(events), func() []any { return assemble(events.Take()) }
+	},
+	Restore: func(file chat.File) chat.File { return file },
+}
+
+// chunk is an event of the stream. Values that are only copied stay encoded.
+type chunk struct {
+	Type, MessageID, Delta, ToolCallID, ToolName, ErrorText, ApprovalID, Reason, ID, URL, MediaType string
+
+	Input, Output, Data, ProviderMetadata, ApprovalDescriptor json.RawMessage
+	Dynamic                                                   bool
+}
+
+// assemble builds the message that a client makes of a stream, so that a restored message cannot differ from a streamed one.
+func assemble(stream []byte) []any {
+	var parts []chat.Object
+	message, calls := chat.Object{"role": "assistant"}, map[string]chat.Object{}
+	for event := range bytes.SplitSeq(stream, []byte("\n\n")) {
+		var c chunk
+		if json.Unmarshal(bytes.TrimPrefix(event, []byte("data: ")), &c) != nil {
+			continue // the end of the stream
+		}
+		switch call := calls[c.ToolCallID]; {
+		case c.Type == "start":
+			message["id"] = c.MessageID
+		case c.Type == "error":
+			message["metadata"] = chat.Object{"psych": chat.Object{"error": c.ErrorText}}
+		case c.Type == "text-delta":
+			parts[len(parts)-1]["text"] = c.Delta // a stored text is one delta
+		case call != nil:
+			c.update(call)
+		default:
+			if part := c.newPart(); part != nil {
+				if parts = append(parts, part); c.ToolCallID != "" {
+					calls[c.ToolCallID] = part
+				}
+			}
+		}
+	}
+	if message["parts"] = append([]chat.Object{}, parts...); message["metadata"] == nil && !slices.ContainsFunc(parts, hasContent) {
+		return nil
+	}
+	return []any{message}
+}
+
+func hasContent(part chat.Object) bool { return part["type"] != "step-start" }
+
+// newPart returns the part that a chunk starts, or nil.
+func (c chunk) newPart() (part chat.Object) {
+	metadata := "providerMetadata"
+	switch c.Type {
+	case "start-step":
+		part = chat.Object{"type": "step-start"}
+	case "text-start":
+		part = chat.Object{"type": "text", "text": "", "state": "done"}
+	case "file":
+		part = chat.Object{"type": "file", "url": c.URL, "mediaType": c.MediaType}
+	case "data-output":
+		part = chat.Object{"type": c.Type, "id": c.ID, "data": c.Data}
+	case "tool-input-available":
+		part = chat.Object{"type": "tool-" + c.ToolName, "toolCallId": c.ToolCallID, "state": "input-available", "input": c.Input}
+		if metadata = "callProviderMetadata"; c.Dynamic {
+			part["type"], part["toolName"], part["providerExecuted"] = "dynamic-tool", c.ToolName, true
+		}
+	default:
+		return nil
+	}
+	if c.ProviderMetadata != nil {
+		part[metadata] = c.ProviderMetadata
+	}
+	return part
+}
+
+func (c chunk) update(call chat.Object) {
+	switch c.Type {
+	case "tool-output-available":
+		call["state"], call["output"] = "output-available", c.Output
+	case "tool-output-error":
+		call["state"], call["errorText"] = "output-error", c.ErrorText
+	case "tool-approval-request":
+		call["state"], call["approval"] = "approval-requested", chat.Object{"id": c.ApprovalID, "requestReason": c.Reason, "descriptor": c.ApprovalDescriptor}
+	}
+}
