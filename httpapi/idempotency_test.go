@@ -202,7 +202,9 @@ func repeatCases() map[string]repeatCase {
 			}
 		}
 	}
-	schedule := func(n *twoNodes) { n.values["{schedule}"] = n.must("POST /v1/schedules", fmt.Sprintf(yearly, "a")).Get("id").Str }
+	schedule := func(n *twoNodes) {
+		n.values["{schedule}"] = n.must("POST /v1/schedules", fmt.Sprintf(yearly, "a")).Get("id").Str
+	}
 	connect := func(n *twoNodes) {
 		n.must("GET /v1/specs/support/tools", "")
 		n.values["{connection}"] = n.must("GET /v1/connections", "").Get(`connections.#(server=="shop").id`).Str
@@ -218,7 +220,9 @@ func repeatCases() map[string]repeatCase {
 		body, _ := json.Marshal(object{"proof": started.Get("proof").Str, "query": back.RawQuery})
 		n.values["{callback}"] = string(body)
 	})
-	publish := set("{spec}", "own", func(n *twoNodes) { n.values["{version}"] = n.must("PUT /v1/specs/own", fmt.Sprintf(named, "a")).Get("version").Str })
+	publish := set("{spec}", "own", func(n *twoNodes) {
+		n.values["{version}"] = n.must("PUT /v1/specs/own", fmt.Sprintf(named, "a")).Get("version").Str
+	})
 	rate, remember := do("POST /v1/runs/{run}/feedback", `{"score":-1}`), do("PUT /v1/memory/support/a.md", "later")
 	storeSecret := set("{name}", "s", do("PUT /v1/tenants/acme/secrets/s", `{"value":"v"}`))
 	chat := func(id string) func(*twoNodes) {

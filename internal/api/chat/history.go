@@ -201,7 +201,9 @@ func (m Message) contentLabel() string {
 	return content
 }
 
-func isDigest(text string) bool { return len(text) == 32 && strings.Trim(text, "0123456789abcdef") == "" }
+func isDigest(text string) bool {
+	return len(text) == 32 && strings.Trim(text, "0123456789abcdef") == ""
+}
 
 // RunOf returns run if it belongs to the caller's thread.
 func (s Service) RunOf(ctx context.Context, thread, run string) (string, error) {

@@ -109,7 +109,11 @@ func (a *Admitter) check(ctx context.Context, r *Request) ([]journal.Record, err
 		}
 	}
 	if r.Draft != nil {
-		if err := r.Draft(ctx, r.ID); err != nil {
+		existing, err := runstore.Start(ctx, a.Store, r.ID) // a repeated request starts no Run, so it is not audited
+		if existing == nil && err == nil {
+			err = r.Draft(ctx, r.ID)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
