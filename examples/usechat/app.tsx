@@ -15,16 +15,38 @@ import {
   type ToolUIPart,
   type UIMessage,
 } from "ai";
-import { useState } from "react";
+import { useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
 
 type Chat = UseChatHelpers<UIMessage>;
 
 const defaults = { API: "http://127.0.0.1:8080", Token: "psych_example_cho", Spec: "support" };
 
-function Conversation({ API, Token, Spec }: typeof defaults) {
+/** spec is the URL of the Spec, and id that of the thread. */
+type Thread = { spec: string; token: string; id: string };
+type History = { messages: UIMessage[]; running?: string };
+
+/** Loads a thread's messages, and then shows them. */
+function Restored(thread: Thread) {
+  const [history, setHistory] = useState<History | Error>();
+  useEffect(() => {
+    fetch(`${thread.spec}/ai-sdk/${thread.id}/messages`, { headers: { Authorization: `Bearer ${thread.token}` } })
+      .then(async (response) => setHistory(response.ok ? await response.json() : new Error((await response.json()).error.message)))
+      .catch(setHistory);
+  }, [thread.spec, thread.token, thread.id]);
+  if (history instanceof Error) return <p role="alert" className="note">{history.message}</p>;
+  return history && <Conversation {...thread} {...history} />;
+}
+
+function Conversation({ spec, token, id, messages, running }: Thread & History) {
+  // The Run continues if the page is closed. After a reload, the stream of the Run in Psych-Run is sent again.
+  const headers = { Authorization: `Bearer ${token}`, "Psych-Disconnect": "continue", "Psych-Run": running ?? "" };
+  const stop = () => fetch(`${spec}/threads/${id}/cancel`, { method: "POST", headers }); // the stream then ends
   const chat = useChat({
-    transport: new DefaultChatTransport({ api: `${API}/v1/specs/${Spec}/ai-sdk`, headers: { Authorization: `Bearer ${Token}` } }),
+    id,
+    messages,
+    resume: Boolean(running),
+    transport: new DefaultChatTransport({ api: `${spec}/ai-sdk`, headers }),
     // Send decisions and answers as soon as the user has given all of them.
     sendAutomaticallyWhen: (state) =>
       lastAssistantMessageIsCompleteWithApprovalResponses(state) || lastAssistantMessageIsCompleteWithToolCalls(state),
@@ -33,10 +55,10 @@ function Conversation({ API, Token, Spec }: typeof defaults) {
   return (
     <>
       <div role="log" aria-busy={busy}>
-        {chat.messages.flatMap(({ id, role, parts }) =>
+        {chat.messages.flatMap(({ id: message, role, parts }) =>
           parts.map((part, i) => {
             if (isToolUIPart(part)) return <Call key={part.toolCallId} part={part} chat={chat} />;
-            return part.type === "text" && <p key={`${id}/${i}`} className={role}>{part.text}</p>;
+            return part.type === "text" && <p key={`${message}/${i}`} className={role}>{part.text}</p>;
           }),
         )}
       </div>
@@ -48,7 +70,7 @@ function Conversation({ API, Token, Spec }: typeof defaults) {
         </p>
       )}
       <Prompt label="Message" onSubmit={(text) => chat.sendMessage({ text })} disabled={busy} />
-      <button onClick={() => chat.stop()} disabled={!busy}>Stop</button>{" "}
+      <button onClick={stop} disabled={!busy}>Stop</button>{" "}
       <button onClick={() => chat.regenerate()} disabled={busy || chat.messages.length === 0}>Regenerate</button>
     </>
   );
@@ -84,10 +106,15 @@ function Prompt({ label, onSubmit, disabled }: { label: string; onSubmit: (text:
 }
 
 function App() {
-  const [settings, setSettings] = useState(defaults);
+  // The thread's ID is in the URL, and the settings last as long as the tab.
+  const [id] = useState(() => location.hash.slice(1) || crypto.randomUUID());
+  const [settings, setSettings] = useState<typeof defaults>(() => JSON.parse(sessionStorage.getItem("settings") ?? "null") ?? defaults);
+  useEffect(() => window.history.replaceState(null, "", `#${id}`), [id]);
+  useEffect(() => sessionStorage.setItem("settings", JSON.stringify(settings)), [settings]);
   return (
     <>
       <h1>useChat</h1>
+      <a href=".">New chat</a>
       <details>
         <summary>Settings</summary>
         {Object.entries(settings).map(([name, value]) => (
@@ -97,7 +124,7 @@ function App() {
           </label>
         ))}
       </details>
-      <Conversation key={JSON.stringify(settings)} {...settings} />
+      <Restored key={JSON.stringify(settings)} spec={`${settings.API}/v1/specs/${settings.Spec}`} token={settings.Token} id={id} />
     </>
   );
 }

@@ -86,7 +86,7 @@ func buildExample(t *testing.T) string {
 	return page
 }
 
-func TestUseChat_ApprovesStopsAndReconnects(t *testing.T) {
+func TestUseChat_ApprovesStopsReloadsAndReconnects(t *testing.T) {
 	tab := browser.Start(t).Open(t, browser.Look{})
 	site := httptest.NewServer(http.FileServer(http.Dir(buildExample(t))))
 	defer site.Close()
@@ -105,20 +105,28 @@ func TestUseChat_ApprovesStopsAndReconnects(t *testing.T) {
 		await page.getByLabel("API").fill(given[1]);
 		await page.getByLabel("Token").fill("cho");
 		await say("both");
+		await page.getByRole("button", {name: "Approve"}).waitFor();
+		await page.reload();
 		await click("Approve");
 		await page.getByText("I read: dropped").waitFor();
 		await say("ask");
+		await page.getByLabel("Which color?").waitFor();
+		await page.reload();
 		await page.getByLabel("Which color?").fill("blue");
 		await page.keyboard.press("Enter");
 		await page.getByText("I read: ").nth(1).waitFor();
 		await say("slow");
 		await page.getByText("shop__slow").waitFor();
+		await page.reload();
+		await page.locator("[aria-busy=true]").getByText("shop__slow: started").waitFor();
 		await click("Stop");`, []string{site.URL, balancer.URL}, nil)
 	f.awaitStatus(f.all()[0].RunID, journal.Status(journal.StateAborted))
 	tab.Do(helpers+`
 		await idle();
 		await click("Regenerate");
-		await page.locator("[aria-busy=true]").getByText("shop__slow").waitFor();`, nil, nil)
+		await page.locator("[aria-busy=true]").getByText("shop__slow: started").waitFor();
+		await page.reload();
+		await page.locator("[aria-busy=true]").getByText("shop__slow: started").waitFor();`, nil, nil)
 	node.Store(1)
 	f.apis[0].EndStreams()
 	tab.Do(helpers+`await click("Reconnect");`, nil, nil)
@@ -129,11 +137,18 @@ func TestUseChat_ApprovesStopsAndReconnects(t *testing.T) {
 		return page.locator("[role=log] p").allTextContents();`, nil, &got)
 	want := []string{
 		"both", "shop__find: done", "shop__drop: done", "I read: dropped",
-		"ask", "ask_user: done", "request_input: done", "I read: blue",
+		"ask", "ask_user: done", "I read: blue", // after a reload, request_input appears only for an open question
 		"slow", "Working.", "shop__slow: done", "I read: finished",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the page shows %q, want %q", got, want)
+	}
+	tab.Do(`
+		await page.reload();
+		await page.getByText("I read: finished").waitFor();
+		return page.locator("[role=log] p").allTextContents();`, nil, &got)
+	if !slices.Equal(got, want) {
+		t.Errorf("after a reload, the page shows %q, want %q", got, want)
 	}
 	f.wantRuns(4)
 	if violations := tab.Violations(); len(violations) > 0 {

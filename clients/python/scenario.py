@@ -1,0 +1,84 @@
+"""The scenario that TestThinClients in test/e2e/chatclients runs through a proxy that drops responses. scenario.mjs is its twin."""
+
+import os
+from collections.abc import Callable
+from typing import TypeVar, cast
+
+import httpx
+
+import psych_client
+
+E = TypeVar("E", bound=Exception)
+URL, SECRET = os.environ["PSYCH_URL"], os.environ["WEBHOOK_SECRET"]
+
+
+def raised(expected: type[E], call: Callable[[], object]) -> E:
+    try:
+        call()
+    except expected as error:
+        return error
+    raise AssertionError(f"{expected.__name__} was not raised")
+
+
+backend = psych_client.Client(URL, os.environ["PSYCH_TOKEN"], idle_timeout=2)
+raised(ValueError, lambda: backend.for_user(cast(str, None)))
+raised(ValueError, lambda: backend.runs.get("..").cancel())
+client = backend.for_user("李明")
+
+note = psych_client.attachment(b"broken", name="note.txt")
+run = client.runs.start("support", "Refund two orders", metadata={"ticket": "7"}, attachments=[note])
+decided: list[psych_client.Event] = []
+killed, shown = False, ""
+for event in run.events():
+    if event.type == "wait":
+        decided.append(event)
+        if event.wait["kind"] == "question":
+            event.answer({"answer": "Blue"})
+        elif event.wait["arguments"] == {"order": 7}:
+            event.approve()
+        else:
+            assert raised(psych_client.ConflictError, decided[0].deny).code == "not_waiting"
+            event.deny("Too much")
+    elif event.type == "text_delta":
+        shown = event.text
+        if shown.startswith("Draft") and not killed:
+            killed = httpx.get(f"{URL}/control/kill", timeout=60).is_success
+result = run.result()
+assert killed and len(decided) == 3, decided
+assert shown == result.text == "All\u2028done, 李明.", (shown, result.text)
+assert result.data["scope"]["principal"] == "李明" and result.data["attachments"][0]["name"] == "note.txt"
+assert [file.read() for file in result.files] == [b"order,7\n"]
+assert raised(psych_client.ConflictError, run.cancel).code == "run_finished"
+assert raised(psych_client.NotFoundError, backend.for_user("bob").runs.get(run.id).read).code == "run_not_found"
+assert list(run.events(after=result.data["seq"])) == []
+assert run.feedback(1, "Thanks")["score"] == 1
+
+hook = httpx.get(f"{URL}/control/webhook", timeout=60)
+data = psych_client.verify_webhook(SECRET, hook.headers, hook.content)["data"]
+assert (data["conversation"], data["metadata"]) == (run.id, {"ticket": "7"}), data
+raised(psych_client.WebhookError, lambda: psych_client.verify_webhook(SECRET, hook.headers, hook.content + b" "))
+raised(psych_client.WebhookError, lambda: psych_client.verify_webhook(SECRET, hook.headers, hook.content, tolerance=-1))
+
+held = client.conversations.send(run.id, "Refund order 999")
+assert [wait.wait["name"] for wait in held.result().waits] == ["shop__refund"]
+held.cancel()
+assert raised(psych_client.RunFailed, held.result).kind == "Cancelled"
+assert [one["run_id"] for one in client.runs.list(limit=1)] == [held.id, run.id]
+assert [one["run_id"] for one in client.runs.list(metadata={"ticket": "7"})] == [run.id]
+client.conversations.set_title(run.id, "Refunds")
+assert [one["title"] for one in client.conversations.list()] == ["Refunds"]
+
+for hour in (8, 9):
+    schedule = client.schedules.create(spec="support", input="Summarize", cron=f"0 {hour} 1 1 *")
+assert len(list(client.schedules.list(limit=1))) == 2
+client.schedules.delete(schedule["id"])
+
+memory = client.memory("support")
+memory.write("notes/tea #1.md", "Likes tea.")
+text, version = memory.read("notes/tea #1.md")
+memory.write("notes/tea #1.md", text + " And coffee.", if_version=version)
+assert raised(psych_client.ConflictError, lambda: memory.delete("notes/tea #1.md", if_version=version)).code == "etag_mismatch"
+
+assert client.api.read_caller()["delegate"] == "backend"
+client.conversations.delete(run.id)
+assert list(client.runs.list()) == []

@@ -1,0 +1,47 @@
+"""A client for the HTTP API of Psych for Go."""
+
+from . import types
+from ._async import AsyncClient, AsyncEvent, AsyncFile, AsyncResult, AsyncRun
+from ._errors import (
+    APIError,
+    AuthenticationError,
+    ConflictError,
+    ConnectionFailed,
+    InvalidRequestError,
+    NotFoundError,
+    PermissionDeniedError,
+    PsychError,
+    RunFailed,
+    UnavailableError,
+    WebhookError,
+)
+from ._sync import Client, Event, File, Result, Run
+from ._webhooks import verify_webhook
+from ._wire import attachment
+
+__all__ = [
+    "APIError",
+    "AsyncClient",
+    "AsyncEvent",
+    "AsyncFile",
+    "AsyncResult",
+    "AsyncRun",
+    "AuthenticationError",
+    "Client",
+    "ConflictError",
+    "ConnectionFailed",
+    "Event",
+    "File",
+    "InvalidRequestError",
+    "NotFoundError",
+    "PermissionDeniedError",
+    "PsychError",
+    "Result",
+    "Run",
+    "RunFailed",
+    "UnavailableError",
+    "WebhookError",
+    "attachment",
+    "types",
+    "verify_webhook",
+]

@@ -1,0 +1,368 @@
+"""The asynchronous client. generate.py derives the synchronous one from it."""
+
+import asyncio
+import copy
+import os
+import uuid
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from pathlib import Path
+from time import monotonic
+from typing import Any, Literal, Self, Unpack, cast
+from urllib.parse import quote
+
+import httpx
+
+from . import types
+from ._errors import APIError, ConnectionFailed, PsychError, RunFailed, error_of
+from ._operations import AsyncOperations
+from ._wire import FINISHED, Backoff, MessageOptions, Stream, expand, is_temporary, query_of
+
+# A stream that stays open for this many seconds counts as working, even without an event.
+_HEALTHY = 10
+
+
+class AsyncClient:
+    """A connection to one deployment.
+
+    timeout limits each attempt of a request, and idle_timeout the silence of a stream, whose server sends a heartbeat
+    every 15 seconds. A request or stream is retried until retry_for after its first failure. All three are in seconds.
+    """
+
+    def __init__(
+        self,
+        url: str,
+        token: str,
+        *,
+        timeout: float = 60,
+        idle_timeout: float = 45,
+        retry_for: float = 150,
+        http: httpx.AsyncClient | None = None,
+    ) -> None:
+        if not url or not token:
+            raise ValueError("url and token must not be empty")
+        self._url, self._headers = url.rstrip("/"), {"Authorization": f"Bearer {token.strip()}"}
+        self._timeout, self._idle_timeout, self._retry_for = timeout, idle_timeout, retry_for
+        self._http = http or httpx.AsyncClient(limits=httpx.Limits(max_connections=None))  # each stream holds a connection
+
+    def for_user(self, user: str) -> Self:
+        """Returns a client that acts for a user and shares this one's connections. The token needs the delegate role."""
+        if not isinstance(user, str) or not user.strip() or user in ("None", "null", "undefined"):
+            raise ValueError(f"for_user needs a user's ID, not {user!r}")
+        client = copy.copy(self)
+        client._headers = self._headers | {"Psych-Principal-Encoded": quote(user, safe="")}
+        return client
+
+    @property
+    def api(self) -> AsyncOperations:
+        """Every operation of the API, such as api.read_usage(since="2030-01-01")."""
+        return AsyncOperations(self._send)
+
+    @property
+    def runs(self) -> "AsyncRuns":
+        return AsyncRuns(self)
+
+    @property
+    def conversations(self) -> "AsyncConversations":
+        return AsyncConversations(self)
+
+    @property
+    def schedules(self) -> "AsyncSchedules":
+        return AsyncSchedules(self)
+
+    def memory(self, name: str) -> "AsyncMemory":
+        """Returns the user's memory with a name, which is usually that of a Spec."""
+        return AsyncMemory(self, name)
+
+    async def aclose(self) -> None:
+        await self._http.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def _send(
+        self,
+        method: str,
+        template: str,
+        *,
+        path: Mapping[str, object] | None = None,
+        query: Mapping[str, Any] | None = None,
+        header: Mapping[str, str | None] | None = None,
+        body: object = None,
+    ) -> httpx.Response:
+        headers = self._headers | {name: value for name, value in (header or {}).items() if value is not None}
+        repeatable = method == "GET" or template.startswith("/v1/")  # A2A and MCP ignore the key
+        if method != "GET" and repeatable:
+            headers["Idempotency-Key"] = headers.get("Idempotency-Key") or str(uuid.uuid4())
+        content, value = (body, None) if isinstance(body, bytes) else (None, body)
+        url, params = self._url + expand(template, path or {}), query_of(query or {})
+        request = self._http.build_request(method, url, params=params, headers=headers, content=content, json=value, timeout=self._timeout)
+        backoff = Backoff(self._retry_for)
+        while True:
+            response, error = None, Exception()
+            try:
+                response = await self._http.send(request)
+                if response.is_success:
+                    return response
+                error = error_of(response)
+            except (httpx.NetworkError, httpx.TimeoutException, httpx.RemoteProtocolError) as cause:
+                error = ConnectionFailed(f"{method} {url} failed: {cause!r}", headers.get("Idempotency-Key"))
+            if not repeatable or not is_temporary(error) or (delay := backoff.next(response)) is None:
+                raise error
+            await asyncio.sleep(delay)
+
+    async def _pages(self, path: str, name: str, cursor: str, query: dict[str, Any]) -> AsyncIterator[Any]:
+        """Yields a listing's items. cursor is the field that the next page starts before, or "" for a listing with "next"."""
+        while True:
+            page = (await self._send("GET", path, query=query)).json()
+            if page.get("warnings"):  # a misspelled filter would select everything
+                raise ValueError("; ".join(page["warnings"]))
+            for item in page[name]:
+                yield item
+            if not (page[name] if cursor else page.get("next")):
+                return
+            query = query | ({"before": page[name][-1][cursor]} if cursor else {"after": page["next"]})
+
+    async def _events(self, run_id: str, after: int) -> AsyncGenerator[tuple[dict[str, Any], str], None]:
+        url, timeout = self._url + expand("/v1/runs/{run}/events", {"run": run_id}), httpx.Timeout(self._timeout, read=self._idle_timeout)
+        stream, backoff = Stream(after), Backoff(self._retry_for)
+        while True:
+            response, started, position = None, monotonic(), stream.after
+            error: Exception = ConnectionFailed(f"the events of {run_id} ended early")
+            try:
+                async with self._http.stream("GET", url, params={"after": position}, headers=self._headers, timeout=timeout) as response:
+                    if not response.is_success:
+                        await response.aread()
+                        raise error_of(response)
+                    async for chunk in response.aiter_bytes():
+                        if monotonic() - started > _HEALTHY:
+                            backoff = Backoff(self._retry_for)
+                        for event, text in stream.feed(chunk):
+                            yield event, text
+                            if event["type"] == "run_finished":
+                                return
+                run = await self.api.read_run(run_id)
+                if run["status"] in FINISHED and run["seq"] <= stream.after:
+                    return
+            except APIError as refused:
+                error = refused
+            except (httpx.NetworkError, httpx.TimeoutException, httpx.RemoteProtocolError) as cause:
+                error = ConnectionFailed(f"the events of {run_id} were interrupted: {cause!r}")
+            if reset := stream.disconnect(run_id):
+                yield reset, ""
+            if stream.after > position:
+                backoff = Backoff(self._retry_for)
+            if not is_temporary(error) or (delay := backoff.next(response)) is None:
+                raise error
+            await asyncio.sleep(delay)
+
+
+@dataclass(frozen=True)
+class AsyncEvent:
+    """An event of a Run.
+
+    type is that of the API's event, or "wait" if the Run needs a decision. text is the whole text of the model's current
+    response, so a view that shows it stays right after a text_reset.
+    """
+
+    type: str
+    data: dict[str, Any]
+    text: str
+    _api: AsyncOperations = field(repr=False)
+
+    @property
+    def wait(self) -> types.Suspended:
+        """What the Run waits for, such as a call's name and arguments."""
+        if self.type != "wait":
+            raise PsychError(f"only a wait can be decided, but this event is a {self.type}")
+        return cast(types.Suspended, self.data)
+
+    def _decision(self, **fields: object) -> Any:
+        return {"call_id": self.wait["call_id"], "seen": self.wait["seq"]} | {k: v for k, v in fields.items() if v is not None}
+
+    async def approve(self, *, arguments: Mapping[str, Any] | None = None) -> None:
+        """Approves this call and no other. arguments replaces all of its arguments."""
+        await self._api.approve(self.wait["run_id"], self._decision(arguments=arguments))
+
+    async def deny(self, why: str = "") -> None:
+        await self._api.deny(self.wait["run_id"], self._decision(why=why))
+
+    async def answer(self, content: Mapping[str, Any]) -> None:
+        """Fills in the wait's form, as in {"answer": "Blue"} for a question. For several forms, pass each under its key."""
+        keys = list(self.wait["input"]["requests"]) if "input" in self.wait else []
+        forms = {keys[0]: content} if len(keys) == 1 else content
+        answer = {key: {"action": "accept"} | ({"content": form} if form else {}) for key, form in forms.items()}
+        await self._api.answer(self.wait["run_id"], self._decision(answer=answer))
+
+    async def decline(self) -> None:
+        await self._api.answer(self.wait["run_id"], self._decision(decline=True))
+
+
+@dataclass(frozen=True)
+class AsyncFile:
+    """A file that a Run has produced."""
+
+    path: str
+    media_type: str
+    size: int
+    _run: "AsyncRun" = field(repr=False)
+
+    async def read(self) -> bytes:
+        return await self._run._client.api.download_file(self._run.id, self.path.removeprefix("/files/"))
+
+    async def save(self, destination: str | os.PathLike[str]) -> None:
+        Path(destination).write_bytes(await self.read())
+
+
+@dataclass(frozen=True)
+class AsyncResult:
+    """A Run that has completed, or is suspended and has waits. data holds all of its fields."""
+
+    status: types.Status
+    text: str
+    output: Any
+    files: list[AsyncFile]
+    waits: list[AsyncEvent]
+    data: types.Run = field(repr=False)
+
+
+@dataclass(frozen=True)
+class AsyncRun:
+    """A handle of a Run."""
+
+    id: str
+    _client: AsyncClient = field(repr=False)
+
+    async def read(self) -> types.Run:
+        return await self._client.api.read_run(self.id)
+
+    async def events(self, after: int = 0) -> AsyncGenerator[AsyncEvent, None]:
+        """Yields the events after a record, until the Run finishes. Each open wait appears once, with the type "wait"."""
+        api = self._client.api
+        shown: dict[str, str] = {}  # a Run records a wait again each time that it suspends
+        async with aclosing(self._client._events(self.id, after)) as events:
+            async for data, text in events:
+                kind = data["type"]
+                if kind == "resumed":
+                    shown.pop(data["call_id"], None)
+                elif kind == "suspended" and shown.get(data["call_id"]) != data["expires_at"]:
+                    waits = (await self.read())["waits"]
+                    if any(wait["call_id"] == data["call_id"] and wait["expires_at"] == data["expires_at"] for wait in waits):
+                        kind, shown[data["call_id"]] = "wait", data["expires_at"]
+                yield AsyncEvent(kind, data, text, api)
+
+    async def result(self) -> AsyncResult:
+        """Waits until the Run finishes or needs a decision. It raises RunFailed if the Run finishes without completing."""
+        while (run := await self.read())["status"] not in FINISHED and not run["waits"]:
+            async with aclosing(self._client._events(self.id, run["seq"])) as events:
+                async for data, _ in events:
+                    if data["type"] == "suspended":
+                        break
+        if run["status"] in FINISHED and run["status"] != "completed":
+            raise RunFailed(run)
+        files = [AsyncFile(file["path"], file["media_type"], file["size"], self) for file in run.get("files", [])]
+        seen = {"type": "suspended", "run_id": self.id, "seq": run["seq"], "at": run["changed_at"]}
+        waits = [AsyncEvent("wait", {**wait, **seen}, "", self._client.api) for wait in run["waits"]]
+        return AsyncResult(run["status"], run["text"], run.get("output"), files, waits, run)
+
+    async def cancel(self) -> None:
+        await self._client.api.cancel(self.id)
+
+    async def retry(self) -> "AsyncRun":
+        return AsyncRun((await self._client.api.retry(self.id))["run_id"], self._client)
+
+    async def feedback(self, score: Literal[1, -1], comment: str = "") -> types.Feedback:
+        return await self._client.api.set_feedback(self.id, {"score": score, "comment": comment})
+
+
+@dataclass(frozen=True)
+class AsyncRuns:
+    _client: AsyncClient
+
+    async def start(self, spec: str, input: str, *, idempotency_key: str | None = None, **options: Unpack[MessageOptions]) -> AsyncRun:
+        """Starts a Run. Pass an idempotency_key only if your own program may repeat this call, as after a crash."""
+        body = cast(types.StartRunRequest, {"spec": spec, "input": input, **options})
+        return self.get((await self._client.api.start_run(body, idempotency_key=idempotency_key))["run_id"])
+
+    def get(self, run_id: str) -> AsyncRun:
+        """Returns the handle of a Run, without a request."""
+        return AsyncRun(run_id, self._client)
+
+    def list(self, **filters: Any) -> AsyncIterator[types.RunInfo]:
+        """Yields the Runs of all pages, newest first. The filters are those of api.list_runs; limit is the size of a page."""
+        return self._client._pages("/v1/runs", "runs", "run_id", filters)
+
+
+@dataclass(frozen=True)
+class AsyncConversations:
+    _client: AsyncClient
+
+    async def send(
+        self,
+        conversation: str,
+        input: str,
+        *,
+        mode: Literal["queue", "steer", "interrupt"] = "queue",
+        idempotency_key: str | None = None,
+        **options: Unpack[MessageOptions],
+    ) -> AsyncRun:
+        """Sends a message, and returns the Run that receives it. The ID of any of its Runs names a conversation."""
+        body = cast(types.SendMessageRequest, {"input": input, "mode": mode, **options})
+        return self._client.runs.get((await self._client.api.send_message(conversation, body, idempotency_key=idempotency_key))["run_id"])
+
+    def list(self, **filters: Any) -> AsyncIterator[types.Conversation]:
+        return self._client._pages("/v1/conversations", "conversations", "last_run_id", filters)
+
+    async def set_title(self, conversation: str, title: str) -> types.Conversation:
+        return await self._client.api.set_title(conversation, {"title": title})
+
+    async def delete(self, conversation: str) -> None:
+        await self._client.api.delete_conversation(conversation)
+
+
+@dataclass(frozen=True)
+class AsyncSchedules:
+    _client: AsyncClient
+
+    async def create(self, *, idempotency_key: str | None = None, **settings: Unpack[types.ScheduleSettings]) -> types.Schedule:
+        return await self._client.api.create_schedule(settings, idempotency_key=idempotency_key)
+
+    def list(self, **filters: Any) -> AsyncIterator[types.Schedule]:
+        return self._client._pages("/v1/schedules", "schedules", "", filters)
+
+    async def pause(self, schedule: str) -> types.Schedule:
+        return await self._client.api.pause_schedule(schedule)
+
+    async def resume(self, schedule: str) -> types.Schedule:
+        return await self._client.api.resume_schedule(schedule)
+
+    async def run(self, schedule: str) -> AsyncRun:
+        return self._client.runs.get((await self._client.api.run_schedule(schedule))["run_id"])
+
+    async def delete(self, schedule: str) -> None:
+        await self._client.api.delete_schedule(schedule)
+
+
+@dataclass(frozen=True)
+class AsyncMemory:
+    _client: AsyncClient
+    _name: str
+
+    async def files(self) -> list[types.MemoryFile]:
+        return (await self._client.api.list_memory(self._name))["files"]
+
+    async def read(self, path: str) -> tuple[str, str]:
+        """Returns a file's text and version."""
+        response = await self._client._send("GET", "/v1/memory/{memory}/{path}", path={"memory": self._name, "path": path})
+        return response.text, response.headers.get("ETag", "").removeprefix("W/").strip('"')
+
+    async def write(self, path: str, text: str, *, if_version: str | None = None) -> types.MemoryFile:
+        """Creates or replaces a file. With if_version, it raises ConflictError if the file has changed since it was read."""
+        return await self._client.api.replace_memory_file(self._name, path, text.encode(), if_match=if_version)
+
+    async def delete(self, path: str, *, if_version: str | None = None) -> None:
+        await self._client.api.delete_memory_file(self._name, path, if_match=if_version)

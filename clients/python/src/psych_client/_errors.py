@@ -1,0 +1,82 @@
+"""The exceptions of the client."""
+
+import httpx
+
+from . import types
+
+
+class PsychError(Exception):
+    """The base of all exceptions in this package."""
+
+
+class ConnectionFailed(PsychError):
+    """No response arrived in time. The request may have taken effect; to find out, repeat it with idempotency_key."""
+
+    def __init__(self, message: str, idempotency_key: str | None = None) -> None:
+        super().__init__(message)
+        self.idempotency_key = idempotency_key
+
+
+class APIError(PsychError):
+    """An error response. code, such as "run_finished", is stable. It is empty if a proxy responded."""
+
+    def __init__(self, status: int, message: str, code: str = "", kind: str = "") -> None:
+        super().__init__(message)
+        self.status, self.code, self.kind = status, code, kind
+
+
+class InvalidRequestError(APIError):
+    """400, 413 or 415."""
+
+
+class AuthenticationError(APIError):
+    """401."""
+
+
+class PermissionDeniedError(APIError):
+    """403."""
+
+
+class NotFoundError(APIError):
+    """404."""
+
+
+class ConflictError(APIError):
+    """409, 412 or 428."""
+
+
+class UnavailableError(APIError):
+    """429 or 503, after all retries."""
+
+
+class RunFailed(PsychError):
+    """The Run failed, was cancelled or was abandoned."""
+
+    def __init__(self, run: types.Run) -> None:
+        error = run["error"]
+        super().__init__(f"run {run['run_id']} is {run['status']}" + (f": {error['message']}" if error else ""))
+        self.run, self.kind = run, error["kind"] if error else ""
+
+
+class WebhookError(PsychError):
+    """A webhook request is not authentic, or is too old."""
+
+
+_CLASSES: dict[int, type[APIError]] = {
+    **dict.fromkeys((400, 413, 415), InvalidRequestError),
+    401: AuthenticationError,
+    403: PermissionDeniedError,
+    404: NotFoundError,
+    **dict.fromkeys((409, 412, 428), ConflictError),
+    **dict.fromkeys((429, 503), UnavailableError),
+}
+
+
+def error_of(response: httpx.Response) -> APIError:
+    status = response.status_code
+    error_class = _CLASSES.get(status, APIError)
+    try:
+        error = response.json()["error"]
+        return error_class(status, error["message"], error.get("code", ""), error.get("kind", ""))
+    except (ValueError, KeyError, TypeError):
+        return error_class(status, f"HTTP {status}: {response.text[:200]}")

@@ -1,0 +1,110 @@
+import { Run } from "./run.js";
+import type { operations, paths } from "./schema.js";
+import { Transport, type ClientOptions, type Input, type Method, type Output, type PathOf, type Schemas } from "./transport.js";
+
+/** The options of a message. Pass an idempotencyKey only if your own program may repeat the call, as after a crash. */
+export type MessageOptions = Omit<Schemas["UserInput"], "input" | "wait" | "stream"> & { idempotencyKey?: string };
+
+type Filters<Name extends keyof operations> = NonNullable<operations[Name]["parameters"]["query"]>;
+
+/** Returns an element of a message's attachments. A File supplies its own name and media type. */
+export async function attachment(content: Blob | Uint8Array, { name = "", mediaType = "" } = {}): Promise<Schemas["Attachments"][number]> {
+  const bytes = content instanceof Uint8Array ? content : new Uint8Array(await content.arrayBuffer());
+  let binary = "";
+  for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192));
+  const file = content as Partial<File>;
+  return { name: name || file.name, media_type: mediaType || file.type, data: btoa(binary) };
+}
+
+/** A connection to one deployment. */
+export class Client {
+  readonly #token: string;
+  readonly #options: ClientOptions;
+  #transport: Transport;
+
+  constructor(url: string, token: string, options: ClientOptions = {}) {
+    if (!url || !token) throw new TypeError("url and token must not be empty");
+    this.#token = token.trim();
+    this.#options = options;
+    this.#transport = new Transport(url.replace(/\/$/, ""), { Authorization: `Bearer ${this.#token}` }, options);
+  }
+
+  /** Returns a client that acts for a user. The token needs the delegate role, so never do this in a browser. */
+  forUser(user: string): Client {
+    if (typeof user !== "string" || ["", "undefined", "null", "[object Object]"].includes(user.trim())) {
+      throw new TypeError(`forUser needs a user's ID, not ${JSON.stringify(user)}`);
+    }
+    const client = new Client(this.#transport.url || "/", this.#token, this.#options);
+    const headers = { Authorization: `Bearer ${this.#token}`, "Psych-Principal-Encoded": encodeURIComponent(user) };
+    client.#transport = new Transport(this.#transport.url, headers, this.#options);
+    return client;
+  }
+
+  /** Calls any operation, such as request("get", "/v1/usage", { query: { since: "2030-01-01" } }). */
+  request<M extends Method, P extends PathOf<M>>(method: M, path: P, input: Input<paths[P][M]>): Promise<Output<paths[P][M]>> {
+    return this.#transport.request(method, path, input ?? {});
+  }
+
+  readonly runs = {
+    start: async (spec: string, input: string, { idempotencyKey, ...options }: MessageOptions = {}): Promise<Run> =>
+      this.#run(await this.request("post", "/v1/runs", { header: { "Idempotency-Key": idempotencyKey }, body: { ...options, spec, input } })),
+    /** Returns the handle of a Run, without a request. */
+    get: (id: string): Run => new Run(id, this.#transport),
+    /** Yields the Runs of all pages, newest first. limit is the size of a page. */
+    list: (filters: Filters<"listRuns"> = {}) => this.#pages<Schemas["RunInfo"]>("runs", filters, (run) => run.run_id),
+  };
+
+  readonly conversations = {
+    /** Sends a message, and returns the Run that receives it. The ID of any of its Runs names a conversation. */
+    send: async (conversation: string, input: string, options: MessageOptions & { mode?: "queue" | "steer" | "interrupt" } = {}): Promise<Run> => {
+      const { idempotencyKey, ...body } = options;
+      const header = { "Idempotency-Key": idempotencyKey };
+      return this.#run(await this.request("post", "/v1/conversations/{conversation}/messages", { path: { conversation }, header, body: { ...body, input } }));
+    },
+    list: (filters: Filters<"listConversations"> = {}) => this.#pages<Schemas["Conversation"]>("conversations", filters, (one) => one.last_run_id),
+    setTitle: (conversation: string, title: string): Promise<Schemas["Conversation"]> =>
+      this.request("put", "/v1/conversations/{conversation}/title", { path: { conversation }, body: { title } }),
+    delete: async (conversation: string): Promise<void> => void (await this.request("delete", "/v1/conversations/{conversation}", { path: { conversation } })),
+  };
+
+  readonly schedules = {
+    create: ({ idempotencyKey, ...body }: Schemas["ScheduleSettings"] & { idempotencyKey?: string }): Promise<Schemas["Schedule"]> =>
+      this.request("post", "/v1/schedules", { header: { "Idempotency-Key": idempotencyKey }, body }),
+    list: (filters: Filters<"listSchedules"> = {}) => this.#pages<Schemas["Schedule"]>("schedules", filters),
+    pause: (schedule: string): Promise<Schemas["Schedule"]> => this.request("post", "/v1/schedules/{schedule}/pause", { path: { schedule } }),
+    resume: (schedule: string): Promise<Schemas["Schedule"]> => this.request("post", "/v1/schedules/{schedule}/resume", { path: { schedule } }),
+    run: async (schedule: string): Promise<Run> => this.#run(await this.request("post", "/v1/schedules/{schedule}/run", { path: { schedule } })),
+    delete: async (schedule: string): Promise<void> => void (await this.request("delete", "/v1/schedules/{schedule}", { path: { schedule } })),
+  };
+
+  /** Returns the user's memory with a name, which is usually that of a Spec. With ifVersion, a change throws a ConflictError if the file has changed. */
+  memory(memory: string) {
+    const route = "/v1/memory/{memory}/{path}";
+    return {
+      files: async (): Promise<Schemas["MemoryFile"][]> => (await this.request("get", "/v1/memory/{memory}", { path: { memory } })).files,
+      read: async (path: string): Promise<{ text: string; version: string }> => {
+        const response = await this.request("get", route, { path: { memory, path } });
+        return { text: await response.text(), version: (response.headers.get("ETag") ?? "").replace(/^W\/|"/g, "") };
+      },
+      write: (path: string, text: string, { ifVersion }: { ifVersion?: string } = {}): Promise<Schemas["MemoryFile"]> =>
+        this.request("put", route, { path: { memory, path }, header: { "If-Match": ifVersion }, body: text }),
+      delete: async (path: string, { ifVersion }: { ifVersion?: string } = {}): Promise<void> =>
+        void (await this.request("delete", route, { path: { memory, path }, header: { "If-Match": ifVersion } })),
+    };
+  }
+
+  #run({ run_id }: Schemas["Run"]): Run {
+    return new Run(run_id, this.#transport);
+  }
+
+  /** Yields a listing's items. cursor returns what the next page starts before, unless the listing has "next". */
+  async *#pages<Item>(name: string, query: object, cursor?: (last: Item) => string): AsyncGenerator<Item> {
+    for (;;) {
+      const page = await (await this.#transport.send("get", `/v1/${name}`, { query })).json();
+      if (page.warnings) throw new TypeError(page.warnings.join("; ")); // a misspelled filter would select everything
+      yield* page[name];
+      if (cursor ? page[name].length === 0 : !page.next) return;
+      query = { ...query, ...(cursor ? { before: cursor(page[name].at(-1)) } : { after: page.next }) };
+    }
+  }
+}

@@ -1,0 +1,46 @@
+import type { components } from "./schema.js";
+
+/** The base of all errors in this package. */
+export class PsychError extends Error {
+  override name = this.constructor.name;
+}
+
+/** No response arrived in time. The request may have taken effect; to find out, repeat it with idempotencyKey. */
+export class ConnectionFailed extends PsychError {
+  constructor(message: string, cause?: unknown, readonly idempotencyKey?: string) {
+    super(message, { cause });
+  }
+}
+
+/** An error response. code, such as "run_finished", is stable. It is empty if a proxy responded. */
+export class APIError extends PsychError {
+  constructor(readonly status: number, message: string, readonly code = "", readonly kind = "") {
+    super(message);
+  }
+}
+
+/** 400, 413 or 415. */
+export class InvalidRequestError extends APIError {}
+/** 401. */
+export class AuthenticationError extends APIError {}
+/** 403. */
+export class PermissionDeniedError extends APIError {}
+/** 404. */
+export class NotFoundError extends APIError {}
+/** 409, 412 or 428. */
+export class ConflictError extends APIError {}
+/** 429 or 503, after all retries. */
+export class UnavailableError extends APIError {}
+
+/** The Run failed, was cancelled or was abandoned. */
+export class RunFailed extends PsychError {
+  readonly kind: string;
+
+  constructor(readonly run: components["schemas"]["Run"]) {
+    super(`run ${run.run_id} is ${run.status}${run.error ? `: ${run.error.message}` : ""}`);
+    this.kind = run.error?.kind ?? "";
+  }
+}
+
+/** A webhook request is not authentic, or is too old. */
+export class WebhookError extends PsychError {}

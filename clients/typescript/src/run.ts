@@ -1,0 +1,132 @@
+import { RunFailed } from "./errors.js";
+import { isFinished, type Schemas, type Transport } from "./transport.js";
+
+/** A decision that the Run needs. Each method names this call and the record that showed it, so it reaches no other. */
+export interface WaitEvent {
+  type: "wait";
+  data: Schemas["Wait"];
+  text: string;
+  /** The option arguments replaces all of the call's arguments. */
+  approve(options?: { arguments?: object }): Promise<void>;
+  deny(why?: string): Promise<void>;
+  /** Fills in the wait's form, as in { answer: "Blue" } for a question. For several forms, pass each under its key. */
+  answer(content: Record<string, unknown>): Promise<void>;
+  decline(): Promise<void>;
+}
+
+type Wrapped<Data> = Data extends { type: infer Type } ? { type: Type; data: Data; text: string } : never;
+
+/** An event of a Run. text is the whole text of the model's current response, so a view that shows it stays right after a text_reset. */
+export type Event = Wrapped<Schemas["Event"]> | WaitEvent;
+
+/** A file that a Run has produced. */
+export interface RunFile {
+  path: string;
+  mediaType: string;
+  size: number;
+  read(): Promise<Uint8Array>;
+  /** Writes the file to disk. It needs Node.js. */
+  save(destination: string): Promise<void>;
+}
+
+/** A Run that has completed, or is suspended and has waits. data holds all of its fields. */
+export interface Result {
+  status: Schemas["Status"];
+  text: string;
+  output: unknown;
+  files: RunFile[];
+  waits: WaitEvent[];
+  data: Schemas["Run"];
+}
+
+/** A handle of a Run. */
+export class Run {
+  readonly #transport: Transport;
+
+  constructor(readonly id: string, transport: Transport) {
+    this.#transport = transport;
+  }
+
+  read({ signal }: { signal?: AbortSignal } = {}): Promise<Schemas["Run"]> {
+    return this.#transport.request("get", "/v1/runs/{run}", { path: { run: this.id }, signal });
+  }
+
+  /** Yields the events after a record, until the Run finishes. Each open wait appears once, with the type "wait". */
+  async *events({ after = 0, signal }: { after?: number; signal?: AbortSignal } = {}): AsyncGenerator<Event> {
+    const shown = new Map<string, string>(); // a Run records a wait again each time that it suspends
+    let [text, turn] = ["", 0];
+    for await (let data of this.#transport.events(this.id, after, signal)) {
+      if (!data && !text) continue;
+      data ??= { type: "text_reset", run_id: this.id, turn }; // a new connection sends the response from its start
+      if (data.type === "resumed") shown.delete(data.call_id);
+      if (data.type === "suspended" && shown.get(data.call_id) !== data.expires_at) {
+        const { call_id, expires_at } = data;
+        if ((await this.read({ signal })).waits.some((wait) => wait.call_id === call_id && wait.expires_at === expires_at)) {
+          shown.set(call_id, expires_at);
+          yield this.#wait(data, data.seq);
+          continue;
+        }
+      }
+      if (data.type === "text_delta") [text, turn] = [text + (data.text ?? ""), data.turn];
+      if (data.type === "text_reset") text = "";
+      const whole = data.type === "model_call_finished" || data.type === "run_finished" ? data.text : undefined;
+      yield { type: data.type, data, text: whole ?? text } as Event;
+      if (whole !== undefined) text = "";
+    }
+  }
+
+  /** Waits until the Run finishes or needs a decision. It throws RunFailed if the Run finishes without completing. */
+  async result({ signal }: { signal?: AbortSignal } = {}): Promise<Result> {
+    let run = await this.read({ signal });
+    for (; !isFinished(run) && run.waits.length === 0; run = await this.read({ signal })) {
+      for await (const event of this.#transport.events(this.id, run.seq, signal)) {
+        if (event?.type === "suspended") break;
+      }
+    }
+    if (isFinished(run) && run.status !== "completed") throw new RunFailed(run);
+    const files = (run.files ?? []).map((file) => this.#file(file));
+    return { status: run.status, text: run.text, output: run.output, files, waits: run.waits.map((wait) => this.#wait(wait, run.seq)), data: run };
+  }
+
+  async cancel(): Promise<void> {
+    await this.#transport.request("post", "/v1/runs/{run}/cancel", { path: { run: this.id } });
+  }
+
+  async retry(): Promise<Run> {
+    return new Run((await this.#transport.request("post", "/v1/runs/{run}/retry", { path: { run: this.id } })).run_id, this.#transport);
+  }
+
+  feedback(score: 1 | -1, comment?: string): Promise<Schemas["Feedback"]> {
+    return this.#transport.request("post", "/v1/runs/{run}/feedback", { path: { run: this.id }, body: { score, comment } });
+  }
+
+  #wait(data: Schemas["Wait"], seen: number): WaitEvent {
+    const decide = async (action: string, fields: object) => {
+      await this.#transport.send("post", `/v1/runs/{run}/${action}`, { path: { run: this.id }, body: { ...fields, call_id: data.call_id, seen } });
+    };
+    const answer = (content: Record<string, unknown>) => {
+      const keys = Object.keys(data.input?.requests ?? {});
+      const forms = Object.entries(keys.length === 1 ? { [keys[0]]: content } : content);
+      const accepted = forms.map(([key, form]) => [key, { action: "accept", content: Object.keys(form ?? {}).length > 0 ? form : undefined }]);
+      return decide("answer", { answer: Object.fromEntries(accepted) });
+    };
+    return {
+      type: "wait", data, text: "", answer,
+      approve: (options = {}) => decide("approve", options), // the server rejects a misspelled edit
+      deny: (why) => decide("deny", { why }),
+      decline: () => decide("answer", { decline: true }),
+    };
+  }
+
+  #file({ path, media_type, size }: NonNullable<Schemas["Run"]["files"]>[number]): RunFile {
+    const read = async () => {
+      const response = await this.#transport.send("get", "/v1/runs/{run}/files/{path}", { path: { run: this.id, path: path.replace(/^\/files\//, "") } });
+      return new Uint8Array(await response.arrayBuffer());
+    };
+    const save = async (destination: string) => {
+      const module = "node:fs/promises"; // a variable, so that bundlers for browsers leave it alone
+      await (await import(/* webpackIgnore: true */ /* @vite-ignore */ module)).writeFile(destination, await read());
+    };
+    return { path, mediaType: media_type, size, read, save };
+  }
+}

@@ -1,0 +1,220 @@
+import * as errors from "./errors.js";
+import type { components, paths } from "./schema.js";
+
+export type Schemas = components["schemas"];
+
+export interface ClientOptions {
+  /** Limits each attempt of a request. The default is one minute. */
+  timeoutMs?: number;
+  /** Limits the silence of a stream, whose server sends a heartbeat every 15 seconds. The default is 45 seconds. */
+  idleTimeoutMs?: number;
+  /** A request or stream is retried until this long after its first failure. The default is 150 seconds. */
+  retryForMs?: number;
+  fetch?: typeof fetch;
+}
+
+export type Method = "get" | "post" | "put" | "delete";
+
+/** The paths that have an operation with a method. */
+export type PathOf<M extends Method> = { [P in keyof paths]: paths[P] extends Record<M, object> ? P : never }[keyof paths];
+
+type JSONOf<T> = T extends { content: { "application/json": infer Value } } ? Value : Uint8Array | string;
+
+/** The parameters and the body of an operation. */
+export type Input<Operation> = (Operation extends { parameters: infer Parameters } ? Omit<Parameters, "cookie"> : never) &
+  (Operation extends { requestBody: infer Body } ? { body: JSONOf<Body> }
+    : Operation extends { requestBody?: infer Body } ? { body?: JSONOf<NonNullable<Body>> } : never) & { signal?: AbortSignal };
+
+type Content<T> = T extends { content: infer Types }
+  ? keyof Types extends "application/json" | "text/event-stream" ? (Types extends { "application/json": infer Value } ? Value : Response) : Response
+  : Response;
+
+/** The result of an operation: its JSON, or the Response if it can have another media type. */
+export type Output<Operation> = Operation extends { responses: infer Responses } ? Content<Responses[keyof Responses & (200 | 201 | 202)]> : never;
+
+export interface RawInput {
+  path?: object;
+  query?: object;
+  header?: object;
+  body?: unknown;
+  signal?: AbortSignal;
+}
+
+/** A stream that stays open for this long counts as working, even without an event. */
+const healthyMs = 10_000;
+
+const errorClasses: Record<number, typeof errors.APIError> = {
+  400: errors.InvalidRequestError, 413: errors.InvalidRequestError, 415: errors.InvalidRequestError,
+  401: errors.AuthenticationError, 403: errors.PermissionDeniedError, 404: errors.NotFoundError,
+  409: errors.ConflictError, 412: errors.ConflictError, 428: errors.ConflictError,
+  429: errors.UnavailableError, 503: errors.UnavailableError,
+};
+
+async function errorOf(response: Response): Promise<errors.APIError> {
+  const [ErrorClass, text] = [errorClasses[response.status] ?? errors.APIError, await response.text()];
+  try {
+    const { error }: Schemas["Error"] = JSON.parse(text);
+    return new ErrorClass(response.status, error.message, error.code, error.kind);
+  } catch {
+    return new ErrorClass(response.status, `HTTP ${response.status}: ${text.slice(0, 200)}`);
+  }
+}
+
+/** A 502 or 504 with a code reports that a tool's server failed, and one without that a proxy did. */
+function isTemporary(error: Error): boolean {
+  return !(error instanceof errors.APIError) || [429, 503].includes(error.status) || ([502, 504].includes(error.status) && !error.code);
+}
+
+/** The delays between the attempts of one request. */
+class Backoff {
+  #attempts = 0;
+  #deadline = 0;
+
+  constructor(readonly limitMs: number, readonly signal?: AbortSignal) {}
+
+  reset(): void {
+    this.#attempts = 0;
+  }
+
+  /** Waits until the next attempt, or throws error if there is none. */
+  async after(error: Error, response?: Response): Promise<void> {
+    this.signal?.throwIfAborted();
+    if (this.#attempts++ === 0) this.#deadline = performance.now() + this.limitMs;
+    const header = response?.headers.get("Retry-After") ?? "0";
+    const requested = /^\d+$/.test(header) ? Number(header) * 1000 : Date.parse(header) - Date.now() || 0;
+    const delay = Math.max(requested, Math.min(100 * 2 ** this.#attempts, 5000) * (0.5 + Math.random() / 2));
+    if (!isTemporary(error) || performance.now() + delay > this.#deadline) throw error;
+    await new Promise<void>((resolve) => {
+      const done = () => {
+        clearTimeout(timer);
+        this.signal?.removeEventListener("abort", done);
+        resolve();
+      };
+      const timer = setTimeout(done, delay);
+      this.signal?.addEventListener("abort", done);
+    });
+    this.signal?.throwIfAborted();
+  }
+}
+
+/** Fills in a path. It rejects a value such as "..", which would select another route. */
+function expand(template: string, values: object = {}): string {
+  return template.replace(/\{(\w+)\}/g, (_, name: string) => {
+    const value = (values as Record<string, unknown>)[name];
+    const segments = name === "path" ? String(value).split("/") : [String(value)];
+    if ((value ?? "") === "" || segments.includes(".") || segments.includes("..")) throw new TypeError(`${name} must not be ${JSON.stringify(value)}`);
+    return segments.map(encodeURIComponent).join("/");
+  });
+}
+
+/** Omits undefined, and turns { metadata: { ticket: "7" } } into metadata.ticket=7. */
+function queryOf({ metadata = {}, ...others }: { metadata?: Record<string, string> } = {}): string {
+  const labels = Object.entries(metadata).map(([key, value]) => [`metadata.${key.replace(/^metadata\./, "")}`, value]);
+  const query = String(new URLSearchParams([...defined(others), ...labels]));
+  return query && `?${query}`;
+}
+
+function defined(values: object = {}): [string, string][] {
+  return Object.entries(values).filter(([, value]) => value !== undefined).map(([name, value]) => [name, String(value)]);
+}
+
+/** Sends the requests of one caller. */
+export class Transport {
+  // Private, so that logging a client or a Run does not reveal the token.
+  readonly #headers: Record<string, string>;
+  readonly #options: Required<ClientOptions>;
+
+  constructor(readonly url: string, headers: Record<string, string>, options: ClientOptions) {
+    const { timeoutMs = 60_000, idleTimeoutMs = 45_000, retryForMs = 150_000, fetch: send = fetch } = options;
+    this.#options = { timeoutMs, idleTimeoutMs, retryForMs, fetch: (...request) => send(...request) }; // a browser's fetch rejects another "this"
+    this.#headers = headers;
+  }
+
+  /** Returns the JSON of a response, or the Response for a download. */
+  async request<M extends Method, P extends PathOf<M>>(method: M, path: P, input: Input<paths[P][M]>): Promise<Output<paths[P][M]>> {
+    const response = await this.send(method, path, input as RawInput);
+    const isJSON = response.headers.get("Content-Type")?.startsWith("application/json") && !(method === "get" && path.endsWith("/{path}"));
+    return (isJSON ? response.json() : response) as Output<paths[P][M]>;
+  }
+
+  /** Returns a successful response whose body has arrived. */
+  async send(method: Method, template: string, { path, query, header, body, signal }: RawInput): Promise<Response> {
+    const url = new URL(this.url + expand(template, path) + queryOf(query), globalThis.location?.href);
+    const headers = new Headers([...defined(this.#headers), ...defined(header)]);
+    const repeatable = method === "get" || template.startsWith("/v1/"); // A2A and MCP ignore the key
+    if (method !== "get" && repeatable && !headers.get("Idempotency-Key")) {
+      headers.set("Idempotency-Key", crypto.getRandomValues(new Uint32Array(4)).join("-")); // randomUUID needs HTTPS in a browser
+    }
+    if (body !== undefined && typeof body !== "string" && !(body instanceof Uint8Array)) {
+      headers.set("Content-Type", "application/json");
+      body = JSON.stringify(body);
+    }
+    for (const backoff = new Backoff(this.#options.retryForMs, signal); ; ) {
+      let response: Response | undefined, error: Error;
+      const attempt = new AbortController();
+      const timer = setTimeout(() => attempt.abort(new Error("the request timed out")), this.#options.timeoutMs);
+      try {
+        response = await this.#options.fetch(url, { method: method.toUpperCase(), headers, body: body as BodyInit, signal: either(attempt, signal) });
+        if (response.ok) return new Response(response.status === 204 ? null : await response.arrayBuffer(), response);
+        error = await errorOf(response);
+      } catch (cause) {
+        error = new errors.ConnectionFailed(`${method.toUpperCase()} ${url} failed: ${cause}`, cause, headers.get("Idempotency-Key") ?? undefined);
+      } finally {
+        clearTimeout(timer);
+      }
+      if (!repeatable) throw signal?.reason ?? error;
+      await backoff.after(error, response);
+    }
+  }
+
+  /** Yields the events of a Run after a record, across connections. It yields undefined when a connection has ended early. */
+  async *events(run: string, after: number, signal?: AbortSignal): AsyncGenerator<Schemas["Event"] | undefined> {
+    const url = this.url + expand("/v1/runs/{run}/events", { run });
+    for (const backoff = new Backoff(this.#options.retryForMs, signal); ; ) {
+      let response: Response | undefined, error: Error;
+      const [attempt, started] = [new AbortController(), performance.now()];
+      // The timer runs only while the server is awaited, so a user may take any time over an event.
+      const unlessIdle = <T>(pending: Promise<T>) => {
+        const timer = setTimeout(() => attempt.abort(new Error("the stream is idle")), this.#options.idleTimeoutMs);
+        return pending.finally(() => clearTimeout(timer));
+      };
+      try {
+        response = await unlessIdle(this.#options.fetch(`${url}?after=${after}`, { headers: this.#headers, signal: either(attempt, signal) }));
+        if (!response.ok || !response.body) throw await unlessIdle(errorOf(response));
+        const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+        for (let rest = "", chunk; !(chunk = await unlessIdle(reader.read())).done; ) {
+          if (performance.now() - started > healthyMs) backoff.reset();
+          const lines = chunk.value.split("\n");
+          lines[0] = rest + lines[0];
+          rest = lines.pop() ?? "";
+          for (const line of lines.filter((one) => one.startsWith("data:"))) { // an event has one such line
+            const event: Schemas["Event"] = JSON.parse(line.slice(5));
+            if ("seq" in event) {
+              after = event.seq;
+              backoff.reset();
+            }
+            yield event;
+            if (event.type === "run_finished") return;
+          }
+        }
+        const current = await this.request("get", "/v1/runs/{run}", { path: { run }, signal });
+        if (isFinished(current) && current.seq <= after) return;
+        error = new errors.ConnectionFailed(`the events of ${run} ended early`);
+      } catch (cause) {
+        error = cause instanceof errors.PsychError ? cause : new errors.ConnectionFailed(`the events of ${run} were interrupted: ${cause}`, cause);
+      } finally {
+        attempt.abort();
+      }
+      await backoff.after(error, response);
+      yield undefined;
+    }
+  }
+}
+
+export function isFinished({ status }: Schemas["Run"]): boolean {
+  return ["completed", "failed", "aborted", "abandoned"].includes(status);
+}
+
+function either(attempt: AbortController, signal?: AbortSignal): AbortSignal {
+  return signal ? AbortSignal.any([attempt.signal, signal]) : attempt.signal;
+}
