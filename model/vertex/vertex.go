@@ -68,7 +68,7 @@ func Identity(options Options) *cloud.Identity {
 
 // fetch loads the credentials again each time, because their token source would return its cached token.
 func (o Options) fetch(ctx context.Context, client *http.Client) (*cloud.Credential, error) {
-	credentials, err := o.load(context.WithValue(ctx, oauth2.HTTPClient, client))
+	credentials, err := o.load(context.WithValue(ctx, oauth2.HTTPClient, client), client)
 	if err != nil {
 		return nil, err
 	}
@@ -84,21 +84,25 @@ func (o Options) fetch(ctx context.Context, client *http.Client) (*cloud.Credent
 	return cloud.Bearer(token.AccessToken, token.Expiry, header), nil
 }
 
-func (o Options) load(ctx context.Context) (*google.Credentials, error) {
+func (o Options) load(ctx context.Context, client *http.Client) (*google.Credentials, error) {
 	switch {
 	case o.Tokens != nil:
 		return &google.Credentials{TokenSource: o.Tokens}, nil
 	case o.Secret == nil:
-		return google.FindDefaultCredentials(ctx, scope)
+		return defaultCredentials(ctx, client)
 	}
 	text, err := o.Secret(ctx)
 	if err != nil {
 		return nil, err
 	}
-	kind := google.CredentialsType(gjson.Get(text.Reveal(), "type").Str)
-	credentials, err := google.CredentialsFromJSONWithType(ctx, []byte(text.Reveal()), kind, scope)
+	return parse(ctx, []byte(text.Reveal()), "the secret")
+}
+
+// parse reads a credentials file. what names it in an error.
+func parse(ctx context.Context, data []byte, what string) (*google.Credentials, error) {
+	credentials, err := google.CredentialsFromJSONWithType(ctx, data, google.CredentialsType(gjson.GetBytes(data, "type").Str), scope)
 	if err != nil { // its text may quote the secret
-		return nil, cloud.Invalid("the secret must be the JSON of a Google credentials file, such as a service account key")
+		return nil, cloud.Invalid("%s must be the JSON of a Google credentials file, such as a service account key", what)
 	}
 	return credentials, nil
 }
