@@ -139,7 +139,7 @@ func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definitio
 	if err != nil {
 		return nil, err
 	}
-	return resolved.WithProgramsOf(&definition), nil
+	return resolved.WithProgramsIn(&definition, r.options.Sandbox), nil
 }
 
 // servers lists the tools of a Spec's servers concurrently.

@@ -12,6 +12,8 @@ type Sandbox struct {
 	// Bwrap is the path of bubblewrap, and Python that of an interpreter under /usr.
 	Bwrap  string `yaml:"bwrap"`
 	Python string `yaml:"python"`
+	// Venv is the path of an optional virtual environment of that interpreter. Programs can import its packages.
+	Venv string `yaml:"venv"`
 	// Cgroup is an optional cgroup v2 directory that is delegated to the process.
 	Cgroup string `yaml:"cgroup"`
 	// Programs limits the number of concurrent programs.

@@ -76,7 +76,7 @@ type Deps struct {
 	// TrustAnnotations allows one retry of an interrupted call if its tool is annotated as read-only or
 	// idempotent.
 	TrustAnnotations bool
-	// CallTimeout limits one call of a server's tool. If it is zero, only the Run's deadline applies.
+	// CallTimeout limits one call of a server's tool. If it is zero, a call ends shortly before the Run's deadline.
 	CallTimeout time.Duration
 	// ConnectTimeout is the timeout that connections apply to one dial or tool listing. A Run waits twice this
 	// long for a tool list, and at least a minute.
@@ -151,6 +151,8 @@ type rules struct {
 	hosts            []offer.HostTool
 	budget           int
 	trustAnnotations bool
+	// sandbox is only described to the model; the actor runs the programs.
+	sandbox sandbox.Sandbox
 	// checks reports whether the gate currently has any check for a tool.
 	checks func(tool offer.Tool) bool
 	// gate returns the tenant's current rules.
@@ -182,7 +184,7 @@ func (d *Deps) rules(scope messages.Scope, definition spec.Spec, byClient bool) 
 		hasRoom = func(bytes int64) bool { return budget.HasRoom(scope.Tenant, bytes) }
 	}
 	return rules{
-		hasRoom: hasRoom, maxBytes: budget.HistoryLimit(),
+		sandbox: d.Sandbox, hasRoom: hasRoom, maxBytes: budget.HistoryLimit(),
 		tenant: func(alias string) narrow.Grant { return planes.Grant(scope.Tenant, alias) },
 		checks: func(tool offer.Tool) bool {
 			return toolkind.Get(tool.Kind).Gate != toolkind.ByName || d.rulesFor(&journal.RunStarted{Scope: scope}).Checks(gateTool(tool))

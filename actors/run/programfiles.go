@@ -144,6 +144,7 @@ type programFiles struct {
 	mounts
 	tree   filetree.Tree
 	reader fileReader
+	shared sharedSkills
 	// account holds the one content that is in flight, in either direction.
 	account *memory.Account
 	// argumentBytes counts toward maxSavedArguments.
@@ -162,11 +163,12 @@ func (p *programFiles) open(ctx context.Context) (*sandbox.Files, error) {
 	}
 	if root := p.tree.Roots[filename.Skills]; p.skills && root != nil {
 		defer p.account.Reset()
-		skills, err := root.List(memory.With(ctx, p.account), filename.Skills)
+		skills, err := p.shared.list(memory.With(ctx, p.account), root)
 		if err != nil {
 			return nil, err
 		}
 		files.Skills = p.list(root, skills)
+		files.SkillsCopy = p.shared.copyOf(files.Skills)
 	}
 	return files, nil
 }

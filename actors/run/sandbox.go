@@ -33,7 +33,7 @@ func (r *run) checkSandbox(e checkSandbox) {
 // runProgram starts a program. Its calls arrive as messages, all before programDone.
 func (r *run) runProgram(e runProgram) {
 	box, group, tenant := r.deps.Sandbox, r.programs, r.drive.Scope.Tenant
-	files := &programFiles{mounts: e.mounts, tree: r.fileTree(nil), reader: r.fileReader(e.callID), account: r.deps.Memory.Open(tenant, "")}
+	files := &programFiles{mounts: e.mounts, tree: r.fileTree(nil), reader: r.fileReader(e.callID), shared: r.sharedSkills(), account: r.deps.Memory.Open(tenant, "")}
 	end := async.Go(group, 0,
 		func(ctx context.Context) (_ sandbox.Result, err error) {
 			defer files.account.Close()

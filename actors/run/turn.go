@@ -218,7 +218,7 @@ func (t *turnRunner) finishResolving() []effect {
 	if err != nil {
 		return t.fail(err)
 	}
-	resolved = resolved.WithProgramsOf(&t.spec)
+	resolved = resolved.WithProgramsIn(&t.spec, t.rules.sandbox)
 	if t.guards.Truncated || t.log.Compaction != (journal.Compaction{}) {
 		resolved = resolved.WithOutputs()
 	} else if resolved != t.offer {

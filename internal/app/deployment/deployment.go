@@ -102,7 +102,7 @@ func (d *Deployment) Options() psych.Options {
 func (d *Deployment) Sandbox() *bubblewrap.Sandbox {
 	c := d.Config.Sandbox
 	return bubblewrap.New(bubblewrap.Options{
-		Bwrap: c.Bwrap, Python: c.Python, Cgroup: c.Cgroup, Programs: c.Programs,
+		Bwrap: c.Bwrap, Python: c.Python, Venv: c.Venv, Cgroup: c.Cgroup, Programs: c.Programs,
 		Limits: sandbox.Limits{
 			Wall: c.Wall, CPU: c.CPU, Memory: c.MemoryBytes, Disk: c.DiskBytes, Output: c.OutputBytes,
 			Processes: c.Processes, Files: c.Files, Calls: c.Calls,
