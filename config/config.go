@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/launcher"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // Config is a deployment's configuration. Obtain one from [Default], [Load] or [Parse]; the
@@ -69,6 +70,8 @@ type Config struct {
 	Sandbox Sandbox
 	// Specs is the Spec file or the directory of Spec files to publish; "" for none.
 	Specs string
+	// DefaultScope is the TENANT or TENANT/PRINCIPAL that commands act for without --scope. By default it is the tenant local.
+	DefaultScope messages.Scope
 	// HTTP enables the HTTP API of runtime serve.
 	HTTP *HTTP
 	// Serve holds the limits of runtime serve.

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -55,6 +56,7 @@ type written struct {
 	Timeouts         Timeouts                   `yaml:"timeouts"`
 	Sandbox          Sandbox                    `yaml:"sandbox"`
 	Specs            string                     `yaml:"specs"`
+	DefaultScope     string                     `yaml:"default_scope"`
 	HTTP             *HTTP                      `yaml:"http"`
 	Serve            Serving                    `yaml:"serve"`
 	Telemetry        Telemetry                  `yaml:"telemetry"`
@@ -152,6 +154,12 @@ func Parse(file string, data []byte) (Config, error) {
 		config.Cluster.fillDefaults(file)
 	}
 	config.Sandbox, config.Serve, config.Specs = in.Sandbox, in.Serve, resolvePath(file, in.Specs)
+	config.Sandbox.Venv = resolvePath(file, in.Sandbox.Venv)
+	if in.DefaultScope != "" {
+		if config.DefaultScope, err = messages.ParseScope(in.DefaultScope); err != nil {
+			found.Add("$.default_scope", "default_scope: %v", err)
+		}
+	}
 	if in.HTTP != nil {
 		config.HTTP = in.HTTP
 		config.HTTP.PublicURL = strings.TrimRight(in.HTTP.PublicURL, "/")

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -30,13 +31,14 @@ func (p *program) toolsCommand() *cobra.Command {
 excluded tools and the cause: the tenant's policy, the Spec, the pins or an unreachable
 server.
 
-SPEC defaults to agent.yaml.`,
+SPEC defaults to agent.yaml. The exit code is 1 if a server that is not optional cannot
+be reached.`,
 		Example: `  runtime tools support.yaml --config runtime.yaml --scope acme
   runtime tools support.yaml --config runtime.yaml --scope acme --explain`,
 		Args:              specOrDefault,
 		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			found, err := p.tools(cmd.Context(), common, args)
+			found, wouldFail, err := p.tools(cmd.Context(), common, args)
 			if err != nil {
 				return err
 			}
@@ -44,10 +46,10 @@ SPEC defaults to agent.yaml.`,
 				found.Tools = slices.DeleteFunc(found.Tools, func(tool offer.Explained) bool { return !tool.Callable })
 			}
 			if asJSON {
-				return p.printJSON(found)
+				return errors.Join(p.printJSON(found), wouldFail)
 			}
 			printTools(p.out, found, explain)
-			return nil
+			return wouldFail
 		},
 	}
 	cmd.Flags().BoolVar(&explain, "explain", false, "also list excluded tools, with the cause")
@@ -57,28 +59,28 @@ SPEC defaults to agent.yaml.`,
 }
 
 // tools lists the servers and tools that a Run of the Spec would have in a turn. The slices in the result are
-// never nil.
-func (p *program) tools(ctx context.Context, common commonFlags, args []string) (psych.Tools, error) {
+// never nil. wouldFail names the required servers that cannot be reached.
+func (p *program) tools(ctx context.Context, common commonFlags, args []string) (_ psych.Tools, wouldFail, err error) {
 	scope, err := messages.ParseScope(common.scope)
 	if err != nil {
-		return psych.Tools{}, err
+		return psych.Tools{}, nil, err
 	}
 	version, err := deployment.ReadSpec(selectSpec(args))
 	if err != nil {
-		return psych.Tools{}, err
+		return psych.Tools{}, nil, err
 	}
 	rt, err := p.start(ctx, common.config, len(args) == 0) // agent.yaml belongs with runtime.yaml
 	if err != nil {
-		return psych.Tools{}, err
+		return psych.Tools{}, nil, err
 	}
 	defer rt.Shutdown()
 	found, err := rt.Tools(ctx, scope, version)
 	if err != nil {
-		return psych.Tools{}, err
+		return psych.Tools{}, nil, err
 	}
 	for i, server := range found.Servers {
 		if !server.Reachable && !version.Spec().MCPServers[i].Optional {
-			p.note("a Run would fail: the server %q is not optional and cannot be reached: %s", server.Name, server.Reason)
+			wouldFail = errors.Join(wouldFail, &workError{fmt.Errorf("a Run would fail: the server %q is not optional and cannot be reached: %s", server.Name, server.Reason)})
 		}
 	}
 	for _, binding := range unmatchedBindings(version.Spec().CodeExecution, found.Tools) {
@@ -87,12 +89,12 @@ func (p *program) tools(ctx context.Context, common commonFlags, args []string) 
 	p.warn(found.Warnings)
 	changes, err := rt.PinChanges(ctx, scope, version)
 	if err != nil {
-		return psych.Tools{}, err
+		return psych.Tools{}, nil, err
 	}
 	p.notePinChanges(changes)
 	found.Servers = append([]journal.OfferedServer{}, found.Servers...)
 	found.Tools = append([]offer.Explained{}, found.Tools...)
-	return found, nil
+	return found, wouldFail, nil
 }
 
 // notePinChanges prints one note for each server that differs from its pins.

@@ -27,6 +27,9 @@ const (
 // address is where the generated configuration serves the API and the console.
 const address = "127.0.0.1:${PSYCH_PORT:-8080}"
 
+// owner is the principal of both the printed token and the commands, so that they see the same memory and schedules.
+const owner = "owner"
+
 // Project describes the files to generate.
 type Project struct {
 	// Model is the model ID, and Tenant the owner of the imported secrets and launchers.
@@ -73,6 +76,7 @@ func (p *Project) config() []byte {
 		{"token_store", "sqlite:tokens.db"},
 		{"secrets", mapping{{"file", SecretsFile}, {"environment", true}, {"identity_key", "identity-key"}, {"token_key", "token-key"}}},
 		{"specs", SpecFile},
+		{"default_scope", p.Tenant + "/" + owner},
 		{"http", mapping{{"listen", address}, {"public_url", "http://" + address}, {"tokens", TokensFile}}},
 	}
 	comment := "The deployment's configuration. Values may refer to environment variables."
@@ -113,7 +117,7 @@ func (p *Project) newToken() []byte {
 	var digest string
 	p.Token, digest = access.New()
 	return fmt.Appendf(nil, "# The hashes of the API's access tokens. Add one with: runtime token --into %s\n"+
-		"- {sha256: %q, tenant: %s, principal: owner, roles: [operator, approver, admin]}\n", TokensFile, digest, scalar(p.Tenant))
+		"- {sha256: %q, tenant: %s, principal: %s, roles: [operator, approver, admin]}\n", TokensFile, digest, scalar(p.Tenant), owner)
 }
 
 // Write creates the files in dir. It never changes an existing file, and removes the files

@@ -215,3 +215,25 @@ func TestInit_MemoryServerWritesAfterApproval(t *testing.T) {
 	contains(t, output, "saved")
 	contains(t, p.read("memory.jsonl"), "Lisbon")
 }
+
+func TestInit_CommandsActAsTheTokensUser(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, nil)
+	p.run(0, "init")
+	p.useModel()
+	contains(t, p.read("tokens.yaml"), "tenant: local, principal: owner")
+	create := []string{"schedules", "create", "agent.yaml", "--input", "Hi", "--cron", "0 8 * * *"}
+	contains(t, p.run(0, create...), `"spec":"agent"`, `"tenant":"local","principal":"owner"`)
+	p.write("runtime.yaml", strings.Replace(p.read("runtime.yaml"), "default_scope: local/owner\n", "", 1))
+	omits(t, p.run(0, create...), "owner")
+
+	p.write("agent.yaml", p.read("agent.yaml")+"rules: []\nskills: [skills]\n")
+	contains(t, p.run(2, "run"), "set it in the configuration file")
+	p.write("agent.yaml", strings.Replace(p.read("agent.yaml"), "rules: []\n", "", 1))
+	p.write("skills/good/SKILL.md", "---\nname: good\ndescription: Good.\n---\nSteps")
+	p.write("skills/bad/SKILL.md", "Steps")
+	p.useModel(mcptest.Say("Hello."), mcptest.Say("Hello."))
+	contains(t, p.run(0, "run"), "warning", "bad: skipped")
+	p.write("cases/hello.yaml", "input: Hi\nexpect: ['true']\n")
+	contains(t, p.run(0, "eval", "cases"), "hello")
+}
