@@ -1,13 +1,18 @@
 package mcpwire
 
 import (
+	"archive/zip"
+	"bufio"
 	"bytes"
 	"encoding/base64"
+	"html"
+	"io"
 	"net/http"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/redact"
+	"github.com/psych-systems/psych-go/internal/core/content"
 )
 
 // files redacts the text of the files in a result, which a model reads only after it is decoded. For example, the base64 of
@@ -40,11 +45,66 @@ func (r redactor) file(value string) string {
 	if err != nil {
 		return value
 	}
-	if text, ok := charset.Decode(data); ok {
-		data = text
+	if content.OfficeType(data) != "" && r.occursInArchive(data) {
+		return base64.StdEncoding.EncodeToString([]byte("[This file is withheld, because it contains a credential.]"))
 	}
-	if clean := r.credentials.Text(string(data)); clean != string(data) {
-		return base64.StdEncoding.EncodeToString([]byte(clean))
+	// The file's media type may declare UTF-16 where detection would not find it.
+	for _, declared := range []string{"", "utf-16le", "utf-16be"} {
+		text, ok := charset.Read(data, declared)
+		if !ok && declared != "" {
+			continue
+		} else if !ok {
+			text.UTF8 = data
+		}
+		if clean := r.credentials.Text(string(text.UTF8)); clean != string(text.UTF8) {
+			return base64.StdEncoding.EncodeToString([]byte(clean))
+		} else if bytes.IndexByte(data, 0) < 0 {
+			break
+		}
 	}
 	return value
+}
+
+// occursInArchive reports whether the XML of an Office file contains a credential. It reads as much as a model can be shown.
+func (r redactor) occursInArchive(data []byte) bool {
+	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return false
+	}
+	limited := &io.LimitedReader{N: content.MaxOfficeUnpacked}
+	source := bufio.NewReader(limited)
+	for _, entry := range archive.File {
+		opened, err := entry.Open()
+		if err != nil {
+			continue
+		}
+		limited.R = opened
+		source.Reset(limited)
+		found := r.occursInXML(source)
+		if _ = opened.Close(); found {
+			return true
+		}
+	}
+	return false
+}
+
+// occursInXML searches the text without its tags, because Word may split one word over several elements.
+func (r redactor) occursInXML(source *bufio.Reader) bool {
+	const window, overlap = 128 << 10, 16 << 10
+	var text []byte
+	for inTag := false; ; {
+		b, err := source.ReadByte()
+		if err == nil && !inTag && b != '<' {
+			text = append(text, b)
+		}
+		if inTag = b == '<' || inTag && b != '>'; err == nil && len(text) < window {
+			continue
+		}
+		if plain := html.UnescapeString(string(text)); r.credentials.Text(plain) != plain {
+			return true
+		} else if err != nil {
+			return false
+		}
+		text = append(text[:0], text[window-overlap:]...)
+	}
 }

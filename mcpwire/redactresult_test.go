@@ -1,7 +1,9 @@
 package mcpwire
 
 import (
+	"archive/zip"
 	"bufio"
+	"bytes"
 	"encoding/base64"
 	"fmt"
 	"net"
@@ -96,6 +98,22 @@ func TestRedactor_DecodesFiles(t *testing.T) {
 			if got := string(r.result(method, []byte(strings.Replace(result, "BLOB", blob, 1)))); got != strings.Replace(result, "BLOB", want, 1) {
 				t.Errorf("%s of %s = %s", method, blob, got)
 			}
+		}
+	}
+}
+
+func TestRedactor_WithholdsOfficeFileWithCredential(t *testing.T) {
+	r := redactor{credentials: redact.New("sk-0123456789abcdef")}
+	for end, withheld := range map[string]bool{"abcdef": true, "other": false} {
+		var data bytes.Buffer
+		archive := zip.NewWriter(&data)
+		_, _ = archive.Create("[Content_Types].xml")
+		body, _ := archive.Create("word/document.xml")
+		fmt.Fprintf(body, "<t>%s sk-0123456789</t><t>%s</t>", strings.Repeat("x", 128<<10-5), end)
+		_ = archive.Close()
+		got, _ := base64.StdEncoding.DecodeString(r.file(base64.StdEncoding.EncodeToString(data.Bytes())))
+		if bytes.HasPrefix(got, []byte("[This file is withheld")) != withheld || bytes.Equal(got, data.Bytes()) == withheld {
+			t.Errorf("with %q, the file became %.80q", end, got)
 		}
 	}
 }

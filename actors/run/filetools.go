@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -102,6 +104,9 @@ func (f *fileRunner) nextCall() []effect {
 	}
 	f.current = call.id
 	request, _, _ := filetree.Parse(call.route.Tool.Public, call.route.Arguments) // admitFileCall has accepted them
+	if logged := f.log.Call(call.id); logged != nil {
+		request.Written = gjson.Get(logged.Arguments, "path").Str
+	}
 	var writer memories.Writer
 	if filename.RootOf(request.Path) == filename.Memory {
 		writer = memories.WriterOf(f.log, f.parentOf(call.id))
@@ -197,7 +202,7 @@ func isWait(entry journal.Entry) bool {
 
 // fileTree returns the Run's files as a call with the given labels sees them.
 func (r *run) fileTree(labels []journal.Label) filetree.Tree {
-	tree := filetree.Tree{Roots: map[string]filetree.Root{}, Tenant: r.drive.Scope.Tenant, RunID: r.drive.RunID, Labels: labels}
+	tree := filetree.Tree{Roots: map[string]filetree.Root{}, Tenant: r.drive.Scope.Tenant, Principal: r.drive.Scope.Principal, RunID: r.drive.RunID, Labels: labels}
 	for _, path := range r.machine.spec.FileRoots() {
 		if open := roots[path]; open != nil {
 			if root := open(r); root != nil {

@@ -26,18 +26,21 @@ func init() { content.ReadOffice = read }
 
 const (
 	// maxUnpacked limits the total size of a file's entries, and maxEntries their number.
-	maxUnpacked, maxEntries = 64 << 20, 10_000
+	maxUnpacked, maxEntries = content.MaxOfficeUnpacked, 10_000
 	// maxText limits the text, which can exceed the unpacked size because many cells may share one string.
 	maxText = 16 << 20
-	// maxDepth limits the nesting of XML elements.
-	maxDepth = 256
+	// maxDepth limits the nesting of XML elements, maxAttributes the attributes of each, and maxToken one tag or text.
+	maxDepth, maxAttributes, maxToken = 256, 256, 1 << 20
+	// tokenCopies is the memory for each byte of a tag that consists of empty attributes.
+	tokenCopies = 32
 	// entryCopies is the memory that is charged for each byte of the archive's directory, and textCopies for each of the text.
 	entryCopies, textCopies = 8, 3
 )
 
 var (
-	errDamaged  = errors.New("it is damaged, or not a Word, Excel or PowerPoint file")
-	errTooLarge = fmt.Errorf("it unpacks to more than %d MiB or %d entries", maxUnpacked>>20, maxEntries)
+	errDamaged    = errors.New("it is damaged, or not a Word, Excel or PowerPoint file")
+	errTooLarge   = fmt.Errorf("it unpacks to more than %d MiB or %d entries", maxUnpacked>>20, maxEntries)
+	errTooComplex = errors.New("its content is too complex to read")
 	// errTextFull ends the reading of a file whose text has reached maxText.
 	errTextFull = errors.New("the text is too long")
 )
@@ -51,6 +54,8 @@ type reader struct {
 	text   []byte
 	// charged is the length of text that has been charged to the memory budget.
 	charged int
+	// chargedForTokens is the memory that has been charged for decoding one XML token.
+	chargedForTokens int64
 }
 
 func read(ctx context.Context, data []byte) (text []byte, err error) {
@@ -90,18 +95,22 @@ func (r *reader) convert(ctx context.Context) error {
 		if unpacked += min(entry.UncompressedSize64, maxUnpacked+1); unpacked > maxUnpacked || len(archive.File) > maxEntries {
 			return errTooLarge
 		}
+		if r.entries[entryKey(entry.Name)] != nil { // the limits must be checked on the entry that the library reads
+			return errDamaged
+		}
 		r.entries[entryKey(entry.Name)] = entry
 	}
 	links, err := r.links(ctx, "")
 	if err != nil {
 		return err
 	}
-	for _, main := range links.ofKind("officeDocument") {
+	if mains := links.ofKind("officeDocument"); len(mains) == 1 {
+		main := mains[0]
 		switch dir, _, _ := strings.Cut(main, "/"); dir {
 		case "word":
 			return r.document(ctx, main)
 		case "xl":
-			return r.workbook(ctx, main, archive.File)
+			return r.workbook(ctx, main)
 		case "ppt":
 			return r.presentation(ctx, main)
 		}
@@ -138,25 +147,35 @@ func (r *reader) walk(ctx context.Context, name string, visit func(token xml.Tok
 		return errDamaged
 	}
 	r.opened[entry] = true
-	if err := memory.Charge(ctx, 2*sizeOf(entry)); err != nil { // one token may be all of it
-		return err
+	if need := min(sizeOf(entry), maxToken) * tokenCopies; need > r.chargedForTokens {
+		if err := memory.Charge(ctx, need-r.chargedForTokens); err != nil {
+			return err
+		}
+		r.chargedForTokens = need
 	}
 	source, err := entry.Open()
 	if err != nil {
 		return errDamaged
 	}
 	defer func() { _ = source.Close() }()
-	for decoder, depth := xml.NewDecoder(source), 0; ctx.Err() == nil; {
+	limited := &io.LimitedReader{R: source}
+	for decoder, depth := xml.NewDecoder(limited), 0; ctx.Err() == nil; {
+		limited.N = maxToken
 		token, err := decoder.Token()
-		switch token.(type) {
+		if limited.N == 0 {
+			return errTooComplex
+		}
+		switch token := token.(type) {
 		case xml.StartElement:
-			depth++
+			if depth++; depth > maxDepth || len(token.Attr) > maxAttributes {
+				return errTooComplex
+			}
 		case xml.EndElement:
 			depth--
 		}
 		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil || depth > maxDepth {
+		} else if err != nil {
 			return errDamaged
 		} else if err := visit(token); err != nil {
 			return err

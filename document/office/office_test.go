@@ -94,12 +94,15 @@ func TestRead_RejectsDamagedAndOversizedFiles(t *testing.T) {
 		data []byte
 		want error
 	}{
-		"cut off":        {fixture(t, "python.docx")[:5000], errDamaged},
-		"oversized":      {bomb.Bytes(), errTooLarge},
-		"invalid XML":    {edited(t, "python.docx", body, "</w:body>", ""), errDamaged},
-		"deep nesting":   {edited(t, "python.docx", body, "<w:body>", "<w:body>"+strings.Repeat("<a>", 300)+strings.Repeat("</a>", 300)), errDamaged},
-		"invalid sheet":  {edited(t, "openpyxl.xlsx", sheet, "</row>", ""), errDamaged},
-		"repeated sheet": {edited(t, "openpyxl.xlsx", "xl/workbook.xml", `r:id="rId2"`, `r:id="rId1"`), errDamaged},
+		"cut off":          {fixture(t, "python.docx")[:5000], errDamaged},
+		"oversized":        {bomb.Bytes(), errTooLarge},
+		"invalid XML":      {edited(t, "python.docx", body, "</w:body>", ""), errDamaged},
+		"deep nesting":     {edited(t, "python.docx", body, "<w:body>", "<w:body>"+strings.Repeat("<a>", 300)+strings.Repeat("</a>", 300)), errTooComplex},
+		"huge tag":         {edited(t, "python.docx", body, "<w:body>", "<w:body><a "+strings.Repeat(`a="" `, 300_000)+"/>"), errTooComplex},
+		"huge row":         {edited(t, "openpyxl.xlsx", sheet, "</row>", "<c><is>"+strings.Repeat("<r/>", 70_000)+"</is></c></row>"), errTooComplex},
+		"repeating format": {edited(t, "openpyxl.xlsx", "xl/styles.xml", "dd.mm.yyyy", "@@@@@"), errTooComplex},
+		"invalid sheet":    {edited(t, "openpyxl.xlsx", sheet, "</row>", ""), errDamaged},
+		"repeated sheet":   {edited(t, "openpyxl.xlsx", "xl/workbook.xml", `r:id="rId2"`, `r:id="rId1"`), errDamaged},
 	} {
 		if got, err := read(t.Context(), test.data); !errors.Is(err, test.want) {
 			t.Errorf("%s: got %.100q, %v", name, got, err)
@@ -113,7 +116,7 @@ func TestRead_RejectsDamagedAndOversizedFiles(t *testing.T) {
 }
 
 func TestRead_LimitsTheText(t *testing.T) {
-	got, err := read(t.Context(), edited(t, "python.docx", "word/document.xml", "The end.", strings.Repeat("é", maxText/2)))
+	got, err := read(t.Context(), edited(t, "python.docx", "word/document.xml", "The end.", strings.Repeat(strings.Repeat("é", maxText/64)+"</w:t><w:t>", 33)))
 	if err != nil || len(got) > maxText+100 || !strings.HasSuffix(string(got), "é\n[truncated: the text exceeds 16 MiB]\n") {
 		t.Errorf("got %d bytes, %v", len(got), err)
 	}

@@ -1,7 +1,6 @@
 package office
 
 import (
-	"archive/zip"
 	"bytes"
 	"context"
 	"encoding/xml"
@@ -11,13 +10,9 @@ import (
 	"strings"
 
 	"github.com/xuri/excelize/v2"
-
-	"github.com/psych-systems/psych-go/internal/base/memory"
 )
 
 const (
-	// The library keeps every entry in memory. It reads worksheets as streams, but decodes the other XML into structs.
-	unpackedCopies, decodedCopies = 3, 16
 	// maxEmptyRows is the most consecutive empty rows that are written as empty lines.
 	maxEmptyRows = 10
 	// maxFormulas limits the formulas without a result that are shown for one sheet.
@@ -31,20 +26,13 @@ type sheet struct {
 }
 
 // workbook writes each sheet of an Excel file as CSV, with its values as they are displayed.
-func (r *reader) workbook(ctx context.Context, main string, entries []*zip.File) error {
+func (r *reader) workbook(ctx context.Context, main string) error {
 	sheets, uncalculated, err := r.sheets(ctx, main)
 	if err != nil {
 		return err
 	}
-	need := int64(len(r.data)) * unpackedCopies
-	for _, entry := range entries {
-		name := entryKey(entry.Name)
-		isSheet := slices.ContainsFunc(sheets, func(one sheet) bool { return one.entry == name })
-		if need += sizeOf(entry) * unpackedCopies; !isSheet && strings.HasSuffix(name, ".xml") {
-			need += sizeOf(entry) * decodedCopies
-		}
-	}
-	if err := memory.Charge(ctx, need); err != nil {
+	stringLengths, err := r.chargeForLibrary(ctx, main)
+	if err != nil {
 		return err
 	}
 	// With equal limits, the library uses no temporary files. The format "short date" depends on the reader's system.
@@ -56,7 +44,7 @@ func (r *reader) workbook(ctx context.Context, main string, entries []*zip.File)
 	}
 	defer func() { _ = book.Close() }()
 	for _, one := range sheets {
-		formulas, err := r.formulas(ctx, one.entry, uncalculated)
+		formulas, err := r.formulas(ctx, one.entry, uncalculated, &rowMeter{stringLengths: stringLengths})
 		if err != nil {
 			return err
 		}
@@ -99,8 +87,8 @@ type formula struct {
 }
 
 // formulas returns the formulas of a sheet that have no result, by row. For example, openpyxl stores none, and XlsxWriter
-// stores 0. Showing such a cell as empty or as 0 would mislead the model.
-func (r *reader) formulas(ctx context.Context, entry string, uncalculated bool) (map[int][]formula, error) {
+// stores 0. Showing such a cell as empty or as 0 would mislead the model. It also passes the sheet to meter.
+func (r *reader) formulas(ctx context.Context, entry string, uncalculated bool, meter *rowMeter) (map[int][]formula, error) {
 	found, count := map[int][]formula{}, 0
 	var cell, kind, within, text, value string
 	hasFormula := false
@@ -125,7 +113,7 @@ func (r *reader) formulas(ctx context.Context, entry string, uncalculated bool) 
 				}
 			}
 		}
-		return nil
+		return meter.add(token)
 	})
 }
 

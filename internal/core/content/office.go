@@ -18,6 +18,9 @@ import (
 // Package document/office sets it, so that a program without that import does not link a spreadsheet library.
 var ReadOffice func(ctx context.Context, data []byte) ([]byte, error)
 
+// MaxOfficeUnpacked limits the total size of the entries of a file that [ReadOffice] reads.
+const MaxOfficeUnpacked = 64 << 20
+
 // ErrNoOffice is the error of [OfficeText] in a program that lacks [ReadOffice].
 var ErrNoOffice = errors.New(`this program cannot read Office files; add the import _ "github.com/psych-systems/psych-go/document/office"`)
 

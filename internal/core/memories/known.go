@@ -36,7 +36,7 @@ func (w Writer) Do(ctx context.Context, tree filetree.Tree, request filetree.Req
 	change := result.Changes[0]
 	if request.Tool != toolkind.EditFile && change.Revision != "" {
 		// If the file has changed since tree.Do read it, the commit fails and the call is executed again.
-		current, _, err := tree.Roots[filename.Memory].Stat(ctx, request.Path)
+		current, _, err := tree.Roots[filename.Memory].Stat(ctx, change.Path)
 		if err != nil {
 			return filetree.Result{}, err
 		}
@@ -84,7 +84,7 @@ func (w Writer) chunksOf(path string) (chunks []string) {
 
 func (s Step) apply(path string, chunks []string) []string {
 	argument := func(name string) string { return gjson.Get(s.Arguments, name).String() }
-	if s.Tool != toolkind.ReadFile && !slices.Contains(changingTools, s.Tool) || argument("path") != path {
+	if s.Tool != toolkind.ReadFile && !slices.Contains(changingTools, s.Tool) || filename.Normalize(argument("path")) != path {
 		return chunks
 	}
 	switch s.Tool {
