@@ -26,6 +26,9 @@ type Config struct {
 	// WaitForStart makes a turn wait up to the connect timeout for this server even if the Spec marks it as optional.
 	// It suits a program that downloads itself on first use. By default the turn waits three seconds.
 	WaitForStart bool `yaml:"wait_for_start"`
+	// LegacyProtocol prefers revision 2025-11-25 to 2026-07-28. It suits a server that supports both, but whose tools
+	// need the older one, such as a Python tool that calls ctx.elicit.
+	LegacyProtocol bool `yaml:"legacy_protocol"`
 	// Unavailable, unless empty, is the error message with which every start fails. Loading a
 	// configuration file sets it; see Optional.
 	Unavailable string

@@ -55,6 +55,7 @@ func (s Server) putHeaders(o object) {
 	put(o, "credential_scheme", scheme, defaultScheme(header))
 	put(o, "client_certificate", s.ClientCertificate, "")
 	put(o, "client_key", s.ClientKey, "")
+	put(o, "legacy_protocol", s.LegacyProtocol, false)
 	headers := object{}
 	for name, value := range s.Headers {
 		name = textproto.CanonicalMIMEHeaderKey(name)
@@ -84,6 +85,9 @@ func (s Server) validateHeaders(path string, found *document.Problems) {
 	if s.Transport == "stdio" {
 		if s.CredentialHeader != "" || s.CredentialScheme != nil || len(s.Headers) > 0 || s.ClientCertificate != "" || s.ClientKey != "" {
 			found.Add(path+".transport", "headers, credential_header, credential_scheme and client certificates apply only to HTTP servers")
+		}
+		if s.LegacyProtocol {
+			found.Add(path+".legacy_protocol", "legacy_protocol applies only to HTTP servers; for a stdio server, set it in the launcher")
 		}
 		return
 	}

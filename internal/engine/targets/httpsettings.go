@@ -15,11 +15,25 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
+// revisionHeader carries a server's preferred revision in its HTTP settings, which makes that part of the pool key. A
+// Spec cannot name this header. The session sets it to the revision that it negotiated.
+const revisionHeader = "Mcp-Protocol-Version"
+
+// preferredRevision returns the revision that a target's Spec prefers, or "".
+func preferredRevision(target *messages.Target) string {
+	for _, header := range target.GetHttp().GetHeaders() {
+		if header.GetName() == revisionHeader {
+			return header.GetValue()
+		}
+	}
+	return ""
+}
+
 // httpSettingsOf returns a server's headers and client certificate. It returns nil if they
 // have their defaults, which leaves the pool key and stored grants unchanged.
 func httpSettingsOf(server spec.Server) *messages.HTTPSettings {
 	header, scheme := server.CredentialPlacement()
-	if header == "Authorization" && scheme == "Bearer" && len(server.Headers) == 0 && server.ClientCertificate == "" {
+	if header == "Authorization" && scheme == "Bearer" && len(server.Headers) == 0 && server.ClientCertificate == "" && !server.LegacyProtocol {
 		return nil
 	}
 	settings := &messages.HTTPSettings{
@@ -27,6 +41,9 @@ func httpSettingsOf(server spec.Server) *messages.HTTPSettings {
 	}
 	for name, value := range server.Headers {
 		settings.Headers = append(settings.Headers, &messages.HTTPHeader{Name: http.CanonicalHeaderKey(name), Value: value.Value, Credential: value.Credential})
+	}
+	if server.LegacyProtocol {
+		settings.Headers = append(settings.Headers, &messages.HTTPHeader{Name: revisionHeader, Value: initializeRevision})
 	}
 	slices.SortFunc(settings.GetHeaders(), func(a, b *messages.HTTPHeader) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return settings
@@ -60,6 +77,9 @@ func (a serverAccess) resolveHTTP(ctx context.Context, scope messages.Scope, set
 func (s httpSecrets) headers() *mcpwire.Headers {
 	headers := &mcpwire.Headers{TokenHeader: s.settings.GetCredentialHeader(), TokenScheme: s.settings.GetCredentialScheme()}
 	for _, header := range s.settings.GetHeaders() {
+		if header.GetName() == revisionHeader {
+			continue
+		}
 		value, isSecret := s.values[header.GetCredential()]
 		if !isSecret {
 			value = secret.NewText(header.GetValue())

@@ -1,6 +1,7 @@
 package targets
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/psych-systems/psych-go/actors/connection"
@@ -79,7 +80,7 @@ func (t *Targets) dial(ctx context.Context, target *messages.Target, dialer *key
 		Client: clients.streams, Calls: clients.calls, Jar: dialer.jar.Fork(),
 		Authorize: dialer.credentials(target), Granted: target.GetGrant() != nil, Accepted: dialer.accepted(target),
 		MaxResponseBytes: t.egress.MaxResponseBytes, ConnectTimeout: dialer.connectTimeout, Logger: t.logger,
-		Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.get(key),
+		Elicits: t.elicits, Lists: &t.lists, KnownVersion: cmp.Or(preferredRevision(target), t.revisions.get(key)),
 	}, target.GetCredential())
 	if err != nil {
 		return nil, err

@@ -96,9 +96,13 @@ func (t *Targets) launch(ctx context.Context, key messages.PoolKey, target *mess
 		}
 		return t.processes.Start(key, env, t.planes.MaxProcesses(use.Tenant))
 	}
+	revision := t.revisions.get(key)
+	if config, _ := t.processes.Launcher(use.URL); config.LegacyProtocol { // start reports an unknown launcher
+		revision = initializeRevision
+	}
 	session, err := mcpwire.ConnectStdio(ctx, mcpwire.Options{
 		Server: target.GetServer(), Authorize: recheck, MaxResponseBytes: t.egress.MaxResponseBytes,
-		Logger: t.logger, Elicits: t.elicits, Lists: &t.lists, KnownVersion: t.revisions.get(key),
+		Logger: t.logger, Elicits: t.elicits, Lists: &t.lists, KnownVersion: revision,
 	}, start)
 	if err == nil {
 		t.revisions.set(key, session.ProtocolVersion())
