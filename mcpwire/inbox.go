@@ -15,6 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/mcp/formschema"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -123,7 +124,7 @@ func (b *inbox) onProgress(params gjson.Result, redaction func() redactor) {
 
 func (b *inbox) onQuestion(m *inbound, call *heldCall, respond responder) bool {
 	asked := &question{key: "input-" + rand.Text()[:8], id: bytes.Clone(m.id), respond: respond}
-	asked.requests = fmt.Appendf(nil, `{%q:{"method":%q,"params":%s}}`, asked.key, m.method, m.params)
+	asked.requests = formschema.Simplify(fmt.Appendf(nil, `{%q:{"method":%q,"params":%s}}`, asked.key, m.method, m.params))
 	if _, err := elicitation.Parse(asked.requests); err != nil {
 		return false
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/mcp/formschema"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -51,6 +52,7 @@ func (s *Session) inputError(requests, state []byte) error {
 	case !s.options.Elicits:
 		return s.inputUnavailable(describeRequests(requests))
 	}
+	requests = formschema.Simplify(requests)
 	_, err := elicitation.Parse(requests)
 	if unsupported, ok := errors.AsType[*elicitation.Unsupported](err); ok {
 		return s.inputUnavailable("an answer to " + strings.Join(unsupported.Methods, ", "))
