@@ -43,7 +43,7 @@ interface ConversationRow {
 
 /** The totals of one Version, or of one user. */
 interface Group {
-  spec?: string; version?: string; tenant?: string; principal?: string; last_run_at: string; feedback: FeedbackCounts;
+  spec?: string; version?: string; tenant?: string; principal?: string; first_run_at: string; last_run_at: string; feedback: FeedbackCounts;
   runs: number; finished: number; failed: number; turns: number; tokens: number; cost: number; p50_ms: number; p95_ms: number;
 }
 
@@ -78,7 +78,7 @@ interface TurnChange {
   added_tools?: string[]; removed_tools?: string[]; changed_tools?: string[];
 }
 
-interface Bucket { start: string; runs: number; failed: number; tokens: number; cost: number; p50_ms: number; p95_ms: number }
+interface Bucket { start: string; runs: number; finished: number; failed: number; tokens: number; cost: number; p50_ms: number; p95_ms: number }
 
 interface UsageRow {
   tenant?: string; spec?: string; endpoint?: string; model?: string; day?: string; requests: number; tokens: number; cost: number;

@@ -587,10 +587,11 @@ paths:
                     items:
                       type: object
                       additionalProperties: false
-                      required: [start, runs, failed, tokens, cost, p50_ms, p95_ms]
+                      required: [start, runs, finished, failed, tokens, cost, p50_ms, p95_ms]
                       properties:
                         start: {type: string, format: date-time}
                         runs: {type: integer}
+                        finished: {type: integer}
                         failed: {type: integer, description: Failed Runs and gateway calls whose outcome is not ok}
                         tokens: {type: integer}
                         cost: {type: number}
@@ -1213,6 +1214,57 @@ paths:
           content:
             application/json:
               schema: {type: object, required: [versions], properties: {versions: {type: array, items: {$ref: "#/components/schemas/SpecVersion"}}, next: {type: string}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/versions/{version}:
+    parameters:
+      - {$ref: "#/components/parameters/Spec"}
+      - {name: version, in: path, required: true, description: The whole hash, schema: {type: string}}
+    get:
+      operationId: readSpecVersion
+      summary: Get the definition of a Version
+      description: An admin can read the Versions in the Spec's history. An operator can also read any Version that a stored Run has.
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}]
+      responses:
+        "200":
+          description: The Version
+          content:
+            application/json:
+              schema: {type: object, required: [name, version, definition], properties: {name: {type: string}, version: {type: string}, definition: {$ref: "#/components/schemas/Document"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/versions/{version}/skills/{digest}/files:
+    parameters:
+      - {$ref: "#/components/parameters/Spec"}
+      - {name: version, in: path, required: true, description: The whole hash, schema: {type: string}}
+      - {name: digest, in: path, required: true, description: The skill's digest in the definition, schema: {type: string}}
+    get:
+      operationId: listSkillFiles
+      summary: List the files of a Version's skill
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}]
+      responses:
+        "200":
+          description: The files, sorted by path
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [files]
+                properties: {files: {type: array, items: {type: object, required: [path, size], properties: {path: {type: string}, size: {type: integer}}}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path}:
+    parameters:
+      - {$ref: "#/components/parameters/Spec"}
+      - {name: version, in: path, required: true, description: The whole hash, schema: {type: string}}
+      - {name: digest, in: path, required: true, description: The skill's digest in the definition, schema: {type: string}}
+      - {name: path, in: path, required: true, description: "The path within the skill, which may contain slashes", schema: {type: string}}
+    get:
+      operationId: downloadSkillFile
+      summary: Download a file of a Version's skill
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}]
+      responses:
+        "200": {description: "The content, always as a download", content: {application/octet-stream: {}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/rollback:

@@ -109,6 +109,8 @@ type Conversation struct {
 type Bucket struct {
 	Start time.Time `json:"start"`
 	Runs  int64     `json:"runs"`
+	// Finished counts the Runs that have ended. The failure rate is Failed / Finished.
+	Finished int64 `json:"finished"`
 	// Failed counts failed Runs and gateway calls whose outcome is not [OutcomeOK].
 	Failed int64   `json:"failed"`
 	Tokens int64   `json:"tokens"`

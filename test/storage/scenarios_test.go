@@ -65,7 +65,7 @@ func totals(t *testing.T, db *database) {
 	}
 	expect(t, "rows", rows, []string{"[gateway 0 0 0 0 refused Busy]", "[agent 400 1299 642 0.75  ]"})
 	expect(t, "statistics", must(db.a.Stats(t.Context(), journal.Filter{Since: epoch, Until: minute(2)}, time.Minute)),
-		[]journal.Bucket{{Start: epoch, Runs: 2, Failed: 1, Tokens: 642, Cost: 0.75, P95MS: 1200}, {Start: minute(1)}})
+		[]journal.Bucket{{Start: epoch, Runs: 2, Finished: 2, Failed: 1, Tokens: 642, Cost: 0.75, P95MS: 1200}, {Start: minute(1)}})
 }
 
 func expiryKeepsConversations(t *testing.T, db *database) {

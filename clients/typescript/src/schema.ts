@@ -1427,6 +1427,81 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/specs/{spec}/versions/{version}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+                /** @description The whole hash */
+                version: string;
+            };
+            cookie?: never;
+        };
+        /**
+         * Get the definition of a Version
+         * @description An admin can read the Versions in the Spec's history. An operator can also read any Version that a stored Run has.
+         */
+        get: operations["readSpecVersion"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/specs/{spec}/versions/{version}/skills/{digest}/files": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+                /** @description The whole hash */
+                version: string;
+                /** @description The skill's digest in the definition */
+                digest: string;
+            };
+            cookie?: never;
+        };
+        /** List the files of a Version's skill */
+        get: operations["listSkillFiles"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+                /** @description The whole hash */
+                version: string;
+                /** @description The skill's digest in the definition */
+                digest: string;
+                /** @description The path within the skill, which may contain slashes */
+                path: string;
+            };
+            cookie?: never;
+        };
+        /** Download a file of a Version's skill */
+        get: operations["downloadSkillFile"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/specs/{spec}/rollback": {
         parameters: {
             query?: never;
@@ -2586,6 +2661,8 @@ export interface components {
             time_zone?: string;
             /** @description The Run, or the root of its tree, tries a Spec without publishing it */
             draft?: boolean;
+            /** @description The input came from an MCP client, so it is not a trusted source of values */
+            relayed?: boolean;
             /** @description The Run adds attachments to /files */
             saves_files?: boolean;
             /**
@@ -2849,6 +2926,8 @@ export interface components {
             answer?: unknown;
             /** @description The approver's edit, if any */
             arguments?: unknown;
+            /** @description The answer came over A2A or MCP, so it is not a trusted source of values */
+            relayed?: boolean;
             /** @description The instructions and tools that a chat client sent with a result. They apply from the next turn. */
             context?: {
                 instructions?: string;
@@ -2918,6 +2997,10 @@ export interface components {
             /** @description Applies to the tool results that the model had read */
             old?: components["schemas"]["Truncation"];
             recent?: components["schemas"]["Truncation"];
+            /** @description The byte limit of each message that a model did not accept whole, by its number from 1 */
+            shortened?: {
+                [key: string]: number;
+            };
         };
         /** @description Each tool result among the first messages is limited to about this many bytes */
         Truncation: {
@@ -3043,6 +3126,8 @@ export interface components {
                 /** @description The JSON Schema of a callable tool's arguments */
                 input_schema?: unknown;
             }[];
+            /** @description The restricting patterns of rules, labels and approvals that match none of their server's tools */
+            warnings?: string[];
             /** @description For operators, how the Spec's pinned servers differ from the pins. Absent if nothing differs */
             pin_changes?: {
                 /** @description The server's name in the Spec */
@@ -4422,6 +4507,7 @@ export interface operations {
                             /** Format: date-time */
                             start: string;
                             runs: number;
+                            finished: number;
                             /** @description Failed Runs and gateway calls whose outcome is not ok */
                             failed: number;
                             tokens: number;
@@ -5850,6 +5936,111 @@ export interface operations {
             default: components["responses"]["Error"];
         };
     };
+    readSpecVersion: {
+        parameters: {
+            query?: {
+                /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
+                tenant?: components["parameters"]["SpecOwner"];
+            };
+            header?: never;
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+                /** @description The whole hash */
+                version: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The Version */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        name: string;
+                        version: string;
+                        definition: components["schemas"]["Document"];
+                    };
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
+    listSkillFiles: {
+        parameters: {
+            query?: {
+                /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
+                tenant?: components["parameters"]["SpecOwner"];
+            };
+            header?: never;
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+                /** @description The whole hash */
+                version: string;
+                /** @description The skill's digest in the definition */
+                digest: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The files, sorted by path */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        files: {
+                            path: string;
+                            size: number;
+                        }[];
+                    };
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
+    downloadSkillFile: {
+        parameters: {
+            query?: {
+                /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
+                tenant?: components["parameters"]["SpecOwner"];
+            };
+            header?: never;
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+                /** @description The whole hash */
+                version: string;
+                /** @description The skill's digest in the definition */
+                digest: string;
+                /** @description The path within the skill, which may contain slashes */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The content, always as a download */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/octet-stream": unknown;
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
     rollbackSpec: {
         parameters: {
             query?: {
@@ -5957,6 +6148,8 @@ export interface operations {
                     } | string;
                     /** @description One of the caller's conversations with a draft, which this definition continues */
                     conversation?: string;
+                    /** @description The URLs of the OAuth servers at which a tenant's draft may use an operator's own grant */
+                    grants?: string[];
                     /**
                      * @description As for a message to a conversation. A steered Run keeps its own definition
                      * @enum {unknown}

@@ -13,6 +13,7 @@ import { diffBlock } from "./diff.js";
 import { draftLink, specYAML } from "./draft.js";
 import { Reach, audience } from "./reach.js";
 import { ifMatch, isAdmin, isWritable, remove, source, updated, useList, yamlBlock } from "./shared.js";
+import { skillsPanel } from "./skills.js";
 import { inNaturalOrder } from "./specorder.js";
 
 /** @param {import("../unsaved.js").Draft} draft */
@@ -56,6 +57,7 @@ export function SpecView({ id, caller, params: { owner, before } }) {
     editedDrafts(caller).filter((draft) => draft.id === id && draft.owner === shown.tenant).map(draftNotice),
     h(Panel, { title: "Definition" }, h("div", { class: "padded stack" },
       yamlBlock(inNaturalOrder(shown.definition), "Current definition"), h(Reach, { name: id, owner: shown.tenant }))),
+    skillsPanel(shown),
     h(History, { spec: shown, caller, before }),
   ]));
 }

@@ -1,6 +1,6 @@
 // What needs attention, followed by charts of recent Runs.
 import { get, listConnections, query } from "../api.js";
-import { compact, cost, duration, none, number, plural, ranges, scopeName, shortMoney, sum } from "../format.js";
+import { compact, cost, duration, failureRate, none, number, plural, ranges, scopeName, shortMoney, sum } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, runLink, setParams } from "../router.js";
@@ -79,7 +79,7 @@ function charts(buckets, step) {
   return h("div", { class: "columns" },
     chartPanel("Runs", number(total("runs")), "including sub-agents and gateway calls",
       { ...intervals(), series: [series("Runs", "blue", "runs")], format: compact, integers: true }),
-    chartPanel("Failures", number(total("failed")), `${((100 * total("failed")) / total("runs")).toFixed(1)}% of Runs`,
+    chartPanel("Failures", number(total("failed")), `${failureRate({ failed: total("failed"), finished: total("finished") })} of finished Runs`,
       { ...intervals(true), series: [series("Failed or refused", "red", "failed")], format: compact, integers: true }),
     chartPanel("Latency", latest ? duration(latest.p50_ms) : none, "latest median, including waits",
       { ...intervals(), series: [series("p50", "blue", "p50_ms"), series("p95", "violet", "p95_ms")], format: duration, lines: true }),

@@ -1,17 +1,18 @@
 // Compares the Versions of each Spec by their stored Runs. Drafts are not counted.
-import { listGroups, listSpecs } from "../api.js";
-import { cost, duration, none, number, ranges } from "../format.js";
+import { diffBlock } from "../admin/diff.js";
+import { specYAML } from "../admin/draft.js";
+import { get, listGroups, listSpecs, path } from "../api.js";
+import { cost, duration, failureRate, none, number, ranges, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
-import { h } from "../lib/preact.js";
+import { h, useState } from "../lib/preact.js";
 import { link, setParams } from "../router.js";
 import { scoreBadges } from "../run/feedback.js";
-import { select } from "../ui/controls.js";
+import { DialogButton, select } from "../ui/controls.js";
 import { Page, Panel, empty, loaded, notice, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
-import { code, plain, text, time } from "../ui/text.js";
+import { block, code, plain, text, time } from "../ui/text.js";
 
 const maxVersions = 200;
-const percent = new Intl.NumberFormat("en", { style: "percent", maximumFractionDigits: 1 });
 
 /** @param {ViewProps} props */
 export function Versions({ caller, params: { tenant, spec, range: chosen } }) {
@@ -33,7 +34,8 @@ export function Versions({ caller, params: { tenant, spec, range: chosen } }) {
       rows.length > 0 && totalsOnly && notice("These totals cover all users. Listing their Runs needs the approver role."),
       rows.length === maxVersions && notice(`These are the ${maxVersions} most recently used Versions. Choose a Spec to see others.`),
       [...Map.groupBy(rows, (row) => row.spec ?? "")].toSorted(([a], [b]) => a.localeCompare(b)).map(([name, versions]) =>
-        h(Panel, { key: name, title: text(name) }, comparison(name, versions, totalsOnly ? null : range.id, specs.find((one) => one.name === name)?.version))),
+        h(Panel, { key: name, title: text(name) },
+          comparison(name, versions, totalsOnly ? null : range.id, specs.find((one) => one.name === name), caller))),
     ]));
 }
 
@@ -43,17 +45,23 @@ const ifFinished = (cell) => (group) => (group.finished > 0 ? cell(group) : none
 /**
  * @param {string} name @param {Group[]} versions
  * @param {string | null} range The time range of the links to Runs, or null for no links.
- * @param {string} [current]
+ * @param {Spec | undefined} current @param {Caller} caller
  */
-function comparison(name, versions, range, current) {
+function comparison(name, versions, range, current, caller) {
+  const mayRead = caller.roles.includes("operator") || (caller.roles.includes("admin") && current?.tenant !== "*");
+  /** @param {Group} group */
+  const open = (group) => h(DialogButton, {
+    title: `Definition of ${group.version?.slice(0, 8)}`, class: "small", content: () => h(Definition, { name, group, versions }),
+  }, "Definition");
   /** @param {Group} group @param {Params} filter @param {Children} content */
   const runs = ({ version }, filter, content) =>
     (range ? h("a", { class: "scores", href: link("/runs", { version, range, kind: "agent", ...filter }) }, content) : content);
   return table(plain(`Versions of ${name}`), versions, (group) => group.version ?? "", [
-    ["Version", (group) => h("div", { class: "row" }, runs(group, {}, code(group.version?.slice(0, 8))), group.version === current && badge("current", "good")), "main"],
+    ["Version", (group) => h("div", { class: "row" },
+      runs(group, {}, code(group.version?.slice(0, 8))), group.version === current?.version && badge("current", "good"), mayRead && open(group)), "main"],
     ["Last Run", (group) => time(group.last_run_at)],
     ["Runs", (group) => number(group.runs), "number"],
-    ["Failed", ifFinished((group) => (group.failed > 0 ? runs(group, { failed: "true" }, percent.format(group.failed / group.finished)) : "0%")), "number"],
+    ["Failed", ifFinished((group) => (group.failed > 0 ? runs(group, { failed: "true" }, failureRate(group)) : "0%")), "number"],
     ["Feedback", (group) => {
       const { positive, negative } = group.feedback;
       return positive + negative === 0 ? none : h("div", { class: "row scores" },
@@ -66,4 +74,24 @@ function comparison(name, versions, range, current) {
     ["Median time", ifFinished((group) => duration(group.p50_ms)), "number"],
     ["p95 time", ifFinished((group) => duration(group.p95_ms)), "number"],
   ]);
+}
+
+/**
+ * Shows a Version's definition, and how it differs from another. That is at first the one whose Runs began before its own.
+ * @param {{name: string, group: Group, versions: Group[]}} props
+ */
+function Definition({ name, group, versions }) {
+  const others = versions.filter((one) => one.version !== group.version).toSorted((a, b) => Date.parse(b.first_run_at) - Date.parse(a.first_run_at));
+  const [base, choose] = useState(others.find((one) => Date.parse(one.first_run_at) <= Date.parse(group.first_run_at))?.version ?? "");
+  /** @param {string | undefined} version @returns {(signal: AbortSignal) => Promise<string>} */
+  const read = (version) => async (signal) =>
+    (version ? specYAML(/** @type {SpecVersion} */ (await get(path`/specs/${name}/versions/${version}`, signal)).definition) : "");
+  const [own, earlier] = [useQuery(read(group.version), [group.version]), useQuery(read(base), [base])];
+  const options = others.map((one) => [one.version ?? "", `${one.version?.slice(0, 8)}, first used ${timestamp(one.first_run_at)}`]);
+  return h("div", { class: "stack" }, loaded(own, (definition) => [
+    others.length > 0 && h("div", { class: "field" }, h("span", { class: "label" }, "Differences from"),
+      select("Differences from", base, [["", "No other Version"], ...options], choose)),
+    base && loaded(earlier, (before) => diffBlock(before, definition, "Differences")),
+    block(definition, "Definition"),
+  ]));
 }

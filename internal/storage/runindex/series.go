@@ -45,6 +45,7 @@ type Sample struct {
 func (s *Series) Add(sample Sample) {
 	bucket := &s.buckets[sample.Bucket]
 	bucket.Runs += sample.Runs
+	bucket.Finished += sample.Finished
 	bucket.Failed += sample.Failed
 	bucket.Tokens += sample.Tokens
 	bucket.Cost += sample.Cost

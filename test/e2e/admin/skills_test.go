@@ -69,3 +69,31 @@ func TestDrafts_OfVisibleSpecsRunUnedited(t *testing.T) {
 	try(200, "admin", "own", own)
 	try(403, "admin", "own", strings.Replace(own, n.server.URL(), n.server.URL()+"/other", 1))
 }
+
+func TestVersions_OfAFileStayReadableWithTheirSkills(t *testing.T) {
+	t.Parallel()
+	p := newSkilledPlatform(t)
+	n := p.start()
+	file := n.want(200, "operator", "GET /v1/specs/desk", "")
+	version := "GET /v1/specs/desk/versions/" + file.Get("version").Str
+	skill := version + "/skills/" + file.Get("definition.skills.0.digest").Str + "/files"
+	read := func(n *node) {
+		t.Helper()
+		if got := n.want(200, "operator", version, ""); got.Get("definition").Raw != file.Get("definition").Raw {
+			t.Errorf("the Version is %s", got.text)
+		}
+		listed, main := n.want(200, "operator", skill, ""), n.want(200, "operator", skill+"/SKILL.md", "")
+		if listed.Get("files.0.path").Str != "SKILL.md" || !strings.HasSuffix(main.text, "Steps") {
+			t.Errorf("the skill has %s, with the text %q", listed.text, main.text)
+		}
+		n.want(404, "operator", skill+"/other.md", "")
+		for _, route := range []string{version, skill, skill + "/SKILL.md"} {
+			n.want(404, "admin", route, "")
+			n.want(403, "owner", route, "")
+		}
+	}
+	read(n)
+	n.want(200, "owner", "POST /v1/runs?wait=true", `{"spec":"desk","input":"hello"}`)
+	p.write("specs/desk.yaml", "{name: desk, model: m, instructions: Be kind.}")
+	read(p.start())
+}

@@ -386,6 +386,21 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/specs/{spec}/versions", path={"spec": spec}, query={"tenant": tenant, "after": after, "limit": limit})
         return cast(types.ListSpecVersionsResponse, response.json())
 
+    async def read_spec_version(self, spec: str, version: str, *, tenant: str | None = None) -> types.ReadSpecVersionResponse:
+        """Get the definition of a Version."""
+        response = await self._send("GET", "/v1/specs/{spec}/versions/{version}", path={"spec": spec, "version": version}, query={"tenant": tenant})
+        return cast(types.ReadSpecVersionResponse, response.json())
+
+    async def list_skill_files(self, spec: str, version: str, digest: str, *, tenant: str | None = None) -> types.ListSkillFilesResponse:
+        """List the files of a Version's skill."""
+        response = await self._send("GET", "/v1/specs/{spec}/versions/{version}/skills/{digest}/files", path={"spec": spec, "version": version, "digest": digest}, query={"tenant": tenant})
+        return cast(types.ListSkillFilesResponse, response.json())
+
+    async def download_skill_file(self, spec: str, version: str, digest: str, path: str, *, tenant: str | None = None) -> bytes:
+        """Download a file of a Version's skill."""
+        response = await self._send("GET", "/v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path}", path={"spec": spec, "version": version, "digest": digest, "path": path}, query={"tenant": tenant})
+        return response.content
+
     async def rollback_spec(self, spec: str, body: types.RollbackSpecRequest, *, tenant: str | None = None, if_match: str | None = None, idempotency_key: str | None = None) -> types.SpecVersion:
         """Publish an earlier Version again."""
         response = await self._send("POST", "/v1/specs/{spec}/rollback", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
@@ -852,6 +867,21 @@ class Operations:
         """List a Spec's history, newest first."""
         response = self._send("GET", "/v1/specs/{spec}/versions", path={"spec": spec}, query={"tenant": tenant, "after": after, "limit": limit})
         return cast(types.ListSpecVersionsResponse, response.json())
+
+    def read_spec_version(self, spec: str, version: str, *, tenant: str | None = None) -> types.ReadSpecVersionResponse:
+        """Get the definition of a Version."""
+        response = self._send("GET", "/v1/specs/{spec}/versions/{version}", path={"spec": spec, "version": version}, query={"tenant": tenant})
+        return cast(types.ReadSpecVersionResponse, response.json())
+
+    def list_skill_files(self, spec: str, version: str, digest: str, *, tenant: str | None = None) -> types.ListSkillFilesResponse:
+        """List the files of a Version's skill."""
+        response = self._send("GET", "/v1/specs/{spec}/versions/{version}/skills/{digest}/files", path={"spec": spec, "version": version, "digest": digest}, query={"tenant": tenant})
+        return cast(types.ListSkillFilesResponse, response.json())
+
+    def download_skill_file(self, spec: str, version: str, digest: str, path: str, *, tenant: str | None = None) -> bytes:
+        """Download a file of a Version's skill."""
+        response = self._send("GET", "/v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path}", path={"spec": spec, "version": version, "digest": digest, "path": path}, query={"tenant": tenant})
+        return response.content
 
     def rollback_spec(self, spec: str, body: types.RollbackSpecRequest, *, tenant: str | None = None, if_match: str | None = None, idempotency_key: str | None = None) -> types.SpecVersion:
         """Publish an earlier Version again."""

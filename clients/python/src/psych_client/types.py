@@ -600,6 +600,7 @@ class Compaction(TypedDict):
     kept_from: NotRequired[int]
     old: NotRequired[Truncation]
     recent: NotRequired[Truncation]
+    shortened: NotRequired[dict[str, int]]
 
 
 class RunStarted(TypedDict):
@@ -618,6 +619,7 @@ class RunStarted(TypedDict):
     context: NotRequired[str]
     time_zone: NotRequired[str]
     draft: NotRequired[bool]
+    relayed: NotRequired[bool]
     saves_files: NotRequired[bool]
     memory: NotRequired[Literal["off"]]
     imported: NotRequired[int]
@@ -760,6 +762,7 @@ class ContextCompacted(TypedDict):
     kept_from: NotRequired[int]
     old: NotRequired[Truncation]
     recent: NotRequired[Truncation]
+    shortened: NotRequired[dict[str, int]]
     endpoint: NotRequired[str]
     model: NotRequired[str]
     usage: NotRequired[Usage]
@@ -943,6 +946,7 @@ class Resumed(TypedDict):
     why: NotRequired[str]
     answer: NotRequired[Any]
     arguments: NotRequired[Any]
+    relayed: NotRequired[bool]
     context: NotRequired[ResumedContext]
 
 
@@ -1128,6 +1132,7 @@ class ToolsPinChangesItem(TypedDict):
 class Tools(TypedDict):
     servers: list[OfferedServer]
     tools: list[ToolsToolsItem]
+    warnings: NotRequired[list[str]]
     pin_changes: NotRequired[list[ToolsPinChangesItem]]
 
 
@@ -1324,6 +1329,7 @@ class AnswerRequest(TypedDict):
 class ReadStatsResponseBucketsItem(TypedDict):
     start: str
     runs: int
+    finished: int
     failed: int
     tokens: int
     cost: float
@@ -1458,6 +1464,21 @@ class ListSpecVersionsResponse(TypedDict):
     next: NotRequired[str]
 
 
+class ReadSpecVersionResponse(TypedDict):
+    name: str
+    version: str
+    definition: Document
+
+
+class ListSkillFilesResponseFilesItem(TypedDict):
+    path: str
+    size: int
+
+
+class ListSkillFilesResponse(TypedDict):
+    files: list[ListSkillFilesResponseFilesItem]
+
+
 class RollbackSpecRequest(TypedDict):
     version: str
 
@@ -1485,6 +1506,7 @@ class StartDraftRequest(TypedDict):
     stream: NotRequired[StreamRun]
     definition: dict[str, Any] | str
     conversation: NotRequired[str]
+    grants: NotRequired[list[str]]
     mode: NotRequired[Literal["queue", "steer", "interrupt"]]
 
 

@@ -1,0 +1,50 @@
+package console_test
+
+import (
+	"testing"
+
+	"github.com/psych-systems/psych-go/access/admin"
+	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+func TestVersions_ShowDifferencesAndSkills(t *testing.T) {
+	s := newFixture(t)
+	var latest spec.Version
+	for i, instructions := range []string{"Be brief.", "Be kind."} {
+		var err error
+		latest, err = spec.New(spec.Spec{Name: "desk", Instructions: instructions, Model: spec.Model{Model: "gpt-5"}, Skills: []spec.Skill{{Files: map[string]spec.SkillFile{
+			"SKILL.md": {Text: "---\nname: refunds\ndescription: Refunds.\n---\nCheck the date."}, "scripts/total.py": {Text: "print(42)"},
+		}}}})
+		if err == nil {
+			_, err = s.runtime.Admin().PutSpec(t.Context(), "acme", latest, []string{"", admin.AnyETag}[i])
+		}
+		if err == nil {
+			_, err = s.runtime.Start(t.Context(), ann.Scope, latest, "Hello")
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	page := s.signIn("ada", drive.Look{})
+	var changed string
+	page.Do(`
+		await page.evaluate(() => { location.hash = "#/versions"; });
+		await page.getByRole("button", { name: "Definition of " + given }).click();
+		await page.locator(".diff-line.added").waitFor();
+		return (await page.locator(".diff-line:is(.added, .removed)").allTextContents()).join("|");
+	`, latest.Hash()[:8], &changed)
+	if changed != "- instructions: Be brief.|+ instructions: Be kind." {
+		t.Errorf("the differences are %q", changed)
+	}
+	checkAccessible(t, page)
+	page.Do(`
+		await page.keyboard.press("Escape");
+		await page.evaluate(() => { location.hash = "#/spec/desk?owner=acme"; });
+		await page.getByRole("button", { name: "Read refunds" }).click();
+		await page.getByText("Check the date.").waitFor();
+		await page.getByRole("dialog").getByRole("combobox").selectOption("scripts/total.py");
+		await page.getByText("print(42)").waitFor();
+	`, nil, nil)
+	checkAccessible(t, page)
+}

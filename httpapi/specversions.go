@@ -1,0 +1,137 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/filetree"
+	"github.com/psych-systems/psych-go/internal/core/skill"
+	"github.com/psych-systems/psych-go/internal/core/skillstore"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// onVersion returns an administration route about the Version in the request's path.
+func onVersion(do func(*API, request, spec.Version) (response, error)) operation {
+	return func(a *API, r request) (response, error) {
+		return adminRoute(func(c admin.Client, r request) (response, error) {
+			version, err := a.findVersion(c, r)
+			if err != nil {
+				return response{}, err
+			}
+			return do(a, r, version)
+		}, "tenant")(a, r)
+	}
+}
+
+// findVersion returns a Version from a Spec's history. An operator also gets any Version that a stored Run has, such as an
+// earlier state of a Spec's file.
+func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
+	name, hash := r.PathValue("spec"), r.PathValue("version")
+	isOperator, missing := r.caller.Is(access.Operator), notFound(fmt.Sprintf("the Spec %.80q has no Version %.80q", name, hash))
+	if current := a.Specs()[name]; isOperator && current.Hash() == hash {
+		return current, nil
+	}
+	for page := (admin.Page{}); ; {
+		versions, next, err := c.SpecVersions(r.Context(), r.managedTenant(), name, page)
+		if i := slices.IndexFunc(versions, func(one admin.Spec) bool { return one.Version == hash }); i >= 0 {
+			return spec.Parse("version", versions[i].Definition)
+		}
+		if err != nil && (!isOperator || !errors.Is(err, admin.ErrNotFound)) {
+			return spec.Version{}, err
+		}
+		if page.After = next; next == "" {
+			break
+		}
+	}
+	if !isOperator || !skill.ValidDigest(hash) {
+		return spec.Version{}, missing
+	}
+	runs, err := a.Runtime.Runs().Search(r.Context(), journal.Filter{Query: journal.Query{Limit: 1}, Spec: name, Version: hash})
+	if len(runs) == 0 {
+		return spec.Version{}, cmp.Or(err, missing)
+	}
+	started, err := runstore.Start(r.Context(), a.Runtime.Runs().Store(), runs[0].RunID)
+	if started == nil {
+		return spec.Version{}, cmp.Or(err, missing)
+	}
+	return spec.Parse("version", started.Definition)
+}
+
+func (*API) readSpecVersion(_ request, version spec.Version) (response, error) {
+	return response{body: map[string]any{"name": version.Name(), "version": version.Hash(), "definition": json.RawMessage(version.Canonical())}}, nil
+}
+
+// skillFiles returns the files of the skill in the request's path, whose paths start with dir.
+func (a *API) skillFiles(r request, version spec.Version) (root filetree.Root, files []journal.File, dir string, err error) {
+	skills := skillstore.All(version.Spec())
+	i := slices.IndexFunc(skills, func(one spec.Skill) bool { return one.Digest == r.PathValue("digest") })
+	if i < 0 {
+		return nil, nil, "", notFound("the Version has no skill with that digest")
+	}
+	dir = filename.Skills + skills[i].Name + "/"
+	if content := skills[i].Content(); content != nil { // the store has it only after the first Run
+		texts := maps.Collect(content)
+		for _, name := range slices.Sorted(maps.Keys(texts)) {
+			files = append(files, journal.File{Path: dir + name, Size: len(texts[name])})
+		}
+		return heldSkill{texts: texts, dir: dir}, files, dir, nil
+	}
+	root = skillstore.Root{Store: storeext.Find[journal.SkillStore](a.Runtime.Runs().Store()), Skills: skills[i : i+1]}
+	files, err = root.List(r.Context(), dir)
+	if _, removed := errors.AsType[*journal.UnknownDocument](err); removed {
+		err = notFound(err.Error())
+	}
+	return root, files, dir, err
+}
+
+func (a *API) listSkillFiles(r request, version spec.Version) (response, error) {
+	type listed struct {
+		Path string `json:"path"`
+		Size int    `json:"size"`
+	}
+	_, files, dir, err := a.skillFiles(r, version)
+	var rows []listed
+	for _, file := range files {
+		rows = append(rows, listed{strings.TrimPrefix(file.Path, dir), file.Size})
+	}
+	return listOf("files", rows), err
+}
+
+func (a *API) downloadSkillFile(r request, version spec.Version) (response, error) {
+	root, files, dir, err := a.skillFiles(r, version)
+	i, found := journal.FindFile(files, dir+r.PathValue("path"))
+	if !found {
+		return response{}, cmp.Or(err, notFound("the skill has no such file"))
+	}
+	data, err := filetree.Content(r.Context(), root, files[i])
+	return response{stream: func(w http.ResponseWriter) {
+		writeContent(w, "application/octet-stream", "attachment", path.Base(files[i].Path), data)
+	}}, err
+}
+
+// heldSkill reads the files of a skill that is in memory.
+type heldSkill struct {
+	filetree.Snapshot
+
+	texts map[string]string
+	dir   string
+}
+
+// Read implements [filetree.Root].
+func (s heldSkill) Read(_ context.Context, file journal.File) ([]byte, error) {
+	return []byte(s.texts[strings.TrimPrefix(file.Path, s.dir)]), nil
+}
