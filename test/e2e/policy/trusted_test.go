@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +16,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -249,6 +253,13 @@ func TestTrusted_NotMessagesOfAgents(t *testing.T) {
 		message := p.plan(bobsAddress, mailTo(bobsAddress))
 		wantParts(t, p.call(p.connect("ann", "gateway/agent"), "gateway", fmt.Sprintf(`{"input":%q}`, message)).Raw, "denied")
 		wantParts(t, overA2A("1", "", message), "denied")
+
+		// The user started this Run, but an agent answers its question.
+		id, _ := p.play("", [][]string{{`ask_user {"question":"Who?"}`}, mailTo(bobsAddress)})
+		overA2A("2", id, bobsAddress) // it is refused if the task has yet to show the question
+		if body := overA2A("3", id, bobsAddress); len(entries[journal.Resumed](p.node, id)) != 1 || !strings.Contains(p.lastResult(id), "denied") {
+			t.Errorf("after %s, the last result is %q", body, p.lastResult(id))
+		}
 	})
 }
 
@@ -300,6 +311,51 @@ func TestTrusted_SurvivesCompaction(t *testing.T) {
 		}
 		if started := only[journal.ToolCallStarted](n, id); !strings.Contains(string(started.Arguments), bobsAddress) {
 			t.Errorf("the Run sent %s", started.Arguments)
+		}
+	})
+}
+
+func TestTrusted_SteeringAndEdits(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		rules := onlyKnown
+		rules.Always = []string{"mail__send"}
+		p := newPostOffice(t, psych.Options{Store: harness.NewStore(t), Approvals: rules})
+		id, _ := p.play("ann@acme.example "+bobsAddress, [][]string{mailTo("ann@acme.example"), mailTo("cho@acme.example")})
+		_, err := p.runtime.Send(t.Context(), harness.Acme, id, p.version, "And cho@acme.example.", psych.Steer())
+		check(t, err)
+		for _, address := range []string{evesAddress, bobsAddress} {
+			err := p.runtime.Runs().Approve(t.Context(), id, "", "ann", psych.WithArguments(fmt.Appendf(nil, `{"to":%q}`, address)))
+			if (err == nil) != (address == bobsAddress) {
+				t.Fatalf("the edit to %s: %v", address, err)
+			}
+		}
+		p.wait(p.runtime.Resume(t.Context(), id))
+		if held := entries[journal.Suspended](p.node, id); len(held) != 2 || held[1].Rule != "@always" {
+			t.Errorf("the rule denied the steered address: %s", p.lastResult(id))
+		}
+	})
+}
+
+func TestTrusted_InEvaluations(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		store := harness.NewStore(t)
+		p := newPostOffice(t, psych.Options{Store: store, Approvals: onlyKnown})
+		attached := psych.Attach(model.Part{Type: model.PartText, Text: "cho@acme.example"})
+		first, _ := p.play("ann@acme.example", [][]string{findBob, findEve}, attached)
+		id, _ := p.play("", [][]string{mailTo("ann@acme.example"), mailTo(bobsAddress), mailTo("cho@acme.example"), mailTo(evesAddress)}, psych.Following(first))
+		exported, err := evalcase.Export(t.Context(), store, id)
+		check(t, err)
+		file := filepath.Join(t.TempDir(), "case.yaml")
+		expect := "\nexpect:\n  - text.contains('cho@acme.example is not') && text.contains('eve@evil.example is not')\n"
+		check(t, os.WriteFile(file, []byte(strings.Replace(string(exported), "\nexpect:\n", expect, 1)), 0o600))
+		cases, err := eval.Load(file)
+		check(t, err)
+		options := psych.Options{Approvals: onlyKnown, MCP: &psych.MCP{}, Model: psych.UseModel(p)}
+		report := eval.Suite{Options: options, Version: p.version}.Run(t.Context(), cases)
+		if report.Count(eval.Passed) != 1 || len(report.Trials[0].Differences) != 2 || len(cases[0].Calls) != 2 {
+			t.Errorf("%s\n%s", report.Table(), exported)
 		}
 	})
 }
