@@ -31,3 +31,9 @@ func TestDrafts_AreTriedComparedAndPublishedWithoutLosingEdits(t *testing.T) {
 	scenario(t, page, "drafts.js", "publishAfterConflict", nil, nil)
 	scenario(t, page, "drafts.js", "keepDialogEdits", nil, nil)
 }
+
+func TestDrafts_AskOperatorToConfirmGrants(t *testing.T) {
+	s := newFixture(t)
+	definition := fmt.Sprintf("name: desk\nmodel: gpt-5\nmcp_servers:\n  - {name: crm, url: %q, oauth: {grant: authorization_code}}\n", s.crm.URL())
+	scenario(t, s.signIn("oda", drive.Look{}), "drafts.js", "confirmGrants", object{"definition": definition}, nil)
+}

@@ -34,6 +34,7 @@ var (
 	ann      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}}
 	cho      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}}
 	ada      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ada"}, Roles: []access.Role{access.Admin, access.Approver}}
+	oda      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "oda"}, Roles: []access.Role{access.Operator, access.Admin}}
 	operator = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "root"}, Roles: []access.Role{access.Operator}}
 )
 
@@ -126,7 +127,7 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	}
 	s.publishSpecs(gone.URL())
 	api := httpapi.New(httpapi.Options{
-		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "ada": ada, "root": operator}, Consents: consents,
+		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "ada": ada, "root": operator, "oda": oda}, Consents: consents,
 		Specs: func() map[string]spec.Version { return s.specs }, Currency: "EUR",
 	})
 	api.Mount("GET "+console.Path, console.Pages())

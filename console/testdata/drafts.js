@@ -110,3 +110,16 @@ export async function keepDialogEdits(page) {
   await answer(page, true, () => press(page, "Close"));
   await value.waitFor({ state: "detached" });
 }
+
+/** @type {Scenario} */
+export async function confirmGrants(page, given) {
+  await visit(page, "draft?owner=acme");
+  await editor(page).fill(given.definition);
+  await send(page, "crm__contacts {}");
+  await page.getByRole("alert").getByText("your own OAuth grants").waitFor();
+  const consent = page.getByRole("checkbox", { name: "Let this draft use my OAuth grants" });
+  await consent.check();
+  await press(page, "Send");
+  await page.getByRole("button", { name: "Authorize" }).waitFor();
+  assert.ok(await consent.isChecked());
+}

@@ -41,9 +41,9 @@ export function DraftChat({ route, definition, caller, conversation, setConversa
       route, label: "Message", action: "Send", busy: !runs.every(isFinished), failed: askForGrants,
       fields: { definition, conversation, grants: consent.given ? consent.urls : undefined },
       sent: (run) => setConversation(conversation ?? run.run_id),
-    }, consent.urls.length > 0 && h("label", null,
-      h("input", { type: "checkbox", checked: consent.given, onChange: () => setConsent({ ...consent, given: !consent.given }) }),
-      " Let this draft use my OAuth grants for ", consent.urls.map((url) => [code(url), " "])))));
+    }, consent.urls.length > 0 && h("label", { class: "check" },
+      h("input", { type: "checkbox", checked: consent.given, defaultChecked: consent.given, onChange: () => setConsent({ ...consent, given: !consent.given }) }),
+      h("span", null, "Let this draft use my OAuth grants for ", consent.urls.map((url) => [code(url), " "]))))));
 }
 
 /**
