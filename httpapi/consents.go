@@ -11,7 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -78,7 +80,7 @@ func (a *API) authorize(r request) (response, error) {
 	target.ListOnly = true
 	page, err := a.probeForPage(ctx, r.caller.Scope, target, serverURL, proof)
 	if err == nil && page == "" {
-		page, err = a.stepUpPage(ctx, r.caller.Scope, serverURL, proof)
+		page, err = a.stepUpPage(ctx, r.caller, serverURL, proof)
 	}
 	if err == nil && page == "" {
 		target.ListOnly = false
@@ -122,12 +124,12 @@ func (a *API) probeForPage(ctx context.Context, scope messages.Scope, target psy
 // stepUpPage resumes the Runs that wait for consent although the server accepts connections. Either the user
 // has consented since they were suspended, or they need more scopes. In the second case, repeating their tool
 // call starts a step-up authorization. stepUpPage returns the resulting authorization URL, or "".
-func (a *API) stepUpPage(ctx context.Context, scope messages.Scope, serverURL, proof string) (page string, err error) {
-	resumed, err := a.resume(ctx, scope)
+func (a *API) stepUpPage(ctx context.Context, caller access.Caller, serverURL, proof string) (page string, err error) {
+	resumed, err := a.resume(ctx, caller)
 	if err == nil && len(resumed) > 0 {
 		waitCtx, cancel := context.WithTimeout(ctx, stepUpTimeout)
 		defer cancel()
-		page, err = a.Consents.Page(waitCtx, scope, serverURL, proof)
+		page, err = a.Consents.Page(waitCtx, caller.Scope, serverURL, proof)
 		if waitCtx.Err() != nil {
 			err = nil // the Runs continue with the existing grant
 		}
@@ -187,7 +189,7 @@ func (a *API) authorized(r request) (response, error) {
 	if err := a.Consents.Return(ctx, r.caller.Scope, serverURL, body.Proof, back); err != nil {
 		return response{}, err
 	}
-	resumed, err := a.resume(ctx, r.caller.Scope)
+	resumed, err := a.resume(ctx, r.caller)
 	a.awaitContinued(ctx, resumed)
 	ids := make([]string, len(resumed))
 	for i, run := range resumed {
@@ -220,9 +222,9 @@ func (a *API) awaitContinued(ctx context.Context, resumed []journal.Summary) {
 
 // resume resumes a user's Runs that wait for consent, because nothing else notifies them. It pages through all
 // suspended Runs, so those that wait for something else cannot hide them.
-func (a *API) resume(ctx context.Context, scope messages.Scope) ([]journal.Summary, error) {
+func (a *API) resume(ctx context.Context, caller access.Caller) ([]journal.Summary, error) {
 	var resumed []journal.Summary
-	query := journal.Query{Tenant: scope.Tenant, Principal: scope.Principal, Status: journal.StatusSuspended}
+	query := journal.Query{Tenant: caller.Scope.Tenant, Principal: caller.Scope.Principal, Status: journal.StatusSuspended}
 	for {
 		waiting, err := a.Runtime.Runs().List(ctx, query)
 		if err != nil || len(waiting) == 0 {
@@ -232,6 +234,9 @@ func (a *API) resume(ctx context.Context, scope messages.Scope) ([]journal.Summa
 			query.Before = one.RunID
 			if one.Reason != journal.ReasonAuthorization {
 				continue
+			}
+			if (agentrun.Service{Runtime: a.Runtime, Caller: caller}).CheckAuthor(ctx, one.RunID) != nil {
+				continue // a draft that its author may no longer try
 			}
 			if _, err := a.Runtime.Resume(context.WithoutCancel(ctx), one.RunID); err != nil {
 				a.Logger.Warn("cannot resume run after consent", zap.String("run", one.RunID), zap.Error(err))

@@ -1863,6 +1863,7 @@ components:
             gateway: {type: boolean}
             error_kind: {type: string}
             schedule_id: {type: string}
+            draft: {type: boolean, description: The Run tries a Spec without publishing it}
             reason: {type: string, description: Why the schedule was paused}
             waits:
               type: array

@@ -47,6 +47,8 @@ type WebhookRun struct {
 	Gateway   bool           `json:"gateway,omitempty"`
 	ErrorKind failure.Kind   `json:"error_kind,omitempty"`
 	Waits     []WebhookWait  `json:"waits,omitempty"`
+	// Draft is as in [RunStarted].
+	Draft bool `json:"draft,omitempty"`
 	// ScheduleID is the schedule that started the Run, if any. For a Run, it is set when the event is sent.
 	ScheduleID string `json:"schedule_id,omitempty"`
 	// Conversation and, if [Webhook.Metadata] is set, Metadata are read from the Run when the event is sent. They are absent

@@ -18,7 +18,8 @@ import (
 var _ journal.Outbox = (*Store)(nil)
 
 const addDelivery = `INSERT INTO psych_journal.webhook_outbox (tenant, principal, spec, gateway, id, webhook, event, due_at)
-	SELECT tenant, principal, spec, CASE WHEN client <> '' THEN 1 ELSE 0 END, $2, $3, $4, $5 FROM psych_journal.runs WHERE run_id = $1`
+	SELECT tenant, principal, spec, CASE WHEN client <> '' THEN 1 ELSE 0 END, $2, $3,
+	CASE WHEN ` + isDraft + ` THEN CAST($6 AS text) ELSE CAST($4 AS text) END, $5 FROM psych_journal.runs WHERE run_id = $1`
 
 // addDeliveries is the append hook that fills the outbox.
 func addDeliveries(_ *Store, appends []*group.Append) []Statement {
@@ -36,9 +37,11 @@ func addDeliveries(_ *Store, appends []*group.Append) []Statement {
 			continue // earlier events have reported each wait
 		}
 		encoded, _ := json.Marshal(event) // its times are within the range of JSON
+		event.Data.Draft = true
+		ofDraft, _ := json.Marshal(event)
 		for name := range strings.FieldsSeq(names) {
 			statements = append(statements, Statement{
-				SQL: addDelivery, Args: []any{one.RunID, "msg_" + rand.Text(), name, string(encoded), event.Timestamp.UnixMilli()},
+				SQL: addDelivery, Args: []any{one.RunID, "msg_" + rand.Text(), name, string(encoded), event.Timestamp.UnixMilli(), string(ofDraft)},
 			})
 		}
 	}

@@ -3,13 +3,19 @@ package admin_test
 import (
 	"bytes"
 	"database/sql"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
@@ -99,6 +105,7 @@ func TestDraft_RejectsDecisionsOfDemotedAdmin(t *testing.T) {
 func TestDraft_IsMarkedAndErasedOnSQLite(t *testing.T) {
 	t.Parallel()
 	n := newDraftPlatform(t, "sqlite:psych.db").start()
+	testDraftWebhooks(n)
 	testDraftErasure(n, func(text string) bool {
 		file, err := os.ReadFile(filepath.Join(n.dir, "psych.db"))
 		check(t, err)
@@ -114,10 +121,32 @@ func TestDraft_IsMarkedAndErasedOnPostgreSQL(t *testing.T) {
 	db, err := sql.Open("pgx", address)
 	check(t, err)
 	t.Cleanup(func() { _ = db.Close() })
+	testDraftWebhooks(n)
 	testDraftErasure(n, func(text string) (found bool) {
 		check(t, db.QueryRowContext(t.Context(), `SELECT EXISTS (SELECT FROM psych_journal.documents WHERE position($1 IN body) > 0)`, []byte(text)).Scan(&found))
 		return found
 	})
+}
+
+func testDraftWebhooks(n *node) {
+	var marks sync.Map
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // a part of an event fails the test
+		event := gjson.ParseBytes(body)
+		marks.Store(event.Get("data.run_id").Str+" "+event.Get("type").Str, event.Get("data.draft").Bool())
+	}))
+	n.t.Cleanup(receiver.Close)
+	n.want(201, "root", "PUT /v1/tenants/globex/secrets/hook", encode(object{"value": "whsec_" + base64.StdEncoding.EncodeToString(make([]byte, 32))}))
+	n.want(201, "root", "PUT /v1/tenants/globex", encode(object{"webhooks": object{"all": object{"url": receiver.URL, "credential": "hook"}}}))
+	draft := n.want(200, "outsider", "POST /v1/specs/desk/drafts", draftBody(askingDraft, draftQuestion, nil)).Get("run_id").Str
+	n.want(200, "outsider", "POST /v1/runs/"+draft+"/cancel", "{}")
+	published := n.want(200, "outsider", "POST /v1/runs", `{"spec":"support","input":"Hello","wait":true}`).Get("run_id").Str
+	for event, want := range map[string]bool{draft + " run.suspended": true, draft + " run.aborted": true, published + " run.completed": false} {
+		harness.Eventually(n.t, fmt.Sprint(event, " has draft = ", want), func() bool {
+			got, _ := marks.Load(event)
+			return got == want
+		})
+	}
 }
 
 func testDraftErasure(n *node, isStored func(text string) bool) {
