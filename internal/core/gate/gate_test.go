@@ -114,3 +114,15 @@ func TestCompile_CopiesSettings(t *testing.T) {
 		t.Errorf("got %+v and the labels %v", got, rules.LabelsOf(call.Tool))
 	}
 }
+
+func TestDecide_ImpliedReadsHaveNormalizedPaths(t *testing.T) {
+	rules := rulesOf(t, approval.Rules{Custom: []approval.Rule{
+		{Name: "r", Tools: []string{"read_file"}, When: `args.path == '/files/\u00e4 b'`, Then: journal.VerdictDeny},
+	}})
+	for path, want := range map[string]bool{"/files/a\u0308\u202fb": true, "/files/a b": false} {
+		passing := gate.Call{Tool: gate.NewTool("helper", "", "", narrow.ReadOnly).As("sub-agent"), Arguments: []byte(`{"files":["` + path + `"]}`)}
+		if denied := rules.Decide(passing).Verdict == journal.VerdictDeny; denied != want || rules.Withholds(gate.Call{}, path) != want {
+			t.Errorf("%q: denied = %t", path, denied)
+		}
+	}
+}

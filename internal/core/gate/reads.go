@@ -23,10 +23,11 @@ var (
 	loadSkill = NewTool(toolkind.LoadSkill, "", "", narrow.ReadOnly).As(toolkind.Skill)
 )
 
-// as returns the call of another tool, with one argument, in the same conversation.
+// as returns the call of another tool, with one argument, in the same conversation. Rules see a path normalized,
+// however the file is stored.
 func (c Call) as(tool Tool, name, value string) Call {
 	c.Tool, c.Indirect = tool, false
-	c.Arguments, _ = json.Marshal(map[string]string{name: value}) // strings always encode
+	c.Arguments, _ = json.Marshal(map[string]string{name: filename.Normalize(value)}) // strings always encode
 	return c
 }
 
