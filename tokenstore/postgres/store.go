@@ -34,7 +34,8 @@ type records interface {
 	tokenstore.Store
 	tokenstore.Scanner
 	tokenstore.TenantLister
-	sqltokens.Rewritable
+	// Rewrite replaces the value of the given version of a record, and keeps that version. It is for re-encryption.
+	Rewrite(ctx context.Context, key tokenstore.Key, record tokenstore.Record) error
 }
 
 // Open opens the store as [pgdatabase.Open] does. The database user must be able to create

@@ -10,7 +10,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/seal"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/sqltokens"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
@@ -19,11 +18,17 @@ import (
 
 const pageSize = 100
 
+// TokenStore is what both SQL token stores provide.
+type TokenStore interface {
+	tokenstore.Store
+	Rewrite(ctx context.Context, key tokenstore.Key, record tokenstore.Record) error
+}
+
 // Stores holds the encrypted data of a deployment. Other processes may use it concurrently.
 type Stores struct {
 	Journal storeext.Features
 	// Tokens is a SQL token store without [tokenstore.Seal], or nil.
-	Tokens tokenstore.Store
+	Tokens TokenStore
 	// Keys starts with the current key. It may be empty.
 	Keys []secret.Text
 }
@@ -95,7 +100,7 @@ func (s Stores) each(ctx context.Context, replica *registry.Registry, visit func
 	}
 	return tokenstore.Scan(ctx, s.Tokens, func(key tokenstore.Key, record tokenstore.Record) error {
 		return visit(value{record.Value, []string{key.Tenant, key.Principal, key.URL, key.Name}, keys, func(sealed []byte) error {
-			return sqltokens.Rewrite(ctx, s.Tokens, key, tokenstore.Record{Value: sealed, Version: record.Version})
+			return s.Tokens.Rewrite(ctx, key, tokenstore.Record{Value: sealed, Version: record.Version})
 		}})
 	})
 }
