@@ -52,7 +52,7 @@ func (a *API) downloadFile(r request) (response, error) {
 		return response{}, missing(errcode.FileNotFound, err.Error())
 	}
 	mediaType := agentrun.InertType(file.MediaType)
-	if strings.HasPrefix(mediaType, "text/") && utf8.Valid(file.Data) {
+	if strings.HasPrefix(mediaType, "text/") && !strings.Contains(mediaType, "charset=") && utf8.Valid(file.Data) {
 		mediaType += "; charset=utf-8"
 	}
 	return response{stream: func(w http.ResponseWriter) { writeContent(w, mediaType, "attachment", path.Base(file.Path), file.Data) }}, err
