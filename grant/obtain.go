@@ -81,7 +81,7 @@ func (k *Keeper) discover(ctx context.Context, challenge oauth.Challenge) (oauth
 // again, once.
 func (k *Keeper) obtainAsClient(ctx context.Context, server oauth.Server, resource oauth.ProtectedResource, scopes []string, refusal Refusal) (Token, error) {
 	for again := false; ; {
-		client, registered, err := k.identity(ctx, server, nil)
+		client, registered, err := k.identity(ctx, server, nil, scopes)
 		if err != nil {
 			return Token{}, err
 		}
@@ -166,7 +166,7 @@ func (k *Keeper) previous(ctx context.Context, server oauth.Server) (*record, ui
 
 // identity returns the client's identity at an authorization server. It prefers a client ID metadata document,
 // then a preregistered client, then dynamic registration (MCP, "Client Registration Approaches").
-func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs []string) (client oauth.Identity, registered bool, err error) {
+func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs, scopes []string) (client oauth.Identity, registered bool, err error) {
 	clientSecret, key, err := credentials(ctx, k.Secrets, k.Key.Scope(), k.Config.GetClientSecretCredential(), k.Config.GetPrivateKeyCredential())
 	if err != nil {
 		return client, false, err
@@ -186,7 +186,9 @@ func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs
 	case k.Config.GetType() == jwtBearer:
 		return oauth.Identity{Method: methodNone}, false, nil // the assertion identifies the workload
 	case k.Config.GetAllowRegistration() && !k.usesAssertion() && server.RegistrationEndpoint != "":
-		client, err := k.Registrations.client(ctx, k.whileOwned(ctx, k.Registrations.store), k.oauthClient, k.Key.Scope().Tenant, server, k.registration(redirectURIs), k.Admit)
+		registration := k.registration(redirectURIs)
+		registration.Scopes = scopes
+		client, err := k.Registrations.client(ctx, k.whileOwned(ctx, k.Registrations.store), k.oauthClient, k.Key.Scope().Tenant, server, registration, k.Admit)
 		if errors.Is(err, tokenstore.ErrAway) {
 			err = k.storeFailure(err)
 		}
@@ -238,7 +240,7 @@ func (k *Keeper) requestConsent(ctx context.Context, server oauth.Server, resour
 		redirection.Finish(result)
 	}()
 	uris := []string{redirection.RedirectURI()}
-	client, registered, err := k.identity(ctx, server, uris)
+	client, registered, err := k.identity(ctx, server, uris, scopes)
 	if err != nil {
 		return err
 	}

@@ -36,23 +36,38 @@ type clientJSON struct {
 	Secret  string    `json:"secret,omitempty"`
 	Method  string    `json:"method"`
 	Expires time.Time `json:"expires,omitzero"`
+	// Scopes are those that the client was registered for. Some servers let it request no others.
+	Scopes []string `json:"scopes,omitempty"`
+
+	// version is the version in the store.
+	version uint64
 }
+
+// covers reports whether c is a client that was registered for all of scopes.
+func (c *clientJSON) covers(scopes []string) bool {
+	return c != nil && !slices.ContainsFunc(scopes, func(scope string) bool { return !slices.Contains(c.Scopes, scope) })
+}
+
+// maxRegisteredScopes limits the scopes that a client accumulates.
+const maxRegisteredScopes = 100
 
 const secretExpiryMargin = time.Minute
 
-// client returns the tenant's client at an authorization server. If there is none or its secret
-// has expired, it registers one and writes it to store, unless admit fails.
+// client returns the tenant's client at an authorization server. If there is none, its secret has expired or it
+// lacks a requested scope, it registers one and writes it to store, unless admit fails.
 func (r *Registrations) client(ctx context.Context, store tokenstore.Store, oauthClient *oauth.Client, tenant string, server oauth.Server, requested oauth.Registration, admit func() error) (oauth.Identity, error) {
 	key := registrationKey(tenant, server.Issuer, requested)
 	known, err := r.load(ctx, key)
-	if err != nil || known != nil {
+	if err != nil || known.covers(requested.Scopes) {
 		return identityOf(known), err
 	}
-	if err := admit(); err != nil {
-		return oauth.Identity{}, err
+	if known == nil { // a replacement needs no more quota
+		if err := admit(); err != nil {
+			return oauth.Identity{}, err
+		}
 	}
 	// Other callers share the registration, so cancelling the first caller must not cancel it.
-	flight := r.flights.DoChan(key.Owner.Tenant+"\n"+key.Name, func() (any, error) {
+	flight := r.flights.DoChan(key.Owner.Tenant+"\n"+key.Name+"\n"+strings.Join(requested.Scopes, " "), func() (any, error) {
 		return r.register(context.WithoutCancel(ctx), store, oauthClient, key, server, requested)
 	})
 	select {
@@ -79,6 +94,7 @@ func (r *Registrations) load(ctx context.Context, key tokenstore.Key) (*clientJS
 	if !known.Expires.IsZero() && time.Until(known.Expires) < secretExpiryMargin {
 		return nil, r.store.Delete(ctx, key, stored.Version)
 	}
+	known.version = stored.Version
 	return &known, nil
 }
 
@@ -90,29 +106,54 @@ func identityOf(known *clientJSON) oauth.Identity {
 }
 
 func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oauthClient *oauth.Client, key tokenstore.Key, server oauth.Server, requested oauth.Registration) (oauth.Identity, error) {
-	if known, err := r.load(ctx, key); err != nil || known != nil {
+	known, err := r.load(ctx, key)
+	if err != nil || known.covers(requested.Scopes) {
 		return identityOf(known), err
 	}
-	made, err := oauthClient.Register(ctx, server, requested)
+	// The new client also gets the old one's scopes. Otherwise two Specs with different scopes would replace each
+	// other's client forever. Grants of the old client keep working, because each has a copy of it.
+	var replaced uint64
+	all := requested
+	if known != nil {
+		if replaced = known.version; len(known.Scopes) < maxRegisteredScopes {
+			all.Scopes = union(known.Scopes, requested.Scopes)
+		}
+	}
+	made, err := oauthClient.Register(ctx, server, all)
+	if len(all.Scopes) > len(requested.Scopes) && mayRejectScopes(err) { // an old scope may no longer exist
+		all = requested
+		made, err = oauthClient.Register(ctx, server, all)
+	}
+	if len(all.Scopes) > 0 && mayRejectScopes(err) { // some servers assign the scopes themselves
+		unscoped := requested
+		unscoped.Scopes = nil
+		made, err = oauthClient.Register(ctx, server, unscoped)
+	}
 	if err != nil {
 		return oauth.Identity{}, err
 	}
-	value, err := json.Marshal(clientJSON{ID: made.ID, Secret: made.Secret.Reveal(), Method: made.Method, Expires: made.SecretExpires})
+	value, err := json.Marshal(clientJSON{ID: made.ID, Secret: made.Secret.Reveal(), Method: made.Method, Expires: made.SecretExpires, Scopes: all.Scopes})
 	if err != nil {
 		return oauth.Identity{}, err
 	}
 	// errDisconnected is ignored, because other callers may be waiting for this registration and can use the
 	// client even if it was not stored.
-	if _, err := store.Swap(ctx, key, 0, value); err != nil && !errors.Is(err, errDisconnected) {
+	if _, err := store.Swap(ctx, key, replaced, value); err != nil && !errors.Is(err, errDisconnected) {
 		if _, lost := errors.AsType[*tokenstore.Conflict](err); !lost {
 			return oauth.Identity{}, err
 		}
 		// Another process registered first, so use its client.
-		if known, err := r.load(ctx, key); err != nil || known != nil {
+		if known, err := r.load(ctx, key); err != nil || known.covers(requested.Scopes) {
 			return identityOf(known), err
 		}
 	}
 	return made, nil
+}
+
+// mayRejectScopes reports whether a registration may have failed because of its scopes. RFC 7591 has no error code for
+// that, so servers use invalid_client_metadata, invalid_scope or insufficient_scope.
+func mayRejectScopes(err error) bool {
+	return err != nil && (strings.Contains(err.Error(), "invalid_client_metadata") || strings.Contains(err.Error(), "_scope"))
 }
 
 // forget deletes the stored client with the given ID, which the authorization server no longer knows, so that
