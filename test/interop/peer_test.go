@@ -132,6 +132,12 @@ var peers = map[string]peer{
 	"mcp-go":            customPeer(mcpGo(mcpGoModern), "2026-07-28", failure.KindMcpProtocolError).notifying(),
 	"mcp-go, stateful":  customPeer(mcpGo(mcpGoStateful), "2025-11-25", failure.KindMcpProtocolError).notifying().stateful(),
 	"mcp-go, stateless": customPeer(mcpGo(mcpGoStateless), "2025-11-25", failure.KindMcpProtocolError),
+
+	"Python SDK 1, stateful":  customPeer(pythonSuite("mcp1", "sdk1_server.py", "http"), "2025-11-25", failure.KindMcpToolError).notifying().stateful(),
+	"Python SDK 1, stateless": customPeer(pythonSuite("mcp1", "sdk1_server.py", "stateless"), "2025-11-25", failure.KindMcpToolError),
+	"Python SDK 1, HTTP+SSE":  overSSE(customPeer(pythonSuite("mcp1", "sdk1_server.py", "sse"), "2025-11-25", failure.KindMcpToolError).notifying()),
+	"Python SDK 2":            customPeer(pythonSuite("mcp2", "sdk2_server.py", "http"), "2026-07-28", failure.KindMcpToolError).notifying(),
+	"Python FastMCP":          customPeer(pythonSuite("mcp2", "fastmcp_server.py", "http"), "2026-07-28", failure.KindMcpToolError).notifying(),
 }
 
 func overSSE(p peer) peer {

@@ -145,7 +145,7 @@ func testOversizedResponse(t *testing.T, h *fixture) {
 
 // ownCalls calls this project's test tools.
 func ownCalls(t *testing.T, h *fixture, c *conversation) {
-	if got := c.mustCall("add", `{"a":2,"b":3}`); got != `{"sum":5}` {
+	if got := c.mustCall("add", `{"a":2,"b":3}`); strings.Join(strings.Fields(got), "") != `{"sum":5}` { // Python indents it
 		t.Errorf("add returned %q", got)
 	}
 	failed := c.call("fail", `{}`)

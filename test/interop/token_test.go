@@ -3,6 +3,7 @@ package interop_test
 import (
 	"bytes"
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/journal"
@@ -85,6 +86,6 @@ func sessionOf(request mcptest.Request) string {
 	if id := request.Session(); id != "" {
 		return id
 	}
-	_, id, _ := bytes.Cut([]byte(request.Path), []byte("sessionId="))
-	return string(id)
+	_, id, _ := strings.Cut(request.Path, "=") // the parameter is sessionId or session_id
+	return id
 }
