@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -25,16 +26,16 @@ func (v *clientRequest) publicName(ctx context.Context, name string) string {
 			return name
 		}
 	}
-	var matches []string
+	var matches []offer.Explained
 	for _, tool := range found.Explain() { // an excluded tool counts, so that its page cannot reach another server's tool
 		if tool.Name == name {
 			return name
 		} else if tool.Tool == name {
-			matches = append(matches, tool.Name)
+			matches = append(matches, tool)
 		}
 	}
-	if len(matches) != 1 {
+	if len(matches) != 1 || !matches[0].Callable { // a forbidden tool must look unknown
 		return name
 	}
-	return matches[0]
+	return matches[0].Name
 }

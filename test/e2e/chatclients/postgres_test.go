@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// newStore opens the store of a fixture. No test of this package is parallel, so [TestPostgres] can replace it.
+// newStore opens the store of a fixture. No test that uses it is parallel, so [TestPostgres] can replace it.
 var newStore = harness.NewStore
 
 // TestPostgres repeats the tests that depend on the store, each with its own database on one server.
@@ -30,6 +30,8 @@ func TestPostgres(t *testing.T) {
 	for _, test := range []func(*testing.T){
 		TestNodeClients,
 		TestThreads_AreIsolated,
+		TestThreads_AreListedTitledAndDeleted,
+		TestThreads_RestoredAISDKMessagesContinueTheThread,
 		TestRepeatedMessage_StartsOneRun,
 		TestFiles_BecomeAttachments,
 		TestOpenAI_ThreadUsesJournalAndBranchesOnEdit,

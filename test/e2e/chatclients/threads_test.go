@@ -25,7 +25,6 @@ func sdkMessage(id, text string) string {
 }
 
 func TestThreads_RestoredAISDKMessagesContinueTheThread(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t)
 	const send, load = "POST /v1/specs/support/ai-sdk", "GET /v1/specs/support/ai-sdk/t/messages"
 	post := func(messages string) reply { return f.do("cho", send, `{"id":"t","messages":`+messages+`}`) }
@@ -62,7 +61,6 @@ func TestThreads_RestoredAISDKMessagesContinueTheThread(t *testing.T) {
 }
 
 func TestThreads_RestoredAGUIInterruptIsResolved(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t)
 	const send, load = "POST /v1/specs/support/ag-ui", "GET /v1/specs/support/ag-ui/t/messages"
 	f.do("cho", send, `{"threadId":"t","runId":"1","messages":[{"id":"1","role":"user","content":"both"}]}`)
@@ -79,7 +77,6 @@ func TestThreads_RestoredAGUIInterruptIsResolved(t *testing.T) {
 }
 
 func TestThreads_AreListedTitledAndDeleted(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t)
 	post := func(token, thread string) string {
 		return f.do(token, "POST /v1/specs/support/ai-sdk", `{"id":"`+thread+`","messages":[`+sdkMessage("1", "hello")+`]}`).run
@@ -120,7 +117,6 @@ func TestThreads_AreListedTitledAndDeleted(t *testing.T) {
 }
 
 func TestThreads_ResumeFindsARunThatHasFinishedSince(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t)
 	response := f.open("ann", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":[`+sdkMessage("1", "slow")+`]}`, "Psych-Disconnect", "continue")
 	response.Body.Close()
