@@ -35,6 +35,8 @@ type stdio struct {
 	connected, pinging atomic.Bool
 	responding         atomic.Int32
 	listener           atomic.Pointer[func(*inbound)]
+	// discovered is set if the server supports server/discover, even if its response came too late.
+	discovered atomic.Bool
 
 	mu      sync.Mutex
 	pending map[int64]chan outcome

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -35,20 +36,29 @@ func ConnectStdio(ctx context.Context, options Options, start func(context.Conte
 		ctx, cancel = context.WithTimeout(ctx, options.ConnectTimeout)
 		defer cancel()
 	}
+	var latest *stdio
 	attempt := func(version string, patient bool) (*Session, error) {
 		process, err := start(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return negotiate(ctx, newStdio(options, process), &options, "", version, patient)
+		latest = newStdio(options, process)
+		return negotiate(ctx, latest, &options, "", version, patient)
 	}
 	version := ""
 	if isSupportedVersion(options.KnownVersion) && options.KnownVersion < version20260728 {
 		version = version20251125
 	}
+	started := time.Now()
 	session, err := attempt(version, false)
+	took := time.Since(started)
 	fault, failed := errors.AsType[*Fault](err)
 	switch {
+	case err == nil && !session.modern && latest.discovered.Load() && took >= options.ProbeTimeout && !expiresBy(ctx, time.Now().Add(2*took)):
+		// The process started so slowly that the probe timed out. Its revision should not depend on that, so start
+		// it again if there is time.
+		session.Close()
+		return attempt("", true)
 	case errors.Is(err, errRetryProbe), failed && version != "" && fault.Class == ClassRefused:
 		return attempt("", true)
 	case failed && version == "" && ctx.Err() == nil && fault.kind() == failure.KindMcpServerUnreachable:

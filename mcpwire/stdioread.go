@@ -95,6 +95,9 @@ func (s *stdio) receive(m *inbound) {
 		s.redactor().serverError(m.fault)
 		s.respond(m, outcome{fault: s.rpcFault(m.fault)})
 	case m.result != nil:
+		if !s.connected.Load() && rawjson.Member(m.result, "supportedVersions") != nil {
+			s.discovered.Store(true)
+		}
 		s.respond(m, outcome{reply: &Reply{Result: m.result}})
 	case m.nonRPCError:
 		s.respond(m, outcome{fault: s.malformed("returned an error that is not valid JSON-RPC", nil)})
