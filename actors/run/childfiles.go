@@ -15,7 +15,7 @@ import (
 // admitChildCall rejects a path that is not canonical before any rule sees it.
 func admitChildCall(_ *callRunner, call *toolCall) error {
 	for _, path := range toolcall.AgentFiles(call.route.Arguments) {
-		err := filename.Check(path)
+		err := filename.CheckStored(path)
 		if filename.RootOf(path) != filename.Files {
 			err = fmt.Errorf("the path %.120q must start with %s", path, filename.Files)
 		}

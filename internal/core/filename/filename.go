@@ -109,9 +109,12 @@ func isForbidden(r rune) bool {
 // Unique returns a path in /files for a file that a user or a server has named, such as "/files/chart-2.png" for
 // "file:///tmp/chart.png" if taken reports "/files/chart.png". A file without a name is called "file", with the
 // extension of its media type.
+//
+// Its results must never change, because every release derives the paths of recorded attachments with it. New rules for
+// names belong in [Normalize], which is applied before a name is recorded.
 func Unique(name, mediaType string, taken func(path string) bool) string {
 	name = strings.TrimSpace(strings.Map(func(r rune) rune {
-		if isForbidden(r) || visible.Blank(r) {
+		if isForbidden(r) {
 			return '_'
 		}
 		return r

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
@@ -185,6 +186,25 @@ func TestTree_EditKeepsTheEncoding(t *testing.T) {
 			strings.Contains(result.Text, "now UTF-8") != (c.replacement == "東") {
 			t.Errorf("%q: got %+v, %v", c.data, result, err)
 		}
+	}
+}
+
+// Every release derives these paths from the same records, so they are those of 0.4.0.
+func TestSaveParts_KeepsThePathsOfRecordedAttachments(t *testing.T) {
+	for _, name := range []string{"\u2764\ufe0f.txt", "a\u3164b/c\u3164d.txt", "a\u0308 9\u202fPM.txt"} {
+		want := "/files/" + name[strings.LastIndex(name, "/")+1:]
+		saved, _ := journal.SaveParts(nil, []model.Part{{Type: model.PartFile, Name: name, Data: []byte("x")}}, journal.File{})
+		if saved[0].Path != want {
+			t.Errorf("%+q is saved as %+q", name, saved[0].Path)
+		}
+		for _, path := range []string{want, filename.Normalize(want)} {
+			if result, err := do(t, `read_file {"path":"`+path+`"}`, file(want, "x")); err != nil || result.Text != "x" {
+				t.Errorf("reading %+q: got %q, %v", path, result.Text, err)
+			}
+		}
+	}
+	if got := content.Binary([]byte("x"), "", "c\u3164d.txt", "").Name; got != "c_d.txt" {
+		t.Errorf("a new attachment is named %+q", got)
 	}
 }
 

@@ -26,8 +26,8 @@ func Find(files []journal.File, name string) (int, bool) {
 // resolve returns the stored spelling of a normalized path, or the path itself if it is new. written is the path as the
 // caller spelled it.
 func (t Tree) resolve(ctx context.Context, name, written string) (string, error) {
-	// Only spaces and letters outside ASCII have other spellings.
-	plain := strings.IndexFunc(name, func(r rune) bool { return r == ' ' || r > unicode.MaxASCII })
+	// Only spaces, underscores and letters outside ASCII have other spellings.
+	plain := strings.IndexFunc(name, func(r rune) bool { return r == ' ' || r == '_' || r > unicode.MaxASCII })
 	root := t.Roots[filename.RootOf(name)]
 	if plain < 0 || root == nil {
 		return name, nil

@@ -39,6 +39,11 @@ func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, er
 	if err == nil {
 		err = json.Unmarshal(arguments, &request)
 	}
+	if err == nil && tool == toolkind.WriteFile { // the other tools may name a stored file that has blank characters
+		if err := filename.Check(request.Path); err != nil {
+			return request, arguments, invalid("%v", err)
+		}
+	}
 	if normal := filename.Normalize(request.Path); err == nil && normal != request.Path {
 		request.Path, arguments = normal, withPath(arguments, normal)
 	}

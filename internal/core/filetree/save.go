@@ -26,7 +26,11 @@ type Save struct {
 
 // Check returns an error unless the path is canonical and in /files.
 func (s Save) Check() error {
-	if err := filename.Check(s.Path); err != nil {
+	check := filename.Check
+	if s.Base != "" {
+		check = filename.CheckStored
+	}
+	if err := check(s.Path); err != nil {
 		return invalid("%v", err)
 	} else if filename.RootOf(s.Path) != filename.Files {
 		return invalid("a program can change only the files in %s", filename.Files)

@@ -119,13 +119,13 @@ func (m Memory) Replace(ctx context.Context, path string, content []byte, ifVers
 	if !filetree.IsText(content) {
 		return journal.MemoryFile{}, errNotText
 	}
-	if err := filename.Check(filename.Memory + path); err != nil {
-		return journal.MemoryFile{}, invalid(nil, "%v", err)
-	}
 	for {
 		old, err := m.find(ctx, path)
 		if err != nil {
 			return journal.MemoryFile{}, err
+		}
+		if err := filename.Check(filename.Memory + path); err != nil && old.Version == "" { // a stored name keeps working
+			return journal.MemoryFile{}, invalid(nil, "%v", err)
 		}
 		if clearLabels {
 			old.Labels = nil

@@ -47,7 +47,7 @@ func (c *Case) checkFiles(found *document.Problems) {
 	}
 	for i, file := range c.Files {
 		at := document.Index("$.files", i)
-		switch err := filename.Check(filename.Files + file.Path); {
+		switch err := filename.CheckStored(filename.Files + file.Path); {
 		case err != nil:
 			found.Add(at, "%v; give a path relative to /files, such as report.csv", err)
 		case file.Content != "" && len(file.Base64) > 0:

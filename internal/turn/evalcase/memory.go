@@ -27,7 +27,7 @@ func (c *Case) checkMemory(found *document.Problems) {
 	listed := map[[2]string]bool{}
 	for i, file := range c.Memory {
 		at, key := document.Index("$.memory", i), [2]string{file.Name, file.Path}
-		if err := filename.Check(filename.Memory + file.Path); err != nil {
+		if err := filename.CheckStored(filename.Memory + file.Path); err != nil {
 			found.Add(at, "%v; give a path relative to /memory, such as MEMORY.md", err)
 		} else if listed[key] {
 			found.Add(at, "the file %s is listed twice", file.Path)
