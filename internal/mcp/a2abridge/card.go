@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/hostname"
@@ -77,6 +78,10 @@ func ParseCard(raw []byte, peer *url.URL) (card Card, err error) {
 	if len(card.Endpoints) == 0 {
 		return Card{}, fmt.Errorf("lists no %s or %s interface for A2A %s or %s", bindingJSONRPC, bindingREST, Version, LegacyVersion)
 	}
+	// In HTTP+JSON of A2A 0.3, peers disagree on the encoding of a file; see encodedOnce. In JSON-RPC they do not.
+	isAmbiguous := func(e Endpoint) bool { return e.Legacy && e.REST }
+	card.Endpoints = slices.Concat(slices.DeleteFunc(slices.Clone(card.Endpoints), isAmbiguous),
+		slices.DeleteFunc(card.Endpoints, func(e Endpoint) bool { return !isAmbiguous(e) }))
 	// The tool has no annotations, so its class is write and a call is never repeated. Pins cover this
 	// definition, so it must not change; a Run's offer adds the argument context.
 	card.Tools = encode(object{"tools": []object{{"name": toolcall.PeerTool, "description": describe(raw), "inputSchema": json.RawMessage(toolcall.AgentSchema)}}})

@@ -21,6 +21,8 @@ func TestParseCard_SelectsInterface(t *testing.T) {
 		`{"url":"https://a.example/old"}`:                                              "0.3 /old",
 		`{"url":"a.example:1","protocolVersion":"0.3.0","preferredTransport":"GRPC",
 			"additionalInterfaces":[{"url":"https://a.example/rest","transport":"HTTP+JSON"}]}`: "0.3 /rest",
+		`{"url":"https://a.example/rest","preferredTransport":"HTTP+JSON",
+			"additionalInterfaces":[{"url":"https://a.example/rpc","transport":"JSONRPC"}]}`: "0.3 /rpc",
 	} {
 		got, err := a2abridge.ParseCard([]byte(card), &url.URL{Scheme: "https", Host: "a.example"})
 		if err != nil || got.Endpoints[0].Version()+" "+got.Endpoints[0].URL.Path != want {

@@ -130,7 +130,7 @@ func appendPart(out, part []byte) []byte {
 }
 
 // encodedOnce returns a file's content in base64, as a JSON string. In HTTP+JSON the specification encodes it once, but the
-// Go SDK encodes it twice, and nothing in the response says which. The second decoding is therefore made only if its result
+// Go and Python SDKs encode it twice, and nothing in the response says which. It is therefore decoded again only if the result
 // fits the file's type: a PNG image cannot be the text "iVBORw0K…", whereas a text file can be "test" or a hexadecimal digest.
 func encodedOnce(value []byte, name, mediaType string) []byte {
 	once, err := base64.StdEncoding.DecodeString(text(value))
