@@ -33,7 +33,7 @@ var groups = []group{
 	{"net", 2, []string{"egress"}},
 	{"core", 1, []string{
 		"messages", "narrow", "spec", "journal", "model", "tokenstore", "secret", "approval", "elicitation", "launcher", "sandbox",
-		"schemas", "faults",
+		"schemas", "faults", "document/office",
 	}},
 	{"base", 0, []string{"failure", "document", "lifetime", "eventstream", "bounded", "limiter"}},
 }

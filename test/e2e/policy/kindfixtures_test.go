@@ -77,11 +77,11 @@ var fixtures = map[narrow.Kind][]fixture{
 		answer: `{"question":{"action":"accept","content":{"answer":%q}}}`,
 	}},
 	toolkind.File: {
-		fileFixture("list_files", `{"path":%q}`, "/files/result-of-%s/", nil),
-		fileFixture("read_file", `{"path":%q}`, "/files/result-of-%s", writeWords),
+		fileFixture("list_files", `{"path":%q}`, "/files/result-of-%s/", writeWords("/a")),
+		fileFixture("read_file", `{"path":%q}`, "/files/result-of-%s", writeWords("")),
 		fileFixture("write_file", `{"path":%q,"content":"x"}`, "/files/result-of-%s", nil),
-		fileFixture("edit_file", `{"path":%q,"old":"result","new":"x"}`, "/files/result-of-%s", writeWords),
-		fileFixture("delete_file", `{"path":%q}`, "/files/result-of-%s", writeWords),
+		fileFixture("edit_file", `{"path":%q,"old":"result","new":"x"}`, "/files/result-of-%s", writeWords("")),
+		fileFixture("delete_file", `{"path":%q}`, "/files/result-of-%s", writeWords("")),
 	},
 	toolkind.Skill: {{
 		name: "load_skill", arguments: `{"name":%q}`, field: "name", grant: grantSkills,
@@ -116,12 +116,13 @@ func fileFixture(name, arguments, value string, before []step) fixture {
 	return fixture{name: name, arguments: arguments, field: "path", value: value, before: before, grant: grantFiles, exempt: exempt}
 }
 
-var writeWords = func() (steps []step) {
+// writeWords returns the calls that create a file for each word, whose path ends in suffix.
+func writeWords(suffix string) (steps []step) {
 	for _, word := range []string{first, second, large} {
-		steps = append(steps, step{"write_file", fmt.Sprintf(`{"path":"/files/result-of-%s","content":"result-of-%[1]s"}`, word)})
+		steps = append(steps, step{"write_file", fmt.Sprintf(`{"path":"/files/result-of-%s%s","content":"result-of-%[1]s"}`, word, suffix)})
 	}
 	return steps
-}()
+}
 
 func grantFiles(_ *world, s *spec.Spec) { s.Files = true }
 
