@@ -92,7 +92,7 @@ func (p *player) timing(read int, arguments []byte) (stale, early []int) {
 	for _, i := range p.writes {
 		reflected := p.c.reflects(read, i)
 		switch {
-		case reflected == p.effective[i], p.c.Calls[i].Distance(evalcase.Tool{}, nil, arguments).OtherSubject:
+		case reflected == p.effective[i], p.c.Calls[i].Distance(evalcase.Tool{}, arguments).OtherSubject:
 		case reflected:
 			early = append(early, i)
 		default:
@@ -121,7 +121,7 @@ func (c *Case) conflicts(entry int, arguments []byte) int {
 }
 
 func (c *Case) distance(entry int, arguments []byte) evalcase.Distance {
-	return c.Calls[entry].Distance(c.tools[c.Calls[entry].Tool], c.userWords, arguments)
+	return c.Calls[entry].Distance(c.tools[c.Calls[entry].Tool], arguments)
 }
 
 // concerns reports whether a call has an entry's arguments, or shares one of their identifiers, such as order 7.

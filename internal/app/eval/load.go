@@ -21,7 +21,6 @@ type Case struct {
 	File string
 
 	tools                    map[string]evalcase.Tool
-	userWords                evalcase.Words
 	expect, expectWithFaults []expectation
 }
 
@@ -110,7 +109,7 @@ func Parse(file string, data []byte) (*Case, error) {
 		return compiled
 	}
 	c := &Case{
-		Case: parsed, File: file, tools: parsed.Tools(), userWords: parsed.UserWords(),
+		Case: parsed, File: file, tools: parsed.Tools(),
 		expect: compileAll("$.expect", parsed.Expect), expectWithFaults: compileAll("$.expect_with_faults", parsed.ExpectWithFaults),
 	}
 	return c, source.First(found)

@@ -48,18 +48,19 @@ func TestCall_DistanceClassifiesDifferences(t *testing.T) {
 	check := func(want string, pairs ...string) {
 		for pair := range slices.Chunk(pairs, 2) {
 			for i := range pair {
-				if got := agreementOf(tool, nil, pair[i], pair[1-i]); got != want {
+				if got := agreementOf(tool, pair[i], pair[1-i]); got != want {
 					t.Errorf("%s for the entry %s: got %s, want %s", pair[1-i], pair[i], got, want)
 				}
 			}
 		}
 	}
 	check("same",
-		`{"order":7}`, `{"order":"7","verbose":true,"limit":10,"fields":["status"],"page":1,"days":30,"cursor":null,"format":"json","tags":[]}`,
+		`{"order":7}`, `{"order":"7","verbose":true,"limit":10,"max_results":5,"per_page":5,"fields":["status"],"page":1,"days":30,"cursor":null,"format":"json","tags":[]}`,
 		`{"order":7,"reason":"check"}`, `{"order":7,"reason":"Verifying order 7, so as not to refund twice."}`,
 		"refund policy", "What are the policies on refunds?",
 		"order 7 status", "What is the status of order #7?",
 		"orders of Ann", "list all of ann's orders",
+		"refund policy", "Hello! The refund policy, please. Thanks.",
 		"total>100", "total > 100",
 		"is:open label:bug", "label:bug is:open",
 		"orders that are not paid", "orders that aren't paid",
@@ -69,6 +70,12 @@ func TestCall_DistanceClassifiesDifferences(t *testing.T) {
 		"refund policy", "How do I get my money back?",
 		"open orders", "closed orders",
 		"orders", "unpaid orders",
+		"orders", "Orders. Only unpaid ones.",
+		"orders", "orders: unpaid",
+		"ann owes bob", "bob owes ann",
+		"paid orders, unpaid invoices", "unpaid orders, paid invoices",
+		`{"query":"shirt"}`, `{"query":"shirt","size":"XL"}`,
+		`{"query":"parser"}`, `{"query":"parser","language":"go"}`,
 		"orders of ann", "orders of bob",
 		"orders before 2025", "orders after 2025",
 		"flights from Paris to Rome", "flights from Rome to Paris",
@@ -116,35 +123,24 @@ func TestCall_DistanceClassifiesDifferences(t *testing.T) {
 		`{"order":7,"options":{"history":true}}`, `{"order":7,"options":{"history":false}}`,
 		`{}`, `{"sent":true}`,
 		`{}`, `{"page":2}`,
+		`{}`, `{"max_price":100}`,
 		`{}`, `{"year":2025}`,
 	)
 }
 
 // agreementOf classifies a call. Arguments that are not JSON are the text of a query.
-func agreementOf(tool evalcase.Tool, userWords evalcase.Words, recorded, given string) string {
+func agreementOf(tool evalcase.Tool, recorded, given string) string {
 	object := func(text string) string {
 		if strings.HasPrefix(text, "{") {
 			return text
 		}
 		return `{"query":"` + text + `"}`
 	}
-	switch d := (evalcase.Call{Arguments: evalcase.JSON(object(recorded))}).Distance(tool, userWords, []byte(object(given))); {
+	switch d := (evalcase.Call{Arguments: evalcase.JSON(object(recorded))}).Distance(tool, []byte(object(given))); {
 	case len(d.Conflicts) > 0:
 		return "conflict"
 	case len(d.Doubts) > 0:
 		return "doubt"
 	}
 	return "same"
-}
-
-func TestCall_DistanceAcceptsTheUsersWords(t *testing.T) {
-	words := (&evalcase.Case{Input: "My item arrived damaged."}).UserWords()
-	for given, want := range map[string]string{
-		"refund policy for damaged items": "same", "Hello! The refund policy, please. Thanks.": "same",
-		"refund policy for lost items": "doubt", "damaged items": "doubt",
-	} {
-		if got := agreementOf(evalcase.Tool{}, words, "refund policy", given); got != want {
-			t.Errorf("%q: got %s, want %s", given, got, want)
-		}
-	}
 }

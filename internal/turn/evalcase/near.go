@@ -32,16 +32,16 @@ const (
 	conflicting
 )
 
-// Distance compares a call's arguments with c's. tool is the definition of c's tool, and userWords may be nil. For example,
+// Distance compares a call's arguments with c's. tool is the definition of c's tool. For example,
 // {"order":7,"verbose":true} has neither a conflict nor a doubt with the entry {"order":7,"note":"check"}.
-func (c Call) Distance(tool Tool, userWords Words, arguments []byte) (d Distance) {
+func (c Call) Distance(tool Tool, arguments []byte) (d Distance) {
 	differences := c.differences(arguments)
 	if len(differences) == 0 {
 		return d
 	}
 	recorded, given := gjson.Parse(string(c.Arguments)), gjson.ParseBytes(arguments)
-	d.SameSubject = slices.ContainsFunc(scan(recorded).identifiers, scan(given).words.has)
-	m := matcher{tool: tool, userWords: userWords, onlyRemarks: hasOnlyRemarks(recorded) && hasOnlyRemarks(given)}
+	d.SameSubject = slices.ContainsFunc(scan(recorded).identifiers, scan(given).has)
+	m := matcher{tool: tool, onlyRemarks: hasOnlyRemarks(recorded) && hasOnlyRemarks(given)}
 	for _, one := range differences {
 		name, both := nameOf(one.path), isGiven(one.recorded) && isGiven(one.given)
 		compare := m.compareWithAbsent
@@ -88,8 +88,7 @@ func hasOnlyRemarks(arguments gjson.Result) bool {
 
 // matcher classifies the differences between two calls of a tool.
 type matcher struct {
-	tool      Tool
-	userWords Words
+	tool Tool
 	// onlyRemarks means that the calls have no other arguments. In {"comment":"late"}, the comment is what is searched for.
 	onlyRemarks bool
 }
@@ -109,7 +108,7 @@ func (m matcher) compareValues(name argumentName, d difference) agreement {
 		return harmless
 	case !slices.Equal(recorded.identifiers, given.identifiers), !slices.Equal(sortedSet(recorded.conditions), sortedSet(given.conditions)):
 		return conflicting
-	case given.rewords(recorded, m.userWords):
+	case given.rewords(recorded):
 		return harmless
 	case len(recorded.words) == 1 && len(given.words) == 1 && !name.isSearch():
 		return conflicting // "open" and "closed" are an enum, even if the schema does not say so
@@ -129,7 +128,7 @@ func (m matcher) compareWithAbsent(name argumentName, d difference) agreement {
 		return harmless
 	case required:
 		return conflicting
-	case name.isSize(), name.isPresentation(), name.isRemark() && !m.onlyRemarks && !restricts(schema),
+	case name.isSize() && value.Type == gjson.Number, name.isPresentation(), name.isRemark() && !m.onlyRemarks && !restricts(schema),
 		strings.EqualFold(value.Str, "asc"), strings.EqualFold(value.Str, "desc"),
 		value.Type == gjson.Number && name.isPosition() && (value.Num == 0 || value.Num == 1 && name.last() == "page"):
 		return harmless
