@@ -57,7 +57,7 @@ paths:
       summary: This document
       security: []
       responses:
-        "200": {description: The document, content: {application/yaml: {schema: {type: string}}}}
+        "200": {description: The document, content: {application/yaml: {schema: {type: object, additionalProperties: true}}}}
         "4XX": {$ref: "#/components/responses/Malformed"}
   /v1/caller:
     parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
@@ -295,7 +295,7 @@ paths:
                 additionalProperties: false
                 required: [records]
                 properties: {records: {type: array, items: {$ref: "#/components/schemas/Record"}}}
-            text/event-stream: {schema: {$ref: "#/components/schemas/Record"}}
+            text/event-stream: {schema: {type: object, properties: {data: {type: string, contentMediaType: application/json, contentSchema: {$ref: "#/components/schemas/Record"}}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/events:
@@ -310,7 +310,7 @@ paths:
         - {name: after, in: query, schema: {type: integer, minimum: 0}, description: Only events after this record}
         - {name: Last-Event-ID, in: header, schema: {type: string, pattern: "^[0-9]+$"}, description: Overrides the after parameter}
       responses:
-        "200": {description: "A stream of events, whose data has this schema", content: {text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}}}
+        "200": {description: A stream of events, content: {text/event-stream: {schema: {type: object, properties: {data: {type: string, contentMediaType: application/json, contentSchema: {$ref: "#/components/schemas/Event"}}}}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/parts/{digest}:
@@ -360,7 +360,7 @@ paths:
       summary: Download a finished Run as a case for runtime eval
       description: An unfinished Run, a gateway call and a Run that is too large for a case give 409.
       responses:
-        "200": {description: The case, content: {application/yaml: {schema: {type: string}}}}
+        "200": {description: The case, content: {application/yaml: {schema: {type: object, additionalProperties: true}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/runs/{run}/feedback:
@@ -1394,7 +1394,7 @@ paths:
           headers: {Psych-Run: {schema: {type: string}, description: The Run's ID}, Psych-Ignored: {schema: {type: string}, description: The fields of the request that had no effect}}
           content:
             application/json: {schema: {type: object, additionalProperties: true}}
-            text/event-stream: {schema: {type: string}}
+            text/event-stream: {schema: {type: object, properties: {data: {type: string}}}}
         "4XX": {$ref: "#/components/responses/OpenAIError"}
         default: {$ref: "#/components/responses/OpenAIError"}
   /v1/specs/{spec}/ag-ui:
@@ -1617,12 +1617,12 @@ components:
       headers: {Location: {schema: {type: string}}}
       content:
         application/json: {schema: {$ref: "#/components/schemas/Run"}}
-        text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}
+        text/event-stream: {schema: {type: object, properties: {data: {type: string, contentMediaType: application/json, contentSchema: {$ref: "#/components/schemas/Event"}}}}}
     Decided:
       description: The Run's current state. With wait, the Run once it has finished or is suspended again. With stream, its events; see readEvents
       content:
         application/json: {schema: {$ref: "#/components/schemas/Run"}}
-        text/event-stream: {schema: {$ref: "#/components/schemas/Event"}}
+        text/event-stream: {schema: {type: object, properties: {data: {type: string, contentMediaType: application/json, contentSchema: {$ref: "#/components/schemas/Event"}}}}}
     Started:
       description: The Run is recorded, and a serving process will execute it
       headers: {Location: {schema: {type: string}}}
@@ -1631,8 +1631,8 @@ components:
     Malformed: {description: The HTTP request is malformed or its header is too large, content: {text/plain: {schema: {type: string}}}}
     JSONRPC:
       description: A JSON-RPC response, or a stream of messages
-      content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}, text/event-stream: {schema: {$ref: "#/components/schemas/JSONRPC"}}}
-    ChatStream: {description: The protocol's events, headers: {Psych-Run: {schema: {type: string}, description: The Run's ID}, Psych-Ignored: {schema: {type: string}, description: The fields of the request that had no effect}}, content: {text/event-stream: {schema: {type: string}}}}
+      content: {application/json: {schema: {$ref: "#/components/schemas/JSONRPC"}}, text/event-stream: {schema: {type: object, properties: {data: {type: string, contentMediaType: application/json, contentSchema: {$ref: "#/components/schemas/JSONRPC"}}}}}}
+    ChatStream: {description: The protocol's events, headers: {Psych-Run: {schema: {type: string}, description: The Run's ID}, Psych-Ignored: {schema: {type: string}, description: The fields of the request that had no effect}}, content: {text/event-stream: {schema: {type: object, properties: {data: {type: string}}}}}}
     TextError: {description: The error message, content: {text/plain: {schema: {type: string}}}}
     OpenAIError:
       description: The error

@@ -2212,6 +2212,8 @@ export interface components {
                 gateway?: boolean;
                 error_kind?: string;
                 schedule_id?: string;
+                /** @description The Run tries a Spec without publishing it */
+                draft?: boolean;
                 /** @description Why the schedule was paused */
                 reason?: string;
                 waits?: {
@@ -3263,7 +3265,9 @@ export interface components {
             };
             content: {
                 "application/json": components["schemas"]["Run"];
-                "text/event-stream": components["schemas"]["Event"];
+                "text/event-stream": {
+                    data?: string;
+                };
             };
         };
         /** @description The Run's current state. With wait, the Run once it has finished or is suspended again. With stream, its events; see readEvents */
@@ -3273,7 +3277,9 @@ export interface components {
             };
             content: {
                 "application/json": components["schemas"]["Run"];
-                "text/event-stream": components["schemas"]["Event"];
+                "text/event-stream": {
+                    data?: string;
+                };
             };
         };
         /** @description The Run is recorded, and a serving process will execute it */
@@ -3311,7 +3317,9 @@ export interface components {
             };
             content: {
                 "application/json": components["schemas"]["JSONRPC"];
-                "text/event-stream": components["schemas"]["JSONRPC"];
+                "text/event-stream": {
+                    data?: string;
+                };
             };
         };
         /** @description The protocol's events */
@@ -3324,7 +3332,9 @@ export interface components {
                 [name: string]: unknown;
             };
             content: {
-                "text/event-stream": string;
+                "text/event-stream": {
+                    data?: string;
+                };
             };
         };
         /** @description The error message */
@@ -3551,7 +3561,9 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/yaml": string;
+                    "application/yaml": {
+                        [key: string]: unknown;
+                    };
                 };
             };
             "4XX": components["responses"]["Malformed"];
@@ -3966,7 +3978,9 @@ export interface operations {
                     "application/json": {
                         records: components["schemas"]["Record"][];
                     };
-                    "text/event-stream": components["schemas"]["Record"];
+                    "text/event-stream": {
+                        data?: string;
+                    };
                 };
             };
             "4XX": components["responses"]["Error"];
@@ -3994,13 +4008,15 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description A stream of events, whose data has this schema */
+            /** @description A stream of events */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "text/event-stream": components["schemas"]["Event"];
+                    "text/event-stream": {
+                        data?: string;
+                    };
                 };
             };
             "4XX": components["responses"]["Error"];
@@ -4134,7 +4150,9 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/yaml": string;
+                    "application/yaml": {
+                        [key: string]: unknown;
+                    };
                 };
             };
             "4XX": components["responses"]["Error"];
@@ -6309,7 +6327,9 @@ export interface operations {
                     "application/json": {
                         [key: string]: unknown;
                     };
-                    "text/event-stream": string;
+                    "text/event-stream": {
+                        data?: string;
+                    };
                 };
             };
             "4XX": components["responses"]["OpenAIError"];

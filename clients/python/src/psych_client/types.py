@@ -228,6 +228,7 @@ class WebhookEventData(TypedDict):
     gateway: NotRequired[bool]
     error_kind: NotRequired[str]
     schedule_id: NotRequired[str]
+    draft: NotRequired[bool]
     reason: NotRequired[str]
     waits: NotRequired[list[WebhookEventDataWaitsItem]]
 
