@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -79,4 +80,60 @@ func (u *Unknown) Unwrap() error { return nil }
 type Rechecker interface {
 	// Recheck is like Authenticate for the token with the given SHA-256 digest, in lowercase hexadecimal.
 	Recheck(ctx context.Context, digest string) (Caller, error)
+}
+
+// Chain tries authenticators in order until one accepts the token. An empty Chain rejects
+// every token.
+type Chain []Authenticator
+
+// Authenticate implements [Authenticator]. If no authenticator accepts the token and one of them was
+// unavailable, Authenticate returns the error of the unavailable one.
+func (c Chain) Authenticate(ctx context.Context, token string) (Caller, error) {
+	return c.first(func(one Authenticator) (Caller, error) { return one.Authenticate(ctx, token) })
+}
+
+// Recheck implements [Rechecker] with the authenticators that do.
+func (c Chain) Recheck(ctx context.Context, digest string) (Caller, error) {
+	return c.first(func(one Authenticator) (Caller, error) {
+		if rechecker, ok := one.(Rechecker); ok {
+			return rechecker.Recheck(ctx, digest)
+		}
+		return Caller{}, &Unknown{Why: "unknown token"}
+	})
+}
+
+func (c Chain) first(identify func(Authenticator) (Caller, error)) (Caller, error) {
+	var last error = &Unknown{Why: "no authenticator is configured"}
+	for _, one := range c {
+		caller, err := identify(one)
+		if err == nil {
+			return caller, nil
+		}
+		if _, unknown := errors.AsType[*Unknown](last); unknown {
+			last = err
+		}
+	}
+	return Caller{}, last
+}
+
+// Known is an in-memory map from token to caller, for tests and for programs with a fixed set
+// of callers.
+type Known map[string]Caller
+
+// Authenticate implements [Authenticator].
+func (k Known) Authenticate(_ context.Context, token string) (Caller, error) {
+	if caller, known := k[token]; known {
+		return caller, nil
+	}
+	return Caller{}, &Unknown{Why: "unknown token"}
+}
+
+// Recheck implements [Rechecker].
+func (k Known) Recheck(_ context.Context, digest string) (Caller, error) {
+	for token, caller := range k {
+		if digestOf(token) == digest {
+			return caller, nil
+		}
+	}
+	return Caller{}, &Unknown{Why: "unknown token"}
 }

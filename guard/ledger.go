@@ -3,8 +3,11 @@ package guard
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 const (
@@ -174,4 +177,89 @@ func (l *Ledger) Exhausted() error {
 		return nil
 	}
 	return l.exhausted
+}
+
+const (
+	// maxReasonChars limits the tool's error text in a note.
+	maxReasonChars = 200
+	// maxNameChars limits a tool name in a note, because the model may invent one.
+	maxNameChars = 80
+)
+
+// withheldNote tells the model why a tool is withheld. Notes are regenerated on replay, so the
+// wording for existing rules must not change.
+func (r Rules) withheldNote(name string, s *streak) string {
+	if s.onlyCall {
+		return fmt.Sprintf("%s failed %d times in a row with these arguments, so that call is withheld for the rest of this run. "+
+			"Correct the arguments, use another tool, or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
+	}
+	if r != CountAll {
+		return fmt.Sprintf("%s failed %d times in a row and is withheld for the rest of this run. Use another tool, "+
+			"or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
+	}
+	return fmt.Sprintf("%s failed %d times in a row and is withheld for the rest of this run, so do not call it again but use "+
+		"another tool, or say what cannot be done; the last failure was: %s", name, s.failures, s.reason)
+}
+
+// repeatNote tells the model that it repeats a call.
+func (r Rules) repeatNote(name string, times int) string {
+	if r != CountAll {
+		return fmt.Sprintf("%s was called %d times in a row with the same arguments and returned the same result. "+
+			"Use this result, change the arguments, or try another approach.", truncate.Fit(name, maxNameChars), times)
+	}
+	return fmt.Sprintf("%s was called %d times in a row with the same arguments and answered the same each time; use this answer, "+
+		"call it with other arguments, or go on in another way", truncate.Fit(name, maxNameChars), times)
+}
+
+// oneLine shortens a tool's error text to one line.
+func oneLine(text string) string {
+	text = strings.ToValidUTF8(truncate.Bytes(text, 16*maxReasonChars), "")
+	line := strings.TrimRight(truncate.Fit(strings.Join(strings.Fields(text), " "), maxReasonChars), " .:;,")
+	if line == "" {
+		return "it did not say why"
+	}
+	return line
+}
+
+const (
+	// repeatThreshold is the number of identical calls at which the model starts to receive a note.
+	repeatThreshold = 3
+	// maxRecentCalls limits the distinct calls that are tracked, and thus the longest detectable cycle.
+	maxRecentCalls = 32
+)
+
+// repeats holds the most recent distinct calls, oldest first.
+type repeats []repeat
+
+// repeat is a call and its latest result. count is how often this call has returned this result since the Run
+// last made a new call or got a new result.
+type repeat struct {
+	call, result digest
+	count        int
+}
+
+// add records a finished call and returns its count.
+func (r *repeats) add(call Call) int {
+	now := repeat{call: callDigest(call.Name, call.Arguments), result: call.resultDigest(), count: 1}
+	known := r.index(now.call)
+	switch {
+	case known >= 0 && (*r)[known].result == now.result:
+		now.count = (*r)[known].count + 1
+	case call.Outcome != Refused:
+		for i := range *r {
+			(*r)[i].count = 0
+		}
+	}
+	if known < 0 && len(*r) == maxRecentCalls {
+		known = 0
+	}
+	if known >= 0 {
+		*r = slices.Delete(*r, known, known+1)
+	}
+	*r = append(*r, now)
+	return now.count
+}
+
+func (r repeats) index(call digest) int {
+	return slices.IndexFunc(r, func(known repeat) bool { return known.call == call })
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"math"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/report"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -110,4 +113,29 @@ func targetOf(server spec.Server) psych.ProbeTarget {
 		Name: server.Name, URL: server.Address(), Transport: server.Transport, Credential: server.Credential, OAuth: server.OAuth,
 		Settings: &server,
 	}
+}
+
+type toolList struct {
+	Servers  []journal.OfferedServer `json:"servers"`
+	Tools    []describedTool         `json:"tools"`
+	Warnings []string                `json:"warnings,omitempty"`
+	// PinChanges is set only for an operator.
+	PinChanges []psych.PinChange `json:"pin_changes,omitempty"`
+}
+
+// describedTool has a description and a schema only if the caller may call the tool.
+type describedTool struct {
+	offer.Explained
+
+	Description string          `json:"description,omitempty"`
+	InputSchema json.RawMessage `json:"input_schema,omitempty"`
+}
+
+func describeTools(tools psych.Tools) toolList {
+	list := toolList{Servers: tools.Servers, Warnings: tools.Warnings, Tools: make([]describedTool, len(tools.Tools))}
+	for i, tool := range tools.Tools {
+		definition := tools.Definitions[tool.Name]
+		list.Tools[i] = describedTool{tool, definition.Description, definition.InputSchema}
+	}
+	return list
 }

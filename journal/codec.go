@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/mcpresult"
 )
 
 // header holds the fields that all records share.
@@ -138,4 +139,17 @@ func (c *RequestedCall) UnmarshalJSON(data []byte) error {
 		return json.Unmarshal(call.Arguments, &c.Arguments)
 	}
 	return nil
+}
+
+// Rendered returns f with Result and Structured derived from Raw, if it has one. Records that
+// are read from a store are already rendered; those of a live Run's handle may not be.
+func (f ToolCallFinished) Rendered() ToolCallFinished {
+	if len(f.Raw) == 0 || f.Result != "" {
+		return f
+	}
+	if fields, err := mcpresult.Split(f.Raw); err == nil {
+		result := fields.Render()
+		f.Result, f.Structured = result.GetText(), result.GetStructured()
+	}
+	return f
 }

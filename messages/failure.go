@@ -2,6 +2,7 @@ package messages
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -54,3 +55,33 @@ func (f *Failure) Err() error {
 	}
 	return failure.New(failure.Kind(f.GetKind()), f.GetMessage(), cause)
 }
+
+// ErrOwnFault marks a transient failure of the runtime, such as its token store or a
+// cluster node, rather than of the server. Nothing was sent, so the caller may retry.
+var ErrOwnFault = errors.New("a runtime dependency is unavailable")
+
+// OwnFault wraps [ErrOwnFault] and an optional cause.
+func OwnFault(why error) error {
+	if why == nil {
+		return ErrOwnFault
+	}
+	return fmt.Errorf("%w: %w", ErrOwnFault, why)
+}
+
+// ErrStaleKey means that a credential was rotated and no longer matches the pool key.
+// Nothing was sent; the caller must derive a new key.
+var ErrStaleKey = errors.New("the credential was rotated")
+
+// MaxRekeys limits how often one request derives a new key. It allows for a rotated
+// secret, a consent, and a second consent after a change of authorization server.
+const MaxRekeys = 3
+
+// TokenSpentError means that a grant's token has expired or was removed. Nothing was sent;
+// the caller needs a new token.
+type TokenSpentError struct {
+	// Version is the version of that token.
+	Version uint64
+}
+
+// Error implements the error interface.
+func (*TokenSpentError) Error() string { return "the token has expired" }

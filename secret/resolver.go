@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -27,4 +28,22 @@ type Credential struct {
 	// version ID. Connections are pooled by identity, so a rotated secret gets a new connection. Identity is
 	// never empty.
 	Identity string
+}
+
+// Chain tries resolvers in order until one has the credential. Any error other than
+// failure.CredentialNotFound stops the search, so that a broken source is never silently
+// replaced by another.
+type Chain []Resolver
+
+var _ Resolver = Chain{}
+
+// Resolve implements [Resolver].
+func (c Chain) Resolve(ctx context.Context, scope messages.Scope, name string) (Credential, error) {
+	for _, resolver := range c {
+		credential, err := resolver.Resolve(ctx, scope, name)
+		if failure.KindOf(err) != failure.KindCredentialNotFound {
+			return credential, err
+		}
+	}
+	return Credential{}, notFound(scope, name)
 }

@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"context"
+	"embed"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -178,4 +180,19 @@ func (s *Store) Close() error {
 		s.pools.close()
 	}
 	return nil
+}
+
+//go:embed migrations/*.sql
+var migrationFiles embed.FS
+
+// migrations adds the DDL that is shared with SQLite to the migration files.
+type migrations struct{ embed.FS }
+
+func (m migrations) ReadFile(name string) ([]byte, error) {
+	var version int
+	if _, err := fmt.Sscanf(name, "migrations/%d.sql", &version); err != nil {
+		return nil, err
+	}
+	script, err := m.FS.ReadFile(name)
+	return append(script, sqljournal.Schema(version, sqljournal.Postgres)...), err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
@@ -269,4 +270,34 @@ func appendStanding(values []any, one *group.Append) []any {
 		string(s.Status), string(s.Reason), journalformat.OwnerColumn(s.Status), s.Owner, group.Nanoseconds(s.ExpiresAt),
 		string(s.WaitsFor), group.Nanoseconds(s.RetryAt), one.ChangedAt(),
 	)
+}
+
+// bulkInsert buffers the rows of one table and inserts them with few statements.
+type bulkInsert struct {
+	// statements[i] inserts 1<<i rows.
+	statements [6]string
+	columns    int
+	values     []any
+}
+
+func newBulkInsert(insert, row string) bulkInsert {
+	b := bulkInsert{columns: strings.Count(row, "?")}
+	for i := range b.statements {
+		b.statements[i] = insert + " VALUES " + row + strings.Repeat(", "+row, 1<<i-1)
+	}
+	return b
+}
+
+func (b *bulkInsert) add(row ...any) { b.values = append(b.values, row...) }
+
+func (b *bulkInsert) flush(ctx context.Context, tx *session) error {
+	values := b.values
+	for i, statement := range slices.Backward(b.statements[:]) {
+		for n := b.columns << i; len(values) >= n; values = values[n:] {
+			if _, err := tx.Exec(ctx, statement, values[:n]...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -3,12 +3,14 @@ package endpoint
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/net/http/httpguts"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/secret"
@@ -163,4 +165,59 @@ func invalid(message string) error { return failure.New(failure.KindSpecInvalid,
 // each attempt; after success, the last Answer holds the response.
 func (e *Endpoint) Ask(ctx context.Context, body []byte, begin func() Answer, onText func(piece string)) error {
 	return e.Send(ctx, &Call{Body: body, Begin: begin, OnText: onText})
+}
+
+// setHeaders validates the configured headers and combines them with the dialect's.
+func (e *Endpoint) setHeaders() error {
+	e.header = http.Header{"Accept": {"text/event-stream, application/json"}, "Content-Type": {"application/json"}}
+	for name, value := range e.dialect.Header {
+		e.header.Set(name, value)
+	}
+	for name, value := range e.options.Headers {
+		if err := checkHeader(name, value); err != nil {
+			return err
+		}
+		e.header.Set(name, value)
+	}
+	name := http.CanonicalHeaderKey(e.options.CredentialHeader)
+	if name == "" {
+		return nil
+	}
+	e.dialect.Credential, e.dialect.Scheme = name, ""
+	if name == "Authorization" {
+		e.dialect.Scheme = "Bearer "
+	}
+	return checkHeader(name, "")
+}
+
+func checkHeader(name, value string) error {
+	if !httpguts.ValidHeaderFieldName(name) {
+		// The name is not quoted: it may be a whole "Name: secret" line.
+		return invalid("a header name of the model endpoint is not a valid HTTP header name")
+	}
+	if !httpguts.ValidHeaderFieldValue(value) {
+		return invalid(fmt.Sprintf("the model header %q contains a control character", name))
+	}
+	switch http.CanonicalHeaderKey(name) {
+	case "Host", "Content-Length", "Content-Type", "Transfer-Encoding", "Connection":
+		return invalid(fmt.Sprintf("the model header %q cannot be set: the client controls it", name))
+	}
+	return nil
+}
+
+// Reach sends a request without a key to the base URL. Any response counts as success. It
+// fails like [Endpoint.Ask].
+func (e *Endpoint) Reach(ctx context.Context) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodHead, e.options.BaseURL, http.NoBody)
+	if err != nil {
+		return invalid("the model's base URL cannot be parsed")
+	}
+	response, err := e.client.Do(request)
+	if err != nil {
+		if ctx.Err() != nil {
+			return contextError(ctx)
+		}
+		return e.requestFault(ctx, err).Failure(e.host, "")
+	}
+	return response.Body.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"mime"
@@ -13,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/eventstream"
 	"github.com/psych-systems/psych-go/failure"
@@ -271,4 +274,74 @@ func (b *timeoutBody) Read(p []byte) (n int, err error) {
 	b.idleTimer.Reset(timeout)
 	defer b.idleTimer.Stop()
 	return b.ReadCloser.Read(p)
+}
+
+// maxEventsAfterFailure limits the search for the event that explains a failure.
+const maxEventsAfterFailure = 4
+
+// isErrorEvent reports whether an event is an error document in any API.
+func isErrorEvent(data []byte) bool {
+	event := gjson.ParseBytes(data)
+	return event.Get("error").Type != gjson.Null || event.Get("type").Str == "error" || event.Get("object").Str == "error"
+}
+
+// explain returns the fault for the error event that follows a failure, or failed if there is none. For example,
+// Azure sends response.failed without a reason, and then an error event with rate_limit_exceeded.
+func explain(failed *Fault, events *eventstream.Reader) *Fault {
+	if failed.Cause == nil { // the event was unreadable, so the endpoint has not reported a failure
+		return failed
+	}
+	for range maxEventsAfterFailure {
+		event, err := events.Next()
+		if err != nil {
+			break
+		}
+		if isErrorEvent(event.Data) {
+			rejection := provider.ParseRejection(0, event.Data)
+			return &Fault{
+				Predicate: "reported an error in its response", Said: rejection.Message, Cause: rejection,
+				Passing: rejection.Retryable(), After: max(rejection.RetryAfter, failed.After),
+			}
+		}
+	}
+	return failed
+}
+
+const (
+	// maxResponseBytes limits an unstreamed response, one event of a stream, and the content
+	// of a whole stream.
+	maxResponseBytes = 32 << 20
+	// maxStreamBytes limits a stream with its framing, which is often 100 times its content.
+	// It ends a stream that never adds content.
+	maxStreamBytes = 512 << 20
+)
+
+var errStreamTooLong = errors.New("the stream is too long")
+
+// tooLarge returns the fault for an exceeded limit. It is not retried.
+func tooLarge(what string, limit int) *Fault {
+	return &Fault{Predicate: fmt.Sprintf("sent %s that is too large (over %d MiB)", what, limit>>20)}
+}
+
+// limitedAnswer fails once its content exceeds maxResponseBytes. After each event it refunds the memory that
+// was charged for the event's framing, so that only the decoded content stays charged to the account.
+type limitedAnswer struct {
+	Answer
+	account *memory.Account
+	// used is what account had used before the response.
+	used int64
+}
+
+// Take implements [Answer].
+func (a limitedAnswer) Take(data []byte, onText func(string)) (over bool, failed *Fault) {
+	over, failed = a.Answer.Take(data, onText)
+	content := 0
+	if metered, ok := a.Answer.(interface{ ContentBytes() int }); ok {
+		content = metered.ContentBytes()
+	}
+	if failed == nil && content > maxResponseBytes {
+		return false, tooLarge("a response", maxResponseBytes)
+	}
+	a.account.RefundTo(a.used + int64(content+readSize)*memory.Copies) // one chunk may be read but not decoded
+	return over, failed
 }

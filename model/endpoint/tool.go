@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -94,4 +95,42 @@ func prependDescription(schema []byte, description string) ([]byte, error) {
 	whole := &bytes.Buffer{}
 	err := Write(whole, top)
 	return whole.Bytes(), err
+}
+
+// maxNameBytes is the longest tool name that every API accepts. Offered tool names never exceed it.
+const maxNameBytes = 64
+
+// PlainName converts a tool name that a model invented into one that the APIs accept. Names
+// of offered tools are unchanged.
+func PlainName(name string) string {
+	if name == "" {
+		return "_"
+	}
+	plain := strings.Map(func(r rune) rune {
+		if IsPlain(string(r)) {
+			return r
+		}
+		return '_'
+	}, name)
+	return plain[:min(len(plain), maxNameBytes)]
+}
+
+// IsPlain reports whether a string contains only characters that the APIs allow in IDs and
+// names.
+func IsPlain(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '_' && r != '-'
+	})
+}
+
+// Write encodes a value into a request's body, without the escapes that JSON
+// inside HTML would need. It fails with [failure.ModelError].
+func Write(body *bytes.Buffer, value any) error {
+	encoder := json.NewEncoder(body)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(value); err != nil {
+		return failure.New(failure.KindModelError, "the request to the model cannot be written as JSON", err)
+	}
+	body.Truncate(body.Len() - 1) // the encoder's newline
+	return nil
 }

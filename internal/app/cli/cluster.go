@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"text/tabwriter"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/cluster/nodecert"
 )
 
 // nodeFlags holds the settings that differ between nodes that share a configuration.
@@ -186,4 +188,52 @@ func (p *program) drainNode(ctx context.Context, d *deployment.Deployment, name 
 		return nil
 	}
 	return &workError{fmt.Errorf("node %s is not a cluster member; runtime cluster ls lists the members", name)}
+}
+
+func (p *program) clusterInitCommand() *cobra.Command {
+	var (
+		dir   string
+		days  int
+		renew bool
+	)
+	cmd := &cobra.Command{
+		Use:   "init NODE[=HOST,...]...",
+		Short: "Create the certificates of a cluster",
+		Long: `Create NODE.pem and NODE-key.pem for each node. HOST is the name or IP address that
+peers dial, and defaults to NODE.
+
+The first use also creates the certificate authority, ca.pem and ca-key.pem. Run the
+command again with the same directory to add nodes.`,
+		Example: "  runtime cluster init n1=n1.example.com n2=n2.example.com\n  runtime cluster init n1=n1.example.com --renew",
+		RunE: func(_ *cobra.Command, args []string) error {
+			nodes, err := nodecert.ParseNodes(args)
+			switch {
+			case err != nil:
+				return usageError(err.Error(), err)
+			case len(nodes) == 0:
+				return usageError("name at least one node, such as n1=n1.example.com", nil)
+			case days < 1 || days > nodecert.MaxDays:
+				return usageError(fmt.Sprintf("--days must be from 1 to %d", nodecert.MaxDays), nil)
+			}
+			if err := nodecert.Directory(dir).Issue(nodes, days, renew); err != nil {
+				return usageError(err.Error(), err)
+			}
+			_, err = fmt.Fprintf(p.out, `Issued %s in %s. Keep ca-key.pem off the nodes.
+Give each node ca.pem and its own two files, set NODE in its environment, and configure:
+
+cluster:
+  node: ${NODE}
+  listen: ":7701"
+  advertise: HOST:7701
+  tls: {ca: %q, certificate: %q, key: %q}
+`, terminal.Plural(len(nodes), "certificate"), terminal.Printable(dir),
+				filepath.Join(dir, "ca.pem"), filepath.Join(dir, "${NODE}.pem"), filepath.Join(dir, "${NODE}-key.pem"))
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&dir, "dir", "certs", "write the files to `DIRECTORY`")
+	cmd.Flags().IntVar(&days, "days", 730, "the certificates expire after `N` days")
+	cmd.Flags().BoolVar(&renew, "renew", false, "replace the nodes' existing certificates")
+	_ = cmd.MarkFlagDirname("dir")
+	return cmd
 }

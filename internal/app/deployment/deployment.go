@@ -3,16 +3,24 @@
 package deployment
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
 
+	"go.uber.org/zap"
+
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel" // evaluates the conditions of rules
 	"github.com/psych-systems/psych-go/config"
 	_ "github.com/psych-systems/psych-go/document/office" // reads Word, Excel and PowerPoint files
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 	"github.com/psych-systems/psych-go/secret"
@@ -118,4 +126,64 @@ func (d *Deployment) Errorf(format string, args ...any) error {
 // invalid returns an error in a file or flag that the user supplied.
 func invalid(message string, cause error) error {
 	return failure.New(failure.KindSpecInvalid, message, cause)
+}
+
+// Host is the Go code that a program adds to a configuration. The runtime command itself adds none.
+type Host struct {
+	Tools  []psych.HostTool
+	Policy approval.Policy
+}
+
+// Load is like the function [Load], but the deployment has the host's tools and policy.
+func (h Host) Load(file string) (*Deployment, error) {
+	d, err := Load(file)
+	if d != nil {
+		d.Host = h
+	}
+	return d, err
+}
+
+// ToolNames returns the names of the tools.
+func (h Host) ToolNames() (names []string) {
+	for _, tool := range h.Tools {
+		names = append(names, tool.Definition().Name)
+	}
+	return names
+}
+
+// Check returns the error with which a runtime would reject the tools, for example because two have the same name.
+func (h Host) Check(ctx context.Context) error {
+	if len(h.Tools) == 0 {
+		return nil
+	}
+	runtime, err := psych.New(psych.Options{Tools: h.Tools})
+	if err != nil {
+		return err
+	}
+	return runtime.Close(ctx)
+}
+
+// Gate returns the rules that a runtime with this configuration and store would apply to each tenant's calls. It
+// reads the stored policies once, and needs no secrets.
+func (d *Deployment) Gate(ctx context.Context, store journal.Store, logger *zap.Logger) (func(tenant string) gate.Rules, error) {
+	process, err := gate.Compile(d.Config.ApprovalRules())
+	if err != nil {
+		return nil, err
+	}
+	settings := map[string]policy.Tenant{}
+	for name, tenant := range d.Options().Tenants {
+		settings[name] = policy.Tenant(tenant)
+	}
+	tenants, err := policy.New(settings)
+	if err != nil {
+		return nil, err
+	}
+	_, err = registry.Load(ctx, storeext.Resolve(store), func(changed []journal.Resource, reset bool) error {
+		tenants = registry.UpdatePolicy(tenants, changed, reset, logger)
+		return nil
+	}, logger)
+	if err != nil {
+		return nil, err
+	}
+	return func(tenant string) gate.Rules { return tenants.Gate(process, tenant) }, nil
 }

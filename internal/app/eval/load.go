@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -113,4 +114,18 @@ func Parse(file string, data []byte) (*Case, error) {
 		expect: compileAll("$.expect", parsed.Expect), expectWithFaults: compileAll("$.expect_with_faults", parsed.ExpectWithFaults),
 	}
 	return c, source.First(found)
+}
+
+// DefineHostTools replaces the recorded definitions of host tools with a program's current ones, and adds those that a
+// case lacks. For example, the model then sees a description that was edited after the recording. The case still answers
+// the calls.
+func DefineHostTools(cases []*Case, tools []psych.HostTool) {
+	for _, c := range cases {
+		for _, tool := range tools {
+			current := tool.Definition()
+			c.HostTools = append(slices.DeleteFunc(c.HostTools, func(recorded evalcase.Tool) bool { return recorded.Name == current.Name }),
+				evalcase.Tool{Name: current.Name, Class: string(current.Class), Description: current.Description, InputSchema: evalcase.JSON(current.InputSchema)})
+		}
+		c.tools = c.Tools()
+	}
 }

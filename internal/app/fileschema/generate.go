@@ -1,12 +1,15 @@
 package fileschema
 
 import (
+	"bytes"
 	"cmp"
 	"encoding"
 	"encoding/json"
 	"maps"
+	"os"
 	"reflect"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/document"
@@ -140,4 +143,27 @@ func (g generator) object(t reflect.Type) Keywords {
 	}
 	maps.Copy(schema, g.Extra[t.Name()])
 	return schema
+}
+
+// Verify fails the test unless the file at path is the current schema. The test must be in
+// the package that declares f.Root. If UPDATE_SCHEMAS is set, Verify rewrites the file.
+func (f File) Verify(tb testing.TB, path string) {
+	tb.Helper()
+	comments, err := readComments(append([]string{"."}, f.Sources...))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	want, err := json.MarshalIndent(generator{f, comments}.root(), "", "  ")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	want = append(want, '\n')
+	if os.Getenv("UPDATE_SCHEMAS") != "" {
+		if err := os.WriteFile(path, want, 0o600); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
+		tb.Errorf("%s is missing or out of date; run: go generate ./schemas", path)
+	}
 }

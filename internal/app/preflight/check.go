@@ -4,13 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -246,4 +251,82 @@ func missingHostTools(version spec.Version, registered []string) (conflicts []st
 		}
 	}
 	return conflicts
+}
+
+// LauncherWarnings describes the launchers that cannot start on this machine, that hide files by mistake, or that have
+// a secret in place of its name.
+func LauncherWarnings(deployed config.Config) (warnings []string) {
+	for _, name := range keys(deployed.Launchers) {
+		if err := stdio.CheckProgram(deployed.Launchers[name]); err != nil {
+			warnings = append(warnings, fmt.Sprintf("launcher %q cannot start: %v", name, err))
+		}
+		for _, hidden := range stdio.HiddenFiles(deployed.Launchers[name]) {
+			warnings = append(warnings, fmt.Sprintf("launcher %q: %s", name, hidden))
+		}
+		env := deployed.Launchers[name].Env
+		for _, variable := range keys(env) {
+			if secretname.LooksLikeValue(env[variable].Credential) {
+				warnings = append(warnings, fmt.Sprintf("launcher %q: the credential of %s looks like a secret's value; move it to the secrets file, and give its name here", name, variable))
+			}
+		}
+	}
+	return warnings
+}
+
+// StorageWarnings names the directories of stdio servers that all nodes of a cluster must share.
+func StorageWarnings(c config.Config) (warnings []string) {
+	if c.Cluster == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Launchers)) {
+		warn := func(what, path string) {
+			warnings = append(warnings, fmt.Sprintf("launcher %q: %s %s needs shared storage in a cluster; "+
+				"otherwise a server loses its files when its connection moves to another node", name, what, path))
+		}
+		if home := c.Launchers[name].Home; home != "" {
+			warn("the home directory", home)
+		}
+		for _, mount := range c.Launchers[name].Mounts {
+			if mount.Writable {
+				warn("the writable mount", mount.Source)
+			}
+		}
+	}
+	return warnings
+}
+
+// input is a file to check. It is read once, because it may be a pipe.
+type input struct {
+	path string
+	data []byte
+	err  error
+	kind deployment.FileKind
+	// listed is set for a file that was found in a directory.
+	listed bool
+}
+
+func read(path string, listed bool) input {
+	data, err := deployment.ReadFile(path, "the Spec")
+	return input{path: path, data: data, err: err, kind: deployment.Classify(data), listed: listed}
+}
+
+// collect reads files, and the YAML and JSON files directly inside directories.
+func collect(paths ...string) []input {
+	var inputs []input
+	for _, path := range paths {
+		if info, err := os.Stat(path); err != nil || !info.IsDir() {
+			inputs = append(inputs, read(path, false))
+			continue
+		}
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			inputs = append(inputs, input{path: path, err: fmt.Errorf("cannot list the directory: %w", err)})
+		}
+		for _, entry := range entries {
+			if !entry.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(entry.Name())) {
+				inputs = append(inputs, read(filepath.Join(path, entry.Name()), true))
+			}
+		}
+	}
+	return inputs
 }

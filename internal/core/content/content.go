@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"mime"
 	"net/http"
@@ -99,4 +100,19 @@ func Text(parts []model.Part) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// MaxUploadBytes limits the total size of the files that are uploaded with one input.
+const MaxUploadBytes = 20 << 20
+
+// Upload validates a file from a user and returns its part. An empty mediaType is detected
+// from data.
+func Upload(name, mediaType string, data []byte) (model.Part, error) {
+	if len(data) == 0 {
+		return model.Part{}, errors.New("the data is empty")
+	}
+	if parsed, _, err := mime.ParseMediaType(mediaType); mediaType != "" && (err != nil || !strings.Contains(parsed, "/")) {
+		return model.Part{}, fmt.Errorf("%q is not a media type such as image/png", mediaType)
+	}
+	return Binary(data, mediaType, name, ""), nil
 }

@@ -6,6 +6,7 @@
 package quota
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // ErrFull matches the error of a full quota, whose kind is [failure.KindBudgetExceeded].
@@ -152,4 +154,9 @@ func (m *Meter) Close() {
 	}
 	m.mu.Unlock()
 	m.counting.Wait()
+}
+
+// CheckFiles fails with [ErrFull] if a Scope may add nothing to /files.
+func (m *Meter) CheckFiles(scope messages.Scope) error {
+	return cmp.Or(m.Check(inventory.FileQuota, scope.Tenant), m.Check(inventory.PrincipalFileQuota, inventory.Owner(scope.Tenant, scope.Principal)))
 }

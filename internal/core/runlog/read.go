@@ -170,3 +170,18 @@ func Document(ctx context.Context, store journal.Store, digest string) ([]byte, 
 	}
 	return pager.ReadDocument(ctx, digest)
 }
+
+// Definitions returns one of the documents that a turn names in [journal.TurnStarted.Definitions]. It stays
+// charged to the context's memory account. The error is [*journal.UnknownDocument] if the store lacks it.
+func Definitions(ctx context.Context, store journal.Store, turn journal.TurnStarted, digest string) ([]byte, error) {
+	for _, document := range turn.Documents {
+		if document.Digest == digest {
+			return document.Body, nil
+		}
+	}
+	body, err := Document(ctx, store, digest)
+	if err != nil {
+		return nil, err
+	}
+	return body, memory.From(ctx).Charge(ctx, int64(len(body))*memory.Copies)
+}

@@ -2,8 +2,10 @@ package runindex
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
@@ -66,4 +68,50 @@ func DeletionFilter(deletion journal.Deletion) (journal.Filter, error) {
 
 func invalid(format string, args ...any) error {
 	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, args...), nil)
+}
+
+// GroupFilter validates the arguments of [journal.Grouper.Groups], and returns filter with its defaults.
+func GroupFilter(filter journal.Filter, by journal.Grouping) (journal.Filter, error) {
+	if by != journal.ByVersion && by != journal.ByPrincipal {
+		return filter, invalid("group_by must be version or principal, not %.40q", by)
+	}
+	filter.Kind, filter.Limit = cmp.Or(filter.Kind, journal.KindAgent), cmp.Or(filter.Limit, journal.DefaultLimit)
+	return filter, CheckFilter(filter)
+}
+
+// GroupKey identifies a group. It is a Spec's name and a Version, or a tenant and a principal.
+type GroupKey [2]string
+
+// Name sets the fields that identify a group.
+func (k GroupKey) Name(group *journal.Group, by journal.Grouping) {
+	if by == journal.ByVersion {
+		group.Spec, group.Version = k[0], k[1]
+	} else {
+		group.Tenant, group.Principal = k[0], k[1]
+	}
+}
+
+// The lengths that [journal.Filter.Version] may have.
+const (
+	// MinVersionDigits is the length of the shortest abbreviation that the console shows.
+	MinVersionDigits = 8
+	// VersionDigits is the length of a whole hash.
+	VersionDigits = 2 * sha256.Size
+)
+
+// ExpandVersion returns the stored hash that an abbreviation stands for, and fails if there are several. It returns any other
+// value unchanged. The function after returns the first stored hash that sorts after its argument, or "".
+func ExpandVersion(version string, after func(string) (string, error)) (string, error) {
+	if len(version) < MinVersionDigits || len(version) >= VersionDigits {
+		return version, nil
+	}
+	first, err := after(version)
+	if err != nil || !strings.HasPrefix(first, version) {
+		return version, err
+	}
+	second, err := after(first)
+	if err == nil && strings.HasPrefix(second, version) {
+		err = invalid("version %s is the start of several Versions; give more of its digits", version)
+	}
+	return first, err
 }

@@ -103,3 +103,25 @@ func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string
 	return secret.Credential{}, false, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
 		"cannot decrypt stored credential %s; add its key to secrets.former_token_keys, or write it again", secretname.Quote(name)), nil)
 }
+
+// digestLocation differs from the location of every stored secret, which has four parts.
+const digestLocation = "request digest"
+
+// SealDigest encrypts the digest of a request that may contain a secret. Without a key it returns the digest, because no
+// secret can be stored then.
+func (s *Secrets) SealDigest(digest []byte) []byte {
+	if len(s.keys) == 0 {
+		return digest
+	}
+	return s.keys[0].Seal(digest, digestLocation)
+}
+
+// OpenDigest is the inverse of [Secrets.SealDigest]. It returns its argument if no key decrypts it.
+func (s *Secrets) OpenDigest(sealed []byte) []byte {
+	for _, key := range s.keys {
+		if digest, ok := key.Open(sealed, digestLocation); ok {
+			return digest
+		}
+	}
+	return sealed
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -235,4 +236,46 @@ func (s Step) Record(request model.Request, response model.Response) journal.Mod
 		Cut: response.Cut, Endpoint: request.Endpoint, Model: request.Model, OmittedTools: response.OmittedTools,
 		Refusal: response.Refusal, Warnings: response.Warnings,
 	}
+}
+
+// Outage is the error of a step that may succeed later.
+type Outage struct {
+	error
+	// Dependency is what is unavailable: the model, or the secret source that holds its key.
+	Dependency journal.Dependency
+	Endpoint   string
+	RetryAfter time.Duration
+}
+
+// Unwrap returns the underlying error. A Run that cannot wait for the outage to end fails with it.
+func (o *Outage) Unwrap() error { return o.error }
+
+// outageOf returns err as an Outage, or nil if err is permanent.
+func outageOf(err error, endpoint string) *Outage {
+	endpoint = cmp.Or(endpoint, "default")
+	if errors.Is(err, secret.ErrUnavailable) {
+		return &Outage{err, journal.DependencySecrets, endpoint, 0}
+	}
+	if unavailable, ok := errors.AsType[*model.Unavailable](err); ok {
+		return &Outage{err, journal.DependencyModel, endpoint, unavailable.RetryAfter}
+	}
+	return nil
+}
+
+// NewStep returns the step of a Run's current turn. A Run and the reconstruction of its past requests both use it.
+// The last two arguments are [Step.Servers] and [Step.Tools].
+func NewStep(definition *spec.Spec, log *journal.State, guards *history.Guards, servers string, tools []model.Tool) Step {
+	return Step{
+		Spec: definition, Scope: log.Started.Scope, Turn: log.Turn, Instructions: log.ClientContext().Instructions,
+		Servers: servers, Tools: tools, History: guards.History(log),
+	}
+}
+
+// Preview returns the request that one of the Spec's models receives, except that it does not load the images and
+// files that are in the store.
+func (s Step) Preview(candidate spec.Fallback) model.Request {
+	request := s.request(candidate)
+	request.Messages = slices.Clone(request.Messages) // the caller may modify it
+	plan(&request, new(content.Warnings))
+	return request
 }

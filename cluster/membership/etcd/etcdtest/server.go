@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -16,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/certgen"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -163,4 +166,18 @@ func (p *syncBuffer) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.text.String()
+}
+
+// certify creates one self-signed certificate for both client and server. It returns the
+// client's configuration and the server's flags.
+func certify(tb testing.TB) (client *tls.Config, server []string) {
+	tb.Helper()
+	pair, err := certgen.New(certgen.Request{Name: "etcdtest", Hosts: []string{"127.0.0.1"}, Usage: certgen.PeerUsage, CA: true}, nil)
+	directory := tb.TempDir()
+	cert, key := filepath.Join(directory, "certificate.pem"), filepath.Join(directory, "key.pem")
+	if err := errors.Join(err, os.WriteFile(cert, pair.CertPEM, 0o600), os.WriteFile(key, pair.KeyPEM, 0o600)); err != nil {
+		tb.Fatal(err)
+	}
+	return &tls.Config{RootCAs: pair.Pool(), Certificates: []tls.Certificate{pair.TLS}, MinVersion: tls.VersionTLS12},
+		[]string{"--cert-file=" + cert, "--key-file=" + key, "--trusted-ca-file=" + cert, "--client-cert-auth"}
 }
