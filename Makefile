@@ -79,12 +79,12 @@ test-all: ## run "make test", the slow tests and all checks; as root on Debian, 
 	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory test-bench
 
 .PHONY: test-peers
-test-peers: ## run the tests against large outside programs: model servers, Kubernetes and every old release
-	@tools/stages peers test-releases test-kubernetes test-models
+test-peers: ## run the tests against large outside programs: model servers, Kubernetes, large Python peers and old releases
+	@tools/stages peers test-releases test-python test-kubernetes test-models
 
 .PHONY: static
 static:
-	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-workflows proto-check api-check
+	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-clients lint-workflows proto-check api-check
 
 .PHONY: test-race
 test-race: peers ## run the tests with the race detector, PostgreSQL and third-party servers
@@ -98,6 +98,10 @@ test-slow: peers ## run all tests of the packages that test-race leaves out, suc
 .PHONY: test-releases
 test-releases: peers ## run rolling upgrades from every release, each built from git history
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -parallel 4 -timeout 30m ./test/compat
+
+.PHONY: test-python
+test-python: peers ## run LiteLLM and schemathesis, installed from PyPI
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -timeout 30m -run '^TestLargePeer' ./test/interop
 
 # No race detector: Proto.Actor's remote package has data races.
 .PHONY: test-cluster
@@ -150,6 +154,10 @@ vulncheck: ## look for known vulnerabilities in the code that we call; needs the
 .PHONY: lint-js
 lint-js: $(JS_TOOLS) ## lint and type-check the JavaScript
 	tools/js/lint
+
+.PHONY: lint-clients
+lint-clients: $(JS_TOOLS) ## lint and type-check the Python and TypeScript clients, and check that their types are current
+	clients/check
 
 .PHONY: vendor-js
 vendor-js: $(JS_TOOLS) ## rebuild the libraries that the console embeds
@@ -214,6 +222,9 @@ peers:
 	@tools/need openssl openssl
 	@tools/need bwrap bubblewrap
 	@tools/need /usr/bin/python3 python3
+	@tools/need '/usr/lib/python3*/ensurepip' python3-venv
+	@tools/need /usr/lib/python3/dist-packages/pip python3-pip
+	@tools/need git git
 	@tools/need promtool prometheus
 	@tools/need chromium chromium
 	@tools/need curl curl
