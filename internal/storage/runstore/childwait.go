@@ -12,7 +12,7 @@ import (
 )
 
 // A parent shows each wait of its child as a wait of its own, so the root shows those of the whole tree. The first has
-// the ID of the parent's call, such as "c", and those that are pending beside it have "c/w1", "c/w2" and so on. A
+// the ID of the parent's call, such as "c", and the others have "c/w1", "c/w2" and so on. A
 // decision is recorded on the root, and each Run passes it on when it polls its child.
 
 // shown returns the parent's calls that can hold a wait of the child.
@@ -81,7 +81,14 @@ func (d Delegation) reportWaits(child *runlog.Summary, now time.Time) ChildRepor
 	return report
 }
 
-// assignIDs gives each wait its call ID on the parent. A wait keeps its ID for as long as it is pending, and does not
+// mayReuseID reports whether a wait may get the ID of the parent's call once that is free. Another call may not, because a
+// repeated approval of one refund would then reach the next. A wait for consent takes no decision.
+func (d Delegation) mayReuseID(wait journal.Suspended) bool {
+	last := d.Call.Child.Shown
+	return last == journal.Origin{} || last.RunID == wait.Origin.RunID && last.CallID == wait.Origin.CallID || wait.Reason == journal.ReasonAuthorization
+}
+
+// assignIDs gives each wait its call ID on the parent. A wait keeps its ID for as long as it is pending. It does not
 // get that of a wait which is just being withdrawn, because a user may be about to decide that one.
 func (d Delegation) assignIDs(waits []journal.Suspended) {
 	first, further := d.Call.CallID, len(d.Call.ChildWaits)
@@ -93,7 +100,7 @@ func (d Delegation) assignIDs(waits []journal.Suspended) {
 			wait.CallID = shown.CallID
 		case wait.Origin == d.Call.Child.Shown:
 			wait.CallID = first
-		case !taken:
+		case !taken && d.mayReuseID(*wait):
 			wait.CallID, taken = first, true
 		default:
 			further++

@@ -102,6 +102,31 @@ func TestWait_AppearsAndIsDecidedWhileSiblingsWork(t *testing.T) {
 	}
 }
 
+func TestWait_RepeatedApprovalDoesNotReachTheChildsNextCall(t *testing.T) {
+	for _, input := range []string{"child:crm__write/crm__write/crm__write", "child:leaf:crm__write/crm__write/crm__write"} {
+		harness.Virtual(t, func(t testing.TB) {
+			f := newFixture(t, psych.Options{Store: harness.NewStore(t)}, nil)
+			f.claimRuns()
+			id := f.start(input).ID()
+			var decided []journal.Suspended
+			for len(decided) < 3 {
+				waits := f.awaitWaits(id, 1)
+				for _, old := range decided {
+					if err := f.Runs().Approve(t.Context(), id, old.CallID, "ann"); !agentrun.IsDecided(err) {
+						t.Fatalf("%s: approving %s again gave %v", input, old.CallID, err)
+					}
+				}
+				f.approve(id, waits...)
+				decided = append(decided, waits...)
+				if time.Sleep(2 * time.Second); int(f.server.Writes.Load()) != len(decided) {
+					t.Fatalf("%s: %d approvals gave %d writes", input, len(decided), f.server.Writes.Load())
+				}
+			}
+			f.resume(id, journal.StateCompleted)
+		})
+	}
+}
+
 func TestParent_WritesNoRecordsWhileIdle(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		f := newFixture(t, psych.Options{Store: harness.NewStore(t)}, nil)
