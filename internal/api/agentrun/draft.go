@@ -10,10 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -68,17 +66,4 @@ func (s Service) CheckAuthor(ctx context.Context, id string) error {
 		_, err = s.AuthorizeDraft(ctx, s.Runtime.Admin().As(s.Caller), started, nil)
 	}
 	return err
-}
-
-// checkDecider applies [Service.CheckAuthor] to decisions that continue a Run. The author may always cancel a draft, and
-// with the approver role decides its held calls as any approver does.
-func (s Service) checkDecider(ctx context.Context, id string, owner messages.Scope, decisions []Decision) error {
-	continues := func(d Decision) bool {
-		isVerdict := d.Action == waitkind.Approve || d.Action == waitkind.Deny
-		return d.Action != waitkind.Cancel && (!isVerdict || !s.Caller.Approves(owner))
-	}
-	if owner != s.Caller.Scope || !slices.ContainsFunc(decisions, continues) {
-		return nil
-	}
-	return s.CheckAuthor(ctx, id)
 }

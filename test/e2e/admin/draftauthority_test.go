@@ -94,6 +94,8 @@ func TestDraft_RejectsDecisionsOfDemotedAdmin(t *testing.T) {
 		demoted = n.want(201, "root", "POST /v1/tenants/acme/tokens", `{"principal":"admin","roles":`+roles+`}`).Get("token").Str
 		n.want(403, demoted, "POST /v1/runs/"+id+"/answer", draftAnswer)
 		n.want(403, demoted, "POST /v1/runs/"+id+"/answer", `{"decline":true}`)
+		n.want(403, demoted, "POST /v1/runs/"+id+"/approve", "{}")
+		n.want(403, demoted, "POST /v1/runs/"+id+"/deny", `{"why":"Do something else."}`)
 		n.want(403, demoted, "POST /a2a/desk", `{"jsonrpc":"2.0","id":1,"method":"SendMessage","params":`+
 			`{"message":{"messageId":"m","taskId":"`+id+`","role":"ROLE_USER","parts":[{"text":"red"}]}}}`, "A2A-Version", "1.0")
 	}
