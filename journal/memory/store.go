@@ -83,7 +83,7 @@ func New(kept int) *Store {
 		kept = defaultKept
 	}
 	s := &Store{kept: kept, runs: map[string]*log{}, owners: map[string]time.Time{}, files: memoryFiles{}}
-	s.provider = storeext.Provide(internal{Store: s})
+	s.provider = storeext.Provide(internal{Store: s}, nil)
 	return s
 }
 

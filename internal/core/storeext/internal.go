@@ -1,6 +1,10 @@
 package storeext
 
-import "context"
+import (
+	"context"
+
+	"github.com/psych-systems/psych-go/journal"
+)
 
 // Internal holds the storage methods that are no public API, and that only the built-in stores have. Callers use
 // [Features.Internal]. To add a method:
@@ -39,10 +43,22 @@ func (NoInternal) Rebuild(context.Context) error { return nil }
 // ClearLog does nothing.
 func (NoInternal) ClearLog(context.Context) error { return nil }
 
-// Provider gives the store that embeds it an [Internal], without adding exported methods to the store.
-type Provider struct{ methods Internal }
+// Provider gives the store that embeds it an [Internal], without adding exported methods to the store. outer, if set, is
+// that store, so that it can be told from a wrapper that embeds it and so has all of its methods.
+type Provider struct {
+	methods Internal
+	outer   journal.Store
+}
 
-// Provide returns the Provider of a store's methods.
-func Provide(methods Internal) Provider { return Provider{methods} }
+// Provide returns the Provider of a store, which must be a pointer or nil.
+func Provide(methods Internal, outer journal.Store) Provider { return Provider{methods, outer} }
 
-func (p Provider) internal() Internal { return p.methods }
+func (p Provider) provided() Provider { return p }
+
+type provider interface{ provided() Provider }
+
+// EmbedsBuiltIn reports whether store is a wrapper such as struct{ *sqlite.Store }.
+func EmbedsBuiltIn(store journal.Store) bool {
+	p, ok := store.(provider)
+	return ok && p.provided().outer != nil && p.provided().outer != store
+}

@@ -33,7 +33,7 @@ type Features struct {
 
 	// Has reports which features are the store's own. It is for rejecting work before it starts, such as the Run
 	// of a tenant with webhooks that could never be delivered.
-	Has struct{ Admin, Counter, Deleter, Feedback, Grouper, Ledger, Memory, Outbox, Schedules, Searcher, OwnedLister, KeyMigrator, Internal bool }
+	Has struct{ Admin, Counter, Deleter, Feedback, Grouper, Ledger, Memory, Outbox, Schedules, Searcher, OwnedLister, KeyMigrator bool }
 }
 
 // OwnedLister lists the unfinished Runs of an owner. It may fail with [errors.ErrUnsupported].
@@ -65,8 +65,8 @@ func Resolve(store journal.Store) Features {
 	f.OwnedLister, f.Has.OwnedLister = lookup[OwnedLister](store)
 	f.KeyMigrator, f.Has.KeyMigrator = lookup[KeyMigrator](store)
 	f.Internal = NoInternal{}
-	if provider := Find[interface{ internal() Internal }](store); provider != nil {
-		f.Internal, f.Has.Internal = provider.internal(), true
+	if p := Find[provider](store); p != nil {
+		f.Internal = p.provided().methods
 	}
 	skills, hasSkills := lookup[journal.SkillStore](store)
 	if !hasSkills && store != nil && !store.Durable() {

@@ -28,23 +28,26 @@ func Send(ctx context.Context, store journal.Store, hint Hint) {
 	}
 }
 
-// diverted is a store whose hints go to a function.
-type diverted struct {
+// Diverted is a store whose hints go to a function, which must not block.
+type Diverted struct {
 	journal.Store
-	wake func(Hint)
+	To func(Hint)
 }
 
-func (d *diverted) Wake(hint Hint) { d.wake(hint) }
+// Wake implements [Waker].
+func (d *Diverted) Wake(hint Hint) { d.To(hint) }
 
-func (d *diverted) Unwrap() journal.Store { return d.Store }
+// Unwrap returns the wrapped store, which may implement optional interfaces.
+func (d *Diverted) Unwrap() journal.Store { return d.Store }
 
-func (d *diverted) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+// ReadPage forwards to the wrapped store.
+func (d *Diverted) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
 	return runlog.Page(ctx, d.Store, runID, after, detail)
 }
 
 // ExpectResume returns a store that marks its hints: their writer may resume the Run next, with its own callbacks.
 func ExpectResume(ctx context.Context, store journal.Store) journal.Store {
-	return &diverted{store, func(hint Hint) {
+	return &Diverted{store, func(hint Hint) {
 		hint.MayResume = true
 		Send(ctx, store, hint)
 	}}
@@ -57,7 +60,7 @@ func Hold(ctx context.Context, store journal.Store) (_ journal.Store, release fu
 		mu    sync.Mutex
 		hints []Hint
 	)
-	held := &diverted{store, func(hint Hint) {
+	held := &Diverted{store, func(hint Hint) {
 		mu.Lock()
 		defer mu.Unlock()
 		hints = append(slices.DeleteFunc(hints, func(old Hint) bool { return old.RunID == hint.RunID }), hint)

@@ -226,6 +226,15 @@ func (a *Admitter) loadFollowed(ctx context.Context, r *Request) (err error) {
 	return runstore.CheckRoot(r.Follows, state.Started, "follow up on")
 }
 
+// inheritQueuedZone finds the zone of the unfinished Run that r follows, which [Admitter.loadFollowed] does not load.
+func (a *Admitter) inheritQueuedZone(ctx context.Context, r *Request) error {
+	followed, err := runstore.Find(ctx, a.Store, r.Follows)
+	if followed != nil {
+		r.inheritedZone = messagecontext.LatestZone(&followed.State)
+	}
+	return err
+}
+
 func (a *Admitter) firstRecords(ctx context.Context, r *Request) []journal.Record {
 	history, rules := r.history, a.Gate(r.Scope.Tenant)
 	if len(r.Imported) > 0 {

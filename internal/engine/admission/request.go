@@ -157,6 +157,18 @@ func (r *Request) zone() string {
 	return messagecontext.Zone(r.Version, cmp.Or(r.TimeZone, r.inheritedZone))
 }
 
+// memoryMode returns the value of [journal.RunStarted.Memory]. It is empty if no Spec in the tree has memory, so that
+// the record keeps its older format.
+func (r *Request) memoryMode() string {
+	if r.Call != nil || r.memory != journal.MemoryOff && !r.Delegate.NoUser {
+		return ""
+	}
+	if slices.ContainsFunc(r.Version.Tree(), func(version spec.Version) bool { return version.Spec().Memory != nil }) {
+		return journal.MemoryOff
+	}
+	return ""
+}
+
 // keyedRunID derives a Run's ID from an idempotency key. Requests with the same key therefore append
 // to the same log, and only one of them can write its first record.
 func keyedRunID(scope messages.Scope, key string) string {

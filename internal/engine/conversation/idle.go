@@ -42,18 +42,12 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 	}
 	if noted == last && state != nil && state.Finished != nil && !state.Queued && !d.isIn(state) {
 		// The append checks that next is free, so no read has to.
-		delivered, err := d.createAfter(ctx, admission.Position{ID: next, Conversation: d.Conversation}, state)
-		if !isConflict(err) {
+		d.Followed = state
+		delivered, err := d.create(ctx, admission.Position{ID: next, Conversation: d.Conversation}, state.RunID)
+		if d.Followed = nil; !isConflict(err) {
 			return delivered, err
 		}
 	}
 	refund()
 	return d.sendFrom(ctx, last, noted)
-}
-
-// createAfter is like [delivery.create] for a predecessor that is already loaded.
-func (d *delivery) createAfter(ctx context.Context, at admission.Position, followed *journal.State) (Delivery, error) {
-	d.Followed = followed
-	defer func() { d.Followed = nil }()
-	return d.create(ctx, at, followed.RunID)
 }

@@ -5,7 +5,6 @@ package runtimestore
 import (
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/storage/failover"
 	"github.com/psych-systems/psych-go/journal"
@@ -13,19 +12,19 @@ import (
 
 // Store is a runtime's journal. It is safe for concurrent use.
 type Store struct {
-	journal.Store
+	wakeup.Diverted
 	// Guard is nil if the store cannot fail over.
 	Guard *failover.Guard
 
 	stalls *stalls
-	wake   func(wakeup.Hint)
 }
 
 // New wraps a store. wake receives the hints, and must not block.
 func New(store journal.Store, wake func(wakeup.Hint), options failover.Options) (*Store, error) {
+	hinted := wakeup.Diverted{Store: store, To: wake}
 	// The guard's own appends bypass it, and are not counted twice.
-	guard, err := failover.New(&Store{Store: store, stalls: &stalls{store: store}, wake: wake}, options)
-	return &Store{Store: store, Guard: guard, stalls: &stalls{store: store}, wake: wake}, err
+	guard, err := failover.New(&Store{Diverted: hinted, stalls: &stalls{store: store}}, options)
+	return &Store{Diverted: hinted, Guard: guard, stalls: &stalls{store: store}}, err
 }
 
 // WithoutClaims returns a store that drops [wakeup.Claimable] hints. It is for writers that continue the Run themselves,
@@ -36,20 +35,12 @@ func WithoutClaims(store journal.Store) journal.Store {
 		return store
 	}
 	some := *all
-	some.wake = func(hint wakeup.Hint) {
+	some.To = func(hint wakeup.Hint) {
 		if hint.Kind != wakeup.Claimable {
-			all.wake(hint)
+			all.Wake(hint)
 		}
 	}
 	return &some
-}
-
-// Unwrap returns the wrapped store, which may implement optional interfaces.
-func (s *Store) Unwrap() journal.Store { return s.Store }
-
-// ReadPage forwards to the wrapped store.
-func (s *Store) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
-	return runlog.Page(ctx, s.Store, runID, after, detail)
 }
 
 // Append implements [journal.Store].
@@ -61,9 +52,6 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 	}
 	return s.Store.Append(ctx, runID, expected, records)
 }
-
-// Wake implements [wakeup.Waker].
-func (s *Store) Wake(hint wakeup.Hint) { s.wake(hint) }
 
 // Stalled returns an error while appends are stalled.
 func (s *Store) Stalled() error { return s.stalls.err() }

@@ -10,7 +10,6 @@ import (
 // Store implements the optional interfaces. Both SQL stores embed it, so its exported methods are
 // public API.
 type Store struct {
-	identity
 	provider
 
 	db DB
@@ -26,11 +25,8 @@ type Store struct {
 	definitions definitionScan
 }
 
-// These aliases let Store embed the types without exporting a field.
-type (
-	identity = storeext.Identity
-	provider = storeext.Provider
-)
+// provider lets Store embed a Provider without exporting a field.
+type provider = storeext.Provider
 
 // internal implements [storeext.Internal]. Unlike those of Store, its methods are no public API.
 type internal struct{ *Store }
@@ -38,7 +34,7 @@ type internal struct{ *Store }
 func (s internal) SchemaVersion() int { return s.schema }
 
 // Identify records which journal store embeds s; see [storeext.EmbedsBuiltIn]. Call it before the store is shared.
-func Identify(s *Store, store journal.Store) { s.identity = storeext.IdentityOf(store) }
+func Identify(s *Store, store journal.Store) { s.provider = storeext.Provide(internal{s}, store) }
 
 // New returns the Store of a database with the given schema version.
 func New(db DB, schema int) *Store {
@@ -47,7 +43,7 @@ func New(db DB, schema int) *Store {
 		listings:    fair.New(fair.Limits{Total: maxListings, PerTenant: 1}),
 		definitions: definitionScan{lock: fair.New(fair.Limits{Total: 1})},
 	}
-	s.provider = storeext.Provide(internal{s})
+	s.provider = storeext.Provide(internal{s}, nil)
 	return s
 }
 
