@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -112,10 +113,8 @@ const (
 // update for the token that the request used.
 func (r *Runtime) settled(ctx context.Context, target *messages.Target, seen *Grant) *Grant {
 	for until := time.Now().Add(settleTime); seen != nil && seen.State == "acquiring" && time.Now().Before(until); seen = r.grantAt(ctx, target) {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, settlePoll) != nil {
 			return seen
-		case <-time.After(settlePoll):
 		}
 	}
 	return seen

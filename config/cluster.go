@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"strconv"
 	"time"
@@ -54,9 +55,7 @@ const (
 
 // fillDefaults sets the default lease and resolves the TLS paths against the directory of file.
 func (c *Cluster) fillDefaults(file string) {
-	if c.Lease == 0 {
-		c.Lease = defaultLease
-	}
+	c.Lease = cmp.Or(c.Lease, defaultLease)
 	c.TLS.CA, c.TLS.Certificate, c.TLS.Key = resolvePath(file, c.TLS.CA), resolvePath(file, c.TLS.Certificate), resolvePath(file, c.TLS.Key)
 }
 

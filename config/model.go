@@ -114,9 +114,7 @@ func (m *Model) fillDefaults() {
 			m.API = APIOpenAI
 		}
 	}
-	if m.BaseURL == "" {
-		m.BaseURL = publicEndpoints[m.API]
-	}
+	m.BaseURL = cmp.Or(m.BaseURL, publicEndpoints[m.API])
 }
 
 // endpointName matches the names that a Spec can select.

@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -85,12 +86,8 @@ type routes struct {
 
 // New returns an Egress. It fails with [failure.SpecInvalid] if an option is invalid.
 func New(options Options) (*Egress, error) {
-	if options.Logger == nil {
-		options.Logger = zap.NewNop()
-	}
-	if options.MaxResponseBytes == 0 {
-		options.MaxResponseBytes = DefaultCeiling
-	}
+	options.Logger = cmp.Or(options.Logger, zap.NewNop())
+	options.MaxResponseBytes = cmp.Or(options.MaxResponseBytes, DefaultCeiling)
 	process, err := newRules("egress", options.Policy)
 	if err != nil {
 		return nil, err

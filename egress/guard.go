@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -155,10 +156,7 @@ func checkRedirect(request *http.Request, to origin) error {
 }
 
 func method(request *http.Request) string {
-	if request.Method == "" {
-		return http.MethodGet
-	}
-	return request.Method
+	return cmp.Or(request.Method, http.MethodGet)
 }
 
 // withASCIIHost rewrites a non-ASCII host to the form that was checked. If net/http converted it differently,

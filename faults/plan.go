@@ -171,12 +171,7 @@ func (p *Plan) faulty(where string) bool {
 	if p == nil {
 		return false
 	}
-	for _, fault := range p.script.faults {
-		if fault.Where == where {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.script.faults, func(fault Fault) bool { return fault.Where == where })
 }
 
 // happens counts an occurrence. Of the faults that the occurrence triggers, it records and returns the first

@@ -2,7 +2,6 @@ package grant
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"sync"
 	"time"
@@ -87,8 +86,6 @@ func (c *Consents) renew(ctx context.Context, store tokenstore.Store, key tokens
 		return err
 	}
 }
-
-func newConsent() string { return rand.Text() }
 
 func consentKey(scope messages.Scope, url string, transport messages.Transport, config *messages.Grant) tokenstore.Key {
 	return tokenstore.Key{

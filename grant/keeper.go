@@ -1,6 +1,7 @@
 package grant
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -108,9 +109,7 @@ type Refusal struct {
 
 // NewKeeper returns a Keeper. It performs no I/O.
 func NewKeeper(options Options) *Keeper {
-	if options.Logger == nil {
-		options.Logger = zap.NewNop()
-	}
+	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	if options.Timeout <= 0 {
 		options.Timeout = defaultTimeout
 	}

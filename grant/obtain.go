@@ -2,6 +2,7 @@ package grant
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -334,7 +335,7 @@ func (k *Keeper) consentFailure(err error) error {
 // is then obsolete.
 func (k *Keeper) saveConsent(ctx context.Context, next *record) error {
 	moved := proto.CloneOf(k.Config)
-	moved.Consent = newConsent()
+	moved.Consent = rand.Text()
 	key, err := messages.NewPoolKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), moved.Identity())
 	if err != nil {
 		return err

@@ -215,10 +215,7 @@ func (r Rules) repeatNote(name string, times int) string {
 func oneLine(text string) string {
 	text = strings.ToValidUTF8(truncate.Bytes(text, 16*maxReasonChars), "")
 	line := strings.TrimRight(truncate.Fit(strings.Join(strings.Fields(text), " "), maxReasonChars), " .:;,")
-	if line == "" {
-		return "it did not say why"
-	}
-	return line
+	return cmp.Or(line, "it did not say why")
 }
 
 const (

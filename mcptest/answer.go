@@ -103,7 +103,7 @@ func (x *Exchange) result(raw string) reply {
 
 func (x *Exchange) failure(status, code int, message string) reply {
 	return reply{status: status, message: x.fill(`{"jsonrpc":"2.0","id":$ID,"error":`) +
-		fmt.Sprintf(`{"code":%d,"message":%s}}`, code, quote(message))}
+		fmt.Sprintf(`{"code":%d,"message":%s}}`, code, jsonOf(message))}
 }
 
 // list returns the result of tools/list: one page and the next cursor.
@@ -164,7 +164,7 @@ func (s *Server) call(x *Exchange, tools []Tool) (result string, found bool) {
 		return t.Call(x.Context(), Call{
 			Tool: t.Name, Arguments: params.Arguments, InputResponses: params.InputResponses, RequestState: params.RequestState, Header: x.Request.Header, Token: x.Request.Token(),
 			notify: func(method, params string) {
-				x.Event(`{"jsonrpc":"2.0","method":` + quote(method) + `,"params":` + params + `}`)
+				x.Event(`{"jsonrpc":"2.0","method":` + jsonOf(method) + `,"params":` + params + `}`)
 			},
 		}).json(), true
 	}
@@ -209,5 +209,5 @@ func (s *Server) instructionsMember() string {
 	if s.instructions == "" {
 		return ""
 	}
-	return `,"instructions":` + quote(s.instructions)
+	return `,"instructions":` + jsonOf(s.instructions)
 }

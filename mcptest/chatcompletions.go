@@ -73,16 +73,16 @@ func (chatCompletions) event(raw string) string { return "data: " + raw + "\n\n"
 
 func (c chatCompletions) chunks(a ModelAnswer, request ModelRequest) (chunks []string, end string) {
 	for _, delta := range a.deltas() {
-		chunks = append(chunks, c.event(encode(chunk(request, []object{{"index": 0, "delta": delta, "finish_reason": nil}}))))
+		chunks = append(chunks, c.event(jsonOf(chunk(request, []object{{"index": 0, "delta": delta, "finish_reason": nil}}))))
 	}
 	if a.provider.name == Azure {
 		chunks[0] = c.event(`{"choices":[],"id":"","model":"","object":"","prompt_filter_results":[{"prompt_index":0}]}`) + chunks[0]
 	}
-	end = c.event(encode(chunk(request, []object{{"index": 0, "delta": object{}, "finish_reason": a.finishReason()}})))
+	end = c.event(jsonOf(chunk(request, []object{{"index": 0, "delta": object{}, "finish_reason": a.finishReason()}})))
 	if (request.IncludeUsage || a.provider.name == Mistral) && a.usage != nil {
 		usage := chunk(request, []object{})
 		usage["usage"] = a.chatUsage()
-		end += c.event(encode(usage))
+		end += c.event(jsonOf(usage))
 	}
 	return chunks, end + c.event("[DONE]")
 }

@@ -1,6 +1,7 @@
 package mcptest
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
@@ -122,10 +123,7 @@ func (x *Exchange) fill(text string) string {
 	if strings.Contains(text, "$REPLY") {
 		text = strings.ReplaceAll(text, "$REPLY", x.Reply())
 	}
-	id := string(x.Request.ID)
-	if id == "" {
-		id = "null"
-	}
+	id := cmp.Or(string(x.Request.ID), "null")
 	return strings.ReplaceAll(text, "$ID", id)
 }
 

@@ -19,7 +19,7 @@ func Answer(result string) Behaviour {
 
 // Error replies with a JSON-RPC error; data is raw JSON, "" for none.
 func Error(code int, message, data string) Behaviour {
-	text := fmt.Sprintf(`{"code":%d,"message":%s`, code, quote(message))
+	text := fmt.Sprintf(`{"code":%d,"message":%s`, code, jsonOf(message))
 	if data != "" {
 		text += `,"data":` + data
 	}
@@ -51,7 +51,7 @@ func withID(id string) Behaviour {
 // TextError replies with an error that is a string instead of an object, as some gateways
 // do.
 func TextError(text string) Behaviour {
-	return Message(`{"error":` + quote(text) + `}`).Named("an error that is a text")
+	return Message(`{"error":` + jsonOf(text) + `}`).Named("an error that is a text")
 }
 
 // Batch replies with an array that holds the reply (legal on 2025-03-26).

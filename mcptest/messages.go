@@ -120,7 +120,7 @@ func (messages) event(raw string) string { return "event: error\ndata: " + raw +
 
 // namedEvent formats a stream event whose name is its type.
 func namedEvent(members object) string {
-	return "event: " + members["type"].(string) + "\ndata: " + encode(members) + "\n\n"
+	return "event: " + members["type"].(string) + "\ndata: " + jsonOf(members) + "\n\n"
 }
 
 func (m messages) chunks(a ModelAnswer, request ModelRequest) (chunks []string, end string) {

@@ -139,5 +139,5 @@ func boundContent(content gjson.Result) string {
 			bound = append(bound, members)
 		}
 	}
-	return encode(bound)
+	return jsonOf(bound)
 }

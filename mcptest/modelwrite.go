@@ -1,9 +1,6 @@
 package mcptest
 
-import (
-	"encoding/json"
-	"net/http"
-)
+import "net/http"
 
 // object is JSON under construction; its members are sorted when it is encoded.
 type object map[string]any
@@ -28,13 +25,13 @@ func (a ModelAnswer) write(w http.ResponseWriter, format api, request ModelReque
 		writeFlushed(w, *a.raw)
 	case a.failed != nil:
 		w.WriteHeader(a.status)
-		writeFlushed(w, encode(format.failure(a.status, *a.failed)))
+		writeFlushed(w, jsonOf(format.failure(a.status, *a.failed)))
 	case request.Stream:
 		beginEvents(w)
 		a.writeChunks(w, format, request, hr)
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		body := encode(format.completion(a, request))
+		body := jsonOf(format.completion(a, request))
 		if a.breaking != breaksNot {
 			body = body[:len(body)/2]
 		}
@@ -90,12 +87,4 @@ func splitText(text string) (split []string) {
 		characters = characters[n:]
 	}
 	return split
-}
-
-func encode(value any) string {
-	encoded, err := json.Marshal(value)
-	if err != nil {
-		panic(err) // the mock builds only encodable values
-	}
-	return string(encoded)
 }

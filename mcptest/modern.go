@@ -84,7 +84,7 @@ func (s *Server) validate(x *Exchange, tools []Tool) (refusal reply, refused boo
 	case r.Method == "initialize", header != "" && header == version && version != Version20260728:
 		refusal := x.failure(http.StatusBadRequest, codeUnsupportedVersion, "Unsupported protocol version")
 		refusal.message = strings.TrimSuffix(refusal.message, "}}") +
-			fmt.Sprintf(`,"data":{"supported":[%q],"requested":%s}}}`, Version20260728, quote(version))
+			fmt.Sprintf(`,"data":{"supported":[%q],"requested":%s}}}`, Version20260728, jsonOf(version))
 		return refusal, true
 	case header == "":
 		return mismatch("%s is missing", versionHeader)

@@ -1,6 +1,7 @@
 package mcptest
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
@@ -52,7 +53,7 @@ func (s *Server) MetadataURL() string {
 }
 
 func (s *Server) resource() string {
-	return strings.NewReplacer("$URL", s.URL(), "$ORIGIN", s.Origin()).Replace(orElse(s.protection.Resource, "$URL"))
+	return strings.NewReplacer("$URL", s.URL(), "$ORIGIN", s.Origin()).Replace(cmp.Or(s.protection.Resource, "$URL"))
 }
 
 // isAudience reports whether the server accepts tokens for a resource.
@@ -61,13 +62,6 @@ func (s *Server) isAudience(resource string) bool {
 		return check(resource)
 	}
 	return resource == s.resource()
-}
-
-func orElse(text, other string) string {
-	if text == "" {
-		return other
-	}
-	return text
 }
 
 // answerOAuth handles a protected server's metadata and OAuth requests. It returns nil for others.

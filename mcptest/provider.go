@@ -217,7 +217,7 @@ func (p provider) reject(wire api, request ModelRequest, r rejection) ModelAnswe
 	case p.errorBody != nil:
 		body = p.errorBody(r)
 	}
-	return ModelPage(r.status, "application/json", encode(body))
+	return ModelPage(r.status, "application/json", jsonOf(body))
 }
 
 // complete adds to a scripted answer what the provider would send with it.

@@ -1,8 +1,10 @@
 package mcptest
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 )
@@ -18,13 +20,9 @@ func (a *AuthorizationServer) register(x *Exchange) reply {
 		return refused(http.StatusBadRequest, "invalid_redirect_uri", "there is no redirect URI")
 	}
 	answer := map[string]any{"client_id": "client-" + rand.Text(), "client_id_issued_at": 1}
-	for name, value := range requested {
-		answer[name] = value
-	}
+	maps.Copy(answer, requested)
 	method, _ := requested["token_endpoint_auth_method"].(string)
-	if method == "" {
-		method = "client_secret_basic"
-	}
+	method = cmp.Or(method, "client_secret_basic")
 	answer["token_endpoint_auth_method"] = method
 	if method == "client_secret_basic" || method == "client_secret_post" {
 		answer["client_secret"], answer["client_secret_expires_at"] = "secret-"+rand.Text(), 0

@@ -1,6 +1,7 @@
 package mcptest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -49,12 +50,12 @@ type Result struct {
 
 // Text is a result of one text block.
 func Text(text string) Result {
-	return Raw(`{"content":[{"type":"text","text":` + quote(text) + `}]}`)
+	return Raw(`{"content":[{"type":"text","text":` + jsonOf(text) + `}]}`)
 }
 
 // ToolError returns an error result with one text block.
 func ToolError(text string) Result {
-	return Raw(`{"content":[{"type":"text","text":` + quote(text) + `}],"isError":true}`)
+	return Raw(`{"content":[{"type":"text","text":` + jsonOf(text) + `}],"isError":true}`)
 }
 
 // Wants returns an interim result that requests input (2026-07-28, Multi Round-Trip
@@ -76,18 +77,7 @@ func Wants(requests, state string) Result {
 func Raw(result string) Result { return Result{raw: result} }
 
 func (r Result) json() string {
-	if r.raw == "" {
-		return `{"content":[]}`
-	}
-	return r.raw
-}
-
-func quote(text string) string {
-	encoded, err := json.Marshal(text)
-	if err != nil {
-		panic(err) // a string always encodes
-	}
-	return string(encoded)
+	return cmp.Or(r.raw, `{"content":[]}`)
 }
 
 // definition returns the tool's entry in tools/list.
@@ -95,9 +85,9 @@ func (t Tool) definition() json.RawMessage {
 	if t.Definition != "" {
 		return json.RawMessage(t.Definition)
 	}
-	text := `{"name":` + quote(t.Name)
+	text := `{"name":` + jsonOf(t.Name)
 	if t.Description != "" {
-		text += `,"description":` + quote(t.Description)
+		text += `,"description":` + jsonOf(t.Description)
 	}
 	text += `,"inputSchema":` + t.schema()
 	if t.OutputSchema != "" {
@@ -110,8 +100,5 @@ func (t Tool) definition() json.RawMessage {
 }
 
 func (t Tool) schema() string {
-	if t.InputSchema == "" {
-		return `{"type":"object"}`
-	}
-	return t.InputSchema
+	return cmp.Or(t.InputSchema, `{"type":"object"}`)
 }

@@ -1,6 +1,7 @@
 package mcpwire
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -102,9 +103,7 @@ func (o Options) withDefaults() (Options, *url.URL, error) {
 }
 
 func (o *Options) fillDefaults() {
-	if o.Logger == nil {
-		o.Logger = zap.NewNop()
-	}
+	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	for field, fallback := range map[*time.Duration]time.Duration{
 		&o.ConnectTimeout:     30 * time.Second,
 		&o.ProbeTimeout:       5 * time.Second,

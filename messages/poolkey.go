@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -146,10 +147,7 @@ func canonicalURL(raw string) (string, error) {
 	case strings.Contains(host, ":"):
 		host = "[" + host + "]"
 	}
-	path := canonicalEscapes(parsed.EscapedPath())
-	if path == "" {
-		path = "/"
-	}
+	path := cmp.Or(canonicalEscapes(parsed.EscapedPath()), "/")
 	canonical := parsed.Scheme + "://" + host + path
 	if parsed.RawQuery != "" || parsed.ForceQuery {
 		canonical += "?" + canonicalEscapes(parsed.RawQuery)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -125,9 +126,7 @@ func (c *Client) send(
 	if err != nil {
 		return reply{}, unusable("%s has an invalid URL: %s", what, displayRawURL(where))
 	}
-	for name, values := range header {
-		request.Header[name] = values
-	}
+	maps.Copy(request.Header, header)
 	request.Header.Set("Accept", "application/json")
 	client := &http.Client{Transport: c.HTTP.Transport, CheckRedirect: redirected}
 	response, err := client.Do(request) //nolint:gosec // egress checks the destination

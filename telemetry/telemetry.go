@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"maps"
 	"os"
 	"strings"
@@ -39,9 +40,7 @@ type Telemetry struct {
 // New returns a Telemetry; attach it to a runtime with [Telemetry.Around]. New fails with
 // [failure.SpecInvalid] if the OTLP environment variables are invalid.
 func New(options Options) (*Telemetry, error) {
-	if options.Logger == nil {
-		options.Logger = zap.NewNop()
-	}
+	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	t := &Telemetry{metrics: newMetrics(), active: &activeRuns{}, providers: &providerNames{"": options.Provider}}
 	t.standard = newStandardMetrics(t.metrics.registry)
 	if options.OTLP == "" || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") {

@@ -1,7 +1,6 @@
 package run
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -327,14 +327,6 @@ func sameCall(before journal.Call, name string, arguments json.RawMessage) bool 
 	if before.Name != shortened(name) {
 		return false
 	}
-	return before.Arguments == "" || reflect.DeepEqual(decodeJSON([]byte(before.Arguments)), decodeJSON(arguments))
-}
-
-// decodeJSON decodes text for comparison, because a store may reformat JSON. Numbers keep their digits, so
-// that long IDs do not round to the same value.
-func decodeJSON(text []byte) (value any) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	_ = decoder.Decode(&value)
-	return value
+	// A store may reformat JSON. Decode keeps the digits of numbers, so that long IDs do not round to the same value.
+	return before.Arguments == "" || reflect.DeepEqual(rawjson.Decode([]byte(before.Arguments)), rawjson.Decode(arguments))
 }

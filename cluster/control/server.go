@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -62,9 +63,7 @@ type Server struct {
 // Serve starts the endpoint, which runs until ctx is done or [Server.Close] is called. It
 // fails with [failure.SpecInvalid] if it cannot load the files or listen.
 func Serve(ctx context.Context, o Options) (*Server, error) {
-	if o.Logger == nil {
-		o.Logger = zap.NewNop()
-	}
+	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	keeper, err := mutualtls.Open(o.TLS, func(err error) {
 		o.Logger.Error("cannot reload the certificate; keeping the current one", zap.Error(err))
 	})

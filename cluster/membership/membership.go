@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -71,18 +72,14 @@ type result struct {
 // fails with [*Taken] if a live node has the name; a dead node keeps its name until its lease expires. On
 // failure, Start releases the lease if the store is reachable.
 func Start(ctx context.Context, o Options) (*Membership, error) {
-	if o.Lease == 0 {
-		o.Lease = defaultLease
-	}
+	o.Lease = cmp.Or(o.Lease, defaultLease)
 	switch {
 	case o.Leases == nil || o.Self.ID == "" || o.Self.Node == "":
 		return nil, failure.New(failure.KindSpecInvalid, "a member of a cluster needs an id, a name and a store for its lease", nil)
 	case o.Lease < minLease:
 		return nil, failure.New(failure.KindSpecInvalid, "a member's lease must be at least "+minLease.String(), nil)
 	}
-	if o.Logger == nil {
-		o.Logger = zap.NewNop()
-	}
+	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	m := &Membership{
 		options: o, rules: rules{id: o.Self.ID, lease: o.Lease}, began: time.Now(),
 		log:     o.Logger.With(zap.String("node", o.Self.Node), zap.String("member", o.Self.ID)),

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,9 +51,7 @@ var (
 // Join implements [cluster.Join]. If a killed process held the same name, Join waits for
 // its lease to expire.
 func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Options) (cluster.Node, error) {
-	if options.Lease == 0 {
-		options.Lease = cluster.DefaultLease
-	}
+	options.Lease = cmp.Or(options.Lease, cluster.DefaultLease)
 	n := &Node{options: options, system: system, topology: &topology{}}
 	n.placing.Store(placement.Among(nil))
 	n.markers.node = n

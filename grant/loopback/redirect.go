@@ -1,6 +1,7 @@
 package loopback
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -72,9 +73,7 @@ func addressOf(about grant.Authorization) (*url.URL, error) {
 		if address, err := netip.ParseAddr(parsed.Hostname()); err != nil || !address.IsLoopback() {
 			continue
 		}
-		if parsed.Path == "" {
-			parsed.Path = "/"
-		}
+		parsed.Path = cmp.Or(parsed.Path, "/")
 		return parsed, nil
 	}
 	return nil, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
@@ -82,10 +81,7 @@ func addressOf(about grant.Authorization) (*url.URL, error) {
 }
 
 func orZero(port string) string {
-	if port == "" {
-		return "0"
-	}
-	return port
+	return cmp.Or(port, "0")
 }
 
 type flow struct {

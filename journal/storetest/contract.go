@@ -82,8 +82,6 @@ func write(t *testing.T, store journal.Store, run string, after int64, entries .
 	}
 }
 
-func tokens(n int64) *int64 { return &n }
-
 // everyEntry returns a log with an entry of each basic type and unusual characters.
 func everyEntry() []journal.Entry {
 	state, odd := "opaque\x00\xff{}", "a\x00b \u2028 \U0001F9F8 <&> "+strings.Repeat("long", 50_000)
@@ -93,7 +91,7 @@ func everyEntry() []journal.Entry {
 		started("p"),
 		journal.TurnStarted{Turn: 1, Tools: tools, Servers: []journal.OfferedServer{{Name: "crm", Reachable: true, ToolCount: 1, Reason: odd}}},
 		journal.ModelCallFinished{
-			Turn: 1, Text: odd, Usage: model.Usage{Input: tokens(3)}, RequestBytes: 9, DurationMS: 4, Cut: "length",
+			Turn: 1, Text: odd, Usage: model.Usage{Input: new(int64(3))}, RequestBytes: 9, DurationMS: 4, Cut: "length",
 			ToolCalls: []journal.RequestedCall{{CallID: "a", Name: "crm__find", Arguments: `{"q":"\u0000"}`}, {CallID: "b", Name: "x", Arguments: "{"}},
 		},
 		journal.ToolCallStarted{CallID: "a", Name: "crm__find", Server: "crm", Tool: "find", Arguments: json.RawMessage(`{"q":"\u0000"}`)},

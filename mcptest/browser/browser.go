@@ -2,6 +2,7 @@ package browser
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
 	"encoding/json"
 	"net/http"
@@ -55,9 +56,7 @@ type Page struct {
 // Open opens an empty page. Any errors in the page are reported when the test ends.
 func (b *Browser) Open(tb testing.TB, look Look) *Page {
 	tb.Helper()
-	if look.Width == 0 {
-		look.Width = 1280
-	}
+	look.Width = cmp.Or(look.Width, 1280)
 	p := &Page{tb: tb, browser: b}
 	p.send(map[string]any{"given": map[string]any{"width": look.Width, "dark": look.Dark}}, &p.number)
 	tb.Cleanup(func() {

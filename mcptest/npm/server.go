@@ -45,7 +45,7 @@ type Server struct {
 	directory, script string
 	arguments         []string
 	port              uint16
-	output            outputBuffer
+	output            testenv.Output
 	running           *process // nil while it is stopped
 
 	mu       sync.Mutex
@@ -208,7 +208,7 @@ func (s *Server) read(stdout io.Reader, origin chan<- string, p *process) {
 		} else if order, found := strings.CutPrefix(line, donePrefix); found {
 			p.done <- order
 		} else if line != "" {
-			s.output.add(line + "\n")
+			fmt.Fprintln(&s.output, line)
 			s.mu.Lock()
 			s.lines = append(s.lines, line)
 			s.mu.Unlock()
@@ -226,12 +226,12 @@ func (s *Server) recordRequest(report string) {
 		Header             map[string]any
 	}
 	if json.Unmarshal([]byte(report), &wire) != nil {
-		s.output.add(report + "\n")
+		fmt.Fprintln(&s.output, report)
 		return
 	}
 	request, err := http.NewRequest(wire.Method, wire.Path, bytes.NewReader(nil))
 	if err != nil {
-		s.output.add(report + "\n")
+		fmt.Fprintln(&s.output, report)
 		return
 	}
 	for name, value := range wire.Header {

@@ -145,15 +145,9 @@ func New(options Options, dialect Dialect) (*Endpoint, error) {
 	if err := e.setHeaders(); err != nil {
 		return nil, err
 	}
-	if e.options.Attempts == 0 {
-		e.options.Attempts = defaultAttempts
-	}
-	if e.options.Backoff == 0 {
-		e.options.Backoff = defaultBackoff
-	}
-	if e.options.Logger == nil {
-		e.options.Logger = zap.NewNop()
-	}
+	e.options.Attempts = cmp.Or(e.options.Attempts, defaultAttempts)
+	e.options.Backoff = cmp.Or(e.options.Backoff, defaultBackoff)
+	e.options.Logger = cmp.Or(e.options.Logger, zap.NewNop())
 	// A redirect would carry the key and the conversation to another address.
 	e.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return e, nil

@@ -1,7 +1,6 @@
 package postgrestest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,7 +45,7 @@ type Server struct {
 	host           string
 	port           int
 	databases      atomic.Int64
-	output         syncBuffer
+	output         testenv.Output
 	running        *process // nil while it is stopped
 }
 
@@ -254,22 +252,4 @@ func (s *Server) url(database string) string {
 		Scheme: "postgres", User: url.UserPassword(User, Password),
 		Host: net.JoinHostPort(s.host, fmt.Sprint(s.port)), Path: "/" + database,
 	}).String()
-}
-
-// syncBuffer collects a server's output. It is safe for concurrent use.
-type syncBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (p *syncBuffer) Write(text []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.Write(text)
-}
-
-func (p *syncBuffer) String() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.String()
 }

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -58,9 +59,7 @@ var _ membership.Leases = (*Store)(nil)
 // Open connects to etcd. It fails with [failure.SpecInvalid] for invalid options or
 // credentials, and with [failure.Internal], without retrying, if no server is reachable.
 func Open(ctx context.Context, o Options) (*Store, error) {
-	if o.Prefix == "" {
-		o.Prefix = defaultPrefix
-	}
+	o.Prefix = cmp.Or(o.Prefix, defaultPrefix)
 	if len(o.Endpoints) == 0 || !strings.HasSuffix(o.Prefix, "/") {
 		return nil, failure.New(failure.KindSpecInvalid, `etcd needs the URL of at least one server, and a prefix that ends with "/"`, nil)
 	}

@@ -1,6 +1,7 @@
 package chat
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -230,9 +231,7 @@ func (f *File) data() ([]byte, error) {
 			return nil, errors.New("files are not downloaded; send the content, for example in a data: URL")
 		}
 		mediaType, isBase64 := strings.CutSuffix(header, ";base64")
-		if f.MediaType == "" {
-			f.MediaType = mediaType
-		}
+		f.MediaType = cmp.Or(f.MediaType, mediaType)
 		if !isBase64 {
 			text, err := url.PathUnescape(payload)
 			return []byte(text), err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -50,16 +51,9 @@ func (p *program) adminAction(use, short string, do func(context.Context, admin.
 		if file == "" {
 			return usageError("--config is missing: give the configuration file", nil)
 		}
-		d, options, err := p.load(file)
-		if err != nil {
-			return err
-		}
-		rt, client, err := d.Admin(cmd.Context(), options.Logger)
-		if err != nil {
-			return err
-		}
-		defer rt.Shutdown()
-		return do(cmd.Context(), client.As(commandCaller()), args)
+		return p.withAdmin(cmd.Context(), file, func(_ *deployment.Runtime, client admin.Client) error {
+			return do(cmd.Context(), client.As(commandCaller()), args)
+		})
 	}}
 	common.configFlag(cmd)
 	return cmd
@@ -106,4 +100,18 @@ func printPages[T any](p *program, list func(admin.Page) ([]T, string, error)) e
 			return err
 		}
 	}
+}
+
+// withAdmin calls do with a runtime that administers the stores of a configuration file.
+func (p *program) withAdmin(ctx context.Context, file string, do func(*deployment.Runtime, admin.Client) error) error {
+	d, options, err := p.load(file)
+	if err != nil {
+		return err
+	}
+	rt, client, err := d.Admin(ctx, options.Logger)
+	if err != nil {
+		return err
+	}
+	defer rt.Shutdown()
+	return do(rt, client)
 }

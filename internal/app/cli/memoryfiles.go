@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/messages"
@@ -81,17 +83,10 @@ func (p *program) memoryAction(use, short string, do func(ctx context.Context, m
 		if err != nil {
 			return err
 		}
-		d, options, err := p.load(common.config)
-		if err != nil {
-			return err
-		}
-		rt, _, err := d.Admin(cmd.Context(), options.Logger)
-		if err != nil {
-			return err
-		}
-		defer rt.Shutdown()
-		args = append(args, "", "")
-		return do(cmd.Context(), rt.AgentMemory(scope, args[0]), strings.TrimPrefix(args[1], "/memory/"))
+		return p.withAdmin(cmd.Context(), common.config, func(rt *deployment.Runtime, _ admin.Client) error {
+			args = append(args, "", "")
+			return do(cmd.Context(), rt.AgentMemory(scope, args[0]), strings.TrimPrefix(args[1], "/memory/"))
+		})
 	}}
 	common.flags(cmd)
 	return cmd

@@ -121,16 +121,9 @@ func (p *program) scheduleAction(use, short string, do scheduleFunc) *cobra.Comm
 		if err != nil {
 			return err
 		}
-		d, options, err := p.load(configOrDefault(common.config))
-		if err != nil {
-			return err
-		}
-		rt, _, err := d.Admin(cmd.Context(), options.Logger)
-		if err != nil {
-			return err
-		}
-		defer rt.Shutdown()
-		return p.printAdmin(do(cmd.Context(), rt.Schedules(scope), args))
+		return p.withAdmin(cmd.Context(), configOrDefault(common.config), func(rt *deployment.Runtime, _ admin.Client) error {
+			return p.printAdmin(do(cmd.Context(), rt.Schedules(scope), args))
+		})
 	}}
 	common.flags(cmd)
 	return cmd

@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/console"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -139,7 +140,7 @@ func chartSales(ctx context.Context, request *mcp.CallToolRequest, _ struct{}) (
 				ProgressToken: token, Progress: float64(day), Total: float64(len(sales)), Message: "Totalling sales",
 			})
 		}
-		if err := sleep(ctx, 150*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, 150*time.Millisecond); err != nil {
 			return nil, nil, err
 		}
 		draw.Draw(chart, image.Rect(day*column+gap, height-count, (day+1)*column, height), blue, image.Point{}, draw.Src)

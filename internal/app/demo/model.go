@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -35,7 +36,7 @@ func (keywordModel) Generate(ctx context.Context, request model.Request, onText 
 	response := respond(request.Messages)
 	delay := firstWordDelay
 	for word := range strings.SplitAfterSeq(response.Text, " ") {
-		if err := sleep(ctx, delay); err != nil {
+		if err := backoff.Sleep(ctx, delay); err != nil {
 			return model.Response{}, err
 		}
 		if onText != nil {
@@ -118,13 +119,4 @@ func summarize(results []model.Message) string {
 		}
 	}
 	return text.String() + "\nIs there anything else I can help with?"
-}
-
-func sleep(ctx context.Context, delay time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(delay):
-		return nil
-	}
 }

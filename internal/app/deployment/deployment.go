@@ -3,6 +3,7 @@
 package deployment
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -67,10 +68,7 @@ func Load(file string) (*Deployment, error) {
 // Options returns the runtime's options, without models and stores.
 func (d *Deployment) Options() psych.Options {
 	c := d.Config
-	budget := c.Catalogue.BudgetChars
-	if budget == 0 {
-		budget = -1
-	}
+	budget := cmp.Or(c.Catalogue.BudgetChars, -1)
 	tenants := make(map[string]psych.Tenant, len(c.Tenants))
 	for name, tenant := range c.Tenants {
 		tenants[name] = psych.Tenant(registry.TenantSettings(tenant))

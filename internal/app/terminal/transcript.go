@@ -221,10 +221,7 @@ func (s *Transcript) wait(record journal.Record) []string {
 }
 
 func orOwner(by string) string {
-	if by == "" {
-		return "the program that started the Run"
-	}
-	return by
+	return cmp.Or(by, "the program that started the Run")
 }
 
 func (s *Transcript) turn(entry journal.TurnStarted) []string {

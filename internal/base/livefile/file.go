@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 const (
@@ -140,10 +141,8 @@ func LoadStable(ctx context.Context, list func() []string, load func() error) er
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, stablePoll) != nil {
 			return context.Cause(ctx)
-		case <-time.After(stablePoll):
 		}
 	}
 }

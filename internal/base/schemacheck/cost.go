@@ -1,6 +1,7 @@
 package schemacheck
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -101,9 +102,7 @@ func (b *budget) inPlace(s *jsonschema.Schema) (all []*jsonschema.Schema, follow
 		}
 	}
 	for _, named := range []map[string]*jsonschema.Schema{s.DependentSchemas, s.DependencySchemas} {
-		for _, inner := range named {
-			all = append(all, inner)
-		}
+		all = slices.AppendSeq(all, maps.Values(named))
 	}
 	return all, true
 }

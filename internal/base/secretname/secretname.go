@@ -4,6 +4,7 @@ package secretname
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -33,12 +34,7 @@ func LooksLikeValue(name string) bool {
 	if vendorPrefix.MatchString(name) && (longRun.MatchString(name) || isRandom(name)) || uuid.MatchString(name) {
 		return true
 	}
-	for _, run := range longRun.FindAllString(name, -1) {
-		if isRandom(run) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(longRun.FindAllString(name, -1), isRandom)
 }
 
 // isRandom reports whether text starts a new word or number at every fifth character or more often. Random

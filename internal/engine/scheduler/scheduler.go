@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -193,10 +194,8 @@ func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client
 		if _, busy := errors.AsType[*busyError](got.err); !busy || time.Now().After(limit) {
 			return got.handle, got.err
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(tickInterval):
+		if err := backoff.Sleep(ctx, tickInterval); err != nil {
+			return nil, err
 		}
 	}
 }

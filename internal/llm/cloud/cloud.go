@@ -6,6 +6,7 @@
 package cloud
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -96,10 +97,7 @@ func Attach(identity *Identity, options *endpoint.Options, messages bool, out *e
 	if err != nil {
 		return err
 	}
-	logger := options.Logger
-	if logger == nil {
-		logger = zap.NewNop()
-	}
+	logger := cmp.Or(options.Logger, zap.NewNop())
 	source := &source{platform: platform, out: out, logger: logger.With(zap.String("endpoint", base.Host))}
 	credentials := newCache(source.fetch)
 	// The client calls Key before each attempt, unless the tenant has its own key. It reports and retries

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -129,10 +130,8 @@ func Follow(ctx context.Context, store journal.Store, id string, after int64, de
 			if status.Ended() {
 				return
 			}
-			select {
-			case <-ctx.Done():
+			if backoff.Sleep(ctx, followPoll) != nil {
 				return
-			case <-time.After(followPoll):
 			}
 			if polls%10 == 0 { // the Run may have finished and been deleted between two polls
 				status, err = statusOf(ctx, store, id)

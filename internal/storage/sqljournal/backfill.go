@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
@@ -69,10 +70,8 @@ func StartBackfill(ctx context.Context, s *Store) *Backfill {
 	go func() {
 		defer close(done)
 		for s.backfill(ctx, backlogs...) != nil {
-			select {
-			case <-ctx.Done():
+			if backoff.Sleep(ctx, backfillRetry) != nil {
 				return
-			case <-time.After(backfillRetry):
 			}
 		}
 	}()

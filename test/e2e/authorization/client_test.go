@@ -1,6 +1,7 @@
 package authorization_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -177,7 +178,7 @@ func TestRegistration_IsRepeatedAfterInvalidClient(t *testing.T) {
 		return mcptest.Status(status, "application/json", `{"error":"invalid_client","error_description":"who is that"}`)
 	}
 	for _, grant := range []*spec.OAuth{harness.ClientGrant, harness.UserGrant} {
-		kind := harness.OrElse(grant.Grant, spec.GrantClientCredentials)
+		kind := cmp.Or(grant.Grant, spec.GrantClientCredentials)
 		// A notification stream or an expiring tool list would request tokens too, at unpredictable times.
 		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, mcptest.WithoutListChanged(), mcptest.Cache(time.Hour, "private"))
 		redirect := &harness.Consent{}

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -40,7 +41,7 @@ func (s *simulation) startPeers() {
 	sdk := mcp.NewServer(&mcp.Implementation{Name: "sdk", Version: "1"}, nil)
 	for i := range tools {
 		tool := &tools[i]
-		tool.Annotations = harness.OrElse(tool.Annotations, `{"destructiveHint":false}`)
+		tool.Annotations = cmp.Or(tool.Annotations, `{"destructiveHint":false}`)
 		tool.Call = func(ctx context.Context, c mcptest.Call) mcptest.Result {
 			return mcptest.Text(s.execute(ctx, tool.Name, argumentsOf(c.Arguments)))
 		}

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -58,7 +59,7 @@ type consentFlow struct {
 
 // RedirectURI implements [psych.Redirection].
 func (f *consentFlow) RedirectURI() string {
-	return OrElse(f.consent.URI, "http://127.0.0.1:7777/callback")
+	return cmp.Or(f.consent.URI, "http://127.0.0.1:7777/callback")
 }
 
 // Visit implements [psych.Redirection].
@@ -131,14 +132,6 @@ func (c *Consent) Told() (requests []psych.Authorization, pages []string, outcom
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.requests), slices.Clone(c.pages), slices.Clone(c.outcomes)
-}
-
-// OrElse returns its first argument, or the second if the first is empty.
-func OrElse(text, other string) string {
-	if text == "" {
-		return other
-	}
-	return text
 }
 
 // The client-credentials and authorization-code grants.

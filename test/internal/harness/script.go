@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -35,7 +36,7 @@ func (ScriptFollower) Generate(_ context.Context, request model.Request, _ func(
 		}
 	}
 	if len(turns) == 0 {
-		return Say(OrElse(strings.Join(results, "\n"), "done")), nil
+		return Say(cmp.Or(strings.Join(results, "\n"), "done")), nil
 	}
 	var response model.Response
 	for i, call := range turns[0] {

@@ -1,7 +1,6 @@
 package etcdtest
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -34,7 +32,7 @@ type Server struct {
 	tb                 testing.TB
 	program, data      string
 	clientURL, peerURL string
-	output             syncBuffer
+	output             testenv.Output
 	// tls is the client configuration, and tlsFlags holds the server's flags. Both are nil without TLS.
 	tls      *tls.Config
 	tlsFlags []string
@@ -148,24 +146,6 @@ func (s *Server) Do(change func(context.Context, *clientv3.Client) error) {
 	if err := change(s.tb.Context(), client); err != nil {
 		s.tb.Fatal(fmt.Errorf("manual change: %w", err))
 	}
-}
-
-// syncBuffer collects a server's output. It is safe for concurrent use.
-type syncBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (p *syncBuffer) Write(text []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.Write(text)
-}
-
-func (p *syncBuffer) String() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.String()
 }
 
 // certify creates one self-signed certificate for both client and server. It returns the
