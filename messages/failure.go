@@ -85,3 +85,26 @@ type TokenSpentError struct {
 
 // Error implements the error interface.
 func (*TokenSpentError) Error() string { return "the token has expired" }
+
+// NeedsInput means that a server requires input before it executes a call (2026-07-28,
+// Multi Round-Trip Requests). Repeat the call with an [InputResponse].
+type NeedsInput struct{ *InputRequired }
+
+func (*NeedsInput) Error() string { return "the server requires input before it executes the call" }
+
+// SupersededError means that another actor has taken over an OAuth grant. No request was sent that the new
+// owner does not know about. The previous owner must reload the grant before it continues.
+type SupersededError struct {
+	// Epoch is the new owner's epoch; 0 if the grant was deleted.
+	Epoch uint64
+	// Node names the new owner's node, if known.
+	Node string
+}
+
+// Error implements the error interface.
+func (e *SupersededError) Error() string {
+	if e.Epoch == 0 {
+		return "the grant was deleted"
+	}
+	return fmt.Sprintf("another owner has taken over the grant at epoch %d", e.Epoch)
+}

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -43,20 +44,20 @@ func (s Spec) withDefaults() Spec {
 	if s.CodeExecution != nil {
 		s.CodeExecution = new(s.CodeExecution.withDefaults())
 	}
-	s.Limits.MaxTurns = orDefault(s.Limits.MaxTurns, defaultMaxTurns)
-	s.Limits.Deadline = orDefault(s.Limits.Deadline, defaultDeadline)
+	s.Limits.MaxTurns = cmp.Or(s.Limits.MaxTurns, defaultMaxTurns)
+	s.Limits.Deadline = cmp.Or(s.Limits.Deadline, defaultDeadline)
 	return s
 }
 
 func (c CodeExecution) withDefaults() CodeExecution {
-	c.Approvals = orDefault(c.Approvals, defaultApprovals)
+	c.Approvals = cmp.Or(c.Approvals, defaultApprovals)
 	c.Bindings = sorted(c.Bindings)
 	return c
 }
 
 func (s Server) withDefaults() Server {
-	s.Transport = orDefault(s.Transport, defaultTransport)
-	s.Session = orDefault(s.Session, defaultSession)
+	s.Transport = cmp.Or(s.Transport, defaultTransport)
+	s.Session = cmp.Or(s.Session, defaultSession)
 	s.Allow = sorted(s.Allow)
 	s.CredentialScheme, s.Headers = copied(s.CredentialScheme), maps.Clone(s.Headers)
 	s.Preload = copied(s.Preload)
@@ -67,13 +68,13 @@ func (s Server) withDefaults() Server {
 }
 
 func (o OAuth) withDefaults() OAuth {
-	o.Grant = orDefault(o.Grant, defaultGrant)
+	o.Grant = cmp.Or(o.Grant, defaultGrant)
 	o.Scopes = slices.Clone(o.Scopes)
 	o.TokenEndpointAuthMethod = copied(o.TokenEndpointAuthMethod)
 	o.PrivateKeyCredential = copied(o.PrivateKeyCredential)
 	o.AllowDynamicRegistration = new(o.mayRegister())
-	o.ApplicationType = orDefault(o.ApplicationType, defaultApplicationType)
-	o.ClientName = orDefault(o.ClientName, defaultClientName)
+	o.ApplicationType = cmp.Or(o.ApplicationType, defaultApplicationType)
+	o.ClientName = cmp.Or(o.ClientName, defaultClientName)
 	o.RedirectURIs = slices.Clone(o.RedirectURIs)
 	o.IdentityProvider = copied(o.IdentityProvider)
 	return o

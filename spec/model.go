@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -53,7 +54,7 @@ var reasoningEfforts = []string{"none", "minimal", "low", "medium", "high", "xhi
 func (m Model) Candidates() []Fallback {
 	all := append([]Fallback{{}}, m.fallbacks()...)
 	for i, one := range all {
-		all[i] = Fallback{Endpoint: orDefault(one.Endpoint, m.Endpoint), Model: orDefault(one.Model, m.Model)}
+		all[i] = Fallback{Endpoint: cmp.Or(one.Endpoint, m.Endpoint), Model: cmp.Or(one.Model, m.Model)}
 		if all[i].Endpoint == defaultEndpoint {
 			all[i].Endpoint = ""
 		}
@@ -85,10 +86,10 @@ func (m Model) canonical() object {
 	put(o, "max_output_tokens", m.MaxOutputTokens, 0)
 	put(o, "reasoning_effort", m.ReasoningEffort, "")
 	put(o, "context_tokens", m.ContextTokens, 0)
-	put(o, "extra_body", orDefault(m.ExtraBody, "{}"), "{}")
+	put(o, "extra_body", cmp.Or(m.ExtraBody, "{}"), "{}")
 	var fallbacks []object
 	for _, one := range candidates[1:] {
-		fallbacks = append(fallbacks, object{"endpoint": orDefault(one.Endpoint, defaultEndpoint), "model": one.Model})
+		fallbacks = append(fallbacks, object{"endpoint": cmp.Or(one.Endpoint, defaultEndpoint), "model": one.Model})
 	}
 	putList(o, "fallback", fallbacks)
 	return o

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -75,7 +76,7 @@ func (s Spec) ServerField(index int) string {
 
 // validatePeer rejects the settings of a server that a [Peer] does not have.
 func (s Server) validatePeer(path string, found *document.Problems) {
-	if len(s.Allow) > 0 || s.Preload != nil || orDefault(s.Session, defaultSession) != defaultSession {
+	if len(s.Allow) > 0 || s.Preload != nil || cmp.Or(s.Session, defaultSession) != defaultSession {
 		found.Add(path+".transport", "allow, preload and session do not apply to an A2A agent")
 	}
 	if s.Resources {

@@ -164,3 +164,16 @@ func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) erro
 	return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
 		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, because, reason), nil)
 }
+
+// checkGuards returns an error if a call or its tool is withheld because it has failed repeatedly.
+func (t *turnRunner) checkGuards(route offer.Route, logged journal.Call) error {
+	arguments := logged.Arguments // as the guards saw them, before any repair
+	if logged.CallID == "" || logged.ParentCallID != "" {
+		arguments = string(route.Arguments)
+	}
+	why, withheld := t.guards.Ledger.WithheldCall(route.Tool.Public, arguments)
+	if !withheld {
+		return nil
+	}
+	return failure.New(failure.KindAccessDenied, why, nil)
+}

@@ -134,3 +134,18 @@ func Write(body *bytes.Buffer, value any) error {
 	body.Truncate(body.Len() - 1) // the encoder's newline
 	return nil
 }
+
+// WriteArguments writes an earlier call's arguments as a JSON object, because endpoints
+// reject any other value. Other text is wrapped in an object so that the model still sees
+// it.
+func WriteArguments(body *bytes.Buffer, raw string) error {
+	switch arguments := strings.TrimSpace(raw); {
+	case arguments == "":
+		body.WriteString(`{}`)
+	case strings.HasPrefix(arguments, "{") && json.Valid([]byte(arguments)) && utf8.ValidString(arguments):
+		body.WriteString(arguments)
+	default:
+		return Write(body, map[string]string{"INVALID_JSON": raw})
+	}
+	return nil
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -42,5 +43,22 @@ func testScan(t *testing.T, store tokenstore.Store) {
 	}
 	if count, err := tokenstore.Count(ctx, store, "globex", records); err != nil || count != 0 {
 		t.Errorf("Count after a deletion during Scan = %d, %v", count, err)
+	}
+}
+
+func testTenants(t *testing.T, store tokenstore.Store) {
+	ctx := testContext(t)
+	for i, tenant := range []string{"globex", "acme", "globex"} {
+		key := tokenstore.Key{Owner: tokenstore.Owner{Tenant: tenant}, Name: "grant/" + strconv.Itoa(i)}
+		if _, err := store.Swap(ctx, key, 0, []byte("value")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	tenants, err := tokenstore.Tenants(ctx, store)
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skip("the store is not a TenantLister")
+	}
+	if slices.Sort(tenants); err != nil || !slices.Equal(tenants, []string{"acme", "globex"}) {
+		t.Errorf("Tenants = %q, %v", tenants, err)
 	}
 }

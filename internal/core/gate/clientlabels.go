@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -187,4 +188,21 @@ func unavailable(err error) error {
 		return failure.New(failure.KindInternal, "the journal store cannot keep a client's labels; it must implement journal.NoteStore", nil)
 	}
 	return failure.New(failure.KindBusy, "cannot read or store the client's labels; try again", err)
+}
+
+// DescribeLabel names a label and the file or call that brought it, for the approver of a call of the given Run. The
+// result is not escaped.
+func DescribeLabel(label journal.Label, runID string) string {
+	switch file := label.File; {
+	case file != "" && label.Tool == "":
+		return label.Name + ", from the file " + file
+	case file != "":
+		return fmt.Sprintf("%s, from the file %s, which has it from %s (call %s of %s)", label.Name, file, label.Tool, label.CallID, label.RunID)
+	case label.Tool == "":
+		return label.Name
+	case label.RunID == runID:
+		return fmt.Sprintf("%s, from %s (call %s)", label.Name, label.Tool, label.CallID)
+	default:
+		return fmt.Sprintf("%s, from %s (call %s of %s)", label.Name, label.Tool, label.CallID, label.RunID)
+	}
 }

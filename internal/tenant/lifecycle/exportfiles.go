@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 )
 
 const chunkSize = 1 << 20
@@ -58,4 +60,16 @@ func exportChunks(ctx context.Context, root *os.Root, path string, size int64, w
 		w.Line("file_chunk", object{"offset": offset, "base64": chunk})
 	}
 	return nil
+}
+
+// appendContents appends a part for the content of each file to binaries.
+func appendContents(binaries []model.Part, files []journal.File) []model.Part {
+	for _, file := range files {
+		part := model.Part{Digest: file.Digest, MediaType: file.MediaType, Data: file.Data}
+		if file.Data == nil {
+			part.StoredBytes = file.Size
+		}
+		binaries = appendBinaries(binaries, []model.Part{part})
+	}
+	return binaries
 }
