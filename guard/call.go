@@ -1,16 +1,15 @@
 package guard
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"io"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // Outcome is how a call ended. The values match the journal's.
@@ -90,21 +89,9 @@ func canonical(arguments string) string {
 	if text == "" {
 		return "{}"
 	}
-	if !utf8.ValidString(text) {
+	if !utf8.ValidString(text) || !rawjson.Valid([]byte(text)) {
 		return text
 	}
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.UseNumber()
-	var value any
-	if err := decoder.Decode(&value); err != nil {
-		return text
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return text
-	}
-	var out bytes.Buffer
-	if err := json.NewEncoder(&out).Encode(value); err != nil {
-		return text
-	}
-	return strings.TrimSpace(out.String())
+	out, _ := json.Marshal(rawjson.Decode([]byte(text))) // it was decoded from JSON
+	return string(out)
 }

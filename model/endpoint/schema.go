@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
@@ -31,12 +32,7 @@ func compatibleSchema(schema []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var decoded any
-	decoder := json.NewDecoder(bytes.NewReader(object))
-	decoder.UseNumber()
-	if err := decoder.Decode(&decoded); err != nil {
-		return nil, err
-	}
+	decoded := rawjson.Decode(object)
 	if !provider.UpgradeSchema(decoded) {
 		return object, nil
 	}

@@ -1,6 +1,7 @@
 package schemacheck
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -120,54 +121,38 @@ func (s *Schema) validateAlone(singles []any, nested bool) []error {
 // WithoutEmpty removes the members of an object, and of the objects in it, that are empty and invalid. It returns the
 // rest and their paths, such as "filter.owner", or nil unless the rest is valid. The empty values are null, "", [] and {}.
 func (s *Schema) WithoutEmpty(data []byte) (rest []byte, removed []string) {
-	var (
-		singles []any
-		paths   [][]string
-	)
-	if rawjson.CheckUnambiguous(data) != nil {
+	if data = bytes.TrimSpace(data); !rawjson.IsObject(data) || rawjson.CheckUnambiguous(data) != nil {
 		return nil, nil
 	}
-	filter(data, nil, func(path []string, value []byte) bool {
-		single := rawjson.Decode(value)
-		for _, name := range slices.Backward(path) {
-			single = map[string]any{name: single}
+	isCandidate := func(path []any, value []byte) bool {
+		return len(path) > 0 && isEmpty(value) && !slices.ContainsFunc(path, func(key any) bool { _, index := key.(int); return index })
+	}
+	var singles []any
+	rewrite(data, nil, func(path []any, value []byte) []byte {
+		if isCandidate(path, value) && len(singles) < maxChecked {
+			single := rawjson.Decode(value)
+			for _, name := range slices.Backward(path) {
+				single = map[string]any{fmt.Sprint(name): single}
+			}
+			singles = append(singles, single)
 		}
-		if len(paths) < maxChecked {
-			singles, paths = append(singles, single), append(paths, path)
-		}
-		return false
+		return value
 	})
-	if singles == nil {
-		return nil, nil
-	}
 	errs := s.validateAlone(singles, true)
-	rest = filter(data, nil, func(path []string, _ []byte) bool {
-		i := slices.IndexFunc(paths, func(known []string) bool { return slices.Equal(known, path) })
-		invalid := i >= 0 && errs != nil && errs[i] != nil
-		if invalid {
-			removed = append(removed, strings.Join(path, "."))
+	rest = rewrite(data, nil, func(path []any, value []byte) []byte {
+		if len(errs) == 0 || !isCandidate(path, value) {
+			return value
 		}
-		return invalid
+		if errs[0] != nil {
+			removed, value = append(removed, fmt.Sprintf("%s"+strings.Repeat(".%s", len(path)-1), path...)), nil
+		}
+		errs = errs[1:]
+		return value
 	})
 	if removed == nil || s.Validate(rest) != nil {
 		return nil, nil
 	}
 	return rest, removed
-}
-
-// filter returns a valid value without the empty members for which remove returns true.
-func filter(data []byte, path []string, remove func(path []string, value []byte) bool) []byte {
-	if rawjson.FirstByte(data) != '{' || len(path) > maxRepairDepth {
-		return data
-	}
-	out := []byte{'{'}
-	_ = rawjson.EachMember(data, func(name, value []byte) {
-		inner := append(slices.Clip(path), string(name))
-		if !isEmpty(value) || !remove(inner, value) {
-			out = rawjson.AppendMember(out, string(name), filter(value, inner, remove))
-		}
-	})
-	return append(out, '}')
 }
 
 func isEmpty(value []byte) bool {

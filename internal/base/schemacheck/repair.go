@@ -1,6 +1,7 @@
 package schemacheck
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -9,12 +10,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
-const (
-	// maxRepairDepth limits how deep Repair looks into a value, because each level scans it again.
-	maxRepairDepth = 16
-	// maxRepairSteps limits how many subschemas Repair visits.
-	maxRepairSteps = 1 << 15
-)
+// maxRepairDepth limits how deep [rewrite] looks into a value, because each level scans it again. It also limits a
+// chain of references.
+const maxRepairDepth = 16
 
 // Repair replaces each string that a schema rejects with the value that the string spells, if the schema declares that
 // value's type and nothing is lost. For {"save": "true", "zip": "01234"} and a boolean and an integer, it returns
@@ -23,11 +21,11 @@ func Repair(schema, data []byte) ([]byte, bool) {
 	if !rawjson.Valid(data) || !hasSpelledValue(data) || tooLarge(schema) || rawjson.CheckUnambiguous(data) != nil {
 		return data, false
 	}
-	r := repairer{steps: maxRepairSteps}
+	r := repairer{steps: maxSteps}
 	if json.Unmarshal(schema, &r.root) != nil {
 		return data, false
 	}
-	if repaired := r.value(r.forms(r.root, 0), data, 0); repaired != nil && r.steps > 0 && rawjson.Valid(repaired) {
+	if repaired := rewrite(bytes.TrimSpace(data), nil, r.repair); r.changed && r.steps > 0 && rawjson.Valid(repaired) {
 		return repaired, true
 	}
 	return data, false
@@ -75,54 +73,70 @@ func spelled(text string) (value []byte, types []string) {
 
 var typeByFirstByte = map[byte]string{'{': "object", '[': "array", 't': "boolean", 'f': "boolean", 'n': "null"}
 
-// form is one alternative of a schema: subschemas that all apply to a value. An empty form accepts everything.
-type form []map[string]any
-
 // repairer reads only the keywords that declare a type. It ignores the others, so it may take a string to be valid that
 // is not, but never the reverse.
 type repairer struct {
-	root  any
-	steps int
+	root    any
+	steps   int
+	changed bool
 }
 
-// forms expands the references and combinators of a schema into alternatives.
-func (r *repairer) forms(schema any, depth int) []form {
+// repair returns the replacement of the value at path.
+func (r *repairer) repair(path []any, data []byte) []byte {
+	text, _ := rawjson.String(data)
+	value, types := spelled(text)
+	if value == nil || len(path) > maxRepairDepth {
+		return data
+	}
+	if permitted, _ := r.permits(r.root, path, candidate{[]string{"string"}, text}, 0); permitted {
+		return data
+	}
+	if _, declared := r.permits(r.root, path, candidate{types: types}, 0); !declared {
+		return data
+	}
+	if r.changed = true; rawjson.CheckUnambiguous(value) != nil {
+		return value // as it was written, so that the caller's check rejects it
+	}
+	return rewrite(value, path, r.repair)
+}
+
+// candidate describes a value by its types. text is the value of a string, and otherwise nil.
+type candidate struct {
+	types []string
+	text  any
+}
+
+// permits reports whether schema may accept a value that has c at path, and whether it then declares a type of c.
+func (r *repairer) permits(schema any, path []any, c candidate, depth int) (permitted, declared bool) {
 	object, _ := schema.(map[string]any)
-	if r.steps--; schema == false {
-		return nil
-	} else if object == nil || depth > maxRepairDepth || r.steps <= 0 {
-		return []form{nil}
+	names, values := typesOf(object), valuesOf(object)
+	if r.steps -= 1 + len(names) + len(values); object == nil || depth > maxRepairDepth || r.steps <= 0 {
+		return schema != false, false
 	}
-	forms := []form{{object}}
-	if ref, ok := object["$ref"].(string); ok {
-		forms = r.both(forms, r.forms(r.find(ref), depth+1))
+	hasType := func(name string) bool { return names == nil || slices.Contains(names, any(name)) }
+	if len(path) == 0 {
+		permitted = slices.ContainsFunc(c.types, hasType) && (c.text == nil || values == nil || slices.Contains(values, c.text))
+		declared = names != nil
+	} else if kind, inner := childOf(object, path[0]); hasType(kind) {
+		permitted, declared = r.permits(inner, path[1:], c, 0)
 	}
+	// The value must match one schema of each group.
+	groups := [][]any{list(object["anyOf"]), list(object["oneOf"])}
 	for _, inner := range list(object["allOf"]) {
-		forms = r.both(forms, r.forms(inner, depth+1))
+		groups = append(groups, []any{inner})
 	}
-	for _, keyword := range []string{"anyOf", "oneOf"} {
-		var either []form
-		for _, inner := range list(object[keyword]) {
-			either = append(either, r.forms(inner, depth+1)...)
-		}
-		if either != nil {
-			forms = r.both(forms, either)
-		}
+	if ref, ok := object["$ref"].(string); ok {
+		groups, r.steps = append(groups, []any{r.find(ref)}), r.steps-len(ref)/bytesPerStep
 	}
-	return forms
-}
-
-// both returns the alternatives of a value that must match one of a and one of b.
-func (r *repairer) both(a, b []form) (forms []form) {
-	for _, x := range a {
-		for _, y := range b {
-			if r.steps -= 1 + len(x) + len(y); r.steps <= 0 {
-				return nil
-			}
-			forms = append(forms, slices.Concat(x, y))
+	for _, group := range groups {
+		matches := len(group) == 0
+		for _, inner := range group {
+			ok, declares := r.permits(inner, path, c, depth+1)
+			matches, declared = matches || ok, declared || declares
 		}
+		permitted = permitted && matches
 	}
-	return forms
+	return permitted, permitted && declared
 }
 
 // find resolves a reference within the document, or returns nil.
@@ -147,18 +161,6 @@ var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
 func list(value any) []any {
 	elements, _ := value.([]any)
 	return elements
-}
-
-// permits reports whether a value with one of the types may match f, and whether f names such a type.
-func (f form) permits(types ...string) (permitted, declared bool) {
-	for _, schema := range f {
-		names := typesOf(schema)
-		if names != nil && !slices.ContainsFunc(types, func(name string) bool { return slices.Contains(names, any(name)) }) {
-			return false, false
-		}
-		declared = declared || names != nil
-	}
-	return true, declared
 }
 
 // typesOf returns the names of the types that a schema allows, or nil for any.
@@ -190,90 +192,43 @@ func valuesOf(schema map[string]any) []any {
 	return list(schema["enum"])
 }
 
-func (f form) permitsString(text string) bool {
-	permitted, _ := f.permits("string")
-	return permitted && !slices.ContainsFunc(f, func(schema map[string]any) bool {
-		values := valuesOf(schema)
-		return values != nil && !slices.Contains(values, any(text))
-	})
-}
-
-// value returns a repaired value, or nil if it needs no repair.
-func (r *repairer) value(forms []form, data []byte, depth int) (repaired []byte) {
-	if r.steps -= len(forms); depth > maxRepairDepth || r.steps <= 0 {
-		return nil
-	}
-	if text, ok := rawjson.String(data); ok {
-		value, types := spelled(text)
-		if value == nil || slices.ContainsFunc(forms, func(f form) bool { return f.permitsString(text) }) ||
-			!slices.ContainsFunc(forms, func(f form) bool { _, declared := f.permits(types...); return declared }) {
-			return nil
+// childOf returns the type of a value that has a member or element, and the schema of that. key is a name or an index.
+func childOf(schema map[string]any, key any) (kind string, child any) {
+	if name, ok := key.(string); ok {
+		properties, _ := schema["properties"].(map[string]any)
+		if property, ok := properties[name]; ok || schema["patternProperties"] != nil {
+			return "object", property
 		}
-		data, repaired = value, value
+		return "object", schema["additionalProperties"]
 	}
-	changed, out := false, []byte{rawjson.FirstByte(data)}
-	inner := func(kind string, value []byte, schemaOf func(map[string]any) any) []byte {
-		if value[0] != '"' && value[0] != '{' && value[0] != '[' || !hasSpelledValue(value) {
-			return value
-		}
-		if fixed := r.value(r.inner(forms, kind, schemaOf), value, depth+1); fixed != nil {
-			changed, value = true, fixed
-		}
-		return value
-	}
-	switch out[0] {
-	case '{':
-		_ = rawjson.EachMember(data, func(name, value []byte) { // data is valid
-			out = rawjson.AppendMember(out, string(name), inner("object", value, func(schema map[string]any) any { return propertyOf(schema, string(name)) }))
-		})
-		out = append(out, '}')
-	case '[':
-		i := 0
-		_ = rawjson.EachElement(data, func(value []byte) {
-			if i > 0 {
-				out = append(out, ',')
-			}
-			out = append(out, inner("array", value, func(schema map[string]any) any { return itemOf(schema, i) })...)
-			i++
-		})
-		out = append(out, ']')
-	}
-	// A parsed string that is ambiguous stays as it was written, so that the caller's check rejects it.
-	if changed && (repaired == nil || rawjson.CheckUnambiguous(repaired) == nil) {
-		return out
-	}
-	return repaired
-}
-
-// inner returns the alternatives of a member or element of a value whose type is kind.
-func (r *repairer) inner(forms []form, kind string, schemaOf func(map[string]any) any) (inner []form) {
-	for _, f := range forms {
-		if permitted, _ := f.permits(kind); permitted {
-			all := []form{nil}
-			for _, schema := range f {
-				all = r.both(all, r.forms(schemaOf(schema), 0))
-			}
-			inner = append(inner, all...)
-		}
-	}
-	return inner
-}
-
-func propertyOf(schema map[string]any, name string) any {
-	properties, _ := schema["properties"].(map[string]any)
-	if property, ok := properties[name]; ok || schema["patternProperties"] != nil {
-		return property
-	}
-	return schema["additionalProperties"]
-}
-
-func itemOf(schema map[string]any, i int) any {
 	tuple, rest := list(schema["prefixItems"]), schema["items"]
 	if older := list(rest); older != nil { // before 2020-12
 		tuple, rest = older, schema["additionalItems"]
 	}
-	if i < len(tuple) {
-		return tuple[i]
+	if i, _ := key.(int); i < len(tuple) {
+		return "array", tuple[i]
 	}
-	return rest
+	return "array", rest
+}
+
+// rewrite replaces each scalar and each empty value in valid JSON with the result of change. A result of nil removes an
+// object's member. A path holds names and indexes.
+func rewrite(data []byte, path []any, change func(path []any, value []byte) []byte) []byte {
+	if data[0] != '{' && data[0] != '[' || isEmpty(data) || len(path) > maxRepairDepth {
+		return change(path, data)
+	}
+	out, i := []byte{data[0]}, 0
+	if data[0] == '{' {
+		_ = rawjson.EachMember(data, func(name, value []byte) { // data is valid
+			if value = rewrite(value, append(slices.Clip(path), string(name)), change); value != nil {
+				out = rawjson.AppendMember(out, string(name), value)
+			}
+		})
+		return append(out, '}')
+	}
+	_ = rawjson.EachElement(data, func(value []byte) {
+		out = append(append(out, rewrite(value, append(slices.Clip(path), i), change)...), ',')
+		i++
+	})
+	return append(out[:len(out)-1], ']')
 }

@@ -32,6 +32,9 @@ func TestRepair(t *testing.T) {
 		{`{"type":"object"}`, `"{\"a\":1} and more"`, ""},
 		{`{"type":"object"}`, `"{\"a\":\"\ud800\"}"`, ""},
 		{`{"$ref":"#/$defs/patch"}`, `"{\"n\":\"1\",\"n\":2}"`, `{"n":"1","n":2}`},
+		{`{"allOf":[{"type":["integer","string"]},{"type":"integer"}]}`, `"1"`, `1`},
+		{`{"anyOf":[{"items":{"type":"integer"}},{"type":"array"}]}`, `["1"]`, ""},
+		{`{"anyOf":[{"type":"array","items":{"type":"integer"}},{"type":"object"}]}`, `[[],"1"]`, `[[],1]`},
 		{`{"$ref":"#/$defs/loop"}`, `"1"`, ""},
 	} {
 		schema := `{"properties":{"v":` + c.schema + `},"$defs":{"patch":{"type":"object","properties":{"n":{"type":"integer"},"title":{"type":"string"}}},
@@ -67,9 +70,11 @@ func TestWithoutEmpty(t *testing.T) {
 	schema, _ := Compile([]byte(searchSchema))
 	for data, want := range map[string]string{
 		`{"q":"a","page":1,"status":"","note":"","tags":[ ],"filter":{"kind":"","owner":null}}`: `{"q":"a","page":1,"note":"","filter":{"kind":""}} status tags filter.owner`,
-		`{"q":"a","page":1,"filter":{}}`:                 `{"q":"a","page":1} filter`,
-		`{"q":"","page":1}`:                              "",
-		`{"q":"a","page":"x","status":""}`:               "",
+		`{"q":"a","page":1,"filter":{}}`:             `{"q":"a","page":1} filter`,
+		`{"q":"a","page":1,"tags":[""],"status":""}`: `{"q":"a","page":1,"tags":[""]} status`,
+		`{ }`:                              "",
+		`{"q":"","page":1}`:                "",
+		`{"q":"a","page":"x","status":""}`: "",
 		`{"q":"a","page":1,"status":"open","status":""}`: "",
 	} {
 		rest, removed := schema.WithoutEmpty([]byte(data))

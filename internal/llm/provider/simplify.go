@@ -1,9 +1,10 @@
 package provider
 
 import (
-	"bytes"
 	"encoding/json"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // SimplifySchema returns a tool's schema without the valid forms that servers fail to convert into a grammar
@@ -11,12 +12,7 @@ import (
 // The result may accept more values, but calls are validated against the original. A schema without those
 // forms is returned unchanged.
 func SimplifySchema(schema json.RawMessage) json.RawMessage {
-	var root map[string]any
-	decoder := json.NewDecoder(bytes.NewReader(schema))
-	decoder.UseNumber()
-	if decoder.Decode(&root) != nil {
-		return schema
-	}
+	root, _ := rawjson.Decode(schema).(map[string]any)
 	var s simplifier
 	if s.visit(root); !s.changed {
 		return schema

@@ -185,9 +185,9 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 	if !ok || rejection.Class != provider.Invalid || !call.Reset() {
 		return nil, cause
 	}
-	if trial := rejected.trial; trial != nil {
-		rejected, rejection = trial.before, trial.rejection
-		rejected.plan.tried |= trial.quirk
+	if rejected.rejection = rejection; rejected.usualForm != nil {
+		rejected = rejected.usualForm
+		rejection, rejected.plan.triedFileForm = rejected.rejection, true
 	}
 	for _, remedy := range s.retryPlans(rejected, rejection) {
 		next, err := s.encode(ctx, remedy)
@@ -196,8 +196,8 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 		}
 		if err == nil && !sameRequest(next, rejected) {
 			s.warn("model endpoint rejected a request; retrying with a change", zap.String("change", remedy.change))
-			if added := remedy.quirks &^ rejected.plan.quirks; added.Has(FilesAsImages) {
-				next.trial = &trial{added, rejected, rejection}
+			if (remedy.quirks &^ rejected.plan.quirks).Has(FilesAsImages) {
+				next.usualForm = rejected
 			}
 			return next, nil
 		}

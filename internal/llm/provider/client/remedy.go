@@ -158,7 +158,7 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 	}
 	// Each remedy that loses a file follows the one that only changes its form.
 	var otherForm []plan
-	if rejected.api.OtherFileForm && !base.tried.Has(FilesAsImages) && !base.quirks.Has(noImages) &&
+	if rejected.api.OtherFileForm && !base.triedFileForm && !base.quirks.Has(noImages) &&
 		(rejection.Matches(fileWording) || !rejection.Matches(imageWording)) {
 		otherForm = []plan{base.apply(sendFilesAsImages)}
 	}

@@ -43,19 +43,11 @@ type plan struct {
 	change string
 	// shared holds the quirks to remember for all tenants.
 	shared Quirk
-	// tried holds the quirks whose [trial] has failed.
-	tried Quirk
+	// triedFileForm reports that [FilesAsImages] was rejected too.
+	triedFileForm bool
 	// excluded maps rejected tools and state to the reason.
 	excluded map[key]string
 	media    mediaPlan
-}
-
-// trial is a change that is undone if it is rejected too. For example, a damaged PDF is rejected in both forms, and
-// the endpoint's other PDFs must keep the usual one.
-type trial struct {
-	quirk     Quirk
-	before    *encoded
-	rejection *provider.Rejection
 }
 
 // encoded is the result of applying a plan.
@@ -72,8 +64,11 @@ type encoded struct {
 	media []mediaPart
 	// warnings describes the media that the body lacks.
 	warnings content.Warnings
-	// trial is nil unless the plan's latest change is one.
-	trial *trial
+	// rejection is the endpoint's response, if it has rejected the request.
+	rejection *provider.Rejection
+	// usualForm is the previous request, if the latest change is [FilesAsImages]. That change is undone if it is rejected,
+	// because a damaged PDF is rejected in both forms, and the endpoint's other PDFs must keep the usual one.
+	usualForm *encoded
 
 	// body is nil once [encoded.open] has released it. An HTTP transport may call open from any goroutine.
 	mu       sync.Mutex
