@@ -7,6 +7,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -22,6 +23,8 @@ type translator struct {
 	// attempt is the text of the current model request, and shown the text that the client has for this turn.
 	// After a retry, nothing is sent while attempt merely repeats shown.
 	attempt, shown strings.Builder
+	// diverged means that attempt differs from text that the client cannot retract.
+	diverged bool
 	// calls holds the announced calls of this turn, clientCalls those that waited for the client, and waits the
 	// waits that the client has. The keys are the journal's call IDs.
 	calls, waits map[string]ID
@@ -54,7 +57,11 @@ func (t *translator) apply(event psych.Event) {
 	case psych.EventTextDelta:
 		if !t.hasText() && t.encoder.Live() {
 			t.attempt.WriteString(event.Text)
-			t.show(t.attempt.String(), false)
+			// One differing delta may be the whole answer after reasoning, which its record will show.
+			wasDiverged := t.diverged
+			if t.diverged = !t.show(t.attempt.String(), false); t.diverged && wasDiverged {
+				t.abandonText()
+			}
 		}
 	default:
 		t.applyRecord(event.Record)
@@ -88,7 +95,7 @@ func (t *translator) applyRecord(record journal.Record) {
 }
 
 func (t *translator) startTurn(turn int) {
-	t.turn = turn
+	t.turn, t.diverged = turn, false
 	t.attempt.Reset()
 	t.shown.Reset()
 	clear(t.calls)
@@ -100,17 +107,16 @@ func (t *translator) startTurn(turn int) {
 }
 
 // show makes the client's text equal to text. Unless text is final, the client may keep a longer text that starts
-// with it.
-func (t *translator) show(text string, final bool) {
+// with it. show reports false if that needs a retraction, and the protocol has none.
+func (t *translator) show(text string, final bool) bool {
 	shown := t.shown.String()
 	if !final && strings.HasPrefix(shown, text) {
-		return
+		return true
 	}
 	delta, extends := strings.CutPrefix(text, shown)
 	if !extends {
 		if !t.encoder.Retract(t.response()) {
-			t.abandon(failure.KindModelError, "the model's response broke off and its retry differs, so discard the text of run "+t.run+" and repeat the request")
-			return
+			return false
 		}
 		t.shown.Reset()
 	}
@@ -118,6 +124,11 @@ func (t *translator) show(text string, final bool) {
 		t.shown.WriteString(delta)
 		t.encoder.Text(t.response(), delta)
 	}
+	return true
+}
+
+func (t *translator) abandonText() {
+	t.abandon(failure.KindModelError, "the model's response broke off and its retry differs, so discard the text of run "+t.run+" and repeat the request")
 }
 
 func (t *translator) addResponse(entry journal.ModelCallFinished) {
@@ -127,7 +138,10 @@ func (t *translator) addResponse(entry journal.ModelCallFinished) {
 			t.end.Answers = Join(t.end.Answers, entry.Text)
 		}
 		t.end.Usage = t.end.Usage.Add(entry.Usage)
-		if t.show(cmp.Or(entry.Text, entry.Refusal), true); t.ended {
+		// Reasoning without an opening tag is recognized only after it was streamed. A client that has to keep it gets
+		// the rest too, as in "Let me see.\n</think>\n\nYes."
+		if !t.show(cmp.Or(entry.Text, entry.Refusal), true) && !t.show(modelcall.RawText(entry), true) {
+			t.abandonText()
 			return
 		}
 	}

@@ -26,6 +26,8 @@ type attempt struct {
 	// received since the last reset.
 	filter answerFilter
 	shown  int
+	// opened reports that the response is expected to start inside its reasoning; see [opensReasoning].
+	opened bool
 	// unshown reports that the response's text was withheld or retracted.
 	unshown bool
 	// simplified reports that the step has used its simpler requests. compacted holds the compaction that they keep, if any.
@@ -49,7 +51,10 @@ func (a *attempt) try(ctx context.Context) (journal.Entry, error) {
 	}
 	if overflow, ok := errors.AsType[*model.ContextOverflow](err); ok {
 		if entry, failed := a.compact(ctx, overflow, err); entry != nil || failed != nil {
-			return entry, afterOverflow(failed, err)
+			if _, again := errors.AsType[*model.ContextOverflow](failed); !again {
+				failed = withEarlier(failed, err, "while the history was compacted")
+			}
+			return entry, failed
 		}
 		return nil, tooLarge(err)
 	}
@@ -74,12 +79,13 @@ func (a *attempt) respond(ctx context.Context) error {
 	return err
 }
 
-// afterOverflow adds the overflow error to the error of the compaction that it caused. failed may be nil.
-func afterOverflow(failed, overflow error) error {
-	if _, again := errors.AsType[*model.ContextOverflow](failed); again || failed == nil || failure.KindOf(failed) != failure.KindModelError {
-		return failed
+// withEarlier adds an earlier error to that of the attempt to recover from it. Only err determines what the Run does next.
+// Either may be nil.
+func withEarlier(err, earlier error, when string) error {
+	if err == nil || earlier == nil || failure.KindOf(err) != failure.KindModelError {
+		return err
 	}
-	return failure.New(failure.KindModelError, fmt.Sprintf("%v; while the history was compacted, %v", overflow, failed), failed)
+	return failure.New(failure.KindModelError, fmt.Sprintf("%v; %s, %v", earlier, when, err), err)
 }
 
 // record returns the entry of the response, and delivers its text if that was withheld.
@@ -110,13 +116,15 @@ func isEmpty(response *model.Response) bool {
 // OnReset.
 func (a *attempt) stream(ctx context.Context) (err error) {
 	a.request.OnReset = a.resetText
+	a.opened = opensReasoning(a.step.History.Messages, a.request.Model)
+	a.filter.open = a.opened
 	a.response, err = a.Port.Generate(ctx, a.request, a.deliver)
 	if a.request.OnReset = nil; err != nil && ctx.Err() == nil {
 		a.resetText()
 	}
 	a.discard(a.request.Endpoint, a.request.Model, a.response.ExtraUsage)
 	if err == nil {
-		separateReasoning(&a.response, a.request.Model)
+		separateReasoning(&a.response, a.request.Model, a.opened)
 		// The role of some text is known only after it was streamed, as in "Let me see.\n</think>\nYes."
 		if a.shown > len(a.response.Text) || a.filter.withholds() {
 			a.resetText()
@@ -136,7 +144,7 @@ func (a *attempt) show(text string) {
 }
 
 func (a *attempt) resetText() {
-	if a.filter, a.unshown = (answerFilter{}), false; a.shown > 0 {
+	if a.filter, a.unshown = (answerFilter{open: a.opened}), false; a.shown > 0 {
 		a.shown = 0
 		a.OnReset()
 	}

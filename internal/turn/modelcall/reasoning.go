@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -105,9 +106,43 @@ func withoutReasoning(text string) string {
 	return text
 }
 
-// separateReasoning moves the reasoning at the start of a response's text into a state part.
-func separateReasoning(response *model.Response, modelID string) {
+// opensReasoning reports whether a model's latest response had reasoning without an opening tag. Its chat template then
+// puts that tag into the prompt, so the next response is withheld until the closing tag.
+func opensReasoning(messages []model.Message, modelID string) bool {
+	for i := len(messages) - 1; i >= 0; i-- {
+		if messages[i].Role == model.RoleAssistant {
+			reasoning, origin := reasoningIn(messages[i].Parts)
+			return origin == inlineReasoning+":"+modelID && !reasoningStart.MatchString(strings.TrimSpace(reasoning))
+		}
+	}
+	return false
+}
+
+// reasoningIn returns the inline reasoning among the parts of a response, with its markers.
+func reasoningIn(parts []model.Part) (reasoning, origin string) {
+	for _, part := range parts {
+		if part.Name == inlineReasoning && json.Unmarshal(part.State, &reasoning) == nil {
+			return reasoning, part.Origin
+		}
+	}
+	return "", ""
+}
+
+// RawText returns the text of a response as the model wrote it, which includes any inline reasoning.
+func RawText(response journal.ModelCallFinished) string {
+	reasoning, _ := reasoningIn(response.Parts)
+	return reasoning + response.Text
+}
+
+// separateReasoning moves the reasoning at the start of a response's text into a state part. If opened is set, any
+// closing marker ends it.
+func separateReasoning(response *model.Response, modelID string, opened bool) {
 	answer := withoutReasoning(response.Text)
+	if f := (answerFilter{open: true}); opened {
+		if f.add(response.Text); !f.open {
+			answer = string(f.rest())
+		}
+	}
 	rest := response.Text[:len(response.Text)-len(answer)]
 	if rest == "" {
 		return

@@ -78,3 +78,20 @@ func TestDo_SeparatesReasoningFromAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestDo_WithholdsReasoningOfModelThatOmitsOpeningTag(t *testing.T) {
+	step := newConversation(0, false).step
+	for i, text := range []string{"Secret.\n</think>\n\nYes.", "Secret.</think>Yes.", "Secret.\n</think>\nYes.", "Yes."} {
+		var ever string
+		entries, err := Caller{Port: chunkedModel{text, 3}, Now: time.Now, OnText: func(delta string) { ever += delta }, OnReset: func() {}}.Do(t.Context(), step)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := entries[0].(journal.ModelCallFinished)
+		if got.Text != "Yes." || RawText(got) != text || i > 0 && ever != "Yes." {
+			t.Errorf("%q: recorded %+v, streamed %q", text, got, ever)
+		}
+		step.History.Messages = append(step.History.Messages,
+			model.Message{Role: model.RoleAssistant, Text: got.Text, Parts: got.Parts}, model.Message{Role: model.RoleUser, Text: "again"})
+	}
+}

@@ -111,7 +111,7 @@ func (a *attempt) simplify(ctx context.Context, started time.Time, cause error) 
 		names, warnings = append(names, r.name), append(warnings, provider.SimplerPrefix+r.name+", because "+reason)
 		answered, err := s.send(ctx)
 		if err != nil {
-			return nil, s.explain(err, names)
+			return nil, withEarlier(err, cause, "after a simpler request ("+r.name+")")
 		}
 		if answered {
 			s.keepHistory(before)
@@ -151,14 +151,6 @@ func (s *simplification) send(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	return true, nil
-}
-
-// explain adds the original error to the error that ended the sequence. Only err determines how the Run recovers.
-func (s *simplification) explain(err error, names []string) error {
-	if s.cause == nil || failure.KindOf(err) != failure.KindModelError {
-		return err
-	}
-	return failure.New(failure.KindModelError, fmt.Sprintf("%v; after a simpler request (%s), %v", s.cause, names[len(names)-1], err), err)
 }
 
 // keepHistory makes a shorter history permanent if it has overcome a rejection. Status 500 and an empty response can be
