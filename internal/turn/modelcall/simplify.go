@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
@@ -29,6 +30,8 @@ const (
 	lowOutputLimit, minOutputLimit = 4096, 512
 	// smallWindowBytes is a history that fits the default context window of local servers, 4,096 tokens.
 	smallWindowBytes = 8 << 10
+	// probeBytes and probeTokens limit the input and the output of a request that only tests the endpoint.
+	probeBytes, probeTokens = 256, 16
 
 	// simplerFailed is part of the error after the last simpler request. [Meter] finds it in the record of the wait
 	// that follows, so that an outage does not repeat the sequence with every retry.
@@ -119,6 +122,10 @@ func (a *attempt) simplify(ctx context.Context, started time.Time, cause error) 
 			return a.record(started), nil
 		}
 	}
+	if s.symptom == serverError && s.failsOnlyWithInput(ctx) {
+		return nil, failure.New(failure.KindModelError, fmt.Sprintf("the model responds to a short message, but not to this one, "+
+			"which probably exceeds its context window; shorten the input or use a larger model: %v", cause), nil)
+	}
 	a.request, a.step.History.Compaction = s.full, before
 	switch {
 	case cause == nil:
@@ -128,6 +135,25 @@ func (a *attempt) simplify(ctx context.Context, started time.Time, cause error) 
 		return nil, cause
 	}
 	return nil, failure.New(failure.KindModelError, fmt.Sprintf("%v; %s (%s)", cause, simplerFailed, strings.Join(names, "; ")), cause)
+}
+
+// failsOnlyWithInput tells a long message from an outage, which have the same status 500. No simpler request cuts the
+// user's text, so it probes with the start of that, and then repeats the last request in case an outage has just ended.
+func (s *simplification) failsOnlyWithInput(ctx context.Context) bool {
+	last := s.simpler()
+	last.OnReset = func() {}
+	if n := len(last.Messages); n == 0 || last.Messages[n-1].Role != model.RoleUser || len(s.step.History.Task().Text) <= smallWindowBytes {
+		return false
+	}
+	send := func(request model.Request) error {
+		request.MaxOutputTokens = probeTokens
+		response, err := s.Port.Generate(ctx, request, func(string) {})
+		s.discard(request.Endpoint, request.Model, response.Usage.Add(response.ExtraUsage))
+		return err
+	}
+	probe := last
+	probe.Messages = []model.Message{{Role: model.RoleUser, Text: truncate.Bytes(s.step.History.Task().Text, probeBytes)}}
+	return send(probe) == nil && symptomOf(send(last)) == serverError
 }
 
 // changes returns a comparable description of the current request.

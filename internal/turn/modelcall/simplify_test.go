@@ -117,6 +117,23 @@ func TestSimplify_OncePerTurn(t *testing.T) {
 	}
 }
 
+func TestSimplify_TellsLongMessageFromOutage(t *testing.T) {
+	for name, wantOutage := range map[string]bool{"too long": false, "down": true, "back for the probe": true} {
+		step, probed := Step{Spec: &spec.Spec{}, Attempts: 1}, false
+		step.History.Messages = []model.Message{{Role: model.RoleUser, Text: strings.Repeat("x", 50_000)}}
+		_, _, err := do(&step, func(request model.Request) (model.Response, error) {
+			short := history.Size(request.Messages...) < 1000
+			if probed = probed || short; name == "too long" && short || name == "back for the probe" && probed {
+				return model.Response{Text: "ok"}, nil
+			}
+			return model.Response{}, statusError(500, "nope")
+		})
+		if _, outage := errors.AsType[*Outage](err); err == nil || outage != wantOutage {
+			t.Errorf("%s: outage %t, error %v", name, outage, err)
+		}
+	}
+}
+
 func TestSimplify_PrefersFallback(t *testing.T) {
 	step := longStep()
 	step.Spec.Model.Fallback = &[]spec.Fallback{{Model: "other"}}

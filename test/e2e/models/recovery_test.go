@@ -97,9 +97,6 @@ func TestConversation_SurvivesOversizedMessage(t *testing.T) {
 				c := newWindowedChat(t, d, "{name: a, instructions: Be kind., model: {model: m}}", past, sayHi)
 				c.say("I am Ada.")
 				if kind == "text" {
-					if server == "Ollama" {
-						continue // the Run waits until its deadline, which the simulation covers
-					}
 					c.say(big)
 				} else if result, _ := c.say("Read this.", psych.Attach(part)); result.Text != "Hi." || len(result.Warnings) == 0 {
 					t.Errorf("%s, %s: the message with the file got %+v", server, kind, result)
