@@ -57,7 +57,7 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 	return journal.Resumed{
 		Reason: decision.Reason, CallID: call.CallID, Approved: decision.Approved,
 		By: decision.By, Why: decision.Why, Answer: decision.Answer, Arguments: decision.Arguments, Context: decision.Context,
-		Relayed: decision.Relayed && len(decision.Answer) > 0,
+		Typed: !decision.Relayed && len(decision.Answer) > 0 && call.Wait.Server == "" && !call.Wait.ForClient(),
 	}, nil
 }
 

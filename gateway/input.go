@@ -77,7 +77,7 @@ func (c *toolCall) decide(ctx context.Context, p *prompt, responses []byte) erro
 		d := agentrun.Decision{Action: waitkind.Deny, CallID: wait.CallID, Seen: p.seen}
 		switch {
 		case wait.Input != nil:
-			d.Action, d.Answer = waitkind.Answer, p.answer(wait.CallID, responses)
+			d.Action, d.Answer, d.Relayed = waitkind.Answer, p.answer(wait.CallID, responses), true
 		case actionOf(responses, wait.CallID) == "accept" && service.May(waitkind.Approve, c.caller.Scope):
 			// The form has no fields, so content such as {"amount":5} cannot apply.
 			if err := agentrun.DecodeFields(formContent(rawjson.Member(rawjson.Member(responses, wait.CallID), "content")), nil); err != nil {

@@ -2521,7 +2521,7 @@ components:
         why: {type: string}
         answer: {description: The responses to a request for input}
         arguments: {description: "The approver's edit, if any"}
-        relayed: {type: boolean, description: "The answer came over A2A or MCP, so it is not a trusted source of values"}
+        typed: {type: boolean, description: "The user typed this answer to ask_user, so it is a trusted source of values"}
         context:
           type: object
           description: The instructions and tools that a chat client sent with a result. They apply from the next turn.

@@ -298,8 +298,9 @@ type Resumed struct {
 	Arguments json.RawMessage `json:"arguments,omitempty"`
 	// Context replaces the Run's [ClientContext] from the next turn; absent if that does not change.
 	Context *ClientContext `json:"context,omitempty"`
-	// Relayed reports that Answer came over A2A or MCP, and so is not a trusted source of values.
-	Relayed bool `json:"relayed,omitempty"`
+	// Typed reports that Answer is the user's own answer to ask_user, and so a trusted source of values. It is absent if
+	// the answer came over A2A or MCP, or if an older release recorded it.
+	Typed bool `json:"typed,omitempty"`
 }
 
 // CancelRequested records a request to abort the Run.

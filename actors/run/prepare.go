@@ -2,7 +2,6 @@ package run
 
 import (
 	"context"
-	"slices"
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/approval"
@@ -67,12 +66,7 @@ func (p preparation) decide(ctx context.Context, schema *schemacheck.Schema) (ch
 	}
 	decide := func(call gate.Call) gate.Decision {
 		if p.deps.Policy != nil {
-			call.Policy = func() approval.Verdict {
-				return approval.Judge(ctx, p.deps.Policy, approval.Call{
-					Scope: call.Scope, RunID: p.runID, CallID: p.purpose.callID, Name: p.tool.Public, Server: p.tool.Server,
-					Tool: serverName(p.tool), Class: p.tool.Class, Kind: p.tool.Kind, Arguments: slices.Clone(call.Arguments), Trusted: sources.Ask,
-				})
-			}
+			call.Policy = func() approval.Verdict { return call.Judge(ctx, p.deps.Policy, p.runID, p.purpose.callID) }
 		}
 		return rules.Decide(call)
 	}

@@ -19,7 +19,7 @@ func (p preparation) sources(ctx context.Context, rules gate.Rules) (gate.Source
 	}
 	reader := trust.Reader{Store: p.store.shared, Rules: rules, Cache: p.deps.Memory}
 	if trust.Needed(rules, p.deps.Policy != nil) && p.started.Client != "" && p.deps.Notes != nil {
-		reader.Sessions = trust.Notes{Store: p.deps.Notes}
+		reader.Sessions = p.deps.Notes
 		switch err := reader.Join(ctx, p.position); {
 		case errors.Is(err, errors.ErrUnsupported): // the store cannot list a session, so no call has another's results
 			reader.Sessions = nil

@@ -2928,8 +2928,8 @@ export interface components {
             answer?: unknown;
             /** @description The approver's edit, if any */
             arguments?: unknown;
-            /** @description The answer came over A2A or MCP, so it is not a trusted source of values */
-            relayed?: boolean;
+            /** @description The user typed this answer to ask_user, so it is a trusted source of values */
+            typed?: boolean;
             /** @description The instructions and tools that a chat client sent with a result. They apply from the next turn. */
             context?: {
                 instructions?: string;

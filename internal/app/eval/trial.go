@@ -240,7 +240,7 @@ func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID str
 		return record(agentrun.Decision{Action: waitkind.Return, Result: result.Text})
 	}
 	if recorded {
-		err := record(agentrun.Decision{Action: waitkind.Answer, Answer: TextAnswer(answer.Result)})
+		err := record(agentrun.Decision{Action: waitkind.Answer, Answer: TextAnswer(answer.Result), Relayed: answer.Untrusted})
 		if failure.KindOf(err) != failure.KindInvalidArguments {
 			return err
 		}

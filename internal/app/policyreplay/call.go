@@ -201,14 +201,7 @@ func (r *replay) policyFor(ctx context.Context, c *call, input gate.Call) func()
 		return func() approval.Verdict {
 			ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 			defer cancel()
-			call := approval.Call{
-				Scope: input.Scope, RunID: r.state.RunID, CallID: c.id, Name: c.tool.Name, Server: c.tool.Server,
-				Class: input.Tool.Class, Kind: input.Tool.Kind, Arguments: slices.Clone(input.Arguments), Trusted: input.Sources.Ask,
-			}
-			if call.Server != "" {
-				call.Tool = c.tool.Tool
-			}
-			return approval.Judge(ctx, r.Policy, call)
+			return input.Judge(ctx, r.Policy, r.state.RunID, c.id)
 		}
 	case c.old.Rule == gate.ByPolicy:
 		return func() approval.Verdict { return approval.Verdict{Action: policyActions[c.old.Verdict]} }
@@ -222,7 +215,7 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 	started := r.state.Started
 	input := gate.Call{
 		Scope: started.Scope, Metadata: started.Metadata, Arguments: c.arguments, Labels: c.labels, Skills: c.skills,
-		Tool: r.gateTool(c.tool, class), Indirect: c.indirect, Sources: r.sources(ctx, c),
+		Tool: r.gateTool(c.tool, class), Indirect: c.indirect, Sources: r.sources(r.rules).Sources(ctx, c.position),
 	}
 	input.Policy = r.policyFor(ctx, c, input)
 	decision, edited := r.rules.Decide(input), false

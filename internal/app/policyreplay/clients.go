@@ -80,7 +80,7 @@ func mayBringLabel(rules gate.Rules, name string) bool {
 	return name == "" || toolkind.Reserved(name) || alteredName.MatchString(name) || len(rules.LabelsOf(gate.NewTool(name, "", "", ""))) > 0
 }
 
-// clientNotes is the [journal.NoteStore] of [gate.ClientLabels] during a test. It keeps when each note was
+// clientNotes is the [journal.NoteStore] of gateway clients during a test. It keeps when each note was
 // written, because Runs overlap and a call must not see a label from its future.
 type clientNotes struct {
 	// now is the time of the record that is being replayed.
@@ -98,7 +98,7 @@ func noteKey(scope messages.Scope, name string) [16]byte {
 	return [16]byte(sum[:])
 }
 
-var errTooManyClients = errors.New("too many gateway sessions have labels; test one tenant at a time, or a shorter period")
+var errTooManyClients = errors.New("gateway sessions have too many labels or calls; test one tenant at a time, or a shorter period")
 
 // PutNote implements [journal.NoteStore].
 func (n *clientNotes) PutNote(_ context.Context, scope messages.Scope, name string, value []byte, _ time.Duration) error {

@@ -44,7 +44,8 @@ type tester struct {
 	// finalLabels caches the labels at the end of recently read Runs, for their follow-ups and retries.
 	finalLabels map[string]inherited
 	clients     clientNotes
-	sessions    sessions
+	// sessions lists the calls of gateway sessions. It is built from the Runs, because the recorded rules may not have kept lists.
+	sessions clientNotes
 	// indexes caches the sources of trusted(x).
 	indexes *memory.Budget
 	// kinds caches the kinds of tool of recently read Versions.
@@ -72,7 +73,7 @@ func Run(ctx context.Context, options Options) (Report, error) {
 	t := &tester{
 		Options: options, report: newReport(options.Since), finalLabels: map[string]inherited{}, kinds: map[string]toolkind.Set{},
 		hasLabels: len(options.Gate(options.Tenant).LabelNames()) > 0,
-		sessions:  sessions{calls: map[sessionKey][]string{}}, indexes: memory.New(sourceCacheBytes),
+		indexes:   memory.New(sourceCacheBytes),
 	}
 	defer t.indexes.DropCached(memory.Scope{})
 	if t.hasLabels {

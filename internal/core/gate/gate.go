@@ -4,6 +4,7 @@ package gate
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -53,6 +54,18 @@ type Call struct {
 	// Policy returns the verdict of the application's [approval.Policy]; it is nil without one. It is called at
 	// most once, and only for valid arguments.
 	Policy func() approval.Verdict
+}
+
+// Judge returns the verdict of a Go policy on the call, which has the given IDs.
+func (c Call) Judge(ctx context.Context, policy approval.Policy, runID, callID string) approval.Verdict {
+	call := approval.Call{
+		Scope: c.Scope, RunID: runID, CallID: callID, Name: c.Tool.Public, Server: c.Tool.Server,
+		Class: c.Tool.Class, Kind: c.Tool.Kind, Arguments: slices.Clone(c.Arguments), Trusted: c.Sources.Ask,
+	}
+	if call.Server != "" {
+		call.Tool = c.Tool.Full[len(call.Server+"__"):]
+	}
+	return approval.Judge(ctx, policy, call)
 }
 
 var callTool = func() Tool {

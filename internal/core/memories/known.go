@@ -40,7 +40,8 @@ func (w Writer) Do(ctx context.Context, tree filetree.Tree, request filetree.Req
 		if err != nil {
 			return filetree.Result{}, err
 		}
-		if seen := w.chunksOf(request.Path); !covers(seen, string(current.Data)) && string(current.Data) != request.Content {
+		const byteOrderMark = "\ufeff" // read_file omits it
+		if seen := w.chunksOf(request.Path); !covers(append(seen, byteOrderMark), string(current.Data)) && string(current.Data) != request.Content {
 			why := "has changed since you saw it, or you have seen only a part of it"
 			if len(seen) == 0 {
 				why = "has text that you have not seen"

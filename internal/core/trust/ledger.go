@@ -164,6 +164,8 @@ type View struct {
 	// n is the number of the ledger's entries that precede the call.
 	n            int
 	instructions string
+	// oldest is the ID of the first Run of the conversation that the store has.
+	oldest string
 }
 
 // Find looks up a value; see [gate.Sources].

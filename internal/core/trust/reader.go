@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/model"
 )
 
 // Reader finds the sources of calls in a journal. Its reads are charged to the context's memory account.
@@ -24,8 +24,8 @@ type Reader struct {
 	Rules gate.Rules
 	// Cache holds the indexes of recent conversations. It may be nil.
 	Cache *memory.Budget
-	// Sessions lists the calls of gateway clients. If it is nil, each such call is alone in its session.
-	Sessions Sessions
+	// Sessions holds the lists of the calls of gateway clients. If it is nil, each such call is alone in its session.
+	Sessions journal.NoteStore
 }
 
 // Position is the place of a call in its Run.
@@ -79,12 +79,31 @@ type slot struct {
 	lock    chan struct{}
 	line    *line
 	session *session
+	// oldest is the ID of the index's first Run, and audited is that of the last audit record that was checked for deletions.
+	oldest  string
+	audited int64
 }
 
-// with calls use with the locked slot of a name. use returns the slot's new size.
-func (r Reader) with(ctx context.Context, at Position, name string, use func(*slot) (bytes int)) error {
+func (s *slot) size() (bytes int) {
+	if s.line != nil {
+		_, bytes = s.line.ledger.size()
+		bytes += len(s.line.tip.spec.instructions) + postingBytes*len(s.line.counts)
+	} else if s.session != nil {
+		_, bytes = s.session.ledger.size()
+		bytes += entryBytes * (len(s.session.ids) + 4*len(s.session.open))
+	}
+	return bytes
+}
+
+// with calls use with the locked slot of a call.
+func (r Reader) with(ctx context.Context, at Position, use func(*slot) error) error {
 	cache, scope := memory.Cache[cacheKey, *slot]{Budget: r.Cache}, memory.Scope(at.Run.Scope)
-	key := cacheKey{name, strings.Join(r.Rules.TrustedTools(), " ")}
+	key := cacheKey{at.RunID, strings.Join(r.Rules.TrustedTools(), " ")}
+	if r.hasSession(at.Run) {
+		key.name = at.Run.Spec + "/" + at.Run.ClientSession
+	} else if at.Run.Parent == nil {
+		key.name = cmp.Or(at.Run.Conversation, at.RunID)
+	}
 	s, found := cache.Get(scope, key)
 	if !found {
 		s = &slot{lock: make(chan struct{}, 1)}
@@ -96,42 +115,61 @@ func (r Reader) with(ctx context.Context, at Position, name string, use func(*sl
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	bytes := use(s)
+	err := use(s)
 	if _, kept := cache.Get(scope, key); kept { // an erasure may have dropped it
-		cache.Put(scope, key, s, int64(bytes))
+		cache.Put(scope, key, s, int64(s.size()))
 	}
-	return nil
+	return err
 }
 
 // View returns the sources of a call.
-func (r Reader) View(ctx context.Context, at Position) (view *View, err error) {
+func (r Reader) View(ctx context.Context, at Position) (view *View, _ error) {
+	read := r.lineView
 	if at.Run.Client != "" {
-		return r.sessionView(ctx, at)
+		read = r.sessionView
 	}
-	name := at.RunID
-	if at.Run.Parent == nil {
-		name = cmp.Or(at.Run.Conversation, name)
-	}
-	locking := r.with(ctx, at, name, func(s *slot) (bytes int) {
-		if err = r.advance(ctx, s, at); err == nil {
-			view, err = s.line.view(at)
+	err := r.with(ctx, at, func(s *slot) (err error) {
+		if err = r.dropIfDeleted(ctx, s, at.Run.Scope.Tenant); err == nil {
+			view, err = read(ctx, s, at)
 		}
-		if s.line != nil {
-			_, bytes = s.line.ledger.size()
-			bytes += len(s.line.tip.spec.instructions) + postingBytes*len(s.line.counts)
-		}
-		return bytes
+		return err
 	})
-	return view, cmp.Or(locking, err)
+	return view, err
+}
+
+// dropIfDeleted empties a slot if any process may have deleted one of its Runs, so that a cached index never differs from a
+// new one. Retention and erasure delete the oldest Run first, and every other deletion has an audit record.
+func (r Reader) dropIfDeleted(ctx context.Context, s *slot, tenant string) (err error) {
+	const recent = 8
+	var unseen []journal.AuditRecord
+	if audit := storeext.Find[journal.AdminStore](r.Store); audit != nil {
+		if unseen, err = audit.AuditRecords(ctx, tenant, math.MaxInt64, recent); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+		unseen = slices.DeleteFunc(unseen, func(record journal.AuditRecord) bool { return record.ID <= s.audited })
+	}
+	deleted := len(unseen) == recent || slices.ContainsFunc(unseen, func(record journal.AuditRecord) bool { return strings.HasPrefix(record.Action, "run.delete") })
+	if !deleted && s.oldest != "" {
+		found, err := r.Store.Runs(ctx, journal.Query{RunID: s.oldest, Limit: 1})
+		if deleted = len(found) == 0; err != nil {
+			return err
+		}
+	}
+	if deleted {
+		s.line, s.session, s.oldest = nil, nil, ""
+	}
+	if len(unseen) > 0 {
+		s.audited = unseen[0].ID
+	}
+	return nil
 }
 
 // line is the ledger of a Run and of the Runs that it follows or retries.
 type line struct {
 	ledger *ledger
-	// parent is set for a sub-agent. relayed then describes the root of its tree.
-	parent  *View
-	relayed bool
-	tip     cursor
+	// parent is set for a sub-agent.
+	parent *View
+	tip    cursor
 	// counts holds the number of entries after each record of the tip's Run. turns and children hold the same for the start
 	// of each of its turns and sub-agents.
 	counts   []int
@@ -144,10 +182,40 @@ func (l *line) isAt(id string, startedAt time.Time) bool {
 }
 
 func (l *line) moveTo(id string) {
-	l.tip, l.counts, l.turns, l.children = cursor{id: id, spec: l.tip.spec, relayed: l.relayed}, nil, map[int]int{}, map[string]int{}
+	l.tip, l.counts, l.turns, l.children = cursor{id: id, spec: l.tip.spec}, nil, map[int]int{}, map[string]int{}
 }
 
-func (l *line) view(at Position) (*View, error) {
+// lineView adds the stored records of at's Run to a slot's line. After an error, it can be called again.
+func (r Reader) lineView(ctx context.Context, s *slot, at Position) (*View, error) {
+	ids, oldest := []string{at.RunID}, at
+	for visited := map[string]bool{at.RunID: true}; !s.line.isAt(oldest.RunID, oldest.StartedAt); {
+		id := cmp.Or(oldest.Run.Retries, oldest.Run.Follows)
+		earlier, err := r.start(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		// A later Run with the same ID is not the one that was followed. Clocks may differ, so the conversation decides.
+		if earlier.Run == nil || visited[id] || earlier.Run.Scope != at.Run.Scope ||
+			earlier.Run.Conversation != "" && earlier.Run.Conversation != at.Run.Conversation {
+			if s.line, err = r.newLine(ctx, oldest); err != nil {
+				return nil, err
+			}
+			if s.oldest = oldest.RunID; s.line.parent != nil {
+				s.oldest = s.line.parent.oldest
+			}
+			break
+		}
+		ids, oldest, visited[id] = append(ids, id), earlier, true
+	}
+	l := s.line
+	for _, id := range slices.Backward(ids) {
+		if id != l.tip.id {
+			l.moveTo(id)
+		}
+		if err := r.read(ctx, l); err != nil {
+			return nil, err
+		}
+	}
 	n, found := l.turns[at.Turn]
 	if at.child != "" {
 		n, found = l.children[at.child]
@@ -157,39 +225,7 @@ func (l *line) view(at Position) (*View, error) {
 	if !found {
 		return nil, fmt.Errorf("the journal of run %s does not reach the call", at.RunID)
 	}
-	return &View{parent: l.parent, ledger: l.ledger, n: n, instructions: l.tip.spec.instructions}, nil
-}
-
-// advance makes a slot's line contain the stored records of at's Run. After an error, it can be called again.
-func (r Reader) advance(ctx context.Context, s *slot, at Position) error {
-	ids, oldest := []string{at.RunID}, at
-	for visited := map[string]bool{at.RunID: true}; !s.line.isAt(oldest.RunID, oldest.StartedAt); {
-		id := cmp.Or(oldest.Run.Retries, oldest.Run.Follows)
-		earlier, err := r.start(ctx, id)
-		if err != nil {
-			return err
-		}
-		// A later Run with the same ID is not the one that was followed. Clocks may differ, so the conversation decides.
-		if earlier.Run == nil || visited[id] || earlier.Run.Scope != at.Run.Scope ||
-			earlier.Run.Conversation != "" && earlier.Run.Conversation != at.Run.Conversation {
-			fresh, err := r.newLine(ctx, oldest)
-			if err != nil {
-				return err
-			}
-			s.line = fresh
-			break
-		}
-		ids, oldest, visited[id] = append(ids, id), earlier, true
-	}
-	for _, id := range slices.Backward(ids) {
-		if id != s.line.tip.id {
-			s.line.moveTo(id)
-		}
-		if err := r.read(ctx, s.line); err != nil {
-			return err
-		}
-	}
-	return nil
+	return &View{parent: l.parent, ledger: l.ledger, n: n, instructions: l.tip.spec.instructions, oldest: s.oldest}, nil
 }
 
 // start returns the position of a Run's first record. Its Run is nil if the store has no such Run.
@@ -216,11 +252,6 @@ func (r Reader) newLine(ctx context.Context, first Position) (*line, error) {
 		if l.parent, err = r.View(ctx, parent); err != nil {
 			return nil, err
 		}
-		root, err := r.start(ctx, link.Root)
-		if err != nil {
-			return nil, err
-		}
-		l.relayed = root.Run == nil || Relayed(root.Run)
 	}
 	l.moveTo(first.RunID)
 	l.tip.spec.update(first.Run)
@@ -229,21 +260,15 @@ func (r Reader) newLine(ctx context.Context, first Position) (*line, error) {
 		return l, nil
 	}
 	for record, err := range runlog.Each(ctx, r.Store, first.RunID, 0, journal.DetailAbridged) {
-		var history []model.Message
 		switch e := record.Entry.(type) {
 		case journal.RunStarted:
-			history = e.History
+			r.inherit(l, e.History, evaluation)
 		case journal.HistoryJoined:
-			history = e.History
+			r.inherit(l, e.History, evaluation)
 		case journal.TurnStarted:
 			return l, nil
-		default:
-			if err != nil {
-				return nil, err
-			}
-		}
-		for _, e := range r.inherited(history, evaluation, l.tip.spec.kinds) {
-			l.ledger.add(e)
+		case nil:
+			return nil, err
 		}
 	}
 	return l, nil

@@ -50,8 +50,6 @@ type cursor struct {
 	startedAt time.Time
 	seq       int64
 	finished  bool
-	// relayed means that the Run's answers may come from another agent.
-	relayed bool
 	// queued means that no model has seen the Run's messages, and none will if it finishes now.
 	queued bool
 	spec   definition
@@ -59,19 +57,17 @@ type cursor struct {
 	unread []string
 	// open holds the calls that have started and not finished, by ID.
 	open map[string]openCall
-	// children counts the running sub-agents. Results wait in held until those have finished, because one of them may
-	// have stored what a result contains.
-	children int
-	held     []entry
+	// held holds results until the running sub-agents have finished, because one of those may have stored what a result contains.
+	held []entry
 }
 
 type openCall struct {
 	tool gate.Tool
 	// options holds the answers that the model suggested in ask_user.
 	options []string
-	// relayed means that the answer came over A2A or MCP.
-	relayed bool
-	child   string
+	// typed means that the user wrote the answer.
+	typed bool
+	child string
 }
 
 // step applies the next record of c's Run, and returns the texts that it adds.
@@ -79,8 +75,8 @@ func (r Reader) step(ctx context.Context, c *cursor, record journal.Record) (add
 	switch e := record.Entry.(type) {
 	case journal.RunStarted:
 		c.spec.update(&e)
-		c.startedAt, c.queued, c.relayed, c.open = record.At, e.Queued, c.relayed || Relayed(&e), map[string]openCall{}
-		if !c.relayed && e.Parent == nil && e.Client == "" && e.Retries == "" {
+		c.startedAt, c.queued, c.open = record.At, e.Queued, map[string]openCall{}
+		if !Relayed(&e) && e.Parent == nil && e.Client == "" && e.Retries == "" {
 			c.unread = []string{e.Input}
 		}
 	case journal.MessageReceived:
@@ -103,7 +99,7 @@ func (r Reader) step(ctx context.Context, c *cursor, record journal.Record) (add
 		}
 	case journal.Resumed:
 		if call, isOpen := c.open[e.CallID]; isOpen {
-			call.relayed = e.Relayed
+			call.typed = e.Typed
 			c.open[e.CallID] = call
 		}
 		if len(e.Arguments) > 0 {
@@ -137,9 +133,7 @@ func (c *cursor) start(e journal.ToolCallStarted) {
 			call.options = append(call.options, option.Str)
 		}
 	}
-	if c.open[e.CallID] = call; e.Child != "" {
-		c.children++
-	}
+	c.open[e.CallID] = call
 }
 
 // finish changes c only if it succeeds.
@@ -152,12 +146,11 @@ func (r Reader) finish(ctx context.Context, c *cursor, e journal.ToolCallFinishe
 		if added, err = r.argumentsOf(ctx, call.child); err != nil {
 			return nil, err
 		}
-		c.children--
 	}
 	delete(c.open, e.CallID)
 	result, succeeded := entry{kind: other, tool: e.Name, text: e.Result}, e.Outcome == journal.OutcomeOK
 	switch {
-	case succeeded && call.tool.Kind == toolkind.AskUser && !c.relayed && !call.relayed && !slices.Contains(call.options, e.Result):
+	case succeeded && call.tool.Kind == toolkind.AskUser && call.typed && !slices.Contains(call.options, e.Result):
 		result.kind = typed
 	case succeeded && r.Rules.Trusts(call.tool):
 		result.kind = vouched
@@ -167,33 +160,31 @@ func (r Reader) finish(ctx context.Context, c *cursor, e journal.ToolCallFinishe
 			result.text += flatten(string(e.Structured))
 		}
 	}
-	if c.held = append(c.held, result); c.children == 0 {
-		added, c.held = append(added, c.held...), nil
+	c.held = append(c.held, result)
+	for _, open := range c.open {
+		if open.child != "" {
+			return added, nil
+		}
 	}
+	added, c.held = append(added, c.held...), nil
 	return added, nil
 }
 
 // argumentsOf returns the arguments of the calls of a finished sub-agent and its descendants.
 func (r Reader) argumentsOf(ctx context.Context, id string) (added []entry, _ error) {
-	var children []string
 	size := 0
-	for record, err := range runlog.Each(ctx, r.Store, id, 0, journal.DetailOutline) {
-		if err != nil {
-			return nil, unlessDeleted(err)
-		}
-		if call, ok := record.Entry.(journal.ToolCallStarted); ok && size <= maxKindBytes { // more would not fit either
-			added = append(added, entry{kind: argued, text: flatten(string(call.Arguments))})
-			if size += len(added[len(added)-1].text); call.Child != "" {
-				children = append(children, call.Child)
+	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
+		for record, err := range runlog.Each(ctx, r.Store, ids[0], 0, journal.DetailOutline) {
+			if err = unlessDeleted(err); err != nil {
+				return nil, err
+			}
+			if call, ok := record.Entry.(journal.ToolCallStarted); ok && size <= maxKindBytes { // more would not fit either
+				added = append(added, entry{kind: argued, text: flatten(string(call.Arguments))})
+				if size += len(added[len(added)-1].text); call.Child != "" {
+					ids = append(ids, call.Child)
+				}
 			}
 		}
-	}
-	for _, child := range children {
-		more, err := r.argumentsOf(ctx, child)
-		if err != nil {
-			return nil, err
-		}
-		added = append(added, more...)
 	}
 	return added, nil
 }
@@ -204,9 +195,9 @@ type Evaluation interface {
 	TypedHistory() []string
 }
 
-// inherited returns the texts of a history whose Runs are not in the store, because it was imported or they were deleted.
+// inherit adds the texts of a history whose Runs are not in the store, because it was imported or they were deleted.
 // Nothing in it is trusted, except in an evaluation.
-func (r Reader) inherited(history []model.Message, evaluation Evaluation, set toolkind.Set) (added []entry) {
+func (r Reader) inherit(l *line, history []model.Message, evaluation Evaluation) {
 	var typedTexts []string
 	if evaluation != nil {
 		typedTexts = evaluation.TypedHistory()
@@ -214,19 +205,22 @@ func (r Reader) inherited(history []model.Message, evaluation Evaluation, set to
 	tools := map[string]gate.Tool{}
 	for i, message := range history {
 		for _, call := range message.ToolCalls {
-			added, tools[call.ID] = append(added, entry{kind: argued, text: flatten(call.Arguments)}), targetOf(call).In(set)
+			tool := targetOf(call).In(l.tip.spec.kinds)
+			// A history lacks the calls that a program or a sub-agent made.
+			lost := evaluation == nil && (tool.Kind == toolkind.RunCode || tool.Kind == toolkind.SubAgent)
+			l.ledger.add(entry{kind: argued, text: flatten(call.Arguments), lost: lost})
+			tools[call.ID] = tool
 		}
 		switch tool := tools[message.CallID]; {
 		case i < len(typedTexts) && typedTexts[i] != "":
-			added = append(added, entry{kind: typed, text: typedTexts[i]})
+			l.ledger.add(entry{kind: typed, text: typedTexts[i]})
 		case message.Role != model.RoleTool:
 		case evaluation != nil && !message.Failed && message.Full == nil && r.Rules.Trusts(tool):
-			added = append(added, entry{kind: vouched, tool: tool.Public, text: flatten(message.Text)})
+			l.ledger.add(entry{kind: vouched, tool: tool.Public, text: flatten(message.Text)})
 		default:
-			added = append(added, entry{kind: other, tool: cmp.Or(tool.Public, "an earlier result"), text: flatten(message.Text)})
+			l.ledger.add(entry{kind: other, tool: cmp.Or(tool.Public, "an earlier result"), text: flatten(message.Text)})
 		}
 	}
-	return added
 }
 
 func targetOf(call model.ToolCall) gate.Tool {

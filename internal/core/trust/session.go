@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -13,35 +12,24 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Each call of a gateway client is a Run of its own, so a session needs a list of its Runs.
+// Each call of a gateway client is a Run of its own, so a session needs a list of its Runs. It has one write-once note for each.
 
-// MaxSessionCalls limits that list. The results of later calls are not trusted.
-const MaxSessionCalls = 1000
-
-// Sessions stores the lists of Runs of gateway sessions. A list only grows.
-type Sessions interface {
-	// Call returns the ID of the nth Run in the session of run, counted from 0, or "" if there are fewer.
-	Call(ctx context.Context, run *journal.RunStarted, n int) (string, error)
-	// Propose makes a Run the nth, unless another one is.
-	Propose(ctx context.Context, run *journal.RunStarted, n int, id string) error
-}
-
-// Notes implements [Sessions] with one write-once note for each Run.
-type Notes struct{ Store journal.NoteStore }
+// maxSessionCalls limits that list. The results of later calls are not trusted.
+const maxSessionCalls = 1000
 
 func noteName(run *journal.RunStarted, n int) string {
 	return inventory.SessionCall.Name(run.Spec, run.ClientSession, strconv.Itoa(n))
 }
 
-// Call implements [Sessions].
-func (s Notes) Call(ctx context.Context, run *journal.RunStarted, n int) (string, error) {
-	id, err := s.Store.Note(ctx, run.Scope, noteName(run, n))
-	return string(id), err
-}
-
-// Propose implements [Sessions].
-func (s Notes) Propose(ctx context.Context, run *journal.RunStarted, n int, id string) error {
-	return s.Store.PutNote(ctx, run.Scope, noteName(run, n), []byte(id), inventory.SessionCall.Lifetime)
+// listed returns the ID of the nth Run in the session of a call, counted from 0, or "" if there are fewer.
+func (r Reader) listed(ctx context.Context, at Position, n int) (string, error) {
+	if r.hasSession(at.Run) {
+		id, err := r.Sessions.Note(ctx, at.Run.Scope, noteName(at.Run, n))
+		return string(id), err
+	} else if n == 0 {
+		return at.RunID, nil
+	}
+	return "", nil
 }
 
 // session is the ledger of a gateway session.
@@ -62,51 +50,27 @@ type event struct {
 }
 
 func (r Reader) hasSession(run *journal.RunStarted) bool {
-	return r.Sessions != nil && run.ClientSession != ""
+	return r.Sessions != nil && run.Client != "" && run.ClientSession != ""
 }
 
-// withSession calls use with the session of a gateway call.
-func (r Reader) withSession(ctx context.Context, at Position, use func(*session) error) (err error) {
-	name := at.RunID
-	if r.hasSession(at.Run) {
-		name = at.Run.Spec + "/" + at.Run.ClientSession
+// list returns the session of a slot, after reading the rest of its list.
+func (r Reader) list(ctx context.Context, cached *slot, at Position) (*session, error) {
+	first, err := r.listed(ctx, at, 0)
+	if err != nil {
+		return nil, err
 	}
-	locking := r.with(ctx, at, name, func(s *slot) int {
-		if s.session != nil && len(s.session.ids) > 0 && r.hasSession(at.Run) {
-			var first string
-			if first, err = r.Sessions.Call(ctx, at.Run, 0); first != s.session.ids[0] { // the list has expired
-				s.session = nil
-			}
-		}
-		if s.session == nil {
-			s.session = &session{ledger: &ledger{}}
-		}
-		if err == nil {
-			err = use(s.session)
-		}
-		_, bytes := s.session.ledger.size()
-		return bytes + entryBytes*(len(s.session.ids)+4*len(s.session.open))
-	})
-	return cmp.Or(locking, err)
-}
-
-func (s *session) add(id string) {
-	s.ids, s.open = append(s.ids, id), append(s.open, &cursor{id: id})
-}
-
-// list reads the rest of a session's list.
-func (r Reader) list(ctx context.Context, s *session, at Position) error {
-	if !r.hasSession(at.Run) && len(s.ids) == 0 {
-		s.add(at.RunID)
+	if s := cached.session; s == nil || len(s.ids) > 0 && first != s.ids[0] { // the list may have expired
+		cached.session, cached.oldest = &session{ledger: &ledger{}}, ""
 	}
-	for r.hasSession(at.Run) && len(s.ids) <= MaxSessionCalls {
-		id, err := r.Sessions.Call(ctx, at.Run, len(s.ids))
+	s := cached.session
+	for len(s.ids) <= maxSessionCalls {
+		id, err := r.listed(ctx, at, len(s.ids))
 		if id == "" {
-			return err
+			return s, err
 		}
-		s.add(id)
+		s.ids, s.open = append(s.ids, id), append(s.open, &cursor{id: id})
 	}
-	return nil
+	return s, nil
 }
 
 // Join adds a gateway call to its session, unless it is there. The call must not be sent unless Join succeeds, because a
@@ -115,12 +79,13 @@ func (r Reader) Join(ctx context.Context, at Position) error {
 	if !r.hasSession(at.Run) {
 		return nil
 	}
-	return r.withSession(ctx, at, func(s *session) error {
+	return r.with(ctx, at, func(cached *slot) error {
 		for ctx.Err() == nil {
-			if err := r.list(ctx, s, at); err != nil || len(s.ids) > MaxSessionCalls || slices.Contains(s.ids, at.RunID) {
+			s, err := r.list(ctx, cached, at)
+			if err != nil || len(s.ids) > maxSessionCalls || slices.Contains(s.ids, at.RunID) {
 				return err
 			}
-			if err := r.Sessions.Propose(ctx, at.Run, len(s.ids), at.RunID); err != nil {
+			if err := r.Sessions.PutNote(ctx, at.Run.Scope, noteName(at.Run, len(s.ids)), []byte(at.RunID), inventory.SessionCall.Lifetime); err != nil {
 				return err
 			}
 		}
@@ -128,27 +93,27 @@ func (r Reader) Join(ctx context.Context, at Position) error {
 	})
 }
 
-func (r Reader) sessionView(ctx context.Context, at Position) (view *View, _ error) {
-	err := r.withSession(ctx, at, func(s *session) error {
-		// Calls overlap, so a result may contain the arguments of a call that the first pass missed. The second one reads those.
-		for _, withResults := range [...]bool{true, false} {
-			if err := r.list(ctx, s, at); err != nil {
-				return err
-			}
-			if err := r.readSession(ctx, s, at, withResults); err != nil {
-				return err
-			}
+func (r Reader) sessionView(ctx context.Context, cached *slot, at Position) (_ *View, err error) {
+	var s *session
+	// Calls overlap, so a result may contain the arguments of a call that the first pass missed. The second one reads those.
+	for _, withResults := range [...]bool{true, false} {
+		if s, err = r.list(ctx, cached, at); err == nil {
+			err = r.readSession(ctx, s, at, withResults)
 		}
-		slices.SortStableFunc(s.pending, func(a, b event) int { return a.at.Compare(b.at) })
-		for _, e := range s.pending {
-			s.ledger.add(e.entry)
+		if err != nil {
+			return nil, err
 		}
-		s.pending, s.pendingBytes, s.open = nil, 0, slices.DeleteFunc(s.open, func(c *cursor) bool { return c.finished })
-		n, _ := s.ledger.size()
-		view = &View{ledger: s.ledger, n: n}
-		return nil
-	})
-	return view, err
+	}
+	slices.SortStableFunc(s.pending, func(a, b event) int { return a.at.Compare(b.at) })
+	for _, e := range s.pending {
+		s.ledger.add(e.entry)
+	}
+	if i := slices.IndexFunc(s.open, func(c *cursor) bool { return c.seq > 0 }); i >= 0 && cached.oldest == "" {
+		cached.oldest = s.open[i].id
+	}
+	s.pending, s.pendingBytes, s.open = nil, 0, slices.DeleteFunc(s.open, func(c *cursor) bool { return c.finished })
+	n, _ := s.ledger.size()
+	return &View{ledger: s.ledger, n: n}, nil
 }
 
 // readSession reads the new records of a session's open Runs. Without withResults, it stops at each Run's next result.
@@ -194,7 +159,7 @@ const maxUnstored = 200
 func (s *session) hold(added []entry, at time.Time, runID string) {
 	for _, e := range added {
 		// The list has one Run more than counts. The arguments of the Runs after it are unknown, so nothing vouches from then on.
-		if len(s.ids) > MaxSessionCalls && s.ids[MaxSessionCalls] == runID {
+		if len(s.ids) > maxSessionCalls && s.ids[maxSessionCalls] == runID {
 			e = entry{kind: argued, lost: true}
 		}
 		if s.pendingBytes += len(e.text); e.kind == argued || s.pendingBytes <= int(kinds)*maxKindBytes {

@@ -79,7 +79,7 @@ func (a allowlist) format(value []byte) int {
 // tag from countsDifferently. "model", "request" and the fields that describe the gate's decision are informational.
 // A process that ignores "poll_at" and "reported" only wakes a parent later, or repeats a webhook.
 // A process that ignores "agent_client" still applies the labels that the client had when the Run was admitted.
-// "relayed" matters only to trusted(x), which a process that ignores it cannot evaluate.
+// "relayed" and "typed" matter only to trusted(x), which a process that ignores them cannot evaluate.
 var (
 	records = map[journal.Type]field{
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session agent_client relayed").
@@ -100,7 +100,7 @@ var (
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
 			canonical_definition asked input expires_at rule input_schema poll_at reported`).since(2, "webhooks").
 			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
-		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer relayed").since(3, "arguments").since(4, "context").
+		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed").since(3, "arguments").since(4, "context").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
 		journal.TypeCancelRequested:    {1, since(1, "by")},
 		journal.TypeRunContinued:       {1, since(1, "owner")},

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
@@ -72,10 +71,7 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 	call.Policy = func() approval.Verdict {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
-		return approval.Judge(ctx, e.Policy, approval.Call{
-			Scope: started.Scope, RunID: runID, CallID: callID, Name: wait.Name, Server: wait.Server, Tool: wait.Tool,
-			Class: call.Tool.Class, Kind: call.Tool.Kind, Arguments: slices.Clone(resumed.Arguments), Trusted: call.Sources.Ask,
-		})
+		return call.Judge(ctx, e.Policy, runID, callID)
 	}
 	rules := gate.Rules{Process: &gate.Settings{}}
 	if e.Gate != nil {

@@ -103,6 +103,8 @@ type Call struct {
 	Structured JSON   `yaml:"structured"`
 	// Parts is the ordered content of a result that has images or files.
 	Parts []Part `yaml:"parts" blank:"ok"`
+	// Untrusted means that another agent gave this answer to ask_user.
+	Untrusted bool `yaml:"untrusted"`
 }
 
 // Server is an MCP server, under the name that the Spec gives it.

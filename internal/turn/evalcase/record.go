@@ -265,6 +265,7 @@ func (r *recorder) addCall(call *journal.Call, kinds toolkind.Set) {
 	if kind.Kind == toolkind.SubAgent && !slices.Contains(r.Agents, recorded.Tool) {
 		r.Agents = append(r.Agents, recorded.Tool)
 	}
+	recorded.Untrusted = kind.Kind == toolkind.AskUser && call.Decision != nil && !denied && !call.Decision.Typed
 	if call.Edit != nil {
 		recorded.Edited = JSON(call.Edit.Arguments)
 	}

@@ -114,6 +114,7 @@ func TestMemory_WriteNeverErasesUnseenText(t *testing.T) {
 		"deleting":           {"Likes tea.", "Allergic to nuts.", [][]string{{harness.OnPath("delete_file", index)}}, "nothing was changed"},
 		"created meanwhile":  {"", "Allergic to nuts.", [][]string{{write}}, "has text that you have not seen"},
 		"read again":         {"Likes tea.", "Allergic to nuts.", [][]string{{read}, {write}}, "Wrote"},
+		"byte order mark":    {"Likes tea.", "\ufeffAllergic to nuts.", [][]string{{read}, {write}}, "Wrote"},
 		"read in parallel":   {"Likes tea.", "Allergic to nuts.", [][]string{{read, write}}, "nothing was changed"},
 		"own changes":        {"Likes tea.", "", [][]string{{harness.EditFile(index, "tea", "milk")}, {harness.WriteFile(index, "x"), write}}, "Wrote 13"},
 		"an edit is no read": {"Likes tea.", "Likes tea. Nuts.", [][]string{{harness.EditFile(index, "tea", "milk")}, {write}}, "nothing was changed"},
@@ -131,6 +132,9 @@ func TestMemory_WriteNeverErasesUnseenText(t *testing.T) {
 			t.Errorf("%s: the file is %.40q", name, got)
 		}
 	}
+	const decomposed = "/memory/cafe\u0301.md"
+	n.remember("support", "caf\u00e9.md", "Likes tea.")
+	wantParts(t, n.textOf(agent, harness.Script([]string{harness.OnPath("read_file", decomposed)}, []string{harness.WriteFile(decomposed, "x")})), "Wrote")
 }
 
 func TestRules_WarnAboutMisspelledTools(t *testing.T) {

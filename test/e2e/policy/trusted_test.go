@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/eval"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
@@ -140,6 +141,7 @@ func TestTrusted_Sources(t *testing.T) {
 			"stored in parallel":     {"", turns{append(p.helper("", fetchPage, findEve), "contacts__all {}"), toEve}, "denied", nil},
 			"attached file":          {"", turns{{harness.OnPath("read_file", "/files/a.txt")}, toBob}, "came from read_file", with(attached)},
 			"metadata":               {"", turns{toBob}, unknown, with(psych.Metadata(map[string]string{"to": bobsAddress}))},
+			"imported history":       {"", turns{toBob}, unknown, with(psych.Import(model.Message{Role: model.RoleUser, Text: bobsAddress}, model.Message{Role: model.RoleAssistant, Text: "ok"}))},
 			"message's instructions": {"", turns{toBob}, unknown, with(psych.Instructions(bobsAddress))},
 			"parent's message":       {bobsAddress, turns{p.helper("", toBob)}, "sent", nil},
 			"parent's result":        {"", turns{findBob, p.helper("", toBob)}, "sent", nil},
@@ -161,6 +163,75 @@ func TestTrusted_Sources(t *testing.T) {
 			wantParts(t, p.lastResult(p.wait(p.runtime.Resume(t.Context(), id))), want)
 		}
 		p.wantSameBacktest(store)
+	})
+}
+
+func TestTrusted_OnlyAnswersMarkedAsTyped(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		store := harness.NewStore(t)
+		p := newPostOffice(t, psych.Options{Store: store, Approvals: onlyKnown})
+		// Release 0.4.0 records the answers of users and of agents alike.
+		id, _ := p.play("", [][]string{{`ask_user {"question":"Who?"}`}, mailTo(bobsAddress)})
+		wait, seq := only[journal.Suspended](p.node, id), int64(len(p.records(id)))
+		old := journal.Resumed{Reason: wait.Reason, CallID: wait.CallID, Approved: true, By: "ann", Answer: eval.TextAnswer(bobsAddress)}
+		check(t, store.Append(t.Context(), id, seq, []journal.Record{{RunID: id, Seq: seq + 1, At: time.Now(), Entry: old}}))
+		wantParts(t, p.lastResult(p.wait(p.runtime.Resume(t.Context(), id))), "came from ask_user")
+		exported, err := evalcase.Export(t.Context(), store, id)
+		check(t, err)
+		wantParts(t, string(exported), "untrusted: true")
+	})
+}
+
+// The process crashes at each of its appends in turn, and another continues the Run.
+func TestTrusted_SameAfterRecovery(t *testing.T) {
+	t.Parallel()
+	for appends, crashed := int32(2), true; crashed && !t.Failed(); appends++ {
+		harness.Virtual(t, func(t testing.TB) {
+			store := suspendable{memory.New(100)}
+			failing := &crashing{Store: store}
+			failing.left.Store(appends)
+			one, two := newPostOffice(t, psych.Options{Store: failing, Approvals: onlyKnown}), newPostOffice(t, psych.Options{Store: store, Approvals: onlyKnown})
+			message := one.plan("ann@acme.example", findEve, findBob, slices.Concat(mailTo("ann@acme.example"), mailTo(bobsAddress), mailTo(evesAddress)))
+			two.plans = one.plans
+			var serving sync.WaitGroup
+			serving.Go(func() { _ = two.runtime.Serve(t.Context()) })
+			t.Cleanup(serving.Wait)
+			run, err := one.runtime.Start(t.Context(), harness.Acme, one.version, message)
+			check(t, err)
+			time.Sleep(3 * time.Minute)
+			crashed = failing.crashed()
+			failing.left.Store(1000) // lets the first runtime close
+			var denied []string
+			for _, call := range entries[journal.ToolCallFinished](two.node, run.ID()) {
+				if call.Rule == "known" {
+					denied = append(denied, call.Result)
+				}
+			}
+			// At most one search has an unknown outcome, and the other still returns Bob.
+			if only[journal.RunFinished](two.node, run.ID()); len(denied) != 1 || !strings.Contains(denied[0], evesAddress) {
+				t.Errorf("after a crash at append %d, the rule denied %q", appends, denied)
+			}
+		})
+	}
+}
+
+func TestTrusted_SchedulesInput(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		p := newPostOffice(t, psych.Options{Store: harness.NewStore(t), Approvals: onlyKnown})
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = p.runtime.Serve(t.Context()) })
+		t.Cleanup(serving.Wait)
+		_, err := p.runtime.Schedules(harness.Acme).Create(t.Context(), journal.ScheduleSettings{
+			Spec: "gateway", At: time.Now().Add(time.Minute), Metadata: map[string]string{"to": evesAddress},
+			Input: p.plan(bobsAddress, mailTo(evesAddress), mailTo(bobsAddress)),
+		})
+		check(t, err)
+		time.Sleep(5 * time.Minute)
+		if sent := only[journal.ToolCallStarted](p.node, p.newestRun()); !strings.Contains(string(sent.Arguments), bobsAddress) {
+			t.Errorf("the Run sent %s", sent.Arguments)
+		}
 	})
 }
 
@@ -186,12 +257,25 @@ func TestTrusted_FollowsTheConversationAcrossNodes(t *testing.T) {
 		send(two, first, "", "cho@acme.example", "denied") // a branch lacks the later messages
 		one.wantSameBacktest(store)
 
-		// Without the first Run, its history shows what the model wrote, but not what the user typed.
-		check(t, one.runtime.Runs().Delete(t.Context(), first, "ann"))
-		fresh := newPostOffice(t, psych.Options{Store: openJournal(t, where), Approvals: onlyKnown})
-		fresh.plans = one.plans
-		send(fresh, last, "", evesAddress, "denied")
-		send(fresh, last, "", "ann@acme.example", "denied")
+		// A node with a cached index agrees with one that reads the conversation after a deletion, in its middle or at its start.
+		for _, remove := range []func(middle string) error{
+			func(middle string) error { return two.runtime.Runs().Delete(t.Context(), middle, "ann") },
+			func(string) error { // as retention does, without an audit record
+				_, err := store.(journal.Deleter).DeleteRun(t.Context(), first)
+				return err
+			},
+		} {
+			first, _ = one.play("ann@acme.example", [][]string{findEve, one.helper("", fetchPage)})
+			send(one, first, "", "ann@acme.example", "sent")
+			middle := last
+			send(one, last, "", "ann@acme.example", "sent")
+			check(t, remove(middle))
+			for _, p := range []*postOffice{one, two} {
+				send(p, last, "", "ann@acme.example", "denied")
+				send(p, last, "", evesAddress, "denied")
+				send(p, last, "", bobsAddress, "denied") // the sub-agent may have stored it
+			}
+		}
 	})
 }
 

@@ -947,7 +947,7 @@ class Resumed(TypedDict):
     why: NotRequired[str]
     answer: NotRequired[Any]
     arguments: NotRequired[Any]
-    relayed: NotRequired[bool]
+    typed: NotRequired[bool]
     context: NotRequired[ResumedContext]
 
 
