@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 )
 
@@ -43,7 +44,7 @@ type Database struct {
 	// pooled is set once a connection has gone through a pooler.
 	pooled       *atomic.Bool
 	availability *availability
-	primary      *primary
+	primary      *pgprimary.Pools
 	share        *connshare.Share
 	// version is the number of applied migrations, and newest that of the known ones.
 	version, newest int
@@ -86,7 +87,7 @@ var ErrClosed = errors.New("the database is closed")
 // the server is unreachable, it fails with [failure.Internal] without retrying, so that a wrong URL is
 // noticed. Errors never contain the URL or a password.
 func Open(ctx context.Context, address string, options Options) (*Database, error) {
-	d := &Database{options: options, pooled: new(atomic.Bool), availability: &availability{}, primary: &primary{}}
+	d := &Database{options: options, pooled: new(atomic.Bool), availability: &availability{}, primary: &pgprimary.Pools{}}
 	settings, err := d.parse(address)
 	if err != nil {
 		return nil, err
@@ -94,7 +95,7 @@ func Open(ctx context.Context, address string, options Options) (*Database, erro
 	if d.pool, err = pgxpool.NewWithConfig(ctx, settings); err != nil {
 		return nil, d.invalidURL(err)
 	}
-	d.primary.add(d.pool)
+	d.primary.Add(d.pool)
 	d.name, d.share = nameOf(settings.ConnConfig), d.newShare()
 	d.ending, d.end = context.WithCancel(context.Background())
 	err = d.pool.AcquireFunc(ctx, func(connection *pgxpool.Conn) error { return d.migrate(ctx, connection.Conn()) })
@@ -225,7 +226,7 @@ func (d *Database) End() { d.end() }
 func (d *Database) Close() {
 	d.end()
 	d.pool.Close()
-	d.primary.remove(d.pool)
+	d.primary.Remove(d.pool)
 }
 
 // Told converts a driver error to the error that the store's caller receives. The verb argument is as in
@@ -291,7 +292,7 @@ func IsAway(err error) bool {
 		return true
 	}
 	return pgconn.SafeToRetry(err) || pgconn.Timeout(err) || errors.Is(err, pgconn.ErrConnClosed) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, errNotPrimary)
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, pgprimary.ErrNotPrimary)
 }
 
 // isFull reports that the server's disk is full. Unlike other outages, that lasts until an operator acts.

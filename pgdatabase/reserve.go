@@ -69,7 +69,7 @@ func (d *Database) reserve(ctx context.Context, config *pgxpool.Config, connecti
 	if err != nil {
 		return nil, d.invalidURL(err)
 	}
-	d.primary.add(pool)
+	d.primary.Add(pool)
 	reserved := *d
 	reserved.pool = pool
 	reserved.share = reserved.newShare()

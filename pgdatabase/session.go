@@ -9,6 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 )
 
 const (
@@ -51,13 +53,13 @@ func (d *Database) configurePool(config *pgxpool.Config, address string) {
 	config.AfterConnect = func(ctx context.Context, connection *pgx.Conn) error {
 		var pid, server int64
 		var readOnly bool
-		const describe = `SELECT pg_backend_pid(), ` + ServerID + `, current_setting('transaction_read_only')::bool`
+		const describe = `SELECT pg_backend_pid(), ` + pgprimary.ServerID + `, current_setting('transaction_read_only')::bool`
 		if err := connection.QueryRow(ctx, describe, pgx.QueryExecModeExec).Scan(&pid, &server, &readOnly); err != nil {
 			return err
 		}
 		// A pooler announces a process ID of its own, by which it routes cancel requests.
 		if pid == int64(connection.PgConn().PID()) {
-			if err := d.primary.admit(connection, server, readOnly); err != nil {
+			if err := d.primary.Admit(connection, server, readOnly); err != nil {
 				return err
 			}
 			_, err := connection.Exec(ctx, configureSession)
@@ -70,7 +72,7 @@ func (d *Database) configurePool(config *pgxpool.Config, address string) {
 		return nil
 	}
 	config.PrepareConn = func(_ context.Context, connection *pgx.Conn) (bool, error) {
-		return connection.PgConn().CustomData()[discardKey] == nil && serverOf(connection).Err() == nil, nil
+		return connection.PgConn().CustomData()[discardKey] == nil && pgprimary.ServerOf(connection).Err() == nil, nil
 	}
 }
 
@@ -154,4 +156,13 @@ func (d *Database) checkPoolerSession(ctx context.Context) (pid int64, writable 
 		_ = tx.Conn().Close(ctx)
 	}
 	return pid, writable
+}
+
+// Reconnect replaces the pool's connections with a new one, to find out whether the address leads to a new primary. Call
+// it when a read shows that the server has become read-only. A write that fails for that reason has the same effect.
+func (d *Database) Reconnect(ctx context.Context) {
+	d.dropSessions(ctx)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	_ = d.pool.Ping(ctx) // the next use of the pool reports an error
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/journal/group"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // requireServer aborts its transaction on any other server. Plain SQL cannot raise an error, so it divides by zero.
-const requireServer = `SELECT 1 / (` + pgdatabase.ServerID + ` = $1)::integer`
+const requireServer = `SELECT 1 / (` + pgprimary.ServerID + ` = $1)::integer`
 
 // ServerID returns a nonzero number that changes when the database server restarts or is replaced. A runtime then checks
 // that the records it has written still exist. ServerID fails on a standby, which may still receive them.
 func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
 	var standby, readOnly bool
 	err = s.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		return pool.QueryRow(ctx, `SELECT `+pgdatabase.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`).Scan(&id, &standby, &readOnly)
+		return pool.QueryRow(ctx, `SELECT `+pgprimary.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`).Scan(&id, &standby, &readOnly)
 	})
 	if err == nil && readOnly { // a switchover may be in progress, which only a new connection shows
 		s.writing.Reconnect(ctx)
@@ -41,7 +41,7 @@ func (w *writer) loadServer(ctx context.Context, appends []*group.Append) error 
 	clear(w.seqs)
 	clear(w.documents)
 	clear(w.offers)
-	return w.database.Pool().QueryRow(ctx, `SELECT `+pgdatabase.ServerID).Scan(&w.server)
+	return w.database.Pool().QueryRow(ctx, `SELECT `+pgprimary.ServerID).Scan(&w.server)
 }
 
 func (w *writer) isForOtherServer(one *group.Append) bool {

@@ -1,4 +1,5 @@
-package pgdatabase
+// Package pgprimary makes all connections of a process leave a PostgreSQL server once a new primary has replaced it.
+package pgprimary
 
 import (
 	"context"
@@ -17,7 +18,8 @@ const ServerID = `(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bi
 // serverKey names the *server in a connection's custom data. A connection through a pooler has none.
 const serverKey = "psych.server"
 
-var errNotPrimary = errors.New("its address leads to a read-only server that is not the current primary")
+// ErrNotPrimary rejects a connection.
+var ErrNotPrimary = errors.New("its address leads to a read-only server that is not the current primary")
 
 // server is a database server that has accepted writes. Its context ends when a store finds another one in its place.
 type server struct {
@@ -33,9 +35,9 @@ var servers = struct {
 	byID map[int64]*server
 }{byID: map[int64]*server{}}
 
-// primary keeps the pools of one database on the writable server that it has seen last. After a switchover, the demoted
+// Pools keeps the pools of one database on the writable server that it has seen last. After a switchover, the demoted
 // server may keep its sessions and answer reads with old data.
-type primary struct {
+type Pools struct {
 	// The fields are guarded by the mutex of servers.
 	current *server
 	pools   []*pgxpool.Pool
@@ -43,8 +45,8 @@ type primary struct {
 	unwatch func() bool
 }
 
-// admit notes the server of a new connection. It rejects a read-only server, unless that is the current one.
-func (p *primary) admit(connection *pgx.Conn, id int64, readOnly bool) error {
+// Admit notes the server of a new connection. It rejects a read-only server, unless that is the current one.
+func (p *Pools) Admit(connection *pgx.Conn, id int64, readOnly bool) error {
 	servers.Lock()
 	defer servers.Unlock()
 	switch old := p.current; {
@@ -52,7 +54,7 @@ func (p *primary) admit(connection *pgx.Conn, id int64, readOnly bool) error {
 	case readOnly && old == nil:
 		return nil // Open explains it
 	case readOnly:
-		return errNotPrimary
+		return ErrNotPrimary
 	default:
 		if old != nil && old.Err() == nil {
 			old.retire()
@@ -70,7 +72,7 @@ func (p *primary) admit(connection *pgx.Conn, id int64, readOnly bool) error {
 }
 
 // resetPools closes the idle connections, which would otherwise stay open on the old server until their next use.
-func (p *primary) resetPools() {
+func (p *Pools) resetPools() {
 	servers.Lock()
 	pools := slices.Clone(p.pools)
 	servers.Unlock()
@@ -79,13 +81,15 @@ func (p *primary) resetPools() {
 	}
 }
 
-func (p *primary) add(pool *pgxpool.Pool) {
+// Add adds a pool of the database.
+func (p *Pools) Add(pool *pgxpool.Pool) {
 	servers.Lock()
 	defer servers.Unlock()
 	p.pools = append(p.pools, pool)
 }
 
-func (p *primary) remove(pool *pgxpool.Pool) {
+// Remove removes a closed pool.
+func (p *Pools) Remove(pool *pgxpool.Pool) {
 	servers.Lock()
 	defer servers.Unlock()
 	if p.pools = slices.DeleteFunc(p.pools, func(one *pgxpool.Pool) bool { return one == pool }); len(p.pools) == 0 && p.unwatch != nil {
@@ -93,8 +97,8 @@ func (p *primary) remove(pool *pgxpool.Pool) {
 	}
 }
 
-// serverOf returns a context that ends when a connection's server is replaced.
-func serverOf(connection *pgx.Conn) context.Context {
+// ServerOf returns a context that ends when a connection's server is replaced.
+func ServerOf(connection *pgx.Conn) context.Context {
 	if found, ok := connection.PgConn().CustomData()[serverKey].(*server); ok {
 		return found
 	}
@@ -105,15 +109,6 @@ func serverOf(connection *pgx.Conn) context.Context {
 // server. A connection that was taken out of the pool, for example for LISTEN, must then be closed.
 func UntilReplaced(ctx context.Context, connection *pgx.Conn) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(serverOf(connection), cancel)
+	stop := context.AfterFunc(ServerOf(connection), cancel)
 	return ctx, func() { stop(); cancel() }
-}
-
-// Reconnect replaces the pool's connections with a new one, to find out whether the address leads to a new primary. Call
-// it when a read shows that the server has become read-only. A write that fails for that reason has the same effect.
-func (d *Database) Reconnect(ctx context.Context) {
-	d.dropSessions(ctx)
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	_ = d.pool.Ping(ctx) // the next use of the pool reports an error
 }
