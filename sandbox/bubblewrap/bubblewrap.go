@@ -26,8 +26,9 @@ type Options struct {
 	Cgroup string
 	// Limits applies to each program.
 	Limits sandbox.Limits
-	// Programs limits concurrent programs; further ones wait, and tenants take turns. One tenant
-	// gets at most half of them, rounded up. The default is 4 per CPU.
+	// Programs limits concurrent programs; further ones wait, and tenants take turns. A tenant leaves
+	// a quarter of the available slots to others: of 8, the first gets 6 and the next two 1 each. The
+	// default is 4 per CPU.
 	Programs int
 }
 
@@ -54,7 +55,7 @@ func New(options Options) *Sandbox {
 	options.Programs = cmp.Or(options.Programs, 4*runtime.NumCPU())
 	options.Limits = options.Limits.WithDefaults()
 	// A program keeps its slot while it waits for a tool, so taking turns alone would not let other tenants start.
-	slots := fair.New(fair.Limits{Total: int64(options.Programs), PerTenant: int64(options.Programs+1) / 2})
+	slots := fair.New(fair.Limits{Total: int64(options.Programs), HeldPerFree: 3})
 	removeAbandonedCopies()
 	return &Sandbox{options: options, packages: listPackages(options.Venv), slots: slots, checking: make(chan struct{}, 1)}
 }

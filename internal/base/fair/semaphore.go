@@ -16,6 +16,9 @@ type Limits struct {
 	// because one of them can always finish, and one tenant's stalled holds cannot block another tenant.
 	// Without Overdraft, a request that is larger than a limit waits until its context ends.
 	Overdraft bool
+	// HeldPerFree, if positive, keeps capacity free for other tenants. A tenant that already has some may hold at most
+	// this multiple of what it leaves free. For example, with 3 and a Total of 64, tenants get 48, 12, 3 and 1.
+	HeldPerFree int64
 }
 
 // Semaphore is a weighted semaphore that serves waiting tenants in turn, and each tenant's requests
@@ -304,7 +307,7 @@ func (s *Semaphore) grantNext() bool {
 			return true
 		}
 		// With Overdraft, overtaking starves no request, because tenants get the overdraft in turn.
-		full = !s.limits.Overdraft && a.used+w.amount <= s.limits.PerTenant
+		full = !s.limits.Overdraft && a.used+w.amount <= s.limits.PerTenant && s.leavesEnough(a, w.amount)
 	}
 	return false
 }
@@ -340,6 +343,11 @@ func (s *Semaphore) crowds(a *account, h *Hold, amount int64) bool {
 	return h.lasting && h.amount == 0 && a.lasting+amount > s.lastingFree()-amount
 }
 
+// leavesEnough reports whether a tenant may add amount under [Limits.HeldPerFree].
+func (s *Semaphore) leavesEnough(a *account, amount int64) bool {
+	return s.limits.HeldPerFree == 0 || a.used == 0 || a.used+amount <= s.limits.HeldPerFree*(s.limits.Total-s.used-amount)
+}
+
 // take adds amount to a hold if the limits allow it.
 func (s *Semaphore) take(a *account, h *Hold, amount int64) bool {
 	used, mayOverdraw := s.used, len(s.overdrawn) < maxOverdrawn
@@ -353,7 +361,7 @@ func (s *Semaphore) take(a *account, h *Hold, amount int64) bool {
 	}
 	switch {
 	case slices.Contains(s.overdrawn, h):
-	case crowds && a.lasting > 0,
+	case crowds && a.lasting > 0, !s.leavesEnough(a, amount),
 		(beyondShare || beyondTotal) && !s.limits.Overdraft,
 		beyondShare && a.overdrawn != nil && a.overdrawn != h,
 		beyondTotal && !mayOverdraw:

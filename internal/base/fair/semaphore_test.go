@@ -111,3 +111,23 @@ func TestSemaphore_GrowingHoldsFinishWithinTheLimit(t *testing.T) {
 		})
 	})
 }
+
+func TestSemaphore_HeldPerFreeLeavesCapacityToOtherTenants(t *testing.T) {
+	for total, want := range map[int64][]int{1: {1, 0}, 2: {1, 1}, 8: {6, 1, 1, 0}, 64: {48, 12, 3, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			s, got := fair.New(fair.Limits{Total: total, HeldPerFree: 3}), []int{}
+			for tenant := range want {
+				before, _ := s.Usage()
+				for range total { // the requests that are not granted keep waiting, and must not block later tenants
+					go func() { _, _ = s.Acquire(fair.WithTenant(t.Context(), fmt.Sprint(tenant)), 1) }()
+				}
+				synctest.Wait()
+				after, _ := s.Usage()
+				got = append(got, int(after-before))
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("of %d, the tenants got %v, want %v", total, got, want)
+			}
+		})
+	}
+}
