@@ -13,7 +13,8 @@ import (
 
 // An older release reports an erasure as finished without deleting the kinds of data that it does not know. The
 // principal may have stored new data since, so the erasure cannot simply be repeated. Each function of remains instead
-// deletes what is older than the erasure. A kind of data with a new table needs one.
+// deletes what is older than the erasure; Registry.CheckErasure makes that safe if clocks differ. A kind of data with a new
+// table needs one.
 var remains = []func(m *Manager, ctx context.Context, scope messages.Scope, erasedAt time.Time) error{
 	(*Manager).deleteSchedulesBefore, (*Manager).deleteMemoryBefore, (*Manager).deleteFeedbackBefore,
 }
@@ -69,14 +70,24 @@ func (m *Manager) deleteMemoryBefore(ctx context.Context, scope messages.Scope, 
 		page, err := m.Features.Memory.MemoryFiles(ctx, query)
 		for _, file := range page {
 			if query.After = file.MemoryKey; file.UpdatedAt.Before(erasedAt) {
-				deletion := journal.MemoryChange{MemoryFile: journal.MemoryFile{MemoryKey: file.MemoryKey}, Replaces: file.Version}
-				err = cmp.Or(err, m.Features.Memory.ChangeMemory(ctx, deletion))
+				err = cmp.Or(err, m.deleteUnlessRunExists(ctx, file))
 			}
 		}
 		if len(page) == 0 || err != nil {
 			return err
 		}
 	}
+}
+
+// deleteUnlessRunExists keeps a file whose Run exists, and so started after the erasure. The process that executed that Run
+// may have a slower clock than the one that admitted it.
+func (m *Manager) deleteUnlessRunExists(ctx context.Context, file journal.MemoryFile) error {
+	if file.RunID != "" {
+		if found, err := m.Store.Runs(ctx, journal.Query{RunID: file.RunID, Limit: 1}); len(found) > 0 || err != nil {
+			return err
+		}
+	}
+	return m.Features.Memory.ChangeMemory(ctx, journal.MemoryChange{MemoryFile: journal.MemoryFile{MemoryKey: file.MemoryKey}, Replaces: file.Version})
 }
 
 func (m *Manager) deleteFeedbackBefore(ctx context.Context, scope messages.Scope, erasedAt time.Time) error {

@@ -10,7 +10,10 @@ import (
 
 // ErasedAt returns when the latest erasure of a principal started, or the zero time.
 func (r *Registry) ErasedAt(scope messages.Scope) time.Time {
-	if entry := r.Get(Marker(KindPurge, scope.Tenant, scope.Principal).ResourceKey); entry != nil && scope.Principal != "" {
+	if scope.Principal == "" || r.Count(KindPurge, scope.Tenant) == 0 { // saves a digest for each new Run
+		return time.Time{}
+	}
+	if entry := r.Get(Marker(KindPurge, scope.Tenant, scope.Principal).ResourceKey); entry != nil {
 		return entry.At
 	}
 	return time.Time{}

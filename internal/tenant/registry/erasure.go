@@ -131,9 +131,10 @@ func (r *Registry) ErasedSince(scope messages.Scope, revision int64) bool {
 		})
 }
 
-// CheckErasure fails with [failure.Busy] while a principal is being erased.
+// CheckErasure fails with [failure.Busy] while a principal is being erased, and until this process's clock has passed the
+// erasure's time. New data is therefore never dated before [Registry.ErasedAt], even if another machine's clock is ahead.
 func (r *Registry) CheckErasure(scope messages.Scope) error {
-	if _, erasing := r.Erasure(scope); erasing {
+	if _, erasing := r.Erasure(scope); erasing || time.Now().Before(r.ErasedAt(scope)) {
 		return failure.New(failure.KindBusy, "the principal's data is being erased; try again later", nil)
 	}
 	return nil

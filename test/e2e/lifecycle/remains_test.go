@@ -6,6 +6,8 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/test/internal/harness"
@@ -43,5 +45,29 @@ func TestErase_NewerProcessFinishesAnOlderOnesErasure(t *testing.T) {
 		}
 		stop()
 		check(t, <-served)
+	})
+}
+
+// Data that was accepted now would be dated before the erasure, and deleted as its remains.
+func TestErase_SlowClockAcceptsNoDataThatWouldBeDeleted(t *testing.T) {
+	t.Parallel()
+	eachStore(t, func(s *stores) {
+		t, store := s.t, storeext.Resolve(s.journal).Admin
+		revision, err := store.AdminRevision(t.Context())
+		check(t, err)
+		erased := registry.Marker(registry.KindPurge, ann.Tenant, ann.Principal)
+		erased.Revision, erased.At = revision+1, time.Now().Add(time.Hour)
+		check(t, store.WriteResources(t.Context(), journal.AuditRecord{At: erased.At, Action: "principal.erase", Tenant: ann.Tenant, Target: ann.Principal}, erased))
+		s.runtime = harness.Start(t, psych.Options{Store: s.journal, Model: harness.ByInput(), Lease: 5 * time.Minute})
+		seed(t, s.journal, "reviewed", time.Now(), journal.RunStarted{Scope: bob}, finished)
+		_, memoryErr := s.runtime.AgentMemory(ann, "support").Replace(t.Context(), "MEMORY.md", []byte("new"), psych.MemoryOptions{})
+		_, feedbackErr := s.runtime.Runs().SetFeedback(t.Context(), "reviewed", ann, 1, "")
+		_, runErr := s.runtime.Start(t.Context(), ann, harness.Agent(t, nil), "hi")
+		for kind, err := range map[string]error{"memory": memoryErr, "feedback": feedbackErr, "a Run": runErr, "a schedule": addSchedule(s, ann)} {
+			if failure.KindOf(err) != failure.KindBusy {
+				t.Errorf("%s: %v, want Busy", kind, err)
+			}
+		}
+		samples["memory"].write(s, bob)
 	})
 }
