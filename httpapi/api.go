@@ -74,8 +74,6 @@ type API struct {
 	listings *limits
 	// validating admits the requests that validate a policy or a Spec.
 	validating *fair.Semaphore
-	// listTurns admits the requests that read a list.
-	listTurns *fair.Semaphore
 	// prefix is the path of PublicURL.
 	prefix string
 	// authority admits requests, and ends them when their caller loses access.
@@ -199,7 +197,7 @@ func New(options Options) *API {
 	}
 	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), streamsDone: make(chan struct{})}
 	a.listings, a.errorWriters = newLimits(listingRate, listingBurst), map[string]errorWriter{}
-	a.validating, a.listTurns, a.prefix = newValidationTurns(), newListTurns(), a.pathPrefix()
+	a.validating, a.prefix = newValidationTurns(), a.pathPrefix()
 	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
 	if stored, ok := options.Access.(registry.Authenticator); ok {
 		a.authority.Erasures = stored.Registry

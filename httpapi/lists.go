@@ -24,13 +24,10 @@ const (
 	defaultPageItems, maxPageItems = 100, 1000
 )
 
-// newListTurns limits the lists that are loaded but not yet charged to the memory budget.
-func newListTurns() *fair.Semaphore { return fair.New(fair.Limits{Total: 256, PerTenant: 4}) }
-
 // isList reports whether a route may respond with a list. That is every GET, except those that name one resource
-// that is no collection, and the tools of a Spec, which wait for servers and have their own limits.
+// that is no collection.
 func isList(pattern string) bool {
-	return strings.HasPrefix(pattern, "GET ") && !strings.HasSuffix(pattern, "/tools") &&
+	return strings.HasPrefix(pattern, "GET ") &&
 		(!strings.HasSuffix(pattern, "}") || strings.Contains(pattern, "/memory/") || strings.Contains(pattern, "/conversations/"))
 }
 
@@ -40,13 +37,16 @@ func (a *API) withinBudget(pattern string, do operation) operation {
 	if !isList(pattern) {
 		return do
 	}
+	turns := fair.New(fair.Limits{Total: 256, PerTenant: 4})
 	return func(_ *API, r request) (response, error) {
 		ctx := r.Context()
-		release, err := a.listTurns.Acquire(fair.WithTenant(ctx, pattern+" "+r.caller.Scope.Tenant), 1)
-		if err != nil {
-			return response{}, failure.New(failure.KindBusy, "the tenant's earlier lists are still being read; retry later", err)
+		if !strings.HasSuffix(pattern, "/tools") { // a slow server would keep the turn
+			release, err := turns.Acquire(fair.WithTenant(ctx, r.caller.Scope.Tenant), 1)
+			if err != nil {
+				return response{}, failure.New(failure.KindBusy, "the tenant's earlier lists are still being read; retry later", err)
+			}
+			defer release()
 		}
-		defer release()
 		result, err := do(a, r)
 		if err != nil || result.stream != nil {
 			return result, err

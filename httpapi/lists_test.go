@@ -62,9 +62,6 @@ func TestLists_EveryRouteWaitsForTheBudget(t *testing.T) {
 	}
 	items := slices.Repeat([]string{strings.Repeat("<", 10_000)}, 20)
 	for _, pattern := range routes {
-		if strings.HasSuffix(pattern, "/tools") { // it is limited by the size of the servers' responses
-			continue
-		}
 		synctest.Test(t, func(t *testing.T) {
 			var loaded atomic.Int32
 			handler := httpapi.ListWithinBudget(pattern, 4<<20, func() []string { loaded.Add(1); return items })
@@ -79,12 +76,35 @@ func TestLists_EveryRouteWaitsForTheBudget(t *testing.T) {
 					}
 				})
 			}
-			if synctest.Wait(); loaded.Load() > 6 { // two fit the tenant's share with its overdraft, and four have a turn
+			if synctest.Wait(); loaded.Load() > 6 && !strings.HasSuffix(pattern, "/tools") { // two fit the tenant's share with its overdraft, and four have a turn
 				t.Errorf("%s holds %d lists for stalled clients", pattern, loaded.Load())
 			}
 			close(stalled)
 			requests.Wait()
 		})
+	}
+}
+
+// The list of Runs has no "next" cursor, so it keeps its length. It must not be encoded whole.
+func TestLists_RunsAreSentOneItemAtATime(t *testing.T) {
+	s, metadata, open := newFixture(t), map[string]string{}, make(chan struct{})
+	close(open)
+	for i := range 16 {
+		metadata[string(rune('a'+i))] = strings.Repeat("<", 512)
+	}
+	var id string
+	for range 4 {
+		id = s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": "hi", "metadata": metadata}).Get("run_id").Str
+		s.awaitStatus("ann", id, "completed")
+	}
+	request := httptest.NewRequest("GET", "/v1/runs", nil)
+	request.Header.Set("Authorization", "Bearer ann")
+	w := &heldListWriter{ResponseWriter: httptest.NewRecorder(), until: open}
+	if s.api.ServeHTTP(w, request); w.written < 4*16*512*6 || w.largest > w.written/2 {
+		t.Errorf("wrote %d bytes, up to %d at once", w.written, w.largest)
+	}
+	if listed := s.do("ann", "GET", "/v1/runs", nil); listed.Get("runs.#").Int() != 4 || listed.Get("runs.0.metadata.p").Str != metadata["p"] {
+		t.Errorf("listed %.200s", listed.Raw)
 	}
 }
 
