@@ -24,11 +24,12 @@ func (r *Runtime) answerDeadline(start time.Time) time.Time {
 // finishAnswers releases each Run once it has no model request in flight, and returns when none is left or the time is over.
 //
 // Outside a cluster, there may be no other process to continue an answer after its next tool call. A watched Run
-// therefore keeps executing here, but only for half of the time, so that its last tool calls can finish.
+// therefore keeps executing here with its sub-agents. It starts no step in the last fifth of the time, so that its last
+// tool calls can finish.
 func (r *Runtime) finishAnswers(ctx context.Context, start time.Time) {
 	for r.store.Durable() && ctx.Err() == nil && time.Now().Before(r.answerDeadline(start)) {
 		var finish run.FinishAnswers
-		if r.cluster == nil && time.Since(start) < r.options.DrainTime/2 {
+		if r.cluster == nil && time.Since(start) < r.options.DrainTime/5*4 {
 			finish.Except = r.events.Watched()
 			slices.Sort(finish.Except)
 		}
@@ -54,8 +55,11 @@ func (r *Runtime) awaitWatchers(ctx context.Context, start time.Time) {
 			return false
 		}
 		found, err := r.store.Runs(ctx, journal.Query{RunID: id, Limit: 1})
-		stopped[id] = err != nil || len(found) == 0 || found[0].Status != journal.StatusRunning
-		return !stopped[id] && r.mayContinueElsewhere(ctx, found[0].Owner)
+		if stopped[id] = err != nil || len(found) == 0 || found[0].Status != journal.StatusRunning; stopped[id] {
+			r.events.Changed(id) // its watchers may not poll again within lingerTime
+			return false
+		}
+		return r.mayContinueElsewhere(ctx, found[0].Owner)
 	}
 	for active := time.Now(); time.Since(active) < lingerTime && backoff.Sleep(ctx, drainPoll) == nil; {
 		watched := r.events.Watched()

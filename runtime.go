@@ -264,6 +264,11 @@ func (r *Runtime) Register(version spec.Version) error {
 	if r.isClosed() {
 		return errClosed
 	}
+	return r.register(version)
+}
+
+// register also works while Close finishes answers.
+func (r *Runtime) register(version spec.Version) error {
 	if _, known := r.registered.Get(version.Hash()); known {
 		return nil
 	}
@@ -431,7 +436,7 @@ func (r *Runtime) newScheduler() *scheduler.Scheduler {
 	deps := scheduler.Deps{
 		Root: r.system.Root, Runs: r.runs, Store: runtimestore.WithoutClaims(r.store), OwnedLister: r.features.OwnedLister,
 		Owner: r.owner, Lease: r.lease, Memory: r.memory, Changed: r.events.Changed,
-		MaxRuns: r.options.MaxRuns, MaxRunsPerTenant: r.options.MaxRunsPerTenant, Refusal: r.refusal, Register: r.Register, Refresh: r.admin.Sync,
+		MaxRuns: r.options.MaxRuns, MaxRunsPerTenant: r.options.MaxRunsPerTenant, Refusal: r.refusal, Register: r.register, Refresh: r.admin.Sync,
 		NewHandle: r.newUnrequestedFollower,
 		Logger:    r.options.Logger, Observe: r.options.OnSupervision, Middleware: r.hooks.Scheduler,
 	}

@@ -105,7 +105,7 @@ func (r *runs) Receive(ctx actor.Context) {
 		}
 	case FinishAnswers:
 		for id, found := range r.running {
-			if _, continues := slices.BinarySearch(message.Except, id); !continues {
+			if !message.Keeps(id) {
 				ctx.Send(found.pid, message)
 			}
 		}

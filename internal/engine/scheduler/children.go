@@ -76,7 +76,7 @@ func (m *machine) onAdopt(e adopt) {
 		}
 		return
 	}
-	if m.draining || m.starting[e.id] > 0 {
+	if m.handsOver(e.id) || m.starting[e.id] > 0 {
 		return
 	}
 	r := m.entry(journal.Orphan{RunID: e.id, Tenant: e.tenant})
@@ -97,6 +97,9 @@ func (m *machine) afterAttempt(r *entry, status journal.Status, waiting relative
 	if waiting.parent != nil && status.Rests() && (runstore.IsUrgent(status) || !m.executesChildOf(waiting.parent.RunID)) {
 		if wake := (wakeParent{r.id, r.tenant, waiting.parent, status}); !m.continueParent(wake) {
 			m.emit(wake)
+			if m.finishAnswers.Keeps(waiting.parent.RunID) { // or the drain would find no Run, and end before the parent wakes
+				m.onAdopt(adopt{waiting.parent.RunID, r.tenant})
+			}
 		}
 	} else if waiting.mayHaveNext && status.Ended() {
 		m.emit(wakeNext{r.id, r.tenant})

@@ -24,6 +24,14 @@ const (
 // mayClaim reports whether the process may claim Runs that no caller requested.
 func (m *machine) mayClaim() bool { return m.refusal == nil && m.now.Before(m.term.until) }
 
+// mayClaimRun is like mayClaim, but also allows a Run that continues here during a drain.
+func (m *machine) mayClaimRun(id string) bool {
+	return m.mayClaim() || m.finishAnswers.Keeps(id) && m.now.Before(m.term.until)
+}
+
+// handsOver reports whether a drain leaves a Run to other processes.
+func (m *machine) handsOver(id string) bool { return m.draining && !m.finishAnswers.Keeps(id) }
+
 func (m *machine) enter(r *entry, next phase) {
 	m.attempts++
 	r.phase, r.attempt = next, m.attempts
@@ -53,14 +61,13 @@ func (m *machine) inspect(r *entry) { m.inspectAndTake(r, takeover{}) }
 
 func (m *machine) inspectAndTake(r *entry, t takeover) {
 	m.enter(r, inspecting)
-	m.emit(inspect{
-		id: r.id, tenant: r.tenant, attempt: r.attempt, handle: r.handle, cancel: r.cancel, release: m.refusal != nil, takeover: t, idle: r.idle,
-	})
+	release := m.refusal != nil && !m.finishAnswers.Keeps(r.id)
+	m.emit(inspect{id: r.id, tenant: r.tenant, attempt: r.attempt, handle: r.handle, cancel: r.cancel, release: release, takeover: t, idle: r.idle})
 }
 
-// park makes a Run wait without a slot. A draining process keeps no waiting Runs.
+// park makes a Run wait without a slot. A Run that is being handed over is forgotten instead.
 func (m *machine) park(r *entry, claimAt time.Time) {
-	if m.draining {
+	if m.handsOver(r.id) {
 		m.forget(r, errHandedOver)
 		return
 	}
@@ -97,7 +104,7 @@ func (m *machine) onStopped(e stopped) {
 	switch {
 	case isAhead(e.err):
 		m.forget(r, e.err)
-	case e.stale && r.held && !r.waited && !m.draining && e.standing.RetryAt.IsZero():
+	case e.stale && r.held && !r.waited && !m.handsOver(r.id) && e.standing.RetryAt.IsZero():
 		// This process may itself have executed the Run since the caller read it.
 		r.lostClaim = e.err
 		m.inspect(r)
@@ -108,10 +115,10 @@ func (m *machine) onStopped(e stopped) {
 		m.inspect(r)
 	case e.err == nil && e.standing.Status == journal.StatusSuspended:
 		m.forget(r, nil)
-	case m.draining:
+	case m.handsOver(r.id):
 		m.forget(r, cmp.Or(e.err, errHandedOver))
-	case e.err == nil && r.tracked: // released for a durable wait
-		r.failures = 0
+	case e.err == nil && (r.tracked || m.draining): // released for a durable wait; a draining process lists no Runs
+		r.tracked, r.failures = true, 0
 		m.park(r, e.standing.RetryAt)
 	case e.err == nil: // the store lists it when it is due
 		m.forget(r, nil)
@@ -190,7 +197,7 @@ func (m *machine) claim(r *entry, s snapshot) {
 		m.park(r, s.standing.RetryAt)
 	case r.client == nil && m.now.Before(s.clientUntil):
 		m.park(r, s.clientUntil)
-	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaim(), !r.hasSlot && !m.hasCapacity(r.tenant):
+	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaimRun(r.id), !r.hasSlot && !m.hasCapacity(r.tenant):
 		m.park(r, r.claimAt)
 	case s.ownership == ownerExpired && s.ends:
 		m.inspectAndTake(r, s.takeover)

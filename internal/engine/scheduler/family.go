@@ -87,7 +87,7 @@ func (m *machine) continueParent(wake wakeParent) bool {
 		return false
 	}
 	drive, cached := m.parentLogs.Get(f.scope, id)
-	if !cached || m.draining || m.starting[id] > 0 || !m.mayClaim() || !m.hasCapacity(wake.tenant) {
+	if !cached || m.handsOver(id) || m.starting[id] > 0 || !m.mayClaimRun(id) || !m.hasCapacity(wake.tenant) {
 		return false
 	}
 	m.discardLog(id)

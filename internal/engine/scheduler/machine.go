@@ -296,7 +296,7 @@ func (m *machine) onDrain(waiter request) {
 	m.endDueDelays()
 	m.stopAll()
 	for _, id := range slices.Sorted(maps.Keys(m.parked)) {
-		if r := m.parked[id]; r.phase == waiting || !r.cancel {
+		if r := m.parked[id]; m.handsOver(id) && (r.phase == waiting || !r.cancel) {
 			m.forget(r, errHandedOver)
 		}
 	}

@@ -80,6 +80,7 @@ func (m *machine) onTick(e tick) {
 		}
 	}
 	if m.draining {
+		m.wake() // only the Runs that continue here are still waiting
 		return
 	}
 	m.nextSuspect()
@@ -116,7 +117,7 @@ func (m *machine) wake() {
 }
 
 func (m *machine) claimable(r *entry) bool {
-	return r.phase == waiting && !m.now.Before(r.claimAt) && m.mayClaim() && m.hasCapacity(r.tenant)
+	return r.phase == waiting && !m.now.Before(r.claimAt) && m.mayClaimRun(r.id) && m.hasCapacity(r.tenant)
 }
 
 func (m *machine) poll() {
