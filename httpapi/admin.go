@@ -109,10 +109,7 @@ func (r request) etag() string { return r.Header.Get("If-Match") }
 func (r request) readDocument() ([]byte, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if !slices.Contains([]string{"application/json", "application/yaml", "application/x-yaml", "text/yaml"}, kind) {
-		return nil, &httpError{
-			status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments,
-			message: "the body must be JSON or YAML; send Content-Type: application/json or application/yaml",
-		}
+		return nil, unsupportedMedia("the body must be JSON or YAML; send Content-Type: application/json or application/yaml")
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {

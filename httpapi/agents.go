@@ -80,9 +80,7 @@ func (a *API) callA2A(r request) (response, error) {
 		return response{}, err
 	}
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" && kind != "application/a2a+json" {
-		return response{}, &httpError{
-			status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments, message: "the body must be JSON; send Content-Type: application/json",
-		}
+		return response{}, unsupportedMedia("the body must be JSON; send Content-Type: application/json")
 	}
 	body, err := r.readBody(maxInputBody)
 	if err != nil {

@@ -206,7 +206,7 @@ func (t *chatTurn) open(w http.ResponseWriter, r request) (reconnects bool, err 
 	if unknown, ok := errors.AsType[*chat.UnknownRun](err); ok {
 		err = missing(errcode.RunNotFound, unknown.Error())
 	} else if errors.Is(err, conversation.ErrQueueFull) {
-		err = &httpError{status: http.StatusTooManyRequests, kind: failure.KindBusy, message: err.Error(), retryAfter: 1}
+		err = tooMany(err.Error())
 	}
 	return t.cursor.Reconnects, err
 }

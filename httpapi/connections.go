@@ -2,11 +2,9 @@ package httpapi
 
 import (
 	"context"
-	"net/http"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/report"
 )
@@ -89,10 +87,7 @@ func (a *API) admitListing(r request) error {
 	if a.listings.admit(r.caller.Scope.Tenant) == nil {
 		return nil
 	}
-	return &httpError{
-		status: http.StatusTooManyRequests, kind: failure.KindBusy, retryAfter: 1,
-		message: "the tenant has probed or refreshed servers too often; try again later",
-	}
+	return tooMany("the tenant has probed or refreshed servers too often; try again later")
 }
 
 // refresh fetches a connection's tool list again.

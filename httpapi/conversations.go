@@ -2,19 +2,17 @@ package httpapi
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -32,12 +30,16 @@ type titledConversation struct {
 	Title string `json:"title,omitempty"`
 }
 
+// withTitle adds a conversation's title. Its note holds a JSON string, so that an export shows the title 42 as text.
 func (a *API) withTitle(r request, found journal.Conversation) (titledConversation, error) {
-	title, err := a.service(r).Features().Notes.Note(r.Context(), found.Scope, inventory.Title.Name(found.ID))
-	if errors.Is(err, errors.ErrUnsupported) {
+	titled := titledConversation{Conversation: found}
+	note, err := a.service(r).Features().Notes.Note(r.Context(), found.Scope, inventory.Title.Name(found.ID))
+	if note != nil {
+		err = json.Unmarshal(note, &titled.Title)
+	} else if errors.Is(err, errors.ErrUnsupported) {
 		err = nil
 	}
-	return titledConversation{found, string(title)}, runstore.Failure(err)
+	return titled, runstore.Failure(err)
 }
 
 func (a *API) listConversations(r request) (response, error) {
@@ -116,14 +118,11 @@ func (a *API) setTitle(r request) (response, error) {
 		return response{}, invalid("title must be one line of at most %d characters, or empty to remove the title", maxTitle)
 	}
 	notes, name, title := a.service(r).Features().Notes, inventory.Title.Name(found.ID), strings.TrimSpace(*body.Title)
-	if title != "" { // a full quota must not cost the old title
-		err = a.service(r).CheckQuota(inventory.NoteQuota)
-	}
-	if err == nil {
+	if title == "" {
 		err = notes.DeleteNote(r.Context(), found.Scope, name)
-	}
-	if err == nil && title != "" {
-		err = notes.PutNote(r.Context(), found.Scope, name, []byte(title), 0)
+	} else {
+		note, _ := json.Marshal(title) // a string can always be encoded
+		err = notes.ReplaceNote(r.Context(), found.Scope, name, note, 0)
 	}
 	return response{body: titledConversation{found, title}}, runstore.Failure(err)
 }
@@ -141,30 +140,43 @@ func (a *API) deleteConversation(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	filter := journal.Filter{Query: journal.Query{Tenant: found.Scope.Tenant, Principal: found.Scope.Principal, Limit: maxPageSize}, Conversation: found.ID, Kind: journal.KindAgent}
-	for {
-		runs, err := a.Runtime.Runs().Search(r.Context(), filter)
-		if err != nil {
-			return response{}, err
-		}
-		if i := slices.IndexFunc(runs, func(run journal.RunInfo) bool { return !run.Status.Ended() }); i >= 0 {
-			return response{}, failure.New(failure.KindInvalidArguments,
-				fmt.Sprintf("cannot delete the conversation: run %s has not finished; cancel it first", runs[i].RunID), errcode.RunUnfinished)
-		}
-		for _, run := range runs { // a concurrent request may delete one first
-			if err := a.admin(r).DeleteRun(r.Context(), run.RunID); err != nil && !errors.Is(err, admin.ErrNotFound) && !errors.Is(err, runlog.ErrUnknownRun) {
-				return response{}, err
+	if err := a.deleteRuns(r, found); err != nil {
+		return response{}, err
+	}
+	// A SQL store has deleted the title with the last Run, but other stores have not.
+	if err = a.service(r).Features().Notes.DeleteNote(r.Context(), found.Scope, inventory.Title.Name(found.ID)); errors.Is(err, errors.ErrUnsupported) {
+		err = nil
+	}
+	return response{body: struct{}{}}, runstore.Failure(err)
+}
+
+// deleteRuns searches until no Run remains, because a message that arrives meanwhile copies the conversation into its Run.
+func (a *API) deleteRuns(r request, of journal.Conversation) error {
+	search := func(kind journal.Kind, status journal.Status) ([]journal.RunInfo, error) {
+		query := journal.Query{Tenant: of.Scope.Tenant, Principal: of.Scope.Principal, Status: status, Limit: maxPageSize}
+		return a.Runtime.Runs().Search(r.Context(), journal.Filter{Query: query, Conversation: of.ID, Kind: kind})
+	}
+	for newest := ""; ; {
+		// This includes sub-agents, which may outlast their parent, and Runs beyond the first page.
+		for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} {
+			if unfinished, err := search("", status); err != nil {
+				return err
+			} else if len(unfinished) > 0 {
+				return failure.New(failure.KindInvalidArguments,
+					"cannot delete the conversation: run "+unfinished[0].RunID+" has not finished; cancel it, or wait for it", errcode.RunUnfinished)
 			}
 		}
-		if len(runs) < maxPageSize {
-			break
+		runs, err := search(journal.KindAgent, "")
+		if len(runs) == 0 {
+			return err
+		} else if runs[0].RunID == newest { // DeleteRun hides it from this caller
+			return forbidden("only its owner or an admin may delete a conversation")
 		}
-		if err := r.Context().Err(); err != nil {
-			return response{}, err
+		for _, run := range runs { // a concurrent request may delete one first
+			if err := a.admin(r).DeleteRun(r.Context(), run.RunID); err != nil && codeOf(err) != errcode.RunNotFound {
+				return err
+			}
 		}
+		newest = runs[0].RunID
 	}
-	if err := a.service(r).Features().Notes.DeleteNote(r.Context(), found.Scope, inventory.Title.Name(found.ID)); !errors.Is(err, errors.ErrUnsupported) {
-		return response{body: struct{}{}}, runstore.Failure(err)
-	}
-	return response{body: struct{}{}}, nil
 }

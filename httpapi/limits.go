@@ -2,13 +2,10 @@ package httpapi
 
 import (
 	"cmp"
-	"net/http"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
-
-	"github.com/psych-systems/psych-go/failure"
 )
 
 const (
@@ -64,10 +61,7 @@ func (l *limits) admit(tenant string) error {
 	if one.AllowN(now, 1) {
 		return nil
 	}
-	return &httpError{
-		status: http.StatusTooManyRequests, kind: failure.KindBusy, retryAfter: 1,
-		message: "the tenant's rate limit is exceeded; try again later",
-	}
+	return tooMany("the tenant's rate limit is exceeded; try again later")
 }
 
 // open reserves one of a tenant's stream slots until done is called.
@@ -75,10 +69,7 @@ func (l *limits) open(tenant string) (done func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.streams[tenant] >= maxStreams {
-		return nil, &httpError{
-			status: http.StatusTooManyRequests, kind: failure.KindBusy, retryAfter: 1,
-			message: "the tenant has too many open streams; close one and try again",
-		}
+		return nil, tooMany("the tenant has too many open streams; close one and try again")
 	}
 	l.streams[tenant]++
 	return func() {

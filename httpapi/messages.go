@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -62,7 +60,7 @@ func (a *API) deliver(r request, to target, input userInput, message conversatio
 		delivered, err := a.service(r).Agent(to.version).Send(ctx, message)
 		message = conversation.Message{} // the request may wait for a long time
 		if errors.Is(err, conversation.ErrQueueFull) {
-			err = &httpError{status: http.StatusTooManyRequests, kind: failure.KindBusy, message: err.Error(), retryAfter: 1}
+			err = tooMany(err.Error())
 		}
 		return delivered.RunID, err
 	})

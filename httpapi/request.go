@@ -44,9 +44,7 @@ func (a *API) authenticate(r *http.Request) (access.Caller, error) {
 	case err == nil && (caller.Scope.Tenant == "" || caller.Scope.Principal == ""):
 		return access.Caller{}, &access.Unknown{Why: "it has no tenant or principal"}
 	case errors.Is(err, secret.ErrUnavailable):
-		return access.Caller{}, &httpError{
-			status: http.StatusServiceUnavailable, kind: failure.KindBusy, retryAfter: 1, message: "authentication is temporarily unavailable",
-		}
+		return access.Caller{}, unavailable("authentication is temporarily unavailable")
 	case err == nil, unknown, failure.KindOf(err) == failure.KindBusy, failure.KindOf(err) == failure.KindAccessDenied:
 		return caller, err
 	default:
@@ -72,10 +70,7 @@ func (r request) readOptional(into any) error {
 
 func (r request) readUpTo(into any, limit int64) error {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-		return &httpError{
-			status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments,
-			message: "the body must be JSON; send Content-Type: application/json",
-		}
+		return unsupportedMedia("the body must be JSON; send Content-Type: application/json")
 	}
 	if limit <= maxBody { // a larger body stays charged until its attachments are stored
 		defer memory.From(r.Context()).Reset()
@@ -119,10 +114,7 @@ func (r request) readBody(limit int64) ([]byte, error) {
 	case large:
 		return nil, tooLarge("the body", limit)
 	case errors.Is(err, memory.ErrStalled):
-		return nil, &httpError{
-			status: http.StatusServiceUnavailable, kind: failure.KindBusy, retryAfter: 1,
-			message: "the upload stalled while other work waited for the memory that it held; send it again",
-		}
+		return nil, unavailable("the upload stalled while other work waited for the memory that it held; send it again")
 	case err != nil:
 		return nil, invalid("the request body is incomplete")
 	case account.Waited() > 0:

@@ -162,3 +162,15 @@ func notFound(what string) error {
 func forbidden(why string) error {
 	return &httpError{status: http.StatusForbidden, kind: failure.KindAccessDenied, message: why}
 }
+
+func tooMany(why string) error {
+	return &httpError{status: http.StatusTooManyRequests, kind: failure.KindBusy, message: why, retryAfter: 1}
+}
+
+func unavailable(why string) error {
+	return &httpError{status: http.StatusServiceUnavailable, kind: failure.KindBusy, message: why, retryAfter: 1}
+}
+
+func unsupportedMedia(why string) error {
+	return &httpError{status: http.StatusUnsupportedMediaType, kind: failure.KindInvalidArguments, message: why}
+}

@@ -2,10 +2,8 @@ package httpapi
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -103,7 +101,7 @@ func (a *API) findRoot(r request, operation string) (journal.Summary, error) {
 // accepting returns an error if the runtime is not accepting new Runs. Each route that queues a Run calls it first.
 func (a *API) accepting() error {
 	if why := a.Runtime.Ready().Why; why != "" {
-		return &httpError{status: http.StatusServiceUnavailable, kind: failure.KindBusy, message: why, retryAfter: 1}
+		return unavailable(why)
 	}
 	a.warnWithoutWorker()
 	return nil

@@ -67,11 +67,12 @@ INSERT INTO documents SELECT run_id, '' FROM runs;
 INSERT INTO run_documents SELECT id, 'r1' FROM runs LIMIT 5000;
 INSERT INTO document_links SELECT run_id, run_id FROM runs LIMIT 5000;
 INSERT INTO run_labels SELECT id, 'l' || id % 500, tenant, started_at FROM runs;
+INSERT INTO notes (tenant, principal, name, value, expires_at) SELECT tenant, principal, 'titles/' || run_id, '', 0 FROM runs LIMIT 5000;
 INSERT INTO run_endings SELECT id, 1, '' FROM runs;
 INSERT INTO run_feedback SELECT id, tenant, principal, 1, 0, '' FROM runs LIMIT 5000;
 ANALYZE`
 
-var tableScan = regexp.MustCompile(`(SCAN|Seq Scan on) (runs|other|records|documents|run_documents|document_links|links|run_labels|labels|run_endings|run_feedback|given)\b|AUTOMATIC`)
+var tableScan = regexp.MustCompile(`(SCAN|Seq Scan on) (runs|other|records|documents|run_documents|document_links|links|run_labels|labels|run_endings|run_feedback|notes|given)\b|AUTOMATIC`)
 
 func TestQueries_UseIndexes(t *testing.T) {
 	eachDatabase(t, func(t *testing.T, db *database) {

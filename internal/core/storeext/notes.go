@@ -1,6 +1,7 @@
 package storeext
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
+const replaceTimeout = 10 * time.Second
+
 type (
 	noteRemover interface {
 		DeleteNote(ctx context.Context, scope messages.Scope, name string) error
@@ -19,6 +22,10 @@ type (
 	// noteDeleter deletes a Scope's notes. In a store without it, notes are removed only when they expire.
 	noteDeleter interface {
 		DeleteNotes(ctx context.Context, scope messages.Scope, limit int) (int64, error)
+	}
+	// noteReplacer is the [Internal] of a SQL store.
+	noteReplacer interface {
+		ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error
 	}
 	noteHome interface {
 		journal.NoteStore
@@ -82,20 +89,47 @@ func (n *Notes) home(name string) (inventory.Row, noteHome, error) {
 // PutNote implements [journal.NoteStore]. It fails if ttl exceeds the lifetime of the note's kind, and with
 // [quota.ErrFull] if the note is new and its row's quota is full.
 func (n *Notes) PutNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
-	row, home, err := n.home(name)
+	home, err := n.admit(ctx, scope, name, ttl)
 	if err != nil {
 		return err
 	}
-	if kind := row.Note; kind.Lifetime != 0 && (ttl == 0 || ttl > kind.Lifetime) {
-		return failure.New(failure.KindInternal, fmt.Sprintf("a note of kind %s must expire within %s", kind.Name(), kind.Lifetime), nil)
+	return home.PutNote(ctx, scope, name, value, ttl)
+}
+
+// ReplaceNote is like [Notes.PutNote], but overwrites a note. That is atomic, unless a custom store or a wrapper handles the notes.
+func (n *Notes) ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
+	home, err := n.admit(ctx, scope, name, ttl)
+	if err != nil {
+		return err
 	}
-	if full := n.Quotas.Check(row.Limit.Quota, scope.Tenant); full != nil {
-		if stored, err := home.Note(ctx, scope, name); stored != nil || err != nil {
-			return err
-		}
-		return full
+	keeper, _ := Find[journal.NoteStore](n.store).(journal.Store)
+	_, wraps := keeper.(interface{ Unwrap() journal.Store })
+	if builtIn, ok := Resolve(keeper).Internal.(noteReplacer); ok && !wraps && !EmbedsBuiltIn(keeper) {
+		return builtIn.ReplaceNote(ctx, scope, name, value, ttl)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout) // a disconnect must not separate the two writes
+	defer cancel()
+	if err := home.DeleteNote(ctx, scope, name); err != nil {
+		return err
 	}
 	return home.PutNote(ctx, scope, name, value, ttl)
+}
+
+// admit returns the home of a note that may be written.
+func (n *Notes) admit(ctx context.Context, scope messages.Scope, name string, ttl time.Duration) (noteHome, error) {
+	row, home, err := n.home(name)
+	if err != nil {
+		return nil, err
+	}
+	if kind := row.Note; kind.Lifetime != 0 && (ttl == 0 || ttl > kind.Lifetime) {
+		return nil, failure.New(failure.KindInternal, fmt.Sprintf("a note of kind %s must expire within %s", kind.Name(), kind.Lifetime), nil)
+	}
+	if full := n.Quotas.Check(row.Limit.Quota, scope.Tenant); full != nil {
+		if stored, err := home.Note(ctx, scope, name); stored == nil {
+			return nil, cmp.Or(err, full)
+		}
+	}
+	return home, nil
 }
 
 // Note implements [journal.NoteStore].

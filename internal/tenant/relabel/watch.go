@@ -143,13 +143,8 @@ func (w *Watcher) compare(ctx context.Context, id server, tools []*messages.Tool
 			zap.String("tenant", id.tenant), zap.Int("changes", maxDailyWrites))
 	}
 	encoded, err := json.Marshal(known)
-	if err == nil && stored != nil {
-		err = w.notes.DeleteNote(ctx, scope, name)
-	}
-	if err == nil { // the old note is gone, so a closing connection must not interrupt this write
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), storeTimeout)
-		defer cancel()
-		err = w.notes.PutNote(ctx, scope, name, encoded, inventory.ToolClasses.Lifetime)
+	if err == nil {
+		err = w.notes.ReplaceNote(ctx, scope, name, encoded, inventory.ToolClasses.Lifetime)
 	}
 	return err == nil, err
 }

@@ -155,3 +155,33 @@ func TestUseChat_ApprovesStopsReloadsAndReconnects(t *testing.T) {
 		t.Errorf("accessibility: %v", violations)
 	}
 }
+
+// The page has another origin than the API.
+func TestTypeScriptClient_WorksInABrowser(t *testing.T) {
+	tab, site := browser.Start(t).Open(t, browser.Look{}), t.TempDir()
+	run(t, "", testenv.Path("clients", "check"), "--tools")
+	run(t, "", testenv.Path("tools", "js", "node_modules", ".bin", "esbuild"), testenv.Path("clients", "typescript", "src", "index.ts"),
+		"--bundle", "--format=iife", "--global-name=psych", "--outfile="+filepath.Join(site, "client.js"))
+	if err := os.WriteFile(filepath.Join(site, "index.html"), []byte(`<link rel="icon" href="data:,"><script src="client.js"></script>`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(http.FileServer(http.Dir(site)))
+	defer server.Close()
+	f := newFixture(t)
+	var got []string
+	tab.Do(`
+		await page.goto(given[0]);
+		return page.evaluate(async (url) => {
+			const client = new psych.Client(url, "cho");
+			const run = await client.runs.start("support", "drop");
+			for await (const event of run.events()) if (event.type === "wait") await event.approve();
+			const { text } = await run.result();
+			const { title } = await client.conversations.setTitle(run.id, "李明");
+			await client.conversations.delete(run.id);
+			return [text, title];
+		}, given[1]);`, []string{server.URL, f.urls[0]}, &got)
+	if want := []string{"I read: dropped", "李明"}; !slices.Equal(got, want) {
+		t.Errorf("the page got %q, want %q", got, want)
+	}
+	f.wantRuns(0)
+}

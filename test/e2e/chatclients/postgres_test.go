@@ -31,6 +31,7 @@ func TestPostgres(t *testing.T) {
 		TestNodeClients,
 		TestThreads_AreIsolated,
 		TestThreads_AreListedTitledAndDeleted,
+		TestThreads_DeletionIsRefusedWholeUntilEveryRunHasFinished,
 		TestThreads_RestoredAISDKMessagesContinueTheThread,
 		TestRepeatedMessage_StartsOneRun,
 		TestFiles_BecomeAttachments,

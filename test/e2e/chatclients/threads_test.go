@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/tidwall/gjson"
@@ -130,6 +131,63 @@ func TestThreads_ResumeFindsARunThatHasFinishedSince(t *testing.T) {
 	for token, want := range map[string]bool{"ann": true, "bob": false} {
 		if got := f.do(token, "GET /v1/specs/support/ai-sdk/t/stream", "", "Psych-Run", id); strings.Contains(got.body, "finished") != want {
 			t.Errorf("%s got %d %s", token, got.status, got.body)
+		}
+	}
+}
+
+func TestThreads_DeletionIsRefusedWholeUntilEveryRunHasFinished(t *testing.T) {
+	f := newFixture(t)
+	id := f.do("ann", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":[`+sdkMessage("1", "hello")+`]}`).run
+	path := "/v1/conversations/" + id
+	f.readJSON("ann", "PUT "+path+"/title", `{"title":"42"}`)
+	send := func(input string) string {
+		return gjson.Get(f.do("ann", "POST "+path+"/messages", `{"input":"`+input+`"}`).body, "run_id").Str
+	}
+	refused := func(runs int) {
+		t.Helper()
+		if got := f.do("ann", "DELETE "+path, ""); got.status != http.StatusConflict || gjson.Get(got.body, "error.code").Str != "run_unfinished" {
+			t.Fatalf("the deletion got %d %s", got.status, got.body)
+		}
+		f.wantRuns(runs)
+	}
+	parent := send("delegate") // its sub-agent waits for an approval
+	f.awaitStatus(parent, journal.StatusSuspended)
+	refused(2)
+	queued := send("slow")
+	refused(3)
+	f.do("ann", "POST /v1/runs/"+parent+"/cancel", "")
+	f.awaitRecord(queued, journal.TypeToolCallStarted)
+	refused(3)
+	f.release <- struct{}{}
+	f.awaitStatus(queued, journal.Status(journal.StateCompleted))
+	for token, want := range map[string]int{"bob": http.StatusNotFound, "eve": http.StatusNotFound, "cho": http.StatusForbidden} {
+		if got := f.do(token, "DELETE "+path, ""); got.status != want {
+			t.Errorf("%s got %d %s", token, got.status, got.body)
+		}
+	}
+	if got := f.readJSON("ann", "GET "+path, "").Get("title").Raw; got != `"42"` {
+		t.Errorf("the title is %s", got)
+	}
+	f.readJSON("ann", "DELETE "+path, "")
+	if left, err := f.runs.Search(t.Context(), journal.Filter{}); len(left) > 0 || err != nil {
+		t.Errorf("these Runs remain: %v, %v", left, err)
+	}
+}
+
+func TestThreads_TitleIsNeverAbsentWhileItIsReplaced(t *testing.T) {
+	f := newFixture(t)
+	path := "/v1/conversations/" + f.do("ann", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":[`+sdkMessage("1", "hello")+`]}`).run
+	f.readJSON("ann", "PUT "+path+"/title", `{"title":"First"}`)
+	var renaming sync.WaitGroup
+	defer renaming.Wait()
+	renaming.Go(func() {
+		for range 30 {
+			f.do("ann", "PUT "+path+"/title", `{"title":"Second"}`)
+		}
+	})
+	for range 30 {
+		if f.readJSON("ann", "GET "+path, "").Get("title").Str == "" {
+			t.Fatal("the title is absent")
 		}
 	}
 }
