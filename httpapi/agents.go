@@ -19,12 +19,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // mountAgentProtocols registers the A2A routes. Package gateway serves agents to MCP clients.
 func (a *API) mountAgentProtocols() {
 	const calls = "POST /a2a/{spec}"
-	a.mountFunc(calls, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, (*API).callA2A) })
+	a.mountFunc(calls, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, onSpec((*API).callA2A)) })
 	a.errorWriters[calls] = func(w http.ResponseWriter, status int, problem journal.Error) {
 		writeA2A(w, status, new(a2aserver.Call).Failure(a2aError(status, problem)))
 	}
@@ -74,11 +75,7 @@ func (a *API) externalURL(r *http.Request) string {
 	return cmp.Or(a.PublicURL, origin.String())
 }
 
-func (a *API) callA2A(r request) (response, error) {
-	version, err := a.visibleSpec(r, r.PathValue("spec"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) callA2A(r request, version spec.Version) (response, error) {
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" && kind != "application/a2a+json" {
 		return response{}, unsupportedMedia("the body must be JSON; send Content-Type: application/json")
 	}

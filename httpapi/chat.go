@@ -41,9 +41,9 @@ var chatOperations = map[string]operation{
 	routeCompletions: (*API).createCompletion,
 	routeModels:      (*API).listModels,
 	routeModel:       (*API).readModel,
-	routeAGUI:        (*API).runAGUI,
-	routeAISDK:       (*API).runAISDK,
-	routeAISDKStream: (*API).resumeAISDK,
+	routeAGUI:        chatRoute(agui.Parse, nil),
+	routeAISDK:       chatRoute(aisdk.Parse, aiSDKHeader),
+	routeAISDKStream: onSpec((*API).resumeAISDK),
 }
 
 // mountChatProtocols registers the routes of chat front ends.
@@ -85,34 +85,35 @@ func (a *API) chatService(r request, version spec.Version) chat.Service {
 	return chat.Service{Agent: a.service(r).Agent(version)}
 }
 
-func (a *API) runAGUI(r request) (response, error) { return a.runChat(r, agui.Parse, nil) }
+// onSpec returns an operation on the published Spec in the request's path.
+func onSpec(do func(*API, request, spec.Version) (response, error)) operation {
+	return func(a *API, r request) (response, error) {
+		version, err := a.visibleSpec(r, r.PathValue("spec"))
+		if err != nil {
+			return response{}, err
+		}
+		return do(a, r, version)
+	}
+}
 
-func (a *API) runAISDK(r request) (response, error) { return a.runChat(r, aisdk.Parse, aiSDKHeader) }
-
-// runChat serves a protocol that names the Spec in its path and always streams.
-func (a *API) runChat(r request, parse func([]byte, *chat.Events) (*chat.Request, chat.Encoder, error), header http.Header) (response, error) {
-	version, err := a.visibleSpec(r, r.PathValue("spec"))
-	if err != nil {
-		return response{}, err
-	}
-	var body json.RawMessage
-	if err := r.readUpTo(&body, maxInputBody); err != nil {
-		return response{}, err
-	}
-	turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: header}
-	if turn.request, turn.encoder, err = parse(body, turn.events); err != nil {
-		return response{}, err
-	}
-	return a.respondToChat(r, turn)
+// chatRoute serves a protocol that names the Spec in its path and always streams.
+func chatRoute(parse func([]byte, *chat.Events) (*chat.Request, chat.Encoder, error), header http.Header) operation {
+	return onSpec(func(a *API, r request, version spec.Version) (_ response, err error) {
+		var body json.RawMessage
+		if err := r.readUpTo(&body, maxInputBody); err != nil {
+			return response{}, err
+		}
+		turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: header}
+		if turn.request, turn.encoder, err = parse(body, turn.events); err != nil {
+			return response{}, err
+		}
+		return a.respondToChat(r, turn)
+	})
 }
 
 // resumeAISDK replays the unfinished Run of a thread, and follows it. The header Psych-Run selects a Run that may have
 // finished since the client loaded the thread's messages.
-func (a *API) resumeAISDK(r request) (response, error) {
-	version, err := a.visibleSpec(r, r.PathValue("spec"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) resumeAISDK(r request, version spec.Version) (_ response, err error) {
 	turn := &chatTurn{Service: a.chatService(r, version), events: &chat.Events{}, header: aiSDKHeader}
 	if run := r.Header.Get("Psych-Run"); run != "" {
 		turn.cursor.Run, err = turn.RunOf(r.Context(), r.PathValue("thread"), run)

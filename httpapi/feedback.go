@@ -8,11 +8,7 @@ import (
 )
 
 // setFeedback stores the caller's rating of any Run that the caller may see.
-func (a *API) setFeedback(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) setFeedback(r request, found journal.Summary) (response, error) {
 	var body struct {
 		Score   int    `json:"score"`
 		Comment string `json:"comment"`
@@ -26,11 +22,7 @@ func (a *API) setFeedback(r request) (response, error) {
 
 // listFeedback responds with the feedback on a Run. Only approvers and operators get that of other users, so a Run's
 // owner does not read a reviewer's comments.
-func (a *API) listFeedback(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) listFeedback(r request, found journal.Summary) (response, error) {
 	given, err := a.Runtime.Runs().Feedback(r.Context(), found.RunID)
 	if !r.caller.Is(access.Approver) && !r.caller.Is(access.Operator) {
 		given = slices.DeleteFunc(given, func(one journal.Feedback) bool { return one.By != r.caller.Scope })
@@ -38,10 +30,6 @@ func (a *API) listFeedback(r request) (response, error) {
 	return listOf("feedback", given), err
 }
 
-func (a *API) deleteFeedback(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) deleteFeedback(r request, found journal.Summary) (response, error) {
 	return response{body: struct{}{}}, a.Runtime.Runs().DeleteFeedback(r.Context(), found.RunID, r.caller.Scope)
 }

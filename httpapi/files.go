@@ -42,11 +42,7 @@ func withRelativeFilePath(r *http.Request) *http.Request {
 }
 
 // downloadFile returns a file of a Run's conversation, always as a download.
-func (a *API) downloadFile(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) downloadFile(r request, found journal.Summary) (response, error) {
 	file, err := a.Runtime.Runs().ReadFile(r.Context(), found.RunID, filename.Files+r.PathValue("path"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return response{}, missing(errcode.FileNotFound, err.Error())

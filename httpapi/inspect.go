@@ -14,14 +14,11 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 // readTurnRequest responds with what the model received in one turn of a Run.
-func (a *API) readTurnRequest(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) readTurnRequest(r request, found journal.Summary) (response, error) {
 	number, err := strconv.Atoi(r.PathValue("n"))
 	if err != nil {
 		return response{}, invalid("the turn must be an integer; the first turn is 1")
@@ -60,11 +57,7 @@ func (a *API) mayReadSpecOf(r request, runID string) bool {
 }
 
 // readCase responds with an evaluation case that is made from a Run.
-func (a *API) readCase(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) readCase(r request, found journal.Summary) (response, error) {
 	data, err := evalcase.Export(r.Context(), a.Runtime.Runs().Store(), found.RunID)
 	if errors.Is(err, evalcase.ErrUnsuitable) && !found.Status.Ended() {
 		err = failure.New(failure.KindInvalidArguments, err.Error(), errcode.RunUnfinished)

@@ -17,11 +17,7 @@ var inlineTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp"}
 
 // readPart returns an image or file. The lookup goes through the Run's records, so knowing a
 // digest gives no access.
-func (a *API) readPart(r request) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) readPart(r request, found journal.Summary) (response, error) {
 	ctx, store, digest := r.Context(), a.Runtime.Runs().Store(), r.PathValue("digest")
 	var part model.Part
 	for record, err := range runlog.Each(ctx, store, found.RunID, 0, journal.DetailAbridged) {
@@ -34,19 +30,15 @@ func (a *API) readPart(r request) (response, error) {
 			break
 		}
 	}
-	if part.Digest != "" {
-		part.Data, err = runlog.Data(ctx, store, part)
-		return response{stream: func(w http.ResponseWriter) { writePart(w, part) }}, runstore.Failure(err)
+	if part.Digest == "" {
+		return response{}, notFound("run " + found.RunID + " has no part " + digest)
 	}
-	return response{}, notFound("run " + found.RunID + " has no part " + digest)
-}
-
-func writePart(w http.ResponseWriter, part model.Part) {
+	data, err := runlog.Data(ctx, store, part)
 	mediaType, disposition := "application/octet-stream", "attachment"
 	if slices.Contains(inlineTypes, part.MediaType) {
 		mediaType, disposition = part.MediaType, "inline"
 	}
-	writeContent(w, mediaType, disposition, part.Name, part.Data)
+	return response{stream: func(w http.ResponseWriter) { writeContent(w, mediaType, disposition, part.Name, data) }}, runstore.Failure(err)
 }
 
 // writeContent writes untrusted content with headers that keep a browser from running it.

@@ -24,6 +24,17 @@ func (a *API) find(r request, id string) (journal.Summary, error) {
 	return found[0], nil
 }
 
+// onRun returns an operation on the Run in the request's path.
+func onRun(do func(*API, request, journal.Summary) (response, error)) operation {
+	return func(a *API, r request) (response, error) {
+		found, err := a.find(r, r.PathValue("run"))
+		if err != nil {
+			return response{}, err
+		}
+		return do(a, r, found)
+	}
+}
+
 func (a *API) startRun(r request) (response, error) {
 	var body struct {
 		userInput

@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/aisdk"
 	"github.com/psych-systems/psych-go/internal/api/chat"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // threadState follows the messages of a thread.
@@ -54,11 +55,7 @@ func (a *API) readThread(r request, format chat.Format, interrupts func([]chat.W
 }
 
 // cancelThread cancels the unfinished Run of one of the caller's threads, if it has one.
-func (a *API) cancelThread(r request) (response, error) {
-	version, err := a.visibleSpec(r, r.PathValue("spec"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) cancelThread(r request, version spec.Version) (response, error) {
 	if err := r.readOptional(&struct{}{}); err != nil {
 		return response{}, err
 	}
