@@ -12,6 +12,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/grant/browser"
+	"github.com/psych-systems/psych-go/internal/api/agui"
+	"github.com/psych-systems/psych-go/internal/api/aisdk"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -91,7 +93,7 @@ type operation func(*API, request) (response, error)
 // operations holds the routes that require authentication. openapi.yaml documents each of them.
 var operations = map[string]operation{
 	"GET /v1/specs":                                     (*API).listSpecs,
-	"GET /v1/specs/{spec}/tools":                        (*API).listTools,
+	"GET /v1/specs/{spec}/tools":                        onSpec((*API).listTools),
 	"POST /v1/specs/{spec}/servers/{server}/probe":      (*API).probe,
 	"GET /metrics":                                      (*API).metrics,
 	"GET /v1/runs":                                      (*API).listRuns,
@@ -153,8 +155,8 @@ var operations = map[string]operation{
 
 	"PUT /v1/conversations/{conversation}/title":    (*API).setTitle,
 	"DELETE /v1/conversations/{conversation}":       (*API).deleteConversation,
-	"GET /v1/specs/{spec}/ai-sdk/{thread}/messages": (*API).readAISDKMessages,
-	"GET /v1/specs/{spec}/ag-ui/{thread}/messages":  (*API).readAGUIMessages,
+	"GET /v1/specs/{spec}/ai-sdk/{thread}/messages": threadRoute(aisdk.History),
+	"GET /v1/specs/{spec}/ag-ui/{thread}/messages":  threadRoute(agui.History),
 	"POST /v1/specs/{spec}/threads/{thread}/cancel": onSpec((*API).cancelThread),
 
 	"GET /v1/memory":                       (*API).listMemory,

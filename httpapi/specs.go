@@ -56,11 +56,7 @@ func (a *API) listSpecs(r request) (response, error) {
 }
 
 // listTools returns the tools that a Run of the caller would be offered now.
-func (a *API) listTools(r request) (response, error) {
-	version, err := a.visibleSpec(r, r.PathValue("spec"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) listTools(r request, version spec.Version) (response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	tools, err := a.Runtime.Tools(ctx, r.caller.Scope, version)

@@ -35,6 +35,10 @@ var History = chat.Format{
 		return e, e.transcript.messages
 	},
 	Restore: restore,
+	Interrupts: func(waits []chat.Wait) []chat.Object {
+		interrupts, _ := outcome(chat.End{Waits: waits})["interrupts"].([]chat.Object)
+		return append([]chat.Object{}, interrupts...)
+	},
 }
 
 func restore(file chat.File) chat.File {
@@ -42,10 +46,4 @@ func restore(file chat.File) chat.File {
 		return chat.File{Base64: data}
 	}
 	return file
-}
-
-// Interrupts returns the interrupts with which a response ends that has these waits. The result is never nil.
-func Interrupts(waits []chat.Wait) []chat.Object {
-	interrupts, _ := outcome(chat.End{Waits: waits})["interrupts"].([]chat.Object)
-	return append([]chat.Object{}, interrupts...)
 }

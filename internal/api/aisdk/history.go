@@ -24,7 +24,8 @@ var History = chat.Format{
 		events := &chat.Events{}
 		return newEncoder(events), func() []any { return assemble(events.Take()) }
 	},
-	Restore: func(file chat.File) chat.File { return file },
+	Restore:    func(file chat.File) chat.File { return file },
+	Interrupts: func([]chat.Wait) []chat.Object { return nil },
 }
 
 // chunk is an event of the stream. Values that are only copied stay encoded.

@@ -29,16 +29,17 @@ type Format struct {
 	Response func() (Encoder, func() []any)
 	// Restore returns a file as the protocol's parser would read it back from a message.
 	Restore func(File) File
+	// Interrupts renders what the last response waits for. It returns nil if that response's message holds the waits.
+	Interrupts func([]Wait) []Object
 }
 
 // History is the state of a thread, without its messages.
 type History struct {
 	// Conversation is empty for a thread without messages.
-	Conversation string
+	Conversation string `json:"conversation,omitempty"`
 	// Running is the Run whose response is in progress, if any. The messages do not include that response.
-	Running string
-	// Waits is what the last response waits for.
-	Waits []Wait
+	Running    string   `json:"running,omitempty"`
+	Interrupts []Object `json:"interrupts,omitzero"`
 }
 
 // History calls emit with each message that the thread's next message continues, oldest first. It holds one Run in memory
@@ -46,13 +47,13 @@ type History struct {
 func (s Service) History(ctx context.Context, thread string, format Format, emit func(any) error) (History, error) {
 	id := conversation.ThreadID(s.Caller.Scope, s.Version.Name(), thread)
 	if newest, err := s.Newest(ctx, id); newest == nil {
-		return History{}, err
+		return History{Interrupts: format.Interrupts(nil)}, err
 	}
 	line, err := s.Runtime.Runs().Line(ctx, id)
 	if err != nil {
 		return History{}, err
 	}
-	r := &replay{Service: s, History: History{Conversation: id}, format: format, emit: emit, inline: agentrun.MaxInline}
+	r := &replay{Service: s, History: History{Conversation: id, Interrupts: format.Interrupts(nil)}, format: format, emit: emit, inline: agentrun.MaxInline}
 	for _, run := range line {
 		if err := r.addRun(ctx, run); err != nil && !errors.Is(err, runlog.ErrUnknownRun) { // it may have been deleted since
 			return History{}, runstore.Failure(err)
@@ -98,7 +99,7 @@ func (r *replay) addRun(ctx context.Context, run string) error {
 		t.end.Files = r.Files(ctx, summary, 0)
 	case summary.Resting && len(waits) > 0:
 		t.suspend(waits)
-		r.Waits = waits
+		r.Interrupts = r.format.Interrupts(waits)
 	default:
 		r.Running = cmp.Or(r.Running, run)
 		return nil

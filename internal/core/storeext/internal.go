@@ -2,8 +2,10 @@ package storeext
 
 import (
 	"context"
+	"time"
 
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // Internal holds the storage methods that are no public API, and that only the built-in stores have. Callers use
@@ -22,6 +24,8 @@ type Internal interface {
 	// Rebuild removes the copies of deleted data from a SQLite file, and ClearLog from its write-ahead log.
 	Rebuild(ctx context.Context) error
 	ClearLog(ctx context.Context) error
+	// ReplaceNote stores a note, even if its name has one. Callers use [Notes.ReplaceNote].
+	ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error
 }
 
 // NoInternal is the [Internal] of a custom store. A method succeeds if having no data is a correct result, and otherwise
@@ -42,6 +46,11 @@ func (NoInternal) Rebuild(context.Context) error { return nil }
 
 // ClearLog does nothing.
 func (NoInternal) ClearLog(context.Context) error { return nil }
+
+// ReplaceNote fails.
+func (NoInternal) ReplaceNote(context.Context, messages.Scope, string, []byte, time.Duration) error {
+	return errNoNotes
+}
 
 // Provider gives the store that embeds it an [Internal], without adding exported methods to the store. outer, if set, is
 // that store, so that it can be told from a wrapper that embeds it and so has all of its methods.

@@ -23,10 +23,6 @@ type (
 	noteDeleter interface {
 		DeleteNotes(ctx context.Context, scope messages.Scope, limit int) (int64, error)
 	}
-	// noteReplacer is the [Internal] of a SQL store.
-	noteReplacer interface {
-		ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error
-	}
 	noteHome interface {
 		journal.NoteStore
 		noteRemover
@@ -102,10 +98,9 @@ func (n *Notes) ReplaceNote(ctx context.Context, scope messages.Scope, name stri
 	if err != nil {
 		return err
 	}
-	keeper, _ := Find[journal.NoteStore](n.store).(journal.Store)
-	_, wraps := keeper.(interface{ Unwrap() journal.Store })
-	if builtIn, ok := Resolve(keeper).Internal.(noteReplacer); ok && !wraps && !EmbedsBuiltIn(keeper) {
-		return builtIn.ReplaceNote(ctx, scope, name, value, ttl)
+	keeper := Find[journal.NoteStore](n.store)
+	if p, ok := keeper.(provider); ok && any(p.provided().outer) == any(keeper) {
+		return p.provided().methods.ReplaceNote(ctx, scope, name, value, ttl)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout) // a disconnect must not separate the two writes
 	defer cancel()

@@ -15,6 +15,15 @@ const expiredPerPut = 4
 
 // PutNote implements journal.NoteStore.
 func (s *Store) PutNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
+	return s.putNote(ctx, scope, name, value, ttl, time.Now().UnixNano())
+}
+
+func (s internal) ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
+	return s.putNote(ctx, scope, name, value, ttl, math.MaxInt64)
+}
+
+// putNote stores a note, unless its name has one that expires after the time replaceUntil.
+func (s *Store) putNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration, replaceUntil int64) error {
 	now, expires := time.Now(), int64(math.MaxInt64)
 	if ttl != 0 {
 		expires = now.Add(ttl).UnixNano()
@@ -22,7 +31,7 @@ func (s *Store) PutNote(ctx context.Context, scope messages.Scope, name string, 
 	return ExecBatch(forTenant(ctx, scope.Tenant), s.db,
 		Statement{`INSERT INTO psych_journal.notes (tenant, principal, name, value, expires_at) VALUES ($1, $2, $3, $4, $5)
 			ON CONFLICT (tenant, principal, name) DO UPDATE SET value = excluded.value, expires_at = excluded.expires_at
-			WHERE notes.expires_at <= $6`, []any{scope.Tenant, scope.Principal, name, value, expires, now.UnixNano()}},
+			WHERE notes.expires_at <= $6`, []any{scope.Tenant, scope.Principal, name, value, expires, replaceUntil}},
 		Statement{s.deleteExpiredNotes(), []any{expiredPerPut, now.UnixNano()}})
 }
 

@@ -2,7 +2,6 @@ package sqljournal
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -54,17 +53,6 @@ func (s *Store) ClearLog(ctx context.Context) error {
 // DeleteNote deletes one note, if it exists.
 func (s *Store) DeleteNote(ctx context.Context, scope messages.Scope, name string) error {
 	_, err := Exec(ctx, s.db, `DELETE FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3`, scope.Tenant, scope.Principal, name)
-	return err
-}
-
-// ReplaceNote stores a note, whether or not its name has one.
-func (s internal) ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
-	expires := int64(math.MaxInt64)
-	if ttl != 0 {
-		expires = time.Now().Add(ttl).UnixNano()
-	}
-	_, err := Exec(forTenant(ctx, scope.Tenant), s.db, `INSERT INTO psych_journal.notes (tenant, principal, name, value, expires_at) VALUES ($1, $2, $3, $4, $5)
-		ON CONFLICT (tenant, principal, name) DO UPDATE SET value = excluded.value, expires_at = excluded.expires_at`, scope.Tenant, scope.Principal, name, value, expires)
 	return err
 }
 
