@@ -182,9 +182,7 @@ var operations = map[string]operation{
 
 // New returns the API of a runtime.
 func New(options Options) *API {
-	if options.Logger == nil {
-		options.Logger = zap.NewNop()
-	}
+	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	if options.Runtime != nil {
 		callers := access.Chain{} // without Access, this process knows that no configured token is valid
 		if options.Access != nil {

@@ -121,7 +121,6 @@ type Offer struct {
 	Lines string
 
 	servers []Server
-	hosts   []HostTool
 	budget  int
 	// code configures run_code; nil if that tool is not offered. The table field does not include run_code.
 	code *spec.CodeExecution
@@ -143,7 +142,7 @@ func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*
 	if previous.same(servers, budget) {
 		return previous, nil
 	}
-	o := &Offer{servers: slices.Clone(servers), hosts: hosts, budget: budget, documents: &documentCache{}}
+	o := &Offer{servers: slices.Clone(servers), budget: budget, documents: &documentCache{}}
 	callable := make([][]Tool, len(o.servers))
 	o.Servers = make([]journal.OfferedServer, len(o.servers))
 	for i := range o.servers {

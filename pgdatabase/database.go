@@ -1,6 +1,7 @@
 package pgdatabase
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,9 +124,7 @@ func (d *Database) parse(address string) (*pgxpool.Config, error) {
 	if !parsed.Query().Has("connect_timeout") {
 		connection.ConnectTimeout = connectTimeout
 	}
-	if connection.Database == "" {
-		connection.Database = connection.User // the server's default; error messages need the name
-	}
+	connection.Database = cmp.Or(connection.Database, connection.User) // the server's default; error messages need the name
 	if connection.RuntimeParams["application_name"] == "" {
 		connection.RuntimeParams["application_name"] = "psych"
 	}

@@ -1,6 +1,7 @@
 package pgdatabase
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -31,9 +32,7 @@ const (
 
 // configurePool installs the hooks that adapt connections to a server or a pooler.
 func (d *Database) configurePool(config *pgxpool.Config, address string) {
-	if config.PingTimeout == 0 {
-		config.PingTimeout = pingTimeout
-	}
+	config.PingTimeout = cmp.Or(config.PingTimeout, pingTimeout)
 	first := config.ConnConfig
 	otherHost := func(other *pgconn.FallbackConfig) bool { return other.Host != first.Host || other.Port != first.Port }
 	if first.ValidateConnect == nil && slices.ContainsFunc(first.Fallbacks, otherHost) {

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -126,24 +127,17 @@ type Limits struct {
 
 // WithDefaults returns l with zero fields set to their defaults.
 func (l Limits) WithDefaults() Limits {
-	orDefault(&l.Wall, 2*time.Minute)
-	orDefault(&l.CPU, 30*time.Second)
-	orDefault(&l.Memory, 512<<20)
-	orDefault(&l.Disk, 64<<20)
-	orDefault(&l.Output, 1<<20)
-	orDefault(&l.Processes, 32)
-	orDefault(&l.Files, 256)
-	orDefault(&l.Calls, 1000)
-	orDefault(&l.Arguments, 16<<20)
-	orDefault(&l.Results, 256<<20)
+	l.Wall = cmp.Or(l.Wall, 2*time.Minute)
+	l.CPU = cmp.Or(l.CPU, 30*time.Second)
+	l.Memory = cmp.Or(l.Memory, 512<<20)
+	l.Disk = cmp.Or(l.Disk, 64<<20)
+	l.Output = cmp.Or(l.Output, 1<<20)
+	l.Processes = cmp.Or(l.Processes, 32)
+	l.Files = cmp.Or(l.Files, 256)
+	l.Calls = cmp.Or(l.Calls, 1000)
+	l.Arguments = cmp.Or(l.Arguments, 16<<20)
+	l.Results = cmp.Or(l.Results, 256<<20)
 	return l
-}
-
-func orDefault[T comparable](value *T, fallback T) {
-	var zero T
-	if *value == zero {
-		*value = fallback
-	}
 }
 
 // Interpreter is the Python source that runs a program inside the sandbox. It communicates

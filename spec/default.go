@@ -94,14 +94,6 @@ func sorted(patterns []string) []string {
 	return slices.Compact(patterns)
 }
 
-func orDefault[T comparable](value, fallback T) T {
-	var zero T
-	if value == zero {
-		return fallback
-	}
-	return value
-}
-
 func copied[T any](value *T) *T {
 	if value == nil {
 		return nil

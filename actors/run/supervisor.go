@@ -236,10 +236,7 @@ func (r *runs) closeJournal(found *supervisedRun, why string) {
 			if err != nil {
 				return nil, err
 			}
-			var closing []journal.Record
-			for i, entry := range entries {
-				closing = append(closing, journal.Record{RunID: drive.RunID, Seq: state.Seq + int64(i) + 1, At: now, Entry: entry})
-			}
+			closing := runstore.Numbered(drive.RunID, state.Seq, now, entries...)
 			return append(before, closing...), store.append(ctx, state.Seq, closing)
 		},
 		func(records []journal.Record, err error) any { return closingDone{drive.RunID, records, err} })

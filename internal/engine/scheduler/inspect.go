@@ -127,10 +127,7 @@ func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []j
 		if err != nil {
 			return nil, nil, err
 		}
-		var records []journal.Record
-		for i, entry := range entries {
-			records = append(records, journal.Record{RunID: e.id, Seq: summary.Seq + int64(i) + 1, At: now, Entry: entry})
-		}
+		records := runstore.Numbered(e.id, summary.Seq, now, entries...)
 		if len(records) == 0 {
 			return summary, log, nil
 		}

@@ -206,7 +206,7 @@ func (d Delegation) createAborted(ctx context.Context, store journal.Store) erro
 		return err
 	}
 	start, _ := d.Start(parent, time.Time{})
-	err = store.Append(ctx, d.ID(), 0, numbered(d.ID(), 0, time.Now().UTC(), start, journal.CancelRequested{}, Cancelled))
+	err = store.Append(ctx, d.ID(), 0, Numbered(d.ID(), 0, time.Now().UTC(), start, journal.CancelRequested{}, Cancelled))
 	if _, exists := errors.AsType[*journal.Conflict](err); exists {
 		return nil
 	}

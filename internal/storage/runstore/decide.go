@@ -118,7 +118,7 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 		if entries, _, err = WithChildren(ctx, store, state, entries); err != nil {
 			return err
 		}
-		records := numbered(id, state.Seq, now, entries...)
+		records := Numbered(id, state.Seq, now, entries...)
 		err = store.Append(ctx, id, state.Seq, records)
 		if _, conflict := errors.AsType[*journal.Conflict](err); conflict && attempt < maxAttempts {
 			continue
@@ -135,8 +135,8 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 	}
 }
 
-// numbered returns entries as the records that follow a sequence number.
-func numbered(id string, after int64, at time.Time, entries ...journal.Entry) []journal.Record {
+// Numbered returns entries as the records that follow the sequence number after.
+func Numbered(id string, after int64, at time.Time, entries ...journal.Entry) []journal.Record {
 	records := make([]journal.Record, len(entries))
 	for i, entry := range entries {
 		records[i] = journal.Record{RunID: id, Seq: after + int64(i) + 1, At: at, Entry: entry}
