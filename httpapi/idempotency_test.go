@@ -17,6 +17,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -207,7 +208,14 @@ func repeatCases() map[string]repeatCase {
 	}
 	connect := func(n *twoNodes) {
 		n.must("GET /v1/specs/support/tools", "")
-		n.values["{connection}"] = n.must("GET /v1/connections", "").Get(`connections.#(server=="shop").id`).Str
+		for start := time.Now(); ; time.Sleep(10 * time.Millisecond) { // a connection reports its state a moment later
+			found := n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")`)
+			if n.values["{connection}"] = found.Get("id").Str; found.Get("state").Str == "ready" {
+				return
+			} else if time.Since(start) > 20*time.Second {
+				n.t.Fatalf("the connection is not ready: %s", found.Raw)
+			}
+		}
 	}
 	consent := set("{spec}", "sales", func(n *twoNodes) {
 		started := n.must("POST /v1/specs/sales/servers/crm/authorize", "{}")
@@ -254,7 +262,7 @@ func repeatCases() map[string]repeatCase {
 		"runSchedule":        {prepare: schedule, body: `{"wait":true}`},
 		"probe":              {prepare: set("{server}", "shop")},
 		"reconnect":          {prepare: connect, body: "{}", between: connect},
-		"refresh":            {prepare: connect, body: "{}"},
+		"refresh":            {prepare: connect, body: "{}", between: connect},
 		"disconnect":         {prepare: connect, body: "{}", between: connect},
 		"authorize":          {prepare: set("{spec}", "sales"), body: "{}", withheld: true},
 		"authorized":         {prepare: consent, body: "{callback}", other: `{"proof":"a","query":"b"}`},

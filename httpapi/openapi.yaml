@@ -1220,6 +1220,8 @@ paths:
     parameters:
       - {$ref: "#/components/parameters/Spec"}
       - {name: version, in: path, required: true, description: The whole hash, schema: {type: string}}
+      - {$ref: "#/components/parameters/Principal"}
+      - {$ref: "#/components/parameters/PrincipalEncoded"}
     get:
       operationId: readSpecVersion
       summary: Get the definition of a Version
@@ -1238,6 +1240,8 @@ paths:
       - {$ref: "#/components/parameters/Spec"}
       - {name: version, in: path, required: true, description: The whole hash, schema: {type: string}}
       - {name: digest, in: path, required: true, description: The skill's digest in the definition, schema: {type: string}}
+      - {$ref: "#/components/parameters/Principal"}
+      - {$ref: "#/components/parameters/PrincipalEncoded"}
     get:
       operationId: listSkillFiles
       summary: List the files of a Version's skill
@@ -1259,6 +1263,8 @@ paths:
       - {name: version, in: path, required: true, description: The whole hash, schema: {type: string}}
       - {name: digest, in: path, required: true, description: The skill's digest in the definition, schema: {type: string}}
       - {name: path, in: path, required: true, description: "The path within the skill, which may contain slashes", schema: {type: string}}
+      - {$ref: "#/components/parameters/Principal"}
+      - {$ref: "#/components/parameters/PrincipalEncoded"}
     get:
       operationId: downloadSkillFile
       summary: Download a file of a Version's skill

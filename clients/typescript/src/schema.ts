@@ -1430,7 +1430,12 @@ export interface paths {
     "/v1/specs/{spec}/versions/{version}": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
             path: {
                 /** @description A published Spec's name */
                 spec: components["parameters"]["Spec"];
@@ -1455,7 +1460,12 @@ export interface paths {
     "/v1/specs/{spec}/versions/{version}/skills/{digest}/files": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
             path: {
                 /** @description A published Spec's name */
                 spec: components["parameters"]["Spec"];
@@ -1479,7 +1489,12 @@ export interface paths {
     "/v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path}": {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
             path: {
                 /** @description A published Spec's name */
                 spec: components["parameters"]["Spec"];
@@ -5960,7 +5975,12 @@ export interface operations {
                 /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
                 tenant?: components["parameters"]["SpecOwner"];
             };
-            header?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
             path: {
                 /** @description A published Spec's name */
                 spec: components["parameters"]["Spec"];
@@ -5994,7 +6014,12 @@ export interface operations {
                 /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
                 tenant?: components["parameters"]["SpecOwner"];
             };
-            header?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
             path: {
                 /** @description A published Spec's name */
                 spec: components["parameters"]["Spec"];
@@ -6031,7 +6056,12 @@ export interface operations {
                 /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
                 tenant?: components["parameters"]["SpecOwner"];
             };
-            header?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
             path: {
                 /** @description A published Spec's name */
                 spec: components["parameters"]["Spec"];
