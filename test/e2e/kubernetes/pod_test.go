@@ -34,7 +34,7 @@ func must(t *testing.T, err error) {
 func helm(t *testing.T, values string, args ...string) (string, error) {
 	t.Helper()
 	program := testenv.Program(t, "helm")
-	testenv.DependOnSources()
+	testenv.DependOnSources("deploy")
 	cmd := exec.CommandContext(t.Context(), program, append(args, testenv.Path("deploy/helm/psych"), "--namespace", "default", "--values", "-")...)
 	cmd.Stdin = strings.NewReader(values)
 	out, err := cmd.CombinedOutput()
