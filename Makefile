@@ -23,7 +23,7 @@ RACEFLAGS := -race -gcflags='modernc.org/...=-d=checkptr=0' -gcflags='modernc.or
 # cost minutes and find little. test-slow runs them without it.
 NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./sandbox/... ./mcptest/oidcprovider ./mcptest/typescript \
 	./internal/base/schemacheck ./internal/llm/imagescale ./test/compat ./test/conformance ./test/interop ./test/repo \
-	./test/scale ./test/storage ./test/e2e/eval ./test/e2e/inputs ./test/e2e/kubernetes ./test/e2e/policy
+	./test/scale ./test/storage ./test/e2e/commands ./test/e2e/policy
 # These packages have their own targets, and no test that runs without them.
 OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
 except = $$(comm -23 <(go list ./... | sort) <(go list $(1) | sort))
@@ -123,7 +123,7 @@ test-models: ## run agents on real Ollama and llama.cpp servers; installs them w
 .PHONY: test-kubernetes
 test-kubernetes: peers ## install the Helm chart on a real control plane; installs that with micromamba
 	@tools/need-kubernetes
-	nice $(GOTEST) -count=1 -v -parallel 4 -timeout 20m -run '^TestControlPlane$$' ./test/e2e/kubernetes -control-plane
+	nice $(GOTEST) -count=1 -v -parallel 4 -timeout 20m -run '^TestControlPlane$$' ./test/e2e/commands -control-plane
 
 .PHONY: test-bench
 test-bench: peers ## check the benchmarks' responses and counts on small inputs

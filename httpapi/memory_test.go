@@ -194,7 +194,7 @@ var routeBodies = map[string][]string{
 
 // The test is not parallel, because it measures the heap.
 func TestRoutes_ChargeWhatTheyHoldOfLargeRuns(t *testing.T) {
-	testenv.QuickTierOnly(t)
+	testenv.Computing(t)
 	nettest.Virtual(t, func(t testing.TB) {
 		l := newLargeRuns(t, 1<<30)
 		finished, suspended, large := l.add("a", true), l.add("a", false), 0

@@ -49,7 +49,7 @@ func nested(levels int) string {
 }
 
 func TestSchemaCheck_TerminatesOnHostileSchemas(t *testing.T) {
-	testenv.QuickTierOnly(t)
+	testenv.Computing(t)
 	for _, schema := range hostileSchemas {
 		for _, arguments := range []string{`{}`, `{"a":1}`, nested(60), `{"a":"` + strings.Repeat("x", 10_000) + `"}`} {
 			validate(t, schema, arguments)

@@ -60,6 +60,3 @@ func Unavailable(tb testing.TB, reason string) {
 	}
 	tb.Skip("NOT TESTED: " + reason)
 }
-
-// QuickTierOnly is the former name of [Computing].
-func QuickTierOnly(tb testing.TB) { Computing(tb) }

@@ -75,7 +75,7 @@ func (c cloudCase) generate(t *testing.T, mock *cloudMock, id string) error {
 
 func TestCloud_ReplacesCredentialRevokedMidRun(t *testing.T) {
 	eachCloud(t, func(t *testing.T, c cloudCase) {
-		mock := newCloudMock(t, c.vendor, mcptest.NewModel(t, mcptest.Ask(call("orders__find", "{}")), mcptest.Say("Done.")))
+		mock := newCloudMock(t, c.vendor, mcptest.NewModel(t, mcptest.Ask(modelCall("orders__find", "{}")), mcptest.Say("Done.")))
 		orders := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", func(call mcptest.Call) mcptest.Result {
 			if header := fmt.Sprint(call.Header); call.Token != "" || strings.Contains(header, "cloudToken") {
 				t.Errorf("the MCP server received %s", header)
@@ -86,7 +86,7 @@ func TestCloud_ReplacesCredentialRevokedMidRun(t *testing.T) {
 		options := c.options(mock)
 		options.MCP = &psych.MCP{}
 		agent := fmt.Sprintf("name: a\nmodel: {model: %q}\nmcp_servers: [{name: orders, url: %q}]", c.model, harness.ServerSpec(orders).URL)
-		result, err := run(t, harness.Start(t, options), acme, agent, "Find it.")
+		result, err := run(t, harness.Start(t, options), modelAcme, agent, "Find it.")
 		check(t, err)
 		mock.locked(func() {
 			if result.Text != "Done." || mock.issued != 2 || len(mock.paths) != 3 || last(mock.paths) != c.route {

@@ -29,10 +29,10 @@ func TestDialects_ParallelCallsApprovalResumeFollowUp(t *testing.T) {
 		"mcp_servers: [{name: every, url: %q, preload: true}]}", everything.Start(t, everything.StreamableHTTP))
 	eachDialect(t, func(t *testing.T, d dialect) {
 		mock := d.start(t,
-			mcptest.Say("Looking.").And(call("every__get-tiny-image", "{}"), call("every__get-sum", `{"a":2,"b":3}`)),
-			mcptest.Ask(call("every__echo", `{"message":"<approved>"}`), call("every__get-sum", `{"a":4,"b":5}`)),
+			mcptest.Say("Looking.").And(modelCall("every__get-tiny-image", "{}"), modelCall("every__get-sum", `{"a":2,"b":3}`)),
+			mcptest.Ask(modelCall("every__echo", `{"message":"<approved>"}`), modelCall("every__get-sum", `{"a":4,"b":5}`)),
 			mcptest.Say("First answer."),
-			mcptest.Ask(call("every__get-sum", `{"a":6,"b":7}`)),
+			mcptest.Ask(modelCall("every__get-sum", `{"a":6,"b":7}`)),
 			mcptest.Say("Second answer."))
 		cli := deploy(t, "models: {main: "+d.yaml(mock)+`}
 store: sqlite:runs.db
@@ -53,7 +53,7 @@ egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}`)
 			Egress: loopback,
 		}
 		options.Approvals.Selectors = []string{}
-		result, err := run(t, newRuntime(t, options), acme, agent, "Second question.", psych.Following(id))
+		result, err := run(t, newModelRuntime(t, options), modelAcme, agent, "Second question.", psych.Following(id))
 		check(t, err)
 		if result.Text != "Second answer." || result.Usage.Output == nil || *result.Usage.Output != 60 {
 			t.Errorf("follow-up = %+v, want the second answer and 60 output tokens", result)
@@ -83,13 +83,13 @@ egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}`)
 func TestDialects_RecoverFromOversizedResult(t *testing.T) {
 	t.Parallel()
 	eachDialect(t, func(t *testing.T, d dialect) {
-		lookup := mcptest.Ask(call("lookup", "{}"))
+		lookup := mcptest.Ask(modelCall("lookup", "{}"))
 		mock := d.start(t, lookup, lookup, lookup, mcptest.Say("Done."))
 		mock.SetContextWindow(6000)
-		rt := newRuntime(t, psych.Options{
+		rt := newModelRuntime(t, psych.Options{
 			Model: d.model(mock), Tools: lookupTool(func() string { return "Heading. " + strings.Repeat("row ", 8000) }),
 		})
-		result, err := run(t, rt, acme, "{name: agent, model: {model: m, max_output_tokens: 2000}, tools: [lookup]}", "The task.")
+		result, err := run(t, rt, modelAcme, "{name: agent, model: {model: m, max_output_tokens: 2000}, tools: [lookup]}", "The task.")
 		check(t, err)
 		contains(t, result.Text, "Done.")
 		final := last(accepted(mock)).Messages
@@ -110,15 +110,15 @@ func TestDialects_RecoverBySummarizing(t *testing.T) {
 			case len(request.Tools) == 0:
 				return mcptest.Say("Summary of earlier steps.")
 			case calls.Load() < 12:
-				return mcptest.Say(strings.Repeat("note ", 200)).And(call("lookup", "{}"))
+				return mcptest.Say(strings.Repeat("note ", 200)).And(modelCall("lookup", "{}"))
 			default:
 				return mcptest.Say("Done.")
 			}
 		})
-		rt := newRuntime(t, psych.Options{
+		rt := newModelRuntime(t, psych.Options{
 			Model: d.model(mock), Tools: lookupTool(func() string { return fmt.Sprint("result ", calls.Add(1)) }),
 		})
-		result, err := run(t, rt, acme, lookupAgent, "The task.")
+		result, err := run(t, rt, modelAcme, lookupAgent, "The task.")
 		check(t, err)
 		contains(t, result.Text, "Done.")
 		contains(t, fmt.Sprint(last(accepted(mock)).Messages), "The task.", "Summary of earlier steps.", "result 12")
@@ -131,7 +131,7 @@ func TestFallback_BetweenAllProviders(t *testing.T) {
 	t.Parallel()
 	eachDialect(t, func(t *testing.T, from dialect) {
 		eachDialect(t, func(t *testing.T, to dialect) {
-			lookups := mcptest.Ask(call("lookup", "{}"), call("lookup", "{}"))
+			lookups := mcptest.Ask(modelCall("lookup", "{}"), modelCall("lookup", "{}"))
 			primary, backup := from.start(t), to.start(t, lookups, mcptest.Say("Done."))
 			var calls atomic.Int32
 			primary.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
@@ -140,11 +140,11 @@ func TestFallback_BetweenAllProviders(t *testing.T) {
 				}
 				return mcptest.ModelFailure(503, "Overloaded")
 			})
-			rt := newRuntime(t, psych.Options{
+			rt := newModelRuntime(t, psych.Options{
 				Model: from.model(primary), Models: map[string]psych.Model{"backup": to.model(backup)},
 				Tools: lookupTool(func() string { return fmt.Sprint("result ", calls.Add(1)) }),
 			})
-			result, err := run(t, rt, acme, "{name: agent, model: {model: m, fallback: [{endpoint: backup, model: other}]}, tools: [lookup]}", "Go.")
+			result, err := run(t, rt, modelAcme, "{name: agent, model: {model: m, fallback: [{endpoint: backup, model: other}]}, tools: [lookup]}", "Go.")
 			check(t, err)
 			final := last(accepted(backup))
 			contains(t, fmt.Sprint(final.Messages), "result 1", "result 2", "result 3", "result 4")
@@ -164,7 +164,7 @@ func TestDialects_ReportPermanentErrorAfterSimplerRequest(t *testing.T) {
 	t.Parallel()
 	eachDialect(t, func(t *testing.T, d dialect) {
 		mock := d.start(t, mcptest.ModelFailure(400, "This model is retired"))
-		_, err := run(t, newRuntime(t, psych.Options{Model: d.model(mock)}), acme, "{name: agent, model: {model: m}}", "Go.")
+		_, err := run(t, newModelRuntime(t, psych.Options{Model: d.model(mock)}), modelAcme, "{name: agent, model: {model: m}}", "Go.")
 		contains(t, fmt.Sprint(err), "This model is retired")
 		if n := len(accepted(mock)); n != 2 {
 			t.Errorf("%d requests, want the full one and one with a lower output limit", n)
@@ -180,20 +180,20 @@ func TestDialects_FollowUpWithChangedPromptAndTools(t *testing.T) {
 		server := mcptest.NewServer(t, mcptest.Tools(
 			mcptest.Tool{Name: "tuple", InputSchema: `{"type":"object","properties":{"p":{"type":"array","items":[{"type":"number"},{"type":"string"}]}}}`},
 			mcptest.Tool{Name: "either", InputSchema: `{"type":"object","anyOf":[{"required":["a"]},{"required":["b"]}]}`}))
-		lookup := mcptest.Ask(call("lookup", "{}"))
+		lookup := mcptest.Ask(modelCall("lookup", "{}"))
 		mock := d.start(t, lookup, lookup, lookup, mcptest.Say("Done."))
-		rt := newRuntime(t, psych.Options{
+		rt := newModelRuntime(t, psych.Options{
 			Model: d.model(mock), MCP: &psych.MCP{}, Egress: loopback, Tools: lookupTool(func() string { return "ok" }),
 		})
 		version, err := spec.Parse("first", []byte("{name: agent, model: {model: m}, tools: [lookup], limits: {max_turns: 2}}"))
 		check(t, err)
-		first, err := rt.Start(t.Context(), acme, version, "First question.")
+		first, err := rt.Start(t.Context(), modelAcme, version, "First question.")
 		check(t, err)
 		if _, err := first.Wait(t.Context()); err == nil || len(accepted(mock)) != 2 {
 			t.Fatalf("first Run: %v, want it to reach its turn limit", err)
 		}
 		changed := fmt.Sprintf("{name: agent, instructions: Be brief., model: {model: m}, tools: [lookup], mcp_servers: [{name: s, url: %q}]}", server.URL())
-		_, err = run(t, rt, acme, changed, "Second question.", psych.Following(first.ID()))
+		_, err = run(t, rt, modelAcme, changed, "Second question.", psych.Following(first.ID()))
 		check(t, err)
 		final := last(accepted(mock))
 		contains(t, fmt.Sprint(final.Messages), "Be brief.", "First question.", "Second question.")
@@ -208,7 +208,7 @@ func TestDialects_RetryBrokenStream(t *testing.T) {
 	eachDialect(t, func(t *testing.T, d dialect) {
 		mock := d.start(t, mcptest.Say(strings.Repeat("Partial.", 9)).CutAfter(6), mcptest.Say("Done."))
 		var shown strings.Builder
-		result, err := run(t, newRuntime(t, psych.Options{Model: d.model(mock)}), acme, "{name: agent, model: {model: m}}", "Go.",
+		result, err := run(t, newModelRuntime(t, psych.Options{Model: d.model(mock)}), modelAcme, "{name: agent, model: {model: m}}", "Go.",
 			psych.OnText(func(text string) { shown.WriteString(text) }), psych.OnTextReset(shown.Reset))
 		if err != nil || result.Text != "Done." || shown.String() != "Done." {
 			t.Errorf("result %q, streamed %q, error %v; want only the second response", result.Text, shown.String(), err)
@@ -222,8 +222,8 @@ func TestDialects_OmitOnlyUnsupportedSettings(t *testing.T) {
 	eachDialect(t, func(t *testing.T, d dialect) {
 		mock := d.start(t)
 		mock.AnswerWith(lookupOnce)
-		rt := newRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "ok" })})
-		_, err := run(t, rt, acme, "{name: agent, tools: [lookup], model: {model: m, temperature: 0.25, reasoning_effort: high, max_output_tokens: 4000}}", "Go.")
+		rt := newModelRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "ok" })})
+		_, err := run(t, rt, modelAcme, "{name: agent, tools: [lookup], model: {model: m, temperature: 0.25, reasoning_effort: high, max_output_tokens: 4000}}", "Go.")
 		check(t, err)
 		body := string(last(accepted(mock)).Body)
 		switch d.provider {

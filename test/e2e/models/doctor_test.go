@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-var trackOrder = mcptest.Ask(call("get_tracking_code", `{"order":1043}`))
+var trackOrder = mcptest.Ask(modelCall("get_tracking_code", `{"order":1043}`))
 
 func repeatResult(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if m := last(request.Messages); m.Role == "tool" {
@@ -43,7 +43,7 @@ func TestDoctor_NamesFailedStep(t *testing.T) {
 	for want, answers := range map[string][]mcptest.ModelAnswer{
 		"request .*Incorrect API key":     {mcptest.ModelFailure(401, "Incorrect API key "+operatorKey)},
 		"tool call .*did not call":        {mcptest.Say("I have no tools.")},
-		"tool call .*invalid call":        {mcptest.Ask(call("other", "{}")), mcptest.Say("Sorry.")},
+		"tool call .*invalid call":        {mcptest.Ask(modelCall("other", "{}")), mcptest.Say("Sorry.")},
 		"tool result .*template is wrong": append([]mcptest.ModelAnswer{trackOrder}, slices.Repeat([]mcptest.ModelAnswer{mcptest.ModelFailure(400, "The template is wrong")}, 12)...),
 		"tool result .*did not repeat":    {trackOrder, mcptest.Say("It is 42.")},
 	} {

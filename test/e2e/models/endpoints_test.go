@@ -30,7 +30,7 @@ func lookupOnce(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if last(request.Messages).Role == "tool" {
 		return mcptest.Say("Done.")
 	}
-	return mcptest.Ask(call("lookup", "{}"))
+	return mcptest.Ask(modelCall("lookup", "{}"))
 }
 
 // Both endpoints share one origin, and therefore their connections.
@@ -47,7 +47,7 @@ func TestTenantKeys_IsolatedUnderConcurrency(t *testing.T) {
 				tenants[tenant] = psych.Tenant{ModelCredentials: map[string]string{endpoint: "own-key"}}
 			}
 		}
-		rt := newRuntime(t, psych.Options{
+		rt := newModelRuntime(t, psych.Options{
 			Model: d.model(mock), Models: map[string]psych.Model{"named": d.model(mock)}, Tenants: tenants,
 			MCP:   &psych.MCP{Secrets: resolver(func(s messages.Scope) (string, error) { return "sk-" + s.Tenant + s.Principal, nil })},
 			Tools: lookupTool(func() string { return "ok" }),
@@ -109,8 +109,8 @@ func TestTenantKeys_NeverFallBackToOperatorKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			mock := mcptest.NewModel(t, mcptest.ModelFailure(401, "Incorrect API key provided: "+c.key))
-			rt := newRuntime(t, ownKeyOptions(mock, func(messages.Scope) (string, error) { return c.key, c.err }))
-			_, err := run(t, rt, acme, lookupAgent, "Go.")
+			rt := newModelRuntime(t, ownKeyOptions(mock, func(messages.Scope) (string, error) { return c.key, c.err }))
+			_, err := run(t, rt, modelAcme, lookupAgent, "Go.")
 			if failure.KindOf(err) != c.want || strings.Contains(fmt.Sprint(err), "sk-private") {
 				t.Errorf("error = %v (%s), want %s without the key", err, failure.KindOf(err), c.want)
 			}
@@ -138,7 +138,7 @@ func TestTenantKeys_SurviveOutageAndRotation(t *testing.T) {
 	check(t, err)
 	t.Cleanup(func() { _ = store.Close() })
 	options.Store = store
-	_, err = run(t, newRuntime(t, options), acme, lookupAgent, "Go.")
+	_, err = run(t, newModelRuntime(t, options), modelAcme, lookupAgent, "Go.")
 	check(t, err)
 	if sent := mock.WaitFor(2); sent[0].Token() != "sk-2" || sent[1].Token() != "sk-3" {
 		t.Errorf("keys = %s, %s; want sk-2, sk-3", sent[0].Token(), sent[1].Token())
@@ -151,7 +151,7 @@ func TestTenantKeys_NotSentToFallback(t *testing.T) {
 	primary.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.ModelFailure(503, "Overloaded") })
 	options := ownKeyOptions(primary, func(messages.Scope) (string, error) { return "sk-acme", nil })
 	options.Models = map[string]psych.Model{"backup": dialects[0].model(backup)}
-	_, err := run(t, newRuntime(t, options), acme, "{name: agent, model: {model: m, fallback: [{endpoint: backup}]}}", "Go.")
+	_, err := run(t, newModelRuntime(t, options), modelAcme, "{name: agent, model: {model: m, fallback: [{endpoint: backup}]}}", "Go.")
 	check(t, err)
 	if first, second := primary.Requests()[0].Token(), backup.Requests()[0].Token(); first != "sk-acme" || second != operatorKey {
 		t.Errorf("primary got %q and fallback got %q", first, second)
@@ -162,7 +162,7 @@ func TestEndpoints_RejectedBeforeAnyRequest(t *testing.T) {
 	t.Parallel()
 	mock := mcptest.NewModel(t)
 	connect := psych.OpenAI(mock.URL(), nil)
-	rt := newRuntime(t, psych.Options{
+	rt := newModelRuntime(t, psych.Options{
 		Models:  map[string]psych.Model{"small": connect, "large": connect},
 		Tenants: map[string]psych.Tenant{"acme": {Models: []string{"small"}}, "none": {Models: []string{}}},
 	})
@@ -189,10 +189,10 @@ func TestEndpoints_PolicyChangeAppliesToNextRequest(t *testing.T) {
 	mock := mcptest.NewModel(t)
 	mock.AnswerWith(lookupOnce)
 	var rt *psych.Runtime
-	rt = newRuntime(t, psych.Options{Model: psych.OpenAI(mock.URL(), nil), Tools: lookupTool(func() string {
+	rt = newModelRuntime(t, psych.Options{Model: psych.OpenAI(mock.URL(), nil), Tools: lookupTool(func() string {
 		return fmt.Sprint(rt.SetTenants(map[string]psych.Tenant{"acme": {Models: []string{}}}))
 	})})
-	_, err := run(t, rt, acme, lookupAgent, "Go.")
+	_, err := run(t, rt, modelAcme, lookupAgent, "Go.")
 	if failure.KindOf(err) != failure.KindAccessDenied || len(mock.Requests()) != 1 {
 		t.Errorf("%v after %d requests, want access denied after 1", err, len(mock.Requests()))
 	}

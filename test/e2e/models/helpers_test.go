@@ -19,7 +19,7 @@ import (
 
 const operatorKey = "sk-operator-0123456789"
 
-var acme = messages.Scope{Tenant: "acme"}
+var modelAcme = messages.Scope{Tenant: "acme"}
 
 // dialect is a provider and the API that a user configures for it.
 type dialect struct {
@@ -90,7 +90,7 @@ func accepted(mock *mcptest.Model) (requests []mcptest.ModelRequest) {
 
 func last[T any](list []T) T { return list[len(list)-1] }
 
-func call(name, arguments string) mcptest.ModelCall {
+func modelCall(name, arguments string) mcptest.ModelCall {
 	return mcptest.ModelCall{Name: name, Arguments: arguments}
 }
 
@@ -110,7 +110,7 @@ func contains(t *testing.T, text string, wants ...string) {
 	}
 }
 
-func newRuntime(t *testing.T, options psych.Options) *psych.Runtime {
+func newModelRuntime(t *testing.T, options psych.Options) *psych.Runtime {
 	t.Helper()
 	rt, err := psych.New(options)
 	check(t, err)

@@ -51,7 +51,7 @@ func newWindowedChat(t *testing.T, d dialect, agent string, past mcptest.ModelAn
 	var err error
 	c.version, err = spec.Parse("agent.yaml", []byte(agent))
 	check(t, err)
-	c.rt = newRuntime(t, psych.Options{Model: d.model(mock), Store: harness.NewStore(t), Tools: lookupTool(func() string { return "found" })})
+	c.rt = newModelRuntime(t, psych.Options{Model: d.model(mock), Store: harness.NewStore(t), Tools: lookupTool(func() string { return "found" })})
 	return c
 }
 
@@ -61,7 +61,7 @@ func (c *windowedChat) say(input string, options ...psych.StartOption) (psych.Re
 	if c.last != "" {
 		options = append(options, psych.Following(c.last))
 	}
-	started, err := c.rt.Start(c.t.Context(), acme, c.version, input, options...)
+	started, err := c.rt.Start(c.t.Context(), modelAcme, c.version, input, options...)
 	check(c.t, err)
 	c.last = started.ID()
 	var streamed string
@@ -137,7 +137,7 @@ func TestConversation_OutgrowsWindowThatServerDoesNotName(t *testing.T) {
 				return mcptest.Say("A summary.")
 			}
 			if called = !called; called {
-				return mcptest.Ask(call("lookup", "{}"))
+				return mcptest.Ask(modelCall("lookup", "{}"))
 			}
 			return mcptest.Say("Hi.")
 		})

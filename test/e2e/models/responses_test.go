@@ -29,13 +29,13 @@ func TestRun_SimplifiesRequestAfterEmptyResponse(t *testing.T) {
 	t.Parallel()
 	eachAPI(t, func(t *testing.T, d dialect) {
 		for _, second := range []string{"Done.", ""} {
-			mock := d.start(t, mcptest.Ask(call("lookup", "{}")), mcptest.Say("").Costs(tenTokens), mcptest.Say(second).Costs(tenTokens), mcptest.Say(""))
+			mock := d.start(t, mcptest.Ask(modelCall("lookup", "{}")), mcptest.Say("").Costs(tenTokens), mcptest.Say(second).Costs(tenTokens), mcptest.Say(""))
 			requests := 3
 			if second == "" && d.reasons {
 				requests++ // one without thinking, and one with a lower output limit too
 			}
-			rt := newRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "found" })})
-			result, err := run(t, rt, acme, "{name: a, tools: [lookup], model: {model: m}}", "hi")
+			rt := newModelRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "found" })})
+			result, err := run(t, rt, modelAcme, "{name: a, tools: [lookup], model: {model: m}}", "hi")
 			if err != nil || result.Text != second || result.Empty != (second == "") || len(accepted(mock)) != requests || len(result.Warnings) != requests-2 || result.Usage.Tokens() < 20 {
 				t.Errorf("after %d requests and %d tokens: %+v, %v", len(accepted(mock)), result.Usage.Tokens(), result, err)
 			}
@@ -48,8 +48,8 @@ func TestRun_FallsBackAfterRefusal(t *testing.T) {
 	eachAPI(t, func(t *testing.T, d dialect) {
 		for _, prices := range []model.Prices{nil, {"first": {Input: 1e6, Output: 1e6}}} {
 			mock, shown := d.start(t, mcptest.Refuse("I will not.").Costs(tenTokens), mcptest.Say("Yes.").Costs(tenTokens)), ""
-			rt := newRuntime(t, psych.Options{Model: d.model(mock), Prices: map[string]model.Prices{"default": prices}})
-			result, err := run(t, rt, acme, "{name: a, model: {model: first, fallback: [{model: second}]}}", "hi",
+			rt := newModelRuntime(t, psych.Options{Model: d.model(mock), Prices: map[string]model.Prices{"default": prices}})
+			result, err := run(t, rt, modelAcme, "{name: a, model: {model: first, fallback: [{model: second}]}}", "hi",
 				psych.OnText(func(text string) { shown += text }), psych.OnTextReset(func() { shown = "" }))
 			if err != nil || result.Text != "Yes." || shown != "Yes." || result.Refusal != "" || result.Usage.Tokens() != 20 || result.Cost != float64(10*len(prices)) {
 				t.Errorf("shown %q, %d tokens: %+v, %v", shown, result.Usage.Tokens(), result, err)
@@ -66,7 +66,7 @@ func TestRun_ReportsRefusalIfNoModelHelps(t *testing.T) {
 			"model: {model: m}", "model: {model: m, fallback: [{model: missing}]}", "model: {model: m}, output_schema: {type: object}",
 		} {
 			mock := d.start(t, mcptest.Refuse("I will not."), mcptest.ModelFailure(404, "No such model"))
-			result, err := run(t, newRuntime(t, psych.Options{Model: d.model(mock)}), acme, "{name: a, "+settings+"}", "hi")
+			result, err := run(t, newModelRuntime(t, psych.Options{Model: d.model(mock)}), modelAcme, "{name: a, "+settings+"}", "hi")
 			// Claude's refusal interrupts the response, and a refusal is never valid output.
 			fails := d.api == "anthropic" || strings.Contains(settings, "output_schema")
 			if result.Refusal == "" || (result.State == journal.StateFailed) != fails || fails && !strings.Contains(err.Error(), result.Refusal) {

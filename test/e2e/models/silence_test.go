@@ -54,7 +54,7 @@ func checkSilence(t *testing.T, pause time.Duration, wantCalls int32) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		started, err := rt.Start(t.Context(), acme, version, "Look it up.")
+		started, err := rt.Start(t.Context(), modelAcme, version, "Look it up.")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,3 @@
-// Package policy_test tests the gate through each entry point.
 package policy_test
 
 import (

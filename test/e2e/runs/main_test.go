@@ -1,10 +1,2 @@
-// Package runs_test tests in-memory Runs: tool calls, tool names, streams and tenant isolation.
+// Package runs_test tests the life of a Run: scheduling, recovery, approvals, programs, sub-agents and injected faults.
 package runs_test
-
-import (
-	"testing"
-
-	"go.uber.org/goleak"
-)
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

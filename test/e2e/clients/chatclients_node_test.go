@@ -1,0 +1,187 @@
+package clients_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest/browser"
+	"github.com/psych-systems/psych-go/mcptest/npm"
+)
+
+// recentNode returns the path of Node.js 22 or newer, which the clients require.
+func recentNode(t *testing.T) string {
+	t.Helper()
+	testenv.Heavy(t, "needs Node.js")
+	for _, node := range []string{"node", testenv.Path(".cache", "bin", "node22")} {
+		if exec.CommandContext(t.Context(), node, "-e", "process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)").Run() == nil {
+			return node
+		}
+	}
+	testenv.Unavailable(t, "this test needs Node.js 22 or newer; run tools/need-node")
+	return ""
+}
+
+// run runs a program, and fails the test with its output if it fails.
+func run(t *testing.T, directory, program string, arguments ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	command := exec.CommandContext(ctx, program, arguments...)
+	command.Dir = directory
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", program, err, output)
+	}
+}
+
+// Each script in testdata/chat holds the scenarios of one client.
+func TestNodeClients(t *testing.T) {
+	node, files := recentNode(t), os.DirFS("testdata/chat")
+	directory := npm.Install(t, "chatclients", files)
+	scripts := filepath.Join(directory, npm.Scripts(t, directory, files))
+	for _, name := range []string{"openai", "agui", "aisdk", "copilotkit"} {
+		t.Run(name, func(t *testing.T) {
+			f := newChatFixture(t)
+			control := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/drain" {
+					f.apis[0].EndStreams()
+					return
+				}
+				select {
+				case f.release <- struct{}{}:
+				case <-r.Context().Done():
+				}
+			}))
+			defer control.Close()
+			run(t, scripts, node, name+".mjs", f.urls[0], f.urls[1], control.URL)
+		})
+	}
+}
+
+// buildExample type-checks and bundles examples/usechat, and returns the directory of the page.
+func buildExample(t *testing.T) string {
+	t.Helper()
+	files := fstest.MapFS{}
+	for _, name := range []string{"package.json", "package-lock.json", "tsconfig.json", "index.html", "app.tsx"} {
+		data, err := os.ReadFile(testenv.Path("examples", "usechat", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[name] = &fstest.MapFile{Data: data}
+	}
+	directory := npm.Install(t, "usechat", files)
+	page, programs := filepath.Join(directory, npm.Scripts(t, directory, files)), filepath.Join(directory, "node_modules", ".bin")
+	run(t, page, filepath.Join(programs, "tsc"))
+	run(t, page, filepath.Join(programs, "esbuild"), "app.tsx", "--bundle", "--outdir=.")
+	return page
+}
+
+func TestUseChat_ApprovesStopsReloadsAndReconnects(t *testing.T) {
+	tab := browser.Start(t).Open(t, browser.Look{})
+	site := httptest.NewServer(http.FileServer(http.Dir(buildExample(t))))
+	defer site.Close()
+	f := newChatFixture(t)
+	var node atomic.Int32
+	balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { f.apis[node.Load()].ServeHTTP(w, r) }))
+	defer balancer.Close()
+	defer balancer.CloseClientConnections()
+	const helpers = `
+		const click = (name) => page.getByRole("button", {name, exact: true}).click();
+		const idle = () => page.locator("[aria-busy=false]").waitFor({state: "attached"});
+		const say = async (text) => { await idle(); await page.getByLabel("Message").fill(text); await click("Send"); };`
+	tab.Do(helpers+`
+		await page.goto(given[0]);
+		await page.getByText("Settings").click();
+		await page.getByLabel("API").fill(given[1]);
+		await page.getByLabel("Token").fill("cho");
+		await say("both");
+		await page.getByRole("button", {name: "Approve"}).waitFor();
+		await page.reload();
+		await click("Approve");
+		await page.getByText("I read: dropped").waitFor();
+		await say("ask");
+		await page.getByLabel("Which color?").waitFor();
+		await page.reload();
+		await page.getByLabel("Which color?").fill("blue");
+		await page.keyboard.press("Enter");
+		await page.getByText("I read: ").nth(1).waitFor();
+		await say("slow");
+		await page.getByText("shop__slow").waitFor();
+		await page.reload();
+		await page.locator("[aria-busy=true]").getByText("shop__slow: started").waitFor();
+		await click("Stop");`, []string{site.URL, balancer.URL}, nil)
+	f.awaitStatus(f.all()[0].RunID, journal.Status(journal.StateAborted))
+	tab.Do(helpers+`
+		await idle();
+		await click("Regenerate");
+		await page.locator("[aria-busy=true]").getByText("shop__slow: started").waitFor();
+		await page.reload();
+		await page.locator("[aria-busy=true]").getByText("shop__slow: started").waitFor();`, nil, nil)
+	node.Store(1)
+	f.apis[0].EndStreams()
+	tab.Do(helpers+`await click("Reconnect");`, nil, nil)
+	f.release <- struct{}{}
+	var got []string
+	tab.Do(`
+		await page.getByText("I read: finished").waitFor();
+		return page.locator("[role=log] p").allTextContents();`, nil, &got)
+	want := []string{
+		"both", "shop__find: done", "shop__drop: done", "I read: dropped",
+		"ask", "ask_user: done", "I read: blue", // after a reload, request_input appears only for an open question
+		"slow", "Working.", "shop__slow: done", "I read: finished",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the page shows %q, want %q", got, want)
+	}
+	tab.Do(`
+		await page.reload();
+		await page.getByText("I read: finished").waitFor();
+		return page.locator("[role=log] p").allTextContents();`, nil, &got)
+	if !slices.Equal(got, want) {
+		t.Errorf("after a reload, the page shows %q, want %q", got, want)
+	}
+	f.wantRuns(4)
+	if violations := tab.Violations(); len(violations) > 0 {
+		t.Errorf("accessibility: %v", violations)
+	}
+}
+
+// The page has another origin than the API.
+func TestTypeScriptClient_WorksInABrowser(t *testing.T) {
+	tab, site := browser.Start(t).Open(t, browser.Look{}), t.TempDir()
+	run(t, "", testenv.Path("clients", "check"), "--tools")
+	run(t, "", testenv.Path("tools", "js", "node_modules", ".bin", "esbuild"), testenv.Path("clients", "typescript", "src", "index.ts"),
+		"--bundle", "--format=iife", "--global-name=psych", "--outfile="+filepath.Join(site, "client.js"))
+	if err := os.WriteFile(filepath.Join(site, "index.html"), []byte(`<link rel="icon" href="data:,"><script src="client.js"></script>`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(http.FileServer(http.Dir(site)))
+	defer server.Close()
+	f := newChatFixture(t)
+	var got []string
+	tab.Do(`
+		await page.goto(given[0]);
+		return page.evaluate(async (url) => {
+			const client = new psych.Client(url, "cho");
+			const run = await client.runs.start("support", "drop");
+			for await (const event of run.events()) if (event.type === "wait") await event.approve();
+			const { text } = await run.result();
+			const { title } = await client.conversations.setTitle(run.id, "李明");
+			await client.conversations.delete(run.id);
+			return [text, title];
+		}, given[1]);`, []string{server.URL, f.urls[0]}, &got)
+	if want := []string{"I read: dropped", "李明"}; !slices.Equal(got, want) {
+		t.Errorf("the page got %q, want %q", got, want)
+	}
+	f.wantRuns(0)
+}

@@ -1,0 +1,52 @@
+package clients_test
+
+import (
+	"reflect"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/postgres"
+	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// newStore opens the store of a fixture. No test that uses it is parallel, so [TestPostgres] can replace it.
+var newStore = harness.NewStore
+
+// TestPostgres repeats the tests that depend on the store, each with its own database on one server.
+func TestPostgres(t *testing.T) {
+	server := postgrestest.Start(t)
+	defer func() { newStore = harness.NewStore }()
+	newStore = func(t testing.TB) journal.Store {
+		store, err := postgres.Open(t.Context(), server.Database())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { store.Close() })
+		return store
+	}
+	for _, test := range []func(*testing.T){
+		TestNodeClients,
+		TestThreads_AreIsolated,
+		TestThreads_AreListedTitledAndDeleted,
+		TestThreads_DeletionIsRefusedWholeUntilEveryRunHasFinished,
+		TestThreads_RestoredAISDKMessagesContinueTheThread,
+		TestRepeatedMessage_StartsOneRun,
+		TestFiles_BecomeAttachments,
+		TestOpenAI_ThreadUsesJournalAndBranchesOnEdit,
+		TestOpenAI_LoneMessageRepeatsUntilItsRunIsDelivered,
+		TestOpenAI_NewMessageCancelsWaitingRun,
+		TestOpenAI_DisconnectCancelsUnlessKeyed,
+		TestOpenAI_RegeneratesAfterPredecessorIsDeleted,
+		TestResult_PrecedesNextMessage,
+		TestResult_ReplacesContextAndTools,
+		TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery,
+		TestNotice_ContinuesConversationWithoutThread,
+		TestNotice_OfAnotherScopeOrSpecIsPlainText,
+	} {
+		name := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
+		t.Run(name[strings.LastIndex(name, ".Test")+len(".Test"):], test)
+	}
+}

@@ -1,2 +1,0 @@
-// Package conversations tests messages to conversations, and the context that a start can add.
-package conversations

@@ -1,0 +1,228 @@
+package runs_test
+
+import (
+	"context"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// myOptions and myStory stand in for the reader's code in docs/guides/faults.md.
+func myOptions(t *testing.T) psych.Options {
+	t.Helper()
+	return psych.Options{
+		Egress: harness.Loopback, MCP: &psych.MCP{},
+		Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Ask(harness.Call("b", "crm__find", `{}`)), harness.Say("done"))),
+	}
+}
+
+func myStory(t *testing.T, runtime *psych.Runtime) {
+	t.Helper()
+	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil))))))
+	if got.End.State != journal.StateCompleted || got.Finished["a"].Outcome != journal.OutcomeError {
+		t.Errorf("the run ended %+v, and the call that failed %+v", got.End, got.Finished["a"])
+	}
+}
+
+func TestMyAgentSurvives(t *testing.T) {
+	plan := faults.New(t,
+		faults.Fault{What: faults.PanicBefore, Where: "connection", On: "CallTool", When: faults.Nth(1)},
+		faults.Fault{What: faults.ResetAfter, Where: faults.Network, On: "tools/call", When: faults.OneIn(10)},
+	)
+	options := myOptions(t)
+	options.Faults = plan
+	runtime, err := psych.New(options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = runtime.Close(t.Context()) }()
+	myStory(t, runtime)
+}
+
+// The example in docs/guides/faults.md must be the test above, and its plans must parse.
+func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
+	t.Parallel()
+	page, source := harness.ReadFile(t, "docs/guides/faults.md"), harness.ReadFile(t, "test/e2e/runs/faults_docs_test.go")
+	for _, block := range harness.Fenced(page, "go") {
+		if !strings.Contains(source, block) {
+			t.Errorf("no test contains\n%s", block)
+		}
+	}
+	plans := harness.Fenced(page, "text")
+	for _, text := range plans {
+		if plan := faults.New(t, faults.Replay(text)); plan.String() != strings.TrimSpace(text) {
+			t.Errorf("the plan\n%s\nis read as\n%s", text, plan)
+		}
+	}
+	if len(plans) != 1 || len(harness.Fenced(page, "go")) != 1 {
+		t.Errorf("the page has %d plans", len(plans))
+	}
+}
+
+// decisionRow is a row of the supervision table in docs/reference/faults.md.
+type decisionRow struct {
+	actor, plan, call, run string
+	decisions              []supervision.Decision
+}
+
+var decisionRowPattern = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| ([^|]+) \\| (\\w+) \\| ([^|]+) \\|")
+
+func tableOfDecisions(t *testing.T) []decisionRow {
+	t.Helper()
+	var rows []decisionRow
+	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/reference/faults.md"), -1) {
+		rows = append(rows, decisionRow{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
+	}
+	return rows
+}
+
+// decisionsOf parses a cell such as "8 × restart, restarted, give up". The count applies to the
+// first two decisions.
+func decisionsOf(cell string) []supervision.Decision {
+	times := 1
+	if number, rest, repeated := strings.Cut(cell, " × "); repeated {
+		times, _ = strconv.Atoi(number)
+		cell = rest
+	}
+	var decisions []supervision.Decision
+	for _, name := range strings.Split(cell, ", ") {
+		decisions = append(decisions, supervision.Decision(name))
+	}
+	return append(slices.Repeat(decisions[:2], times), decisions[2:]...)
+}
+
+// decisionsInSource returns every declared supervision.Decision.
+func decisionsInSource(t *testing.T) []supervision.Decision {
+	t.Helper()
+	parsed, err := parser.ParseFile(token.NewFileSet(), testenv.Path("actors/supervision/event.go"), nil, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var found []supervision.Decision
+	ast.Inspect(parsed, func(node ast.Node) bool {
+		if one, ok := node.(*ast.ValueSpec); ok && typeName(one.Type) == "Decision" {
+			text, _ := strconv.Unquote(one.Values[0].(*ast.BasicLit).Value)
+			found = append(found, supervision.Decision(text))
+		}
+		return true
+	})
+	return found
+}
+
+// Each row's plan must produce the decisions, the call's outcome and the Run's state that it
+// documents.
+func TestFaultsDoc_SupervisionTableIsAccurate(t *testing.T) {
+	t.Parallel()
+	rows := tableOfDecisions(t)
+	actors, decisions := map[string]bool{}, map[supervision.Decision]bool{}
+	for _, row := range rows {
+		actors[row.actor] = true
+		for _, one := range row.decisions {
+			decisions[one] = true
+		}
+		t.Run(row.plan, func(t *testing.T) { harness.Virtual(t, row.check) })
+	}
+	for _, actor := range faults.Actors {
+		if !actors[actor] {
+			t.Errorf("no row is about a %s", actor)
+		}
+	}
+	for _, one := range decisionsInSource(t) {
+		if !decisions[one] {
+			t.Errorf("no row has the decision %q", one)
+		}
+	}
+	if len(rows) < 10 || len(decisions) < 4 {
+		t.Errorf("the table has %d rows", len(rows))
+	}
+}
+
+// blockedModel responds only after until is closed.
+type blockedModel struct {
+	model.Port
+	until <-chan struct{}
+}
+
+// Generate implements [model.Port].
+func (h blockedModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	select {
+	case <-h.until:
+	case <-ctx.Done():
+	}
+	return h.Port.Generate(ctx, request, onText)
+}
+
+func (row decisionRow) check(t testing.TB) {
+	events, restarted := make(chan psych.Supervision, 100), make(chan struct{})
+	plan := faults.New(t, faults.Replay("seed 1\n"+row.plan))
+	onEvent := func(event psych.Supervision) {
+		if event.Decision == supervision.GiveUp {
+			plan.Hold()
+		}
+		events <- event
+		if event.Actor == supervision.Runs && event.Decision == supervision.Restarted {
+			close(restarted)
+		}
+	}
+	var port model.Port = harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Say("done"))
+	if row.actor == supervision.Runs {
+		port = blockedModel{port, restarted} // otherwise the Run could finish before the restart
+	}
+	_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+	runtime := harness.Start(t, psych.Options{
+		Faults: plan, OnSupervision: onEvent,
+		MCP: &psych.MCP{ConnectTimeout: 15 * time.Second}, Model: psych.UseModel(port),
+	})
+	run, err := runtime.Start(t.Context(), harness.Acme, harness.OAuthAgent(t, server, harness.ClientGrant), "go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	outcome, ended := "none", "no end"
+	var end journal.RunFinished
+	_, err = run.Wait(harness.Timeout(t, time.Minute))
+	for record := range run.Records() {
+		switch entry := record.Entry.(type) {
+		case journal.ToolCallFinished:
+			outcome = string(entry.Outcome)
+		case journal.RunFinished:
+			ended, end = string(entry.State), entry
+		}
+	}
+	if err != nil {
+		ended += ": " + string(failure.KindOf(err))
+	}
+	if outcome != row.call || ended != row.run {
+		t.Errorf("the call ended %s, and the run %s (%v, %+v)", outcome, ended, err, end.Error)
+	}
+	for i, want := range row.decisions {
+		select {
+		case event := <-events:
+			backsOff := want == supervision.Restart || want == supervision.RestartTop
+			if event.Actor != row.actor || event.Decision != want || backsOff != (event.Wait > 0) ||
+				(event.Failures > 0) == (want == supervision.Restarted) || backsOff && !strings.Contains(event.Reason, row.plan) {
+				t.Errorf("decision %d is %+v", i, event)
+			}
+		case <-time.After(time.Minute):
+			t.Fatalf("decision %d was not reported", i)
+		}
+	}
+	if len(events) > 0 {
+		t.Errorf("unexpected decision %+v", <-events)
+	}
+}

@@ -1,0 +1,216 @@
+package runs_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// messagesOf returns the message types that an actor's receive methods switch on or assert. It
+// reads the source, so a new message type fails the test until a scenario produces it.
+func messagesOf(t *testing.T, pkg, receiver string) []string {
+	t.Helper()
+	files, err := filepath.Glob(testenv.Path("actors", pkg, "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	taken := map[string]bool{}
+	note := func(of ast.Expr) {
+		if name := typeName(of); name != "" && name != "Done" {
+			taken[name] = true
+		}
+	}
+	for _, file := range files {
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, declared := range parsed.Decls {
+			method, ok := declared.(*ast.FuncDecl)
+			if !ok || method.Recv == nil || typeName(method.Recv.List[0].Type) != receiver || !strings.HasPrefix(strings.ToLower(method.Name.Name), "receive") {
+				continue
+			}
+			ast.Inspect(method, func(node ast.Node) bool {
+				switch found := node.(type) {
+				case *ast.CaseClause:
+					for _, of := range found.List {
+						note(of)
+					}
+				case *ast.TypeAssertExpr:
+					note(found.Type)
+				}
+				return true
+			})
+		}
+	}
+	for _, end := range []string{"Restarting", "Stopping"} {
+		delete(taken, end) // plans ignore these
+	}
+	return slices.Sorted(maps.Keys(taken))
+}
+
+// typeName returns the unqualified name of a type, or "".
+func typeName(of ast.Expr) string {
+	switch found := of.(type) {
+	case *ast.StarExpr:
+		return typeName(found.X)
+	case *ast.SelectorExpr:
+		return found.Sel.Name
+	case *ast.Ident:
+		return found.Name
+	default:
+		return ""
+	}
+}
+
+// actorTypes maps each kind of actor to its package and type.
+var actorTypes = map[string][2]string{
+	"pool": {"pool", "pool"}, "connection": {"connection", "connection"}, "catalog": {"catalog", "catalog"},
+	"tokenrefresh": {"tokenrefresh", "tokenrefresh"}, "runs": {"run", "runs"}, "run": {"run", "run"},
+}
+
+// testedElsewhere maps the messages that no scenario produces to the package that tests them.
+var testedElsewhere = map[string]string{
+	// Producing this message takes longer than responseTimeout.
+	"run catalogueOverdue": "actors/run",
+	// These messages occur only with sub-agents.
+	"run childPolled":     "agents_*_test.go",
+	"run childrenStopped": "agents_*_test.go",
+	"run pauseDue":        "agents_*_test.go",
+	// A scenario in real time produces this message only by chance.
+	"run flushDue": "agents_*_test.go",
+	// These messages occur only in a cluster, when a connection moves to another node.
+	"pool Retire":    "actors/pool",
+	"pool retireDue": "actors/pool",
+	// This message occurs only with stdio servers.
+	"pool ProcessNeeded": "actors/pool",
+	// These messages occur only after a PostgreSQL failover.
+	"runs Abandon": "actors/run",
+	"run Abandon":  "actors/run",
+}
+
+// Each actor panics on each of its message types, once before and once after handling it. Every
+// request must get a response, every call must have one outcome, be executed at most once and
+// carry its own token, and the runtime must recover and leak nothing.
+func TestActors_SurvivePanicOnEveryMessage(t *testing.T) {
+	testenv.Program(t, "bwrap")
+	t.Parallel()
+	wanted := map[faults.Happened]bool{}
+	for kind, source := range actorTypes {
+		for _, name := range messagesOf(t, source[0], source[1]) {
+			if _, tested := testedElsewhere[kind+" "+name]; !tested {
+				wanted[faults.Happened{Where: kind, On: name}] = true
+			}
+		}
+	}
+	if len(wanted) < 60 {
+		t.Fatalf("%d messages were found: %v", len(wanted), wanted)
+	}
+	found := scenariosByMessage(t)
+	for message := range wanted {
+		if len(found[message]) == 0 {
+			t.Errorf("no scenario sends a %s the message %s", message.Where, message.On)
+		}
+	}
+	for message, in := range found {
+		if _, tested := testedElsewhere[message.Where+" "+message.On]; tested {
+			continue
+		}
+		for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
+			fault := faults.Fault{What: what, Where: message.Where, On: message.On, When: faults.Nth(1)}
+			testFault(t, fault, in)
+		}
+	}
+}
+
+// Each message between actors is delayed and duplicated. Those that may cross the network in a
+// cluster are also dropped. The checks are those of the panic test.
+func TestActors_SurviveDelayedDuplicatedAndDroppedMessages(t *testing.T) {
+	testenv.Program(t, "bwrap")
+	t.Parallel()
+	for message, in := range scenariosByMessage(t) {
+		if messages.File_messages_proto.Messages().ByName(protoreflect.Name(message.On)) == nil {
+			continue
+		}
+		injected := []faults.Fault{
+			{What: faults.Delay, Where: message.Where, On: message.On, When: faults.Nth(1), For: 100 * time.Millisecond},
+			{What: faults.Duplicate, Where: message.Where, On: message.On, When: faults.OneIn(1)},
+		}
+		if slices.Contains(remoteMessages[message.Where], message.On) {
+			injected = append(injected, faults.Fault{What: faults.Drop, Where: message.Where, On: message.On, When: faults.Nth(1)})
+		}
+		for _, fault := range injected {
+			testFault(t, fault, in)
+		}
+	}
+}
+
+// remoteMessages lists the messages between a Run and a connection, by recipient.
+var remoteMessages = map[string][]string{
+	"pool":       {"GetCatalogue", "CallTool", "CancelCall", "ReleaseSession", "ListConnections", "Disconnect"},
+	"connection": {"GetCatalogue", "CallTool", "CancelCall", "ReleaseSession"},
+	"run":        {"Catalogue", "CallDone"},
+}
+
+// discovered caches the result of scenariosByMessage.
+var discovered struct {
+	sync.Once
+	scenarios map[faults.Happened][]scenario
+}
+
+// scenariosByMessage runs every scenario without injected faults, and returns those that
+// produce each message.
+func scenariosByMessage(t *testing.T) map[faults.Happened][]scenario {
+	t.Helper()
+	discovered.Do(func() {
+		discovered.scenarios = map[faults.Happened][]scenario{}
+		for _, one := range scenarios {
+			t.Run(one.name, func(t *testing.T) {
+				for _, message := range one.run(t).Happened() {
+					if _, isActor := actorTypes[message.Where]; isActor {
+						message.N = 0
+						discovered.scenarios[message] = append(discovered.scenarios[message], one)
+					}
+				}
+			})
+		}
+	})
+	return discovered.scenarios
+}
+
+// testFault adds a subtest that runs scenarios under a fault until one triggers it.
+func testFault(t *testing.T, fault faults.Fault, in []scenario) {
+	t.Run(fault.String(), func(t *testing.T) {
+		t.Parallel()
+		for _, one := range in {
+			if slices.ContainsFunc(one.run(t, fault).Hits(), func(hit faults.Hit) bool { return hit.Fault == fault }) {
+				return
+			}
+		}
+		t.Errorf("the fault triggered in none of %d scenarios", len(in))
+	})
+}
+
+// run runs the scenario, in virtual time if possible, and returns its plan.
+func (one scenario) run(t *testing.T, injected ...faults.Fault) (plan *faults.Plan) {
+	t.Helper()
+	if one.sandboxed {
+		return runScenario(t, one, injected...)
+	}
+	harness.Virtual(t, func(t testing.TB) { plan = runScenario(t, one, injected...) })
+	return plan
+}

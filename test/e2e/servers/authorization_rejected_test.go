@@ -1,0 +1,23 @@
+package servers_test
+
+import (
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestInvalidToken_403CausesAsManyTokenRequestsAs401(t *testing.T) {
+	t.Parallel()
+	tokens := func(status int) int {
+		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+		server.On(mcptest.CallOf("find"), mcptest.Header("WWW-Authenticate", `Bearer error="invalid_token"`).Then(mcptest.Status(status, "", "")))
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: harness.ByInput()})
+		callOnce(t, runtime, harness.Acme, harness.OAuthAgent(t, server, harness.ClientGrant), "crm__find")
+		return len(as.Requests(mcptest.TokenEndpoint))
+	}
+	if got, want := tokens(403), tokens(401); got != want || got > 3 {
+		t.Errorf("403 caused %d token requests, 401 caused %d", got, want)
+	}
+}

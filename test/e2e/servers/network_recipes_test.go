@@ -1,0 +1,81 @@
+package servers_test
+
+import (
+	"strings"
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// vendorHeaders lists the headers that each vendor expects, with the secrets of a vault.
+var vendorHeaders = map[string]map[string]string{
+	"github":     {"Authorization": "Bearer acme:github-token", "X-MCP-Toolsets": "repos,issues", "X-MCP-Readonly": "true"},
+	"atlassian":  {"Authorization": "Basic acme:atlassian-token"},
+	"stripe":     {"Authorization": "Bearer acme:stripe-key"},
+	"linear":     {"Authorization": "Bearer acme:linear-key"},
+	"context7":   {"CONTEXT7_API_KEY": "acme:context7-key", "Authorization": ""},
+	"cloudflare": {"CF-Access-Client-Id": "acme:access-id", "CF-Access-Client-Secret": "acme:access-secret"},
+}
+
+func TestRecipes_ConnectToLocalServers(t *testing.T) {
+	t.Parallel()
+	var vendors spec.Version
+	var settings config.Config
+	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/guides/servers.md"), "yaml") { // the recipes come last
+		var err error
+		if strings.HasPrefix(block, "name:") {
+			vendors, err = spec.Parse("servers.md", []byte(block))
+		} else {
+			settings, err = config.Parse("servers.md", []byte(block))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(vendors.Spec().MCPServers) < len(vendorHeaders) {
+		t.Fatal("recipes are missing")
+	}
+	for _, recipe := range vendors.Spec().MCPServers {
+		t.Run(recipe.Name, func(t *testing.T) {
+			t.Parallel()
+			if recipe.OAuth != nil {
+				checkOAuthRecipe(t, recipe, psych.AuthorizationOverride(settings.Authorization[recipe.URL]))
+				return
+			}
+			server := newServer(t)
+			recipe.URL = server.URL()
+			call(t, networkStart(t, &vault{}), "acme", recipe)
+			for name, want := range vendorHeaders[recipe.Name] {
+				if got := lastCall(server).Header.Get(name); got != want {
+					t.Errorf("%s = %q, want %q", name, got, want)
+				}
+			}
+		})
+	}
+}
+
+func checkOAuthRecipe(t *testing.T, recipe spec.Server, override psych.AuthorizationOverride) {
+	t.Helper()
+	consent := &harness.Consent{URI: "http://127.0.0.1/callback"}
+	as, server := harness.Protected(t, mcptest.Authority{Clients: []mcptest.Client{
+		{ID: "YOUR_CLIENT_ID", Secret: "acme:" + recipe.OAuth.ClientSecretCredential, RedirectURIs: []string{consent.URI}},
+	}}, mcptest.Protection{})
+	for field, local := range map[*string]string{
+		&recipe.URL: server.URL(), &recipe.OAuth.Issuer: as.Issuer(), &override.Issuer: as.Issuer(),
+		&override.AuthorizationEndpoint: as.Origin() + mcptest.AuthorizeEndpoint, &override.TokenEndpoint: as.Origin() + mcptest.TokenEndpoint,
+	} {
+		if *field != "" {
+			*field = local
+		}
+	}
+	call(t, harness.Start(t, psych.Options{Model: harness.ByInput(), MCP: &psych.MCP{
+		Secrets: &vault{}, Redirect: consent, AuthorizationOverrides: map[string]psych.AuthorizationOverride{recipe.URL: override},
+	}}), "acme", recipe)
+	if _, pages, _ := consent.Told(); strings.Contains(pages[0], "access_type=offline") != (recipe.Name == "bigquery") {
+		t.Errorf("authorization URL = %s", pages[0])
+	}
+}

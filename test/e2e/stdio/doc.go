@@ -1,2 +1,0 @@
-// Package stdio tests MCP servers that the runtime starts as subprocesses.
-package stdio

@@ -1,2 +1,0 @@
-// Package stores tests the PostgreSQL stores behind PgBouncer and during database outages.
-package stores

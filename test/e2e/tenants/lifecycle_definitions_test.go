@@ -1,0 +1,62 @@
+package tenants_test
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+)
+
+// countDefinitions returns the number of stored documents of tool definitions.
+func (s *site) countDefinitions() string {
+	const query = `SELECT count(*) FROM documents WHERE digest LIKE 'tools-%'`
+	return strings.TrimSpace(s.shell(testenv.Program(s.t, "sqlite3") + ` -cmd '.timeout 10000' psych.db "` + query + `"`))
+}
+
+func TestRetention_DeletesToolDefinitionsWithTheirLastRun(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.configure(journalFile, tokenFile, "")
+	n := s.serve(newHost(), "").ready()
+	acme, globex := n.onboard("acme", `{"retention":{"runs":"forever"}}`), n.onboard("globex", "{}")
+	request := "GET /v1/runs/" + n.complete(acme, "1") + "/turns/2/request"
+	before, ofAcme := n.want(200, "root", request, "").Raw, s.countDefinitions()
+	expiring := n.complete(globex, "2")
+	if both := s.countDefinitions(); ofAcme == "0" || both == ofAcme {
+		t.Fatalf("one tenant has %s documents, and two have %s", ofAcme, both)
+	}
+
+	s.configure(journalFile, tokenFile, "retention: {runs: 1s}")
+	check(t, n.process.Process.Signal(syscall.SIGHUP))
+	n.eventually(404, globex, "GET /v1/runs/"+expiring)
+	if after, left := n.want(200, "root", request, "").Raw, s.countDefinitions(); after != before || left != ofAcme {
+		t.Errorf("%s documents remain, want %s; the request was %s and is %s", left, ofAcme, before, after)
+	}
+}
+
+func TestRetention_OlderReleaseKeepsToolDefinitions(t *testing.T) {
+	t.Parallel()
+	released, s := testenv.ReleasedBinary(t, "193c643"), newSite(t)
+	s.configure(journalFile, tokenFile, "retention: {runs: 1s}")
+	old := &lifecycleNode{site: s, host: newHost()}
+	old.process = s.command("HOST=" + old.host + " exec " + released + " serve --config runtime.yaml")
+	check(t, old.process.Start())
+	t.Cleanup(old.kill)
+	old.ready() // it cannot start after the migration
+
+	s.configure(journalFile, tokenFile, "")
+	n := s.serve(newHost(), "").ready()
+	acme := n.onboard("acme", "{}")
+	request := "GET /v1/runs/" + n.complete(acme, "1") + "/turns/2/request"
+	before := n.want(200, "root", request, "")
+	n.kill()
+
+	own := old.ready().want(202, acme, "POST /v1/runs", `{"spec":"agent","input":"2"}`).Get("run_id").Str
+	old.eventually(404, acme, "GET /v1/runs/"+own) // a sweep has run
+	old.kill()
+
+	if after := s.serve(newHost(), "").ready().want(200, "root", request, ""); after.Raw != before.Raw || after.Get("missing").Exists() {
+		t.Errorf("the request was %s and is %s", before.Raw, after.Raw)
+	}
+}
