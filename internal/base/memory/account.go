@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// free is how much each account may use outside the budget, so that small work never waits. The
-	// limits on Runs, calls and requests bound the number of accounts.
-	free = 256 << 10
+	// freeBytes is how much each account may use outside the budget, so that small tasks never wait. The total stays finite,
+	// because the numbers of Runs, calls and requests are limited.
+	freeBytes = 256 << 10
 	// minStep is the least that an account takes from the budget at once.
 	minStep = 128 << 10
 )
@@ -31,14 +31,14 @@ type Account struct {
 	used, held int64
 	// allowance is how much may be used outside the budget.
 	allowance int64
-	// share is the account's hold on its tenant's share of pool, and ofRun is its hold on its Run's limit. They are
-	// nil until a charge exceeds the allowance.
+	// share is what the account has reserved from its tenant's share of pool, and ofRun is the same reservation against its
+	// Run's limit. Both are nil until a charge exceeds the allowance.
 	pool         *fair.Semaphore
 	share, ofRun *fair.Hold
 	adopted      []handoff
-	// outlining counts the calls of ForOutline that have not ended. lasting is set by ForModel.
+	// outlining counts the ForOutline calls whose end function has not been called. forModel is set by ForModel.
 	outlining int
-	lasting   bool
+	forModel  bool
 	// waited is the length of the past waits, and waitingSince the start of the current one.
 	waited       time.Duration
 	waitingSince time.Time
@@ -50,7 +50,7 @@ func (b *Budget) Open(tenant, runID string) *Account {
 	if b == nil {
 		return nil
 	}
-	return &Account{budget: b, tenant: tenant, runID: runID, allowance: free}
+	return &Account{budget: b, tenant: tenant, runID: runID, allowance: freeBytes}
 }
 
 // Budget returns the budget of the account.
@@ -88,11 +88,11 @@ func (a *Account) ForOutline() (end func()) {
 	}
 }
 
-// ForModel marks an unused account as that of a model request, and returns it. A model may rightly send nothing for
-// minutes, so such accounts leave part of the budget and overdraft to others, and a [Peer] is more patient with them.
+// ForModel marks an unused account as a model request's, and returns it. A healthy model may be silent for minutes, so such
+// accounts cannot take the whole budget or overdraft, and a [Peer] gives them a longer stall timeout.
 func (a *Account) ForModel() *Account {
 	if a != nil {
-		a.lasting = true
+		a.forModel = true
 	}
 	return a
 }
@@ -165,7 +165,7 @@ func (a *Account) add(bytes int64) (need int64, share, ofRun *fair.Hold) {
 	return need, a.share, a.ofRun
 }
 
-// chooseBudget prepares the holds of an account that holds nothing.
+// chooseBudget selects the pool for later charges: outlines during ForOutline, otherwise inFlight. a.held must be 0.
 func (a *Account) chooseBudget() {
 	pool := a.budget.inFlight
 	if a.outlining > 0 {
@@ -177,7 +177,7 @@ func (a *Account) chooseBudget() {
 	if a.share != nil {
 		a.share.Release() // a concurrent charge may still be waiting
 	}
-	if a.pool, a.share = pool, pool.NewHold(a.tenant); a.lasting {
+	if a.pool, a.share = pool, pool.NewHold(a.tenant); a.forModel {
 		a.share = pool.NewLastingHold(a.tenant)
 	}
 	if a.runID != "" && a.ofRun == nil {
@@ -235,7 +235,7 @@ func (a *Account) AllowResponse() {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.allowance = min(a.used, free) + free
+	a.allowance = min(a.used, freeBytes) + freeBytes
 }
 
 // Used returns the bytes that were charged and not refunded.
@@ -277,7 +277,7 @@ func (a *Account) Reset() {
 }
 
 func (a *Account) reset() {
-	a.allowance = free
+	a.allowance = freeBytes
 	a.shrink(0)
 	for _, one := range a.adopted {
 		one.release()

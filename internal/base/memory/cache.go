@@ -214,7 +214,7 @@ func (c *cached) touch(e *cacheEntry) {
 	c.tenants[e.scope.Tenant].MoveToBack(e.inTenant)
 }
 
-// release releases a value without holding the lock, after those before it.
+// release calls a [Releaser]'s Release on another goroutine, outside the lock, once the earlier releases have finished.
 func (c *cached) release(value any) {
 	held, ok := value.(Releaser)
 	if !ok {

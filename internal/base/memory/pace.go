@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// readShare is the inverse of the share of the cores that one tenant's long reads may use.
+	// readShare limits one tenant's long reads to 1/readShare of the cores, for example 2 of 8.
 	readShare = 4
-	// maxPageCost limits the time that a page counts for. A slower one has waited for the store, not used a core.
+	// maxPageCost caps the CPU time charged for one page. Any longer time was spent waiting for the store.
 	maxPageCost = 50 * time.Millisecond
 )
 

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// patience is how far a transfer may fall behind its minimum rate while it keeps other tenants waiting. ownPatience
-	// is longer, because an abort loses a call, and the tenant's other calls often wait for the same slow server.
-	patience, ownPatience = 3 * time.Second, 30 * time.Second
+	// stallTimeout is how far a transfer may lag its minimum rate while other tenants wait. ownStallTimeout applies if only its
+	// own tenant waits. It is longer, because an abort loses a call, and the waiting calls often need the same slow server.
+	stallTimeout, ownStallTimeout = 3 * time.Second, 30 * time.Second
 	// minRate applies to a transfer that delays any work, and minBlockingRate to one that blocks other tenants. Both are
 	// in bytes per second.
 	minRate, minBlockingRate = 16 << 10, 512 << 10
-	// modelPatience is how long a model may pause within a large response. Models have no minimum rate.
-	modelPatience = 10 * time.Second
+	// modelStallTimeout is how long a model may pause within a large response. Models have no minimum rate.
+	modelStallTimeout = 10 * time.Second
 	// recheckInterval is the time between the checks of a stalled transfer that delays no work yet.
 	recheckInterval = 250 * time.Millisecond
 )
@@ -34,7 +34,7 @@ var ErrStalled = errors.New("the transfer stalled while other work waited for it
 type Peer struct {
 	// Abort makes the current read or write return. It must not block, and is not called after End.
 	Abort func()
-	// unmeasured means that progress is not reported, so that only blocking other tenants counts.
+	// unmeasured means that no byte counts are reported, so the transfer is aborted only if it blocks other tenants.
 	unmeasured bool
 
 	mu sync.Mutex
@@ -57,7 +57,7 @@ func (p *Peer) Begin(account *Account) {
 		return
 	}
 	p.account, p.since = account, time.Now()
-	if wait := max(p.patience()-p.behindBlocking, 0); p.timer == nil {
+	if wait := max(p.timeout()-p.behindBlocking, 0); p.timer == nil {
 		p.timer = time.AfterFunc(wait, p.check)
 	} else {
 		p.timer.Reset(wait)
@@ -70,10 +70,10 @@ func (p *Peer) End(bytes int, err error) error {
 	defer p.mu.Unlock()
 	if p.account != nil {
 		p.timer.Stop()
-		if !p.account.lasting {
+		if !p.account.forModel {
 			took := time.Since(p.since)
-			p.behind = min(fallBehind(p.behind, took, bytes, minRate), ownPatience)
-			p.behindBlocking = min(fallBehind(p.behindBlocking, took, bytes, minBlockingRate), patience)
+			p.behind = min(fallBehind(p.behind, took, bytes, minRate), ownStallTimeout)
+			p.behindBlocking = min(fallBehind(p.behindBlocking, took, bytes, minBlockingRate), stallTimeout)
 		}
 		p.account = nil
 	}
@@ -83,16 +83,16 @@ func (p *Peer) End(bytes int, err error) error {
 	return err
 }
 
-// fallBehind adds a transfer to a delay. A fast start earns no credit.
+// fallBehind returns the new lag: 16 KiB in 3 s at 16 KiB/s adds 2 s. It is never negative, so a fast start earns no credit.
 func fallBehind(behind, took time.Duration, bytes int, rate time.Duration) time.Duration {
 	return max(behind+took-time.Duration(bytes)*time.Second/rate, 0)
 }
 
-func (p *Peer) patience() time.Duration {
-	if p.account.lasting {
-		return modelPatience
+func (p *Peer) timeout() time.Duration {
+	if p.account.forModel {
+		return modelStallTimeout
 	}
-	return patience
+	return stallTimeout
 }
 
 func (p *Peer) check() {
@@ -113,13 +113,13 @@ func (p *Peer) mustAbort() bool {
 	took := time.Since(p.since)
 	switch delay := p.account.delay(); {
 	case delay == fair.BlocksOthers:
-		return p.behindBlocking+took >= p.patience()
+		return p.behindBlocking+took >= p.timeout()
 	case delay == fair.DelaysNone, p.unmeasured:
 		return false
 	case delay == fair.DelaysOwn:
-		return p.behind+took >= ownPatience
+		return p.behind+took >= ownStallTimeout
 	default:
-		return p.behind+took >= p.patience()
+		return p.behind+took >= p.timeout()
 	}
 }
 
@@ -172,18 +172,18 @@ type reader struct {
 	account *Account
 	source  io.Reader
 	sender  Peer
-	// copies is the charge for each byte, and before the account's usage without the data.
+	// copies is the number of bytes charged per byte read. before is the account's usage before the first read.
 	copies, before int64
 }
 
 func (r *reader) Read(p []byte) (int, error) {
-	if r.account.lasting && r.account.Used()-r.before <= free {
+	if r.account.forModel && r.account.Used()-r.before <= freeBytes {
 		r.sender.Begin(nil) // a model that is still thinking holds only its request, which a retry would hold too
 	} else {
 		r.sender.Begin(r.account)
 	}
 	if r.copies > 0 {
-		p = p[:min(len(p), free/Copies)]
+		p = p[:min(len(p), freeBytes/Copies)]
 	}
 	n, err := r.source.Read(p)
 	err = r.sender.End(n, err)
