@@ -65,7 +65,7 @@ func (g *Guard) runCheck(ctx context.Context) {
 	g.checking = nil
 }
 
-// tryCheck can be repeated after an error.
+// tryCheck makes one attempt to find and resolve the lost appends. It is safe to retry after an error.
 func (g *Guard) tryCheck(ctx context.Context) (server int64, found findings, err error) {
 	if server, err = g.servers.ServerID(ctx); err != nil {
 		return 0, found, err
@@ -98,8 +98,8 @@ func (g *Guard) tryCheck(ctx context.Context) (server int64, found findings, err
 
 func byLength(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
 
-// find compares the history with the store, newest first. A standby has a prefix of the primary's commits, so an append
-// that exists proves all that were acknowledged before it started. After a plain restart, find reads only a few Runs.
+// find looks up the remembered appends in the store, newest first. A standby has a prefix of the primary's commits, so if B
+// exists and A was acknowledged before B started, A exists too. After a plain restart, find thus reads only a few Runs.
 func (g *Guard) find(ctx context.Context) (findings, error) {
 	found, h := findings{losses: map[string]*loss{}, lost: map[int]bool{}}, &g.history
 	logs := map[string][]mark{}

@@ -28,7 +28,7 @@ import (
 )
 
 const (
-	// pollInterval is how late a process that appends nothing notices a new server.
+	// pollInterval is the time between server ID checks, which let an idle process notice a failover.
 	pollInterval = time.Second
 	// claimDelay is how long after a change of server no Run is claimed. Other processes need that long to reconnect and
 	// fail the Runs whose writes only they remember.
@@ -45,7 +45,7 @@ type Scheduler interface {
 
 // Options configures a [Guard].
 type Options struct {
-	// Audit tells a deleted Run from a lost one.
+	// Audit is read to distinguish a deleted Run from a lost one.
 	Audit journal.AdminStore
 	// Owner identifies this process in the store.
 	Owner  string
@@ -68,7 +68,7 @@ type Guard struct {
 	// server is the server that has all the appends in history.
 	server  int64
 	history history
-	// checking is the check that holds appends back, or nil.
+	// checking is the check in progress, or nil. Appends wait until it has finished.
 	checking *check
 	claimsAt time.Time
 	// vanished holds the Runs that made writes and were lost entirely, so that an idempotency key cannot start them again.
@@ -78,7 +78,7 @@ type Guard struct {
 // check is one search for lost appends.
 type check struct {
 	done chan struct{}
-	// affected holds the Runs whose logs changed under their writers. It is valid once done is closed.
+	// affected holds the losses that the check found, by Run ID. It is valid once done is closed.
 	affected map[string]*loss
 }
 
@@ -139,7 +139,7 @@ func (g *Guard) Append(ctx context.Context, runID string, expected int64, record
 		if err := g.write(storeext.WithServer(ctx, server), runID, expected, records, follows); !errors.Is(err, storeext.ErrServerChanged) {
 			return err
 		}
-		g.suspect(server)
+		g.requestCheck(server)
 	}
 }
 
@@ -196,7 +196,7 @@ func (g *Guard) await(ctx context.Context, checking *check) error {
 	}
 }
 
-// write performs an append that has entered, and remembers it if it succeeds.
+// write performs an append that enter has admitted, and adds it to the history if it succeeds.
 func (g *Guard) write(ctx context.Context, runID string, expected int64, records []journal.Record, follows int64) error {
 	defer g.inFlight.Done()
 	err := g.store.Append(ctx, runID, expected, records)
@@ -206,7 +206,7 @@ func (g *Guard) write(ctx context.Context, runID string, expected int64, records
 	if err == nil {
 		g.remember(newAck(fair.Tenant(ctx), records, follows))
 	} else if conflict, ok := errors.AsType[*journal.Conflict](err); ok && conflict.Actual >= expected+int64(len(records)) {
-		// An earlier attempt may have committed at any time, so it proves no other append.
+		// The time of the earlier attempt's commit is unknown, so follows is 0: finding it proves nothing about other appends.
 		return cmp.Or(g.rememberIfStored(ctx, newAck(fair.Tenant(ctx), records, 0)), err)
 	}
 	return err
@@ -231,8 +231,8 @@ func (g *Guard) rememberIfStored(ctx context.Context, a ack) error {
 	return err
 }
 
-// suspect holds appends back and requests a check, unless the given server has already been replaced.
-func (g *Guard) suspect(server int64) {
+// requestCheck blocks new appends and requests a check, unless one is pending or g.server is no longer the given server.
+func (g *Guard) requestCheck(server int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.server == server && g.checking == nil {
@@ -276,6 +276,6 @@ func (g *Guard) poll(ctx context.Context) {
 	}
 	g.mu.Unlock()
 	if current != known {
-		g.suspect(known)
+		g.requestCheck(known)
 	}
 }

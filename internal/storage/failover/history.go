@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// maxAge and maxWeight limit the history, and so the lag of a standby that is covered. An append weighs 1, and each
-	// write in it 1 more.
+	// maxAge and maxWeight limit the history, and so the replication lag up to which losses are detected. An append weighs 1
+	// plus its number of writes: one that starts two write calls weighs 3.
 	maxAge    = 15 * time.Minute
 	maxWeight = 1 << 17
 	// maxIDBytes limits a remembered call ID, which the model chooses.
 	maxIDBytes = 128
 )
 
-// mark identifies a record.
+// mark identifies a record by type and time, to distinguish it from a replacement with the same sequence number.
 type mark struct {
 	kind journal.Type
 	// at is in microseconds of Unix time.
@@ -87,7 +87,7 @@ func isWrite(call journal.ToolCallStarted) bool {
 	return call.Class != "" && call.Class != string(narrow.ReadOnly)
 }
 
-// withoutArguments copies the strings that may be part of a large response, which they would keep in memory.
+// withoutArguments drops a call's arguments and clones its strings, which could otherwise keep a large response in memory.
 func withoutArguments(call journal.ToolCallStarted) journal.ToolCallStarted {
 	call.CallID, call.ParentCallID = strings.Clone(truncate.Bytes(call.CallID, maxIDBytes)), strings.Clone(truncate.Bytes(call.ParentCallID, maxIDBytes))
 	call.Name, call.Tool, call.Arguments = strings.Clone(call.Name), strings.Clone(call.Tool), nil

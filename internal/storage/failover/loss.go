@@ -28,7 +28,7 @@ const (
 // maxNames limits the calls that an error names.
 const maxNames = 100
 
-// loss is what one Run has lost, or what its sub-agents have.
+// loss describes the lost records of one Run, and the lost writes of its sub-agents.
 type loss struct {
 	runID string
 	scope messages.Scope
@@ -91,7 +91,7 @@ func (l *loss) names() (names []string) {
 	return names
 }
 
-// cause returns the error that ends the Run, or its handle.
+// cause returns the error with which the Run fails, or which the caller that waits for it receives.
 func (l *loss) cause() *journal.Error {
 	switch lost := "the database lost records of run " + l.runID + " in a failover"; {
 	case l.hasWrites():

@@ -41,7 +41,7 @@ func (g *Guard) resolve(ctx context.Context, l *loss) (err error) {
 	}
 }
 
-// classifyMissing tells a Run that was lost entirely from one that was deleted or erased.
+// classifyMissing uses the audit log to decide whether a missing Run was deleted or erased, or was lost entirely.
 func (g *Guard) classifyMissing(ctx context.Context, l *loss) (action, error) {
 	const recent = 1000
 	records, err := g.options.Audit.AuditRecords(ctx, l.scope.Tenant, math.MaxInt64, recent)
