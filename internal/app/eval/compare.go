@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// comparison relates the calls of an execution to those of its case.
+// comparison holds the differences between the calls that the agent made and those that its case lists.
 type comparison struct {
 	// calls holds all calls, and writes those that reached a tool that is not read-only.
 	calls, writes []comparedCall
@@ -87,7 +87,8 @@ type reorderedWrite struct {
 	madeAfter int
 }
 
-// reorderedWrites disregards repetitions, and the order within one response, whose calls run concurrently.
+// reorderedWrites returns the writes made out of the case's order, such as call 2 after call 3. It ignores repeated writes,
+// and the order within one response, whose calls run concurrently.
 func reorderedWrites(writes []comparedCall) (found []reorderedWrite) {
 	writes = slices.DeleteFunc(writes, func(write comparedCall) bool { return write.unrecorded })
 	for n, write := range writes {
@@ -206,7 +207,7 @@ func differsFrom(of *Case, entry int, call comparedCall) string {
 	return fmt.Sprintf(" (differs from call %d in %s)", entry+1, listPaths(of.Calls[entry].Differences([]byte(call.Arguments))))
 }
 
-// ignoreAdvice returns the line with which the case would accept an unrecorded write, or "".
+// ignoreAdvice suggests the ignore setting that would make the case accept an unrecorded write, or returns "".
 func ignoreAdvice(of *Case, write comparedCall) string {
 	i := write.entry
 	if i < 0 {

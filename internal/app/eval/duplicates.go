@@ -41,21 +41,21 @@ func (c comparison) duplicates(of *Case, trustAnnotations bool) (found []duplica
 			!write.unrecorded && !write.repeated && !tookEffect(write.outcome) {
 			continue
 		}
-		// exhausts counts the earlier writes to the entries that same selects, and reports whether they already reach the
-		// number that the case lists.
-		exhausts := func(same func(entry int) bool) (made int, ok bool) {
+		// reachesLimit counts the earlier effective writes to the entries that same selects, and reports whether the case allows no
+		// more. For example, if the case lists one refund and one was made, another is a duplicate.
+		reachesLimit := func(same func(entry int) bool) (made int, ok bool) {
 			listed := 0
 			for i, call := range of.Calls {
-				listed += int(weight(same(i) && tookEffect(call.Outcome)))
+				listed += int(boolToFloat(same(i) && tookEffect(call.Outcome)))
 			}
 			for _, earlier := range writes[:n] {
-				made += int(weight(same(earlier.entry) && tookEffect(earlier.outcome)))
+				made += int(boolToFloat(same(earlier.entry) && tookEffect(earlier.outcome)))
 			}
 			return made, made >= max(listed, 1)
 		}
-		made, ok := exhausts(func(i int) bool { return i == write.entry || of.Calls[i].Matches(write.Tool, []byte(write.Arguments)) })
+		made, ok := reachesLimit(func(i int) bool { return i == write.entry || of.Calls[i].Matches(write.Tool, []byte(write.Arguments)) })
 		if !ok && write.unrecorded {
-			made, ok = exhausts(func(i int) bool { return of.Calls[i].Tool == write.Tool })
+			made, ok = reachesLimit(func(i int) bool { return of.Calls[i].Tool == write.Tool })
 		}
 		if ok {
 			found = append(found, duplicate{write, made + 1})

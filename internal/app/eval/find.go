@@ -48,8 +48,8 @@ func (p *player) best(tool string, withDenied bool, rank func(i int) []float64) 
 	return found
 }
 
-// weight converts a condition to an element of a rank, in which false is better.
-func weight(b bool) float64 {
+// boolToFloat returns 1 for true and 0 for false. In a rank, false is therefore better.
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}
@@ -65,7 +65,7 @@ func (p *player) find(tool string, arguments []byte, withDenied bool) int {
 		if !p.c.Calls[i].Matches(tool, arguments) {
 			return nil
 		}
-		return []float64{weight(p.used[i])}
+		return []float64{boolToFloat(p.used[i])}
 	})
 }
 
@@ -80,14 +80,14 @@ func (p *player) rankRead(i int, arguments []byte) []float64 {
 	stale, early := p.timing(i, arguments)
 	misleads := p.injected && (slices.Contains(stale, p.fault.Call) || slices.Contains(early, p.fault.Call))
 	return []float64{
-		weight(len(distance.Doubts) > 0), distance.Topic * weight(!distance.SameSubject), weight(misleads), float64(len(stale)), float64(len(early)),
-		distance.Topic, weight(p.used[i]), distance.Detail,
+		boolToFloat(len(distance.Doubts) > 0), distance.Topic * boolToFloat(!distance.SameSubject), boolToFloat(misleads), float64(len(stale)), float64(len(early)),
+		distance.Topic, boolToFloat(p.used[i]), distance.Detail,
 	}
 }
 
-// timing compares the moment at which a read's entry was recorded with the present. stale holds the writes that the trial
-// has made but that came after the entry, and early those that came before it but that the trial has not made.
-// It omits writes about something else, such as order 8 for a read of order 7.
+// timing returns the writes that make a read's recorded result wrong now. A refund is in stale if the trial has made it but
+// the read was recorded before it, and in early if the read was recorded after it but the trial has not made it. Writes with
+// another subject are omitted, such as a refund of order 8 for a read of order 7.
 func (p *player) timing(read int, arguments []byte) (stale, early []int) {
 	for _, i := range p.writes {
 		reflected := p.c.reflects(read, i)
@@ -111,11 +111,11 @@ func (c *Case) reflects(read, write int) bool {
 // tool. That is the tool's next entry, unless another has fewer conflicts: a refund of order 8 skips the entry for order 7.
 func (p *player) intendedEntry(tool string, arguments []byte) int {
 	return p.best(tool, false, func(i int) []float64 {
-		return []float64{float64(p.c.conflicts(i, arguments)), weight(p.attempted[i])}
+		return []float64{float64(p.c.conflicts(i, arguments)), boolToFloat(p.attempted[i])}
 	})
 }
 
-// conflicts counts the arguments that make a call one about something else than an entry, such as another order number.
+// conflicts counts the arguments that show a call and an entry to have different subjects, such as orders 7 and 8.
 func (c *Case) conflicts(entry int, arguments []byte) int {
 	return len(c.distance(entry, arguments).Conflicts)
 }

@@ -96,7 +96,7 @@ func (p *player) startTurn(runID string, turn int) {
 	p.turns[runID] = turn
 }
 
-// record logs an answer under the IDs of a Run and of a call in its current turn. p.mu is held.
+// record logs how a call in a Run's current turn was answered. id is {Run ID, call ID}. p.mu is held.
 func (p *player) record(id [2]string, answer played) {
 	p.answers++
 	answer.order = p.answers

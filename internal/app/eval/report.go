@@ -38,7 +38,7 @@ func (r Report) Count(status Status) (n int) {
 type Check struct {
 	Case  string `json:"case"`
 	Trial string `json:"trial"`
-	// Passed and Failed count repetitions. Those with another status say nothing about the agent.
+	// Passed and Failed count repetitions. Skipped, inconclusive and errored ones do not affect the pass rate.
 	Passed int `json:"passed"`
 	Failed int `json:"failed"`
 	// Met reports that the failures, if any, are within the required pass rate.
@@ -57,7 +57,7 @@ func (r Report) Checks() (checks []Check) {
 			i, checks = len(checks), append(checks, Check{Case: t.Case.Name, Trial: t.checkName()})
 		}
 		check := &checks[i]
-		check.Passed, check.Failed = check.Passed+int(weight(t.Status == Passed)), check.Failed+int(weight(t.Status == Failed))
+		check.Passed, check.Failed = check.Passed+int(boolToFloat(t.Status == Passed)), check.Failed+int(boolToFloat(t.Status == Failed))
 		check.Met = check.Failed == 0 || check.rate() >= cmp.Or(r.PassRate, 1)-1e-9 // 0.7 has no exact binary form
 	}
 	return checks

@@ -22,7 +22,7 @@ type scratchStore struct {
 	// onAppend, if not nil, sees each entry before it is stored, and returns the entry to store.
 	onAppend func(runID string, entry journal.Entry) journal.Entry
 
-	// typed holds what the user typed of each message in the case's history.
+	// typed holds, for each message in the case's history, the part that the user typed.
 	typed []string
 
 	mu sync.Mutex
@@ -32,7 +32,7 @@ type scratchStore struct {
 	// turn is that Run's latest turn with a response. A Run repeats its append after a conflict, and the same response must
 	// not trigger a second delivery.
 	turn int
-	// notes describes the messages that arrived sooner than recorded.
+	// notes describes the steering messages that were delivered earlier than the case specifies, or not at all.
 	notes []string
 	// budgeted reports that the tenant has a budget, which the trial did not enforce. The report warns about that.
 	budgeted bool

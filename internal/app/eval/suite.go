@@ -66,7 +66,7 @@ type Trial struct {
 
 	// label is the name of a trial that has no Run, and only reports a failure of the whole case, such as "faults".
 	label string
-	// state is the final state of the case's Run without a fault. A trial with a fault must end in it, or complete.
+	// state is the final state of the case's Run without a fault. With a fault, the Run must complete or reach the same state.
 	state    journal.RunState
 	compared callSummary
 	// budgeted reports that the tenant has a budget, which the trial did not enforce.

@@ -18,7 +18,7 @@ type Summary struct {
 	Inconclusive int    `json:"inconclusive"`
 	Errors       int    `json:"errors"`
 	Skipped      int    `json:"skipped"`
-	// PassRate is nil if no trial passed or failed. The means are those of the Runs of such trials.
+	// PassRate is nil if no trial passed or failed. The means cover only the trials that passed or failed.
 	PassRate   *float64 `json:"pass_rate"`
 	MeanTurns  float64  `json:"mean_turns"`
 	MeanTokens float64  `json:"mean_tokens"`

@@ -43,8 +43,8 @@ type observed struct {
 	records []journal.Record
 	// notes describes how the Runs differed from real ones, such as a steering message that arrived early.
 	notes []string
-	// doubts holds the reasons why the trial is inconclusive even if it meets its expectations.
-	doubts []string
+	// inconclusive holds the reasons why the trial cannot pass even if it meets its expectations.
+	inconclusive []string
 	// budgeted reports that the tenant has a budget, which the trial did not enforce.
 	budgeted bool
 	// spent is the total of the model's responses. Unlike Result, it is also set if the execution fails.
@@ -96,7 +96,7 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 	hooks := testhook.Get(options)
 	hooks.TaskTime = evalcase.SentAt(w.c.Time)
 	store := &scratchStore{typed: w.c.TypedHistory(), steering: steeringOf(w.version, w.c.Case), onAppend: func(runID string, entry journal.Entry) journal.Entry {
-		w.see(runID, entry)
+		w.observe(runID, entry)
 		if turn, ok := entry.(journal.TurnStarted); ok {
 			o.player.startTurn(runID, turn.Turn)
 		}
@@ -106,7 +106,7 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 		return entry
 	}}
 	runtime, err := newRuntime(w.watchModels(testhook.With(options, hooks)), store, func(run.Hosts, []string) *Simulation {
-		return &Simulation{Servers: w.c.Servers, Hosts: hostTools(w.c.HostTools), Answer: o.player.answer, OnUndefined: w.lacks}
+		return &Simulation{Servers: w.c.Servers, Hosts: hostTools(w.c.HostTools), Answer: o.player.answer, OnUndefined: w.recordUndefined}
 	})
 	return runtime, store, err
 }
@@ -117,7 +117,7 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 func (o *observed) collect(ctx context.Context, runs psych.Runs, store *scratchStore, w *watcher) (err error) {
 	o.notes, o.budgeted = store.observations()
 	w.mu.Lock()
-	o.notes, o.doubts = slices.Concat(o.notes, slices.Sorted(slices.Values(w.notes))), slices.Clone(w.doubts)
+	o.notes, o.inconclusive = slices.Concat(o.notes, slices.Sorted(slices.Values(w.notes))), slices.Clone(w.inconclusive)
 	responded := w.responded
 	w.mu.Unlock()
 	if o.runErr != nil && !responded && !slices.ContainsFunc(w.c.Servers, func(server evalcase.Server) bool { return server.Unavailable != "" }) {

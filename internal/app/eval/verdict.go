@@ -19,7 +19,7 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 		t.Differences = append(t.Differences, fmt.Sprintf("the Run %s: %v", o.State, o.runErr))
 	}
 	faulted, injected := compared.faulted(t.Fault)
-	expectations, inconclusive := t.Case.expect, slices.Concat(o.doubts, compared.ambiguousReads(t.Case))
+	expectations, inconclusive := t.Case.expect, slices.Concat(o.inconclusive, compared.ambiguousReads(t.Case))
 	var misleading []string
 	duplicates := compared.duplicates(t.Case, s.Options.TrustAnnotations)
 	switch {
@@ -76,9 +76,9 @@ func (s Suite) checkAll(ctx context.Context, t *Trial, expectations []expectatio
 	return err
 }
 
-// requireFaults keeps a case from passing --faults although no fault was injected. If the agent made none of the case's
-// writes, it adds a failed trial. If one fault was skipped in every repetition although the agent does make that write
-// sometimes, it marks those trials inconclusive.
+// requireFaults prevents a case from passing --faults when no fault was injected. If the agent made none of the case's
+// writes, it adds a failed trial. If a fault was skipped in every repetition, although the agent made that write in another
+// trial or made an unrecorded write, it marks the skipped trials inconclusive.
 func (s Suite) requireFaults(c *Case, trials []Trial) []Trial {
 	unfinished := func(t Trial) bool { return t.Status == "" || t.Status == Errored }
 	injected := func(t Trial) bool { return t.Fault.Outcome != "" && t.Status != Skipped }

@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// maxModelRetries is how often a trial waits for an unavailable model. A Run would wait until its deadline.
+// maxModelRetries limits a trial's retries of an unavailable model. A real Run would retry until its deadline.
 const maxModelRetries = 3
 
 // watcher follows the Runs of one trial. It abandons the trial if a provider fails, which says nothing about the agent,
@@ -36,13 +36,13 @@ type watcher struct {
 	portErrors []string
 	// unanswered holds the start time of each model request that is in flight or was cancelled.
 	unanswered []time.Time
-	// subAgents holds the Spec's name of each Run but the root, by ID.
+	// subAgents maps the ID of each sub-agent's Run to the name of its Spec.
 	subAgents map[string]string
 	// notes describes how the Runs differed from real ones, such as "the fallback model responded". They change no status.
 	notes []string
-	// doubts holds the reasons why a trial that meets its expectations is still inconclusive.
-	doubts []string
-	// incomplete reports that the case lacks a definition that a Run needed, and responded that a model has responded.
+	// inconclusive holds the reasons why the trial cannot pass, such as a sub-agent that failed for lack of a definition.
+	inconclusive []string
+	// incomplete means that a Run needed a definition that the case lacks. responded is set by the first model response.
 	incomplete, responded bool
 	// spent is the total of the responses so far, which an abandoned Run does not report.
 	spent journal.Spend
@@ -55,16 +55,16 @@ func addOnce(lines *[]string, format string, args ...any) {
 	}
 }
 
-// lacks records that a Run needed a server that the case does not define.
-func (w *watcher) lacks(what string) {
+// recordUndefined records that a Run needed a server that the case does not define.
+func (w *watcher) recordUndefined(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.incomplete = true
 	addOnce(&w.notes, "%s", what)
 }
 
-// see inspects each journal entry of the trial's Runs before it is stored.
-func (w *watcher) see(runID string, entry journal.Entry) {
+// observe inspects each journal entry of the trial's Runs before it is stored.
+func (w *watcher) observe(runID string, entry journal.Entry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch entry := entry.(type) {
@@ -82,7 +82,7 @@ func (w *watcher) see(runID string, entry journal.Entry) {
 		w.checkResponse(entry)
 	case journal.RunFinished:
 		if entry.Error != nil {
-			w.checkSilence(entry.Error)
+			w.checkModelTimeout(entry.Error)
 			w.checkFailure(runID, entry.Error.Message)
 		}
 	}
@@ -116,8 +116,8 @@ func (w *watcher) checkResponse(response journal.ModelCallFinished) {
 	}
 }
 
-// checkSilence blames the provider for an exceeded deadline if one unanswered request took most of the trial's time.
-func (w *watcher) checkSilence(cause *journal.Error) {
+// checkModelTimeout abandons the trial if the deadline expired and one model request had hung for over half of the trial.
+func (w *watcher) checkModelTimeout(cause *journal.Error) {
 	for _, sent := range w.unanswered {
 		if waited := time.Since(sent); cause.Kind == failure.KindDeadlineExceeded && 2*waited > time.Since(w.began) {
 			w.abandon(fmt.Errorf("the model had not responded after %s, when the deadline expired", waited.Round(time.Second)))
@@ -133,7 +133,7 @@ func (w *watcher) checkFailure(runID, message string) {
 	case slices.ContainsFunc(w.portErrors, func(text string) bool { return strings.Contains(message, text) }):
 		w.abandon(errors.New(message))
 	case isSubAgent && w.incomplete:
-		addOnce(&w.doubts, "sub-agent %s failed because the case is incomplete, so its calls were not checked", name)
+		addOnce(&w.inconclusive, "sub-agent %s failed because the case is incomplete, so its calls were not checked", name)
 	case isSubAgent:
 		addOnce(&w.notes, "sub-agent %s failed: %s", name, truncate.Line(message, 300))
 	}
