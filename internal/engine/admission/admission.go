@@ -226,7 +226,7 @@ func (a *Admitter) loadFollowed(ctx context.Context, r *Request) (err error) {
 	return runstore.CheckRoot(r.Follows, state.Started, "follow up on")
 }
 
-// inheritQueuedZone finds the zone of the unfinished Run that r follows, which [Admitter.loadFollowed] does not load.
+// inheritQueuedZone copies the time zone of the unfinished Run that r follows, which [Admitter.loadFollowed] does not load.
 func (a *Admitter) inheritQueuedZone(ctx context.Context, r *Request) error {
 	followed, err := runstore.Find(ctx, a.Store, r.Follows)
 	if followed != nil {

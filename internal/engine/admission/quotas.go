@@ -22,7 +22,7 @@ func (a *Admitter) checkQuotas(ctx context.Context, r *Request) error {
 		err = cmp.Or(err, a.Quotas.Check(inventory.DeliveryQuota, tenant))
 	}
 	if err != nil && (r.Key != "" || r.Position.ID != "") {
-		// The repetition of an accepted request adds nothing, and its caller needs the Run's ID.
+		// A retry of an accepted request stores nothing new, and its caller needs the Run's ID.
 		if found, _ := a.Store.Runs(ctx, journal.Query{RunID: r.ID, Limit: 1}); len(found) > 0 {
 			return nil
 		}

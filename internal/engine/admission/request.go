@@ -82,7 +82,7 @@ type Request struct {
 
 // Delegate describes how a caller uses the delegate role.
 type Delegate struct {
-	// Name is the delegate's own principal if it names a user, and otherwise "".
+	// Name is the delegate's own principal if it acts for a named user, such as a chat server for Alice. Otherwise it is "".
 	Name string
 	// NoUser means that a delegate names no user. Its Scope may then stand for many users.
 	NoUser bool

@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// sendToIdle delivers the message to a conversation whose newest Run, last, has finished. It puts the message where
-// [delivery.deliver] would, but overlaps its reads and reads last only once.
+// sendToIdle is the fast path for a conversation whose newest Run, last, has finished. It stores the message where
+// [delivery.deliver] would, but reads concurrently, and loads that Run only once.
 func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error) {
 	var (
 		state  *journal.State
@@ -41,7 +41,7 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 		return Delivery{}, err
 	}
 	if noted == last && state != nil && state.Finished != nil && !state.Queued && !d.isIn(state) {
-		// The append checks that next is free, so no read has to.
+		// The append conflicts if the ID next is taken, so there is no need to read it first.
 		d.Followed = state
 		delivered, err := d.create(ctx, admission.Position{ID: next, Conversation: d.Conversation}, state.RunID)
 		if d.Followed = nil; !isConflict(err) {

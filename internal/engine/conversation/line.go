@@ -64,8 +64,7 @@ func (s *Service) Resolve(ctx context.Context, scope messages.Scope, id string) 
 	return newest(ctx, s.Features.Searcher, scope, id)
 }
 
-// newest returns the newest root Run of a conversation, or nil. id may be that of any of its Runs. The zero Scope
-// matches all.
+// newest is like [Service.Resolve]. The zero Scope matches all Scopes.
 func newest(ctx context.Context, searcher journal.Searcher, scope messages.Scope, id string) (*journal.RunInfo, error) {
 	head, err := search(ctx, searcher, scope, "", id)
 	if head != nil || err != nil {

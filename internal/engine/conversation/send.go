@@ -27,8 +27,8 @@ import (
 const (
 	// maxSteering limits the messages that one Run receives. Further ones are queued.
 	maxSteering = 32
-	// maxRecalled limits the Runs that are searched for a key if the store has no notes.
-	maxRecalled = 100
+	// maxKeySearch limits the Runs that are searched for a key if the store has no notes.
+	maxKeySearch = 100
 	// maxConflicts limits the appends of one message that lose a race.
 	maxConflicts = 200
 )
@@ -38,10 +38,10 @@ var ErrQueueFull = errors.New("the conversation's queue is full")
 
 // Send records a message. A process that serves the store executes its Run.
 //
-// A message is delivered by one append, either to a Run's log or as the start of that Run's successor. It takes the
-// first place that accepts it, searching forward from the Run in progress. A place that has rejected a message never
-// accepts one again, so requests with one key find each other's work if they start at the same Run. A write-once note
-// makes them agree on that Run.
+// A message is delivered by one append, either to a Run's log or as the start of that Run's successor. Send tries these
+// positions in order, from the Run in progress. A position that has rejected a message never accepts one later, so a retry
+// with the same idempotency key finds the first attempt's message if it searches from the same Run. A write-once note stores
+// that Run's ID for the key.
 func (s *Service) Send(ctx context.Context, m Message) (Delivery, error) {
 	ctx, done := s.Memory.Ensure(ctx, m.Scope.Tenant)
 	defer done()
@@ -79,10 +79,10 @@ func (s *Service) Send(ctx context.Context, m Message) (Delivery, error) {
 	return d.sendFrom(ctx, from, noted)
 }
 
-// sendFrom delivers the message from the place that [delivery.note] has returned for proposed.
+// sendFrom delivers the message, searching from the result of [delivery.note]. If that is "", it searches for the key first.
 func (d *delivery) sendFrom(ctx context.Context, proposed, from string) (_ Delivery, err error) {
 	if from == "" {
-		if from, err = d.recall(ctx, proposed); err != nil {
+		if from, err = d.findByKey(ctx, proposed); err != nil {
 			return Delivery{}, err
 		}
 	}
@@ -92,7 +92,7 @@ func (d *delivery) sendFrom(ctx context.Context, proposed, from string) (_ Deliv
 	return d.deliver(ctx, from)
 }
 
-// branchPrefix distinguishes the Run after which a message branches from the Run at which its search starts.
+// branchPrefix marks a note that names the Run to branch from, as in "branch:run_1", rather than the start of a search.
 const branchPrefix = "branch:"
 
 // delivery is the state of one call of Send.
@@ -105,7 +105,7 @@ type delivery struct {
 	isIdle bool
 }
 
-// origin returns the newest Run that has its history. It also resolves d.Conversation.
+// origin returns the Run at which the search starts: the newest one that is not queued. It also resolves d.Conversation.
 func (d *delivery) origin(ctx context.Context) (string, error) {
 	head, err := d.head(ctx)
 	if d.isNew = head == nil; err != nil {
@@ -130,7 +130,7 @@ func (d *delivery) origin(ctx context.Context) (string, error) {
 	return id, nil
 }
 
-// head returns the conversation's newest Run, or nil. It uses the caller's at most once, because that Run may have been
+// head returns the conversation's newest Run, or nil. It uses [Message.Newest] at most once, because that Run may have been
 // deleted by the next call.
 func (d *delivery) head(ctx context.Context) (*journal.RunInfo, error) {
 	known := d.Message.Newest
@@ -140,8 +140,8 @@ func (d *delivery) head(ctx context.Context) (*journal.RunInfo, error) {
 	return newest(ctx, d.Features.Searcher, d.Scope, d.Conversation)
 }
 
-// note returns the value that the first request with this key proposed, or proposed if the message has no key. It
-// returns "" if the store has no notes.
+// note stores proposed under the idempotency key unless an earlier request has stored a value, and returns the stored value.
+// It returns proposed if the message has no key, and "" if the store has no notes.
 func (d *delivery) note(ctx context.Context, proposed string) (string, error) {
 	if d.Key == "" {
 		return proposed, nil
@@ -156,12 +156,12 @@ func (d *delivery) note(ctx context.Context, proposed string) (string, error) {
 	return cmp.Or(string(agreed), proposed), runstore.Failure(err)
 }
 
-// recall replaces the note in a store without notes. It returns the recent Run that has a message with this one's key,
-// or else proposed. Concurrent requests may start at different Runs of a line, but the Runs before each start have
+// findByKey is the fallback for a store without notes. It returns the recent Run that has a message with the same key, or
+// else proposed. Concurrent requests may start their searches at different Runs, but all Runs before a starting point have
 // finished, so a message in one of them is found here.
-func (d *delivery) recall(ctx context.Context, proposed string) (string, error) {
+func (d *delivery) findByKey(ctx context.Context, proposed string) (string, error) {
 	recent, err := d.Features.Searcher.Search(ctx, journal.Filter{
-		Query: journal.Query{Tenant: d.Scope.Tenant, Principal: d.Scope.Principal, Limit: maxRecalled}, Conversation: d.Conversation, Kind: journal.KindAgent,
+		Query: journal.Query{Tenant: d.Scope.Tenant, Principal: d.Scope.Principal, Limit: maxKeySearch}, Conversation: d.Conversation, Kind: journal.KindAgent,
 	})
 	for _, info := range recent {
 		if run, err := runstore.Find(ctx, d.Store, info.RunID); err != nil || run != nil && info.Scope == d.Scope && d.isIn(&run.State) {
@@ -199,7 +199,7 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 	return d.repeat(ctx, earlier)
 }
 
-// deliver searches forward from a Run for the message's place.
+// deliver stores the message at the first position that accepts it, searching forward from the Run with the given ID.
 func (d *delivery) deliver(ctx context.Context, id string) (Delivery, error) {
 	var (
 		// previous is the Run before id, and current the first unfinished one.
@@ -354,7 +354,7 @@ func (d *delivery) isIn(run *journal.State) bool {
 		slices.ContainsFunc(run.Received, func(message journal.MessageReceived) bool { return message.Key == d.Key }))
 }
 
-// repeat returns the delivery of the message with this one's key, which must have the same content.
+// repeat returns the Delivery of the earlier message with the same idempotency key. It fails if the content differs.
 func (d *delivery) repeat(ctx context.Context, run *runlog.Summary) (Delivery, error) {
 	delivered := Delivery{RunID: run.RunID, Conversation: d.Conversation, Seq: 1, Repeated: true}
 	input, attachments, zone := run.Started.Input, run.Started.Attachments, run.Started.TimeZone

@@ -22,8 +22,8 @@ func (s *Service) StartThread(ctx context.Context, m Message) (Delivery, error) 
 	return delivered, err
 }
 
-// createFirst admits the first Run of a thread, and also returns its ID after a conflict. That ID is the conversation's,
-// unless a deleted Run had it.
+// createFirst admits the first Run of a thread, and returns its ID even after a conflict. The Run gets the conversation's
+// ID, or a successor of that ID if a deleted Run had it.
 func (d *delivery) createFirst(ctx context.Context) (id string, _ Delivery, _ error) {
 	at := admission.Position{ID: d.Conversation}
 	deleted, err := runstore.WasDeleted(ctx, d.Store, d.Scope.Tenant, at.ID)

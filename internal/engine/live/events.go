@@ -108,8 +108,8 @@ func (w *watcher) deliver(ctx context.Context, records []journal.Record, now sna
 	return len(events) > 0, !w.finished
 }
 
-// charge reserves the memory for encoding a record. One that was read from the store is already charged, but one from
-// an executing Run's log is not. Readers of outlines do not pass records on.
+// charge reserves the memory for encoding a record. A record from the store is already charged, but one from an executing
+// Run's log is not. A watcher with [journal.DetailOutline] forwards no records, so it is not charged.
 func (w *watcher) charge(ctx context.Context, record journal.Record) error {
 	if w.account == nil || record.Entry == nil || w.detail == journal.DetailOutline {
 		return nil

@@ -67,8 +67,8 @@ func (h *Hub) find(id string) *topic {
 	return h.topics[id]
 }
 
-// Changed makes a Run's watchers read the store, which has records that no publisher may report. For example, a
-// suspended Run that is cancelled never executes again. Changed does not block.
+// Changed makes a Run's watchers read the store, for records that no publisher reports. For example, a suspended Run that is
+// cancelled never executes again. Changed does not block.
 func (h *Hub) Changed(id string) {
 	if t := h.find(id); t != nil {
 		t.stored.Add(1)

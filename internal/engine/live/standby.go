@@ -141,8 +141,8 @@ func (b *Backlog) store(size int, update func(Callbacks)) <-chan struct{} {
 	return nil
 }
 
-// attach reports whether target has become the backlog's. The replay has its own goroutine, as live updates do,
-// because the callbacks may need a lock that the caller holds. It ends with the stored updates.
+// attach replays the stored updates to target. It returns false if updates were dropped or a caller has already attached.
+// The replay runs on its own goroutine, as live updates do, because the callbacks may need a lock that the caller holds.
 func (b *Backlog) attach(target Callbacks) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -91,8 +91,8 @@ func (m *machine) onAdopt(e adopt) {
 	}
 }
 
-// afterAttempt follows the end of an execution or inspection, which found the Run with the given status. It wakes the
-// Runs that wait for it, and repeats an adoption that arrived during the attempt.
+// afterAttempt is called when an execution or inspection finishes with the given status. It wakes the Runs that wait for r,
+// and handles an Adopt call that arrived during the attempt.
 func (m *machine) afterAttempt(r *entry, status journal.Status, waiting relatives) {
 	if waiting.parent != nil && status.Rests() && (runstore.IsUrgent(status) || !m.executesChildOf(waiting.parent.RunID)) {
 		if wake := (wakeParent{r.id, r.tenant, waiting.parent, status}); !m.continueParent(wake) {

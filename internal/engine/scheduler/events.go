@@ -51,7 +51,7 @@ type (
 		limited bool
 		// optional means that the Run can be queued instead, so the process's limit applies too.
 		optional bool
-		// claims means that the Run is for any serving process, so the conditions of a claim apply too.
+		// claims means that any serving process may execute the Run, so [machine.claimsNext] must hold too.
 		claims bool
 	}
 	started struct {

@@ -57,7 +57,7 @@ func (m *machine) family(parentID string) *family {
 	return m.families[parentID]
 }
 
-// updateFamilies records the end of an execution, of a Run that may be both a parent and a child.
+// updateFamilies records that r stopped executing. r may be a parent, a child or both.
 func (m *machine) updateFamilies(r *entry, e stopped) {
 	if r.skippedWake != nil && e.err != nil { // the log may have been stale
 		m.emit(*r.skippedWake)

@@ -10,9 +10,9 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// callerGrace is how long the other processes are not notified of a Run that this one does not claim, after a decision
-// through the Go API or if the process does not serve. The caller often continues the Run next, as when Resume follows
-// Approve, and would lose its callbacks if another process claimed the Run first.
+// callerGrace delays the hint to other processes about a Run that this one does not claim. It applies after a decision
+// through the Go API, or if this process does not serve. For example, a caller often calls Resume right after Approve, and
+// would lose its callbacks if another process claimed the Run first.
 const callerGrace = 25 * time.Millisecond
 
 type (
@@ -31,7 +31,7 @@ type (
 type hinting struct {
 	// afterAttempts are those that arrived during an inspection or execution, which may have read the Run too early.
 	afterAttempts map[string]hinted
-	// delayed are those in their callerGrace.
+	// delayed holds the hints that are announced once callerGrace has elapsed.
 	delayed map[string]delayedHint
 }
 
@@ -84,7 +84,8 @@ func (m *machine) onHinted(e hinted) {
 	}
 }
 
-// claimHinted starts to claim a Run if the next tick or listing would, and reports whether it has. r is nil or waiting.
+// claimHinted starts to claim a Run now if the next tick or listing would claim it, and reports whether it did. r must be
+// nil or in the waiting phase.
 func (m *machine) claimHinted(r *entry, hint wakeup.Hint) bool {
 	if r != nil && r.failures == 0 {
 		r.claimAt, r.idle = m.now, idleness{}
@@ -118,7 +119,7 @@ func (m *machine) rejectHint(r *entry, e inspected) bool {
 	return wrong
 }
 
-// repeatHint follows the end of an inspection or execution, which found the Run with the given status.
+// repeatHint handles a hint that arrived during the inspection or execution that has just finished with the given status.
 func (m *machine) repeatHint(id string, status journal.Status) {
 	e, found := m.afterAttempts[id]
 	if !found {

@@ -10,15 +10,15 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// A queued message and a parent wait for other Runs, which wake them. Their retry time only covers a wake-up that a
-// crash has lost. When that time has passed and nothing has changed, the Run is idle: it stays due in the store, so
-// that any process can check it, and each process spaces its checks in memory instead of recording another wait.
+// A queued Run is woken by its predecessor, and a parent by its children. Their retry time is only a fallback for a wake-up
+// lost in a crash. If that time passes and nothing has changed, the Run is idle. It stays due in the store, so that any
+// process can check it, and each process keeps the time of its next check in memory instead of recording another wait.
 
 // minIdleCheck and maxIdleCheck limit the time between two checks of an idle Run.
 const minIdleCheck, maxIdleCheck = 2 * time.Second, 30 * time.Second
 
-// idleness is the result of checking a parent's children. It holds until the given time, unless the parent's
-// journal grows beyond seq.
+// idleness caches the finding that a parent's children have not changed. It expires at until, or when the parent's journal
+// grows beyond seq.
 type idleness struct {
 	seq   int64
 	until time.Time

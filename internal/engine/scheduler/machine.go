@@ -76,7 +76,7 @@ type entry struct {
 	failures         int
 	// idle is from the latest inspection.
 	idle idleness
-	// skippedWake is set while a parent executes from its cached log.
+	// skippedWake is the wake-up that a parent skipped by executing from its cached log. It is emitted if the execution fails.
 	skippedWake *wakeParent
 }
 
@@ -323,14 +323,12 @@ func (m *machine) entry(of journal.Orphan) *entry {
 	return r
 }
 
-// attach associates a caller's handle with a Run.
 func (m *machine) attach(drive run.Drive, handle Handle) *entry {
 	r := m.entry(journal.Orphan{RunID: drive.RunID, Tenant: drive.Scope.Tenant})
 	r.handle, r.client, r.held, r.tracked, r.failures = handle, drive.Client, true, true, 0
 	return r
 }
 
-// detach ends a Run's handle, if it has one.
 func (m *machine) detach(r *entry, err error) {
 	if r.handle != nil {
 		m.emit(finish{r.handle, err})

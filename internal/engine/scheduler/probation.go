@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// maxProbation is how long one suspect Run can delay the next if it neither makes progress nor stops. See
-// [probation].
+// maxProbation is how long a suspect Run that neither makes progress nor stops can delay the next; see [probation].
 const maxProbation = time.Minute
 
 // probation recovers suspect Runs one at a time. A Run is a suspect if two of its owners died without the Run

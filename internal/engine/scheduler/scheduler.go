@@ -105,8 +105,7 @@ func New(deps Deps) *Scheduler {
 	return s
 }
 
-// call posts an event and waits for the response on the channel that is embedded in the event, which the
-// caller also passes separately.
+// call posts an event and waits for its response. to must be the channel that is embedded in the event.
 func (s *Scheduler) call(ctx context.Context, to request, event any) response {
 	s.post(event)
 	select {

@@ -7,11 +7,9 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// pageSize is the page size of the queries that are used when the store has no Owned method.
 const pageSize = 1000
 
-// owned lists the unfinished Runs of this process. Without a working Owned method, it pages through
-// all running Runs.
+// owned lists this process's unfinished Runs. If the store does not support Owned, it pages through all running Runs.
 func (d *Deps) owned(ctx context.Context) ([]journal.Orphan, error) {
 	if runs, err := d.OwnedLister.Owned(ctx, d.Owner); !errors.Is(err, errors.ErrUnsupported) {
 		return runs, err

@@ -15,8 +15,7 @@ type term struct {
 	warmAt time.Time
 }
 
-// renewInterval is the time between two renewals. It is also how late a cancellation
-// request from another process is noticed.
+// renewInterval is the time between two renewals, and so the polling interval for other processes' cancellation requests.
 func renewInterval(lease time.Duration) time.Duration { return min(lease/3, time.Second) }
 
 // renewed returns the term after a successful renewal.

@@ -44,7 +44,7 @@ const (
 	mayStart
 )
 
-// authorize reports a schedule that the caller may not read as unknown.
+// authorize checks the caller's permission. If the caller may not read the schedule, the error is that for an unknown one.
 func (c Client) authorize(id string, owner messages.Scope, needed permission) error {
 	switch {
 	case c.Caller.Scope == owner, needed <= mayStop && c.administers(owner.Tenant):
@@ -193,7 +193,7 @@ func (c Client) Create(ctx context.Context, settings journal.ScheduleSettings) (
 	if err == nil {
 		err = c.Service.save(ctx, state)
 	}
-	// A request with the same key was first, or the store has repeated a write whose response was lost.
+	// A request with the same key has created the schedule, or the store retried a write whose response was lost.
 	if errors.Is(err, journal.ErrScheduleChanged) {
 		return c.repeat(ctx, state)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// slots limits the schedules that a process attends to concurrently. One tenant gets at most half of them.
+	// slots limits the schedules that a process handles concurrently. One tenant gets at most half of them.
 	slots = 8
 	// batchSize is how many of a tenant's due schedules one query lists.
 	batchSize    = 128
@@ -60,7 +60,7 @@ func (s *Service) Serve(ctx context.Context) {
 	}
 }
 
-// work attends to a tenant's schedules until less than a batch is due.
+// work processes a tenant's due schedules in batches, until a query returns fewer than batchSize.
 func (s *Service) work(ctx context.Context, tenant string, turns *fair.Semaphore) {
 	inTurn := func(do func(context.Context) error) error {
 		release, err := turns.Acquire(ctx, 1)
@@ -84,7 +84,7 @@ func (s *Service) work(ctx context.Context, tenant string, turns *fair.Semaphore
 		batch.SetLimit(slots / 2)
 		for _, id := range ids {
 			batch.Go(func() error {
-				err := inTurn(func(ctx context.Context) error { return s.attend(ctx, id) })
+				err := inTurn(func(ctx context.Context) error { return s.processDue(ctx, id) })
 				if errors.Is(err, errYielded) {
 					yields.Store(true)
 					return nil
@@ -103,8 +103,8 @@ func (s *Service) work(ctx context.Context, tenant string, turns *fair.Semaphore
 // errYielded means that a schedule is still due, because it was left to other processes; see yieldTime.
 var errYielded = errors.New("the schedule was left to other processes")
 
-// attend brings a schedule up to date, and starts its Run if a time has come.
-func (s *Service) attend(ctx context.Context, id string) error {
+// processDue updates a due schedule, and starts its Run if a scheduled time has arrived.
+func (s *Service) processDue(ctx context.Context, id string) error {
 	stored, err := s.Schedules.Schedule(ctx, id)
 	if stored == nil || stored.DueAt.IsZero() || stored.DueAt.After(time.Now()) || s.Refusal() != nil { // another process may have been first
 		return err
@@ -117,7 +117,7 @@ func (s *Service) attend(ctx context.Context, id string) error {
 	if state.CreatedAt.Before(s.ErasedAt(state.Scope)) { // an older release has erased the owner, but knew no schedules
 		return s.Schedules.DeleteSchedule(ctx, id)
 	}
-	if time.Since(stored.DueAt) < yieldTime && !s.Sources.suffices(state) {
+	if time.Since(stored.DueAt) < yieldTime && !s.Sources.canServe(state) {
 		return errYielded
 	}
 	var runID string

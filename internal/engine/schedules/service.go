@@ -1,7 +1,7 @@
 // Package schedules stores schedules and starts their Runs.
 //
-// Every change of a schedule is a compare-and-swap of its row, so any number of processes may serve without a leader. A
-// time gets its Run in three steps:
+// Every change of a schedule is a compare-and-swap of its row, so any number of processes may serve without a leader. The
+// Run for a scheduled time, such as Monday at 09:00, starts in three steps:
 //
 //  1. A process claims the time, and moves the schedule past it in the same write.
 //  2. It admits the Run under an ID that is derived from the schedule and the time.
@@ -104,7 +104,7 @@ func (s *Service) observe(ctx context.Context, state *schedule.State) error {
 // errUnchanged is returned by the function of an update that has nothing to write.
 var errUnchanged = errors.New("the schedule needs no change")
 
-// update applies change to the current state of a schedule, and repeats that if another writer was first.
+// update applies change to the current state of a schedule, and retries if another writer changed it first.
 func (s *Service) update(ctx context.Context, id string, change func(*schedule.State, time.Time) error) (*schedule.State, error) {
 	for {
 		state, err := s.load(ctx, id)

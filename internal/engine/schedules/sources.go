@@ -69,8 +69,8 @@ func (s *Sources) spec(tenant, name string) (version spec.Version, stored, found
 	return version, found, found
 }
 
-// version is like spec for a Run that is due. It fails with [failure.AccessDenied] if the schedule has lost its Spec,
-// and with [failure.Busy] if only other processes can tell.
+// version is like spec, for a Run that is due. It fails with [failure.AccessDenied] if the Spec is no longer available, and
+// with [failure.Busy] if the Spec comes from a file and this process has no Spec files, so another process must decide.
 func (s *Sources) version(state *schedule.State) (spec.Version, error) {
 	tenant, name := state.Scope.Tenant, state.Settings.Spec
 	version, _, found := s.spec(tenant, name)
@@ -84,8 +84,8 @@ func (s *Sources) version(state *schedule.State) (spec.Version, error) {
 	}
 }
 
-// suffices reports whether this process has the Spec file and the tokens that a schedule needs, if it needs any.
-func (s *Sources) suffices(state *schedule.State) bool {
+// canServe reports whether this process has the Spec file and the tokens that a schedule needs, if it needs any.
+func (s *Sources) canServe(state *schedule.State) bool {
 	if _, callers := s.current(); len(callers) == 0 && state.Authority.Digest != "" && !state.Authority.Stored {
 		return false
 	}
@@ -124,7 +124,7 @@ func (s *Sources) bind(ctx context.Context, client Client) (schedule.Authority, 
 	if _, err := callers.Recheck(ctx, authority.Digest); !isUnknown(err) {
 		return authority, unavailable(err)
 	}
-	// Without this check, a token that has just been revoked would pass for one that cannot be checked.
+	// Without this check, a token that was just revoked would be mistaken for one that cannot be checked later.
 	if _, err := callers.Authenticate(ctx, client.Token.Reveal()); err != nil {
 		return authority, unavailable(err)
 	}

@@ -17,7 +17,7 @@ import (
 // start admits the Run of an entry that this process has claimed. The authority is that of a caller who requests the
 // Run, or nil for the schedule's own.
 func (s *Service) start(ctx context.Context, state *schedule.State, runID string, authority *schedule.Authority) error {
-	// After the claim, another process may start the Run, and retention may then delete it.
+	// Stop when the claim expires. Another process may then start the Run and retention delete it, so it could start twice.
 	ctx, cancel := context.WithDeadline(ctx, state.Entry(runID).ClaimedUntil)
 	defer cancel()
 	if err := s.Sources.Sync(ctx); err != nil {

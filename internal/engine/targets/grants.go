@@ -48,7 +48,6 @@ func grantConfig(o *spec.OAuth) *messages.Grant {
 	return config
 }
 
-// grants holds what all grants of a process share.
 type grants struct {
 	store         tokenstore.Store
 	registrations *grant.Registrations

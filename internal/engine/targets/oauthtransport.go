@@ -89,7 +89,6 @@ func (t oauthTransport) send(request *http.Request, resolved httpSecrets) (*http
 	return response, nil
 }
 
-// redact removes the secrets from a response body.
 func (s httpSecrets) redact(body []byte) []byte {
 	var values []string
 	for _, value := range s.values {
