@@ -46,7 +46,7 @@ var (
 		client.NewRule(nameResults, "name the tool in its result", `\bname\b`, `function_response|\btool\b`, `empty|required|missing`),
 		client.NewRule(markWholeResult, "move cache markers to tool messages", `cache_control`, `tool_result`),
 		idRule, effortRule,
-		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details)?\b|extra_content`, client.Unsupported),
+		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details|_items)?\b|extra_content`, client.Unsupported),
 	}
 	responsesRules = []client.Rule{
 		client.NewRule(noEncryptedReasoning, "do not request encrypted reasoning", `encrypted.content|\binclude\b`, client.Unsupported),

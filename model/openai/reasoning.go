@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -15,6 +17,7 @@ const (
 	fieldReasoning        = "reasoning"
 	fieldDetails          = "reasoning_details"
 	fieldBlocks           = "thinking_blocks"
+	fieldItems            = "reasoning_items"
 	fieldExtra            = "extra_content"
 	// partThinking is a part of Mistral's content list.
 	partThinking = "thinking"
@@ -31,6 +34,8 @@ type reasoning struct {
 	byIndex    map[string]*detail
 	extra      json.RawMessage
 	blocks     thinkingBlocks
+	// items are OpenAI's reasoning items, which LiteLLM sends whole when it translates from the Responses API.
+	items []json.RawMessage
 }
 
 // detail is an entry of OpenRouter's reasoning_details.
@@ -54,6 +59,14 @@ func (r *reasoning) add(d *delta, meter *client.Meter) {
 	r.thinking.WriteString(d.Content.thinking)
 	r.blocks.add(d.Blocks, meter)
 	updateExtra(&r.extra, d.Extra, meter)
+	if present(d.Items) {
+		for _, item := range gjson.ParseBytes(d.Items).Array() {
+			if item.Get("encrypted_content").Str != "" { // any other item refers to a response that may not be stored
+				meter.AddItem(len(item.Raw))
+				r.items = append(r.items, json.RawMessage(item.Raw))
+			}
+		}
+	}
 	if present(d.Details) {
 		var entries []map[string]json.RawMessage
 		_ = json.Unmarshal(d.Details, &entries) // entries of another type stay nil
@@ -116,6 +129,9 @@ func (r *reasoning) parts() (parts []model.Part) {
 	}
 	if len(r.blocks.whole) > 0 {
 		parts = append(parts, statePart(fieldBlocks, r.blocks.whole))
+	}
+	if len(r.items) > 0 {
+		parts = append(parts, statePart(fieldItems, r.items))
 	}
 	if r.thinking.Len() > 0 {
 		parts = append(parts, statePart(partThinking, []map[string]string{{"type": "text", "text": r.thinking.String()}}))

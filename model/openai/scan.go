@@ -72,6 +72,8 @@ func (d *delta) scan(s *rawjson.Scanner) {
 			d.Details = bytes.Clone(s.Raw())
 		case fieldBlocks:
 			d.Blocks = bytes.Clone(s.Raw())
+		case fieldItems:
+			d.Items = bytes.Clone(s.Raw())
 		case fieldExtra:
 			d.Extra = bytes.Clone(s.Raw())
 		default:

@@ -65,6 +65,7 @@ type delta struct {
 	Reasoning        lenientString   `json:"reasoning"`
 	Details          json.RawMessage `json:"reasoning_details"`
 	Blocks           json.RawMessage `json:"thinking_blocks"`
+	Items            json.RawMessage `json:"reasoning_items"`
 	Extra            json.RawMessage `json:"extra_content"`
 }
 

@@ -115,3 +115,18 @@ func TestGenerate_StopsAfterServerErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestChat_ReturnsEncryptedReasoningItems(t *testing.T) {
+	const encrypted, reference = `{"id":"rs_1","type":"reasoning","encrypted_content":"e","summary":[]}`, `{"id":"rs_2","type":"reasoning","encrypted_content":null}`
+	for _, finish := range []string{`null`, `"tool_calls"`} { // only the first takes the scanner's fast path
+		s, request := serve(t, chat, streamsOnce(
+			`{"choices":[{"delta":{"tool_calls":[{"index":0,"id":"c","function":{"name":"f","arguments":"{}"}}]}}]}`,
+			`{"choices":[{"delta":{"reasoning_items":[`+encrypted+`,`+reference+`]},"finish_reason":`+finish+`}]}`,
+			`{"choices":[{"delta":{},"finish_reason":"tool_calls"}]}`,
+		)), conversation()
+		response, _ := s.generate(t, request, 1)
+		follow(&request, response)
+		_, body := s.generate(t, request, 1)
+		wantJSON(t, body, "messages.4.reasoning_items", `[`+encrypted+`]`)
+	}
+}
