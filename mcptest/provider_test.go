@@ -215,3 +215,15 @@ func TestSetContextWindow_ReturnsProvidersError(t *testing.T) {
 		})
 	}
 }
+
+// OpenAI pairs calls and outputs by ID, and LiteLLM sends a turn's text between them.
+func TestResponses_AcceptsTextAfterCalls(t *testing.T) {
+	c := newRawClient(t, mcptest.OpenAIResponses, responsesPath)
+	const text = `{"type":"message","role":"assistant","content":[{"type":"output_text","text":"Looking."}]}`
+	call, output, _ := strings.Cut(c.step(userHi), `,{"type":"function_call_output"`)
+	c.expect(c.body(userHi, call, text, `{"type":"function_call_output"`+output), "")
+	if turn := c.mock.Requests()[1].Messages[1]; turn.Content != "Looking." || len(turn.ToolCalls) != 1 {
+		t.Errorf("the turn is %+v", turn)
+	}
+	c.expect(c.body(userHi, call, text), "no result")
+}

@@ -45,15 +45,17 @@ func (r *ModelRequest) addItem(item gjson.Result) {
 		r.Images += len(content.Get(`#(type=="input_image")#`).Array())
 		return textOf(blocks(json.RawMessage(content.Raw)))
 	}
-	switch kind := item.Get("type").Str; {
+	switch kind, n := item.Get("type").Str, len(r.Messages); {
 	case !item.IsObject():
 		r.Messages = append(r.Messages, ModelMessage{Role: "user", Content: item.Str})
+	case item.Get("role").Str == "assistant" && n > 0 && len(r.Messages[n-1].ToolCalls) > 0: // a turn's text may follow its calls
+		r.Messages[n-1].Content += read(item.Get("content"))
 	case kind == "", kind == "message":
 		r.Messages = append(r.Messages, ModelMessage{Role: item.Get("role").Str, Content: read(item.Get("content"))})
 	case kind == "function_call_output":
 		r.Messages = append(r.Messages, ModelMessage{Role: "tool", ToolCallID: item.Get("call_id").Str, Content: read(item.Get("output"))})
 	case kind == "function_call":
-		if n := len(r.Messages); n == 0 || r.Messages[n-1].Role != "assistant" {
+		if n == 0 || r.Messages[n-1].Role != "assistant" {
 			r.Messages = append(r.Messages, ModelMessage{Role: "assistant"})
 		}
 		last := &r.Messages[len(r.Messages)-1]

@@ -24,6 +24,10 @@ import (
 
 const proxyKey = "sk-proxy-0123456789-0123456789-0123456789"
 
+// encryptedReasoning asks the Responses API for reasoning state. When LiteLLM translates from Chat Completions, it sends this
+// only if its configuration does.
+const encryptedReasoning = "reasoning.encrypted_content"
+
 // proxiedModel is a provider's mock behind LiteLLM, and the API through which the runtime reaches it.
 type proxiedModel struct {
 	api      func(psych.Endpoint) psych.Model
@@ -35,12 +39,15 @@ type proxiedModel struct {
 }
 
 var proxiedModels = map[string]proxiedModel{
-	"chat-openai":         {psych.Endpoint.OpenAI, mcptest.OpenAI, "openai/gpt-5", false},
-	"chat-anthropic":      {psych.Endpoint.OpenAI, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
-	"chat-deepseek":       {psych.Endpoint.OpenAI, mcptest.DeepSeek, "deepseek/deepseek-reasoner", true},
-	"responses-openai":    {psych.Endpoint.OpenAIResponses, mcptest.OpenAIResponses, "openai/gpt-5", true},
-	"responses-anthropic": {psych.Endpoint.OpenAIResponses, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
-	"messages-anthropic":  {psych.Endpoint.Anthropic, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
+	"chat-openai":             {psych.Endpoint.OpenAI, mcptest.OpenAI, "openai/gpt-5", false},
+	"chat-anthropic":          {psych.Endpoint.OpenAI, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
+	"chat-deepseek":           {psych.Endpoint.OpenAI, mcptest.DeepSeek, "deepseek/deepseek-reasoner", true},
+	"chat-responses":          {psych.Endpoint.OpenAI, mcptest.OpenAIResponses, "openai/responses/gpt-5", false},
+	"chat-responses-included": {psych.Endpoint.OpenAI, mcptest.OpenAIResponses, "openai/responses/gpt-5", true},
+	"messages-openai":         {psych.Endpoint.Anthropic, mcptest.OpenAIResponses, "openai/gpt-5", true},
+	"responses-openai":        {psych.Endpoint.OpenAIResponses, mcptest.OpenAIResponses, "openai/gpt-5", true},
+	"responses-anthropic":     {psych.Endpoint.OpenAIResponses, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
+	"messages-anthropic":      {psych.Endpoint.Anthropic, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
 }
 
 func TestLargePeer_LiteLLM(t *testing.T) {
@@ -61,7 +68,11 @@ func TestLargePeer_LiteLLM(t *testing.T) {
 			base = mock.AnthropicURL()
 		}
 		mocks[name] = mock
-		config += fmt.Sprintf("- {model_name: %s, litellm_params: {model: %s, api_base: %q, api_key: sk-provider, max_retries: 0}}\n", name, proxied.model, base)
+		settings := "api_key: sk-provider, max_retries: 0"
+		if name == "chat-responses-included" {
+			settings += ", extra_body: {include: [" + encryptedReasoning + "]}"
+		}
+		config += fmt.Sprintf("- {model_name: %s, litellm_params: {model: %s, api_base: %q, %s}}\n", name, proxied.model, base, settings)
 	}
 	file, address := filepath.Join(t.TempDir(), "config.yaml"), testenv.ReservePort(t, "127.0.0.1")
 	must(t, os.WriteFile(file, []byte(config), 0o600))
@@ -128,6 +139,9 @@ func useProxiedModel(t *testing.T, name string, model psych.Model, mock *mcptest
 		for turn, request := range requests {
 			if request.Rejected != "" || reasons && request.Reasoning != turn {
 				t.Errorf("request %d has %d reasoning states; its rejection is %q\n%s", turn, request.Reasoning, request.Rejected, request.Body)
+			}
+			if name == "chat-responses" && (request.Reasoning != 0 || strings.Contains(string(request.Body), encryptedReasoning)) {
+				t.Errorf("LiteLLM now requests reasoning state by default; update this test and interop.md\n%s", request.Body)
 			}
 		}
 		if final := fmt.Sprint(requests[len(requests)-1].Messages); strings.Count(final, "Found:") != 3 || !strings.Contains(final, "Looking.") {
