@@ -36,8 +36,11 @@ const venvDir, linksDir = "/venv", "/opt/bin"
 var venvParts = []string{"pyvenv.cfg", "bin", "lib", "lib64", "share"}
 
 // venvEnvironment is added for a virtual environment. Numerical libraries start a thread for each CPU by default, and
-// their buffers would exceed the memory limit.
-var venvEnvironment = [][2]string{{"VIRTUAL_ENV", venvDir}, {"OPENBLAS_NUM_THREADS", "1"}, {"OMP_NUM_THREADS", "1"}, {"MALLOC_ARENA_MAX", "2"}}
+// their buffers would exceed the memory limit. Fontconfig, which matplotlib runs, prints an error if it finds no
+// configuration, but accepts a directory that has none.
+var venvEnvironment = [][2]string{
+	{"VIRTUAL_ENV", venvDir}, {"OPENBLAS_NUM_THREADS", "1"}, {"OMP_NUM_THREADS", "1"}, {"MALLOC_ARENA_MAX", "2"}, {"FONTCONFIG_FILE", venvDir},
+}
 
 // environment is a program's environment, apart from PATH.
 var environment = [][2]string{

@@ -142,3 +142,21 @@ children = [subprocess.check_output([python, "-c", "import answer; print(answer.
 		t.Errorf("got %+v, %v, with the packages %q", result, err, box.Packages())
 	}
 }
+
+// matplotlib runs fc-list when it is imported, and the model reads a program's standard error.
+func TestVenv_FontconfigPrintsNoError(t *testing.T) {
+	if _, err := os.Stat("/usr/bin/fc-list"); err != nil {
+		t.Skip("without Fontconfig there is no error to print")
+	}
+	usable(t, bubblewrap.Options{})
+	venv := openTempDir(t)
+	create := exec.CommandContext(t.Context(), "sh", "-c", "umask 022; /usr/bin/python3 -m venv --without-pip .")
+	create.Dir = venv
+	if out, err := create.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	result, err := usable(t, bubblewrap.Options{Venv: venv}).Run(t.Context(), sandbox.Program{Code: `import os; os.system("fc-list")`}, nil)
+	if err != nil || string(result.Value) != "0" || result.Stderr != "" {
+		t.Errorf("got %+v, %v", result, err)
+	}
+}
