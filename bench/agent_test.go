@@ -29,7 +29,7 @@ func measureAgent(t testing.TB, e effort) []row {
 		t.Errorf("model requests differ by more than 2%%: %.1f KB per Run against %.1f KB", ours[1], theirs[1])
 	}
 	return []row{
-		atMost("CPU per Run against eino's ReAct agent over mcp-go: HTTPS, 40 tools, 300 chunks per model response", ours[0]/theirs[0], 0.33, times).
+		atMost("CPU per Run against eino's ReAct agent", ours[0]/theirs[0], 0.33, times).
 			with("%.1f ms against %.1f ms, for %.0f KB and %.0f KB of model requests; with 1 ms between chunks, %.1f ms against %.1f ms",
 				ours[0], theirs[0], ours[1], theirs[1], paced[0][0], paced[1][0]),
 	}

@@ -40,7 +40,7 @@ func measureDecisions(t testing.TB, e effort) []row {
 		return atMost(measure, medians[side][0]/start, target, times).with("%.1f ms against %.1f", medians[side][0], start)
 	}
 	return append(
-		worstOf("From a decision until it takes effect, against a start: one node, PostgreSQL", part("Approve", 1, 4), part("Cancel", 2, 4)),
+		worstOf("From a decision until it takes effect, against a start", part("Approve", 1, 4), part("Cancel", 2, 4)),
 		worstOf("The same from another node", part("Approve", 3, 8), part("Cancel", 4, 8), part("Interrupt", 5, 8))...)
 }
 

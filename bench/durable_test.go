@@ -52,7 +52,7 @@ func measureDurable(t testing.TB, _ effort) []row {
 		ours, before, theirs := means[0][figure], means[1][figure], means[2][figure]
 		return guard(measure, ours, before).with("%.1[2]f %[1]s against %.1[3]f %[1]s; %.2[5]f times the %.1[4]f %[1]s on DBOS", unit, ours, before, theirs, ours/theirs)
 	}
-	cpu := guarded("CPU of worker and database per Run against the last release: PostgreSQL, 32 concurrent Runs", busy, totalMS, "ms")
+	cpu := guarded("CPU of worker and database per Run against the last release", busy, totalMS, "ms")
 	cpu.detail += fmt.Sprintf("; the database's part is %.1f ms, and %.1f ms on DBOS", busy[0][databaseMS], busy[2][databaseMS])
 	latency := guarded("Latency of one Run alone against the last release", alone, elapsedMS, "ms")
 	latency.detail += fmt.Sprintf("; %.0f commits, and %.0f on DBOS", alone[0][commits], alone[2][commits])

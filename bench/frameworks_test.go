@@ -65,7 +65,7 @@ func measureFrameworks(t testing.TB, e effort) (rows []row) {
 		theirs := newWorker(t, framework.name, command)
 		rows = append(rows, compareRuns(t, e, framework.name, ours, theirs))
 	}
-	return worstOf("Runs per second against Node.js frameworks: memory store, plaintext loopback", rows...)
+	return worstOf("Runs per second against Node.js frameworks", rows...)
 }
 
 // compareRuns compares throughput and memory. Each round runs each side with 8 and with 32 concurrent Runs,

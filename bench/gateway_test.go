@@ -65,7 +65,7 @@ func measureGateway(t testing.TB, e effort) (rows []row) {
 		}
 		measure := "The same with a 50 KB result"
 		if load.size == smallResult {
-			measure = "CPU per call against the last release: SQLite, 5 tools, 100 B result, 32 callers"
+			measure = "CPU per call with a 100 B result, against the last release"
 		}
 		rows = append(rows, guard(measure, few, before).with(
 			"%.0f µs against %.0f µs; %.0f µs with 351 tools; `httputil.ReverseProxy` takes %.0f µs, or %.0f µs with a buffer pool", few, before, many, proxy, pooled))

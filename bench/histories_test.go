@@ -16,7 +16,7 @@ var (
 	_ = registerGroup("terse", func(t testing.TB, e effort) []row {
 		b := newLongBench(t, startDatabase(t), 5, 200)
 		b.onSQLite, e.rounds = true, min(e.rounds, 5)
-		return []row{b.turns(e, "CPU of turn 1,000 against turn 20, less the cost of sending: SQLite, 200 B results, short responses")}
+		return []row{b.turns(e, "CPU of turn 1,000 against turn 20, with short turns")}
 	})
 )
 

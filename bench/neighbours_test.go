@@ -37,7 +37,7 @@ func measureNeighbours(t testing.TB, _ effort) []row {
 	if len(rows) == 0 {
 		return nil
 	}
-	return worstOf("Increase of a quiet tenant's p99 start latency by a noisy neighbour, against an equally busy, ordinary tenant", rows...)
+	return worstOf("Added p99 start latency beside a noisy tenant, against an ordinary one", rows...)
 }
 
 // measure runs the noisy side last, because its data and its background work would affect the other sides. Each

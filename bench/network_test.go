@@ -60,7 +60,7 @@ func measureNetwork(t testing.TB, _ effort) []row {
 	part := func(name string, i int) row {
 		return atMost(name, ms[i]/ms[i+1], 1.1, times).with("%.1f ms against %.1f ms, %d new connections", ms[i], ms[i+1], opened[i])
 	}
-	return worstOf("Latency of a turn's calls against keep-alive `net/http`: HTTPS, 40 ms round trip, 4 s between turns",
+	return worstOf("Latency of a turn's calls against keep-alive `net/http`",
 		part("One call, HTTP/1.1", 0), part("Without a `Keep-Alive` hint", 2), part("32 calls, HTTP/2", 4))
 }
 

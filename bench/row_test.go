@@ -48,7 +48,7 @@ func worstOf(measure string, parts ...row) []row {
 		}
 		details[i] += " (" + part.detail + ")"
 	}
-	worst.measure, worst.detail = measure, strings.Join(details, ". ")
+	worst.measure, worst.detail = measure, strings.Join(details, "<br>")
 	return []row{worst}
 }
 

@@ -72,7 +72,7 @@ func measureStart(t testing.TB, e effort) []row {
 	must(t, os.WriteFile(file, last, 0o600))
 	floor := startRole(t, startFloorRole, server.Database(), model.URL, file)
 	ours, theirs := e.alternate(us, side(newHop(t, floor, floor.readLine(t), "", "")))
-	return []row{atMost("From `POST /v1/runs` to the model request, against a minimal server: PostgreSQL, 40 tools", ours/theirs, 3, times).
+	return []row{atMost("From `POST /v1/runs` to the model request, against a minimal server", ours/theirs, 3, times).
 		with("%.2f ms against %.2f ms", ours, theirs)}
 }
 

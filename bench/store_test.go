@@ -23,7 +23,7 @@ var _ = registerGroup("store", func(t testing.TB, e effort) []row {
 	server := postgrestest.Start(t)
 	return slices.Concat(
 		worstOf("Bytes stored by 100 follow-ups of 4 KB, against 10", onBothStores(t, e, server, measureFollowUps)...),
-		worstOf("Retention: peak disk use in periods 21-30 against 11-20, and p99 call latency during a sweep against none",
+		worstOf("Growth of disk use under retention, and call latency during a sweep",
 			onBothStores(t, e, server, measureRetention)...))
 })
 

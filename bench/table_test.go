@@ -49,6 +49,6 @@ func TestTable(t *testing.T) {
 		})
 	}
 	if *measuring {
-		fmt.Print(page.Header, table.String())
+		fmt.Print(table.String())
 	}
 }
